@@ -1,4 +1,5 @@
-//! The fault harness. A scenario is a cluster, workloads, faults and checkers, and any of them combine.
+//! The fault harness. A scenario is a cluster, workloads, faults and checkers, and any of them
+//! combine.
 //!
 //! ```text
 //!   Spec ─▶ Cluster    etcd or ZooKeeper; Quorate, originals or both; network, disks, memory limit, TLS, backup
@@ -8,8 +9,8 @@
 //!   Checker            acknowledged writes, hashes, files, the backup, certificates
 //! ```
 //!
-//! [`Scenario`] runs them in rounds. A test with a plot of its own calls [`Cluster`] and the checkers directly. Either way, the
-//! cluster's ledger records every write of a [`Writer`].
+//! [`Scenario`] runs them in rounds. A test with a plot of its own calls [`Cluster`] and the
+//! checkers directly. Either way, the cluster's ledger records every write of a [`Writer`].
 //!
 //! [`Nodes`] and [`Registers`] are the cluster and the workload of `raft-node`'s key-value example.
 
@@ -28,7 +29,10 @@ mod scenario;
 pub mod workload;
 
 pub use client::{Channels, Client, ROOT_PASSWORD};
-pub use cluster::{ArchiveKind, Cluster, Disk, FileSystem, Network, NodeDisk, Nodes, Product, SAMPLE_TIMEOUTS, Spec};
+pub use cluster::{
+    ArchiveKind, Cluster, Disk, FileSystem, Network, NodeDisk, Nodes, Product, SAMPLE_TIMEOUTS,
+    Spec,
+};
 pub use fault::{Cut, Fault, Injected};
 pub use scenario::{Round, Scenario, Surge, Target};
 pub use workload::registers::Registers;

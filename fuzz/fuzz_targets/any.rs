@@ -1,7 +1,7 @@
 //! libFuzzer entry point for all targets, so that one build serves them all.
 //!
-//! `QUORATE_FUZZ_TARGET=NAME` selects the target. With `QUORATE_FUZZ_EXPORT=DIR`, the program instead writes the examples of each
-//! target to `DIR/NAME` and exits.
+//! `QUORATE_FUZZ_TARGET=NAME` selects the target. With `QUORATE_FUZZ_EXPORT=DIR`, the program
+//! instead writes the examples of each target to `DIR/NAME` and exits.
 
 #![no_main]
 
@@ -14,7 +14,10 @@ use std::{env, fs, io, process};
 static TARGET: LazyLock<Target> = LazyLock::new(|| {
     let name = env::var("QUORATE_FUZZ_TARGET").unwrap_or_default();
     TARGETS.into_iter().find(|target| target.name == name).unwrap_or_else(|| {
-        eprintln!("invalid QUORATE_FUZZ_TARGET {name:?}: expected one of {}", TARGETS.map(|target| target.name).join(", "));
+        eprintln!(
+            "invalid QUORATE_FUZZ_TARGET {name:?}: expected one of {}",
+            TARGETS.map(|target| target.name).join(", ")
+        );
         process::exit(2)
     })
 });

@@ -1,13 +1,18 @@
-//! The archive of a continuous backup. The input is the name of an object, and a segment or manifest that gets a valid checksum.
+//! The archive of a continuous backup. The input is the name of an object, and a segment or
+//! manifest that gets a valid checksum.
 
-use archive::{Contents, Loader, Machine, ProductError, StateHash, Store, StoreError, Target, Version};
+use archive::{
+    Contents, Loader, Machine, ProductError, StateHash, Store, StoreError, Target, Version,
+};
 use bytes::Bytes;
 use consensus::Entry;
 use std::ops::RangeInclusive;
 
 const BASE: &str = "base/000000000001-1-1-1/000000.end";
-const SEGMENTS: [&str; 2] =
-    ["log/00000000/00000000000-1-1-0-a-0-7-0-1-1-1-0-0-0.etcd", "log/00000000/00000000001-1-9-0-b-a-7-0-9-9-9-1-0-1.etcd"];
+const SEGMENTS: [&str; 2] = [
+    "log/00000000/00000000000-1-1-0-a-0-7-0-1-1-1-0-0-0.etcd",
+    "log/00000000/00000000001-1-9-0-b-a-7-0-9-9-9-1-0-1.etcd",
+];
 
 struct OneSegment<'a>(&'a [u8]);
 
@@ -16,21 +21,44 @@ struct Counter(u64);
 
 pub(crate) fn run(data: &[u8]) {
     let store = OneSegment(data);
-    let Some(Contents { catalog, .. }) = Contents::read(&store).expect("the store does not fail") else { return };
-    let _ = (catalog.ranges(), catalog.missing_objects(), archive::verify(&store, &catalog, &mut Counter(0)));
+    let Some(Contents { catalog, .. }) = Contents::read(&store).expect("the store does not fail")
+    else {
+        return;
+    };
+    let _ = (
+        catalog.ranges(),
+        catalog.missing_objects(),
+        archive::verify(&store, &catalog, &mut Counter(0)),
+    );
     for target in [Target::Time(5), Target::Point(2), Target::Latest] {
         let _ = archive::restore(&store, &catalog, target, &mut Counter(0));
     }
 }
 
 pub(crate) fn examples() -> Vec<Vec<u8>> {
-    let numbers = |numbers: &[u64]| numbers.iter().flat_map(|number| number.to_le_bytes()).collect::<Vec<u8>>();
+    let numbers = |numbers: &[u64]| {
+        numbers.iter().flat_map(|number| number.to_le_bytes()).collect::<Vec<u8>>()
+    };
     let one = 1u32.to_le_bytes();
-    let segment =
-        [&one[..], &numbers(&[1, 2, 2, 3, 3]), &one, &numbers(&[2, 0, 2]), &one, &numbers(&[1, 2]), &[0], &one, b"x"].concat();
+    let segment = [
+        &one[..],
+        &numbers(&[1, 2, 2, 3, 3]),
+        &one,
+        &numbers(&[2, 0, 2]),
+        &one,
+        &numbers(&[1, 2]),
+        &[0],
+        &one,
+        b"x",
+    ]
+    .concat();
     let store = OneSegment(&segment);
     let catalog = Contents::read(&store).ok().flatten().expect("the names are valid").catalog;
-    assert_eq!(archive::verify(&store, &catalog, &mut Counter(0)).expect("the store does not fail")[0].result, Ok(Some(2)));
+    assert_eq!(
+        archive::verify(&store, &catalog, &mut Counter(0)).expect("the store does not fail")[0]
+            .result,
+        Ok(Some(2))
+    );
     vec![segment, BASE.into(), SEGMENTS[1].into()]
 }
 
@@ -49,7 +77,12 @@ impl Store for OneSegment<'_> {
         Ok(self.get(name)?.map(|object| (object, Version(String::new()))))
     }
 
-    fn put_if(&self, _: &str, _: Bytes, _: Option<&Version>) -> Result<Option<Version>, StoreError> {
+    fn put_if(
+        &self,
+        _: &str,
+        _: Bytes,
+        _: Option<&Version>,
+    ) -> Result<Option<Version>, StoreError> {
         unreachable!("a restore only reads")
     }
 
@@ -58,7 +91,8 @@ impl Store for OneSegment<'_> {
     }
 
     fn list(&self, dir: &str) -> Result<Vec<String>, StoreError> {
-        let names = [BASE, SEGMENTS[0], SEGMENTS[1], &String::from_utf8_lossy(self.0)].map(str::to_owned);
+        let names =
+            [BASE, SEGMENTS[0], SEGMENTS[1], &String::from_utf8_lossy(self.0)].map(str::to_owned);
         Ok(names.into_iter().filter(|name| name.starts_with(dir)).collect())
     }
 

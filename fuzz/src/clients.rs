@@ -1,4 +1,5 @@
-//! ZooKeeper client requests. Accepted requests must round-trip, and rejected ones must still allow an error reply.
+//! ZooKeeper client requests. Accepted requests must round-trip, and rejected ones must still allow
+//! an error reply.
 
 use bytes::{Bytes, BytesMut};
 use znodes::WriteOp;
@@ -16,7 +17,10 @@ pub(crate) fn run(data: &[u8]) {
     let Ok(call) = RequestWithHeader::decode(&frame, LIMIT) else { return };
     // Also decode the input as a server reply.
     let _ = decode(&frame, |_| Some(call.op));
-    if matches!(call.request, RequestBody::Rejected(_) | RequestBody::Write(WriteOp::Rejected { .. })) {
+    if matches!(
+        call.request,
+        RequestBody::Rejected(_) | RequestBody::Write(WriteOp::Rejected { .. })
+    ) {
         return;
     }
     let mut encoded = BytesMut::new();

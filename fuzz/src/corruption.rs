@@ -2,8 +2,8 @@
 
 use crate::memory::MemoryDisk;
 
-/// Applies the mutations in `data`. Each has a file index, an offset, a length and the new bytes. A file index of 128 or more
-/// truncates the file instead.
+/// Applies the mutations in `data`. Each has a file index, an offset, a length and the new bytes. A
+/// file index of 128 or more truncates the file instead.
 pub(crate) fn corrupt_files(disk: &MemoryDisk, dir: &str, mut data: &[u8]) {
     let files = disk.files(dir);
     while let [file, high, low, length, rest @ ..] = data {

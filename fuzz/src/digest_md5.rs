@@ -18,7 +18,10 @@ pub(crate) fn run(data: &[u8]) {
 pub(crate) fn examples() -> Vec<Vec<u8>> {
     let exchanges = [CLIENTS, SERVERS].map(|service| {
         let challenge = service.challenge(NONCE).into_bytes();
-        [service.respond(&challenge, "cnonce", USER, "plum").expect("a valid challenge").text, challenge]
+        [
+            service.respond(&challenge, "cnonce", USER, "plum").expect("a valid challenge").text,
+            challenge,
+        ]
     });
     exchanges.concat()
 }

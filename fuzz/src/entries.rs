@@ -1,4 +1,5 @@
-//! Decoded log entries must round-trip. The state machine must apply them in any order and then survive a snapshot and restore.
+//! Decoded log entries must round-trip. The state machine must apply them in any order and then
+//! survive a snapshot and restore.
 
 use bytes::Bytes;
 use consensus::{EntryKind, Position, Restore, StateMachine};
@@ -37,7 +38,8 @@ pub(crate) fn run(data: &[u8]) {
             continue;
         };
         if !matches!(command.inner(), Command::Unsupported(_)) {
-            let round_tripped = decode_data(kind, &encode(decoded.id.unwrap_or(7), &command)).expect("decode re-encoded entry");
+            let round_tripped = decode_data(kind, &encode(decoded.id.unwrap_or(7), &command))
+                .expect("decode re-encoded entry");
             assert_eq!(round_tripped.command.as_ref(), Some(&command));
         }
         let _ = keyspace.apply(position, command, &mut Vec::new());

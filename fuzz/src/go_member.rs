@@ -1,4 +1,5 @@
-//! Go etcd's on-disk formats: WAL, v2 store snapshots and backend rows. Invalid input must produce an error, never a panic.
+//! Go etcd's on-disk formats: WAL, v2 store snapshots and backend rows. Invalid input must produce
+//! an error, never a panic.
 
 use bytes::Bytes;
 use consensus::Position;
@@ -33,14 +34,17 @@ fn read(bytes: &[u8]) {
     }
 }
 
-/// Builds WAL records from `(type, length, payload)` input, adding valid checksums that a fuzzer would not find.
+/// Builds WAL records from `(type, length, payload)` input, adding valid checksums that a fuzzer
+/// would not find.
 pub(crate) fn framed(mut data: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut crc = 0;
     while let [kind, length, rest @ ..] = data {
         let (content, rest) = rest.split_at(rest.len().min(usize::from(*length)));
         crc = content.iter().fold(!crc, |crc, &byte| {
-            (0..8).fold(crc ^ u32::from(byte), |crc, _| if crc & 1 == 1 { (crc >> 1) ^ 0x82f6_3b78 } else { crc >> 1 })
+            (0..8).fold(crc ^ u32::from(byte), |crc, _| {
+                if crc & 1 == 1 { (crc >> 1) ^ 0x82f6_3b78 } else { crc >> 1 }
+            })
         });
         crc = !crc;
         let mut record = vec![0x08, *kind % 7];
@@ -62,8 +66,18 @@ fn rows(mut data: &[u8]) {
     while let [bucket, key, value, rest @ ..] = data {
         let (key, rest) = rest.split_at(rest.len().min(usize::from(*key)));
         let (value, rest) = rest.split_at(rest.len().min(usize::from(*value)));
-        let buckets =
-            ["alarm", "auth", "authRoles", "authUsers", "cluster", "lease", "members", "members_removed", "meta", KEY_BUCKET];
+        let buckets = [
+            "alarm",
+            "auth",
+            "authRoles",
+            "authUsers",
+            "cluster",
+            "lease",
+            "members",
+            "members_removed",
+            "meta",
+            KEY_BUCKET,
+        ];
         match buckets[usize::from(*bucket) % buckets.len()] {
             KEY_BUCKET => drop(key_row(key, Bytes::copy_from_slice(value))),
             bucket => drop(contents.load_row(bucket, key, value)),

@@ -1,4 +1,5 @@
-//! An HTTP/2 connection must terminate when the client disconnects, for any input and any chunk boundaries.
+//! An HTTP/2 connection must terminate when the client disconnects, for any input and any chunk
+//! boundaries.
 
 use bytes::Bytes;
 use http::Response;
@@ -33,7 +34,11 @@ struct ChunkedReader {
 }
 
 impl AsyncRead for ChunkedReader {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        out: &mut ReadBuf<'_>,
+    ) -> Poll<Result<()>> {
         self.pending = !self.pending;
         if self.pending {
             cx.waker().wake_by_ref();
@@ -61,7 +66,10 @@ fn echo() -> Service {
 
 /// Serves a connection that receives `bytes`, and returns its error, if any.
 async fn connection_error(bytes: &[u8], size: usize) -> Option<String> {
-    let socket = join(ChunkedReader { bytes: bytes.iter().copied().collect(), size, pending: false }, sink());
+    let socket = join(
+        ChunkedReader { bytes: bytes.iter().copied().collect(), size, pending: false },
+        sink(),
+    );
     Connection::new(Box::new(socket), SETTINGS, echo()).await.err().map(|error| error.to_string())
 }
 
@@ -69,13 +77,17 @@ pub(crate) fn run(data: &[u8]) {
     let [size, _, bytes @ ..] = data else { return };
     RUNTIME.with_borrow(|runtime| {
         runtime.block_on(async {
-            let errors = [connection_error(bytes, usize::MAX).await, connection_error(bytes, usize::from(*size) + 1).await];
-            // Flow control and stream state errors depend on handler progress. All other errors depend only on the input.
-            if !errors
-                .iter()
-                .flatten()
-                .any(|error| ["window", "closed stream", "stream ids must increase"].iter().any(|text| error.contains(text)))
-            {
+            let errors = [
+                connection_error(bytes, usize::MAX).await,
+                connection_error(bytes, usize::from(*size) + 1).await,
+            ];
+            // Flow control and stream state errors depend on handler progress. All other errors
+            // depend only on the input.
+            if !errors.iter().flatten().any(|error| {
+                ["window", "closed stream", "stream ids must increase"]
+                    .iter()
+                    .any(|text| error.contains(text))
+            }) {
                 assert_eq!(errors[0], errors[1]);
             }
         });

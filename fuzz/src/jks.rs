@@ -1,4 +1,5 @@
-//! Java key stores. The input gets a valid integrity digest, so that the entries and the key protection are reached.
+//! Java key stores. The input gets a valid integrity digest, so that the entries and the key
+//! protection are reached.
 
 use sha1::{Digest, Sha1};
 use tls::KeyStoreContents;

@@ -1,4 +1,5 @@
-//! JSON Web Tokens. The input is used as a token, as a header, and as the claims behind a valid signature.
+//! JSON Web Tokens. The input is used as a token, as a header, and as the claims behind a valid
+//! signature.
 
 #[path = "../../crates/etcd/server/src/auth/jwt/token.rs"]
 mod token;

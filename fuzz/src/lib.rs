@@ -1,7 +1,8 @@
 //! Fuzz targets for code that reads untrusted input.
 //!
-//! Each target accepts arbitrary bytes. `tests/noise.rs` feeds it mutated examples for a configurable time in every test run.
-//! `cargo xtask fuzz` runs coverage-guided fuzzing with libFuzzer.
+//! Each target accepts arbitrary bytes. `tests/noise.rs` feeds it mutated examples for a
+//! configurable time in every test run. `cargo xtask fuzz` runs coverage-guided fuzzing with
+//! libFuzzer.
 
 #![forbid(unsafe_code)]
 // The unit tests of files included by path belong to their own crates.
@@ -76,7 +77,11 @@ pub const TARGETS: [Target; 28] = [
     Target { name: "jks", run: jks::run, examples: jks::examples },
     Target { name: "jwt", run: jwt::run, examples: jwt::examples },
     Target { name: "kerberos_names", run: kerberos_names::run, examples: kerberos_names::examples },
-    Target { name: "membership_text", run: membership_text::run, examples: membership_text::examples },
+    Target {
+        name: "membership_text",
+        run: membership_text::run,
+        examples: membership_text::examples,
+    },
     Target { name: "message", run: message::run, examples: examples::message },
     Target { name: "notifications", run: notifications::run, examples: examples::notifications },
     Target { name: "packets", run: packets::run, examples: examples::packets },
@@ -88,5 +93,9 @@ pub const TARGETS: [Target; 28] = [
     Target { name: "transactions", run: transactions::run, examples: examples::transactions },
     Target { name: "watches", run: watches::run, examples: examples::watches },
     Target { name: "zookeeper_log", run: zookeeper_log::run, examples: Vec::new },
-    Target { name: "zookeeper_snapshot", run: zookeeper_snapshot::run, examples: examples::zookeeper_snapshot },
+    Target {
+        name: "zookeeper_snapshot",
+        run: zookeeper_snapshot::run,
+        examples: examples::zookeeper_snapshot,
+    },
 ];

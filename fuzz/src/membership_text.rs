@@ -1,4 +1,5 @@
-//! Text that describes members: etcd's URLs, versions and peer headers, and the arguments of ZooKeeper's `reconfig`.
+//! Text that describes members: etcd's URLs, versions and peer headers, and the arguments of
+//! ZooKeeper's `reconfig`.
 
 use consensus::{NodeId, Position};
 use etcd_wire::peer::http::{Rejection, StreamType, check};
@@ -9,7 +10,12 @@ use zookeeper_wire::config::reconfigure;
 
 pub(crate) fn run(data: &[u8]) {
     let text = &*String::from_utf8_lossy(data);
-    let _ = (Url::parse_list(text), check_supported("peer", text), StreamType::parse(text), Rejection::from_response(412, text));
+    let _ = (
+        Url::parse_list(text),
+        check_supported("peer", text),
+        StreamType::parse(text),
+        Rejection::from_response(412, text),
+    );
     let _ = check(Some(text), Some(text), Some(text), 1);
 
     let ensemble = EnsembleState {
@@ -21,8 +27,13 @@ pub(crate) fn run(data: &[u8]) {
         change: reconfigure,
     };
     for field in 0..3 {
-        let [joining, leaving, members] = [0, 1, 2].map(|index| (index == field).then(|| text.to_owned()));
-        let _ = reconfigure(&ensemble, &Reconfig { joining, leaving, members, from_version: -1 }, Position::from_zxid(2));
+        let [joining, leaving, members] =
+            [0, 1, 2].map(|index| (index == field).then(|| text.to_owned()));
+        let _ = reconfigure(
+            &ensemble,
+            &Reconfig { joining, leaving, members, from_version: -1 },
+            Position::from_zxid(2),
+        );
     }
 }
 

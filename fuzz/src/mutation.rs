@@ -6,7 +6,8 @@ use consensus::Rng;
 const BYTES_MAX: usize = 4096;
 
 /// Boundary values for length and count fields.
-const BOUNDARY_VALUES: [u32; 9] = [0, 1, 0x7f, 0x80, 0xff, 0xffff, 0x7fff_ffff, 0x8000_0000, 0xffff_ffff];
+const BOUNDARY_VALUES: [u32; 9] =
+    [0, 1, 0x7f, 0x80, 0xff, 0xffff, 0x7fff_ffff, 0x8000_0000, 0xffff_ffff];
 
 /// Returns a mutated example or, occasionally, random bytes.
 pub fn mutated_input(rng: &mut Rng, examples: &[Vec<u8>]) -> Vec<u8> {

@@ -23,7 +23,10 @@ pub(crate) fn run(data: &[u8]) {
         }
         let round_trip = encode(&received.notification, &configuration).slice(4..);
         let round_trip = notification(&round_trip).expect("decode re-encoded notification");
-        assert_eq!((round_trip.notification, round_trip.configuration), (received.notification, Some(configuration)));
+        assert_eq!(
+            (round_trip.notification, round_trip.configuration),
+            (received.notification, Some(configuration))
+        );
     }
     if let Ok(text) = std::str::from_utf8(data)
         && let Ok(ensemble) = text.parse::<Ensemble>()

@@ -1,4 +1,5 @@
-//! The quorum port: decoding must not depend on chunk boundaries, and decoded packets must round-trip.
+//! The quorum port: decoding must not depend on chunk boundaries, and decoded packets must
+//! round-trip.
 
 use bytes::{Bytes, BytesMut};
 use zab::Packet;
@@ -24,7 +25,8 @@ fn packets(bytes: &[u8], size: usize) -> (Vec<ReceivedPacket>, bool) {
     (packets, true)
 }
 
-/// Scans for the end of a snapshot. Returns the body length, bytes consumed and whether it is complete, or `None` if invalid.
+/// Scans for the end of a snapshot. Returns the body length, bytes consumed and whether it is
+/// complete, or `None` if invalid.
 fn scanned(bytes: &[u8], size: usize) -> Option<(usize, usize, bool)> {
     let mut scanner = SnapshotEndFinder::new(LIMIT);
     let mut body = 0;
@@ -62,7 +64,9 @@ pub(crate) fn run(data: &[u8]) {
             None => sender.encode(&received.packet),
         };
         let mut round_trip = BytesMut::from(&encoded[..]);
-        let round_trip = decode(&mut round_trip, LIMIT).expect("decode re-encoded packet").expect("complete packet");
+        let round_trip = decode(&mut round_trip, LIMIT)
+            .expect("decode re-encoded packet")
+            .expect("complete packet");
         assert_eq!(round_trip.packet, received.packet);
     }
 }

@@ -1,4 +1,5 @@
-//! Non-Raft peer requests and responses: leases in protobuf, checksums and membership in JSON. Decoded values must round-trip.
+//! Non-Raft peer requests and responses: leases in protobuf, checksums and membership in JSON.
+//! Decoded values must round-trip.
 
 use etcd_wire::json::{self, Member, PeerHashKvRequest, PeerHashKvResponse, Versions};
 use etcd_wire::pb::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
@@ -16,7 +17,10 @@ fn check_protobuf<M: Message + Default + PartialEq + Debug>(data: &[u8]) {
 
 fn check_json<T: DeserializeOwned + Serialize + PartialEq + Debug>(data: &[u8]) {
     if let Ok(value) = json::from_slice::<T>("fuzz input", data) {
-        assert_eq!(json::from_slice::<T>("re-encoded value", json::to_string(&value).as_bytes()), Ok(value));
+        assert_eq!(
+            json::from_slice::<T>("re-encoded value", json::to_string(&value).as_bytes()),
+            Ok(value)
+        );
     }
 }
 

@@ -1,4 +1,5 @@
-//! The HTTP/1.1 response that carries a peer's stream. Its body must not depend on how reads split the bytes.
+//! The HTTP/1.1 response that carries a peer's stream. Its body must not depend on how reads split
+//! the bytes.
 
 #[allow(dead_code, reason = "only the read buffer is used")]
 #[path = "../../crates/etcd/server/src/peer/blocks.rs"]
@@ -22,7 +23,9 @@ pub(crate) fn run(data: &[u8]) {
         let (first, second) = response.split_at(checksum % (response.len() + 1));
         let check = async {
             assert_eq!(body(first, second).await, body(response, &[]).await);
-            if let Ok(response) = stream_reader::get(join(response, sink()), "/", &HeaderMap::new()).await {
+            if let Ok(response) =
+                stream_reader::get(join(response, sink()), "/", &HeaderMap::new()).await
+            {
                 response.into_body().text().await;
             }
         };
@@ -31,7 +34,10 @@ pub(crate) fn run(data: &[u8]) {
 }
 
 async fn body(first: &[u8], second: &[u8]) -> Option<Vec<u8>> {
-    let mut reader = stream_reader::get(join(first.chain(second), sink()), "/", &HeaderMap::new()).await.ok()?.into_body();
+    let mut reader = stream_reader::get(join(first.chain(second), sink()), "/", &HeaderMap::new())
+        .await
+        .ok()?
+        .into_body();
     let mut body = Vec::new();
     let mut total = 0;
     while let Ok((count, bytes)) = reader.read(Some((&mut body).limit(1 << 20))).await {

@@ -1,4 +1,5 @@
-//! A corrupt WAL must either fail to open or recover to a writable log that has the same entries after the next restart.
+//! A corrupt WAL must either fail to open or recover to a writable log that has the same entries
+//! after the next restart.
 
 use crate::corruption::corrupt_files;
 use crate::memory::MemoryDisk;
@@ -8,13 +9,16 @@ use std::sync::LazyLock;
 use storage::{FileSystem, Identity, Log, LogOptions};
 
 const IDENTITY: Identity = Identity(*b"cluster1member01");
-const OPTIONS: LogOptions = LogOptions { segment_bytes: 2 << 10, preallocate_bytes: 512, record_bytes: 300 };
+const OPTIONS: LogOptions =
+    LogOptions { segment_bytes: 2 << 10, preallocate_bytes: 512, record_bytes: 300 };
 
 /// A log with several segments and one truncation.
 static LOG: LazyLock<MemoryDisk> = LazyLock::new(|| {
     let disk = MemoryDisk::new();
     disk.create_dir("").expect("create dir");
-    let mut log = Log::create(&disk.disk(), OPTIONS, IDENTITY, Position::ZERO, HardState::default()).expect("create log");
+    let mut log =
+        Log::create(&disk.disk(), OPTIONS, IDENTITY, Position::ZERO, HardState::default())
+            .expect("create log");
     let mut after = Position::ZERO;
     for ticket in 1..60 {
         if ticket == 40 {
@@ -28,10 +32,17 @@ static LOG: LazyLock<MemoryDisk> = LazyLock::new(|| {
 
 fn write(log: &mut Log, ticket: u64, after: Position, term: u64) -> Position {
     let position = Position::new(term, after.index + 1);
-    let entry = Entry { position, kind: EntryKind::Command, data: Bytes::from(vec![ticket as u8; 40]) };
-    let hard_state = HardState { epoch: term, committed: after.index.saturating_sub(2), ..HardState::default() };
+    let entry =
+        Entry { position, kind: EntryKind::Command, data: Bytes::from(vec![ticket as u8; 40]) };
+    let hard_state =
+        HardState { epoch: term, committed: after.index.saturating_sub(2), ..HardState::default() };
     let append = Append { after, entries: vec![entry] };
-    log.write(&[Persist { ticket: Ticket(ticket), hard_state: Some(hard_state), append: Some(append) }]).expect("write log");
+    log.write(&[Persist {
+        ticket: Ticket(ticket),
+        hard_state: Some(hard_state),
+        append: Some(append),
+    }])
+    .expect("write log");
     log.sync().expect("sync log");
     position
 }
@@ -41,7 +52,8 @@ fn entries(log: &Log) -> Vec<Entry> {
     let mut all = Vec::new();
     let mut next = log.base().index + 1;
     while next <= log.last().index {
-        let read = reader.read(next, log.last().index, 1000).expect("recovered entries are readable");
+        let read =
+            reader.read(next, log.last().index, 1000).expect("recovered entries are readable");
         assert!(!read.is_empty(), "entry {next} of {} is missing", log.last());
         next += read.len() as u64;
         all.extend(read);

@@ -28,7 +28,10 @@ pub(crate) fn run(data: &[u8]) {
     if let Some(number) = take_varint(&mut rest) {
         let mut encoded = Vec::new();
         put_varint(number, &mut encoded);
-        assert!(encoded.len() <= data.len() - rest.len() && take_varint(&mut &encoded[..]) == Some(number));
+        assert!(
+            encoded.len() <= data.len() - rest.len()
+                && take_varint(&mut &encoded[..]) == Some(number)
+        );
     }
     let Some(header) = chunk(&mut data) else { return };
     let Ok(mut builder) = KeyspaceBuilder::new(&Bytes::copy_from_slice(header)) else { return };

@@ -19,7 +19,8 @@ fn take_snapshot(keyspace: &mut Keyspace) -> Vec<u8> {
     bytes
 }
 
-/// Builds a snapshot from `(kind, length, content)` frames, adding the header and a valid checksum that a fuzzer would not find.
+/// Builds a snapshot from `(kind, length, content)` frames, adding the header and a valid checksum
+/// that a fuzzer would not find.
 fn framed(mut data: &[u8]) -> Vec<u8> {
     let mut bytes = HEADER.to_vec();
     while let [kind, length, rest @ ..] = data {
@@ -38,7 +39,9 @@ fn framed(mut data: &[u8]) -> Vec<u8> {
 /// CRC-32C, bit by bit.
 fn checksum(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(u32::MAX, |crc, &byte| {
-        (0..8).fold(crc ^ u32::from(byte), |crc, _| if crc & 1 == 1 { (crc >> 1) ^ 0x82f6_3b78 } else { crc >> 1 })
+        (0..8).fold(crc ^ u32::from(byte), |crc, _| {
+            if crc & 1 == 1 { (crc >> 1) ^ 0x82f6_3b78 } else { crc >> 1 }
+        })
     })
 }
 

@@ -14,8 +14,8 @@ pub(crate) fn run(data: &[u8]) {
     if let Change::CloseSession { paths } = &txn.change
         && paths.iter().all(String::is_empty)
     {
-        // A list of two empty paths is indistinguishable from an absent list followed by a digest. Only the latter occurs in
-        // practice.
+        // A list of two empty paths is indistinguishable from an absent list followed by a digest.
+        // Only the latter occurs in practice.
         return;
     }
     assert_eq!(decode(&encode(&txn)), Ok(txn));

@@ -1,4 +1,5 @@
-//! Watch requests in any order must preserve the dispatcher's invariants, and fragments must reassemble to the original response.
+//! Watch requests in any order must preserve the dispatcher's invariants, and fragments must
+//! reassemble to the original response.
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, Position, StateMachine};
@@ -6,21 +7,29 @@ use etcd_wire::kv::ResponseHeaderWithoutRevision;
 use etcd_wire::pb::etcdserverpb::{self as pb, watch_request::RequestUnion};
 use etcd_wire::watch::{fragments, watch_request, watch_response};
 use keyspace::{
-    Command, CompactRequest, DeleteRangeRequest, Keyspace, MemoryValues, PutRequest, StreamId, WatchDispatcher,
-    WatchServerSettings,
+    Command, CompactRequest, DeleteRangeRequest, Keyspace, MemoryValues, PutRequest, StreamId,
+    WatchDispatcher, WatchServerSettings,
 };
 use prost::Message;
 use std::sync::LazyLock;
 
 const STREAM: StreamId = StreamId(1);
-const HEADER: ResponseHeaderWithoutRevision = ResponseHeaderWithoutRevision { cluster_id: 1, member_id: 2, raft_term: 3 };
+const HEADER: ResponseHeaderWithoutRevision =
+    ResponseHeaderWithoutRevision { cluster_id: 1, member_id: 2, raft_term: 3 };
 
 fn commands() -> Vec<Command> {
     let key = |number: i64| Bytes::from(vec![b'a' + (number % 3) as u8]);
     let mut commands: Vec<Command> = (0..20)
         .map(|number| match number % 5 {
-            4 => Command::DeleteRange(DeleteRangeRequest { key: key(number), ..DeleteRangeRequest::default() }),
-            _ => Command::Put(PutRequest { key: key(number), value: key(number), ..PutRequest::default() }),
+            4 => Command::DeleteRange(DeleteRangeRequest {
+                key: key(number),
+                ..DeleteRangeRequest::default()
+            }),
+            _ => Command::Put(PutRequest {
+                key: key(number),
+                value: key(number),
+                ..PutRequest::default()
+            }),
         })
         .collect();
     commands.insert(15, Command::Compact(CompactRequest { revision: 6, physical: false }));
@@ -60,10 +69,13 @@ pub(crate) fn run(data: &[u8]) {
             Ok(Some(RequestUnion::CreateRequest(request))) => {
                 watches.create(Instant::ZERO, STREAM, watch_request(request));
             }
-            Ok(Some(RequestUnion::CancelRequest(request))) => watches.cancel(STREAM, request.watch_id),
+            Ok(Some(RequestUnion::CancelRequest(request))) => {
+                watches.cancel(STREAM, request.watch_id)
+            }
             Ok(Some(RequestUnion::ProgressRequest(_))) => watches.request_progress(STREAM),
             Ok(None) => {}
-            // The server closes the stream on a decode error, but the fuzzer continues with the remaining input.
+            // The server closes the stream on a decode error, but the fuzzer continues with the
+            // remaining input.
             Err(_) => {}
         }
         if let Some(command) = commands.next() {

@@ -1,5 +1,5 @@
-//! ZooKeeper snapshots with arbitrary content, streamed by a leader or read from a file. A completely received snapshot must read
-//! back unchanged.
+//! ZooKeeper snapshots with arbitrary content, streamed by a leader or read from a file. A
+//! completely received snapshot must read back unchanged.
 
 use crate::memory::MemoryDisk;
 use consensus::{NodeId, Position};
@@ -27,14 +27,16 @@ pub(crate) fn run(data: &[u8]) {
     }
     let store = crate::ledger::open(&disk.disk(), crate::ledger::SMALL).expect("open store");
     let position = Position::new(1, 7);
-    let mut receiver = store.snapshots.receive(NodeId(2), position).expect("begin receiving snapshot");
+    let mut receiver =
+        store.snapshots.receive(NodeId(2), position).expect("begin receiving snapshot");
     let mut consumed = 0;
     for chunk in bytes.chunks(usize::from(*size).max(1)) {
         let Ok(progress) = receiver.write(chunk) else { return };
         consumed += progress.consumed;
         if progress.complete {
             let sealed = receiver.finish().expect("finish snapshot");
-            let read = read_all(sealed.read().expect("open snapshot")).expect("read sealed snapshot");
+            let read =
+                read_all(sealed.read().expect("open snapshot")).expect("read sealed snapshot");
             assert_eq!(read[..8], position.zxid().to_be_bytes());
             assert_eq!(read[8..], bytes[..consumed]);
             return;

@@ -1,4 +1,5 @@
-//! Runs every target on its examples, then on mutated and random inputs for `QUORATE_NOISE_SECONDS` (default 1).
+//! Runs every target on its examples, then on mutated and random inputs for `QUORATE_NOISE_SECONDS`
+//! (default 1).
 //!
 //! A failure prints the input. Add it to the target's examples as a regression case.
 
@@ -21,10 +22,13 @@ fn run_input(target: &Target, bytes: &[u8]) {
 }
 
 fn fuzz_briefly(name: &str) {
-    let seconds =
-        std::env::var("QUORATE_NOISE_SECONDS").map_or(1.0, |text| text.parse().expect("QUORATE_NOISE_SECONDS must be a number"));
+    let seconds = std::env::var("QUORATE_NOISE_SECONDS")
+        .map_or(1.0, |text| text.parse().expect("QUORATE_NOISE_SECONDS must be a number"));
     let target = *TARGETS.iter().find(|target| target.name == name).expect("known target");
-    let seed = SystemTime::now().duration_since(UNIX_EPOCH).expect("system time is after the Unix epoch").as_nanos() as u64;
+    let seed = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .expect("system time is after the Unix epoch")
+        .as_nanos() as u64;
     let (progress_tx, progress_rx) = channel();
     let worker = thread::spawn(move || {
         let examples = (target.examples)();
@@ -35,7 +39,8 @@ fn fuzz_briefly(name: &str) {
         while start.elapsed() < Duration::from_secs_f64(seconds) {
             // Each input uses a forked RNG, so the state reported here reproduces the entire batch.
             progress_tx.send(rng.clone()).expect("watchdog is running");
-            (0..BATCH_SIZE).for_each(|_| run_input(&target, &mutated_input(&mut rng.fork(), &examples)));
+            (0..BATCH_SIZE)
+                .for_each(|_| run_input(&target, &mutated_input(&mut rng.fork(), &examples)));
             inputs += BATCH_SIZE;
         }
         inputs
@@ -44,7 +49,9 @@ fn fuzz_briefly(name: &str) {
     loop {
         match progress_rx.recv_timeout(HANG_TIMEOUT) {
             Ok(rng) => last = Some(rng),
-            Err(RecvTimeoutError::Timeout) => panic!("{name} hung for {HANG_TIMEOUT:?} in the batch generated from {last:?}"),
+            Err(RecvTimeoutError::Timeout) => {
+                panic!("{name} hung for {HANG_TIMEOUT:?} in the batch generated from {last:?}")
+            }
             Err(RecvTimeoutError::Disconnected) => break,
         }
     }
@@ -55,8 +62,12 @@ fn fuzz_briefly(name: &str) {
 
 #[test]
 fn zookeeper_log_survives_garbage_after_a_covered_record() {
-    let target = TARGETS.iter().find(|target| target.name == "zookeeper_log").expect("known target");
-    run_input(target, b"@\xde\xdd\xd8s\xf0\xc2\xb0\xb7q|\xb6H@\xc3|\xb6H@\xc3\x9e\xf1\xb19\xe2\xf6");
+    let target =
+        TARGETS.iter().find(|target| target.name == "zookeeper_log").expect("known target");
+    run_input(
+        target,
+        b"@\xde\xdd\xd8s\xf0\xc2\xb0\xb7q|\xb6H@\xc3|\xb6H@\xc3\x9e\xf1\xb19\xe2\xf6",
+    );
 }
 
 macro_rules! targets {

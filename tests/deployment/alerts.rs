@@ -1,6 +1,8 @@
-//! Evaluates every shipped alert rule with `promtool`, on series with the labels that a ServiceMonitor adds.
+//! Evaluates every shipped alert rule with `promtool`, on series with the labels that a
+//! ServiceMonitor adds.
 //!
-//! Each fault is evaluated beside a healthy release of the same name in another namespace, and one of another name in the same.
+//! Each fault is evaluated beside a healthy release of the same name in another namespace, and one
+//! of another name in the same.
 
 use crate::support::{peer, stderr_text};
 use regex::Regex;
@@ -11,8 +13,8 @@ use std::process::Command;
 
 /// An alert with its severity, series that fire it, and similar series that do not.
 ///
-/// Series are separated by `;`. Each is `METRIC[,LABEL="VALUE"] VALUES...`, with values for each pod. `A+B` starts at A, and grows
-/// by B per minute.
+/// Series are separated by `;`. Each is `METRIC[,LABEL="VALUE"] VALUES...`, with values for each
+/// pod. `A+B` starts at A, and grows by B per minute.
 type Case = (&'static str, &'static str, &'static str);
 
 const SLOW_CALLS: &str = r#"grpc_server_handling_seconds_bucket,grpc_type="unary",le="0.1" 0; grpc_server_handling_seconds_bucket,grpc_type="unary",le="5" 0+9; grpc_server_handling_seconds_bucket,grpc_type="unary",le="+Inf" 0+9"#;
@@ -48,8 +50,16 @@ const ETCD: &[Case] = &[
         "etcd_server_proposals_failed_total 0+400",
         "etcd_server_proposals_failed_total 0+200",
     ),
-    ("HighFsyncDurations warning", "etcd_disk_wal_fsync_duration_seconds<0.6", "etcd_disk_wal_fsync_duration_seconds<0.4"),
-    ("HighFsyncDurations critical", "etcd_disk_wal_fsync_duration_seconds<2", "etcd_disk_wal_fsync_duration_seconds<0.6"),
+    (
+        "HighFsyncDurations warning",
+        "etcd_disk_wal_fsync_duration_seconds<0.6",
+        "etcd_disk_wal_fsync_duration_seconds<0.4",
+    ),
+    (
+        "HighFsyncDurations critical",
+        "etcd_disk_wal_fsync_duration_seconds<2",
+        "etcd_disk_wal_fsync_duration_seconds<0.6",
+    ),
     (
         "HighCommitDurations warning",
         "etcd_disk_backend_commit_duration_seconds<0.3",
@@ -65,8 +75,16 @@ const ETCD: &[Case] = &[
         "etcd_mvcc_db_total_size_in_bytes 0+1.5; etcd_server_quota_backend_bytes 100",
         "etcd_mvcc_db_total_size_in_bytes 0+0.5; etcd_server_quota_backend_bytes 100",
     ),
-    ("AuditRecordsLost warning", "quorate_audit_records_failed_total 0+1", "quorate_audit_records_failed_total 5"),
-    ("AuditRecordsLost warning", "quorate_audit_records_dropped_total 0+1", "quorate_audit_records_dropped_total 5"),
+    (
+        "AuditRecordsLost warning",
+        "quorate_audit_records_failed_total 0+1",
+        "quorate_audit_records_failed_total 5",
+    ),
+    (
+        "AuditRecordsLost warning",
+        "quorate_audit_records_dropped_total 0+1",
+        "quorate_audit_records_dropped_total 5",
+    ),
 ];
 
 const ZOOKEEPER: &[Case] = &[
@@ -75,9 +93,17 @@ const ZOOKEEPER: &[Case] = &[
     // The other pods have no address. Quiet: a standalone server.
     ("NoLeader critical", "up 1; looking_count 2", "up 1; looking_count 0"),
     ("NoLeader critical", "up 1 0 0; looking_count 2", "up 1; looking_count 1; leader_uptime 5"),
-    ("FollowersMissing warning", "synced_followers 1; quorum_size 3", "synced_followers 2; quorum_size 3"),
+    (
+        "FollowersMissing warning",
+        "synced_followers 1; quorum_size 3",
+        "synced_followers 2; quorum_size 3",
+    ),
     ("ManyElections warning", "election_time_count 0+1", "election_time_count 0+0.1"),
-    ("SlowDisk warning", "fsynctime_sum 0+200; fsynctime_count 0+1", "fsynctime_sum 0+50; fsynctime_count 0+1"),
+    (
+        "SlowDisk warning",
+        "fsynctime_sum 0+200; fsynctime_count 0+1",
+        "fsynctime_sum 0+50; fsynctime_count 0+1",
+    ),
     (
         "SlowWrites warning",
         "updatelatency_sum 0+300; updatelatency_count 0+1",
@@ -90,14 +116,26 @@ const ZOOKEEPER: &[Case] = &[
         "open_file_descriptor_count 70; max_file_descriptor_count 100",
     ),
     ("DataDiffers critical", "digest_mismatches_count 0+1", "digest_mismatches_count 3"),
-    ("AuditRecordsLost warning", "quorate_audit_records_failed 0+1", "quorate_audit_records_failed 5"),
-    ("AuditRecordsLost warning", "quorate_audit_records_dropped 0+1", "quorate_audit_records_dropped 5"),
+    (
+        "AuditRecordsLost warning",
+        "quorate_audit_records_failed 0+1",
+        "quorate_audit_records_failed 5",
+    ),
+    (
+        "AuditRecordsLost warning",
+        "quorate_audit_records_dropped 0+1",
+        "quorate_audit_records_dropped 5",
+    ),
 ];
 
 const BOTH: &[Case] = &[
     ("DiskLow warning", "quorate_storage_space_level 1", "quorate_storage_space_level 0 2"),
     ("DiskFull critical", "quorate_storage_space_level 2", "quorate_storage_space_level 1"),
-    ("StorageRepaired warning", "quorate_storage_recent_repairs 1", "quorate_storage_recent_repairs 0"),
+    (
+        "StorageRepaired warning",
+        "quorate_storage_recent_repairs 1",
+        "quorate_storage_recent_repairs 0",
+    ),
     ("StorageRepairStuck critical", "quorate_storage_repairing 1", "quorate_storage_repairing 0"),
     ("ScrubFailing warning", "quorate_scrub_failing 1", "quorate_scrub_failing 0"),
     // Quiet: one member of an idle cluster is partitioned, and another has no backup.
@@ -130,17 +168,33 @@ fn every_rule_fires_on_its_fault_and_not_beside_it() {
     let Some(promtool) = peer("prometheus-2.42.0/usr/bin/promtool") else { return };
     let pattern = Regex::new(r"(?s)- alert: (\w+).*?severity: (\w+)").unwrap();
     for (job, prefix, cases) in [("etcd", "etcd", ETCD), ("zookeeper", "ZooKeeper", ZOOKEEPER)] {
-        let rules = format!("{}/../../packaging/helm/quorate/files/{job}-alerts.yml", env!("CARGO_MANIFEST_DIR"));
+        let rules = format!(
+            "{}/../../packaging/helm/quorate/files/{job}-alerts.yml",
+            env!("CARGO_MANIFEST_DIR")
+        );
         let text = fs::read_to_string(&rules).unwrap();
-        let shipped: BTreeSet<String> =
-            pattern.captures_iter(&text).map(|found| format!("{} {}", &found[1], &found[2])).collect();
+        let shipped: BTreeSet<String> = pattern
+            .captures_iter(&text)
+            .map(|found| format!("{} {}", &found[1], &found[2]))
+            .collect();
         let cases = [cases, BOTH].concat();
-        assert_eq!(shipped, cases.iter().map(|(alert, ..)| format!("{prefix}{alert}")).collect(), "every rule needs a case");
+        assert_eq!(
+            shipped,
+            cases.iter().map(|(alert, ..)| format!("{prefix}{alert}")).collect(),
+            "every rule needs a case"
+        );
 
-        let tests = cases.iter().map(|(alert, firing, quiet)| rule_test(job, &format!("{prefix}{alert}"), firing, quiet));
+        let tests = cases.iter().map(|(alert, firing, quiet)| {
+            rule_test(job, &format!("{prefix}{alert}"), firing, quiet)
+        });
         let file = tempfile::NamedTempFile::new().unwrap();
-        fs::write(&file, json!({"rule_files": [rules], "tests": tests.collect::<Value>()}).to_string()).unwrap();
-        let output = Command::new(&promtool).args(["test", "rules"]).arg(file.path()).output().unwrap();
+        fs::write(
+            &file,
+            json!({"rule_files": [rules], "tests": tests.collect::<Value>()}).to_string(),
+        )
+        .unwrap();
+        let output =
+            Command::new(&promtool).args(["test", "rules"]).arg(file.path()).output().unwrap();
         assert!(output.status.success(), "{}", stderr_text(&output));
     }
 }
@@ -152,7 +206,10 @@ fn every_selector_has_the_job_matcher() {
     let metric = Regex::new(r"\b(up|[a-z]+_\w+)\b[^(]").unwrap();
     let expression = Regex::new(r"(?s)expr: (.*?\n) +(for|labels):").unwrap();
     for job in ["etcd", "zookeeper"] {
-        let path = format!("{}/../../packaging/helm/quorate/files/{job}-alerts.yml", env!("CARGO_MANIFEST_DIR"));
+        let path = format!(
+            "{}/../../packaging/helm/quorate/files/{job}-alerts.yml",
+            env!("CARGO_MANIFEST_DIR")
+        );
         let text = fs::read_to_string(path).unwrap();
         let selector = Regex::new(&format!(r#"\w+\{{job=~"\.\*{job}\.\*"[^}}]*\}}"#)).unwrap();
         assert_eq!(expression.find_iter(&text).count(), text.matches("- alert: ").count());
@@ -166,10 +223,13 @@ fn every_selector_has_the_job_matcher() {
 /// The alert must fire for the faulty release, with its job and namespace, and for no other.
 fn rule_test(product: &str, alert: &str, firing: &str, quiet: &str) -> Value {
     let releases = [("a", "one", firing), ("a", "two", quiet), ("b", "one", quiet)];
-    let inputs =
-        releases.iter().flat_map(|(release, namespace, series)| input_series(&format!("{release}-{product}"), namespace, series));
+    let inputs = releases.iter().flat_map(|(release, namespace, series)| {
+        input_series(&format!("{release}-{product}"), namespace, series)
+    });
     let (name, severity) = alert.split_once(' ').unwrap();
-    let alerts = format!(r#"group by (job, namespace) (ALERTS{{alertname="{name}",severity="{severity}",alertstate="firing"}})"#);
+    let alerts = format!(
+        r#"group by (job, namespace) (ALERTS{{alertname="{name}",severity="{severity}",alertstate="firing"}})"#
+    );
     let faulty = format!(r#"{{job="a-{product}-headless",namespace="one"}}"#);
     let expected = json!({"expr": alerts, "eval_time": "60m", "exp_samples": [{"labels": faulty, "value": 1}]});
     json!({"interval": "1m", "input_series": inputs.collect::<Value>(), "promql_expr_test": [expected]})
@@ -178,12 +238,15 @@ fn rule_test(product: &str, alert: &str, firing: &str, quiet: &str) -> Value {
 fn input_series(stateful_set: &str, namespace: &str, series: &str) -> Vec<Value> {
     // `METRIC<LIMIT` is a histogram whose observations are just below the limit.
     let expanded = match series.split_once('<') {
-        Some((metric, limit)) => format!(r#"{metric}_bucket,le="{limit}" 0+9; {metric}_bucket,le="+Inf" 0+9"#),
+        Some((metric, limit)) => {
+            format!(r#"{metric}_bucket,le="{limit}" 0+9; {metric}_bucket,le="+Inf" 0+9"#)
+        }
         None => series.to_owned(),
     };
     let service = format!("{stateful_set}-headless");
-    let release =
-        &format!(r#"job="{service}",namespace="{namespace}",service="{service}",container="server",endpoint="metrics""#);
+    let release = &format!(
+        r#"job="{service}",namespace="{namespace}",service="{service}",container="server",endpoint="metrics""#
+    );
     let inputs = expanded.split("; ").flat_map(|series| {
         let (selector, values) = series.split_once(' ').unwrap();
         let (metric, labels) = selector.split_once(',').unwrap_or((selector, ""));

@@ -1,5 +1,5 @@
-//! Verifies docs/reference/: the pages match the generator's output, and the listed RPCs, metrics and admin commands match
-//! running servers.
+//! Verifies docs/reference/: the pages match the generator's output, and the listed RPCs, metrics
+//! and admin commands match running servers.
 
 use crate::support::zookeeper::{Ensemble, Kind as Server};
 use crate::support::{Cluster, Kind, http_get, quorate_binary, wait};
@@ -23,7 +23,9 @@ fn reference() -> PathBuf {
 /// Returns the cells of each table row that starts with a name in backticks.
 fn rows(page: &str) -> Vec<Vec<String>> {
     let text = fs::read_to_string(reference().join(page)).expect("read page");
-    let cells = |line: &str| line.trim_matches('|').split('|').map(|cell| cell.trim().replace('`', "")).collect();
+    let cells = |line: &str| {
+        line.trim_matches('|').split('|').map(|cell| cell.trim().replace('`', "")).collect()
+    };
     text.lines().filter(|line| line.starts_with("| `")).map(cells).collect()
 }
 
@@ -54,23 +56,29 @@ async fn call(channel: Channel, name: &str) -> Result<(), tonic::Status> {
     let path = format!("/{}.{service}/{method}", package(service)).parse().expect("valid path");
     let mut client = tonic::client::Grpc::new(channel);
     client.ready().await.expect("channel is ready");
-    // `StatusRequest` has no fields, so it is a valid encoding of any request and decodes any response.
+    // `StatusRequest` has no fields, so it is a valid encoding of any request and decodes any
+    // response.
     let codec: ProstCodec<StatusRequest, StatusRequest> = ProstCodec::default();
     let response = client.server_streaming(Request::new(StatusRequest::default()), path, codec);
-    // Some methods block until an event occurs. A method that does not reject the request counts as supported.
-    tokio::time::timeout(RPC_TIMEOUT, response).await.map_or(Ok(()), |response| response.map(|_| ()))
+    // Some methods block until an event occurs. A method that does not reject the request counts as
+    // supported.
+    tokio::time::timeout(RPC_TIMEOUT, response)
+        .await
+        .map_or(Ok(()), |response| response.map(|_| ()))
 }
 
 #[test]
 fn every_documented_rpc_is_implemented() {
     let cluster = Cluster::start(&[Kind::Quorate]);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     runtime.block_on(async {
         let endpoint = Channel::from_shared(cluster.members[0].client.clone()).expect("valid URL");
         let channel = endpoint.connect().await.expect("connect to member");
         for (name, _) in methods() {
             let response = call(channel.clone(), &name).await;
-            let unimplemented = response.as_ref().is_err_and(|status| status.code() == Code::Unimplemented);
+            let unimplemented =
+                response.as_ref().is_err_and(|status| status.code() == Code::Unimplemented);
             assert!(!unimplemented, "{name} returned {response:?}");
         }
     });
@@ -79,28 +87,49 @@ fn every_documented_rpc_is_implemented() {
 #[test]
 fn reference_pages_are_up_to_date() {
     let dir = tempfile::tempdir().expect("create temp dir");
-    let status = Command::new(quorate_binary()).arg("reference").arg(dir.path()).status().expect("run quorate reference");
+    let status = Command::new(quorate_binary())
+        .arg("reference")
+        .arg(dir.path())
+        .status()
+        .expect("run quorate reference");
     assert!(status.success());
     let pages = |dir: &Path| -> BTreeMap<String, String> {
         let files = fs::read_dir(dir).expect("read directory").flatten();
         files
-            .map(|file| (file.file_name().to_string_lossy().into(), fs::read_to_string(file.path()).expect("read page")))
+            .map(|file| {
+                (
+                    file.file_name().to_string_lossy().into(),
+                    fs::read_to_string(file.path()).expect("read page"),
+                )
+            })
             .collect()
     };
     let expected = pages(dir.path());
     let found = pages(&reference());
-    assert!(expected.keys().eq(found.keys()), "docs/reference/ should contain exactly {:?}", expected.keys());
+    assert!(
+        expected.keys().eq(found.keys()),
+        "docs/reference/ should contain exactly {:?}",
+        expected.keys()
+    );
     for (name, text) in &expected {
-        assert!(found[name] == *text, "docs/reference/{name} is out of date; run `cargo xtask fix`");
+        assert!(
+            found[name] == *text,
+            "docs/reference/{name} is out of date; run `cargo xtask fix`"
+        );
     }
 }
 
 #[test]
 fn etcd_metrics_match_reference() {
-    let cluster = Cluster::start_with(&[Kind::Quorate; 3], &["--metrics=extensive", "--quota-backend-bytes=1000000000"], &[]);
+    let cluster = Cluster::start_with(
+        &[Kind::Quorate; 3],
+        &["--metrics=extensive", "--quota-backend-bytes=1000000000"],
+        &[],
+    );
     let member = &cluster.members[0].client;
     http_get(member, "/readyz").expect("GET /readyz");
-    let get_output = Command::new(quorate_binary()).args(["get", "key", "--endpoints", member]).output();
+    let get_output =
+        Command::new(quorate_binary()).args(["get", "key", "--endpoints", member]).output();
     get_output.expect("run quorate get");
     let documented = rows("etcd-metrics.md");
     let mut exported = BTreeMap::new();
@@ -110,7 +139,9 @@ fn etcd_metrics_match_reference() {
         let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
         exported = types.map(|(name, kind)| (name.to_owned(), kind.to_owned())).collect();
         documented.iter().all(|row| {
-            ["alarm", "loss", "failure", "snapshot", "TLS", "audit log"].iter().any(|condition| row[3].ends_with(condition))
+            ["alarm", "loss", "failure", "snapshot", "TLS", "audit log"]
+                .iter()
+                .any(|condition| row[3].ends_with(condition))
                 || exported.contains_key(&row[0])
         })
     });
@@ -128,33 +159,52 @@ fn zookeeper_metrics_and_commands_match_reference() {
     let leader = &ensemble.servers[ensemble.leader()];
     let documented = rows("zookeeper-metrics.md");
     let text = leader.four_letter_word("mntr").expect("mntr response");
-    let exported: BTreeSet<&str> = text.lines().filter_map(|line| line.strip_prefix("zk_")?.split('\t').next()).collect();
+    let exported: BTreeSet<&str> =
+        text.lines().filter_map(|line| line.strip_prefix("zk_")?.split('\t').next()).collect();
     let leader_rows = documented.iter().filter(|row| {
-        !["observer only", "with TLS", "with quotas", "by top-level node"].iter().any(|condition| row[2].starts_with(condition))
+        !["observer only", "with TLS", "with quotas", "by top-level node"]
+            .iter()
+            .any(|condition| row[2].starts_with(condition))
     });
-    let expected = leader_rows.map(|row| if row[1] == "summary" { format!("avg_{}", row[0]) } else { row[0].clone() });
+    let expected = leader_rows
+        .map(|row| if row[1] == "summary" { format!("avg_{}", row[0]) } else { row[0].clone() });
     let missing: Vec<String> = expected.filter(|name| !exported.contains(name.as_str())).collect();
     assert!(missing.is_empty(), "leader does not export {missing:?}");
     let is_documented = |name: &str| {
         let part = name.split_once('_').map_or("", |(_, rest)| rest);
         documented.iter().any(|row| row[0] == name || (row[1] == "summary" && row[0] == part))
     };
-    let undocumented: Vec<&str> = exported.into_iter().filter(|name| !is_documented(name)).collect();
-    assert_eq!(undocumented, ["peer_state", "server_state", "version"], "metrics are missing from crates/tools/reference");
+    let undocumented: Vec<&str> =
+        exported.into_iter().filter(|name| !is_documented(name)).collect();
+    assert_eq!(
+        undocumented,
+        ["peer_state", "server_state", "version"],
+        "metrics are missing from crates/tools/reference"
+    );
 
     let config = fs::read_to_string(leader.dir.with_extension("cfg")).expect("read zoo.cfg");
-    let port = config.lines().find_map(|line| line.strip_prefix("admin.serverPort=")).expect("admin.serverPort is set");
+    let port = config
+        .lines()
+        .find_map(|line| line.strip_prefix("admin.serverPort="))
+        .expect("admin.serverPort is set");
     let admin = format!("http://127.0.0.1:{port}");
     let list = http_get(&admin, "/commands").expect("GET /commands");
-    let commands: Vec<Vec<String>> = rows("zookeeper-commands.md").into_iter().filter(|row| row.len() == 3).collect();
-    let linked: Vec<&str> =
-        list.lines().filter_map(|line| line.strip_prefix("<a href=\"/commands/")?.split('"').next()).collect();
+    let commands: Vec<Vec<String>> =
+        rows("zookeeper-commands.md").into_iter().filter(|row| row.len() == 3).collect();
+    let linked: Vec<&str> = list
+        .lines()
+        .filter_map(|line| line.strip_prefix("<a href=\"/commands/")?.split('"').next())
+        .collect();
     assert!(linked.iter().eq(commands.iter().map(|row| &row[0])), "the server lists {linked:?}");
     // Commands that require authentication are tested separately.
     for row in commands.iter().filter(|row| !row[2].contains("requires authentication")) {
         for name in row[1].split(", ").filter(|name| !name.is_empty()) {
-            let response = http_get(&admin, &format!("/commands/{name}")).expect("admin command response");
-            assert!(response.contains(&format!("\"command\" : \"{}\"", row[0])), "{name}: {response}");
+            let response =
+                http_get(&admin, &format!("/commands/{name}")).expect("admin command response");
+            assert!(
+                response.contains(&format!("\"command\" : \"{}\"", row[0])),
+                "{name}: {response}"
+            );
         }
     }
 }
@@ -167,18 +217,29 @@ fn alerts_are_documented_and_use_documented_metrics() {
     for system in ["etcd", "zookeeper"] {
         let rules = text(format!("prometheus/{system}-alerts.yml"));
         let manual = text(format!("{system}/monitoring.md"));
-        let documented: BTreeSet<String> = rows(&format!("{system}-metrics.md")).into_iter().map(|row| row[0].clone()).collect();
-        for name in metric_pattern.captures_iter(&rules).map(|found| found[1].to_owned()).filter(|name| name != "up") {
-            let family = ["_bucket", "_sum", "_count"].iter().find_map(|part| name.strip_suffix(part));
+        let documented: BTreeSet<String> =
+            rows(&format!("{system}-metrics.md")).into_iter().map(|row| row[0].clone()).collect();
+        for name in metric_pattern
+            .captures_iter(&rules)
+            .map(|found| found[1].to_owned())
+            .filter(|name| name != "up")
+        {
+            let family =
+                ["_bucket", "_sum", "_count"].iter().find_map(|part| name.strip_suffix(part));
             assert!(
-                documented.contains(&name) || family.is_some_and(|family| documented.contains(family)),
+                documented.contains(&name)
+                    || family.is_some_and(|family| documented.contains(family)),
                 "undocumented metric {name}"
             );
         }
-        let alerts: BTreeSet<&str> = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
+        let alerts: BTreeSet<&str> =
+            rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
         assert!(alerts.len() > 8, "{alerts:?}");
         for alert in alerts {
-            assert!(manual.contains(&format!("\n| {alert} |")), "docs/{system}/monitoring.md does not explain {alert}");
+            assert!(
+                manual.contains(&format!("\n| {alert} |")),
+                "docs/{system}/monitoring.md does not explain {alert}"
+            );
         }
     }
 }
@@ -189,16 +250,27 @@ fn every_alert_links_to_an_existing_procedure() {
     for product in ["etcd", "zookeeper"] {
         let directory = format!("docs/{product}/");
         let monitoring = read(&format!("{directory}monitoring.md"));
-        for rule in read(&format!("docs/prometheus/{product}-alerts.yml")).split("- alert: ").skip(1) {
+        for rule in
+            read(&format!("docs/prometheus/{product}-alerts.yml")).split("- alert: ").skip(1)
+        {
             let alert = rule.lines().next().expect("alert name");
             let url = rule.lines().find_map(|line| line.trim().strip_prefix("runbook_url: "));
             let url = url.unwrap_or_else(|| panic!("{alert} has no runbook_url"));
             let (path, anchor) = url.split_once('#').expect("runbook_url has an anchor");
             let page = read(path).to_lowercase();
-            let mut headings = page.lines().filter_map(|line| line.strip_prefix('#')?.split_once(' '));
-            assert!(headings.any(|(_, title)| title.replace(' ', "-") == anchor), "{alert}: {url} does not exist");
-            let row = monitoring.lines().find(|line| line.starts_with(&format!("| {alert} |"))).expect(alert);
-            let relative = url.strip_prefix(&directory).map_or_else(|| url.replacen("docs/", "../", 1), str::to_owned);
+            let mut headings =
+                page.lines().filter_map(|line| line.strip_prefix('#')?.split_once(' '));
+            assert!(
+                headings.any(|(_, title)| title.replace(' ', "-") == anchor),
+                "{alert}: {url} does not exist"
+            );
+            let row = monitoring
+                .lines()
+                .find(|line| line.starts_with(&format!("| {alert} |")))
+                .expect(alert);
+            let relative = url
+                .strip_prefix(&directory)
+                .map_or_else(|| url.replacen("docs/", "../", 1), str::to_owned);
             let link = format!("]({relative})");
             assert!(row.contains(&link), "{alert}: monitoring.md does not link to {url}");
         }

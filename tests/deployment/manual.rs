@@ -1,4 +1,5 @@
-//! Runs the commands in README.md and docs/commands.md, and checks that every command mentioned in the docs exists.
+//! Runs the commands in README.md and docs/commands.md, and checks that every command mentioned in
+//! the docs exists.
 
 use crate::support::pages::{Shell, commands, page, pages};
 use crate::support::{free_base_port, network, peer, quorate_binary, stderr_text, wait, zookeeper};
@@ -11,10 +12,13 @@ const SKIPPED: [(&str, &str); 1] = [("cargo xtask test", "runs this test")];
 /// Returns whether `line` is on the skip list, and prints the reason if so.
 pub fn is_skipped(page: &str, line: &str, reasons: &[(&str, &str)]) -> bool {
     let reason = reasons.iter().find(|(prefix, _)| line.starts_with(prefix));
-    reason.inspect(|(_, reason)| println!("{page}: skipped: {line}\n    because it {reason}")).is_some()
+    reason
+        .inspect(|(_, reason)| println!("{page}: skipped: {line}\n    because it {reason}"))
+        .is_some()
 }
 
-/// Repeats `change` until the watch reports it, because a watch prints nothing when it is established.
+/// Repeats `change` until the watch reports it, because a watch prints nothing when it is
+/// established.
 fn wait_for_watch_event(shell: &mut Shell, change: &str) {
     wait("the watch to see a change", || {
         shell.run(&format!("quorate {change}"));
@@ -27,11 +31,13 @@ fn readme_commands_work() {
     run_readme(Shell::open(&page("README.md")));
 }
 
-/// Runs the README's commands in order, so that each command sees the files and variables of the earlier ones.
+/// Runs the README's commands in order, so that each command sees the files and variables of the
+/// earlier ones.
 pub fn run_readme(mut shell: Shell) {
     // The binary is already built.
     std::fs::create_dir_all(shell.path("target/debug")).expect("create directory");
-    std::os::unix::fs::symlink(quorate_binary(), shell.path("target/debug/quorate")).expect("create symlink");
+    std::os::unix::fs::symlink(quorate_binary(), shell.path("target/debug/quorate"))
+        .expect("create symlink");
     shell.replace("cargo run --", "target/debug/quorate");
 
     let leader_pid = Regex::new(r"pid (\d+) +leader").expect("valid regex");
@@ -39,11 +45,15 @@ pub fn run_readme(mut shell: Shell) {
     let mut is_watching = false;
     for line in lines.iter().filter(|line| !is_skipped("README.md", line, &SKIPPED)) {
         if line.starts_with("cargo run -- dev") {
-            let (name, port) = if line.ends_with("--zookeeper") { ("zookeeper", 2181) } else { ("etcd", 2379) };
+            let (name, port) =
+                if line.ends_with("--zookeeper") { ("zookeeper", 2181) } else { ("etcd", 2379) };
             let base_port = shell.port(port);
             shell.spawn(name, &format!("{line} --base-port {base_port}"));
             let output = shell.wait_for(name, "web UI: ");
-            shell.replace("PID_OF_THE_LEADER", &leader_pid.captures(&output).expect("`dev` shows the leader's pid")[1]);
+            shell.replace(
+                "PID_OF_THE_LEADER",
+                &leader_pid.captures(&output).expect("`dev` shows the leader's pid")[1],
+            );
         } else if line.contains(" watch ") {
             shell.spawn("watch", line);
             wait_for_watch_event(&mut shell, "put greeting seen");
@@ -68,7 +78,9 @@ fn command_reference_examples_work() {
     let mut shell = Shell::open(&text);
     let ports = free_base_port(&[0, 1, 100, 101, 200, 201, 707, 807, 907, 1707, 1807, 1907]);
     let mut ran = 0;
-    for line in commands(&text).into_iter().filter(|line| !needs_root(line) && !needs_an_original(line)) {
+    for line in
+        commands(&text).into_iter().filter(|line| !needs_root(line) && !needs_an_original(line))
+    {
         ran += 1;
         if line.contains(" watch ") {
             let (dev, create, change) = if line.contains("zk") {

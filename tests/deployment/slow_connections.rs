@@ -1,4 +1,5 @@
-//! Peer connections that are slow to open, as with a failed name server, a busy sidecar or TLS over a satellite link.
+//! Peer connections that are slow to open, as with a failed name server, a busy sidecar or TLS over
+//! a satellite link.
 
 use crate::support::zookeeper::{self, Ensemble, Server, Setup};
 use crate::support::{Addresses, Cluster, Kind, Member, free_ports, peer};
@@ -42,7 +43,10 @@ fn start_and_restart_etcd(kinds: [Kind; 2]) {
     let url = |port: u16| format!("http://127.0.0.1:{port}");
     let addresses = kinds.map(|_| {
         let ports = free_ports(2);
-        Addresses { peer: url(start_proxy(ports[1])), ..Addresses::plain(url(ports[0]), url(ports[1])) }
+        Addresses {
+            peer: url(start_proxy(ports[1])),
+            ..Addresses::plain(url(ports[0]), url(ports[1]))
+        }
     });
     let mut cluster = Cluster::assemble(&kinds, &addresses, &[], &[]);
     cluster.members.iter_mut().for_each(Member::spawn);
@@ -53,9 +57,13 @@ fn start_and_restart_etcd(kinds: [Kind; 2]) {
 }
 
 fn start_and_restart_zookeeper(kinds: [zookeeper::Kind; 2]) {
-    let mut ensemble = Ensemble::prepare(&kinds, &Setup { settings: &["tickTime=2000", "syncLimit=5"], ..Setup::default() });
+    let mut ensemble = Ensemble::prepare(
+        &kinds,
+        &Setup { settings: &["tickTime=2000", "syncLimit=5"], ..Setup::default() },
+    );
     for (own, other) in [(0, 1), (1, 0)] {
-        let proxied = |part: &str| part.parse().map_or(part.to_owned(), |port| start_proxy(port).to_string());
+        let proxied =
+            |part: &str| part.parse().map_or(part.to_owned(), |port| start_proxy(port).to_string());
         let line: Vec<String> = ensemble.servers[other].line.split(':').map(proxied).collect();
         ensemble.servers[own].set_membership(&[ensemble.servers[own].line.clone(), line.join(":")]);
     }

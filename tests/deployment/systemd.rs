@@ -13,9 +13,14 @@ const FATAL_EXIT_CODE_VAR: &str = "QUORATE_FATAL_EXIT_CODE";
 fn fatal_code(unit: &str) -> i32 {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packaging/systemd").join(unit);
     let unit = fs::read_to_string(path).expect("read unit file");
-    let value = |key: &str| unit.lines().find_map(|line| line.strip_prefix(key)).expect("unit sets the key");
+    let value = |key: &str| {
+        unit.lines().find_map(|line| line.strip_prefix(key)).expect("unit sets the key")
+    };
     let code = value(&format!("Environment={FATAL_EXIT_CODE_VAR}="));
-    assert!(value("RestartPreventExitStatus=").split(' ').any(|prevented| prevented == code), "{unit}");
+    assert!(
+        value("RestartPreventExitStatus=").split(' ').any(|prevented| prevented == code),
+        "{unit}"
+    );
     assert_eq!(value("Restart="), "on-failure");
     code.parse().expect("numeric exit code")
 }
@@ -23,7 +28,8 @@ fn fatal_code(unit: &str) -> i32 {
 /// Runs a server with `code` as the fatal exit code. Returns its exit code and output.
 fn run_to_exit(args: &[&str], code: i32) -> (Option<i32>, String) {
     let mut server = Command::new(quorate_binary());
-    let output = server.args(args).env(FATAL_EXIT_CODE_VAR, code.to_string()).output().expect("run quorate");
+    let output =
+        server.args(args).env(FATAL_EXIT_CODE_VAR, code.to_string()).output().expect("run quorate");
     (output.status.code(), stderr_text(&output))
 }
 
@@ -38,7 +44,9 @@ fn etcd_unit_restarts_only_on_transient_errors() {
     let taken = format!("http://{}", taken.local_addr().expect("get local address"));
     let [client, peer] = [0, 1].map(|i| format!("http://127.0.0.1:{}", free_ports(2)[i]));
     let secure = client.replace("http", "https");
-    let listen = |url: &str| [format!("--listen-client-urls={url}"), format!("--advertise-client-urls={url}")];
+    let listen = |url: &str| {
+        [format!("--listen-client-urls={url}"), format!("--advertise-client-urls={url}")]
+    };
     let [listen_taken, advertise_taken] = listen(&taken);
     let [listen_secure, advertise_secure] = listen(&secure);
     let peers = [
@@ -54,19 +62,32 @@ fn etcd_unit_restarts_only_on_transient_errors() {
         (&["--data-dir=/dev/null/m1"], fatal_code),
         (&["--initial-cluster=m2=http://127.0.0.1:1", &data], fatal_code),
         (&[&zookeeper_dir], fatal_code),
-        (&[&data, &listen_secure, &advertise_secure, "--cert-file=/nowhere.crt", "--key-file=/nowhere.key"], fatal_code),
+        (
+            &[
+                &data,
+                &listen_secure,
+                &advertise_secure,
+                "--cert-file=/nowhere.crt",
+                "--key-file=/nowhere.key",
+            ],
+            fatal_code,
+        ),
         // Transient: the process that holds the port may exit.
         (&[&data, &listen_taken, &advertise_taken], 1),
     ] {
-        let peers = peers.iter().map(String::as_str).filter(|_| flags.contains(&&*data) && flags.len() > 2);
-        let args: Vec<&str> = ["etcd"].into_iter().chain(flags.iter().copied()).chain(peers).collect();
+        let peers =
+            peers.iter().map(String::as_str).filter(|_| flags.contains(&&*data) && flags.len() > 2);
+        let args: Vec<&str> =
+            ["etcd"].into_iter().chain(flags.iter().copied()).chain(peers).collect();
         let (exit_code, output) = run_to_exit(&args, fatal_code);
         assert_eq!(exit_code, Some(code), "{args:?}: {output}");
     }
     // An out-of-range exit code is ignored.
     let (exit_code, output) = run_to_exit(&["etcd", "member"], 256);
     assert!(
-        exit_code == Some(1) && output.contains("invalid QUORATE_FATAL_EXIT_CODE=256: expected an integer from 1 to 255"),
+        exit_code == Some(1)
+            && output
+                .contains("invalid QUORATE_FATAL_EXIT_CODE=256: expected an integer from 1 to 255"),
         "{output}"
     );
 }
@@ -83,13 +104,26 @@ fn zookeeper_unit_restarts_only_on_transient_errors() {
     for (text, code) in [
         (format!("dataDir={data}\ntickTime=soon"), fatal_code),
         ("dataDir=/dev/null/data".to_owned(), fatal_code),
-        (format!("dataDir={etcd_dir}\nclientPort=0\nclientPortAddress=127.0.0.1\nadmin.enableServer=false"), fatal_code),
+        (
+            format!(
+                "dataDir={etcd_dir}\nclientPort=0\nclientPortAddress=127.0.0.1\n\
+                 admin.enableServer=false"
+            ),
+            fatal_code,
+        ),
         // Transient: the process that holds the port may exit.
-        (format!("dataDir={data}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false"), 1),
+        (
+            format!(
+                "dataDir={data}\nclientPort={port}\nclientPortAddress=127.0.0.1\n\
+                 admin.enableServer=false"
+            ),
+            1,
+        ),
     ] {
         let file = root.path().join("zoo.cfg");
         fs::write(&file, &text).expect("write zoo.cfg");
-        let (exit_code, output) = run_to_exit(&["zookeeper", file.to_str().expect("UTF-8 path")], fatal_code);
+        let (exit_code, output) =
+            run_to_exit(&["zookeeper", file.to_str().expect("UTF-8 path")], fatal_code);
         assert_eq!(exit_code, Some(code), "{text}: {output}");
     }
 }

@@ -1,4 +1,5 @@
-//! Runs docs/three-hosts.md in three network namespaces. Each host has its own directories in place of `/etc` and `/var/lib`.
+//! Runs docs/three-hosts.md in three network namespaces. Each host has its own directories in place
+//! of `/etc` and `/var/lib`.
 
 use crate::support::pages::{page, scripts};
 use crate::support::{network, quorate_binary, stderr_text, wait};
@@ -35,7 +36,9 @@ fn zookeeper_runs_on_three_hosts() {
 fn follow_page(heading: &str) {
     let text = page("three-hosts.md");
     let (_, section) = text.split_once(heading).expect("the page has this section");
-    let [on_host, on_client, ..] = &scripts(section)[..] else { panic!("has the page's format changed?") };
+    let [on_host, on_client, ..] = &scripts(section)[..] else {
+        panic!("has the page's format changed?")
+    };
 
     let mut site = Site { dir: TempDir::new().expect("create temp dir"), servers: Vec::new() };
     site.run(Command::new("bash"), &scripts(&text)[0]);
@@ -44,7 +47,9 @@ fn follow_page(heading: &str) {
         site.start(host);
     }
     for host in HOSTS {
-        wait(&format!("{host} to serve"), || site.log(host).contains("ready to serve client requests"));
+        wait(&format!("{host} to serve"), || {
+            site.log(host).contains("ready to serve client requests")
+        });
     }
 
     let output = site.run(Command::new("bash"), on_client);
@@ -63,30 +68,42 @@ struct Site {
 
 impl Site {
     fn configure(&self, host: &str, id: u8, script: &str) {
-        let script = self.relocate(host, &format!("host={host} id={id}\n{STAND_INS}\n{INSTALLATION}\n{script}"));
+        let script = self
+            .relocate(host, &format!("host={host} id={id}\n{STAND_INS}\n{INSTALLATION}\n{script}"));
         self.run(network::command(host, "bash"), &script);
     }
 
     fn start(&mut self, host: &str) {
-        let name = fs::read_to_string(self.path(&format!("{host}.unit"))).expect("the script enables a unit");
-        let unit = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../packaging/systemd/{name}.service"));
+        let name = fs::read_to_string(self.path(&format!("{host}.unit")))
+            .expect("the script enables a unit");
+        let unit = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join(format!("../../packaging/systemd/{name}.service"));
         let unit = fs::read_to_string(unit).expect("read unit file");
         let value = |key: &str| unit.lines().find_map(|line| line.strip_prefix(key));
 
         let environment = value("EnvironmentFile=-").unwrap_or("/dev/null");
         let start = value("ExecStart=").expect("the unit has a command").replace("$$", "$");
         let script = self.relocate(host, &format!("set -a\n. {environment}\nexec {start}"));
-        let script = script.replace("/usr/bin/quorate", quorate_binary().to_str().expect("UTF-8 path"));
+        let script =
+            script.replace("/usr/bin/quorate", quorate_binary().to_str().expect("UTF-8 path"));
 
         let log = File::create(self.path(&format!("{host}.log"))).expect("create log");
         let mut command = self.bash(network::command(host, "bash"), &script);
-        self.servers.push(command.stdout(log.try_clone().expect("clone log")).stderr(log).spawn().expect("start server"));
+        self.servers.push(
+            command
+                .stdout(log.try_clone().expect("clone log"))
+                .stderr(log)
+                .spawn()
+                .expect("start server"),
+        );
     }
 
     fn relocate(&self, host: &str, script: &str) -> String {
         let root = self.path(&format!("{host}.root"));
         let root = root.display();
-        script.replace("/etc/", &format!("{root}/etc/")).replace("/var/lib/", &format!("{root}/var/lib/"))
+        script
+            .replace("/etc/", &format!("{root}/etc/"))
+            .replace("/var/lib/", &format!("{root}/var/lib/"))
     }
 
     fn run(&self, shell: Command, script: &str) -> String {

@@ -48,11 +48,15 @@ impl<C: Connection> Client<C> {
             let mut written = 0;
             while !should_stop.load(Ordering::Relaxed) {
                 {
-                    let mut connection: MutexGuard<'_, Option<C>> = shared_connection.lock().expect("lock is not poisoned");
+                    let mut connection: MutexGuard<'_, Option<C>> =
+                        shared_connection.lock().expect("lock is not poisoned");
                     match connection.get_or_insert_with(|| C::open(&address)).write() {
                         Ok(()) => written += 1,
                         Err(error) => {
-                            shared_failures.lock().expect("lock is not poisoned").push(format!("write {written}: {error}"));
+                            shared_failures
+                                .lock()
+                                .expect("lock is not poisoned")
+                                .push(format!("write {written}: {error}"));
                             *connection = None;
                         }
                     }
@@ -69,7 +73,8 @@ impl<C: Connection> Client<C> {
         self.failures.lock().expect("lock is not poisoned").clone()
     }
 
-    /// Closes the connection once the in-flight write completes. The client resumes when the guard is dropped.
+    /// Closes the connection once the in-flight write completes. The client resumes when the guard
+    /// is dropped.
     fn pause(&self) -> MutexGuard<'_, Option<C>> {
         let mut connection = self.connection.lock().expect("lock is not poisoned");
         *connection = None;
@@ -93,14 +98,21 @@ struct EtcdClient {
 
 impl Connection for EtcdClient {
     fn open(address: &str) -> EtcdClient {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .expect("build runtime");
         let endpoint = Channel::from_shared(address.to_owned()).expect("valid URL");
         let channel = runtime.block_on(endpoint.connect()).expect("connect to member");
         EtcdClient { runtime, kv: KvClient::new(channel) }
     }
 
     fn write(&mut self) -> Result<(), String> {
-        let put = PutRequest { key: b"key".to_vec().into(), value: b"value".to_vec().into(), ..PutRequest::default() };
+        let put = PutRequest {
+            key: b"key".to_vec().into(),
+            value: b"value".to_vec().into(),
+            ..PutRequest::default()
+        };
         self.runtime.block_on(self.kv.put(put)).map(|_| ()).map_err(|status| status.to_string())
     }
 }
@@ -122,7 +134,8 @@ impl ZookeeperClient {
 impl Connection for ZookeeperClient {
     fn open(address: &str) -> ZookeeperClient {
         // Protocol version, last zxid seen, timeout, session id, password.
-        let connect_request = [&[0; 12][..], &30_000_u32.to_be_bytes(), &[0; 8], &[0, 0, 0, 16], &[0; 16]].concat();
+        let connect_request =
+            [&[0; 12][..], &30_000_u32.to_be_bytes(), &[0; 8], &[0, 0, 0, 16], &[0; 16]].concat();
         let mut opened = None;
         wait("a session", || {
             opened = TcpStream::connect(address).ok().and_then(|stream| {
@@ -138,7 +151,9 @@ impl Connection for ZookeeperClient {
     fn write(&mut self) -> Result<(), String> {
         // xid, setData opcode, path, data, version -1.
         let path = b"/zookeeper/quota";
-        let set = [&[0, 0, 0, 1, 0, 0, 0, 5, 0, 0, 0, 16][..], path, &[0, 0, 0, 1, b'x'], &[255; 4]].concat();
+        let set =
+            [&[0, 0, 0, 1, 0, 0, 0, 5, 0, 0, 0, 16][..], path, &[0, 0, 0, 1, b'x'], &[255; 4]]
+                .concat();
         let reply = self.request(&set).map_err(|error| error.to_string())?;
         if reply[12..16] == [0; 4] { Ok(()) } else { Err(format!("error {:?}", &reply[12..16])) }
     }
@@ -151,7 +166,8 @@ fn etcd_rolling_restart_fails_no_writes() {
 
 fn restart_etcd_members(threads: &str) {
     let mut cluster = Cluster::start_with(&[Kind::Quorate; 3], &[threads], &[]);
-    let clients: Vec<Client<EtcdClient>> = cluster.endpoints().into_iter().map(Client::start).collect();
+    let clients: Vec<Client<EtcdClient>> =
+        cluster.endpoints().into_iter().map(Client::start).collect();
     let leader = cluster.leader();
     for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
         assert_eq!(cluster.leader(), leader, "a follower restart must not cause an election");
@@ -172,14 +188,18 @@ fn zookeeper_rolling_restart_disconnects_no_client_of_another_server() {
 }
 
 fn restart_zookeeper_servers(threads: &str) {
-    let mut ensemble =
-        Ensemble::start_with(&[Server::Quorate; 3], &Setup { settings: &[threads, LONG_HOLD], ..Setup::default() });
+    let mut ensemble = Ensemble::start_with(
+        &[Server::Quorate; 3],
+        &Setup { settings: &[threads, LONG_HOLD], ..Setup::default() },
+    );
     let addresses = ensemble.servers.iter().map(|server| server.address());
     let clients: Vec<Client<ZookeeperClient>> = addresses.map(Client::start).collect();
     let leader = ensemble.leader();
     for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
         assert_eq!(ensemble.leader(), leader, "a follower restart must not cause an election");
-        clients.iter().for_each(|client| assert!(client.failures().is_empty(), "{:?}", client.failures()));
+        clients
+            .iter()
+            .for_each(|client| assert!(client.failures().is_empty(), "{:?}", client.failures()));
         let paused = clients[index].pause();
         ensemble.servers[index].restart_as(Server::Quorate);
         ensemble.wait_serving();
@@ -191,10 +211,17 @@ fn restart_zookeeper_servers(threads: &str) {
 
 /// Extracts a directory that an earlier release has written.
 fn unpack(archive_name: &str, dir: &Path) {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/releases").join(archive_name);
+    let archive =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/releases").join(archive_name);
     std::fs::create_dir_all(dir).expect("create directory");
     let mut tar = Command::new("tar");
-    let status = tar.args(["-xz", "--strip-components=1", "-C"]).arg(dir).arg("-f").arg(archive).status().expect("run tar");
+    let status = tar
+        .args(["-xz", "--strip-components=1", "-C"])
+        .arg(dir)
+        .arg("-f")
+        .arg(archive)
+        .status()
+        .expect("run tar");
     assert!(status.success(), "{archive_name}: {status}");
 }
 
@@ -202,18 +229,29 @@ fn unpack(archive_name: &str, dir: &Path) {
 fn etcd_data_survives_upgrade() {
     let ports = free_ports(2);
     let [client, peer] = [0, 1].map(|i| format!("http://127.0.0.1:{}", ports[i]));
-    let mut cluster = Cluster::assemble(&[Kind::Quorate], &[Addresses::plain(client.clone(), peer)], &[], &[]);
+    let mut cluster =
+        Cluster::assemble(&[Kind::Quorate], &[Addresses::plain(client.clone(), peer)], &[], &[]);
     unpack("etcd.tar.gz", &cluster.members[0].data_dir());
     cluster.members[0].spawn();
     cluster.wait_healthy();
     // The hash that the old release computed over all revisions since the compaction.
-    assert!(run_as("etcdctl", &["--endpoints", &client, "endpoint", "hashkv"], "").contains(", 2614499211, "));
-    assert_eq!(run_as("etcdctl", &["--endpoints", &client, "get", "greeting", "--rev=3"], ""), "greeting\nhello again\n");
-    assert_eq!(run_as("etcdctl", &["--endpoints", &client, "get", "last"], ""), "last\nbefore the power went\n");
+    assert!(
+        run_as("etcdctl", &["--endpoints", &client, "endpoint", "hashkv"], "")
+            .contains(", 2614499211, ")
+    );
+    assert_eq!(
+        run_as("etcdctl", &["--endpoints", &client, "get", "greeting", "--rev=3"], ""),
+        "greeting\nhello again\n"
+    );
+    assert_eq!(
+        run_as("etcdctl", &["--endpoints", &client, "get", "last"], ""),
+        "last\nbefore the power went\n"
+    );
     let leases = run_as("etcdctl", &["--endpoints", &client, "lease", "list"], "");
     let lease = leases.lines().last().expect("a lease is listed");
     assert!(
-        run_as("etcdctl", &["--endpoints", &client, "lease", "timetolive", lease, "--keys"], "").contains("leased"),
+        run_as("etcdctl", &["--endpoints", &client, "lease", "timetolive", lease, "--keys"], "")
+            .contains("leased"),
         "{leases}"
     );
 }
@@ -225,7 +263,8 @@ fn zookeeper_data_survives_upgrade() {
     ensemble.servers[0].spawn();
     ensemble.wait_serving();
     let servers = ensemble.hosts();
-    let zk = |args: &[&str]| run_as("quorate", &[&["zk", "--servers", &servers], args].concat(), "");
+    let zk =
+        |args: &[&str]| run_as("quorate", &[&["zk", "--servers", &servers], args].concat(), "");
     assert_eq!(zk(&["ls", "/"]), "closed\ngreeting\nlast\nqueue\nzookeeper\n");
     assert_eq!(zk(&["get", "/greeting"]), "hello again\n");
     assert_eq!(zk(&["get", "/last"]), "before the power went\n");

@@ -1,6 +1,8 @@
-//! Runs ZooKeeper's runbooks for backups, membership and disaster recovery on an ensemble that is hardened as SECURITY.md advises.
+//! Runs ZooKeeper's runbooks for backups, membership and disaster recovery on an ensemble that is
+//! hardened as SECURITY.md advises.
 //!
-//! The commands change only as docs/zookeeper/backup.md says in "Use TLS and ACLs". Addresses in this file have the guide's ports.
+//! The commands change only as docs/zookeeper/backup.md says in "Use TLS and ACLs". Addresses in
+//! this file have the guide's ports.
 
 use super::manual::is_skipped;
 use crate::support::certificates::write_with_separate_cas;
@@ -37,7 +39,8 @@ const SKIPPED: [(&str, &str); 1] = [("observerMasterPort=", "is a setting")];
 
 #[test]
 fn backup_runbook_works_on_a_hardened_ensemble() {
-    let mut operator = Operator::bootstrap("admin.snapshot.enabled=true\nadmin.restore.enabled=true\n");
+    let mut operator =
+        Operator::bootstrap("admin.snapshot.enabled=true\nadmin.restore.enabled=true\n");
     let lines = commands(&page("zookeeper/backup.md"));
     let mut restores = 0;
     for line in lines.iter().filter(|line| !uses_curl(line)) {
@@ -55,12 +58,18 @@ fn backup_runbook_works_on_a_hardened_ensemble() {
             }
             line if line.contains("new/z1") => {
                 for server in 1..=3 {
-                    operator.shell.run(&line.replace("z1", &format!("z{server}")).replace("echo 1", &format!("echo {server}")));
+                    operator.shell.run(
+                        &line
+                            .replace("z1", &format!("z{server}"))
+                            .replace("echo 1", &format!("echo {server}")),
+                    );
                 }
                 if line.ends_with("myid") {
                     operator.change_data();
                     operator.stop(&[1, 2, 3]);
-                    operator.shell.run("mkdir replaced && mv z1 z2 z3 replaced && mv new/z1 new/z2 new/z3 .");
+                    operator
+                        .shell
+                        .run("mkdir replaced && mv z1 z2 z3 replaced && mv new/z1 new/z2 new/z3 .");
                     operator.start(&[1, 2, 3]);
                     operator.check(&[1, 2, 3], line);
                     restores += 1;
@@ -92,10 +101,15 @@ fn backup_with_curl_works_on_a_hardened_ensemble() {
     }
     let mut lines = commands(&page("zookeeper/backup.md"));
     lines.retain(|line| uses_curl(line));
-    let [save, restore] = lines.as_slice() else { panic!("has the page's format changed? {lines:#?}") };
+    let [save, restore] = lines.as_slice() else {
+        panic!("has the page's format changed? {lines:#?}")
+    };
 
-    // The client port requires a certificate, so the guide's `user:password` must be the superuser's.
-    let mut operator = Operator::bootstrap("DigestAuthenticationProvider.superDigest=user:tpUq/4Pn5A64fVZyQ0gOJ8ZWqkY=\n");
+    // The client port requires a certificate, so the guide's `user:password` must be the
+    // superuser's.
+    let mut operator = Operator::bootstrap(
+        "DigestAuthenticationProvider.superDigest=user:tpUq/4Pn5A64fVZyQ0gOJ8ZWqkY=\n",
+    );
     operator.shell.run(save);
     operator.change_data();
     operator.shell.run(restore);
@@ -105,7 +119,11 @@ fn backup_with_curl_works_on_a_hardened_ensemble() {
 /// The page's steps are prose, or link to the commands for directory copies.
 #[test]
 fn disaster_recovery_runbook_works_on_a_hardened_ensemble() {
-    assert_eq!(commands(&page("zookeeper/disaster-recovery.md")), ["quorate verify z1"], "run the new commands in this test");
+    assert_eq!(
+        commands(&page("zookeeper/disaster-recovery.md")),
+        ["quorate verify z1"],
+        "run the new commands in this test"
+    );
     let mut operator = Operator::bootstrap(SNAPSHOT_COMMANDS_OFF);
 
     operator.shell.kill("z3");
@@ -119,8 +137,13 @@ fn disaster_recovery_runbook_works_on_a_hardened_ensemble() {
     wait("a write that server 2 misses", || operator.zk("app", 1, "set /greeting hello").is_ok());
     operator.shell.kill("z3");
     operator.stop(&[1]);
-    assert!(operator.history_end(1) > operator.history_end(2), "`verify` does not identify the newer survivor");
-    for line in commands(&page("zookeeper/backup.md")).iter().skip_while(|line| *line != "mkdir -p backup") {
+    assert!(
+        operator.history_end(1) > operator.history_end(2),
+        "`verify` does not identify the newer survivor"
+    );
+    for line in
+        commands(&page("zookeeper/backup.md")).iter().skip_while(|line| *line != "mkdir -p backup")
+    {
         operator.shell.run(line);
     }
     operator.start(&[1, 2, 3]);
@@ -129,7 +152,9 @@ fn disaster_recovery_runbook_works_on_a_hardened_ensemble() {
     ["z2", "z3"].into_iter().for_each(|name| operator.shell.kill(name));
     operator.stop(&[1]);
     operator.shell.run("rm z1/version-2/quorate.servers");
-    [1, 4].into_iter().for_each(|server| operator.configure(server, &[1, 4], SNAPSHOT_COMMANDS_OFF));
+    [1, 4]
+        .into_iter()
+        .for_each(|server| operator.configure(server, &[1, 4], SNAPSHOT_COMMANDS_OFF));
     operator.start(&[1, 4]);
     operator.check(&[1, 4], "a forced membership change");
 }
@@ -156,7 +181,9 @@ fn membership_runbook_works_on_a_hardened_ensemble() {
     let election_port = format!(":{}", operator.shell.port(4188));
     operator.shell.replace(":4188", &election_port);
     let lines = commands(&page("zookeeper/membership.md"));
-    for line in lines.iter().filter(|line| !is_skipped("docs/zookeeper/membership.md", line, &SKIPPED)) {
+    for line in
+        lines.iter().filter(|line| !is_skipped("docs/zookeeper/membership.md", line, &SKIPPED))
+    {
         operator.shell.run(&as_user("super", line));
     }
     operator.stop(&[1]);
@@ -173,7 +200,11 @@ pub fn config(shell: &Shell, server: u16) -> String {
     let template = file(&page("zookeeper/setup.md"), "z1.cfg");
     let text = ports.replace_all(&template, |captures: &Captures<'_>| {
         let server_offset = if &captures[1] == "Port=" { 100 * (server - 1) } else { 0 };
-        format!("{}{}", &captures[1], shell.port(captures[2].parse::<u16>().expect("numeric port") + server_offset))
+        format!(
+            "{}{}",
+            &captures[1],
+            shell.port(captures[2].parse::<u16>().expect("numeric port") + server_offset)
+        )
     });
     text.replace("dataDir=z1", &format!("dataDir=z{server}"))
 }
@@ -192,14 +223,20 @@ struct Operator {
 }
 
 impl Operator {
-    /// Starts the guide's ensemble with additional settings, restricts its nodes, and creates a node that only the application can read.
+    /// Starts the guide's ensemble with additional settings, restricts its nodes, and creates a
+    /// node that only the application can read.
     fn bootstrap(settings: &str) -> Operator {
         let setup = page("zookeeper/setup.md");
         // The pages do not name the fifth server's client port.
         let shell = Shell::open(&format!("{setup}{} 127.0.0.1:2581", runbooks("zookeeper")));
         write_with_separate_cas(&shell.path(""), &["super", "operator", "app"]);
         let mut operator = Operator { shell };
-        operator.shell.run(commands(&setup).iter().find(|line| line.starts_with("servers=")).expect("page sets $servers"));
+        operator.shell.run(
+            commands(&setup)
+                .iter()
+                .find(|line| line.starts_with("servers="))
+                .expect("page sets $servers"),
+        );
         for server in 1..=3 {
             operator.configure(server, &[1, 2, 3], settings);
         }
@@ -208,28 +245,39 @@ impl Operator {
         for path in ["/", "/zookeeper", "/zookeeper/quota"] {
             operator.zk("operator", 1, &format!("acl set {path} {ROOT_ACL}")).expect("set the ACL");
         }
-        operator.zk("operator", 1, "create /greeting hello --acl x509:CN=app:cdrwa").expect("create the node");
+        operator
+            .zk("operator", 1, "create /greeting hello --acl x509:CN=app:cdrwa")
+            .expect("create the node");
         operator
     }
 
     /// Writes a server's zoo.cfg and `myid`.
     fn configure(&mut self, server: u16, members: &[u16], settings: &str) {
         let guide = config(&self.shell, server).replace("clientPort", "secureClientPort");
-        let kept = guide.lines().filter(|line| !line.starts_with("server.") && !line.starts_with("metricsProvider."));
+        let kept = guide
+            .lines()
+            .filter(|line| !line.starts_with("server.") && !line.starts_with("metricsProvider."));
         let server_line = |&id: &u16| {
             let [quorum, election] = [2788, 3788].map(|base: u16| self.shell.port(base + 100 * id));
             format!("server.{id}=127.0.0.1:{quorum}:{election}")
         };
-        let lines: Vec<String> = kept.map(str::to_owned).chain(members.iter().map(server_line)).collect();
-        self.shell.write(&format!("z{server}.cfg"), &format!("{}\n{HARDENING}{settings}", lines.join("\n")));
+        let lines: Vec<String> =
+            kept.map(str::to_owned).chain(members.iter().map(server_line)).collect();
+        self.shell.write(
+            &format!("z{server}.cfg"),
+            &format!("{}\n{HARDENING}{settings}", lines.join("\n")),
+        );
         self.shell.run(&format!("mkdir -p -m 700 z{server} && echo {server} > z{server}/myid"));
     }
 
     /// Restarts the first three servers with a new configuration, the leader last.
     fn rolling_restart(&mut self, members: &[u16], settings: &str) {
-        let is_leader = |status: String| status.lines().nth(1).is_some_and(|row| row.contains(" leader "));
+        let is_leader =
+            |status: String| status.lines().nth(1).is_some_and(|row| row.contains(" leader "));
         let mut servers = [1, 2, 3];
-        servers.sort_by_cached_key(|&server| self.zk("operator", server, "status").is_ok_and(is_leader));
+        servers.sort_by_cached_key(|&server| {
+            self.zk("operator", server, "status").is_ok_and(is_leader)
+        });
         for server in servers {
             self.stop(&[server]);
             self.configure(server, members, settings);
@@ -257,8 +305,12 @@ impl Operator {
     fn history_end(&mut self, server: u16) -> (u64, u64) {
         let report = self.shell.run(&format!("quorate verify z{server}"));
         let line = Regex::new(r"Current epoch (\d+), last zxid 0x(\w+)").expect("valid regex");
-        let (_, [epoch, zxid]) = line.captures(&report).expect("the report has the end of the history").extract();
-        (epoch.parse().expect("decimal epoch"), u64::from_str_radix(zxid, 16).expect("hexadecimal zxid"))
+        let (_, [epoch, zxid]) =
+            line.captures(&report).expect("the report has the end of the history").extract();
+        (
+            epoch.parse().expect("decimal epoch"),
+            u64::from_str_radix(zxid, 16).expect("hexadecimal zxid"),
+        )
     }
 
     /// Makes a change that the next restore must undo.
@@ -269,16 +321,23 @@ impl Operator {
     /// Checks that the servers have the original data, and that the first one enforces its ACLs.
     fn check(&self, servers: &[u16], after: &str) {
         for &server in servers {
-            let has_data = || self.zk("app", server, "get /greeting").is_ok_and(|data| data == "hello\n");
+            let has_data =
+                || self.zk("app", server, "get /greeting").is_ok_and(|data| data == "hello\n");
             wait(&format!("z{server} to have the data after {after}"), has_data);
         }
         for (user, command) in [("operator", "get /greeting"), ("app", "ls /")] {
             let denied = self.zk(user, servers[0], command);
-            assert!(denied.as_ref().is_err_and(|error| error.contains("permission denied")), "{user} after {after}: {denied:?}");
+            assert!(
+                denied.as_ref().is_err_and(|error| error.contains("permission denied")),
+                "{user} after {after}: {denied:?}"
+            );
         }
     }
 
     fn zk(&self, user: &str, server: u16, command: &str) -> Result<String, String> {
-        self.shell.try_run(&as_user(user, &format!("quorate zk {command} --servers 127.0.0.1:{}", 2081 + 100 * server)))
+        self.shell.try_run(&as_user(
+            user,
+            &format!("quorate zk {command} --servers 127.0.0.1:{}", 2081 + 100 * server),
+        ))
     }
 }

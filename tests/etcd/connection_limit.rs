@@ -27,8 +27,8 @@ async fn excess_clients_are_rejected_but_monitoring_works() {
     member.wait_healthy();
     let url = &member.client;
     let mut accepted = Vec::new();
-    // Status 14 (UNAVAILABLE) means that the connection limit is reached. The member may close an earlier connection later, which
-    // makes room again.
+    // Status 14 (UNAVAILABLE) means that the connection limit is reached. The member may close an
+    // earlier connection later, which makes room again.
     let mut rejections = 0;
     while rejections < 20 {
         if clients::call(url, RANGE, clients::range_all()).await.as_deref() == Some("14") {
@@ -46,16 +46,28 @@ async fn excess_clients_are_rejected_but_monitoring_works() {
     for path in ["/health", "/metrics", "/readyz"] {
         assert_eq!(raw::http_status(url, "GET", path, "", b""), "200", "{path}");
     }
-    assert_eq!(clients::call(url, "/grpc.health.v1.Health/Check", clients::framed(b"")).await.as_deref(), Some("0"));
+    assert_eq!(
+        clients::call(url, "/grpc.health.v1.Health/Check", clients::framed(b"")).await.as_deref(),
+        Some("0")
+    );
     for headers in ["", "connection: upgrade\r\nupgrade: websocket\r\n"] {
         assert_eq!(raw::http_status(url, "POST", "/v3/kv/range", headers, b""), "503", "{headers}");
     }
-    assert!(std::fs::read_dir(format!("/proc/{}/fd", process.id())).unwrap().count() < 220, "the reserve is in use");
-    assert!(crate::support::http_get(url, "/quorate/facts").unwrap().contains("\"is_at_connection_limit\":true"));
+    assert!(
+        std::fs::read_dir(format!("/proc/{}/fd", process.id())).unwrap().count() < 220,
+        "the reserve is in use"
+    );
+    assert!(
+        crate::support::http_get(url, "/quorate/facts")
+            .unwrap()
+            .contains("\"is_at_connection_limit\":true")
+    );
     let output = std::fs::read_to_string(&log).expect("read log");
     assert_eq!(output.matches("300 open files").count(), 1, "{output}");
 
-    let first = accepted[0].send_request(clients::request(RANGE, clients::full_body(clients::range_all()))).await;
+    let first = accepted[0]
+        .send_request(clients::request(RANGE, clients::full_body(clients::range_all())))
+        .await;
     assert_eq!(
         clients::code(first.expect("request succeeds")).await.as_deref(),
         Some("0"),

@@ -1,4 +1,5 @@
-//! Runbooks that treat `<data-dir>/member` as all of the data, and the data directories of earlier releases.
+//! Runbooks that treat `<data-dir>/member` as all of the data, and the data directories of earlier
+//! releases.
 
 use crate::support::{Cluster, Kind, Member, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
@@ -37,12 +38,16 @@ fn member_dir_holds_all_data() {
     let member = &mut cluster.members[0];
     shell(
         member,
-        "test -d m1/member/wal -a -d m1/member/snap; quorate put key saved; quorate snapshot save backup.db; quorate put key cold",
+        "test -d m1/member/wal -a -d m1/member/snap; quorate put key saved; quorate snapshot save \
+         backup.db; quorate put key cold",
     );
     for (runbook, value) in [
         ("cp -a m1/member copy; cp m1/member/snap/db db; rm -r m1/member", ""),
         ("rm -r m1; mkdir m1; cp -a copy m1/member", "cold"),
-        ("quorate snapshot restore backup.db --data-dir new; rm -r m1/member; mv new/member m1", "saved"),
+        (
+            "quorate snapshot restore backup.db --data-dir new; rm -r m1/member; mv new/member m1",
+            "saved",
+        ),
         ("rm -r m1/member; quorate snapshot restore db --skip-hash-check --data-dir m1", "cold"),
         ("rm -r m1/member/*; mkdir m1/member/wal m1/member/snap", ""),
         ("rm -r m1/member; quorate restore copy --data-dir m1", "cold"),
@@ -67,14 +72,22 @@ fn sole_member_on_a_copy_reuses_no_revision() {
     member.spawn();
     member.wait_healthy();
 
-    for runbook in ["rm -r m1; cp -a copy m1", "rm -r m1; tar -xf copy.tar", "rm m1/member/wal/*; cp -a copy/. m1"] {
+    for runbook in [
+        "rm -r m1; cp -a copy m1",
+        "rm -r m1; tar -xf copy.tar",
+        "rm m1/member/wal/*; cp -a copy/. m1",
+    ] {
         shell(member, "quorate put key lost");
         let seen = revision(member);
         offline(member, runbook);
 
         assert!(revision(member) > seen, "{runbook}");
         assert_eq!(shell(member, "quorate get key --print-value-only"), "saved", "{runbook}");
-        assert_eq!(shell(member, "quorate get key --rev 2 --print-value-only"), "saved", "{runbook}");
+        assert_eq!(
+            shell(member, "quorate get key --rev 2 --print-value-only"),
+            "saved",
+            "{runbook}"
+        );
         let lost = stderr_text(&try_shell(member, &format!("quorate get key --rev {seen}")));
         assert!(lost.contains("compacted"), "{runbook}: {lost}");
     }
@@ -105,7 +118,10 @@ fn a_partial_backup_does_not_start_as_an_empty_member() {
         ("mkdir m1/member; cp -a copy/snap m1/member", "but the rest is missing"),
         ("cp -a copy/* m1", "is a `member` directory"),
         ("cp -a copy m1/member; cp backup.db m1/member/snap/db", "was replaced with a snapshot"),
-        ("tar -xf \"$RELEASES/etcd-25df464.tar.gz\"; cp -a copy m1/member", "contains data of two members"),
+        (
+            "tar -xf \"$RELEASES/etcd-25df464.tar.gz\"; cp -a copy m1/member",
+            "contains data of two members",
+        ),
     ] {
         shell(member, &format!("rm -r m1; mkdir m1; {runbook}"));
         member.spawn();
@@ -118,23 +134,31 @@ fn a_partial_backup_does_not_start_as_an_empty_member() {
 #[test]
 fn old_data_dirs_are_migrated() {
     // A past rollback to 0.1.0 has left the old layout, with files of a later release.
-    let rollback = "rm -rf member/quorate.reserve && mv member/snap/db member/snap/keyspace.data && mv member/snap data \
-                    && mv member/wal log && mv member/* . && rmdir member";
+    let rollback = "rm -rf member/quorate.reserve && mv member/snap/db member/snap/keyspace.data && mv \
+         member/snap data && mv member/wal log && mv member/* . && rmdir member";
     let mut cluster = Cluster::start(&[Kind::Quorate]);
     let member = &mut cluster.members[0];
     let assert_complete = |member: &Member| {
-        let read = |arguments: &str| shell(member, &format!("quorate get {arguments} --print-value-only"));
-        assert_eq!(["key", "key --rev 2", "leased", "unflushed"].map(read), ["second", "first", "x", "y"]);
+        let read =
+            |arguments: &str| shell(member, &format!("quorate get {arguments} --print-value-only"));
+        assert_eq!(
+            ["key", "key --rev 2", "leased", "unflushed"].map(read),
+            ["second", "first", "x", "y"]
+        );
         assert!(shell(member, "quorate lease list").contains("found 1 leases"));
     };
     for release in ["25df464", "4d11ca59", "4d11ca59-wal-dir", "b7e96573"] {
-        let unpack = format!("rm -rf m1 wal old; tar --no-same-owner -xf \"$RELEASES/etcd-{release}.tar.gz\"");
+        let unpack = format!(
+            "rm -rf m1 wal old; tar --no-same-owner -xf \"$RELEASES/etcd-{release}.tar.gz\""
+        );
         let wal_dir = release.ends_with("wal-dir").then(|| member.data_dir().with_file_name("wal"));
         let copies = if wal_dir.is_some() { "old wal" } else { "old" };
         offline(member, &format!("{unpack}; mv m1 old; quorate restore {copies} --data-dir m1"));
         assert_complete(member);
         member.set_flag("--wal-dir", wal_dir.as_deref());
-        for script in [unpack, format!("cd m1; {rollback}; test -f data/keyspace.data -a -f quorate")] {
+        for script in
+            [unpack, format!("cd m1; {rollback}; test -f data/keyspace.data -a -f quorate")]
+        {
             offline(member, &script);
             assert_complete(member);
             assert_eq!(shell(member, "ls -A m1"), "member");
@@ -145,6 +169,9 @@ fn old_data_dirs_are_migrated() {
 #[test]
 fn leftover_force_new_cluster_is_ignored_on_upgrade() {
     let mut cluster = Cluster::start_with(&[Kind::Quorate], &["--force-new-cluster"], &[]);
-    offline(&mut cluster.members[0], "rm -r m1; tar --no-same-owner -xf \"$RELEASES/etcd-4d11ca59.tar.gz\"");
+    offline(
+        &mut cluster.members[0],
+        "rm -r m1; tar --no-same-owner -xf \"$RELEASES/etcd-4d11ca59.tar.gz\"",
+    );
     assert!(cluster.members[0].log_contains(&["--force-new-cluster is ignored"]));
 }

@@ -13,7 +13,9 @@ fn sigquit_dumps_state_and_member_keeps_running() {
     }
 
     let log = member.log_text();
-    for text in ["SIGQUIT: thread dump of process", "thread dump: ", ": leader, term ", "log: committed "] {
+    for text in
+        ["SIGQUIT: thread dump of process", "thread dump: ", ": leader, term ", "log: committed "]
+    {
         assert!(log.contains(text), "{text}: {log}");
     }
     member.wait_healthy();

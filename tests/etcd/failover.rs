@@ -1,5 +1,5 @@
-//! Leader failover as seen by clients of the surviving members. `quorate bench failover` measures the latency; these tests check
-//! only the mechanism, with margins wide enough for slow machines.
+//! Leader failover as seen by clients of the surviving members. `quorate bench failover` measures
+//! the latency; these tests check only the mechanism, with margins wide enough for slow machines.
 
 use crate::support::{Cluster, Kind, count, quorate_binary, signal};
 use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
@@ -43,7 +43,8 @@ fn hung_leader_is_replaced_after_lease_expires() {
 async fn put_forwarded_to_silent_leader_is_applied_once_by_its_successor() {
     let cluster = Cluster::start(&[Kind::Quorate; 3]);
     let leader = cluster.leader();
-    let follower = Channel::from_shared(cluster.members[(leader + 1) % 3].client.clone()).expect("valid URL");
+    let follower =
+        Channel::from_shared(cluster.members[(leader + 1) % 3].client.clone()).expect("valid URL");
     let mut client = KvClient::new(follower.connect().await.expect("connect"));
     let put = PutRequest { key: "key".into(), prev_kv: true, ..PutRequest::default() };
     signal(cluster.members[leader].pid(), Signal::STOP);
@@ -58,10 +59,14 @@ async fn put_forwarded_to_silent_leader_is_applied_once_by_its_successor() {
 async fn promotion_forwarded_to_silent_leader_is_answered_by_its_successor() {
     let cluster = Cluster::start(&[Kind::Quorate; 3]);
     let leader = cluster.leader();
-    let follower = Channel::from_shared(cluster.members[(leader + 1) % 3].client.clone()).expect("valid URL");
+    let follower =
+        Channel::from_shared(cluster.members[(leader + 1) % 3].client.clone()).expect("valid URL");
     let mut client = ClusterClient::new(follower.connect().await.expect("connect"));
     signal(cluster.members[leader].pid(), Signal::STOP);
     // Only a leader gives this answer. Waiting for the old one ends in a timeout.
-    let error = client.member_promote(MemberPromoteRequest { id: 1 }).await.expect_err("there is no such member");
+    let error = client
+        .member_promote(MemberPromoteRequest { id: 1 })
+        .await
+        .expect_err("there is no such member");
     assert_eq!(error.message(), "etcdserver: member not found");
 }

@@ -1,6 +1,9 @@
-//! Recovery from quorum loss with one surviving member: `quorate recover` and `--force-new-cluster`.
+//! Recovery from quorum loss with one surviving member: `quorate recover` and
+//! `--force-new-cluster`.
 
-use crate::support::{Addresses, Cluster, Kind, Member, free_ports, quorate_binary, signal, stderr_text, wait};
+use crate::support::{
+    Addresses, Cluster, Kind, Member, free_ports, quorate_binary, signal, stderr_text, wait,
+};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
@@ -13,7 +16,9 @@ fn quorate(args: &[&str]) -> Output {
 
 /// Runs a client command that must succeed, and returns its stdout.
 fn client(member: &Member, line: &str) -> String {
-    let output = quorate(&[&line.split(' ').collect::<Vec<_>>()[..], &["--endpoints", &member.client]].concat());
+    let output = quorate(
+        &[&line.split(' ').collect::<Vec<_>>()[..], &["--endpoints", &member.client]].concat(),
+    );
     assert!(output.status.success(), "{line}: {}", stderr_text(&output));
     String::from_utf8(output.stdout).expect("UTF-8 output")
 }
@@ -26,16 +31,24 @@ fn recover(member: &Member, extra_args: &[&str]) -> String {
 }
 
 fn member_names(member: &Member) -> Vec<String> {
-    let response: Value = serde_json::from_str(&client(member, "member list -w json")).expect("valid JSON");
-    let names =
-        response["members"].as_array().into_iter().flatten().map(|member| member["name"].as_str().unwrap_or("").to_owned());
+    let response: Value =
+        serde_json::from_str(&client(member, "member list -w json")).expect("valid JSON");
+    let names = response["members"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|member| member["name"].as_str().unwrap_or("").to_owned());
     names.collect()
 }
 
 /// The modification time and contents of everything under `path`.
 fn files(path: &Path) -> Vec<(PathBuf, SystemTime, Vec<u8>)> {
     let modified = path.metadata().and_then(|metadata| metadata.modified()).expect("read metadata");
-    let children = path.read_dir().into_iter().flatten().flat_map(|entry| files(&entry.expect("list directory").path()));
+    let children = path
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flat_map(|entry| files(&entry.expect("list directory").path()));
     children.chain([(path.to_owned(), modified, std::fs::read(path).unwrap_or_default())]).collect()
 }
 
@@ -45,7 +58,9 @@ fn single_survivor_recovers_from_quorum_loss() {
     client(&cluster.members[0], "put key value");
     // Wait until each member has applied the put locally.
     for member in &cluster.members {
-        wait("the put to be applied", || member.status().is_some_and(|status| status.revision == 2));
+        wait("the put to be applied", || {
+            member.status().is_some_and(|status| status.revision == 2)
+        });
     }
     let id = cluster.members[0].status().expect("member reports status").id;
     cluster.kill_all();
@@ -54,14 +69,26 @@ fn single_survivor_recovers_from_quorum_loss() {
     let empty_dir = tempfile::tempdir().expect("create temp dir");
     let dir = cluster.members[0].data_dir().display().to_string();
     for command in ["recover", "to-etcd"] {
-        let output = quorate(&[command, &dir, &format!("--wal-dir={}", empty_dir.path().display())]);
-        assert!(!output.status.success() && stderr_text(&output).contains("omit --wal-dir"), "{}", stderr_text(&output));
+        let output =
+            quorate(&[command, &dir, &format!("--wal-dir={}", empty_dir.path().display())]);
+        assert!(
+            !output.status.success() && stderr_text(&output).contains("omit --wal-dir"),
+            "{}",
+            stderr_text(&output)
+        );
         assert!(std::fs::read_dir(&empty_dir).expect("list directory").next().is_none());
     }
     let before = files(Path::new(&dir));
     let stdout = recover(&cluster.members[0], &[]);
     assert!(files(Path::new(&dir)) == before, "a preview modified the directory");
-    for expected in ["m1 is member", "m2 (", "m3 (", "Recovery loses any writes", "Nothing was changed", "--yes"] {
+    for expected in [
+        "m1 is member",
+        "m2 (",
+        "m3 (",
+        "Recovery loses any writes",
+        "Nothing was changed",
+        "--yes",
+    ] {
         assert!(stdout.contains(expected), "{stdout}");
     }
     let stdout = recover(&cluster.members[0], &["--yes"]);
@@ -71,13 +98,20 @@ fn single_survivor_recovers_from_quorum_loss() {
     cluster.members[0].wait_healthy();
     let first = &cluster.members[0];
     assert!(client(first, "get key").contains("value"));
-    assert_eq!((member_names(first), first.status().expect("member reports status").id), (vec!["m1".to_owned()], id));
-    assert!(first.status().expect("member reports status").revision > 1000, "the revisions of lost writes must be skipped");
+    assert_eq!(
+        (member_names(first), first.status().expect("member reports status").id),
+        (vec!["m1".to_owned()], id)
+    );
+    assert!(
+        first.status().expect("member reports status").revision > 1000,
+        "the revisions of lost writes must be skipped"
+    );
     assert!(client(first, "get key --rev 2").contains("value"));
     client(first, "put after x");
     let seen = first.status().expect("member reports status").revision;
 
-    // Recover m3 with the flag instead. A returning member of the old cluster must not affect either new cluster.
+    // Recover m3 with the flag instead. A returning member of the old cluster must not affect
+    // either new cluster.
     cluster.members[2].set_flag("--force-new-cluster", Some(Path::new("true")));
     cluster.members[0].kill();
     cluster.members[2].spawn();
@@ -88,7 +122,9 @@ fn single_survivor_recovers_from_quorum_loss() {
     assert_eq!(member_names(&cluster.members[2]), ["m3"]);
     assert!(client(&cluster.members[2], "get key").contains("value"));
     assert!(cluster.members[2].status().expect("member reports status").revision > seen);
-    wait("m2 to detect the history mismatch", || cluster.members[1].log_contains(&["has a different history of this cluster"]));
+    wait("m2 to detect the history mismatch", || {
+        cluster.members[1].log_contains(&["has a different history of this cluster"])
+    });
     assert!(client(&cluster.members[0], "get after").contains('x'));
     cluster.members[1].kill();
 
@@ -110,12 +146,21 @@ fn single_survivor_recovers_from_quorum_loss() {
 fn member_that_may_be_partitioned_sends_a_snapshot_only_on_request() {
     let mut cluster = Cluster::start_with(&[Kind::Quorate; 3], &["--election-timeout=500"], &[]);
     cluster.members[1..].iter().for_each(|member| signal(member.pid(), Signal::STOP));
-    wait("the quorum loss", || cluster.members[0].status().is_some_and(|status| status.leader == 0));
+    wait("the quorum loss", || {
+        cluster.members[0].status().is_some_and(|status| status.leader == 0)
+    });
 
     let file = cluster.members[0].data_dir().with_extension("db");
     let endpoint = cluster.members[0].client.clone();
     let save = |consistency| {
-        let output = quorate(&["snapshot", "save", file.to_str().expect("UTF-8 path"), "--endpoints", &endpoint, consistency]);
+        let output = quorate(&[
+            "snapshot",
+            "save",
+            file.to_str().expect("UTF-8 path"),
+            "--endpoints",
+            &endpoint,
+            consistency,
+        ]);
         (output.status.success(), stderr_text(&output))
     };
     let (is_saved, message) = save("--consistency=l");
@@ -128,11 +173,13 @@ fn member_that_may_be_partitioned_sends_a_snapshot_only_on_request() {
     wait("the survivor's snapshot", || save("--consistency=l").0);
 }
 
-/// The cluster was rebuilt under the same names. A host of the old cluster returns at another address, and dials its former peer.
+/// The cluster was rebuilt under the same names. A host of the old cluster returns at another
+/// address, and dials its former peer.
 #[test]
 fn host_of_an_abandoned_cluster_does_not_disconnect_its_successor() {
     let mut old = Cluster::start(&[Kind::Quorate; 2]);
-    let urls: Vec<String> = free_ports(2).iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
+    let urls: Vec<String> =
+        free_ports(2).iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
     // Give the move a higher log index than the new cluster reaches.
     for _ in 0..10 {
         client(&old.members[1], "put key old");
@@ -141,7 +188,8 @@ fn host_of_an_abandoned_cluster_does_not_disconnect_its_successor() {
     client(&old.members[1], &format!("member update {id:x} --peer-urls {}", urls[1]));
     client(&old.members[1], "put key moved");
     old.kill_all();
-    let addresses: Vec<_> = old.members.iter().map(|it| Addresses::plain(it.client.clone(), it.peer.clone())).collect();
+    let addresses: Vec<_> =
+        old.members.iter().map(|it| Addresses::plain(it.client.clone(), it.peer.clone())).collect();
     let mut new = Cluster::assemble(&[Kind::Quorate; 2], &addresses, &[], &[]);
     new.members.iter_mut().for_each(Member::spawn);
     new.wait_healthy();
@@ -152,7 +200,9 @@ fn host_of_an_abandoned_cluster_does_not_disconnect_its_successor() {
     old.members[1].set_flag("--listen-peer-urls", Some(Path::new(&urls[1])));
     old.members[1].spawn();
     for member in [&new.members[0], &old.members[1]] {
-        wait("the history mismatch", || member.log_contains(&["has a different history of this cluster"]));
+        wait("the history mismatch", || {
+            member.log_contains(&["has a different history of this cluster"])
+        });
     }
     client(&new.members[1], "put key value");
     assert_eq!(disconnections(), before, "{}", new.members[0].log_text());
@@ -170,7 +220,8 @@ fn recover_rejects_dir_without_member() {
     for path in [dir.path().to_owned(), dir.path().join("m1")] {
         let output = quorate(&["recover", path.to_str().expect("UTF-8 path")]);
         assert!(
-            !output.status.success() && stderr_text(&output).contains("contains no Quorate member data"),
+            !output.status.success()
+                && stderr_text(&output).contains("contains no Quorate member data"),
             "{}",
             stderr_text(&output)
         );

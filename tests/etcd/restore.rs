@@ -1,7 +1,10 @@
-//! `quorate restore` creates a new cluster from a snapshot or from the data directories of stopped members.
+//! `quorate restore` creates a new cluster from a snapshot or from the data directories of stopped
+//! members.
 
 use crate::support::watching::{WatchStream, connect};
-use crate::support::{Addresses, Cluster, Kind, Member, free_ports, quorate_binary, stderr_text, wait};
+use crate::support::{
+    Addresses, Cluster, Kind, Member, free_ports, quorate_binary, stderr_text, wait,
+};
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_wire::pb::etcdserverpb::{HashKvRequest, WatchResponse};
 use serde_json::Value;
@@ -11,8 +14,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 /// Member flags that `quorate restore` also accepts.
-const RESTORE_FLAGS: [&str; 5] =
-    ["--name=", "--data-dir=", "--initial-cluster=", "--initial-cluster-token=", "--initial-advertise-peer-urls="];
+const RESTORE_FLAGS: [&str; 5] = [
+    "--name=",
+    "--data-dir=",
+    "--initial-cluster=",
+    "--initial-cluster-token=",
+    "--initial-advertise-peer-urls=",
+];
 
 fn quorate(args: &[&str]) -> Output {
     Command::new(quorate_binary()).args(args).output().expect("run quorate")
@@ -20,7 +28,9 @@ fn quorate(args: &[&str]) -> Output {
 
 /// Runs a client command that must succeed, and returns its stdout.
 fn client(member: &Member, line: &str) -> String {
-    let output = quorate(&[&line.split(' ').collect::<Vec<_>>()[..], &["--endpoints", &member.client]].concat());
+    let output = quorate(
+        &[&line.split(' ').collect::<Vec<_>>()[..], &["--endpoints", &member.client]].concat(),
+    );
     assert!(output.status.success(), "{line}: {}", stderr_text(&output));
     String::from_utf8(output.stdout).expect("UTF-8 output")
 }
@@ -28,7 +38,12 @@ fn client(member: &Member, line: &str) -> String {
 fn restore(member: &Member, copies: &[PathBuf], extra_args: &[&str]) -> Output {
     let mut command = Command::new(quorate_binary());
     command.arg("restore").args(copies).args(extra_args);
-    command.args(member.flags().iter().filter(|flag| RESTORE_FLAGS.iter().any(|name| flag.starts_with(name))));
+    command.args(
+        member
+            .flags()
+            .iter()
+            .filter(|flag| RESTORE_FLAGS.iter().any(|name| flag.starts_with(name))),
+    );
     command.output().expect("run quorate")
 }
 
@@ -38,7 +53,8 @@ fn restore_target(count: usize) -> Cluster {
     let addresses: Vec<Addresses> = ports
         .chunks(2)
         .map(|ports| {
-            let [client, peer] = [ports[0], ports[1]].map(|port| format!("http://127.0.0.1:{port}"));
+            let [client, peer] =
+                [ports[0], ports[1]].map(|port| format!("http://127.0.0.1:{port}"));
             Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer }
         })
         .collect();
@@ -64,7 +80,8 @@ fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 /// Returns all key-value pairs with their metadata, and the revision.
 fn keyspace(member: &Member) -> (Value, Value) {
-    let response: Value = serde_json::from_str(&client(member, "get --from-key a -w json")).expect("valid JSON");
+    let response: Value =
+        serde_json::from_str(&client(member, "get --from-key a -w json")).expect("valid JSON");
     (response["kvs"].clone(), response["header"]["revision"].clone())
 }
 
@@ -76,33 +93,48 @@ fn revision_of((_, revision): &(Value, Value)) -> i64 {
 fn assert_continues_above(cluster: &Cluster, restored: &(Value, Value)) -> i64 {
     let state = keyspace(&cluster.members[0]);
     assert_eq!(state.0, restored.0);
-    assert!((revision_of(restored) + 1000..1 << 53).contains(&revision_of(&state)), "{state:?} after {restored:?}");
+    assert!(
+        (revision_of(restored) + 1000..1 << 53).contains(&revision_of(&state)),
+        "{state:?} after {restored:?}"
+    );
     cluster.members.iter().for_each(|member| assert_eq!(keyspace(member), state));
     revision_of(&state)
 }
 
 /// The first response to a watch of `key` from `revision`.
 fn watch_from(member: &Member, revision: i64) -> WatchResponse {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     runtime.block_on(async {
-        let mut watch = WatchStream::open(connect(member).await, false, ("key", "", revision)).await.expect("open watch stream");
+        let mut watch = WatchStream::open(connect(member).await, false, ("key", "", revision))
+            .await
+            .expect("open watch stream");
         watch.next().await.expect("receive watch response")
     })
 }
 
 fn hashes(cluster: &Cluster, revision: i64) -> Vec<u32> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     runtime.block_on(async {
         let mut hashes = Vec::new();
         for member in &cluster.members {
             let mut maintenance = MaintenanceClient::new(connect(member).await);
-            hashes.push(maintenance.hash_kv(HashKvRequest { revision }).await.expect("HashKV succeeds").into_inner().hash);
+            hashes.push(
+                maintenance
+                    .hash_kv(HashKvRequest { revision })
+                    .await
+                    .expect("HashKV succeeds")
+                    .into_inner()
+                    .hash,
+            );
         }
         hashes
     })
 }
 
-/// Starts a cluster whose history has overwrites, a deletion, a compaction and a lease. Also returns the lease id.
+/// Starts a cluster whose history has overwrites, a deletion, a compaction and a lease. Also
+/// returns the lease id.
 fn populated_cluster() -> (Cluster, String) {
     let cluster = Cluster::start(&[Kind::Quorate; 3]);
     let member = &cluster.members[0];
@@ -139,10 +171,16 @@ fn data_dirs_restore_to_independent_cluster() {
         let output = restore(member, &copies, &[]);
         assert!(output.status.success(), "{}", stderr_text(&output));
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(stdout.contains("(selected: most recent)") && stdout.contains("from the same copies"), "{stdout}");
+        assert!(
+            stdout.contains("(selected: most recent)") && stdout.contains("from the same copies"),
+            "{stdout}"
+        );
         assert!(!stdout.contains("Warning"), "{stdout}");
     }
-    assert!(copies.iter().map(|copy| contents(copy)).eq(before), "restore must not modify the copies");
+    assert!(
+        copies.iter().map(|copy| contents(copy)).eq(before),
+        "restore must not modify the copies"
+    );
 
     // Run both clusters side by side.
     old.respawn_all();
@@ -151,8 +189,13 @@ fn data_dirs_restore_to_independent_cluster() {
     assert_eq!(hashes(&new, revision_of(&last)), hashes(&old, 0));
     assert_eq!(old_hashes.len(), 3);
     assert!(client(&new.members[1], &format!("lease ttl {lease} --keys")).contains("leased"));
-    let [old_ids, new_ids] = [&old, &new]
-        .map(|cluster| cluster.members.iter().map(|m| m.status().expect("member reports status").id).collect::<Vec<_>>());
+    let [old_ids, new_ids] = [&old, &new].map(|cluster| {
+        cluster
+            .members
+            .iter()
+            .map(|m| m.status().expect("member reports status").id)
+            .collect::<Vec<_>>()
+    });
     assert!(old_ids.iter().all(|id| !new_ids.contains(id)), "{old_ids:x?} {new_ids:x?}");
     client(&new.members[0], "put only-here x");
     client(&new.members[0], &format!("lease revoke {lease}"));
@@ -171,7 +214,8 @@ fn mark_compacted_cancels_watch_ahead_of_backup() {
     old.kill_all();
     let copies = data_dirs(&old);
     let mut new = restore_target(1);
-    let output = restore(&new.members[0], &copies[..1], &["--bump-revision", "1000", "--mark-compacted"]);
+    let output =
+        restore(&new.members[0], &copies[..1], &["--bump-revision", "1000", "--mark-compacted"]);
     assert!(output.status.success(), "{}", stderr_text(&output));
     assert!(
         String::from_utf8_lossy(&output.stdout)
@@ -201,9 +245,12 @@ fn unrestored_member_cannot_join() {
     }
     new.members.iter_mut().for_each(Member::spawn);
     new.members[..2].iter().for_each(Member::wait_healthy);
-    // The unrestored member bootstraps a separate cluster from the same flags, and never reaches a quorum.
+    // The unrestored member bootstraps a separate cluster from the same flags, and never reaches a
+    // quorum.
     let unrestored = &new.members[2];
-    wait("the third member's election to fail", || unrestored.log_contains(&["the last election had no result"]));
+    wait("the third member's election to fail", || {
+        unrestored.log_contains(&["the last election had no result"])
+    });
     assert_eq!(unrestored.status().map(|status| (status.leader, status.revision)), Some((0, 1)));
     assert!(client(&new.members[1], "get key").contains('x'));
 }
@@ -221,8 +268,13 @@ fn copies_from_different_histories_are_rejected() {
     cluster.kill_all();
     let new = restore_target(1);
     let output = restore(&new.members[0], &[before.clone(), copies[0].clone()], &[]);
-    let message = format!("{} and {} have diverged histories", before.display(), copies[0].display());
-    assert!(output.status.code() == Some(1) && stderr_text(&output).contains(&message), "{}", stderr_text(&output));
+    let message =
+        format!("{} and {} have diverged histories", before.display(), copies[0].display());
+    assert!(
+        output.status.code() == Some(1) && stderr_text(&output).contains(&message),
+        "{}",
+        stderr_text(&output)
+    );
     assert!(!new.members[0].data_dir().exists(), "failed restore left a data directory");
 }
 
@@ -239,11 +291,20 @@ fn invalid_restore_inputs_are_reported() {
     };
     let assert_rejected = |copies: &[PathBuf], extra_args: &[&str], message: &str| {
         let output = restore(member, copies, extra_args);
-        assert_eq!(output.status.code(), Some(1), "{message}: {}", String::from_utf8_lossy(&output.stdout));
+        assert_eq!(
+            output.status.code(),
+            Some(1),
+            "{message}: {}",
+            String::from_utf8_lossy(&output.stdout)
+        );
         assert!(stderr_text(&output).contains(message), "{}", stderr_text(&output));
         assert!(!member.data_dir().exists(), "failed restore left a data directory");
     };
-    assert_rejected(&copies[..1], &[], "is in use by another process; stop the member before copying");
+    assert_rejected(
+        &copies[..1],
+        &[],
+        "is in use by another process; stop the member before copying",
+    );
     cluster.kill_all();
     assert_rejected(&[make_dir("go", "member/snap")], &[], "contains Go etcd data");
     assert_rejected(&[make_dir("empty", "")], &[], "contains no Quorate member data");
@@ -260,17 +321,41 @@ fn invalid_restore_inputs_are_reported() {
         fs::create_dir_all(to.parent().expect("path has a parent")).expect("create directory");
         fs::write(to, bytes).expect("write file");
     }
-    assert_rejected(&[copies[1].clone(), corrupt.clone()], &[], &corrupt.join("member/snap/db").display().to_string());
+    assert_rejected(
+        &[copies[1].clone(), corrupt.clone()],
+        &[],
+        &corrupt.join("member/snap/db").display().to_string(),
+    );
 
-    let mut other_cluster = Cluster::start_with(&[Kind::Quorate], &["--initial-cluster-token=another"], &[]);
+    let mut other_cluster =
+        Cluster::start_with(&[Kind::Quorate], &["--initial-cluster-token=another"], &[]);
     other_cluster.kill_all();
-    assert_rejected(&[copies[0].clone(), data_dirs(&other_cluster)[0].clone()], &[], "use copies from a single cluster");
+    assert_rejected(
+        &[copies[0].clone(), data_dirs(&other_cluster)[0].clone()],
+        &[],
+        "use copies from a single cluster",
+    );
 
     let non_empty = make_dir("taken", "something");
-    let args = ["restore", copies[0].to_str().expect("UTF-8 path"), "--data-dir", non_empty.to_str().expect("UTF-8 path")];
+    let args = [
+        "restore",
+        copies[0].to_str().expect("UTF-8 path"),
+        "--data-dir",
+        non_empty.to_str().expect("UTF-8 path"),
+    ];
     assert!(stderr_text(&quorate(&args)).contains("already exists and is not empty"));
-    let args = ["restore", copies[0].to_str().expect("UTF-8 path"), "--name", "m9", "--initial-cluster", "m1=http://127.0.0.1:1"];
-    assert!(stderr_text(&quorate(&args)).contains("--initial-cluster must include this member: it lists m1, but --name is m9"));
+    let args = [
+        "restore",
+        copies[0].to_str().expect("UTF-8 path"),
+        "--name",
+        "m9",
+        "--initial-cluster",
+        "m1=http://127.0.0.1:1",
+    ];
+    assert!(
+        stderr_text(&quorate(&args))
+            .contains("--initial-cluster must include this member: it lists m1, but --name is m9")
+    );
 }
 
 #[test]
@@ -280,23 +365,38 @@ fn snapshot_restores_to_new_cluster() {
     let old_hashes = hashes(&old, 0);
     let root = tempfile::tempdir().expect("create temp dir");
     let file = root.path().join("backup.db");
-    let args = ["snapshot", "save", file.to_str().expect("UTF-8 path"), "--endpoints", &old.members[1].client];
+    let args = [
+        "snapshot",
+        "save",
+        file.to_str().expect("UTF-8 path"),
+        "--endpoints",
+        &old.members[1].client,
+    ];
     assert!(quorate(&args).status.success());
-    assert_eq!(fs::read_dir(root.path()).expect("list directory").count(), 1, "snapshot save left temporary files");
+    assert_eq!(
+        fs::read_dir(root.path()).expect("list directory").count(),
+        1,
+        "snapshot save left temporary files"
+    );
 
     let mut new = restore_target(3);
     for member in &new.members {
         let output = restore(member, std::slice::from_ref(&file), &[]);
         assert!(output.status.success(), "{}", stderr_text(&output));
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(stdout.contains("from the same snapshot") && !stdout.contains("Warning"), "{stdout}");
+        assert!(
+            stdout.contains("from the same snapshot") && !stdout.contains("Warning"),
+            "{stdout}"
+        );
     }
     let unstarted = quorate(&["to-etcd", new.members[2].data_dir().to_str().expect("UTF-8 path")]);
     assert!(stderr_text(&unstarted).contains("have yet to agree"), "{}", stderr_text(&unstarted));
 
     // Releases that would ignore the skip refuse format 3.
     let marker = new.members[2].data_dir().join("member/quorate");
-    let has_format = |format: u32| fs::read_to_string(&marker).is_ok_and(|text| text.contains(&format!("format {format}\n")));
+    let has_format = |format: u32| {
+        fs::read_to_string(&marker).is_ok_and(|text| text.contains(&format!("format {format}\n")))
+    };
     assert!(has_format(3));
 
     // The last member starts after the others have served.
@@ -308,7 +408,9 @@ fn snapshot_restores_to_new_cluster() {
     assert_eq!(assert_continues_above(&new, &expected), first);
     wait("the directory to allow a rollback", || has_format(1));
     assert_eq!(hashes(&new, revision_of(&expected)), old_hashes);
-    assert!(client(&new.members[2], &format!("lease timetolive {lease} --keys")).contains("leased"));
+    assert!(
+        client(&new.members[2], &format!("lease timetolive {lease} --keys")).contains("leased")
+    );
 
     // A second attempt with the same snapshot continues above the first, also after a restart.
     client(&new.members[0], "put key lost");
@@ -334,7 +436,13 @@ fn invalid_snapshots_are_reported() {
     let root = tempfile::tempdir().expect("create temp dir");
     let file = |name: &str| root.path().join(name);
     let intact = file("intact");
-    let saved = quorate(&["snapshot", "save", intact.to_str().expect("UTF-8 path"), "--endpoints", &cluster.members[0].client]);
+    let saved = quorate(&[
+        "snapshot",
+        "save",
+        intact.to_str().expect("UTF-8 path"),
+        "--endpoints",
+        &cluster.members[0].client,
+    ]);
     assert!(saved.status.success(), "{}", stderr_text(&saved));
     let bytes = fs::read(&intact).expect("read snapshot");
     let new = restore_target(1);
@@ -342,21 +450,31 @@ fn invalid_snapshots_are_reported() {
         fs::write(file(name), bytes).expect("write snapshot");
         let output = restore(&new.members[0], &[file(name)], extra_args);
         assert_eq!(output.status.code(), Some(1), "{message}");
-        assert!(stderr_text(&output).contains(&format!("{} {message}", file(name).display())), "{}", stderr_text(&output));
+        assert!(
+            stderr_text(&output).contains(&format!("{} {message}", file(name).display())),
+            "{}",
+            stderr_text(&output)
+        );
         assert!(!new.members[0].data_dir().exists(), "failed restore left a data directory");
     };
     assert_rejected("truncated", &bytes[..bytes.len() - 5000], &[], "is truncated");
     assert_rejected("bare", &bytes[..bytes.len() - 32], &[], "has no snapshot checksum");
     assert_rejected("text", b"not a snapshot", &[], "is not a bbolt file");
     let mut changed = bytes.clone();
-    let offset = bytes.windows(4).rposition(|window| window == b"last").expect("snapshot contains the key");
+    let offset =
+        bytes.windows(4).rposition(|window| window == b"last").expect("snapshot contains the key");
     changed[offset] = b'L';
     assert_rejected("changed", &changed, &[], "is corrupt: checksum mismatch");
     // A snapshot cannot be combined with another snapshot or with a directory.
     let output = restore(&new.members[0], &[intact.clone(), file("changed")], &[]);
-    assert!(stderr_text(&output).contains("specify either a single snapshot file"), "{}", stderr_text(&output));
+    assert!(
+        stderr_text(&output).contains("specify either a single snapshot file"),
+        "{}",
+        stderr_text(&output)
+    );
 
-    let status = |name: &str| quorate(&["snapshot", "status", file(name).to_str().expect("UTF-8 path")]);
+    let status =
+        |name: &str| quorate(&["snapshot", "status", file(name).to_str().expect("UTF-8 path")]);
     assert!(status("intact").status.success());
     assert!(stderr_text(&status("truncated")).contains("is truncated"));
     assert!(stderr_text(&status("missing")).contains("could not read"));

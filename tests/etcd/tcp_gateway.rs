@@ -9,7 +9,13 @@ struct Gateway(Child);
 impl Gateway {
     fn start(port: u16, endpoints: &[&str]) -> Gateway {
         let mut command = Command::new(quorate_binary());
-        command.args(["etcd", "gateway", "start", "--retry-delay=1h", &format!("--listen-addr=127.0.0.1:{port}")]);
+        command.args([
+            "etcd",
+            "gateway",
+            "start",
+            "--retry-delay=1h",
+            &format!("--listen-addr=127.0.0.1:{port}"),
+        ]);
         command.args(endpoints.iter().map(|endpoint| format!("--endpoints={endpoint}")));
         Gateway(command.stderr(Stdio::piped()).spawn().expect("spawn gateway"))
     }
@@ -25,9 +31,12 @@ impl Drop for Gateway {
 fn gateway_skips_a_dead_endpoint_and_reaches_a_restarted_cluster() {
     let mut cluster = Cluster::start(&[Kind::Quorate]);
     let ports = free_ports(2);
-    let _gateway = Gateway::start(ports[0], &[&cluster.members[0].client, &format!("127.0.0.1:{}", ports[1])]);
-    let responds =
-        || http_get(&format!("http://127.0.0.1:{}", ports[0]), "/version").is_some_and(|text| text.contains("etcdserver"));
+    let _gateway =
+        Gateway::start(ports[0], &[&cluster.members[0].client, &format!("127.0.0.1:{}", ports[1])]);
+    let responds = || {
+        http_get(&format!("http://127.0.0.1:{}", ports[0]), "/version")
+            .is_some_and(|text| text.contains("etcdserver"))
+    };
     wait("the gateway to listen", responds);
     assert!((0..4).all(|_| responds()));
     cluster.kill_all();

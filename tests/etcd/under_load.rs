@@ -1,5 +1,6 @@
-//! Resource-intensive tests, which would destabilize each other's leaders if run concurrently. `cargo xtask test` selects
-//! them by this module name and runs them serially, after the other tests.
+//! Resource-intensive tests, which would destabilize each other's leaders if run concurrently.
+//! `cargo xtask test` selects them by this module name and runs them serially, after the other
+//! tests.
 
 pub mod chaos;
 pub mod hostile;

@@ -1,21 +1,40 @@
 //! `quorate status` judges the whole cluster through one endpoint.
 
-use crate::support::{Cluster, Kind, Member, http_get, peer, quorate_binary, signal, stderr_text, wait};
+use crate::support::{
+    Cluster, Kind, Member, http_get, peer, quorate_binary, signal, stderr_text, wait,
+};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::process::{Command, Output};
 
 fn quorate(member: &Member, arguments: &[&str]) -> Output {
-    Command::new(quorate_binary()).args(arguments).args(["--endpoints", &member.client]).output().expect("run quorate")
+    Command::new(quorate_binary())
+        .args(arguments)
+        .args(["--endpoints", &member.client])
+        .output()
+        .expect("run quorate")
 }
 
-/// Waits for a verdict with this tolerance and at least these problems: a slow machine can add others. Returns the exit code.
-fn wait_for_verdict(member: &Member, options: &[&str], tolerates: Option<u64>, kinds: &[&str]) -> Option<i32> {
+/// Waits for a verdict with this tolerance and at least these problems: a slow machine can add
+/// others. Returns the exit code.
+fn wait_for_verdict(
+    member: &Member,
+    options: &[&str],
+    tolerates: Option<u64>,
+    kinds: &[&str],
+) -> Option<i32> {
     let mut code = None;
     wait(&format!("{kinds:?} with a tolerance of {tolerates:?}"), || {
         let output = quorate(member, &[&["status", "--check", "-w", "json"], options].concat());
-        let verdict = &serde_json::from_slice::<Value>(&output.stdout).unwrap_or_default()[0]["Verdict"];
-        let has = |kind: &&str| verdict["problems"].as_array().into_iter().flatten().any(|problem| problem["kind"] == *kind);
+        let verdict =
+            &serde_json::from_slice::<Value>(&output.stdout).unwrap_or_default()[0]["Verdict"];
+        let has = |kind: &&str| {
+            verdict["problems"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .any(|problem| problem["kind"] == *kind)
+        };
         code = output.status.code();
         verdict["tolerates"].as_u64() == tolerates && kinds.iter().all(has)
     });
@@ -34,12 +53,20 @@ fn follower_reports_a_frozen_member_and_quorum_loss_despite_authentication() {
         assert!(output.status.success(), "{}", stderr_text(&output));
     }
     wait_for_verdict(&cluster.members[asked], &user, Some(1), &[]);
-    wait("a rejection", || quorate(&cluster.members[asked], &["status", "--check"]).status.code() == Some(3));
+    wait("a rejection", || {
+        quorate(&cluster.members[asked], &["status", "--check"]).status.code() == Some(3)
+    });
     signal(cluster.members[frozen].pid(), Signal::STOP);
-    assert_eq!(wait_for_verdict(&cluster.members[asked], &user, Some(0), &["member_down"]), Some(1));
+    assert_eq!(
+        wait_for_verdict(&cluster.members[asked], &user, Some(0), &["member_down"]),
+        Some(1)
+    );
     cluster.members[frozen].kill();
     cluster.members[leader].kill();
-    assert_eq!(wait_for_verdict(&cluster.members[asked], &user, None, &["member_down", "no_quorum"]), Some(2));
+    assert_eq!(
+        wait_for_verdict(&cluster.members[asked], &user, None, &["member_down", "no_quorum"]),
+        Some(2)
+    );
 }
 
 #[test]
@@ -53,7 +80,10 @@ fn alarm_is_visible_and_fails_only_the_check() {
     assert!(http_get(&member.client, "/quorate/status").unwrap().contains("NOSPACE"));
     for command in [&["status"][..], &["alarm", "list"], &["alarm", "disarm"]] {
         let output = quorate(member, command);
-        assert!(output.status.success() && String::from_utf8_lossy(&output.stdout).contains("NOSPACE"), "{output:?}");
+        assert!(
+            output.status.success() && String::from_utf8_lossy(&output.stdout).contains("NOSPACE"),
+            "{output:?}"
+        );
     }
     assert_eq!(wait_for_verdict(member, &[], Some(0), &["quota_low"]), Some(1));
 }
@@ -83,5 +113,9 @@ fn frozen_go_member_adds_no_tolerance() {
     signal(cluster.members[frozen].pid(), Signal::STOP);
     let output = quorate(&cluster.members[leader], &["status", "--check"]);
     cluster.members[frozen].kill();
-    assert!(!output.status.success() && !String::from_utf8_lossy(&output.stdout).contains("Tolerates 1"), "{output:?}");
+    assert!(
+        !output.status.success()
+            && !String::from_utf8_lossy(&output.stdout).contains("Tolerates 1"),
+        "{output:?}"
+    );
 }

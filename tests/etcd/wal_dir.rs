@@ -15,7 +15,8 @@ fn cluster(count: usize, environment: &[(&str, &str)]) -> (Cluster, TempDir) {
     let addresses: Vec<Addresses> = ports
         .chunks(2)
         .map(|ports| {
-            let [client, peer] = [ports[0], ports[1]].map(|port| format!("http://127.0.0.1:{port}"));
+            let [client, peer] =
+                [ports[0], ports[1]].map(|port| format!("http://127.0.0.1:{port}"));
             Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer }
         })
         .collect();
@@ -32,7 +33,9 @@ fn quorate(args: &[&str]) -> Output {
 }
 
 fn client(member: &Member, line: &str) -> String {
-    let output = quorate(&[&line.split(' ').collect::<Vec<_>>()[..], &["--endpoints", &member.client]].concat());
+    let output = quorate(
+        &[&line.split(' ').collect::<Vec<_>>()[..], &["--endpoints", &member.client]].concat(),
+    );
     assert!(output.status.success(), "{line}: {}", stderr_text(&output));
     String::from_utf8(output.stdout).expect("UTF-8 output")
 }
@@ -47,9 +50,16 @@ fn startup_error(member: &Member) -> String {
 
 /// Reads all files under `dir`.
 fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let paths = fs::read_dir(dir).expect("list directory").map(|entry| entry.expect("read directory entry").path());
-    let read =
-        |path: PathBuf| if path.is_dir() { contents(&path) } else { [(path.clone(), fs::read(path).expect("read file"))].into() };
+    let paths = fs::read_dir(dir)
+        .expect("list directory")
+        .map(|entry| entry.expect("read directory entry").path());
+    let read = |path: PathBuf| {
+        if path.is_dir() {
+            contents(&path)
+        } else {
+            [(path.clone(), fs::read(path).expect("read file"))].into()
+        }
+    };
     paths.flat_map(read).collect()
 }
 
@@ -66,7 +76,10 @@ fn copy(from: &Path, to: &Path) {
 }
 
 fn segment_count(dir: &Path) -> usize {
-    contents(dir).keys().filter(|path| path.extension().is_some_and(|extension| extension == "log")).count()
+    contents(dir)
+        .keys()
+        .filter(|path| path.extension().is_some_and(|extension| extension == "log"))
+        .count()
 }
 
 #[test]
@@ -75,11 +88,16 @@ fn member_requires_its_wal_dir() {
     let (mut cluster, wal_disk) = cluster(3, &[("QUORATE_TEST_DISK", "lossy")]);
     cluster.respawn_all();
     for round in 0..3 {
-        (0..5).for_each(|n| drop(client(&cluster.members[n % 3], &format!("put key-{round}-{n} {n}"))));
+        (0..5).for_each(|n| {
+            drop(client(&cluster.members[n % 3], &format!("put key-{round}-{n} {n}")))
+        });
         cluster.kill_all();
         for member in &cluster.members {
             assert_eq!(
-                (segment_count(&member.data_dir()), segment_count(&wal_disk.path().join(&member.name))),
+                (
+                    segment_count(&member.data_dir()),
+                    segment_count(&wal_disk.path().join(&member.name))
+                ),
                 (0, 1),
                 "{}",
                 member.name
@@ -87,7 +105,13 @@ fn member_requires_its_wal_dir() {
         }
         cluster.respawn_all();
     }
-    assert_eq!(client(&cluster.members[1], "get --from-key key --keys-only").lines().filter(|line| !line.is_empty()).count(), 15);
+    assert_eq!(
+        client(&cluster.members[1], "get --from-key key --keys-only")
+            .lines()
+            .filter(|line| !line.is_empty())
+            .count(),
+        15
+    );
 
     let first = &mut cluster.members[0];
     first.kill();
@@ -96,18 +120,27 @@ fn member_requires_its_wal_dir() {
     let before = (state(&data), state(&log));
     first.set_flag("--wal-dir", None);
     assert!(
-        startup_error(first).contains(&format!(", {0}: start it with --wal-dir={0}", log.display())),
+        startup_error(first)
+            .contains(&format!(", {0}: start it with --wal-dir={0}", log.display())),
         "{}",
         startup_error(first)
     );
     first.set_flag("--wal-dir", Some(&wal_disk.path().join("m2")));
-    assert!(startup_error(first).contains(&format!("was in {} at its last start", log.display())), "{}", startup_error(first));
+    assert!(
+        startup_error(first).contains(&format!("was in {} at its last start", log.display())),
+        "{}",
+        startup_error(first)
+    );
     // Simulate an unmounted WAL disk.
     first.set_flag("--wal-dir", Some(&log));
     let aside = wal_disk.path().join("aside");
     fs::rename(&log, &aside).expect("move WAL aside");
     fs::create_dir(&log).expect("create mount point");
-    assert!(startup_error(first).contains("contains no WAL. The WAL of"), "{}", startup_error(first));
+    assert!(
+        startup_error(first).contains("contains no WAL. The WAL of"),
+        "{}",
+        startup_error(first)
+    );
     fs::remove_dir(&log).expect("mount point is still empty");
     fs::rename(&aside, &log).expect("move WAL back");
     assert_eq!((state(&data), state(&log)), before, "failed starts must not modify data");
@@ -123,7 +156,8 @@ fn wal_and_data_dir_must_be_from_same_start() {
     let member = &mut cluster.members[0];
     let data = member.data_dir();
     let log = wal_disk.path().join("m1");
-    let [old_data, old_log, new_data, new_log] = ["old", "old-log", "new", "new-log"].map(|name| wal_disk.path().join(name));
+    let [old_data, old_log, new_data, new_log] =
+        ["old", "old-log", "new", "new-log"].map(|name| wal_disk.path().join(name));
     copy(&data, &old_data);
     copy(&log, &old_log);
     member.spawn();
@@ -131,20 +165,26 @@ fn wal_and_data_dir_must_be_from_same_start() {
     client(member, "put key new");
     member.kill();
 
-    // Simulate a disk that is not mounted after a reboot, exposing a stale WAL under the mount point.
+    // Simulate a disk that is not mounted after a reboot, exposing a stale WAL under the mount
+    // point.
     let before = (state(&data), state(&log));
     fs::rename(&log, &new_log).expect("move current WAL aside");
     fs::rename(&old_log, &log).expect("install stale WAL");
     let error = startup_error(member);
     assert!(
-        error.contains("from an earlier or later run") && error.contains("check that the correct disks are mounted"),
+        error.contains("from an earlier or later run")
+            && error.contains("check that the correct disks are mounted"),
         "{error}"
     );
     fs::rename(&log, &old_log).expect("move stale WAL aside");
     fs::rename(&new_log, &log).expect("move current WAL back");
     // Start a stale copy of the data directory with the current WAL.
     member.set_flag("--data-dir", Some(&old_data));
-    assert!(startup_error(member).contains("from an earlier or later run"), "{}", startup_error(member));
+    assert!(
+        startup_error(member).contains("from an earlier or later run"),
+        "{}",
+        startup_error(member)
+    );
     member.set_flag("--data-dir", Some(&data));
     assert_eq!((state(&data), state(&log)), before, "failed starts must not modify data");
     member.spawn();
@@ -152,7 +192,9 @@ fn wal_and_data_dir_must_be_from_same_start() {
     assert!(client(member, "get key").contains("new"));
     member.kill();
 
-    fs::rename(&data, &new_data).and_then(|()| fs::rename(&log, &new_log)).expect("move current directories aside");
+    fs::rename(&data, &new_data)
+        .and_then(|()| fs::rename(&log, &new_log))
+        .expect("move current directories aside");
     fs::rename(&old_data, &data).and_then(|()| fs::rename(&old_log, &log)).expect("install backup");
     member.spawn();
     member.wait_healthy();
@@ -192,7 +234,8 @@ fn wal_moves_to_wal_dir_and_cannot_be_shared() {
     second.set_flag("--wal-dir", Some(&wal_dir));
     let error = startup_error(second);
     assert!(
-        error.contains("contains the WAL of") && error.contains("each member needs its own, initially empty --wal-dir"),
+        error.contains("contains the WAL of")
+            && error.contains("each member needs its own, initially empty --wal-dir"),
         "{error}"
     );
     client(first, "put key later");
@@ -200,7 +243,11 @@ fn wal_moves_to_wal_dir_and_cannot_be_shared() {
     assert!(startup_error(second).contains("contains the WAL of"));
     second.set_flag("--wal-dir", None);
     second.set_flag("--data-dir", Some(&wal_dir));
-    assert!(startup_error(second).contains("found WAL directory data (quorate-log)"), "{}", startup_error(second));
+    assert!(
+        startup_error(second).contains("found WAL directory data (quorate-log)"),
+        "{}",
+        startup_error(second)
+    );
     first.spawn();
     first.wait_healthy();
     assert!(client(first, "get key").contains("later"));
@@ -234,35 +281,53 @@ fn restore_supports_separate_wal_dirs() {
         "--initial-advertise-peer-urls=",
     ];
     let member = &new.members[0];
-    let flags: Vec<&str> =
-        member.flags().iter().map(String::as_str).filter(|flag| names.iter().any(|name| flag.starts_with(name))).collect();
+    let flags: Vec<&str> = member
+        .flags()
+        .iter()
+        .map(String::as_str)
+        .filter(|flag| names.iter().any(|name| flag.starts_with(name)))
+        .collect();
     let [data_copy, log_copy] = [&data, &log].map(|path| path.to_str().expect("UTF-8 path"));
     let live = wal_disk.path().join("m1");
     for logs in [&[][..], &[live.to_str().expect("UTF-8 path")]] {
         let without = quorate(&[&["restore", data_copy], logs, &flags[..]].concat());
         assert!(
-            stderr_text(&without).contains("Also specify the WAL directory that was copied at the same time"),
+            stderr_text(&without)
+                .contains("Also specify the WAL directory that was copied at the same time"),
             "{}",
             stderr_text(&without)
         );
     }
     let elsewhere = format!("--data-dir={}", new_wal_disk.path().join("without-log").display());
-    let flags_elsewhere: Vec<&str> =
-        flags.iter().map(|&flag| if flag.starts_with("--data-dir=") { &elsewhere } else { flag }).collect();
+    let flags_elsewhere: Vec<&str> = flags
+        .iter()
+        .map(|&flag| if flag.starts_with("--data-dir=") { &elsewhere } else { flag })
+        .collect();
     let lost = quorate(&[&["restore", data_copy, "--without-logs"], &flags_elsewhere[..]].concat());
     assert!(lost.status.success(), "{}", stderr_text(&lost));
     let stdout = String::from_utf8_lossy(&lost.stdout);
-    for part in ["no WAL, data file ends with", "with 1 keys", "The most recent acknowledged writes may be missing"] {
+    for part in [
+        "no WAL, data file ends with",
+        "with 1 keys",
+        "The most recent acknowledged writes may be missing",
+    ] {
         assert!(stdout.contains(part), "{part}: {stdout}");
     }
     let alone = quorate(&[&["restore", log_copy], &flags[..]].concat());
-    assert!(stderr_text(&alone).contains("contains no Quorate member data"), "{}", stderr_text(&alone));
+    assert!(
+        stderr_text(&alone).contains("contains no Quorate member data"),
+        "{}",
+        stderr_text(&alone)
+    );
     let restored = quorate(&[&["restore", data_copy, log_copy], &flags[..]].concat());
     assert!(restored.status.success(), "{}", stderr_text(&restored));
     assert_eq!((contents(&data), contents(&log)), before, "restore must not modify the copies");
     let wal_dir = new_wal_disk.path().join("m1");
     let stdout = String::from_utf8_lossy(&restored.stdout);
-    assert!(stdout.contains(&format!("Start the member with --wal-dir={}", wal_dir.display())), "{stdout}");
+    assert!(
+        stdout.contains(&format!("Start the member with --wal-dir={}", wal_dir.display())),
+        "{stdout}"
+    );
     new.respawn_all();
     assert_eq!((segment_count(&new.members[0].data_dir()), segment_count(&wal_dir)), (0, 1));
     assert!(client(&new.members[0], "get key").contains("value"));

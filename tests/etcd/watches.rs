@@ -8,14 +8,18 @@ use tonic::Status;
 
 fn metric(member: &Member, name: &str) -> f64 {
     let text = http_get(&member.client, "/metrics").expect("fetch metrics");
-    let line =
-        text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).unwrap_or_else(|| panic!("no {name}:\n{text}"));
+    let line = text
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
+        .unwrap_or_else(|| panic!("no {name}:\n{text}"));
     line.trim().parse().expect("numeric sample")
 }
 
 fn rss_bytes(member: &Member) -> usize {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", member.pid())).expect("read process status");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("status has VmRSS");
+    let status = std::fs::read_to_string(format!("/proc/{}/status", member.pid()))
+        .expect("read process status");
+    let line =
+        status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("status has VmRSS");
     line.trim().trim_end_matches(" kB").trim().parse::<usize>().expect("numeric VmRSS") << 10
 }
 
@@ -23,16 +27,28 @@ fn rss_bytes(member: &Member) -> usize {
 async fn wait_for_metric(member: &Member, name: &str, value: f64) {
     let started = Instant::now();
     while metric(member, name) != value {
-        assert!(started.elapsed() < Duration::from_secs(60), "timed out waiting for {name} to be {value}");
+        assert!(
+            started.elapsed() < Duration::from_secs(60),
+            "timed out waiting for {name} to be {value}"
+        );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 /// Appends event revisions to `received` until `last` arrives.
-async fn receive_until(watch: &mut WatchStream, received: &mut Vec<i64>, last: i64) -> Result<(), Status> {
+async fn receive_until(
+    watch: &mut WatchStream,
+    received: &mut Vec<i64>,
+    last: i64,
+) -> Result<(), Status> {
     while received.last() != Some(&last) {
         let response = watch.next().await?;
-        received.extend(response.events.iter().map(|event| event.kv.as_ref().expect("event has a key-value pair").mod_revision));
+        received.extend(
+            response
+                .events
+                .iter()
+                .map(|event| event.kv.as_ref().expect("event has a key-value pair").mod_revision),
+        );
     }
     Ok(())
 }
@@ -48,20 +64,30 @@ async fn slow_watcher_lags_then_catches_up() {
     const PUTS: i64 = 500;
     let cluster = Cluster::start(&[Kind::Quorate]);
     let member = &cluster.members[0];
-    let mut slow = WatchStream::open(connect(member).await, false, ("a", "", 0)).await.expect("open watch stream");
-    let mut fast = WatchStream::open(connect(member).await, false, ("a", "", 0)).await.expect("open watch stream");
+    let mut slow = WatchStream::open(connect(member).await, false, ("a", "", 0))
+        .await
+        .expect("open watch stream");
+    let mut fast = WatchStream::open(connect(member).await, false, ("a", "", 0))
+        .await
+        .expect("open watch stream");
     let mut kv = KvClient::new(connect(member).await);
     let mut last = 0;
     for _ in 0..PUTS {
-        last = put(&mut kv, "a", vec![b'x'; 100_000]).await.expect("a slow watcher does not block puts");
+        last = put(&mut kv, "a", vec![b'x'; 100_000])
+            .await
+            .expect("a slow watcher does not block puts");
     }
     let all: Vec<i64> = (last - PUTS + 1..=last).collect();
     assert_eq!(revisions(&mut fast, last).await, all);
 
-    // The 50 MB written exceed the in-memory history. The member holds only the stream's buffer, plus 0.5 MB in HTTP/2.
+    // The 50 MB written exceed the in-memory history. The member holds only the stream's buffer,
+    // plus 0.5 MB in HTTP/2.
     assert_eq!(metric(member, "etcd_debugging_mvcc_slow_watcher_total"), 1.0);
     let pending = metric(member, "etcd_debugging_mvcc_pending_events_total");
-    assert!((1.0..=12.0).contains(&pending), "expected at most 1 MiB plus one response, got {pending} pending events");
+    assert!(
+        (1.0..=12.0).contains(&pending),
+        "expected at most 1 MiB plus one response, got {pending} pending events"
+    );
 
     assert_eq!(revisions(&mut slow, last).await, all);
     wait_for_metric(member, "etcd_debugging_mvcc_slow_watcher_total", 0.0).await;
@@ -77,7 +103,11 @@ async fn ten_thousand_idle_watchers_are_cheap() {
     let channel = connect(member).await;
     let mut streams = Vec::new();
     for _ in 0..STREAMS {
-        streams.push(WatchStream::open(channel.clone(), false, ("first", "", 0)).await.expect("open watch stream"));
+        streams.push(
+            WatchStream::open(channel.clone(), false, ("first", "", 0))
+                .await
+                .expect("open watch stream"),
+        );
     }
     let before = rss_bytes(member);
     for (number, watch) in streams.iter_mut().enumerate() {
@@ -100,7 +130,8 @@ async fn ten_thousand_idle_watchers_are_cheap() {
 
     // The matching watcher is still notified.
     let mut kv = KvClient::new(connect(member).await);
-    let revision = put(&mut kv, "/registry/things/2/1234", b"x".to_vec()).await.expect("put succeeds");
+    let revision =
+        put(&mut kv, "/registry/things/2/1234", b"x".to_vec()).await.expect("put succeeds");
     assert_eq!(revisions(&mut streams[2], revision).await, [revision]);
     drop(streams);
     wait_for_metric(member, "etcd_debugging_mvcc_watcher_total", 0.0).await;
@@ -113,8 +144,9 @@ async fn watch_resumed_after_leader_crash_misses_nothing() {
     let leader = cluster.leader();
     let others: Vec<usize> = (0..3).filter(|&index| index != leader).collect();
     let mut writer = KvClient::new(connect(&cluster.members[others[0]]).await);
-    let mut watch =
-        WatchStream::open(connect(&cluster.members[leader]).await, true, ("k", "l", 0)).await.expect("open watch stream");
+    let mut watch = WatchStream::open(connect(&cluster.members[leader]).await, true, ("k", "l", 0))
+        .await
+        .expect("open watch stream");
 
     let mut last = 0;
     let mut received: Vec<i64> = Vec::new();
@@ -132,11 +164,13 @@ async fn watch_resumed_after_leader_crash_misses_nothing() {
         }
     }
     // The stream to the killed leader fails. Resume on another member from the next revision.
-    let error = receive_until(&mut watch, &mut received, last).await.expect_err("leader was killed");
+    let error =
+        receive_until(&mut watch, &mut received, last).await.expect_err("leader was killed");
     eprintln!("received {} revisions before the stream failed: {error}", received.len());
     let next = received.last().map_or(2, |revision| revision + 1);
-    watch =
-        WatchStream::open(connect(&cluster.members[others[1]]).await, true, ("k", "l", next)).await.expect("open watch stream");
+    watch = WatchStream::open(connect(&cluster.members[others[1]]).await, true, ("k", "l", next))
+        .await
+        .expect("open watch stream");
     receive_until(&mut watch, &mut received, last).await.expect("stream stays open");
     let all: Vec<i64> = (2..=last).collect();
     assert_eq!(received, all, "expected each revision once, in order");

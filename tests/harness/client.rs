@@ -1,4 +1,5 @@
-//! A blocking client for either product. After a failure or a timeout, it reconnects to its next address.
+//! A blocking client for either product. After a failure or a timeout, it reconnects to its next
+//! address.
 
 mod channels;
 mod etcd;

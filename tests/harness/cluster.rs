@@ -34,7 +34,8 @@ pub use nodes::{NodeDisk, Nodes};
 pub use spec::{Disk, Network, Product, SAMPLE_TIMEOUTS, Spec};
 pub use volume::FileSystem;
 
-/// Time for all members to serve. On a busy machine, three JVMs with TLS can need more than a minute.
+/// Time for all members to serve. On a busy machine, three JVMs with TLS can need more than a
+/// minute.
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Members are numbered from 0. Methods panic if the cluster stays unresponsive.
@@ -70,7 +71,11 @@ impl Cluster {
     /// Enables authentication in a secure etcd cluster. The first member must be serving.
     pub fn finish_setup(&self) {
         if self.certificates.is_some() && self.product == Product::Etcd {
-            for command in [&format!("user add root:{ROOT_PASSWORD}"), "user grant-role root root", "auth enable"] {
+            for command in [
+                &format!("user add root:{ROOT_PASSWORD}"),
+                "user grant-role root root",
+                "auth enable",
+            ] {
                 self.run(0, command);
             }
         }
@@ -102,7 +107,8 @@ impl Cluster {
             damage: Vec::new(),
         };
         (0..spec.size).for_each(|member| cluster.equip(spec, member));
-        cluster.archive = spec.archive.map(Archive::start).inspect(|archive| cluster.back_up_to(archive));
+        cluster.archive =
+            spec.archive.map(Archive::start).inspect(|archive| cluster.back_up_to(archive));
         cluster
     }
 
@@ -141,7 +147,10 @@ impl Cluster {
     }
 
     pub fn running(&self) -> Vec<usize> {
-        self.all().into_iter().filter(|&member| self.members.process(member).pid().is_some()).collect()
+        self.all()
+            .into_iter()
+            .filter(|&member| self.members.process(member).pid().is_some())
+            .collect()
     }
 
     /// The member's name in the output of `quorate status` and `quorate why`.
@@ -151,10 +160,15 @@ impl Cluster {
 
     /// Starts those of `members` that are not running.
     pub fn spawn(&mut self, members: &[usize]) {
-        for member in self.all_but(&self.running()).into_iter().filter(|member| members.contains(member)) {
+        for member in
+            self.all_but(&self.running()).into_iter().filter(|member| members.contains(member))
+        {
             self.members.spawn(member);
             if let Some(proxy) = &self.proxy {
-                proxy.set_pid(member, self.members.process(member).pid().expect("the member has started"));
+                proxy.set_pid(
+                    member,
+                    self.members.process(member).pid().expect("the member has started"),
+                );
             }
         }
     }
@@ -175,7 +189,9 @@ impl Cluster {
     }
 
     pub fn wait_for_exit(&mut self, members: &[usize]) {
-        wait("the members to exit", || members.iter().all(|&member| self.members.has_exited(member)));
+        wait("the members to exit", || {
+            members.iter().all(|&member| self.members.has_exited(member))
+        });
     }
 
     /// Kills the members at once.
@@ -194,9 +210,15 @@ impl Cluster {
     pub fn wait_until_serving(&self) -> usize {
         for member in self.running() {
             wait_with_timeout(&format!("{} to serve", self.name(member)), START_TIMEOUT, || {
-                let stat =
-                    std::fs::read_to_string(format!("/proc/{}/stat", self.members.process(member).pid().expect("running")));
-                assert!(!stat.is_ok_and(|stat| stat.contains(") Z ")), "{} has exited", self.name(member));
+                let stat = std::fs::read_to_string(format!(
+                    "/proc/{}/stat",
+                    self.members.process(member).pid().expect("running")
+                ));
+                assert!(
+                    !stat.is_ok_and(|stat| stat.contains(") Z ")),
+                    "{} has exited",
+                    self.name(member)
+                );
                 self.members.serves(member)
             });
         }
@@ -207,7 +229,8 @@ impl Cluster {
     pub fn leader(&self) -> usize {
         let mut leaders = Vec::new();
         wait("one leader", || {
-            leaders = self.running().into_iter().filter(|&member| self.members.leads(member)).collect();
+            leaders =
+                self.running().into_iter().filter(|&member| self.members.leads(member)).collect();
             leaders.len() == 1
         });
         leaders[0]
@@ -218,12 +241,16 @@ impl Cluster {
         Client::new(self, vec![self.addresses[member].clone()], timeout)
     }
 
-    /// Runs Quorate's client for the product against `members`. The words of `arguments` are separated by spaces.
+    /// Runs Quorate's client for the product against `members`. The words of `arguments` are
+    /// separated by spaces.
     pub fn try_run(&self, members: &[usize], arguments: &str) -> Output {
-        let addresses: Vec<String> = members.iter().map(|&member| self.members.address(member)).collect();
+        let addresses: Vec<String> =
+            members.iter().map(|&member| self.members.address(member)).collect();
         let line = match self.product {
             Product::Etcd => format!("{arguments} --endpoints {}", addresses.join(",")),
-            Product::ZooKeeper => format!("zk --servers={} --digest=super:super {arguments}", addresses.join(",")),
+            Product::ZooKeeper => {
+                format!("zk --servers={} --digest=super:super {arguments}", addresses.join(","))
+            }
         };
         Command::new(quorate_binary()).args(line.split(' ')).output().expect("run quorate")
     }
@@ -238,10 +265,12 @@ impl Cluster {
         if self.product == Product::Etcd {
             wait("a compaction", || {
                 let response: Value =
-                    serde_json::from_slice(&self.try_run(&[member], "get none -w json").stdout).unwrap_or_default();
+                    serde_json::from_slice(&self.try_run(&[member], "get none -w json").stdout)
+                        .unwrap_or_default();
                 let Some(revision) = response["header"]["revision"].as_i64() else { return false };
                 let revision = self.compactions.begin(revision);
-                let output = self.try_run(&[member], &format!("compact --physical --timeout=60 {revision}"));
+                let output =
+                    self.try_run(&[member], &format!("compact --physical --timeout=60 {revision}"));
                 output.status.success() || stderr_text(&output).contains("compacted")
             });
         }
@@ -260,8 +289,13 @@ impl Cluster {
     pub fn log_tails(&self, members: &[usize], count: usize) -> String {
         let tail = |&member: &usize| {
             let log = self.log(member);
-            let lines: Vec<&str> = log.lines().filter(|line| !line.contains("slow request")).collect();
-            format!("\nlog of {}:\n{}", self.name(member), lines[lines.len().saturating_sub(count)..].join("\n"))
+            let lines: Vec<&str> =
+                log.lines().filter(|line| !line.contains("slow request")).collect();
+            format!(
+                "\nlog of {}:\n{}",
+                self.name(member),
+                lines[lines.len().saturating_sub(count)..].join("\n")
+            )
         };
         members.iter().map(tail).collect()
     }
@@ -270,9 +304,17 @@ impl Cluster {
 impl Drop for Cluster {
     /// Volumes and cgroups can be removed only when no process uses them.
     fn drop(&mut self) {
-        let was_delay_ineffective = !std::thread::panicking() && Shim::was_delay_ineffective(&self.shims);
+        let was_delay_ineffective =
+            !std::thread::panicking() && Shim::was_delay_ineffective(&self.shims);
         self.members.kill_all();
-        assert!(!was_delay_ineffective, "the test has slowed down or stalled a disk, but no sync was delayed");
-        assert!(self.exits.is_empty() || std::thread::panicking(), "the members {:?} exited by themselves", self.exits);
+        assert!(
+            !was_delay_ineffective,
+            "the test has slowed down or stalled a disk, but no sync was delayed"
+        );
+        assert!(
+            self.exits.is_empty() || std::thread::panicking(),
+            "the members {:?} exited by themselves",
+            self.exits
+        );
     }
 }

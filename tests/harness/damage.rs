@@ -28,31 +28,41 @@ pub fn inflict(member: usize, dir: &Path, eligible: Files, rng: &mut Rng) -> Dam
         let files = files(dir);
         let path = &files[rng.below(files.len() as u64) as usize];
         let file_name = path.file_name().expect("file has a name").to_string_lossy().into_owned();
-        if eligible == Files::Data && !file_name.split('.').any(|part| ["db", "log", "wal", "snapshot"].contains(&part)) {
+        if eligible == Files::Data
+            && !file_name.split('.').any(|part| ["db", "log", "wal", "snapshot"].contains(&part))
+        {
             continue;
         }
         // A running member may have removed the file.
         let Ok(mut file) = File::options().read(true).write(true).open(path) else { continue };
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).expect("read file");
-        let blocks: Vec<_> = bytes.chunks(BLOCK).enumerate().filter(|(_, block)| **block != [0; BLOCK][..block.len()]).collect();
+        let blocks: Vec<_> = bytes
+            .chunks(BLOCK)
+            .enumerate()
+            .filter(|(_, block)| **block != [0; BLOCK][..block.len()])
+            .collect();
         if blocks.is_empty() {
             continue;
         }
-        let [(number, block), (_, other)] = [(); 2].map(|()| blocks[rng.below(blocks.len() as u64) as usize]);
+        let [(number, block), (_, other)] =
+            [(); 2].map(|()| blocks[rng.below(blocks.len() as u64) as usize]);
         let (kind, offset, replacement) = match rng.below(4) {
             0 => {
                 let offset = rng.below(block.len() as u64) as usize;
                 ("flipped bit", offset, vec![block[offset] ^ (1 << rng.below(8))])
             }
             1 => ("zeros", 0, vec![0; block.len()]),
-            2 if other != block => ("misplaced block", 0, other[..other.len().min(block.len())].to_vec()),
+            2 if other != block => {
+                ("misplaced block", 0, other[..other.len().min(block.len())].to_vec())
+            }
             _ => ("random bytes", 0, block.iter().map(|_| rng.next_u64() as u8).collect()),
         };
         let offset = number * BLOCK + offset;
         file.write_all_at(&replacement, offset as u64).expect("damage file");
         let last = blocks[blocks.len() - 1].0;
-        let description = format!("{kind} in {file_name} at byte {offset} (block {number} of 0..={last})");
+        let description =
+            format!("{kind} in {file_name} at byte {offset} (block {number} of 0..={last})");
         return Damage { member, file_name, description };
     }
 }
@@ -60,7 +70,8 @@ pub fn inflict(member: usize, dir: &Path, eligible: Files, rng: &mut Rng) -> Dam
 /// All files below `dir`, sorted.
 pub fn files(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut paths: Vec<_> = entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect();
+    let mut paths: Vec<_> =
+        entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect();
     paths.sort();
     paths
 }

@@ -20,7 +20,8 @@ impl Executor {
         let run = move || {
             let _ = runtime.block_on(stopped);
         };
-        let thread = std::thread::Builder::new().name(name.to_owned()).spawn(run).expect("spawn thread");
+        let thread =
+            std::thread::Builder::new().name(name.to_owned()).spawn(run).expect("spawn thread");
         Executor { handle, stop: Some(stop), thread: Some(thread) }
     }
 

@@ -45,7 +45,8 @@ pub enum Fault {
     Delay(u64),
     /// This percentage of the packets among the members is lost.
     PacketLoss(u8),
-    /// Connections to the member's replication port lose all packets. Those that it opened keep working.
+    /// Connections to the member's replication port lose all packets. Those that it opened keep
+    /// working.
     DroppedPeerPort,
     DroppedClientPort,
     /// The member sends 2 MB/s.
@@ -80,7 +81,8 @@ impl Fault {
     }
 
     pub fn inject(self, cluster: &mut Cluster, members: &[usize]) -> Injected {
-        let mut repairs: Vec<Repair> = members.iter().map(|&member| self.begin(cluster, member, members)).collect();
+        let mut repairs: Vec<Repair> =
+            members.iter().map(|&member| self.begin(cluster, member, members)).collect();
 
         // All members have their signals before the first wait, so that they fail at once.
         if matches!(self, Fault::Kill | Fault::Restart | Fault::DeadHost | Fault::PowerCut) {
@@ -98,7 +100,10 @@ impl Fault {
         let nothing: Repair = Box::new(|_| {});
         match self {
             Fault::Kill | Fault::Restart => {
-                cluster.signal(&[member], if self == Fault::Kill { Signal::KILL } else { Signal::TERM });
+                cluster.signal(
+                    &[member],
+                    if self == Fault::Kill { Signal::KILL } else { Signal::TERM },
+                );
                 nothing
             }
             Fault::Pause => {
@@ -111,13 +116,16 @@ impl Fault {
                 repair
             }
             Fault::PowerCut => {
-                // A member that outlived its disk would acknowledge writes that only seem to be synced.
+                // A member that outlived its disk would acknowledge writes that only seem to be
+                // synced.
                 cluster.signal(&[member], Signal::KILL);
                 cluster.volumes[member].cut_power();
                 nothing
             }
 
-            Fault::SlowDisk(milliseconds) if cluster.shims.is_empty() => trace_syncs(cluster, member, milliseconds),
+            Fault::SlowDisk(milliseconds) if cluster.shims.is_empty() => {
+                trace_syncs(cluster, member, milliseconds)
+            }
             Fault::SlowDisk(milliseconds) => delay_syncs(cluster, member, milliseconds.into()),
             Fault::HungDisk => delay_syncs(cluster, member, i64::MAX),
             Fault::FullDisk if cluster.volumes.is_empty() => {
@@ -129,8 +137,14 @@ impl Fault {
                 Box::new(move |cluster| cluster.volumes[member].free())
             }
             Fault::Corruption(files, seed) => {
-                let mut damage = damage::inflict(member, &cluster.members.dir(member), files, &mut Rng::new(seed));
-                damage.description += if cluster.running().contains(&member) { ", running" } else { ", stopped" };
+                let mut damage = damage::inflict(
+                    member,
+                    &cluster.members.dir(member),
+                    files,
+                    &mut Rng::new(seed),
+                );
+                damage.description +=
+                    if cluster.running().contains(&member) { ", running" } else { ", stopped" };
                 cluster.damage.push(damage);
                 nothing
             }
@@ -139,15 +153,25 @@ impl Fault {
                 Box::new(move |cluster| cluster.shims[member].set_clock_offset(0))
             }
 
-            Fault::Drop(cut) if cluster.proxy.is_none() => links::drop_packets(cluster, member, cut),
+            Fault::Drop(cut) if cluster.proxy.is_none() => {
+                links::drop_packets(cluster, member, cut)
+            }
             Fault::Drop(cut) => links::set_flow(cluster, member, cut, Flow::Lost),
             Fault::Hold(cut) => links::set_flow(cluster, member, cut, Flow::Held),
             Fault::Close(cut) => links::set_flow(cluster, member, cut, Flow::Closed),
-            Fault::Delay(milliseconds) => links::delay(cluster, member, Duration::from_millis(milliseconds)),
+            Fault::Delay(milliseconds) => {
+                links::delay(cluster, member, Duration::from_millis(milliseconds))
+            }
             Fault::PacketLoss(percent) => links::lose_packets(member, members, percent),
-            Fault::DroppedPeerPort => links::drop_ports("forward", member, cluster.product.select("2380", "2888")),
-            Fault::DroppedClientPort => links::drop_ports("output", member, cluster.product.select("2379, 2479", "2181")),
-            Fault::SlowLink => links::limit_sending(cluster.members.host(member), "rate 16mbit burst 64k"),
+            Fault::DroppedPeerPort => {
+                links::drop_ports("forward", member, cluster.product.select("2380", "2888"))
+            }
+            Fault::DroppedClientPort => {
+                links::drop_ports("output", member, cluster.product.select("2379, 2479", "2181"))
+            }
+            Fault::SlowLink => {
+                links::limit_sending(cluster.members.host(member), "rate 16mbit burst 64k")
+            }
             Fault::Lag => links::limit_receiving(member, "rate 1mbit burst 10k"),
 
             Fault::CertificateRotation | Fault::ArchiveOutage if member != members[0] => nothing,
@@ -157,7 +181,9 @@ impl Fault {
             }
             Fault::ArchiveOutage => {
                 cluster.archive.as_mut().expect("the cluster has a backup").set_reachable(false);
-                Box::new(|cluster| cluster.archive.as_mut().expect("the cluster has a backup").set_reachable(true))
+                Box::new(|cluster| {
+                    cluster.archive.as_mut().expect("the cluster has a backup").set_reachable(true)
+                })
             }
         }
     }
@@ -178,7 +204,10 @@ fn trace_syncs(cluster: &Cluster, member: usize, milliseconds: u32) -> Repair {
     let mut strace = Command::new("strace");
     strace.args(["--follow-forks", "--output=/dev/null", "--trace=fsync,fdatasync"]);
     strace.arg(format!("--inject=fsync,fdatasync:delay_exit={milliseconds}ms"));
-    strace.arg(format!("--attach={}", cluster.members.process(member).pid().expect("the member is running")));
+    strace.arg(format!(
+        "--attach={}",
+        cluster.members.process(member).pid().expect("the member is running")
+    ));
     let mut tracer = Process::spawn(&mut strace);
     wait("strace to attach", || tracer.stderr().contains("attached"));
 

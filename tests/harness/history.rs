@@ -1,4 +1,5 @@
-//! The record of one round's clients, and the checks of the guarantees. Times are microseconds of one monotonic clock.
+//! The record of one round's clients, and the checks of the guarantees. Times are microseconds of
+//! one monotonic clock.
 
 pub mod keyspace;
 pub mod register;
@@ -60,7 +61,8 @@ impl History {
         self.violations.push(Finding { outcome, subject: evidence });
     }
 
-    /// Checks the guarantees. `acknowledged` has the keys of earlier rounds; it gains the new ones and loses the lost ones.
+    /// Checks the guarantees. `acknowledged` has the keys of earlier rounds; it gains the new ones
+    /// and loses the lost ones.
     pub fn check(&self, acknowledged: &mut BTreeSet<String>, report: &mut Report) {
         let writes = || self.operations.iter().filter(|operation| operation.is_write);
         report.writes += writes().count();
@@ -73,32 +75,45 @@ impl History {
                 acknowledged.remove(&key);
             }
         }
-        order_violations(&self.operations).into_iter().for_each(|evidence| report.add(Outcome::OrderViolation, evidence));
-        self.violations.iter().for_each(|finding| report.add(finding.outcome, finding.subject.clone()));
+        order_violations(&self.operations)
+            .into_iter()
+            .for_each(|evidence| report.add(Outcome::OrderViolation, evidence));
+        self.violations
+            .iter()
+            .for_each(|finding| report.add(finding.outcome, finding.subject.clone()));
         for (index, hold) in self.holds.iter().enumerate() {
-            if let Some(other) =
-                self.holds[..index].iter().find(|it| it.lock == hold.lock && it.start < hold.end && hold.start < it.end)
+            if let Some(other) = self.holds[..index]
+                .iter()
+                .find(|it| it.lock == hold.lock && it.start < hold.end && hold.start < it.end)
             {
                 report.add(Outcome::TwoLockHolders, format!("{hold:?} and {other:?}"));
             }
         }
         let mut previous = BTreeMap::new();
-        let stalls = writes().filter_map(|write| Some(write.end - previous.insert(write.client, write.end)?));
-        report.stall_ms = report.stall_ms.max(stalls.max().filter(|_| !self.is_impatient).unwrap_or(0) / 1_000);
+        let stalls = writes()
+            .filter_map(|write| Some(write.end - previous.insert(write.client, write.end)?));
+        report.stall_ms =
+            report.stall_ms.max(stalls.max().filter(|_| !self.is_impatient).unwrap_or(0) / 1_000);
     }
 }
 
 /// An operation that starts after another has ended must not precede it in the order of versions.
 fn order_violations(operations: &[Operation]) -> Vec<String> {
     let mut by_version: Vec<&Operation> = operations.iter().collect();
-    // A write precedes the reads of its version. Of two writes with one version, the earlier comes last, so that it is a violation.
-    by_version.sort_by_key(|it| (it.version, !it.is_write, if it.is_write { u64::MAX - it.end } else { it.end }));
+    // A write precedes the reads of its version. Of two writes with one version, the earlier comes
+    // last, so that it is a violation.
+    by_version.sort_by_key(|it| {
+        (it.version, !it.is_write, if it.is_write { u64::MAX - it.end } else { it.end })
+    });
 
     let describe = |(operation, earlier): (&&Operation, &&Operation)| {
         let kind = if operation.is_write { "write" } else { "read" };
         format!("stale {kind}: {operation:?} after {earlier:?}")
     };
-    real_time_violations(by_version.chunks(1), |operation| (operation.start, operation.end)).into_iter().map(describe).collect()
+    real_time_violations(by_version.chunks(1), |operation| (operation.start, operation.end))
+        .into_iter()
+        .map(describe)
+        .collect()
 }
 
 mod tests {
@@ -116,15 +131,22 @@ mod tests {
 
     #[test]
     fn every_member_must_have_the_writes_of_earlier_rounds() {
-        let history = History { stored: vec![["a".to_owned()].into(), BTreeSet::new()], ..History::default() };
+        let history = History {
+            stored: vec![["a".to_owned()].into(), BTreeSet::new()],
+            ..History::default()
+        };
         assert_eq!(outcomes(&history, &[]), []);
         assert_eq!(outcomes(&history, &["a"]), [Outcome::LostWrite]);
     }
 
     #[test]
     fn versions_must_follow_real_time() {
-        let after_write =
-            |next| outcomes(&History { operations: vec![operation(true, 0, 2, 7), next], ..History::default() }, &[]);
+        let after_write = |next| {
+            outcomes(
+                &History { operations: vec![operation(true, 0, 2, 7), next], ..History::default() },
+                &[],
+            )
+        };
         assert_eq!(after_write(operation(false, 3, 4, 7)), []);
         assert_eq!(after_write(operation(false, 1, 4, 6)), []);
         assert_eq!(after_write(operation(false, 3, 4, 6)), [Outcome::OrderViolation]);
@@ -134,7 +156,9 @@ mod tests {
     #[test]
     fn holds_of_one_lock_must_not_overlap() {
         let hold = |lock: &str, start, end| Hold { lock: lock.to_owned(), start, end };
-        let beside = |other| outcomes(&History { holds: vec![hold("a", 0, 5), other], ..History::default() }, &[]);
+        let beside = |other| {
+            outcomes(&History { holds: vec![hold("a", 0, 5), other], ..History::default() }, &[])
+        };
         assert_eq!(beside(hold("a", 5, 9)), []);
         assert_eq!(beside(hold("b", 4, 9)), []);
         assert_eq!(beside(hold("a", 4, 9)), [Outcome::TwoLockHolders]);

@@ -68,7 +68,9 @@ impl Ledger {
     }
 
     pub fn acknowledged(&self) -> Vec<Acknowledged> {
-        let acknowledged = |write: &Write| Some(Acknowledged { version: write.version?, start: write.start, end: write.end? });
+        let acknowledged = |write: &Write| {
+            Some(Acknowledged { version: write.version?, start: write.start, end: write.end? })
+        };
         self.0.lock().unwrap().values().flatten().filter_map(acknowledged).collect()
     }
 
@@ -85,10 +87,13 @@ impl Ledger {
     /// Checks that each key is in a state that it had at one of `versions`.
     pub fn check(&self, contents: &Contents, versions: RangeInclusive<u64>) -> Result<(), Finding> {
         let keys = self.0.lock().unwrap();
-        for key in keys.keys().chain(contents.keys().filter(|key| key.starts_with(PREFIX) && !keys.contains_key(*key))) {
+        for key in keys.keys().chain(
+            contents.keys().filter(|key| key.starts_with(PREFIX) && !keys.contains_key(*key)),
+        ) {
             let writes = keys.get(key).map_or(&[][..], Vec::as_slice);
-            check_key(key, writes, contents.get(key), &versions)
-                .map_err(|(outcome, problem)| Finding { outcome, subject: format!("{key:?} {problem}") })?;
+            check_key(key, writes, contents.get(key), &versions).map_err(
+                |(outcome, problem)| Finding { outcome, subject: format!("{key:?} {problem}") },
+            )?;
         }
         Ok(())
     }
@@ -100,28 +105,41 @@ fn check_key(
     found: Option<&(Vec<u8>, usize)>,
     versions: &RangeInclusive<u64>,
 ) -> Result<(), (Outcome, String)> {
-    let is_required = |write: &Write| write.version.is_some_and(|version| version <= *versions.start());
+    let is_required =
+        |write: &Write| write.version.is_some_and(|version| version <= *versions.start());
     let is_later = |write: &Write| write.version.is_some_and(|version| version > *versions.end());
     let last = writes.iter().rposition(is_required);
-    let may_be_last = |index: usize| !is_later(&writes[index]) && (writes[index].version.is_none() || Some(index) >= last);
-    let lost =
-        || Err((Outcome::LostWrite, format!("lacks a write up to version {:?}", last.and_then(|last| writes[last].version))));
+    let may_be_last = |index: usize| {
+        !is_later(&writes[index]) && (writes[index].version.is_none() || Some(index) >= last)
+    };
+    let lost = || {
+        Err((
+            Outcome::LostWrite,
+            format!("lacks a write up to version {:?}", last.and_then(|last| writes[last].version)),
+        ))
+    };
 
     let mut deletions = (0..writes.len()).filter(|&index| writes[index].bytes.is_none());
     let Some((found, count)) = found else {
         return if last.is_none() || deletions.any(may_be_last) { Ok(()) } else { lost() };
     };
 
-    let has_value = |&index: &usize| writes[index].bytes.is_some_and(|bytes| value(key, index, bytes) == *found);
+    let has_value = |&index: &usize| {
+        writes[index].bytes.is_some_and(|bytes| value(key, index, bytes) == *found)
+    };
     let Some(index) = (0..writes.len()).rev().find(has_value) else {
         return Err((Outcome::WrongValue, "has a value that was never written".to_owned()));
     };
     if is_later(&writes[index]) || *count > writes.len() {
-        return Err((Outcome::WrongValue, format!("has a later or a duplicate write: number {index}, and {count} in total")));
+        return Err((
+            Outcome::WrongValue,
+            format!("has a later or a duplicate write: number {index}, and {count} in total"),
+        ));
     }
 
     // A deletion resets the count.
-    let has_gap = deletions.next().is_none() && *count < writes.iter().filter(|write| is_required(write)).count();
+    let has_gap = deletions.next().is_none()
+        && *count < writes.iter().filter(|write| is_required(write)).count();
     if may_be_last(index) && !has_gap { Ok(()) } else { lost() }
 }
 
@@ -135,10 +153,15 @@ fn check_accepts_only_possible_states() {
     use Outcome::{LostWrite, WrongValue};
     let ledger = Ledger::default();
     let write = |bytes, version: Option<u64>| {
-        ledger.write(PREFIX, bytes, |_| Ok(Ack { version: version.ok_or(Failure::Unknown)?, term: 1 }))
+        ledger.write(PREFIX, bytes, |_| {
+            Ok(Ack { version: version.ok_or(Failure::Unknown)?, term: 1 })
+        })
     };
     let check = |found: Option<(usize, usize)>, versions| {
-        let contents = found.map(|(index, count)| (PREFIX.to_owned(), (value(PREFIX, index, 9), count))).into_iter().collect();
+        let contents = found
+            .map(|(index, count)| (PREFIX.to_owned(), (value(PREFIX, index, 9), count)))
+            .into_iter()
+            .collect();
         ledger.check(&contents, versions).err().map(|finding| finding.outcome)
     };
     assert_eq!(check(Some((0, 1)), 0..=9), Some(WrongValue), "an unknown key");

@@ -22,8 +22,13 @@ impl Process {
     pub fn spawn(command: &mut Command) -> Process {
         let [stdout, stderr] = [(); 2].map(|()| NamedTempFile::new().expect("create output file"));
         let reopen = |file: &NamedTempFile| file.reopen().expect("open output file");
-        let child = command.stdin(Stdio::piped()).stdout(reopen(&stdout)).stderr(reopen(&stderr)).spawn();
-        Process { child: child.unwrap_or_else(|error| panic!("failed to spawn {command:?}: {error}")), stdout, stderr }
+        let child =
+            command.stdin(Stdio::piped()).stdout(reopen(&stdout)).stderr(reopen(&stderr)).spawn();
+        Process {
+            child: child.unwrap_or_else(|error| panic!("failed to spawn {command:?}: {error}")),
+            stdout,
+            stderr,
+        }
     }
 
     /// Writes a line to standard input, unless the process has exited.
@@ -89,7 +94,11 @@ impl Program {
                     return response.to_owned();
                 }
             }
-            assert!(!self.process.has_exited() && start.elapsed() < COMMAND_TIMEOUT, "clients failed: {}", self.process.stderr());
+            assert!(
+                !self.process.has_exited() && start.elapsed() < COMMAND_TIMEOUT,
+                "clients failed: {}",
+                self.process.stderr()
+            );
             thread::sleep(Duration::from_millis(100));
         }
     }

@@ -5,8 +5,8 @@
 //!   client ──▶ advertised client address (proxy) ──▶ real client listener
 //! ```
 //!
-//! Faults apply per direction, as in a real network. Blocking 1 → 2 also blocks data that 1 sends on connections opened by 2, and
-//! does not affect 2 → 1.
+//! Faults apply per direction, as in a real network. Blocking 1 → 2 also blocks data that 1 sends
+//! on connections opened by 2, and does not affect 2 → 1.
 
 mod sockets;
 
@@ -34,7 +34,8 @@ pub enum Flow {
     Slow(Duration),
     /// Holds data until the link reopens, like TCP retransmission after a short partition.
     Held,
-    /// Like `Held`. In addition, connection attempts to a member whose peer links are all lost hang, as if packets were dropped.
+    /// Like `Held`. In addition, connection attempts to a member whose peer links are all lost
+    /// hang, as if packets were dropped.
     Lost,
     /// Closes existing connections, and new ones immediately.
     Closed,
@@ -106,7 +107,10 @@ async fn accept(route: Route, flows: watch::Receiver<Flows>, pids: Arc<[AtomicU3
     let listener = TcpListener::from_std(route.listener).expect("register listener");
     let is_lost = |flows: &Flows| {
         let mut others = (0..MEMBERS).filter(|&other| other != route.member);
-        route.is_peer && others.all(|other| [flows[other][route.member], flows[route.member][other]].contains(&Flow::Lost))
+        route.is_peer
+            && others.all(|other| {
+                [flows[other][route.member], flows[route.member][other]].contains(&Flow::Lost)
+            })
     };
     let mut changes = flows.clone();
     loop {
@@ -121,7 +125,11 @@ async fn accept(route: Route, flows: watch::Receiver<Flows>, pids: Arc<[AtomicU3
             }
         };
         let Ok((downstream, from)) = accepted else { continue };
-        let dialer = if route.is_peer { sockets::owner(from.port(), proxy_port, &pids[..]) } else { Some(CLIENTS) };
+        let dialer = if route.is_peer {
+            sockets::owner(from.port(), proxy_port, &pids[..])
+        } else {
+            Some(CLIENTS)
+        };
         // The dialing process has already exited.
         let Some(dialer) = dialer else { continue };
         tokio::spawn(forward(downstream, dialer, route.member, route.port, flows.clone()));
@@ -146,8 +154,16 @@ async fn ignore_connections(listener: &TcpListener, repair: impl Future<Output =
 }
 
 /// Forwards both directions until either end closes the connection or the link is closed.
-async fn forward(downstream: TcpStream, dialer: usize, member: usize, port: u16, flows: watch::Receiver<Flows>) {
-    let is_closed = |flows: &Flows| flows[dialer][member] == Flow::Closed || flows[member][dialer] == Flow::Closed;
+async fn forward(
+    downstream: TcpStream,
+    dialer: usize,
+    member: usize,
+    port: u16,
+    flows: watch::Receiver<Flows>,
+) {
+    let is_closed = |flows: &Flows| {
+        flows[dialer][member] == Flow::Closed || flows[member][dialer] == Flow::Closed
+    };
     if is_closed(&flows.borrow()) {
         return;
     }

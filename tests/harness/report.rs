@@ -5,7 +5,8 @@ use std::fmt;
 
 /// The place of a client whose only member has the fault.
 pub const FAULTY_MEMBER: &str = "a faulty member";
-/// The place of a client whose only member, in the mixed cluster, is an original with a fault. Quorate cannot help that client.
+/// The place of a client whose only member, in the mixed cluster, is an original with a fault.
+/// Quorate cannot help that client.
 pub const FAULTY_ORIGINAL: &str = "a faulty original";
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -25,7 +26,8 @@ pub enum Outcome {
     EndedWatch,
     /// A client or the cluster made no progress for at least a minute after the repair.
     NoRecovery,
-    /// A client that reaches all members could not write for a minute, although a majority was healthy.
+    /// A client that reaches all members could not write for a minute, although a majority was
+    /// healthy.
     Outage,
     MemberExit,
     StaleCertificate,
@@ -61,7 +63,8 @@ impl Outcome {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Finding {
     pub outcome: Outcome,
-    /// For harm, the kind of client and its place, in the same words on every cluster. For a broken guarantee, the evidence.
+    /// For harm, the kind of client and its place, in the same words on every cluster. For a broken
+    /// guarantee, the evidence.
     pub subject: String,
 }
 
@@ -95,14 +98,20 @@ impl Report {
     }
 
     pub fn encode(&self) -> String {
-        let findings = self.findings.iter().map(|(it, count)| (format!("{:?}", it.outcome), &it.subject, count));
-        serde_json::to_string(&(self.writes, self.stall_ms, findings.collect::<Vec<_>>())).expect("encode report")
+        let findings = self
+            .findings
+            .iter()
+            .map(|(it, count)| (format!("{:?}", it.outcome), &it.subject, count));
+        serde_json::to_string(&(self.writes, self.stall_ms, findings.collect::<Vec<_>>()))
+            .expect("encode report")
     }
 
     pub fn decode(text: &str) -> Report {
-        let (writes, stall_ms, findings): (_, _, Vec<(String, _, _)>) = serde_json::from_str(text).expect("decode report");
-        let findings =
-            findings.into_iter().map(|(name, subject, count)| (Finding { outcome: Outcome::parse(&name), subject }, count));
+        let (writes, stall_ms, findings): (_, _, Vec<(String, _, _)>) =
+            serde_json::from_str(text).expect("decode report");
+        let findings = findings.into_iter().map(|(name, subject, count)| {
+            (Finding { outcome: Outcome::parse(&name), subject }, count)
+        });
         Report { writes, stall_ms, findings: findings.collect(), client_log: String::new() }
     }
 }
@@ -116,6 +125,8 @@ impl fmt::Display for Finding {
 impl fmt::Display for Report {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} writes, stall {:.1} s", self.writes, self.stall_ms as f64 / 1e3)?;
-        self.findings.iter().try_for_each(|(finding, count)| write!(formatter, "; {count} × {finding}"))
+        self.findings
+            .iter()
+            .try_for_each(|(finding, count)| write!(formatter, "; {count} × {finding}"))
     }
 }

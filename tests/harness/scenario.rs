@@ -13,7 +13,8 @@ use std::time::Duration;
 pub struct Scenario {
     pub workloads: Vec<Box<dyn Workload>>,
     pub cluster: Cluster,
-    /// Whether faults that spare a majority last until the clients are served. Otherwise they end on time.
+    /// Whether faults that spare a majority last until the clients are served. Otherwise they end
+    /// on time.
     pub awaits_service: bool,
     checkers: Vec<Checker>,
     rounds: usize,
@@ -80,8 +81,19 @@ impl Round {
 }
 
 impl Scenario {
-    pub fn new(cluster: Cluster, workloads: Vec<Box<dyn Workload>>, checkers: &[Checker]) -> Scenario {
-        Scenario { workloads, cluster, awaits_service: true, checkers: checkers.to_vec(), rounds: 0, created: BTreeSet::new() }
+    pub fn new(
+        cluster: Cluster,
+        workloads: Vec<Box<dyn Workload>>,
+        checkers: &[Checker],
+    ) -> Scenario {
+        Scenario {
+            workloads,
+            cluster,
+            awaits_service: true,
+            checkers: checkers.to_vec(),
+            rounds: 0,
+            created: BTreeSet::new(),
+        }
     }
 
     pub fn run(&mut self, round: Round) -> Report {
@@ -98,7 +110,8 @@ impl Scenario {
         let first = round.fault.inject(&mut self.cluster, &members(round.target));
         self.workloads.iter_mut().for_each(|workload| workload.on_fault());
         sleep(third);
-        let second = round.second.map(|(fault, target)| fault.inject(&mut self.cluster, &members(target)));
+        let second =
+            round.second.map(|(fault, target)| fault.inject(&mut self.cluster, &members(target)));
         sleep(2 * third);
         if self.awaits_service && round.spares_majority() {
             self.workloads.iter_mut().for_each(|workload| workload.expect_service());
@@ -117,7 +130,9 @@ impl Scenario {
 
     fn start_clients(&mut self, surge: Surge, focus: usize) {
         self.rounds += 1;
-        self.workloads.iter_mut().for_each(|workload| workload.start(&self.cluster, self.rounds, surge, focus));
+        self.workloads
+            .iter_mut()
+            .for_each(|workload| workload.start(&self.cluster, self.rounds, surge, focus));
     }
 
     fn check(&mut self, faulty: &[usize]) -> Report {
@@ -133,13 +148,16 @@ impl Scenario {
 
         let is_mixed = cluster.originals.len() < cluster.all().len();
         let mut report = Report::default();
-        for history in self.workloads.iter_mut().map(|workload| workload.finish()).chain([servers]) {
+        for history in self.workloads.iter_mut().map(|workload| workload.finish()).chain([servers])
+        {
             history.check(&mut self.created, &mut report);
             for Harm { outcome, client, member } in history.harms {
                 let place = match member {
                     None => "any member",
                     Some(member) if !faulty.contains(&member) => "a healthy member",
-                    Some(member) if is_mixed && cluster.originals.contains(&member) => FAULTY_ORIGINAL,
+                    Some(member) if is_mixed && cluster.originals.contains(&member) => {
+                        FAULTY_ORIGINAL
+                    }
                     Some(_) => FAULTY_MEMBER,
                 };
                 report.add(outcome, format!("{client} at {place}"));

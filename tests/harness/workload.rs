@@ -14,7 +14,8 @@ use locks::Locks;
 use transactions::{Intensity, Transactions};
 
 pub trait Workload {
-    /// Connects the clients of a round, and waits until they hold their locks and watches. `focus` is a faulty member.
+    /// Connects the clients of a round, and waits until they hold their locks and watches. `focus`
+    /// is a faulty member.
     fn start(&mut self, cluster: &Cluster, round: usize, surge: Surge, focus: usize);
     /// The round's first fault has begun.
     fn on_fault(&mut self) {}
@@ -32,10 +33,13 @@ pub fn libraries(cluster: &Cluster) -> Box<dyn Workload> {
     }
 }
 
-/// Light workloads that check etcd's linearizability, watches, leases, locks and elections. ZooKeeper has none.
+/// Light workloads that check etcd's linearizability, watches, leases, locks and elections.
+/// ZooKeeper has none.
 pub fn guarantees(product: Product) -> Vec<Box<dyn Workload>> {
     match product {
-        Product::Etcd => vec![Box::new(Transactions::new(Intensity::LIGHT)), Box::new(Locks::default())],
+        Product::Etcd => {
+            vec![Box::new(Transactions::new(Intensity::LIGHT)), Box::new(Locks::default())]
+        }
         Product::ZooKeeper => Vec::new(),
     }
 }

@@ -1,5 +1,6 @@
-//! Continuous backup of a mixed cluster under load, leader kills and an outage of the archive. Twenty random points must restore to
-//! exactly what the clients have recorded, and the original server must start from one of them.
+//! Continuous backup of a mixed cluster under load, leader kills and an outage of the archive.
+//! Twenty random points must restore to exactly what the clients have recorded, and the original
+//! server must start from one of them.
 //!
 //! | module | subject |
 //! |---|---|
@@ -16,7 +17,10 @@ mod points;
 mod timelines;
 
 use crate::harness::checkers::backup;
-use crate::harness::{ArchiveKind, Cluster, Fault, Keys, Load, Product, Route, Spec, Writer, Writers, for_both_products};
+use crate::harness::{
+    ArchiveKind, Cluster, Fault, Keys, Load, Product, Route, Spec, Writer, Writers,
+    for_both_products,
+};
 use crate::support::wait;
 use consensus::Rng;
 use serde_json::Value;
@@ -51,8 +55,15 @@ fn directory_restores_any_point(product: Product) {
 
         let mut paths = vec![archive_dir(&cluster)];
         while let Some(path) = paths.pop() {
-            assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o077, 0, "{}", path.display());
-            paths.extend(fs::read_dir(&path).into_iter().flatten().map(|entry| entry.unwrap().path()));
+            assert_eq!(
+                fs::metadata(&path).unwrap().permissions().mode() & 0o077,
+                0,
+                "{}",
+                path.display()
+            );
+            paths.extend(
+                fs::read_dir(&path).into_iter().flatten().map(|entry| entry.unwrap().path()),
+            );
         }
     });
 }
@@ -63,7 +74,8 @@ fn s3_restores_any_point(product: Product) {
 
 fn restores_any_point(cluster: &mut Cluster) {
     let load = Load { route: Route::Roaming, ..Load::LIGHT };
-    let noise = Writers::start(cluster, &[0, 0, 1, 1], Load { keys: Keys::Shared("/noise"), ..load });
+    let noise =
+        Writers::start(cluster, &[0, 0, 1, 1], Load { keys: Keys::Shared("/noise"), ..load });
     wait("the first base snapshot", || backup::query(cluster, "list")["ranges"][0].is_object());
     let mut writer = Writer::new(cluster, 0, load);
     write_through_faults(cluster, &mut writer);
@@ -94,9 +106,18 @@ fn restores_any_point(cluster: &mut Cluster) {
         backup::point(cluster, version, number == 0).unwrap();
     }
     let before_last_write = cluster.ledger.last_version() - 1;
-    backup::restore(cluster, &format!("--to-time {time}"), version_at_time..=before_last_write, false).unwrap();
+    backup::restore(
+        cluster,
+        &format!("--to-time {time}"),
+        version_at_time..=before_last_write,
+        false,
+    )
+    .unwrap();
     let outside = backup::read(cluster, "--to-time 2020-01-01T00:00:00Z", false).unwrap_err();
-    assert!(outside.subject.contains("outside the archive. The nearest restorable point is"), "{outside}");
+    assert!(
+        outside.subject.contains("outside the archive. The nearest restorable point is"),
+        "{outside}"
+    );
 }
 
 fn write_through_faults(cluster: &mut Cluster, writer: &mut Writer) {

@@ -34,16 +34,25 @@ fn restores_only_missing_data_unless_told_to_overwrite(product: Product) {
     single(product).run(|cluster| {
         let point = recovers_through(&cluster, 0);
 
-        assert!(failure(&cluster, &format!("/typo {point}")).contains("the archive has nothing under \"/typo\""));
+        assert!(
+            failure(&cluster, &format!("/typo {point}"))
+                .contains("the archive has nothing under \"/typo\"")
+        );
         let other_option = product.select("--digest a:b", "--dial-timeout 1");
-        assert!(failure(&cluster, &format!("/app {point} {other_option}")).contains("does not apply"));
+        assert!(
+            failure(&cluster, &format!("/app {point} {other_option}")).contains("does not apply")
+        );
         // The replay would reject this time.
-        assert!(failure(&cluster, "/app --to-time 2020-01-01T00:00:00Z --timeout soon").contains("--timeout"));
+        assert!(
+            failure(&cluster, "/app --to-time 2020-01-01T00:00:00Z --timeout soon")
+                .contains("--timeout")
+        );
     });
 }
 
 fn recovers_through_an_original_server(product: Product) {
-    Spec { size: 3, originals: &[2], ..single(product) }.run(|cluster| drop(recovers_through(&cluster, 2)));
+    Spec { size: 3, originals: &[2], ..single(product) }
+        .run(|cluster| drop(recovers_through(&cluster, 2)));
 }
 
 /// Returns the option that selects the recovered point.
@@ -68,20 +77,35 @@ fn recovers_through(cluster: &Cluster, member: usize) -> String {
     assert_eq!(plan["identical"]["sample"], json!(["/app"]));
     assert_eq!(plan["different"]["sample"], json!(["/app/newer"]));
     assert_eq!(plan[cluster.product.select("leased", "ephemeral")]["sample"], json!(["/app/lock"]));
-    assert_eq!(plan[cluster.product.select("leased_now", "ephemeral_now")]["sample"], json!(["/app/taken"]));
+    assert_eq!(
+        plan[cluster.product.select("leased_now", "ephemeral_now")]["sample"],
+        json!(["/app/taken"])
+    );
     assert_eq!(read("/app/deleted"), "");
 
-    assert_eq!(recover_partly(cluster, member, &format!("/app {point} --yes"))["result"], json!({"created": plan["create"]}));
-    assert_eq!(["/app/deleted", "/app/newer", "/app/lock", "/outside"].map(read), ["old", "new", "", ""]);
+    assert_eq!(
+        recover_partly(cluster, member, &format!("/app {point} --yes"))["result"],
+        json!({"created": plan["create"]})
+    );
+    assert_eq!(
+        ["/app/deleted", "/app/newer", "/app/lock", "/outside"].map(read),
+        ["old", "new", "", ""]
+    );
     assert_eq!(read("/app/large").len(), 900_000);
 
     let overwrite = format!("/app {point} --yes --overwrite");
-    assert_eq!(recover_partly(cluster, member, &overwrite)["result"], json!({"overwritten": group(&["/app/newer"])}));
+    assert_eq!(
+        recover_partly(cluster, member, &overwrite)["result"],
+        json!({"overwritten": group(&["/app/newer"])})
+    );
     assert_eq!(["/app/newer", "/app/added", "/app/taken"].map(read), ["old", "new", "\x07"]);
     assert_eq!(recover_partly(cluster, member, &overwrite)["result"], json!({}));
 
     // The archived lock is missing, but belongs to its holder.
-    assert_eq!(recover(cluster, member, &format!("/app --exclude /app/taken {point} --yes"))["complete"], true);
+    assert_eq!(
+        recover(cluster, member, &format!("/app --exclude /app/taken {point} --yes"))["complete"],
+        true
+    );
     point
 }
 
@@ -109,7 +133,13 @@ fn survives_a_leader_kill_and_keeps_concurrent_writes(product: Product) {
         let output = child.wait_with_output().unwrap();
         assert_eq!(output.status.code(), Some(3), "{output:?}");
         let output = String::from_utf8_lossy(&output.stdout);
-        assert!(has_plan && has_written && output.contains("598 created") && output.contains("2 kept: changed"), "{output}");
+        assert!(
+            has_plan
+                && has_written
+                && output.contains("598 created")
+                && output.contains("2 kept: changed"),
+            "{output}"
+        );
 
         let mut contents = None;
         wait("a new leader", || {
@@ -117,8 +147,12 @@ fn survives_a_leader_kill_and_keeps_concurrent_writes(product: Product) {
             contents.is_some()
         });
         let contents = contents.unwrap();
-        keys[..598].iter().for_each(|key| assert!(contents[key] == (vec![b'x'; 10_000], 1), "{key} was not written once"));
-        keys[598..].iter().for_each(|key| assert!(contents[key].0 == b"concurrent", "{key} was overwritten"));
+        keys[..598].iter().for_each(|key| {
+            assert!(contents[key] == (vec![b'x'; 10_000], 1), "{key} was not written once")
+        });
+        keys[598..]
+            .iter()
+            .for_each(|key| assert!(contents[key].0 == b"concurrent", "{key} was overwritten"));
     });
 }
 
@@ -143,16 +177,30 @@ fn etcd_reports_a_missing_permission_and_gives_each_key_a_revision() {
 #[test]
 fn zookeeper_resumes_under_a_read_only_acl_and_continues_the_sequence() {
     single(Product::ZooKeeper).run(|cluster| {
-        run_all(&cluster, &["create /top", "create /top/app parent", "create /top/app/queue --acl world:anyone:r"]);
+        run_all(
+            &cluster,
+            &[
+                "create /top",
+                "create /top/app parent",
+                "create /top/app/queue --acl world:anyone:r",
+            ],
+        );
         run_all(&cluster, &["create -s /top/app/queue/item-"; 3]);
         cluster.run(0, "create -s /top/app/queue/item- larger-than-the-quota");
-        run_all(&cluster, &["rm /top/app/queue/item-0000000000", "rm /top/app/queue/item-0000000001"]);
+        run_all(
+            &cluster,
+            &["rm /top/app/queue/item-0000000000", "rm /top/app/queue/item-0000000001"],
+        );
         let archived_acl = cluster.run(0, "acl get /top/app/queue");
-        let arguments = format!("/top/app/queue {} --yes --digest ann:secret", archived_point(&cluster));
+        let arguments =
+            format!("/top/app/queue {} --yes --digest ann:secret", archived_point(&cluster));
         run_all(&cluster, &["rm -r /top/app", "quota set /top -B 10"]);
 
         let error = failure(&cluster, &arguments);
-        assert!(error.contains("quota exceeded") && error.contains("3 of 4 planned writes"), "{error}");
+        assert!(
+            error.contains("quota exceeded") && error.contains("3 of 4 planned writes"),
+            "{error}"
+        );
         assert_ne!(cluster.run(0, "acl get /top/app/queue"), archived_acl);
 
         cluster.run(0, "quota delete /top");
@@ -161,7 +209,10 @@ fn zookeeper_resumes_under_a_read_only_acl_and_continues_the_sequence() {
         assert_eq!(value(&cluster, 0, "/top/app"), "parent");
         assert_eq!(cluster.run(0, "acl get /top/app/queue"), archived_acl);
         assert_eq!(cluster.run(0, "ls /top/app/queue"), "item-0000000002\nitem-0000000003\n");
-        assert_eq!(cluster.run(0, "create -s /top/app/queue/item-").trim(), "/top/app/queue/item-0000000004");
+        assert_eq!(
+            cluster.run(0, "create -s /top/app/queue/item-").trim(),
+            "/top/app/queue/item-0000000004"
+        );
         assert!(failure(&cluster, "/zookeeper/quota --latest").contains("belongs to the ensemble"));
     });
 }
@@ -170,19 +221,33 @@ fn zookeeper_resumes_under_a_read_only_acl_and_continues_the_sequence() {
 fn zookeeper_leaves_a_protected_parent_to_a_run_with_credentials() {
     single(Product::ZooKeeper).run(|cluster| {
         run_all(&cluster, &["create /app", "create /app/leaf --acl world:anyone:r"]);
-        run_all(&cluster, &["create /app/local --acl ip:127.0.0.0/8:cdrwa", "create /app/local/child"]);
-        run_all(&cluster, &["create /app/own --acl digest:bob:hash:cdrwa", "create /app/own/a", "create /app/own/a/b data"]);
+        run_all(
+            &cluster,
+            &["create /app/local --acl ip:127.0.0.0/8:cdrwa", "create /app/local/child"],
+        );
+        run_all(
+            &cluster,
+            &[
+                "create /app/own --acl digest:bob:hash:cdrwa",
+                "create /app/own/a",
+                "create /app/own/a/b data",
+            ],
+        );
         let archived_acl = cluster.run(0, "acl get /app/own");
         let arguments = format!("/app {}", archived_point(&cluster));
         cluster.run(0, "rm -r /app");
 
         let plan = &recover(&cluster, 0, &arguments)["plan"];
-        assert_eq!(plan["needs_credentials"]["sample"], json!(["/app/own", "/app/own/a", "/app/own/a/b"]));
+        assert_eq!(
+            plan["needs_credentials"]["sample"],
+            json!(["/app/own", "/app/own/a", "/app/own/a/b"])
+        );
         let error = failure(&cluster, &format!("{arguments} --yes"));
         assert!(error.contains("cannot recover /app/own without a digest or SASL"), "{error}");
         assert_eq!(cluster.run(0, "ls /app"), "leaf\nlocal\n");
 
-        let result = &recover(&cluster, 0, &format!("{arguments} --yes --digest ann:secret"))["result"];
+        let result =
+            &recover(&cluster, 0, &format!("{arguments} --yes --digest ann:secret"))["result"];
         assert_eq!(result["created"], plan["needs_credentials"]);
         assert_eq!(value(&cluster, 0, "/app/own/a/b"), "data");
         assert_eq!(cluster.run(0, "acl get /app/own"), archived_acl);
@@ -194,7 +259,14 @@ fn zookeeper_raises_a_counter_only_for_a_sequential_child() {
     single(Product::ZooKeeper).run(|cluster| {
         cluster.run(0, "create /app");
         for parent in ["/app/locks", "/app/plain", "/app/queue"] {
-            run_all(&cluster, &[&format!("create {parent}"), &format!("create {parent}/old"), &format!("rm {parent}/old")]);
+            run_all(
+                &cluster,
+                &[
+                    &format!("create {parent}"),
+                    &format!("create {parent}/old"),
+                    &format!("rm {parent}/old"),
+                ],
+            );
         }
         run_all(&cluster, &["create /app/plain/child-123456789", "create -s /app/queue/item-"]);
         let _holder = hold(&cluster, 0, "/app/locks/lock-0000000001");
@@ -204,11 +276,17 @@ fn zookeeper_raises_a_counter_only_for_a_sequential_child() {
         let plan = &recover(&cluster, 0, &arguments)["plan"];
         assert_eq!(plan["raise_counter"]["names"], json!(["/app/locks", "/app/queue"]));
         assert_eq!(plan["raise_counter"]["writes"], 6);
-        let output = succeeded("the recovery", &command(&cluster, &[0], &arguments).arg("--yes").output().unwrap());
+        let output = succeeded(
+            "the recovery",
+            &command(&cluster, &[0], &arguments).arg("--yes").output().unwrap(),
+        );
         assert!(output.contains("by 6 writes in total"), "{output}");
 
         for (prefix, next) in [("/app/locks/n", 2), ("/app/plain/n", 1), ("/app/queue/n", 2)] {
-            assert_eq!(cluster.run(0, &format!("create -s {prefix}")).trim(), format!("{prefix}{next:010}"));
+            assert_eq!(
+                cluster.run(0, &format!("create -s {prefix}")).trim(),
+                format!("{prefix}{next:010}")
+            );
         }
     });
 }
@@ -238,7 +316,8 @@ fn zookeeper_keeps_node_types_and_null_data() {
 fn hold(cluster: &Cluster, member: usize, key: &str) -> Option<Client> {
     if cluster.product == Product::Etcd {
         let granted = cluster.run(member, "lease grant 600");
-        cluster.run(member, &format!("put {key} \x07 --lease {}", granted.split(' ').nth(1).unwrap()));
+        cluster
+            .run(member, &format!("put {key} \x07 --lease {}", granted.split(' ').nth(1).unwrap()));
         return None;
     }
     let mut client = Client::new(&cluster.members.zookeeper().servers[member]);
@@ -249,18 +328,27 @@ fn hold(cluster: &Cluster, member: usize, key: &str) -> Option<Client> {
 /// Waits until the archive has the current state, and returns the option that selects it.
 fn archived_point(cluster: &Cluster) -> String {
     wait("the first base snapshot", || backup::query(cluster, "list")["ranges"][0].is_object());
-    let Ok(ack) = cluster.client(0, TIMEOUT).write("/marker", Some(Vec::new())) else { panic!("cannot write the marker") };
+    let Ok(ack) = cluster.client(0, TIMEOUT).write("/marker", Some(Vec::new())) else {
+        panic!("cannot write the marker")
+    };
     let field = cluster.product.select("revision", "zxid");
     wait("the marker to be archived", || {
         let list = backup::query(cluster, "list");
-        list["ranges"].as_array().into_iter().flatten().any(|range| backup::parse_version(&range["to"][field]) >= ack.version)
+        list["ranges"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(|range| backup::parse_version(&range["to"][field]) >= ack.version)
     });
     format!("--to-{field} {}", ack.version)
 }
 
 /// Returns an empty string for a missing key.
 fn value(cluster: &Cluster, member: usize, key: &str) -> String {
-    let output = cluster.try_run(&[member], &format!("get {key}{}", cluster.product.select(" --print-value-only", "")));
+    let output = cluster.try_run(
+        &[member],
+        &format!("get {key}{}", cluster.product.select(" --print-value-only", "")),
+    );
     String::from_utf8_lossy(&output.stdout).trim_end().to_owned()
 }
 
@@ -278,7 +366,10 @@ fn recover(cluster: &Cluster, member: usize, arguments: &str) -> Value {
 /// Executes a plan after which not everything is back.
 fn recover_partly(cluster: &Cluster, member: usize, arguments: &str) -> Value {
     let output = command(cluster, &[member], arguments).arg("--json").output().unwrap();
-    assert!(output.status.code() == Some(3) && stderr_text(&output).contains("not everything is back"), "{output:?}");
+    assert!(
+        output.status.code() == Some(3) && stderr_text(&output).contains("not everything is back"),
+        "{output:?}"
+    );
     let json: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(json["complete"], false);
     json
@@ -296,9 +387,16 @@ fn failure(cluster: &Cluster, arguments: &str) -> String {
 }
 
 fn command(cluster: &Cluster, members: &[usize], arguments: &str) -> Command {
-    let endpoints: Vec<&str> = members.iter().map(|&member| cluster.addresses[member].as_str()).collect();
+    let endpoints: Vec<&str> =
+        members.iter().map(|&member| cluster.addresses[member].as_str()).collect();
     let mut command = Command::new(quorate_binary());
-    command.args(["backup", "recover", &cluster.archive.as_ref().unwrap().url, "--endpoints", &endpoints.join(",")]);
+    command.args([
+        "backup",
+        "recover",
+        &cluster.archive.as_ref().unwrap().url,
+        "--endpoints",
+        &endpoints.join(","),
+    ]);
     command.args(arguments.split(' '));
     command
 }

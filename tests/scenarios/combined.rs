@@ -1,5 +1,5 @@
-//! Two random faults at once, on a cluster with everything: real file systems, a memory limit, a continuous backup, client
-//! libraries, clients with short timeouts and clients behind a balancer.
+//! Two random faults at once, on a cluster with everything: real file systems, a memory limit, a
+//! continuous backup, client libraries, clients with short timeouts and clients behind a balancer.
 //!
 //! | Variable | Meaning | Default |
 //! |---|---|---|
@@ -12,8 +12,8 @@ use crate::harness::checkers::backup::BackupChecker;
 use crate::harness::checkers::{self, Checker};
 use crate::harness::report::{FAULTY_MEMBER, Finding, Outcome, Report};
 use crate::harness::{
-    ArchiveKind, Cluster, Cut, Disk, Fault, FileSystem, Keys, Load, Network, Product, Round, SAMPLE_TIMEOUTS, Scenario, Spec,
-    Target, for_both_products, workload,
+    ArchiveKind, Cluster, Cut, Disk, Fault, FileSystem, Keys, Load, Network, Product, Round,
+    SAMPLE_TIMEOUTS, Scenario, Spec, Target, for_both_products, workload,
 };
 
 const FAULTS: [Fault; 18] = [
@@ -49,8 +49,14 @@ for_both_products! {
 }
 
 fn clock_step_during_a_partition_loses_nothing(product: Product) {
-    let spec = Spec { network: Network::Proxy, has_shim: true, archive: Some(ArchiveKind::Directory), ..Spec::new(product) };
-    let round = Round::new(Fault::Drop(Cut::Partition), Target::Leader, 3).and(Fault::ClockStep(600), Target::Follower);
+    let spec = Spec {
+        network: Network::Proxy,
+        has_shim: true,
+        archive: Some(ArchiveKind::Directory),
+        ..Spec::new(product)
+    };
+    let round = Round::new(Fault::Drop(Cut::Partition), Target::Leader, 3)
+        .and(Fault::ClockStep(600), Target::Follower);
     let mut scenario = start(spec);
     let mut backup = BackupChecker::start(&scenario.cluster);
     run(&mut scenario, &mut backup, round).assert_clean();
@@ -72,7 +78,8 @@ fn random_pairs_of_faults(product: Product) {
 
     spec.enter(|| {
         let rounds = pairs();
-        let mut schedule = schedule::from_environment(&rounds, 600).map(|index| rounds[index]).peekable();
+        let mut schedule =
+            schedule::from_environment(&rounds, 600).map(|index| rounds[index]).peekable();
         let mut failures = Vec::new();
         while schedule.peek().is_some() {
             let mut scenario = start(spec);
@@ -83,7 +90,9 @@ fn random_pairs_of_faults(product: Product) {
                 println!("{round}, led by {}", scenario.cluster.name(scenario.cluster.leader()));
                 // These clients outrun a lagging member, and use up the reserve of a full disk.
                 let value_bytes = if round.has(Fault::FullDisk) { 80_000 } else { 10_000 };
-                scenario.workloads.push(Load { keys: Keys::One, value_bytes, ..Load::BALANCED }.workload());
+                scenario
+                    .workloads
+                    .push(Load { keys: Keys::One, value_bytes, ..Load::BALANCED }.workload());
                 let report = run(&mut scenario, &mut backup, round);
                 scenario.workloads.pop();
 
@@ -108,26 +117,34 @@ fn start(spec: Spec<'_>) -> Scenario {
 
 fn run(scenario: &mut Scenario, backup: &mut BackupChecker, round: Round) -> Report {
     let mut report = scenario.run(round);
-    let faults: Vec<Fault> = [round.fault].into_iter().chain(round.second.map(|(fault, _)| fault)).collect();
+    let faults: Vec<Fault> =
+        [round.fault].into_iter().chain(round.second.map(|(fault, _)| fault)).collect();
     backup.check(&scenario.cluster, &faults, &mut report);
     report
 }
 
 fn pairs() -> Vec<Round> {
-    let singles = || FAULTS.into_iter().flat_map(|fault| [(fault, Target::Leader), (fault, Target::Follower)]);
+    let singles = || {
+        FAULTS.into_iter().flat_map(|fault| [(fault, Target::Leader), (fault, Target::Follower)])
+    };
     let mut rounds = Vec::new();
     for (first, target) in singles() {
         // A paused process would not exit on SIGTERM.
-        for (second, second_target) in singles().filter(|&(second, _)| second != first && second != Fault::Restart) {
+        for (second, second_target) in
+            singles().filter(|&(second, _)| second != first && second != Fault::Restart)
+        {
             rounds.push(Round::new(first, target, 15).and(second, second_target));
         }
     }
     rounds
 }
 
-/// The faults outlast sessions and leases. A client loses them if it reaches no member that has a quorum.
+/// The faults outlast sessions and leases. A client loses them if it reaches no member that has a
+/// quorum.
 fn is_due(round: Round, finding: &Finding) -> bool {
     // Either end of a cut link may be left out.
     matches!(finding.outcome, Outcome::Expiry | Outcome::EndedWatch)
-        && (finding.subject.ends_with(FAULTY_MEMBER) || !round.spares_majority() || round.has(Fault::Drop(Cut::OneLink)))
+        && (finding.subject.ends_with(FAULTY_MEMBER)
+            || !round.spares_majority()
+            || round.has(Fault::Drop(Cut::OneLink)))
 }

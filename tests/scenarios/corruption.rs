@@ -1,6 +1,7 @@
 //! Corruption trials: one block of one file is damaged on one or two of three members, under load.
 //!
-//! A seed determines the choices of a trial. Timing still varies the contents of the files, so a rerun may hit another block.
+//! A seed determines the choices of a trial. Timing still varies the contents of the files, so a
+//! rerun may hit another block.
 
 mod trial;
 
@@ -30,13 +31,19 @@ fn cluster_survives_a_corrupt_member(product: Product) {
 #[test]
 #[ignore = "run by `cargo xtask prove corruption`"]
 fn many_trials() {
-    let servers = std::env::var("QUORATE_TRIAL_SERVERS").unwrap_or_else(|_| "etcd,zookeeper".to_owned());
+    let servers =
+        std::env::var("QUORATE_TRIAL_SERVERS").unwrap_or_else(|_| "etcd,zookeeper".to_owned());
     let mut failures = Vec::new();
     for server in servers.split(',') {
         let results = run_all(server);
         print_table(server, &results);
         if ["etcd", "zookeeper"].contains(&server) {
-            failures.extend(results.iter().filter(|result| !result.is_acceptable()).map(|result| format!("{server} {result}")));
+            failures.extend(
+                results
+                    .iter()
+                    .filter(|result| !result.is_acceptable())
+                    .map(|result| format!("{server} {result}")),
+            );
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
@@ -46,12 +53,18 @@ fn run_all(server: &str) -> Vec<TrialResult> {
     let first = count("QUORATE_TRIAL_SEED", 1);
     let next = AtomicU32::new(first);
     let end = first + count("QUORATE_TRIALS", 200);
-    let files = if std::env::var("QUORATE_TRIAL_FILES").is_ok_and(|files| files == "data") { Files::Data } else { Files::All };
+    let files = if std::env::var("QUORATE_TRIAL_FILES").is_ok_and(|files| files == "data") {
+        Files::Data
+    } else {
+        Files::All
+    };
     let results = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for _ in 0..count("QUORATE_TRIAL_JOBS", 4) {
             scope.spawn(|| {
-                for seed in std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|seed| *seed < end) {
+                for seed in std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed))
+                    .take_while(|seed| *seed < end)
+                {
                     let result = run(server, seed.into(), files);
                     println!("{server} {result}");
                     results.lock().unwrap().push(result);
@@ -64,20 +77,46 @@ fn run_all(server: &str) -> Vec<TrialResult> {
 
 fn run(server: &str, seed: u64, files: Files) -> TrialResult {
     let product = if server.ends_with("etcd") { Product::Etcd } else { Product::ZooKeeper };
-    let flags = &["--snapshot-count=50", "--experimental-snapshot-catchup-entries=10", "--scrub-interval=1s", "--threads=1"];
-    let settings = &["snapCount=100", "autopurge.purgeInterval=1", "quorate.scrub.intervalMs=1000", "threads=1"];
+    let flags = &[
+        "--snapshot-count=50",
+        "--experimental-snapshot-catchup-entries=10",
+        "--scrub-interval=1s",
+        "--threads=1",
+    ];
+    let settings = &[
+        "snapCount=100",
+        "autopurge.purgeInterval=1",
+        "quorate.scrub.intervalMs=1000",
+        "threads=1",
+    ];
     let cluster = Cluster::start(match server {
         "etcd" | "zookeeper" => Spec { flags, settings, ..Spec::new(product) },
-        "go-etcd" | "java-zookeeper" => Spec { flags: &flags[..1], settings, originals: &[0, 1, 2], ..Spec::new(product) },
-        _ => panic!("unknown server {server:?}: expected etcd, zookeeper, go-etcd or java-zookeeper"),
+        "go-etcd" | "java-zookeeper" => {
+            Spec { flags: &flags[..1], settings, originals: &[0, 1, 2], ..Spec::new(product) }
+        }
+        _ => {
+            panic!("unknown server {server:?}: expected etcd, zookeeper, go-etcd or java-zookeeper")
+        }
     });
 
     // Fill a WAL segment, so that compaction removes a file. This is too expensive for every trial.
     if product == Product::Etcd && seed.is_multiple_of(15) {
         let mut client = cluster.client(0, Duration::from_secs(60));
         // The deletion of a missing key takes space only in the WAL.
-        let is_segment = |entry: &std::fs::DirEntry| entry.path().extension().is_none_or(|extension| extension != "tmp");
-        let segments = || cluster.members.dir(0).join("member/wal").read_dir().unwrap().flatten().filter(is_segment).count();
+        let is_segment = |entry: &std::fs::DirEntry| {
+            entry.path().extension().is_none_or(|extension| extension != "tmp")
+        };
+        let segments = || {
+            cluster
+                .members
+                .dir(0)
+                .join("member/wal")
+                .read_dir()
+                .unwrap()
+                .flatten()
+                .filter(is_segment)
+                .count()
+        };
         assert!((0..200).map(|_| client.write(&"x".repeat(1 << 20), None)).any(|_| segments() > 1));
     }
     trial::run(cluster, seed, files)

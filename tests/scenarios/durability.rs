@@ -1,12 +1,14 @@
 //! Every acknowledged write must survive a simultaneous failure of all members.
 //!
-//! After a crash, the page cache outlives the process. The lossy test disk keeps unsynced writes in the process, so a kill loses
-//! them. A power cut loses the write cache of the disk under a real file system.
+//! After a crash, the page cache outlives the process. The lossy test disk keeps unsynced writes in
+//! the process, so a kill loses them. A power cut loses the write cache of the disk under a real
+//! file system.
 
 use crate::harness::checkers::{self, Checker};
 use crate::harness::report::Outcome;
 use crate::harness::{
-    Cluster, Disk, Fault, FileSystem, Keys, Load, Product, Scenario, Spec, Writer, Writers, for_both_products, workload,
+    Cluster, Disk, Fault, FileSystem, Keys, Load, Product, Scenario, Spec, Writer, Writers,
+    for_both_products, workload,
 };
 use crate::support::count;
 use consensus::Rng;
@@ -17,7 +19,8 @@ use std::time::{Duration, Instant};
 const LOSSY: &[(&str, &str)] = &[("QUORATE_TEST_DISK", "lossy")];
 
 /// Flushes etcd's data file every few entries, so that the failure interrupts a flush.
-const FREQUENT_FLUSHES: &[&str] = &["--snapshot-count=20", "--experimental-snapshot-catchup-entries=10"];
+const FREQUENT_FLUSHES: &[&str] =
+    &["--snapshot-count=20", "--experimental-snapshot-catchup-entries=10"];
 
 /// What the cluster does when the power fails.
 #[derive(Clone, Copy, Debug)]
@@ -32,8 +35,15 @@ enum Moment {
     FullDisks,
 }
 
-const MOMENTS: [Moment; 7] =
-    [Moment::Load, Moment::CatchUp, Moment::Recovery, Moment::Election, Moment::Shutdown, Moment::Compaction, Moment::FullDisks];
+const MOMENTS: [Moment; 7] = [
+    Moment::Load,
+    Moment::CatchUp,
+    Moment::Recovery,
+    Moment::Election,
+    Moment::Shutdown,
+    Moment::Compaction,
+    Moment::FullDisks,
+];
 
 for_both_products! {
     writes_survive_a_crash,
@@ -54,13 +64,22 @@ fn writes_survive_on_a_lossy_disk(product: Product) {
 }
 
 fn writes_survive_on_a_lossy_disk_during_a_flush(product: Product) {
-    Spec { environment: LOSSY, flags: FREQUENT_FLUSHES, settings: &["snapCount=100"], ..Spec::new(product) }.run(survive_kills);
+    Spec {
+        environment: LOSSY,
+        flags: FREQUENT_FLUSHES,
+        settings: &["snapCount=100"],
+        ..Spec::new(product)
+    }
+    .run(survive_kills);
 }
 
 fn survive_kills(mut cluster: Cluster) {
     for round in 0..count("QUORATE_KILLS", 3) {
-        let writers =
-            Writers::start(&cluster, &[0, 1, 2].repeat(3), Load { interval: Duration::ZERO, value_bytes: 0, ..Load::LIGHT });
+        let writers = Writers::start(
+            &cluster,
+            &[0, 1, 2].repeat(3),
+            Load { interval: Duration::ZERO, value_bytes: 0, ..Load::LIGHT },
+        );
         writers.wait_for_writes(1);
         // Vary the time of the crash between rounds.
         sleep(Duration::from_millis(u64::from(round) * 137 % 700));
@@ -82,7 +101,8 @@ fn on_volumes(product: Product, file_systems: &[FileSystem]) -> Spec<'_> {
     }
 }
 
-/// Runs for `QUORATE_FAULTS_SECONDS`, and at least once on each layout. No peer can repair a single member's disk.
+/// Runs for `QUORATE_FAULTS_SECONDS`, and at least once on each layout. No peer can repair a single
+/// member's disk.
 fn writes_survive_power_cuts_on_real_file_systems(product: Product) {
     const CHECKERS: &[Checker] = &[checkers::writes, checkers::hashes];
     on_volumes(product, FileSystem::REAL).enter(|| {
@@ -90,11 +110,15 @@ fn writes_survive_power_cuts_on_real_file_systems(product: Product) {
         let mut rng = Rng::new(count("QUORATE_FAULTS_SEED", 1).into());
         let layouts = [FileSystem::REAL].into_iter().chain(FileSystem::REAL.chunks(1));
 
-        for file_systems in layouts.clone().chain(layouts.cycle().take_while(|_| Instant::now() < end)) {
-            let small = Load { interval: Duration::from_millis(20), value_bytes: 300, ..Load::LIGHT };
+        for file_systems in
+            layouts.clone().chain(layouts.cycle().take_while(|_| Instant::now() < end))
+        {
+            let small =
+                Load { interval: Duration::from_millis(20), value_bytes: 300, ..Load::LIGHT };
             let large = Load { keys: Keys::One, value_bytes: 100_000, ..Load::LIGHT };
             let cluster = Cluster::start(on_volumes(product, file_systems));
-            let mut scenario = Scenario::new(cluster, vec![small.workload(), large.workload()], CHECKERS);
+            let mut scenario =
+                Scenario::new(cluster, vec![small.workload(), large.workload()], CHECKERS);
             scenario.workloads.extend(workload::guarantees(product));
             for moment in MOMENTS {
                 let report = scenario.run_script(|cluster| cut_power(cluster, moment, &mut rng));
@@ -112,7 +136,11 @@ fn cut_power(cluster: &mut Cluster, moment: Moment, rng: &mut Rng) {
     let delay_max = match moment {
         Moment::Load => 1.5,
         Moment::CatchUp => {
-            Fault::Kill.endure(cluster, &[rng.below(all.len() as u64) as usize], Duration::from_secs(3));
+            Fault::Kill.endure(
+                cluster,
+                &[rng.below(all.len() as u64) as usize],
+                Duration::from_secs(3),
+            );
             1.0
         }
         Moment::Recovery => {
@@ -128,7 +156,8 @@ fn cut_power(cluster: &mut Cluster, moment: Moment, rng: &mut Rng) {
             0.2
         }
         Moment::Compaction => {
-            Writer::new(cluster, 0, Load { keys: Keys::One, value_bytes: 900_000, ..Load::LIGHT }).write(20);
+            Writer::new(cluster, 0, Load { keys: Keys::One, value_bytes: 900_000, ..Load::LIGHT })
+                .write(20);
             cluster.compact(0);
             5.0
         }

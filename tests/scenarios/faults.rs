@@ -1,4 +1,5 @@
-//! Runs one seeded schedule of faults on Quorate, on the original and on a mixed cluster, and compares what real clients see.
+//! Runs one seeded schedule of faults on Quorate, on the original and on a mixed cluster, and
+//! compares what real clients see.
 //!
 //! ```text
 //!                     ┌─▶ Quorate  ─┐   one process and one network each:
@@ -7,7 +8,8 @@
 //!        └────────────── reports ◀──┘
 //! ```
 //!
-//! The three clusters take each round at the same time, so a busy machine slows all of them. `verdict` defines failure.
+//! The three clusters take each round at the same time, so a busy machine slows all of them.
+//! `verdict` defines failure.
 //!
 //! | Variable | Meaning | Default |
 //! |---|---|---|
@@ -45,7 +47,9 @@ for_both_products! {
 }
 
 fn clients_fare_no_worse_than_on_the_original(product: Product) {
-    if let Some(side) = Side::ALL.into_iter().find(|side| env::var(SIDE).is_ok_and(|name| name == side.name())) {
+    if let Some(side) =
+        Side::ALL.into_iter().find(|side| env::var(SIDE).is_ok_and(|name| name == side.name()))
+    {
         side.spec(product).enter(|| follow_orders(product, side));
     } else if product.has_original() && network::is_supported() {
         coordinate(product.select("etcd", "ZooKeeper"));
@@ -53,7 +57,11 @@ fn clients_fare_no_worse_than_on_the_original(product: Product) {
 }
 
 fn coordinate(product: &str) {
-    let directory = tempfile::Builder::new().prefix("quorate-faults-").tempdir().expect("create temp dir").keep();
+    let directory = tempfile::Builder::new()
+        .prefix("quorate-faults-")
+        .tempdir()
+        .expect("create temp dir")
+        .keep();
     println!("{product}: logs in {}", directory.display());
     let mut clusters = Side::ALL.map(|side| spawn_cluster(side, &directory));
     let start = Instant::now();
@@ -63,7 +71,8 @@ fn coordinate(product: &str) {
         while rounds.len() == first || verdict::needs_repetition(&rounds, first) {
             let number = rounds.len();
             publish(&order_path(&directory, number), &index.to_string());
-            let reports = Side::ALL.map(|side| await_report(&directory, side, number, &mut clusters[side as usize]));
+            let reports = Side::ALL
+                .map(|side| await_report(&directory, side, number, &mut clusters[side as usize]));
             let round = Comparison { fault: FAULTS[index], reports };
             println!("{product}: round {number} ended at {} s: {round}", start.elapsed().as_secs());
             rounds.push(round);
@@ -74,7 +83,12 @@ fn coordinate(product: &str) {
     let Verdict { failures, unconfirmed } = verdict::judge(&rounds);
     println!("\n{product}, {} rounds\n{}", rounds.len(), verdict::table(&rounds));
     unconfirmed.iter().for_each(|harm| println!("{product}: unconfirmed: {harm}"));
-    assert!(failures.is_empty(), "{product}, logs in {}:\n{}", directory.display(), failures.join("\n"));
+    assert!(
+        failures.is_empty(),
+        "{product}, logs in {}:\n{}",
+        directory.display(),
+        failures.join("\n")
+    );
     if unconfirmed.is_empty() {
         fs::remove_dir_all(directory).expect("remove logs");
     }
@@ -85,8 +99,16 @@ fn spawn_cluster(side: Side, directory: &Path) -> Process {
     // Linux divides the CPU among sessions, so the JVMs of one cluster cannot starve another.
     let mut command = Command::new("setsid");
     command.arg(env::current_exe().expect("path of the test binary"));
-    command.args([thread::current().name().expect("test name"), "--exact", "--ignored", "--nocapture"]);
-    command.env(SIDE, side.name()).env(DIRECTORY, directory).env(COORDINATOR, std::process::id().to_string());
+    command.args([
+        thread::current().name().expect("test name"),
+        "--exact",
+        "--ignored",
+        "--nocapture",
+    ]);
+    command
+        .env(SIDE, side.name())
+        .env(DIRECTORY, directory)
+        .env(COORDINATOR, std::process::id().to_string());
     Process::spawn(&mut command)
 }
 
@@ -107,15 +129,21 @@ fn await_report(directory: &Path, side: Side, number: usize, cluster: &mut Proce
 }
 
 fn follow_orders(product: Product, side: Side) {
-    let directory = PathBuf::from(env::var_os(DIRECTORY).expect("the coordinator sets the directory"));
-    let coordinator = Path::new("/proc").join(env::var(COORDINATOR).expect("the coordinator sets its id"));
+    let directory =
+        PathBuf::from(env::var_os(DIRECTORY).expect("the coordinator sets the directory"));
+    let coordinator =
+        Path::new("/proc").join(env::var(COORDINATOR).expect("the coordinator sets its id"));
     let mut scenario = None;
     for number in 0.. {
         let path = order_path(&directory, number);
         while !path.exists() && coordinator.exists() {
             thread::sleep(POLL_INTERVAL);
         }
-        let Some(index) = fs::read_to_string(path).ok().and_then(|order| order.parse::<usize>().ok()) else { return };
+        let Some(index) =
+            fs::read_to_string(path).ok().and_then(|order| order.parse::<usize>().ok())
+        else {
+            return;
+        };
         let log_prefix = format!("{}/{number}-{}", directory.display(), side.name());
         let report = side::run_round(side.spec(product), &mut scenario, FAULTS[index], &log_prefix);
         publish(&report_path(&directory, side, number), &report.encode());

@@ -1,17 +1,24 @@
-//! Injects faults into real clusters and checks that `quorate why` reports exactly the injected cause.
+//! Injects faults into real clusters and checks that `quorate why` reports exactly the injected
+//! cause.
 //!
-//! `QUORATE_INCIDENTS_SEED` varies the affected member and the durations, and adds load in half of the tests.
+//! `QUORATE_INCIDENTS_SEED` varies the affected member and the durations, and adds load in half of
+//! the tests.
 
 pub mod originals;
 pub mod why;
 
-use crate::harness::{Cluster, Cut, Fault, Load, Network, Product, Route, Spec, Writer, Writers, for_both_products};
+use crate::harness::{
+    Cluster, Cut, Fault, Load, Network, Product, Route, Spec, Writer, Writers, for_both_products,
+};
 use crate::support::wait;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::thread::sleep;
 use std::time::Duration;
-use why::{Cause, assert_causes, assert_leader_loss_causes, assert_subsets_consistent, journal_dirs, run_why};
+use why::{
+    Cause, assert_causes, assert_leader_loss_causes, assert_subsets_consistent, journal_dirs,
+    run_why,
+};
 
 for_both_products! {
     leader_killed,
@@ -58,7 +65,9 @@ fn leader_killed(product: Product) {
 }
 
 fn leader_stopped(product: Product) {
-    check(Spec::new(product), &[Cause::Stopped], |cluster, leader| drop(Fault::Restart.inject(cluster, &[leader])));
+    check(Spec::new(product), &[Cause::Stopped], |cluster, leader| {
+        drop(Fault::Restart.inject(cluster, &[leader]))
+    });
 }
 
 fn leader_paused(product: Product) {
@@ -68,8 +77,10 @@ fn leader_paused(product: Product) {
 fn leader_disk_stalled(product: Product) {
     check(Spec { has_shim: true, ..quick(product) }, &[Cause::HungDisk], |cluster, leader| {
         let fault = Fault::HungDisk.inject(cluster, &[leader]);
-        // The stall is detected only on a write. An etcd leader then serves from its followers' disks for 10 election timeouts.
-        let is_written = cluster.client((leader + 1) % 3, Duration::from_secs(5)).put("/key", Vec::new());
+        // The stall is detected only on a write. An etcd leader then serves from its followers'
+        // disks for 10 election timeouts.
+        let is_written =
+            cluster.client((leader + 1) % 3, Duration::from_secs(5)).put("/key", Vec::new());
         assert!(is_written || product == Product::ZooKeeper);
         sleep(vary(product.select(12, 5)));
         // On a starved machine, each pause of the leader restarts that period.
@@ -100,9 +111,14 @@ fn leader_outbound_blocked(product: Product) {
     check(proxied(product), &[Cause::OutboundBlocked], lasting(Fault::Drop(Cut::OutboundLoss), 5));
 }
 
-/// In etcd, the fault lasts until the former leader shares its commit index, which must not look like a flapping link.
+/// In etcd, the fault lasts until the former leader shares its commit index, which must not look
+/// like a flapping link.
 fn leader_inbound_blocked(product: Product) {
-    check(proxied(product), &[Cause::InboundBlocked], lasting(Fault::Drop(Cut::InboundLoss), product.select(12, 5)));
+    check(
+        proxied(product),
+        &[Cause::InboundBlocked],
+        lasting(Fault::Drop(Cut::InboundLoss), product.select(12, 5)),
+    );
 }
 
 fn leader_link_flapping(product: Product) {
@@ -145,28 +161,37 @@ fn leader_removed() {
     check(Spec::new(Product::Etcd), &[Cause::Removed], |cluster, leader| {
         let command = format!("member remove {}", member_id(cluster, leader));
         // As in etcd, removal requires all members to have been connected for 5 s.
-        wait("the leader to be removed", || cluster.try_run(&[(leader + 1) % 3], &command).status.success());
+        wait("the leader to be removed", || {
+            cluster.try_run(&[(leader + 1) % 3], &command).status.success()
+        });
     });
 }
 
 #[test]
 #[ignore = "run by `cargo xtask prove incidents`"]
 fn leader_disk_full() {
-    check(Spec { has_shim: true, ..Spec::new(Product::Etcd) }, &[Cause::FullDisk], |cluster, leader| {
-        let fault = Fault::FullDisk.inject(cluster, &[leader]);
-        // The shim intercepts libc's `pwrite64`. Entries of 4 KiB or more bypass it through a raw `pwritev`.
-        wait("the leader to run out of disk space", || {
-            cluster.run((leader + 1) % 3, &format!("put key {}", "x".repeat(4_000)));
-            cluster.log(leader).contains("has a full disk")
-        });
-        wait("the suspension", || cluster.log(leader).contains("taking no entries"));
-        // As under a quota, the file system still reports free space.
-        assert!(!cluster.log(leader).contains("has disk space again"));
+    check(
+        Spec { has_shim: true, ..Spec::new(Product::Etcd) },
+        &[Cause::FullDisk],
+        |cluster, leader| {
+            let fault = Fault::FullDisk.inject(cluster, &[leader]);
+            // The shim intercepts libc's `pwrite64`. Entries of 4 KiB or more bypass it through a
+            // raw `pwritev`.
+            wait("the leader to run out of disk space", || {
+                cluster.run((leader + 1) % 3, &format!("put key {}", "x".repeat(4_000)));
+                cluster.log(leader).contains("has a full disk")
+            });
+            wait("the suspension", || cluster.log(leader).contains("taking no entries"));
+            // As under a quota, the file system still reports free space.
+            assert!(!cluster.log(leader).contains("has disk space again"));
 
-        // The shim denies even the reserve, so the journal is written only now.
-        fault.repair(cluster);
-        wait("the end of the suspension", || cluster.log(leader).contains("taking entries again"));
-    });
+            // The shim denies even the reserve, so the journal is written only now.
+            fault.repair(cluster);
+            wait("the end of the suspension", || {
+                cluster.log(leader).contains("taking entries again")
+            });
+        },
+    );
 }
 
 #[test]
@@ -190,8 +215,13 @@ fn leader_killed_with_corrupt_wal() {
 #[test]
 #[ignore = "run by `cargo xtask prove incidents`"]
 fn election_timeout_too_short_for_network() {
-    let spec = Spec { flags: &["--election-timeout=500", "--heartbeat-interval=50"], ..proxied(Product::Etcd) };
-    check(spec, &[Cause::SlowNetwork], |cluster, _| Fault::Delay(700).endure(cluster, &[0, 1, 2], vary(12)));
+    let spec = Spec {
+        flags: &["--election-timeout=500", "--heartbeat-interval=50"],
+        ..proxied(Product::Etcd)
+    };
+    check(spec, &[Cause::SlowNetwork], |cluster, _| {
+        Fault::Delay(700).endure(cluster, &[0, 1, 2], vary(12))
+    });
 }
 
 /// ZooKeeper's followers time out after one second without a message from the leader.
@@ -207,17 +237,20 @@ fn lasting(fault: Fault, seconds: u64) -> impl FnOnce(&mut Cluster, usize) {
     move |cluster, leader| fault.endure(cluster, &[leader], vary(seconds))
 }
 
-/// Applies `incident` to the leader and checks that `quorate why` reports `causes`. In a mixed cluster, the last member leads.
+/// Applies `incident` to the leader and checks that `quorate why` reports `causes`. In a mixed
+/// cluster, the last member leads.
 fn check(spec: Spec<'_>, causes: &[Cause], incident: impl FnOnce(&mut Cluster, usize)) {
     spec.run(|mut cluster| {
         // In ZooKeeper, the lowest id wins no election.
-        let varied = spec.product.select(choose("leader", 3), choose("leader", 2).map(|choice| choice + 1));
+        let varied =
+            spec.product.select(choose("leader", 3), choose("leader", 2).map(|choice| choice + 1));
         if let Some(leader) = if spec.originals.is_empty() { varied } else { Some(2) } {
             move_leader(&mut cluster, leader);
         }
         let leader = cluster.wait_until_serving();
         let load = Load { route: Route::Roaming, ..Load::LIGHT };
-        let writers = (choose("writes", 2) == Some(1)).then(|| Writers::start(&cluster, &[0], load));
+        let writers =
+            (choose("writes", 2) == Some(1)).then(|| Writers::start(&cluster, &[0], load));
 
         incident(&mut cluster, leader);
         assert_leader_loss_causes(causes, &cluster.name(leader), &journal_dirs(&cluster));
@@ -228,7 +261,11 @@ fn check(spec: Spec<'_>, causes: &[Cause], incident: impl FnOnce(&mut Cluster, u
 
 fn assert_latest_cause(cluster: &Cluster, cause: Cause) {
     let dirs = journal_dirs(cluster);
-    assert_causes(&[cause], run_why(&dirs).split("\n\n").last().expect("output has an explanation"), &dirs);
+    assert_causes(
+        &[cause],
+        run_why(&dirs).split("\n\n").last().expect("output has an explanation"),
+        &dirs,
+    );
 }
 
 fn move_leader(cluster: &mut Cluster, target: usize) {
@@ -247,7 +284,10 @@ fn move_leader(cluster: &mut Cluster, target: usize) {
 }
 
 fn member_id(cluster: &Cluster, member: usize) -> String {
-    format!("{:x}", cluster.members.etcd().members[member].status().expect("member reports status").id)
+    format!(
+        "{:x}",
+        cluster.members.etcd().members[member].status().expect("member reports status").id
+    )
 }
 
 /// One to two times `seconds`.
@@ -258,6 +298,7 @@ fn vary(seconds: u64) -> Duration {
 /// A number below `bound` that depends on the seed and the test, or `None` without a seed.
 fn choose(label: &str, bound: u64) -> Option<usize> {
     let mut hasher = DefaultHasher::new();
-    (std::env::var("QUORATE_INCIDENTS_SEED").ok()?, std::thread::current().name(), label).hash(&mut hasher);
+    (std::env::var("QUORATE_INCIDENTS_SEED").ok()?, std::thread::current().name(), label)
+        .hash(&mut hasher);
     Some((hasher.finish() % bound) as usize)
 }

@@ -1,6 +1,6 @@
-//! A Lock or Campaign call ends at a partitioned member, and its retry waits at another one with the same lease. The first call's
-//! writes arrive after the partition. The retry must keep its place, and be the only winner. Without a retry, the
-//! first call's key must disappear.
+//! A Lock or Campaign call ends at a partitioned member, and its retry waits at another one with
+//! the same lease. The first call's writes arrive after the partition. The retry must keep its
+//! place, and be the only winner. Without a retry, the first call's key must disappear.
 
 use crate::harness::executor::Executor;
 use crate::harness::workload::locks::Contest;
@@ -23,7 +23,8 @@ const RIVAL: i64 = 3;
 const CUT_OFF: usize = 2;
 const HEALTHY: usize = 0;
 
-/// Time for a call to reach its member, and for a cancellation to take effect. A partitioned member shows neither.
+/// Time for a call to reach its member, and for a cancellation to take effect. A partitioned member
+/// shows neither.
 const CALL_DELAY: Duration = Duration::from_millis(300);
 
 /// The state of the first call when the partition begins.
@@ -58,7 +59,8 @@ fn call_that_ends_without_a_quorum_is_withdrawn() {
             wait("the withdrawal", || versions(cluster, CUT_OFF, lease) == [0, 0]);
         };
 
-        // The writes of free locks are in the leader's log, and commit after their calls have ended.
+        // The writes of free locks are in the leader's log, and commit after their calls have
+        // ended.
         transfer_leadership(&cluster, CUT_OFF);
         cluster.signal(&others, Signal::STOP);
         let calls = clients.call(CUT_OFF, RIVAL);
@@ -118,24 +120,39 @@ fn retry_elsewhere(originals: &[usize], leader: usize, first_call: FirstCall) {
         first.iter().for_each(JoinHandle::abort);
         std::thread::sleep(CALL_DELAY);
 
-        wait("a healthy leader", || cluster.all_but(&[CUT_OFF]).into_iter().any(|member| cluster.members.leads(member)));
+        wait("a healthy leader", || {
+            cluster.all_but(&[CUT_OFF]).into_iter().any(|member| cluster.members.leads(member))
+        });
         // A Quorate member writes the key in any case, and a Go member only if it is missing.
-        let before = if originals.is_empty() { versions(&cluster, HEALTHY, RETRIER) } else { [0; 2] };
+        let before =
+            if originals.is_empty() { versions(&cluster, HEALTHY, RETRIER) } else { [0; 2] };
         let retries = clients.call(HEALTHY, RETRIER);
-        wait("the retries", || versions(&cluster, HEALTHY, RETRIER).into_iter().zip(before).all(|(now, before)| now > before));
+        wait("the retries", || {
+            versions(&cluster, HEALTHY, RETRIER)
+                .into_iter()
+                .zip(before)
+                .all(|(now, before)| now > before)
+        });
         let rivals = clients.call(HEALTHY, RIVAL);
         wait_for_keys(&cluster, HEALTHY, RIVAL);
 
-        // The first write follows the late ones, and the second follows a cleanup that they might start.
+        // The first write follows the late ones, and the second follows a cleanup that they might
+        // start.
         partition.repair(&mut cluster);
         let mut client = cluster.client(CUT_OFF, Duration::from_secs(10));
         (0..2).for_each(|_| wait("a write", || client.put("barrier", Vec::new())));
 
         clients.revoke(HOLDER);
         wait("the retries to end", || retries.iter().all(JoinHandle::is_finished));
-        let results: Vec<_> = retries.into_iter().map(|call| clients.executor.handle().block_on(call).unwrap()).collect();
+        let results: Vec<_> = retries
+            .into_iter()
+            .map(|call| clients.executor.handle().block_on(call).unwrap())
+            .collect();
         assert!(results.iter().all(Result::is_ok), "a retry has failed: {results:?}");
-        assert!(!versions(&cluster, HEALTHY, RETRIER).contains(&0), "a retry has won without its key");
+        assert!(
+            !versions(&cluster, HEALTHY, RETRIER).contains(&0),
+            "a retry has won without its key"
+        );
         assert!(!rivals.iter().any(JoinHandle::is_finished), "a second client has won");
     });
 }
@@ -150,7 +167,11 @@ impl Clients {
         let executor = Executor::start("clients");
         let channels = Channels::new(cluster, executor.handle());
         for id in [HOLDER, RETRIER, RIVAL] {
-            let grant = async { LeaseClient::new(channels.to(HEALTHY)).lease_grant(LeaseGrantRequest { id, ttl: 600 }).await };
+            let grant = async {
+                LeaseClient::new(channels.to(HEALTHY))
+                    .lease_grant(LeaseGrantRequest { id, ttl: 600 })
+                    .await
+            };
             executor.handle().block_on(grant).unwrap();
         }
         Clients { executor, channels }
@@ -159,19 +180,31 @@ impl Clients {
     /// Starts a Lock call and a Campaign call.
     fn call(&self, member: usize, lease: i64) -> Vec<JoinHandle<Result<Bytes, Status>>> {
         let _context = self.executor.handle().enter();
-        Contest::ALL.map(|contest| tokio::spawn(contest.win(self.channels.to(member), format!("{contest:?}"), lease))).into()
+        Contest::ALL
+            .map(|contest| {
+                tokio::spawn(contest.win(self.channels.to(member), format!("{contest:?}"), lease))
+            })
+            .into()
     }
 
     fn revoke(&self, id: i64) {
-        let revoke = async { LeaseClient::new(self.channels.to(HEALTHY)).lease_revoke(LeaseRevokeRequest { id }).await };
+        let revoke = async {
+            LeaseClient::new(self.channels.to(HEALTHY))
+                .lease_revoke(LeaseRevokeRequest { id })
+                .await
+        };
         self.executor.handle().block_on(revoke).unwrap();
     }
 }
 
 fn transfer_leadership(cluster: &Cluster, member: usize) {
-    let status: serde_json::Value = serde_json::from_str(&cluster.run(member, "endpoint status -w json")).unwrap();
-    let command = format!("move-leader {:x}", status[0]["Status"]["header"]["member_id"].as_u64().unwrap());
-    wait("the leadership transfer", || cluster.try_run(&[cluster.leader()], &command).status.success());
+    let status: serde_json::Value =
+        serde_json::from_str(&cluster.run(member, "endpoint status -w json")).unwrap();
+    let command =
+        format!("move-leader {:x}", status[0]["Status"]["header"]["member_id"].as_u64().unwrap());
+    wait("the leadership transfer", || {
+        cluster.try_run(&[cluster.leader()], &command).status.success()
+    });
     cluster.wait_until_serving();
 }
 
@@ -187,5 +220,7 @@ fn versions(cluster: &Cluster, member: usize, lease: i64) -> [usize; 2] {
         contents.is_some()
     });
     let contents = contents.expect("the read succeeded");
-    Contest::ALL.map(|contest| contents.get(&format!("{contest:?}/{lease:x}")).map_or(0, |(_, version)| *version))
+    Contest::ALL.map(|contest| {
+        contents.get(&format!("{contest:?}/{lease:x}")).map_or(0, |(_, version)| *version)
+    })
 }

@@ -37,7 +37,10 @@ fn survives_kills_and_replaces_a_member() {
     let mut round = Round::start(nodes);
 
     // A busy machine can cause an unrelated leader change just before the kill.
-    assert!((0..5).any(|_| round.why_names_killed_leader()), "`quorate why` did not name the dead leader");
+    assert!(
+        (0..5).any(|_| round.why_names_killed_leader()),
+        "`quorate why` did not name the dead leader"
+    );
     round.fail_all(Fault::Kill);
     round.replace(round.leader());
     round.finish();
@@ -91,7 +94,11 @@ impl Round {
     }
 
     fn random_fault(&mut self, rng: &mut Rng) {
-        let member = if rng.one_in(1, 2) { self.leader() } else { rng.below(Nodes::ALL.len() as u64) as usize };
+        let member = if rng.one_in(1, 2) {
+            self.leader()
+        } else {
+            rng.below(Nodes::ALL.len() as u64) as usize
+        };
         match rng.below(16) {
             0 => self.partition_until_rejection(member),
             1 => self.fail_all(Fault::Kill),
@@ -108,7 +115,8 @@ impl Round {
     /// The fault lasts until the other members serve under a leader of their own.
     fn fail_one(&mut self, fault: Fault, member: usize) {
         println!("{fault:?} of member {}", self.nodes.id(member));
-        self.nodes.endure(fault, &[member], |nodes| expect_service_without(nodes, &self.clients, member));
+        self.nodes
+            .endure(fault, &[member], |nodes| expect_service_without(nodes, &self.clients, member));
         self.expect_recovery();
     }
 
@@ -118,7 +126,8 @@ impl Round {
         self.expect_recovery();
     }
 
-    /// The proxy delivers the member's messages after the partition, so a rejected write that was sent would become visible.
+    /// The proxy delivers the member's messages after the partition, so a rejected write that was
+    /// sent would become visible.
     fn partition_until_rejection(&mut self, member: usize) {
         println!("Long partition of member {}", self.nodes.id(member));
         self.nodes.endure(Fault::Hold(Cut::Partition), &[member], |nodes| {
@@ -140,7 +149,9 @@ impl Round {
         self.nodes.wait_for_response(member, &format!("get {key}"), "value kept");
         let survivors = Nodes::all_but(member);
         let event = format!(r#"{{"kind":"sending_snapshot","peer":"m{}""#, self.nodes.id(member));
-        wait(&format!("{event} in a journal"), || survivors.iter().any(|&sender| self.journal(sender).contains(&event)));
+        wait(&format!("{event} in a journal"), || {
+            survivors.iter().any(|&sender| self.journal(sender).contains(&event))
+        });
 
         // Every quorum now needs the new member.
         self.fail_one(Fault::Kill, survivors[0]);
@@ -151,7 +162,11 @@ impl Round {
         self.fail_one(Fault::Kill, leader);
 
         let dirs = Nodes::ALL.map(|member| self.nodes.dir(member));
-        let output = Command::new(quorate_binary()).args(["why", "--all"]).args(dirs).output().expect("run quorate why");
+        let output = Command::new(quorate_binary())
+            .args(["why", "--all"])
+            .args(dirs)
+            .output()
+            .expect("run quorate why");
         assert!(output.status.success(), "{}", stderr_text(&output));
         let explanation = String::from_utf8_lossy(&output.stdout);
         println!("{explanation}");
@@ -174,7 +189,8 @@ impl Round {
     }
 
     fn journal(&self, member: usize) -> String {
-        let files = ["journal.old", "journal"].map(|name| fs::read(self.nodes.dir(member).join(name)).unwrap_or_default());
+        let files = ["journal.old", "journal"]
+            .map(|name| fs::read(self.nodes.dir(member).join(name)).unwrap_or_default());
         String::from_utf8_lossy(&files.concat()).into_owned()
     }
 }

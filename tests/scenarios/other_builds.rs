@@ -1,5 +1,6 @@
-//! Data directories, snapshots and clusters that are shared with the build in `QUORATE_OTHER_BINARY`: an earlier release, or this
-//! one for another architecture. `cargo xtask prove upgrades architectures` provides them.
+//! Data directories, snapshots and clusters that are shared with the build in
+//! `QUORATE_OTHER_BINARY`: an earlier release, or this one for another architecture.
+//! `cargo xtask prove upgrades architectures` provides them.
 
 mod etcd;
 mod zookeeper;
@@ -38,7 +39,11 @@ fn to_the_other_build(product: Product) {
 }
 
 fn other_build() -> Build {
-    Some(std::env::var_os("QUORATE_OTHER_BINARY").expect("QUORATE_OTHER_BINARY names another build").into())
+    Some(
+        std::env::var_os("QUORATE_OTHER_BINARY")
+            .expect("QUORATE_OTHER_BINARY names another build")
+            .into(),
+    )
 }
 
 fn mixed_cluster_keeps_all_state(product: Product, from: &Build, to: &Build) {
@@ -49,7 +54,11 @@ fn mixed_cluster_keeps_all_state(product: Product, from: &Build, to: &Build) {
 
 fn prepare(product: Product) -> Cluster {
     let flags = &["--snapshot-count=20", "--experimental-snapshot-catchup-entries=10"];
-    let spec = Spec { flags, settings: &["snapCount=100", "autopurge.purgeInterval=1"], ..Spec::new(product) };
+    let spec = Spec {
+        flags,
+        settings: &["snapCount=100", "autopurge.purgeInterval=1"],
+        ..Spec::new(product)
+    };
     let cluster = Cluster::prepare(spec);
     if product == Product::ZooKeeper {
         zookeeper::remove_threads_setting(&cluster);
@@ -95,10 +104,13 @@ fn a_late_member_installs_a_snapshot(cluster: &mut Cluster, from: &Build, to: &B
 
     start(cluster, &[2], to);
     assert_all_serve(cluster, &written);
-    assert!(cluster.log(2).contains(cluster.product.select("installed a snapshot", "installed the leader's snapshot")));
+    assert!(cluster.log(2).contains(
+        cluster.product.select("installed a snapshot", "installed the leader's snapshot")
+    ));
 }
 
-/// Follows the manual's "Roll back". The second upgrade finds files that the old build has not kept up to date.
+/// Follows the manual's "Roll back". The second upgrade finds files that the old build has not kept
+/// up to date.
 fn documented_rollback_undoes_an_upgrade(product: Product) {
     let cluster = &mut prepare(product);
     let old = &other_build();
@@ -119,7 +131,10 @@ fn documented_rollback_undoes_an_upgrade(product: Product) {
 }
 
 fn stop_and_prepare_rollback(cluster: &mut Cluster, member: usize) {
-    let reserve = cluster.members.dir(member).join(cluster.product.select("member/quorate.reserve", "quorate.reserve"));
+    let reserve = cluster
+        .members
+        .dir(member)
+        .join(cluster.product.select("member/quorate.reserve", "quorate.reserve"));
     wait("the member to create its reserve", || reserve.is_dir());
     cluster.stop(&[member]);
     std::fs::remove_dir_all(reserve).expect("delete the reserve");
@@ -131,14 +146,20 @@ fn start(cluster: &mut Cluster, members: &[usize], build: &Build) {
     cluster.wait_until_serving();
 }
 
-/// Writes every kind of state through one member, in more transactions than the members keep after a snapshot.
+/// Writes every kind of state through one member, in more transactions than the members keep after
+/// a snapshot.
 fn write(cluster: &Cluster, member: usize, round: usize) {
-    cluster.product.select::<fn(&str, usize)>(etcd::write, zookeeper::write)(&cluster.addresses[member], round);
+    cluster.product.select::<fn(&str, usize)>(etcd::write, zookeeper::write)(
+        &cluster.addresses[member],
+        round,
+    );
 }
 
 /// Returns all state that one member serves.
 fn dump(cluster: &Cluster, member: usize) -> String {
-    cluster.product.select::<fn(&str) -> String>(etcd::dump, zookeeper::dump)(&cluster.addresses[member])
+    cluster.product.select::<fn(&str) -> String>(etcd::dump, zookeeper::dump)(
+        &cluster.addresses[member],
+    )
 }
 
 fn assert_all_serve(cluster: &Cluster, expected: &str) {

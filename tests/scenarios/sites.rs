@@ -6,14 +6,16 @@
 //!             tie-breaker
 //! ```
 //!
-//! The tests print their measurements, and assert only behavior. The originals have no priorities, and run for comparison.
+//! The tests print their measurements, and assert only behavior. The originals have no priorities,
+//! and run for comparison.
 
 mod far_apart;
 mod layout;
 mod sample;
 
 use crate::harness::{
-    Cluster, Fault, Injected, Keys, Load, Product, SAMPLE_TIMEOUTS, Spec, Writers, Writes, checkers, for_both_products,
+    Cluster, Fault, Injected, Keys, Load, Product, SAMPLE_TIMEOUTS, Spec, Writers, Writes,
+    checkers, for_both_products,
 };
 use crate::support::wait;
 use layout::{DISTANT_ROUND_TRIP, Layout};
@@ -24,12 +26,15 @@ use std::time::{Duration, Instant};
 
 /// Duration of one latency measurement.
 const SAMPLE: Duration = Duration::from_secs(3);
-/// Number of alternations between a running and a stopped tie-breaker, which spread the machine's noise over both.
+/// Number of alternations between a running and a stopped tie-breaker, which spread the machine's
+/// noise over both.
 const ALTERNATIONS: usize = 3;
-/// Time for which the tests observe a state that must not change. It exceeds ZooKeeper's `syncLimit`.
+/// Time for which the tests observe a state that must not change. It exceeds ZooKeeper's
+/// `syncLimit`.
 const OBSERVATION: Duration = Duration::from_secs(15);
 
-/// The number of clients under heavy load. They overwrite one key without pauses, whereas a single client creates keys.
+/// The number of clients under heavy load. They overwrite one key without pauses, whereas a single
+/// client creates keys.
 const MANY: usize = 32;
 
 for_both_products! {
@@ -105,7 +110,13 @@ impl Sites {
 
         let leader = cluster.start_all();
         assert_ne!(leader, layout.tie_breaker(), "the tie-breaker took over when it joined");
-        Sites { cluster, layout, is_quorate, leader, neighbor: layout.members(1 - layout.site_of(leader))[0] }
+        Sites {
+            cluster,
+            layout,
+            is_quorate,
+            leader,
+            neighbor: layout.members(1 - layout.site_of(leader))[0],
+        }
     }
 
     fn writes_do_not_wait_for_the_tie_breaker(&mut self) {
@@ -130,9 +141,16 @@ impl Sites {
 
         for ((name, ..), [without, with]) in clients.iter().zip(&samples) {
             println!("{name}, with the tie-breaker: {with}\n{name}, without it: {without}");
-            // A write that waits for the tie-breaker takes at least a round trip. A busy CPU delays both samples.
-            assert!(with.percentile(50) < DISTANT_ROUND_TRIP.max(4 * without.percentile(50)), "writes wait for the tie-breaker");
-            assert!(with.percentile(0) < DISTANT_ROUND_TRIP, "no write was faster than a round trip to the tie-breaker");
+            // A write that waits for the tie-breaker takes at least a round trip. A busy CPU delays
+            // both samples.
+            assert!(
+                with.percentile(50) < DISTANT_ROUND_TRIP.max(4 * without.percentile(50)),
+                "writes wait for the tie-breaker"
+            );
+            assert!(
+                with.percentile(0) < DISTANT_ROUND_TRIP,
+                "no write was faster than a round trip to the tie-breaker"
+            );
         }
         self.check(samples.iter().flatten());
     }
@@ -153,7 +171,10 @@ impl Sites {
         let during = report("while the other site fails", &finish(writers));
         let after = report("other site lost", &self.measure(self.leader, 1));
         report("other site lost, 32 clients", &self.measure(self.leader, MANY));
-        assert!(after.percentile(0) >= DISTANT_ROUND_TRIP, "a write was acknowledged without a quorum");
+        assert!(
+            after.percentile(0) >= DISTANT_ROUND_TRIP,
+            "a write was acknowledged without a quorum"
+        );
         self.check([&during, &after]);
 
         loss.repair(&mut self.cluster);
@@ -178,14 +199,19 @@ impl Sites {
         self.check([]);
     }
 
-    /// One site misses writes, and returns after the other is lost. Only the tie-breaker has those writes, so it must win.
+    /// One site misses writes, and returns after the other is lost. Only the tie-breaker has those
+    /// writes, so it must win.
     fn tie_breaker_leads_until_a_local_member_has_caught_up(&mut self) {
         let first_loss = self.lose_site_of(self.neighbor);
         self.measure(self.leader, MANY);
         self.measure(self.leader, 1);
         let _second_loss = self.lose_site_of(self.leader);
         first_loss.repair(&mut self.cluster);
-        assert_eq!(self.cluster.leader(), self.layout.tie_breaker(), "a member without the last writes leads");
+        assert_eq!(
+            self.cluster.leader(),
+            self.layout.tie_breaker(),
+            "a member without the last writes leads"
+        );
 
         let writers = self.write(self.neighbor, 1);
         self.observe_distant_leader();
@@ -195,14 +221,23 @@ impl Sites {
         report("while the tie-breaker leads", &writes);
 
         self.check([&report("afterwards", &self.measure(self.neighbor, 1))]);
-        assert!(!self.is_quorate || self.cluster.leader() != self.layout.tie_breaker(), "the tie-breaker leads again");
+        assert!(
+            !self.is_quorate || self.cluster.leader() != self.layout.tie_breaker(),
+            "the tie-breaker leads again"
+        );
     }
 
     fn observe_distant_leader(&self) {
         let start = Instant::now();
         let has_moved = || self.cluster.leader() != self.layout.tie_breaker();
-        wait("a local member to take over", || has_moved() || !self.is_quorate && start.elapsed() > OBSERVATION);
-        println!("the tie-breaker {} {:.1?}", if has_moved() { "led for" } else { "still leads after" }, start.elapsed());
+        wait("a local member to take over", || {
+            has_moved() || !self.is_quorate && start.elapsed() > OBSERVATION
+        });
+        println!(
+            "the tie-breaker {} {:.1?}",
+            if has_moved() { "led for" } else { "still leads after" },
+            start.elapsed()
+        );
     }
 
     fn lose_site_of(&mut self, member: usize) -> Injected {
@@ -212,9 +247,19 @@ impl Sites {
     fn write(&self, member: usize, clients: usize) -> Writers {
         // Go etcd would keep a put that it forwarded to a lost leader for 7 s.
         let timeout = Duration::from_secs(self.cluster.product.select(1, 15));
-        let light = Load { keys: Keys::New, value_bytes: 256, interval: Duration::from_millis(5), timeout, ..Load::LIGHT };
+        let light = Load {
+            keys: Keys::New,
+            value_bytes: 256,
+            interval: Duration::from_millis(5),
+            timeout,
+            ..Load::LIGHT
+        };
         let heavy = Load { keys: Keys::Shared("/"), interval: Duration::ZERO, ..light };
-        let writers = Writers::start(&self.cluster, &vec![member; clients], if clients == 1 { light } else { heavy });
+        let writers = Writers::start(
+            &self.cluster,
+            &vec![member; clients],
+            if clients == 1 { light } else { heavy },
+        );
         writers.wait_for_writes(1);
         writers
     }
@@ -229,7 +274,10 @@ impl Sites {
     fn check<'a>(&mut self, samples: impl IntoIterator<Item = &'a Sample>) {
         let terms: BTreeSet<&u64> = samples.into_iter().flat_map(|sample| &sample.terms).collect();
         if terms.len() > 1 {
-            assert!(!self.is_quorate, "needless election: writes were acknowledged in the terms {terms:?}");
+            assert!(
+                !self.is_quorate,
+                "needless election: writes were acknowledged in the terms {terms:?}"
+            );
             println!("the leader changed: terms {terms:?}");
         }
         checkers::writes(&mut self.cluster).unwrap();

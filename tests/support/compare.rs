@@ -19,7 +19,8 @@ impl std::fmt::Display for CommandOutput {
     }
 }
 
-/// Builds an etcdctl command with piped stdio. Omits `endpoints` if `arguments` sets them, because repeated flags accumulate.
+/// Builds an etcdctl command with piped stdio. Omits `endpoints` if `arguments` sets them, because
+/// repeated flags accumulate.
 pub fn command(program: &Path, endpoints: &str, arguments: &[&str]) -> Command {
     let mut command = Command::new(program);
     if !arguments.iter().any(|arg| arg.starts_with("--endpoints")) {
@@ -49,7 +50,8 @@ pub fn etcdctl(program: &Path, endpoints: &str, arguments: &[&str], input: &str)
     }
 }
 
-/// Masks values that may legitimately differ: addresses, ids, versions, sizes, terms, indexes and times.
+/// Masks values that may legitimately differ: addresses, ids, versions, sizes, terms, indexes and
+/// times.
 pub fn mask(output: &CommandOutput, endpoints: &[(String, String)]) -> CommandOutput {
     let mask = |text: &str| {
         let mut text = text.to_owned();
@@ -74,7 +76,10 @@ static MASKS: LazyLock<Vec<(Regex, &'static str)>> = LazyLock::new(|| {
         (r#""(id|lease)":\d+"#, r#""$1":ID"#),
         (r#""Lease" : \d+"#, r#""Lease" : ID"#),
         (r#""(ID|cluster_id|member_id|leader)":\d+"#, r#""$1":ID"#),
-        (r#""(raft_term|raftTerm|raftIndex|raftAppliedIndex|dbSize|dbSizeInUse)":\d+"#, r#""$1":N"#),
+        (
+            r#""(raft_term|raftTerm|raftIndex|raftAppliedIndex|dbSize|dbSizeInUse)":\d+"#,
+            r#""$1":N"#,
+        ),
         (r#""(ClusterID|MemberID|Leader|ID)" : \d+"#, r#""$1" : ID"#),
         (r#""(RaftTerm|RaftIndex|RaftAppliedIndex|DBSize|DBSizeInUse)" : \d+"#, r#""$1" : N"#),
         (r#""version":"[0-9.]+""#, r#""version":"V""#),
@@ -90,7 +95,10 @@ static MASKS: LazyLock<Vec<(Regex, &'static str)>> = LazyLock::new(|| {
         (r"\d+(\.\d+)? (B|kB|MB)\b", "SIZE"),
         // `endpoint status`: is leader, is learner, raft term, raft index, raft applied index.
         (r"SIZE, (true|false), (true|false), \d+, \d+, \d+,", "SIZE, $1, $2, N, N, N,"),
-        (r"\| +(true|false) \| +(true|false) \| +\d+ \| +\d+ \| +\d+ \|", "| $1 | $2 | N | N | N |"),
+        (
+            r"\| +(true|false) \| +(true|false) \| +\d+ \| +\d+ \| +\d+ \|",
+            "| $1 | $2 | N | N | N |",
+        ),
         // Masked values affect column widths.
         (r"[ ]{2,}", " "),
         (r"-{2,}", "--"),

@@ -1,7 +1,8 @@
 //! Hosts that the real kubeadm sets up, inside [`network::run`].
 //!
-//! kubeadm runs chrooted into a directory per host. There is no container runtime, so [`Node`] does the kubelet's work: it runs the
-//! command of each static pod as a process, with Quorate as `etcd`, checks its probes, and registers its mirror pod.
+//! kubeadm runs chrooted into a directory per host. There is no container runtime, so [`Node`] does
+//! the kubelet's work: it runs the command of each static pod as a process, with Quorate as `etcd`,
+//! checks its probes, and registers its mirror pod.
 
 pub mod https;
 
@@ -26,7 +27,8 @@ pub fn wait(what: &str, condition: impl FnMut() -> bool) {
 }
 
 fn program(name: &str) -> PathBuf {
-    peer(&format!("kubernetes-{VERSION}/env/bin/{name}")).expect("`cargo xtask prove kubernetes` fetches Kubernetes")
+    peer(&format!("kubernetes-{VERSION}/env/bin/{name}"))
+        .expect("`cargo xtask prove kubernetes` fetches Kubernetes")
 }
 
 fn stdout_of(command: &mut Command) -> String {
@@ -46,11 +48,19 @@ pub struct Node {
 impl Node {
     pub fn new(name: &'static str) -> Node {
         let root = tempfile::tempdir().expect("create temp dir");
-        let address = (name, 0).to_socket_addrs().ok().and_then(|mut found| found.next()).expect("host is on the network");
-        let node = Node { name, address: address.ip().to_string(), root, processes: BTreeMap::new() };
+        let address = (name, 0)
+            .to_socket_addrs()
+            .ok()
+            .and_then(|mut found| found.next())
+            .expect("host is on the network");
+        let node =
+            Node { name, address: address.ip().to_string(), root, processes: BTreeMap::new() };
         // kubeadm derives its defaults from the default route.
         let script = format!("ip route add default via {}; cat /proc/net/route", node.address);
-        node.write("/proc/net/route", &stdout_of(network::command(name, "sh").args(["-ec", &script])));
+        node.write(
+            "/proc/net/route",
+            &stdout_of(network::command(name, "sh").args(["-ec", &script])),
+        );
         node.write("/etc/hosts", &fs::read_to_string("/etc/hosts").expect("read hosts"));
         node
     }
@@ -58,7 +68,8 @@ impl Node {
     /// Writes `/init.yaml` and `/join.yaml`. `etcd` is the section of the ClusterConfiguration.
     pub fn configure(&self, control_plane: &Node, etcd: &Value) {
         let api_version = "kubeadm.k8s.io/v1beta4";
-        let registration = json!({"name": self.name, "criSocket": CRI_SOCKET, "imagePullPolicy": "Never"});
+        let registration =
+            json!({"name": self.name, "criSocket": CRI_SOCKET, "imagePullPolicy": "Never"});
         let endpoint = json!({"advertiseAddress": self.address});
         let init = json!({
             "apiVersion": api_version, "kind": "InitConfiguration",
@@ -99,7 +110,8 @@ impl Node {
         assert!(self.kubeadm_succeeds(), "{}: kubeadm {line} failed", self.name);
     }
 
-    /// Returns the output of the preflight checks. Those of the kubelet and the container runtime always fail.
+    /// Returns the output of the preflight checks. Those of the kubelet and the container runtime
+    /// always fail.
     pub fn preflight(&mut self) -> String {
         self.spawn_kubeadm("init phase preflight --config=/init.yaml");
         self.kubeadm_succeeds();
@@ -122,7 +134,10 @@ impl Node {
 
     /// Starts a static pod.
     pub fn start(&mut self, pod: &'static str) {
-        let mut command = network::command(self.name, if pod == "etcd" { quorate_binary() } else { program(pod) });
+        let mut command = network::command(
+            self.name,
+            if pod == "etcd" { quorate_binary() } else { program(pod) },
+        );
         command.args((pod == "etcd").then_some(pod)).args(self.flags(pod));
         self.spawn(pod, &mut command);
     }
@@ -133,11 +148,17 @@ impl Node {
         let container = container(&manifest);
         let port = container["ports"][0]["containerPort"].as_integer().expect("probe port");
         for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
-            let [scheme, host, path] =
-                ["scheme", "host", "path"].map(|key| container[probe]["httpGet"][key].as_str().expect(key));
+            let [scheme, host, path] = ["scheme", "host", "path"]
+                .map(|key| container[probe]["httpGet"][key].as_str().expect(key));
             let mut curl = network::command(self.name, "curl");
             // The kubelet does not verify certificates either.
-            curl.args(["--fail", "--insecure", "--max-time", "15", &format!("{scheme}://{host}:{port}{path}")]);
+            curl.args([
+                "--fail",
+                "--insecure",
+                "--max-time",
+                "15",
+                &format!("{scheme}://{host}:{port}{path}"),
+            ]);
             wait(&format!("the {probe} of {pod} on {}", self.name), || {
                 assert!(!self.has_exited(pod), "{}: {pod} exited", self.name);
                 curl.output().expect("run curl").status.success()
@@ -145,16 +166,26 @@ impl Node {
         }
     }
 
-    /// Creates the Node object and the mirror pods, in whose annotations kubeadm finds the endpoints.
+    /// Creates the Node object and the mirror pods, in whose annotations kubeadm finds the
+    /// endpoints.
     pub fn register(&self, api: &Client) {
-        self.write("/var/lib/kubelet/instance-config.yaml", &format!("containerRuntimeEndpoint: {CRI_SOCKET}\n"));
+        self.write(
+            "/var/lib/kubelet/instance-config.yaml",
+            &format!("containerRuntimeEndpoint: {CRI_SOCKET}\n"),
+        );
         let name = self.name;
-        api.create("/api/v1/nodes", &json!({"metadata": {"name": name, "labels": {"kubernetes.io/hostname": name}}}));
+        api.create(
+            "/api/v1/nodes",
+            &json!({"metadata": {"name": name, "labels": {"kubernetes.io/hostname": name}}}),
+        );
         for pod in ["etcd", "kube-apiserver"] {
             let mirror = self
                 .manifest(pod)
                 .replace(&format!("\n  name: {pod}\n"), &format!("\n  name: {pod}-{name}\n"))
-                .replace("\n  annotations:\n", "\n  annotations:\n    kubernetes.io/config.mirror: test\n")
+                .replace(
+                    "\n  annotations:\n",
+                    "\n  annotations:\n    kubernetes.io/config.mirror: test\n",
+                )
                 .replace("\nspec:\n", &format!("\nspec:\n  nodeName: {name}\n"));
             api.create("/api/v1/namespaces/kube-system/pods", &mirror);
         }
@@ -167,33 +198,48 @@ impl Node {
     }
 
     pub fn has_exited(&mut self, process: &str) -> bool {
-        self.processes.get_mut(process).is_none_or(|child| child.try_wait().expect("poll process").is_some())
+        self.processes
+            .get_mut(process)
+            .is_none_or(|child| child.try_wait().expect("poll process").is_some())
     }
 
     pub fn kubectl(&self, line: &str) -> String {
         let mut command = Command::new(program("kubectl"));
-        command.env("HOME", self.path("/root")).env("KUBECONFIG", self.path("/etc/kubernetes/super-admin.conf"));
+        command
+            .env("HOME", self.path("/root"))
+            .env("KUBECONFIG", self.path("/etc/kubernetes/super-admin.conf"));
         stdout_of(command.args(line.split(' ')))
     }
 
     /// Runs a `quorate` command whose paths refer to this host.
     pub fn quorate(&self, line: &str) -> String {
-        stdout_of(network::command(self.name, quorate_binary()).args(line.split(' ').map(|word| self.resolve(word))))
+        stdout_of(
+            network::command(self.name, quorate_binary())
+                .args(line.split(' ').map(|word| self.resolve(word))),
+        )
     }
 
     /// A client of this host's API server.
     pub fn api(&self) -> Client {
         let kubeconfig = self.read("/etc/kubernetes/super-admin.conf");
         let user = &Yaml::load_from_str(&kubeconfig).expect("valid YAML")[0]["users"][0]["user"];
-        let [cert, key] = ["client-certificate-data", "client-key-data"]
-            .map(|field| openssl::base64::decode_block(user[field].as_str().expect(field)).expect("valid base64"));
+        let [cert, key] = ["client-certificate-data", "client-key-data"].map(|field| {
+            openssl::base64::decode_block(user[field].as_str().expect(field)).expect("valid base64")
+        });
         Client::new(&self.address, 6443, &self.path("/etc/kubernetes/pki/ca.crt"), &cert, &key)
     }
 
     /// A client of this host's etcd member.
     pub fn etcd(&self) -> Client {
-        let [cert, key] = ["crt", "key"].map(|kind| self.read(&format!("/etc/kubernetes/pki/etcd/healthcheck-client.{kind}")));
-        Client::new(&self.address, 2379, &self.path("/etc/kubernetes/pki/etcd/ca.crt"), cert.as_bytes(), key.as_bytes())
+        let [cert, key] = ["crt", "key"]
+            .map(|kind| self.read(&format!("/etc/kubernetes/pki/etcd/healthcheck-client.{kind}")));
+        Client::new(
+            &self.address,
+            2379,
+            &self.path("/etc/kubernetes/pki/etcd/ca.crt"),
+            cert.as_bytes(),
+            key.as_bytes(),
+        )
     }
 
     pub fn peer_url(&self) -> String {
@@ -215,16 +261,28 @@ impl Node {
     fn spawn_kubeadm(&mut self, line: &str) {
         println!("{}: kubeadm {line}", self.name);
         let mut command = network::command(self.name, program("kubeadm"));
-        self.spawn("kubeadm", command.arg("--rootfs").arg(self.root.path()).arg("--v=2").args(line.split(' ')));
+        self.spawn(
+            "kubeadm",
+            command.arg("--rootfs").arg(self.root.path()).arg("--v=2").args(line.split(' ')),
+        );
     }
 
     fn kubeadm_succeeds(&mut self) -> bool {
-        self.processes.remove("kubeadm").expect("kubeadm was started").wait().expect("wait for kubeadm").success()
+        self.processes
+            .remove("kubeadm")
+            .expect("kubeadm was started")
+            .wait()
+            .expect("wait for kubeadm")
+            .success()
     }
 
     fn spawn(&mut self, process: &'static str, command: &mut Command) {
         assert!(self.has_exited(process), "{}: {process} is already running", self.name);
-        let log = File::options().create(true).append(true).open(self.path(&format!("/{process}.log"))).expect("open log");
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(self.path(&format!("/{process}.log")))
+            .expect("open log");
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("clone log handle")).stderr(log);
         self.processes.insert(process, command.spawn().expect("spawn process"));
     }
@@ -233,7 +291,10 @@ impl Node {
         let manifest = self.manifest(pod);
         let container = container(&manifest);
         let command = container["command"].as_sequence().expect("command is a list");
-        command[1..].iter().map(|flag| self.resolve(flag.as_str().expect("flag is a string"))).collect()
+        command[1..]
+            .iter()
+            .map(|flag| self.resolve(flag.as_str().expect("flag is a string")))
+            .collect()
     }
 
     /// Moves the path in `--flag=/path` below this host's root.
@@ -246,7 +307,8 @@ impl Node {
     }
 
     fn read(&self, path: &str) -> String {
-        fs::read_to_string(self.path(path)).unwrap_or_else(|error| panic!("{}: {path}: {error}", self.name))
+        fs::read_to_string(self.path(path))
+            .unwrap_or_else(|error| panic!("{}: {path}: {error}", self.name))
     }
 
     fn write(&self, path: &str, text: &str) {

@@ -10,7 +10,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Writes numbered keys sequentially through any available endpoint, alternating puts and transactions.
+/// Writes numbered keys sequentially through any available endpoint, alternating puts and
+/// transactions.
 pub struct Writer {
     pub endpoints: Arc<Mutex<String>>,
     stop: Arc<AtomicBool>,
@@ -30,7 +31,8 @@ impl Writer {
         let shared_endpoints = endpoints.clone();
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
-            let mut results = WriteResults { acknowledged: BTreeMap::new(), latency_max: Duration::ZERO };
+            let mut results =
+                WriteResults { acknowledged: BTreeMap::new(), latency_max: Duration::ZERO };
             for number in 1.. {
                 if stopped.load(Ordering::Relaxed) {
                     break;
@@ -39,7 +41,12 @@ impl Writer {
                 let key = format!("load/{number:06}");
                 let start = Instant::now();
                 let result = if number % 2 == 0 {
-                    etcdctl(&program, &endpoints, &["txn"], &format!("ver(\"{key}\") = \"0\"\n\nput {key} x\n\n\n"))
+                    etcdctl(
+                        &program,
+                        &endpoints,
+                        &["txn"],
+                        &format!("ver(\"{key}\") = \"0\"\n\nput {key} x\n\n\n"),
+                    )
                 } else {
                     etcdctl(&program, &endpoints, &["put", &key, "x"], "")
                 };
@@ -52,13 +59,22 @@ impl Writer {
         Writer { endpoints, stop, thread }
     }
 
-    /// Stops the writer. Allows two failures per stopped member: one write sent to it directly and one forwarded to it.
+    /// Stops the writer. Allows two failures per stopped member: one write sent to it directly and
+    /// one forwarded to it.
     pub fn finish(self, stopped: usize) -> WriteResults {
         self.stop.store(true, Ordering::Relaxed);
         let results = self.thread.join().unwrap();
-        let acknowledged = results.acknowledged.values().filter(|&&acknowledged| acknowledged).count();
-        println!("{acknowledged} of {} writes acknowledged, max latency {:?}", results.acknowledged.len(), results.latency_max);
-        assert!(acknowledged > 0 && acknowledged + 2 * stopped >= results.acknowledged.len(), "too many failed writes");
+        let acknowledged =
+            results.acknowledged.values().filter(|&&acknowledged| acknowledged).count();
+        println!(
+            "{acknowledged} of {} writes acknowledged, max latency {:?}",
+            results.acknowledged.len(),
+            results.latency_max
+        );
+        assert!(
+            acknowledged > 0 && acknowledged + 2 * stopped >= results.acknowledged.len(),
+            "too many failed writes"
+        );
         results
     }
 }
@@ -83,7 +99,9 @@ impl BackgroundEtcdctl {
         let output: Arc<Mutex<Vec<String>>> = Arc::default();
         let lines = BufReader::new(child.stdout.take().expect("stdout is piped")).lines();
         let sink = output.clone();
-        std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| sink.lock().unwrap().push(line)));
+        std::thread::spawn(move || {
+            lines.map_while(Result::ok).for_each(|line| sink.lock().unwrap().push(line))
+        });
         BackgroundEtcdctl { child, output }
     }
 

@@ -35,7 +35,8 @@ pub use port_layout::free_base_port;
 pub use ports::free_ports;
 pub use skip::skip;
 
-/// The default number of threads of servers under test. Every machine with three or more cores runs this mode.
+/// The default number of threads of servers under test. Every machine with three or more cores runs
+/// this mode.
 pub const THREADS: usize = 4;
 
 /// The implementation that a member runs.
@@ -50,16 +51,19 @@ pub enum Kind {
 
 /// The binary under test.
 pub fn quorate_binary() -> PathBuf {
-    std::env::var_os("QUORATE_TEST_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_quorate").into(), PathBuf::from)
+    std::env::var_os("QUORATE_TEST_BINARY")
+        .map_or_else(|| env!("CARGO_BIN_EXE_quorate").into(), PathBuf::from)
 }
 
-/// The binary for a server with this environment. Only the test build has test hooks; others would silently ignore them.
+/// The binary for a server with this environment. Only the test build has test hooks; others would
+/// silently ignore them.
 pub fn server_binary(environment: &[(String, String)]) -> PathBuf {
     let needs_hooks = environment.iter().any(|(name, _)| name == "QUORATE_TEST_DISK");
     if needs_hooks { env!("CARGO_BIN_EXE_quorate").into() } else { quorate_binary() }
 }
 
-/// Builds a command that runs on a member's host and in its cgroup. The process id is that of `program`.
+/// Builds a command that runs on a member's host and in its cgroup. The process id is that of
+/// `program`.
 fn server_command(member: &str, cgroup: Option<&Path>, program: &std::ffi::OsStr) -> Command {
     let Some(cgroup) = cgroup else { return network::command(member, program) };
     let mut command = network::command(member, "sh");
@@ -69,7 +73,11 @@ fn server_command(member: &str, cgroup: Option<&Path>, program: &std::ffi::OsStr
 
 /// Whether curl is installed. If not, reports the test as skipped.
 pub fn has_curl() -> bool {
-    Command::new("curl").arg("--version").output().inspect_err(|_| skip("curl is not installed")).is_ok()
+    Command::new("curl")
+        .arg("--version")
+        .output()
+        .inspect_err(|_| skip("curl is not installed"))
+        .is_ok()
 }
 
 /// Version and path of both etcdctl binaries.
@@ -77,10 +85,12 @@ pub fn etcdctls() -> Option<[(&'static str, PathBuf); 2]> {
     Some([("3.5.16", peer("etcdctl-3.5.16/etcdctl")?), ("3.4.23", peer("etcdctl-3.4.23/etcdctl")?)])
 }
 
-/// Reads an iteration count from the environment. `cargo xtask prove` uses higher counts than `cargo xtask test`.
+/// Reads an iteration count from the environment. `cargo xtask prove` uses higher counts than
+/// `cargo xtask test`.
 pub fn count(variable: &str, default: u32) -> u32 {
-    std::env::var(variable)
-        .map_or(default, |value| value.parse().unwrap_or_else(|_| panic!("{variable} must be an integer, got {value:?}")))
+    std::env::var(variable).map_or(default, |value| {
+        value.parse().unwrap_or_else(|_| panic!("{variable} must be an integer, got {value:?}"))
+    })
 }
 
 pub struct Member {
@@ -125,16 +135,23 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts one member per entry of `kinds`, with the same flags, and waits until all are healthy.
+    /// Starts one member per entry of `kinds`, with the same flags, and waits until all are
+    /// healthy.
     pub fn start(kinds: &[Kind]) -> Cluster {
         Cluster::start_with(kinds, &[], &[])
     }
 
-    /// Like `start`, with extra flags for all members and extra environment variables for Quorate members.
-    pub fn start_with(kinds: &[Kind], extra_flags: &[&str], environment: &[(&str, &str)]) -> Cluster {
+    /// Like `start`, with extra flags for all members and extra environment variables for Quorate
+    /// members.
+    pub fn start_with(
+        kinds: &[Kind],
+        extra_flags: &[&str],
+        environment: &[(&str, &str)],
+    ) -> Cluster {
         let ports = free_ports(kinds.len() * 2);
         let url = |port: u16| format!("http://127.0.0.1:{port}");
-        let addresses: Vec<Addresses> = ports.chunks(2).map(|ports| Addresses::plain(url(ports[0]), url(ports[1]))).collect();
+        let addresses: Vec<Addresses> =
+            ports.chunks(2).map(|ports| Addresses::plain(url(ports[0]), url(ports[1]))).collect();
         let mut cluster = Cluster::assemble(kinds, &addresses, extra_flags, environment);
         for member in &mut cluster.members {
             member.spawn();
@@ -144,15 +161,32 @@ impl Cluster {
     }
 
     /// Like `start_with`, but uses the given addresses and does not start the members.
-    pub fn assemble(kinds: &[Kind], addresses: &[Addresses], extra_flags: &[&str], environment: &[(&str, &str)]) -> Cluster {
+    pub fn assemble(
+        kinds: &[Kind],
+        addresses: &[Addresses],
+        extra_flags: &[&str],
+        environment: &[(&str, &str)],
+    ) -> Cluster {
         let root = tempfile::tempdir().expect("create temp dir");
-        let initial: Vec<String> = addresses.iter().enumerate().map(|(i, urls)| format!("m{}={}", i + 1, urls.peer)).collect();
+        let initial: Vec<String> = addresses
+            .iter()
+            .enumerate()
+            .map(|(i, urls)| format!("m{}={}", i + 1, urls.peer))
+            .collect();
         let mut members = Vec::new();
         for (i, (&kind, urls)) in kinds.iter().zip(addresses).enumerate() {
             let name = format!("m{}", i + 1);
-            let mut flags = etcd_flags(root.path(), &name, [&urls.listen_client, &urls.client], [&urls.listen_peer, &urls.peer]);
+            let mut flags = etcd_flags(
+                root.path(),
+                &name,
+                [&urls.listen_client, &urls.client],
+                [&urls.listen_peer, &urls.peer],
+            );
             flags.push(format!("--initial-cluster={}", initial.join(",")));
-            flags.extend(["--initial-cluster-state=new".into(), "--initial-cluster-token=tests".into()]);
+            flags.extend([
+                "--initial-cluster-state=new".into(),
+                "--initial-cluster-token=tests".into(),
+            ]);
             flags.extend(extra_flags.iter().map(|flag| flag.to_string()));
             members.push(Member {
                 kind,
@@ -163,13 +197,17 @@ impl Cluster {
                 build: None,
                 cgroup: None,
                 flags,
-                environment: environment.iter().map(|&(key, value)| (key.into(), value.into())).collect(),
+                environment: environment
+                    .iter()
+                    .map(|&(key, value)| (key.into(), value.into()))
+                    .collect(),
             });
         }
         Cluster { members, _root: root }
     }
 
-    /// Configures a member that will join the existing cluster, without adding or starting it. Returns its index.
+    /// Configures a member that will join the existing cluster, without adding or starting it.
+    /// Returns its index.
     pub fn joiner(&mut self, kind: Kind) -> usize {
         let ports = free_ports(2);
         let [client, peer] = [ports[0], ports[1]].map(|port| format!("http://127.0.0.1:{port}"));
@@ -206,12 +244,18 @@ impl Cluster {
     pub fn leader(&self) -> usize {
         let mut found = None;
         wait("members to agree on a leader", || {
-            let leaders: Vec<Option<u64>> =
-                self.members.iter().filter(|m| m.is_running()).map(|m| m.status().map(|status| status.leader)).collect();
+            let leaders: Vec<Option<u64>> = self
+                .members
+                .iter()
+                .filter(|m| m.is_running())
+                .map(|m| m.status().map(|status| status.leader))
+                .collect();
             let first = leaders.first().copied().flatten().filter(|&id| id != 0);
             let agreed = first.filter(|_| leaders.iter().all(|&leader| leader == first));
             found = agreed.and_then(|id| {
-                self.members.iter().position(|m| m.is_running() && m.status().is_some_and(|status| status.id == id))
+                self.members.iter().position(|m| {
+                    m.is_running() && m.status().is_some_and(|status| status.id == id)
+                })
             });
             found.is_some()
         });
@@ -286,7 +330,8 @@ impl Member {
         if self.kind == Kind::Quorate {
             command.arg("etcd").envs(self.environment.iter().map(|(key, value)| (key, value)));
             // Not every release has the flag.
-            if self.build.is_none() && !self.flags.iter().any(|flag| flag.starts_with("--threads=")) {
+            if self.build.is_none() && !self.flags.iter().any(|flag| flag.starts_with("--threads="))
+            {
                 command.arg(format!("--threads={THREADS}"));
             }
         }
@@ -316,9 +361,13 @@ impl Member {
     }
 
     pub fn wait_healthy(&self) {
-        wait(&format!("{} to be healthy; log tail:\n{}", self.name, tail(&self.process.log, 2_000)), || {
-            http_get(&self.client, "/health").is_some_and(|response| response.contains(r#""health":"true""#))
-        });
+        wait(
+            &format!("{} to be healthy; log tail:\n{}", self.name, tail(&self.process.log, 2_000)),
+            || {
+                http_get(&self.client, "/health")
+                    .is_some_and(|response| response.contains(r#""health":"true""#))
+            },
+        );
     }
 
     pub fn status(&self) -> Option<MemberStatus> {
@@ -365,7 +414,9 @@ pub fn wait_with_timeout(what: &str, timeout: Duration, mut condition: impl FnMu
     while !condition() {
         assert!(start.elapsed() < timeout, "timed out after {timeout:?} waiting for {what}");
         // Back off over time, because polling adds load to a busy machine.
-        std::thread::sleep((start.elapsed() / 20).clamp(Duration::from_millis(20), Duration::from_millis(200)));
+        std::thread::sleep(
+            (start.elapsed() / 20).clamp(Duration::from_millis(20), Duration::from_millis(200)),
+        );
     }
 }
 
@@ -388,9 +439,19 @@ pub fn tail(path: &Path, bytes: usize) -> String {
 /// Runs the binary under test with `name` as `argv[0]`, and returns its stdout.
 pub fn run_as(name: &str, args: &[&str], input: &str) -> String {
     let mut command = Command::new(quorate_binary());
-    command.arg0(name).args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+        .arg0(name)
+        .args(args)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     let mut child = command.spawn().expect("run quorate");
-    child.stdin.take().expect("stdin is piped").write_all(input.as_bytes()).expect("write to stdin");
+    child
+        .stdin
+        .take()
+        .expect("stdin is piped")
+        .write_all(input.as_bytes())
+        .expect("write to stdin");
     let output = child.wait_with_output().expect("wait for quorate");
     assert!(output.status.success(), "{name} {args:?}: {}", stderr_text(&output));
     String::from_utf8(output.stdout).expect("UTF-8 output")

@@ -1,12 +1,14 @@
-//! One network namespace per member: all members use the default ports and know each other by name, as pods do.
+//! One network namespace per member: all members use the default ports and know each other by name,
+//! as pods do.
 //!
 //! ```text
 //!   test process, 192.0.2.254 ── bridge ─┬─ first host,  192.0.2.1
 //!                                        └─ second host, 192.0.2.2
 //! ```
 //!
-//! [`run`] executes the calling test again, alone, in a process with new network and mount namespaces. So tests can run in parallel, and the
-//! machine's network and `/etc` stay untouched. The namespaces disappear with their processes.
+//! [`run`] executes the calling test again, alone, in a process with new network and mount
+//! namespaces. So tests can run in parallel, and the machine's network and `/etc` stay untouched.
+//! The namespaces disappear with their processes.
 //!
 //! With [`run_ipv6`], or if `QUORATE_TEST_IPV6` is set, the hosts have only IPv6 addresses.
 
@@ -53,23 +55,38 @@ fn run_on(is_ipv6: bool, hosts: &[&str], test: impl FnOnce()) {
     let Some(directory) = env::var_os(DIRECTORY) else { return run_isolated() };
     let directory = Path::new(&directory);
     IS_IPV6.set(is_ipv6).expect("one network per test");
-    let names: String = hosts.iter().zip(1..).map(|(name, number)| format!("{} {name}\n", ip(number))).collect();
+    let names: String =
+        hosts.iter().zip(1..).map(|(name, number)| format!("{} {name}\n", ip(number))).collect();
     namespaces::mount_names(directory, &names).expect("mount the host names");
     // Without a fixed MAC address, a bridge changes its address when a port is added.
     let bridge = "link set lo up\nlink add bridge0 address 02:00:00:00:00:fe type bridge";
-    namespaces::ip(&format!("{bridge}\n{}link set bridge0 up\n", add_address(254, "bridge0"))).expect("create the bridge");
+    namespaces::ip(&format!("{bridge}\n{}link set bridge0 up\n", add_address(254, "bridge0")))
+        .expect("create the bridge");
     for (name, number) in hosts.iter().zip(1..) {
-        namespaces::add_host(directory, name, &format!("veth{number}"), "", &add_address(number, "eth0")).expect("add a host");
+        namespaces::add_host(
+            directory,
+            name,
+            &format!("veth{number}"),
+            "",
+            &add_address(number, "eth0"),
+        )
+        .expect("add a host");
         namespaces::ip(&format!("link set veth{number} master bridge0\n")).expect("attach a host");
     }
     HOSTS
-        .set(hosts.iter().map(|&name| (name.to_owned(), namespaces::path(directory, name))).collect())
+        .set(
+            hosts
+                .iter()
+                .map(|&name| (name.to_owned(), namespaces::path(directory, name)))
+                .collect(),
+        )
         .expect("one network per test");
     test();
     fs::write(directory.join("passed"), "").expect("write marker file");
 }
 
-/// Builds a command that runs in the member's network namespace, if the test is isolated. The process id is that of `program`.
+/// Builds a command that runs in the member's network namespace, if the test is isolated. The
+/// process id is that of `program`.
 pub fn command(member: &str, program: impl AsRef<OsStr>) -> Command {
     let Some(hosts) = HOSTS.get().filter(|_| is_isolated()) else { return Command::new(program) };
     let namespace = hosts.get(member).unwrap_or_else(|| panic!("the network has no host {member}"));
@@ -91,11 +108,14 @@ pub fn on_loopback<T>(action: impl FnOnce() -> T) -> T {
     result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// Makes a host drop all traffic of the connections that it accepted on `port`. Connections that it opened keep working.
+/// Makes a host drop all traffic of the connections that it accepted on `port`. Connections that it
+/// opened keep working.
 pub fn block_port(host: &str, port: u16) {
     assert!(is_isolated(), "only for use inside `run`");
-    let rule = format!("-{} rule add ipproto tcp sport {port} blackhole", if is_ipv6() { 6 } else { 4 });
-    execute(command(host, "ip").args(rule.split(' ')), "").unwrap_or_else(|error| panic!("ip {rule}: {error:#}"));
+    let rule =
+        format!("-{} rule add ipproto tcp sport {port} blackhole", if is_ipv6() { 6 } else { 4 });
+    execute(command(host, "ip").args(rule.split(' ')), "")
+        .unwrap_or_else(|error| panic!("ip {rule}: {error:#}"));
 }
 
 /// The address from which the test connects to the hosts.
@@ -115,7 +135,11 @@ pub fn ip(number: u8) -> String {
 fn add_address(number: u8, device: &str) -> String {
     let (length, options) = if is_ipv6() { (64, "nodad") } else { (24, "") };
     // Without duplicate address detection, the link-local address is usable at once too.
-    let link_local = if is_ipv6() { format!("address add fe80::{number}/64 dev {device} nodad\n") } else { String::new() };
+    let link_local = if is_ipv6() {
+        format!("address add fe80::{number}/64 dev {device} nodad\n")
+    } else {
+        String::new()
+    };
     format!("{link_local}address add {}/{length} dev {device} {options}\n", ip(number))
 }
 
@@ -165,5 +189,8 @@ fn run_isolated() {
     for line in String::from_utf8_lossy(&fs::read(path).expect("read test output")).lines() {
         println!("| {line}");
     }
-    assert!(status.success() && directory.path().join("passed").exists(), "{test} failed in its network namespace ({status})");
+    assert!(
+        status.success() && directory.path().join("passed").exists(),
+        "{test} failed in its network namespace ({status})"
+    );
 }

@@ -8,8 +8,11 @@ use std::path::{Path, PathBuf};
 /// If it is missing, reports the test as skipped and returns `None`.
 pub fn peer(name: &str) -> Option<PathBuf> {
     // Crates at different depths include this file.
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().find(|dir| dir.join("Cargo.lock").exists());
-    let dir = std::env::var_os("QUORATE_PEERS").map_or_else(|| root.expect("workspace root").join("target/peers"), PathBuf::from);
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .find(|dir| dir.join("Cargo.lock").exists());
+    let dir = std::env::var_os("QUORATE_PEERS")
+        .map_or_else(|| root.expect("workspace root").join("target/peers"), PathBuf::from);
     let path = dir.join(name);
     if path.exists() {
         return Some(path.canonicalize().expect("canonicalize path"));

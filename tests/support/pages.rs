@@ -1,8 +1,9 @@
 //! Extracts and runs the commands in the documentation.
 //!
-//! Indented code blocks contain commands, output and files. A line is a command if it starts with one of [`PROGRAMS`]. A test
-//! runs a page from top to bottom in one directory and one shell, as a reader would. It substitutes ports and `<placeholders>`,
-//! and must list each skipped command with a reason.
+//! Indented code blocks contain commands, output and files. A line is a command if it starts with
+//! one of [`PROGRAMS`]. A test runs a page from top to bottom in one directory and one shell, as a
+//! reader would. It substitutes ports and `<placeholders>`, and must list each skipped command with
+//! a reason.
 
 use super::{free_base_port, quorate_binary, stderr_text, tail, wait};
 use regex::Regex;
@@ -38,15 +39,20 @@ const PROGRAMS: [&str; 21] = [
     "zkServer.sh",
 ];
 
-/// README.md and the pages in docs/ and both operations guides, as (name, text). Names in docs/ are relative to it.
+/// README.md and the pages in docs/ and both operations guides, as (name, text). Names in docs/ are
+/// relative to it.
 pub fn pages() -> Vec<(String, String)> {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
     let read = |path: PathBuf| fs::read_to_string(path).expect("read page");
     let mut pages = vec![("README.md".to_owned(), read(root.join("README.md")))];
     for directory in ["", "etcd/", "zookeeper/"] {
-        let entries = fs::read_dir(root.join("docs").join(directory)).expect("read docs directory").flatten();
+        let entries =
+            fs::read_dir(root.join("docs").join(directory)).expect("read docs directory").flatten();
         for entry in entries.filter(|entry| entry.path().extension() == Some("md".as_ref())) {
-            pages.push((format!("{directory}{}", entry.file_name().to_string_lossy()), read(entry.path())));
+            pages.push((
+                format!("{directory}{}", entry.file_name().to_string_lossy()),
+                read(entry.path()),
+            ));
         }
     }
     pages.sort();
@@ -61,11 +67,14 @@ pub fn runbooks(product: &str) -> String {
     RUNBOOKS.map(|name| page(&format!("{product}/{name}"))).concat()
 }
 
-/// The rest of a product's operations guide as one text, in the order of its table of contents, which must list every page.
+/// The rest of a product's operations guide as one text, in the order of its table of contents,
+/// which must list every page.
 pub fn guide(product: &str) -> String {
     let prefix = format!("{product}/");
-    let mut remaining: BTreeMap<String, String> =
-        pages().into_iter().filter_map(|(name, text)| Some((name.strip_prefix(&prefix)?.to_owned(), text))).collect();
+    let mut remaining: BTreeMap<String, String> = pages()
+        .into_iter()
+        .filter_map(|(name, text)| Some((name.strip_prefix(&prefix)?.to_owned(), text)))
+        .collect();
     let index = remaining.remove("README.md").expect("guide has a README.md");
     let row = Regex::new(r"(?m)^\| \[[^\]]+\]\(([\w-]+\.md)\)").expect("valid regex");
     let mut text = String::new();
@@ -80,7 +89,11 @@ pub fn guide(product: &str) -> String {
 }
 
 pub fn page(name: &str) -> String {
-    pages().into_iter().find(|(found, _)| found == name).map(|(_, text)| text).unwrap_or_else(|| panic!("page {name} not found"))
+    pages()
+        .into_iter()
+        .find(|(found, _)| found == name)
+        .map(|(_, text)| text)
+        .unwrap_or_else(|| panic!("page {name} not found"))
 }
 
 /// Returns `(preceding paragraph, block)` for each indented code block.
@@ -115,10 +128,12 @@ pub fn scripts(page: &str) -> Vec<String> {
     code(page).into_iter().map(|(_, block)| block).collect()
 }
 
-/// Returns a page's commands in order, without trailing annotations, which follow two or more spaces.
+/// Returns a page's commands in order, without trailing annotations, which follow two or more
+/// spaces.
 pub fn commands(page: &str) -> Vec<String> {
     let assignments = Regex::new(r"^(\w+=(<[^>]*>|\S*)\s*)+").expect("valid regex");
-    let annotated = Regex::new(r#"^((?:[^"'\s]|'[^']*'|"[^"]*"| \S)*?)(\s{2,}.*)?$"#).expect("valid regex");
+    let annotated =
+        Regex::new(r#"^((?:[^"'\s]|'[^']*'|"[^"]*"| \S)*?)(\s{2,}.*)?$"#).expect("valid regex");
     let is_command = |line: &&str| {
         let rest = assignments.replace(line, "");
         let first = rest.split(' ').next().unwrap_or_default();
@@ -128,15 +143,23 @@ pub fn commands(page: &str) -> Vec<String> {
     let blocks = code(page);
     let lines = blocks.iter().flat_map(|(_, block)| block.lines()).filter(is_command);
     lines
-        .map(|line| annotated.captures(line).map_or(line, |found| found.get(1).map_or("", |part| part.as_str())).to_owned())
+        .map(|line| {
+            annotated
+                .captures(line)
+                .map_or(line, |found| found.get(1).map_or("", |part| part.as_str()))
+                .to_owned()
+        })
         .collect()
 }
 
 /// Returns the code block whose preceding paragraph mentions the file `name`.
 pub fn file(page: &str, name: &str) -> String {
-    let names = |paragraph: &str| paragraph.split('`').skip(1).step_by(2).any(|named| named == name);
+    let names =
+        |paragraph: &str| paragraph.split('`').skip(1).step_by(2).any(|named| named == name);
     let found = code(page).into_iter().find(|(paragraph, _)| names(paragraph));
-    found.map(|(_, block)| block.trim_end().to_owned() + "\n").unwrap_or_else(|| panic!("no code block found for file {name}"))
+    found
+        .map(|(_, block)| block.trim_end().to_owned() + "\n")
+        .unwrap_or_else(|| panic!("no code block found for file {name}"))
 }
 
 /// A shell session in a temporary directory.
@@ -152,7 +175,8 @@ pub struct Shell {
 }
 
 impl Shell {
-    /// Creates a shell with the binary under test on `PATH` and the page's ports mapped to free ones.
+    /// Creates a shell with the binary under test on `PATH` and the page's ports mapped to free
+    /// ones.
     pub fn open(page: &str) -> Shell {
         let dir = tempfile::tempdir().expect("create temp dir");
         let bin = dir.path().join("bin");
@@ -213,9 +237,23 @@ impl Shell {
     fn command(&self, line: &str) -> Command {
         let mut command = Command::new("bash");
         command
-            .args(["-c", &format!("set -o pipefail\n{}\n{}", self.variables.join("\n"), self.substituted(line))])
+            .args([
+                "-c",
+                &format!(
+                    "set -o pipefail\n{}\n{}",
+                    self.variables.join("\n"),
+                    self.substituted(line)
+                ),
+            ])
             .current_dir(self.dir.path())
-            .env("PATH", format!("{}:{}", self.path("bin").display(), std::env::var("PATH").expect("PATH is set")))
+            .env(
+                "PATH",
+                format!(
+                    "{}:{}",
+                    self.path("bin").display(),
+                    std::env::var("PATH").expect("PATH is set")
+                ),
+            )
             // `quorate dev` saves its endpoints here for client commands.
             .env("XDG_RUNTIME_DIR", self.dir.path())
             .env_remove("ETCDCTL_ENDPOINTS")
@@ -244,14 +282,22 @@ impl Shell {
     /// Runs a command that may fail. Returns its stdout if it succeeds, and otherwise its stderr.
     pub fn try_run(&self, line: &str) -> Result<String, String> {
         let output = self.command(line).output().expect("run bash");
-        if output.status.success() { Ok(String::from_utf8_lossy(&output.stdout).into_owned()) } else { Err(stderr_text(&output)) }
+        if output.status.success() {
+            Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        } else {
+            Err(stderr_text(&output))
+        }
     }
 
     /// Runs a command in the background until [`Shell::stop`] or the end of the test.
     pub fn spawn(&mut self, name: &str, line: &str) {
         let log = fs::File::create(self.log(name)).expect("create output file");
         let mut command = self.command(line);
-        let child = command.stdout(log.try_clone().expect("clone output handle")).stderr(log).spawn().expect("spawn bash");
+        let child = command
+            .stdout(log.try_clone().expect("clone output handle"))
+            .stderr(log)
+            .spawn()
+            .expect("spawn bash");
         self.background.insert(name.to_owned(), child);
     }
 
@@ -307,9 +353,13 @@ fn signal_group(child: &Child, signal: Signal) {
 /// Returns an offset at which all of the page's ports and their derived ports are free.
 fn free_port_offset(page: &str) -> u16 {
     let ports = Regex::new(r"\b(?:127\.0\.0\.1|localhost):(\d+)").expect("valid regex");
-    let named: Vec<u16> = ports.captures_iter(page).map(|found| found[1].parse().expect("valid port")).collect();
+    let named: Vec<u16> =
+        ports.captures_iter(page).map(|found| found[1].parse().expect("valid port")).collect();
     let lowest = named.iter().copied().min().unwrap_or(0);
-    // A member's other ports are at +1 from its client port, and for ZooKeeper also at +707 and +1707.
-    let needed: BTreeSet<u16> = named.iter().flat_map(|port| [0, 1, 707, 1707].map(|offset| port + offset)).collect();
-    free_base_port(&needed.iter().map(|port| port - lowest).collect::<Vec<_>>()).saturating_sub(lowest)
+    // A member's other ports are at +1 from its client port, and for ZooKeeper also at +707 and
+    // +1707.
+    let needed: BTreeSet<u16> =
+        named.iter().flat_map(|port| [0, 1, 707, 1707].map(|offset| port + offset)).collect();
+    free_base_port(&needed.iter().map(|port| port - lowest).collect::<Vec<_>>())
+        .saturating_sub(lowest)
 }

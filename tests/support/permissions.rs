@@ -10,7 +10,8 @@ pub fn mode(path: &Path) -> u32 {
 
 /// Lists the paths at and below `path` on which the group or other users have a permission.
 pub fn accessible_to_others(path: &Path) -> Vec<String> {
-    let own = (mode(path) & 0o077 != 0).then(|| format!("{} has mode {:o}", path.display(), mode(path)));
+    let own =
+        (mode(path) & 0o077 != 0).then(|| format!("{} has mode {:o}", path.display(), mode(path)));
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     own.into_iter().chain(entries.flat_map(|entry| accessible_to_others(&entry.path()))).collect()
 }

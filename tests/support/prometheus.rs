@@ -16,7 +16,11 @@ pub fn program() -> Option<PathBuf> {
 
 /// Reads the alert rules or a dashboard.
 pub fn chart_file(name: &str) -> String {
-    fs::read_to_string(format!("{}/../../packaging/helm/quorate/files/{name}", env!("CARGO_MANIFEST_DIR"))).expect(name)
+    fs::read_to_string(format!(
+        "{}/../../packaging/helm/quorate/files/{name}",
+        env!("CARGO_MANIFEST_DIR")
+    ))
+    .expect(name)
 }
 
 /// A Prometheus process. Killed on drop.
@@ -31,8 +35,14 @@ impl Prometheus {
     pub fn start(program: &Path, product: &str, scrape_configs: Value) -> Prometheus {
         let dir = tempfile::tempdir().expect("create temp dir");
         let rules = chart_file(&format!("{product}-alerts.yml"));
-        let fast_rules: Vec<&str> =
-            rules.lines().map(|line| if line.trim_start().starts_with("for: ") { "        for: 1s" } else { line }).collect();
+        let fast_rules: Vec<&str> = rules
+            .lines()
+            .map(
+                |line| {
+                    if line.trim_start().starts_with("for: ") { "        for: 1s" } else { line }
+                },
+            )
+            .collect();
         let write = |name: &str, text: String| {
             let path = dir.path().join(name);
             fs::write(&path, text).expect("write config file");
@@ -40,7 +50,8 @@ impl Prometheus {
         };
         let rules = write("rules.yml", fast_rules.join("\n"));
         let global = json!({"scrape_interval": "1s", "evaluation_interval": "1s"});
-        let config = json!({"global": global, "rule_files": [rules], "scrape_configs": scrape_configs});
+        let config =
+            json!({"global": global, "rule_files": [rules], "scrape_configs": scrape_configs});
         let config = write("prometheus.yml", config.to_string());
         let url = format!("http://127.0.0.1:{}", free_ports(1)[0]);
         let child = Command::new(program)
@@ -73,8 +84,15 @@ impl Prometheus {
     pub fn query(&self, query: &str) -> Vec<(Value, f64)> {
         let query: String = query.bytes().map(|byte| format!("%{byte:02x}")).collect();
         let data = self.api_get(&format!("/api/v1/query?query={query}")).unwrap_or_default();
-        let value = |series: &Value| series["value"][1].as_str().and_then(|text| text.parse().ok()).expect("a sample value");
-        data["result"].as_array().into_iter().flatten().map(|series| (series["metric"].clone(), value(series))).collect()
+        let value = |series: &Value| {
+            series["value"][1].as_str().and_then(|text| text.parse().ok()).expect("a sample value")
+        };
+        data["result"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|series| (series["metric"].clone(), value(series)))
+            .collect()
     }
 
     /// Counts the members that export `metric`.
@@ -83,7 +101,9 @@ impl Prometheus {
     }
 
     pub fn rules(&self) -> Vec<Value> {
-        self.api_get("/api/v1/rules").and_then(|rules| rules["groups"][0]["rules"].as_array().cloned()).unwrap_or_default()
+        self.api_get("/api/v1/rules")
+            .and_then(|rules| rules["groups"][0]["rules"].as_array().cloned())
+            .unwrap_or_default()
     }
 
     pub fn firing_alerts(&self) -> Vec<String> {

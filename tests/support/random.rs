@@ -2,7 +2,9 @@
 
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::request_op::Request as Op;
-use etcd_wire::pb::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
+use etcd_wire::pb::etcdserverpb::{
+    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+};
 use hyper::body::Bytes;
 
 pub fn ops(requests: Vec<Op>) -> Vec<RequestOp> {
@@ -39,7 +41,14 @@ impl RequestRng {
         let ignore_lease = self.below(5) == 0;
         let value = if ignore_value { Vec::new() } else { vec![b'v'; self.below(40) as usize] };
         let lease = if ignore_lease { 0 } else { self.below(6).saturating_sub(2) as i64 };
-        PutRequest { key: self.key(), value: value.into(), lease, prev_kv: self.below(3) == 0, ignore_value, ignore_lease }
+        PutRequest {
+            key: self.key(),
+            value: value.into(),
+            lease,
+            prev_kv: self.below(3) == 0,
+            ignore_value,
+            ignore_lease,
+        }
     }
 
     pub fn compare(&mut self) -> Compare {
@@ -53,7 +62,12 @@ impl RequestRng {
             // An operand that does not match the target.
             _ => (CompareTarget::Version, TargetUnion::Value("vv".into())),
         };
-        let result = [CompareResult::Equal, CompareResult::Greater, CompareResult::Less, CompareResult::NotEqual];
+        let result = [
+            CompareResult::Equal,
+            CompareResult::Greater,
+            CompareResult::Less,
+            CompareResult::NotEqual,
+        ];
         Compare {
             result: result[self.below(4) as usize].into(),
             target: target.into(),
@@ -68,10 +82,15 @@ impl RequestRng {
             0..3 => Op::RequestPut(self.put()),
             3 => {
                 let prev_kv = self.below(2) == 0;
-                Op::RequestDeleteRange(DeleteRangeRequest { key: self.key(), range_end: self.range_end(), prev_kv })
+                Op::RequestDeleteRange(DeleteRangeRequest {
+                    key: self.key(),
+                    range_end: self.range_end(),
+                    prev_kv,
+                })
             }
             4 | 5 => {
-                let revision = if self.below(3) == 0 { 0 } else { revision + 2 - self.below(40) as i64 };
+                let revision =
+                    if self.below(3) == 0 { 0 } else { revision + 2 - self.below(40) as i64 };
                 Op::RequestRange(RangeRequest {
                     key: self.key(),
                     range_end: self.range_end(),
@@ -87,6 +106,10 @@ impl RequestRng {
         let mut branch = || ops((0..self.below(4)).map(|_| self.op(depth, revision)).collect());
         let success = branch();
         let failure = branch();
-        TxnRequest { compare: (0..self.below(3)).map(|_| self.compare()).collect(), success, failure }
+        TxnRequest {
+            compare: (0..self.below(3)).map(|_| self.compare()).collect(),
+            success,
+            failure,
+        }
     }
 }

@@ -18,7 +18,8 @@ pub struct Realm {
 }
 
 impl Realm {
-    /// Starts a KDC with the given principals and ticket lifetime. Returns `None` if the test is skipped.
+    /// Starts a KDC with the given principals and ticket lifetime. Returns `None` if the test is
+    /// skipped.
     pub fn start(principals: &[&str], ticket_lifetime: &str) -> Option<Realm> {
         let programs = peer("kerberos")?;
         let system = format!("lib/{}-linux-gnu", std::env::consts::ARCH);
@@ -28,13 +29,16 @@ impl Realm {
         let dir_path = dir.path().display();
         let plugins = programs.join("usr").join(system).join("krb5/plugins");
         let krb5_conf = format!(
-            "[libdefaults]\ndefault_realm = HOME.TEST\nudp_preference_limit = 1\ndns_lookup_kdc = false\ndns_lookup_realm = false\n\
-             dns_canonicalize_hostname = false\n[realms]\nHOME.TEST = {{\nkdc = 127.0.0.1:{port}\n}}\n"
+            "[libdefaults]\ndefault_realm = HOME.TEST\nudp_preference_limit = 1\ndns_lookup_kdc = \
+             false\ndns_lookup_realm = false\ndns_canonicalize_hostname = false\n[realms]\n\
+             HOME.TEST = {{\nkdc = 127.0.0.1:{port}\n}}\n"
         );
         let kdc = format!(
-            "[kdcdefaults]\nkdc_listen = 127.0.0.1:{port}\nkdc_tcp_listen = 127.0.0.1:{port}\n[dbmodules]\ndb_module_dir = {}/kdb\n\
-             [logging]\ndefault = FILE:{dir_path}/kdc.log\n[realms]\nHOME.TEST = {{\ndatabase_name = {dir_path}/principals\n\
-             key_stash_file = {dir_path}/stash\nsupported_enctypes = aes128-cts:normal\nmax_life = {ticket_lifetime}\n}}\n",
+            "[kdcdefaults]\nkdc_listen = 127.0.0.1:{port}\nkdc_tcp_listen = 127.0.0.1:{port}\n\
+             [dbmodules]\ndb_module_dir = {}/kdb\n[logging]\ndefault = FILE:{dir_path}/kdc.log\n\
+             [realms]\nHOME.TEST = {{\ndatabase_name = {dir_path}/principals\nkey_stash_file = \
+             {dir_path}/stash\nsupported_enctypes = aes128-cts:normal\nmax_life = \
+             {ticket_lifetime}\n}}\n",
             plugins.display()
         );
         let mut realm = Realm { programs, libraries, port, kdc: None, dir };
@@ -42,7 +46,10 @@ impl Realm {
         realm.write("kdc.conf", &kdc);
         realm.run("sbin/kdb5_util", &["create", "-s", "-P", "master"]);
         for principal in principals {
-            realm.run("sbin/kadmin.local", &["addprinc", "-randkey", "+requires_preauth", principal]);
+            realm.run(
+                "sbin/kadmin.local",
+                &["addprinc", "-randkey", "+requires_preauth", principal],
+            );
             realm.rotate_key(principal, &realm.keytab(principal));
         }
         realm.start_kdc();
@@ -50,7 +57,13 @@ impl Realm {
     }
 
     pub fn start_kdc(&mut self) {
-        self.kdc = Some(self.command("sbin/krb5kdc").arg("-n").stderr(Stdio::null()).spawn().expect("spawn KDC"));
+        self.kdc = Some(
+            self.command("sbin/krb5kdc")
+                .arg("-n")
+                .stderr(Stdio::null())
+                .spawn()
+                .expect("spawn KDC"),
+        );
         wait("the KDC to listen", || TcpStream::connect(("127.0.0.1", self.port)).is_ok());
     }
 
@@ -98,14 +111,23 @@ impl Realm {
 
     /// Returns a jaas.conf section that authenticates `principal` with its keytab.
     pub fn section(&self, name: &str, principal: &str) -> String {
-        section(name, &format!("useKeyTab=true storeKey=true keyTab=\"{}\" principal=\"{principal}\"", self.keytab(principal)))
+        section(
+            name,
+            &format!(
+                "useKeyTab=true storeKey=true keyTab=\"{}\" principal=\"{principal}\"",
+                self.keytab(principal)
+            ),
+        )
     }
 
-    /// Returns the environment for a Java or Quorate process that uses this jaas.conf. The krb5.conf path is passed only as a JVM
-    /// flag.
+    /// Returns the environment for a Java or Quorate process that uses this jaas.conf. The
+    /// krb5.conf path is passed only as a JVM flag.
     pub fn environment(&self, name: &str, jaas: &str) -> Vec<(String, String)> {
         let jaas = self.write(&format!("{name}.jaas"), jaas);
-        let flags = format!("-Djava.security.auth.login.config={jaas} -Djava.security.krb5.conf={}", self.file("krb5.conf"));
+        let flags = format!(
+            "-Djava.security.auth.login.config={jaas} -Djava.security.krb5.conf={}",
+            self.file("krb5.conf")
+        );
         let variables = [
             ("JAVA_TOOL_OPTIONS", &flags),
             ("JVMFLAGS", &flags),
@@ -131,12 +153,17 @@ impl Realm {
     }
 
     fn run(&self, program: &str, arguments: &[&str]) {
-        succeeded(program, &self.command(program).args(arguments).output().expect("run Kerberos tool"));
+        succeeded(
+            program,
+            &self.command(program).args(arguments).output().expect("run Kerberos tool"),
+        );
     }
 
     fn command(&self, program: &str) -> Command {
         let mut command = Command::new(self.programs.join(Path::new("usr").join(program)));
-        self.configure(&mut command).env("KRB5_KDC_PROFILE", self.file("kdc.conf")).stdin(Stdio::null());
+        self.configure(&mut command)
+            .env("KRB5_KDC_PROFILE", self.file("kdc.conf"))
+            .stdin(Stdio::null());
         command
     }
 }
@@ -149,5 +176,7 @@ impl Drop for Realm {
 
 /// Returns a jaas.conf section with the given options.
 pub fn section(name: &str, options: &str) -> String {
-    format!("{name} {{\n  com.sun.security.auth.module.Krb5LoginModule required\n  {options};\n}};\n")
+    format!(
+        "{name} {{\n  com.sun.security.auth.module.Krb5LoginModule required\n  {options};\n}};\n"
+    )
 }

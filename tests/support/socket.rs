@@ -1,9 +1,12 @@
 //! A socket for blocking TLS clients.
 //!
-//! OpenSSL treats every socket error as fatal, and fails all later calls without a reason. Two errors are expected here:
+//! OpenSSL treats every socket error as fatal, and fails all later calls without a reason. Two
+//! errors are expected here:
 //!
-//! - A signal, such as the SIGCHLD of another test, interrupts a read that has a timeout (signal(7)).
-//! - In TLS 1.3, a server rejects a certificate after the client's handshake. A write may then fail before the alert is read.
+//! - A signal, such as the SIGCHLD of another test, interrupts a read that has a timeout
+//!   (signal(7)).
+//! - In TLS 1.3, a server rejects a certificate after the client's handshake. A write may then fail
+//!   before the alert is read.
 
 use std::io::{self, ErrorKind, Read, Write};
 
@@ -25,7 +28,11 @@ impl<S: Read> Read for TolerantSocket<S> {
 impl<S: Write> Write for TolerantSocket<S> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self.0.write_all(bytes) {
-            Err(error) if !matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset) => Err(error),
+            Err(error)
+                if !matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset) =>
+            {
+                Err(error)
+            }
             _ => Ok(bytes.len()),
         }
     }

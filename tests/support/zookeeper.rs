@@ -1,6 +1,8 @@
-//! Ensembles of real Java and Quorate ZooKeeper processes, on loopback or on the hosts `z1`, `z2`, … of [`network::run`].
+//! Ensembles of real Java and Quorate ZooKeeper processes, on loopback or on the hosts `z1`, `z2`,
+//! … of [`network::run`].
 //!
-//! A server is defined by its data directory and zoo.cfg. Its implementation can change between restarts.
+//! A server is defined by its data directory and zoo.cfg. Its implementation can change between
+//! restarts.
 
 pub mod admin;
 pub mod client;
@@ -36,7 +38,12 @@ pub struct Setup<'a> {
 
 /// Whether upstream ZooKeeper, a JVM and kazoo are available. If not, reports the test as skipped.
 pub fn peers() -> bool {
-    let needed = ["zookeeper-3.9.3/classpath", "zookeeper-3.8.0/classpath", "java/bin/java", "kazoo/kazoo/client.py"];
+    let needed = [
+        "zookeeper-3.9.3/classpath",
+        "zookeeper-3.8.0/classpath",
+        "java/bin/java",
+        "kazoo/kazoo/client.py",
+    ];
     needed.iter().all(|name| peer(name).is_some())
 }
 
@@ -55,11 +62,15 @@ impl Ensemble {
         ensemble
     }
 
-    /// Creates the directories and configuration files without starting any server. A single server runs standalone.
+    /// Creates the directories and configuration files without starting any server. A single server
+    /// runs standalone.
     pub fn prepare(kinds: &[Kind], setup: &Setup<'_>) -> Ensemble {
         let root = tempfile::tempdir().expect("create temp dir");
-        let ports =
-            if network::is_isolated() { [2181, 2888, 3888, 8080].repeat(kinds.len()) } else { free_ports(kinds.len() * 4) };
+        let ports = if network::is_isolated() {
+            [2181, 2888, 3888, 8080].repeat(kinds.len())
+        } else {
+            free_ports(kinds.len() * 4)
+        };
         let voters = kinds.len() - setup.observers;
         let mut lines = vec![
             format!("tickTime={TICK_MS}"),
@@ -73,14 +84,21 @@ impl Ensemble {
             "enforceQuota=true".to_owned(),
             "admin.serverAddress=127.0.0.1".to_owned(),
             // user "super", password "super"
-            "DigestAuthenticationProvider.superDigest=super:gG7s8t3oDEtIqF6DM9LlI/R+9Ss=".to_owned(),
+            "DigestAuthenticationProvider.superDigest=super:gG7s8t3oDEtIqF6DM9LlI/R+9Ss="
+                .to_owned(),
         ];
         if kinds.len() > 1 {
             lines.extend((0..kinds.len()).map(|i| {
                 let role = if i < voters { "participant" } else { "observer" };
                 let name = format!("z{}", i + 1);
                 let client = if network::is_isolated() { ";2181" } else { "" };
-                format!("server.{}={}:{}:{}:{role}{client}", i + 1, network::host(&name), ports[4 * i + 1], ports[4 * i + 2])
+                format!(
+                    "server.{}={}:{}:{}:{role}{client}",
+                    i + 1,
+                    network::host(&name),
+                    ports[4 * i + 1],
+                    ports[4 * i + 2]
+                )
             }));
         }
         if !setup.settings.iter().any(|line| line.starts_with("threads=")) {
@@ -90,24 +108,33 @@ impl Ensemble {
         let mut servers = Vec::new();
         for (i, &kind) in kinds.iter().enumerate() {
             let id = u8::try_from(i + 1).expect("server id fits in u8");
-            let [client, _, _, admin] = ports[4 * i..4 * i + 4] else { unreachable!("four ports per server") };
+            let [client, _, _, admin] = ports[4 * i..4 * i + 4] else {
+                unreachable!("four ports per server")
+            };
             let mut lines = lines.clone();
             if i >= voters {
                 lines.push("peerType=observer".to_owned());
             }
-            let server = Server::prepare(kind, id, client, admin, root.path(), lines, setup.environment);
+            let server =
+                Server::prepare(kind, id, client, admin, root.path(), lines, setup.environment);
             servers.push(server);
         }
         Ensemble { servers, _root: root }
     }
 
-    /// Like `prepare`, with `observerMasterPort` set. All servers use the same port, so each gets its own loopback address.
+    /// Like `prepare`, with `observerMasterPort` set. All servers use the same port, so each gets
+    /// its own loopback address.
     pub fn prepare_masters(kinds: &[Kind], setup: &Setup<'_>, port: u16) -> Ensemble {
         let mut ensemble = Ensemble::prepare(kinds, setup);
         for (index, server) in ensemble.servers.iter_mut().enumerate() {
-            server.line = format!("{};{}", server.line.replace("127.0.0.1", &format!("127.0.0.{}", index + 1)), server.address());
+            server.line = format!(
+                "{};{}",
+                server.line.replace("127.0.0.1", &format!("127.0.0.{}", index + 1)),
+                server.address()
+            );
         }
-        let mut lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
+        let mut lines: Vec<String> =
+            ensemble.servers.iter().map(|server| server.line.clone()).collect();
         lines.push(format!("observerMasterPort={port}"));
         for server in &mut ensemble.servers {
             server.set_membership(&lines);
@@ -129,7 +156,12 @@ impl Ensemble {
             let leader = self.leader();
             let others = self.servers.iter().filter(|server| server.is_running()).count() - 1;
             wait(&format!("all servers to sync with {}", self.servers[leader].name), || {
-                let number = |key: &str| self.servers[leader].metric(key).and_then(|n| n.parse::<f64>().ok()).unwrap_or(0.0);
+                let number = |key: &str| {
+                    self.servers[leader]
+                        .metric(key)
+                        .and_then(|n| n.parse::<f64>().ok())
+                        .unwrap_or(0.0)
+                };
                 number("zk_synced_followers") + number("zk_synced_observers") >= others as f64
             });
         }
@@ -139,7 +171,8 @@ impl Ensemble {
     pub fn leader(&self) -> usize {
         let mut found = None;
         wait("a leader to be elected", || {
-            let is_leader = |server: &Server| server.is_running() && server.mode().as_deref() == Some("leader");
+            let is_leader =
+                |server: &Server| server.is_running() && server.mode().as_deref() == Some("leader");
             found = self.servers.iter().position(is_leader);
             found.is_some()
         });
@@ -165,7 +198,12 @@ impl Drop for Ensemble {
         self.kill_all();
         if std::thread::panicking() {
             for server in &self.servers {
-                eprintln!("--- log tail of {} ({:?})\n{}", server.name, server.kind, server.log_tail(6_000));
+                eprintln!(
+                    "--- log tail of {} ({:?})\n{}",
+                    server.name,
+                    server.kind,
+                    server.log_tail(6_000)
+                );
             }
         }
     }
@@ -190,23 +228,27 @@ pub fn run_python(program: &str, arguments: &[&str]) -> String {
     succeeded(program, &output)
 }
 
-/// Asserts that all running servers have the same tree and report no digest mismatch. Restarted Java servers are exempt from the
-/// digest check: after loading a fuzzy snapshot they occasionally report a mismatch, even in an all-Java ensemble.
+/// Asserts that all running servers have the same tree and report no digest mismatch. Restarted
+/// Java servers are exempt from the digest check: after loading a fuzzy snapshot they occasionally
+/// report a mismatch, even in an all-Java ensemble.
 ///
-/// A Java server that has logged the corruption of its own tree is left out. If it has led since, nothing is compared: the
-/// correct servers report mismatches, and its snapshots have spread the damage.
+/// A Java server that has logged the corruption of its own tree is left out. If it has led since,
+/// nothing is compared: the correct servers report mismatches, and its snapshots have spread the
+/// damage.
 pub fn assert_equal_trees(ensemble: &Ensemble) {
     assert_equal_trees_except(ensemble, None);
 }
 
 /// Like [`assert_equal_trees`], but leaves the `excluded` server out of the tree comparison.
 pub fn assert_equal_trees_except(ensemble: &Ensemble, excluded: Option<usize>) {
-    if let Some(server) = ensemble.servers.iter().find(|server| server.has_led_with_corrupt_tree()) {
+    if let Some(server) = ensemble.servers.iter().find(|server| server.has_led_with_corrupt_tree())
+    {
         return println!("{} led after ZOOKEEPER-3598, so the trees are not compared", server.name);
     }
 
     let is_intact = |server: &Server| server.is_running() && !server.hit_zookeeper_3598();
-    let has_reliable_digest = |server: &&Server| is_intact(server) && !(server.kind.is_java() && server.starts > 1);
+    let has_reliable_digest =
+        |server: &&Server| is_intact(server) && !(server.kind.is_java() && server.starts > 1);
     for server in ensemble.servers.iter().filter(has_reliable_digest) {
         let mismatches = server.metric("zk_digest_mismatches_count");
         assert!(
@@ -216,9 +258,16 @@ pub fn assert_equal_trees_except(ensemble: &Ensemble, excluded: Option<usize>) {
             server.kind
         );
     }
-    let compared = ensemble.servers.iter().enumerate().filter(|(index, server)| is_intact(server) && excluded != Some(*index));
+    let compared = ensemble
+        .servers
+        .iter()
+        .enumerate()
+        .filter(|(index, server)| is_intact(server) && excluded != Some(*index));
     let addresses: Vec<String> = compared.map(|(_, server)| server.address()).collect();
-    println!("{}", run_python("tree.py", &addresses.iter().map(String::as_str).collect::<Vec<_>>()).trim_end());
+    println!(
+        "{}",
+        run_python("tree.py", &addresses.iter().map(String::as_str).collect::<Vec<_>>()).trim_end()
+    );
 }
 
 /// Asserts that a program succeeded and returns its stdout.

@@ -1,4 +1,5 @@
-//! The latency benchmarks of `quorate bench`. The tests assert only lower bounds, which a slow machine cannot break.
+//! The latency benchmarks of `quorate bench`. The tests assert only lower bounds, which a slow
+//! machine cannot break.
 
 use crate::support::{quorate_binary, stderr_text};
 use serde_json::Value;
@@ -8,26 +9,39 @@ const ROUND_TRIP_MS: f64 = 30.0;
 
 #[test]
 fn every_etcd_operation_takes_a_round_trip() {
-    assert_operations_take_a_round_trip("quorate", &["range", "keep_alive", "put", "kubernetes", "etcd_lock"]);
+    assert_operations_take_a_round_trip(
+        "quorate",
+        &["range", "keep_alive", "put", "kubernetes", "etcd_lock"],
+    );
 }
 
 #[test]
 fn every_zookeeper_operation_takes_a_round_trip() {
-    assert_operations_take_a_round_trip("quorate-zookeeper", &["sync", "set_data", "zookeeper_lock"]);
+    assert_operations_take_a_round_trip(
+        "quorate-zookeeper",
+        &["sync", "set_data", "zookeeper_lock"],
+    );
 }
 
 #[test]
 fn round_trip_delays_the_other_workloads() {
-    for workload in ["etcd put --clients=1 --total=3 --tls", "zookeeper set --connections=1 --window=1 --total=3"] {
+    for workload in [
+        "etcd put --clients=1 --total=3 --tls",
+        "zookeeper set --connections=1 --window=1 --total=3",
+    ] {
         let report = measure(workload);
-        assert!(report["latency_ms"]["p50"].as_f64() >= Some(ROUND_TRIP_MS), "{workload}: {report}");
+        assert!(
+            report["latency_ms"]["p50"].as_f64() >= Some(ROUND_TRIP_MS),
+            "{workload}: {report}"
+        );
     }
 }
 
 #[test]
 fn fairness_reports_both_products_beside_each_misbehavior() {
     let dir = tempfile::tempdir().expect("create temp dir");
-    let mut command = bench("fairness --peer=quorate,quorate-zookeeper --members=2 --seconds=0.01 --json --dir");
+    let mut command =
+        bench("fairness --peer=quorate,quorate-zookeeper --members=2 --seconds=0.01 --json --dir");
     let output = command.arg(dir.path()).output().expect("run quorate");
     assert!(output.status.success(), "{}", stderr_text(&output));
 
@@ -35,7 +49,11 @@ fn fairness_reports_both_products_beside_each_misbehavior() {
     let results = report["results"].as_array().expect("a list of results");
     assert_eq!(results.len(), 2 * 7, "{report}");
     for result in results {
-        assert!(result["read_p99_ms"].as_f64() > Some(0.0) && result["write_ratio"].as_f64() > Some(0.0), "{result}");
+        assert!(
+            result["read_p99_ms"].as_f64() > Some(0.0)
+                && result["write_ratio"].as_f64() > Some(0.0),
+            "{result}"
+        );
     }
 }
 
@@ -65,7 +83,9 @@ fn assert_operations_take_a_round_trip(server: &str, operations: &[&str]) {
 
     for &operation in operations {
         for role in ["leader", "follower"] {
-            let result = results.iter().find(|result| result["operation"] == operation && result["role"] == role);
+            let result = results
+                .iter()
+                .find(|result| result["operation"] == operation && result["role"] == role);
             let median_ms = result.and_then(|result| result["quorate"]["median_ms"].as_f64());
             assert!(median_ms >= Some(ROUND_TRIP_MS), "{operation} at the {role}: {report}");
         }

@@ -1,6 +1,8 @@
 //! Tests Quorate's web pages in Chromium. `tests/tools/browser` has one script per page.
 
-use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, quorate_binary, stderr_text, wait};
+use crate::support::{
+    Addresses, Cluster, Kind, free_ports, http_get, peer, quorate_binary, stderr_text, wait,
+};
 use crate::tools::dev::{Dev, base_port_of};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -20,13 +22,23 @@ impl Browser {
         Some(Browser { program, library })
     }
 
-    /// Runs the check `name`, or `all`, from `tests/tools/browser/{file}` against the page at `address`.
+    /// Runs the check `name`, or `all`, from `tests/tools/browser/{file}` against the page at
+    /// `address`.
     pub fn check(&self, file: &str, name: &str, address: &str) {
-        let script = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/tools/browser").join(file);
+        let script =
+            PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/tools/browser").join(file);
         let mut node = Command::new("node");
-        node.arg(script).args([address, name]).env("NODE_PATH", &self.library).env("CHROMIUM", &self.program);
+        node.arg(script)
+            .args([address, name])
+            .env("NODE_PATH", &self.library)
+            .env("CHROMIUM", &self.program);
         let output = node.output().expect("run node");
-        assert!(output.status.success(), "{file} {name}: {}{}", String::from_utf8_lossy(&output.stdout), stderr_text(&output));
+        assert!(
+            output.status.success(),
+            "{file} {name}: {}{}",
+            String::from_utf8_lossy(&output.stdout),
+            stderr_text(&output)
+        );
     }
 }
 
@@ -39,9 +51,12 @@ struct Lab {
 impl Lab {
     fn start() -> Lab {
         let mut lab = Command::new(quorate_binary());
-        let mut process = lab.args(["lab", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("spawn lab");
+        let mut process =
+            lab.args(["lab", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("spawn lab");
         let mut line = String::new();
-        BufReader::new(process.stdout.take().expect("stdout is piped")).read_line(&mut line).expect("read listen address");
+        BufReader::new(process.stdout.take().expect("stdout is piped"))
+            .read_line(&mut line)
+            .expect("read listen address");
         let address = line.split_whitespace().next().unwrap_or_default().to_owned();
         assert!(address.starts_with("http://127.0.0.1:"), "{line}");
         Lab { process, address }
@@ -65,8 +80,13 @@ fn lab_plays_scenarios_and_responds_to_controls() {
 fn check_dev_page(name: &str, ports: &[u16], extra_args: &[&str]) {
     let Some(browser) = Browser::find() else { return };
     let dir = tempfile::tempdir().expect("create temp dir");
-    // Reserve ports for one added member. Disable automatic restarts, which would race with a slow browser's click.
-    let dev = Dev::start(&dir.path().join("dev"), base_port_of(4, ports), &[&["--no-restart"], extra_args].concat());
+    // Reserve ports for one added member. Disable automatic restarts, which would race with a slow
+    // browser's click.
+    let dev = Dev::start(
+        &dir.path().join("dev"),
+        base_port_of(4, ports),
+        &[&["--no-restart"], extra_args].concat(),
+    );
     browser.check("live.cjs", name, dev.ready["page"].as_str().expect("`page` is set"));
 }
 
@@ -84,8 +104,10 @@ fn dev_page_kills_zookeeper_leader_and_partitions_link() {
 fn member_name_is_html_escaped() {
     let Some(browser) = Browser::find() else { return };
     let dir = tempfile::tempdir().expect("create temp dir");
-    let [client, peer] =
-        free_ports(2).try_into().map(|ports: [u16; 2]| ports.map(|port| format!("http://127.0.0.1:{port}"))).expect("two ports");
+    let [client, peer] = free_ports(2)
+        .try_into()
+        .map(|ports: [u16; 2]| ports.map(|port| format!("http://127.0.0.1:{port}")))
+        .expect("two ports");
     let name = "<b>one</b>";
     let mut member = Command::new(quorate_binary());
     member.args(["etcd", "--name", name, "--data-dir"]).arg(dir.path().join("one"));
@@ -108,9 +130,14 @@ fn member_name_is_html_escaped() {
 fn narrow_page_distinguishes_long_names_and_shows_a_dead_member() {
     let Some(browser) = Browser::find() else { return };
     let url = |port: u16| format!("http://127.0.0.1:{port}");
-    let addresses: Vec<_> = free_ports(6).chunks(2).map(|ports| Addresses::plain(url(ports[0]), url(ports[1]))).collect();
-    let names = [1, 2, 3].map(|number| format!("control-plane-{number}.etcd.kube-system.svc.cluster.local"));
-    let peers: Vec<_> = names.iter().zip(&addresses).map(|(name, urls)| format!("{name}={}", urls.peer)).collect();
+    let addresses: Vec<_> = free_ports(6)
+        .chunks(2)
+        .map(|ports| Addresses::plain(url(ports[0]), url(ports[1])))
+        .collect();
+    let names = [1, 2, 3]
+        .map(|number| format!("control-plane-{number}.etcd.kube-system.svc.cluster.local"));
+    let peers: Vec<_> =
+        names.iter().zip(&addresses).map(|(name, urls)| format!("{name}={}", urls.peer)).collect();
     let mut cluster = Cluster::assemble(&[Kind::Quorate; 3], &addresses, &[], &[]);
     for (member, name) in cluster.members.iter_mut().zip(&names) {
         member.set_flag("--name", Some(Path::new(name)));
@@ -125,6 +152,12 @@ fn narrow_page_distinguishes_long_names_and_shows_a_dead_member() {
 fn lab_page_type_checks() {
     let Some(typescript) = peer("node-typescript/node_modules/typescript/bin/tsc") else { return };
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../tools/lab/src/browser/tsconfig.json");
-    let output = Command::new("node").arg(typescript).args(["--project", page]).output().expect("run node");
-    assert!(output.status.success(), "{}{}", String::from_utf8_lossy(&output.stdout), stderr_text(&output));
+    let output =
+        Command::new("node").arg(typescript).args(["--project", page]).output().expect("run node");
+    assert!(
+        output.status.success(),
+        "{}{}",
+        String::from_utf8_lossy(&output.stdout),
+        stderr_text(&output)
+    );
 }

@@ -30,11 +30,15 @@ impl Dev {
     }
 
     pub fn start(dir: &Path, base_port: u16, extra_args: &[&str]) -> Dev {
-        let mut child = command(dir, base_port, extra_args).stdout(Stdio::piped()).spawn().expect("spawn quorate dev");
+        let mut child = command(dir, base_port, extra_args)
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("spawn quorate dev");
         let mut lines = BufReader::new(child.stdout.take().expect("stdout is piped"));
         let mut line = String::new();
         lines.read_line(&mut line).expect("read ready line");
-        let ready: Value = serde_json::from_str(&line).unwrap_or_else(|_| panic!("invalid JSON: {line:?}"));
+        let ready: Value =
+            serde_json::from_str(&line).unwrap_or_else(|_| panic!("invalid JSON: {line:?}"));
         assert_eq!(ready["ready"], true);
         Dev { child, lines, ready, latest_pids: BTreeMap::new() }
     }
@@ -43,12 +47,17 @@ impl Dev {
     pub fn wait_for_role(&mut self, role: &str, is_wanted: impl Fn(&str) -> bool) -> Value {
         loop {
             let mut line = String::new();
-            assert!(self.lines.read_line(&mut line).expect("read event") > 0, "quorate dev exited before any member was {role}");
+            assert!(
+                self.lines.read_line(&mut line).expect("read event") > 0,
+                "quorate dev exited before any member was {role}"
+            );
             let change: Value = serde_json::from_str(&line).expect("valid JSON");
             if let (Some(name), Some(pid)) = (change["member"].as_str(), change["pid"].as_u64()) {
                 self.latest_pids.insert(name.to_owned(), pid);
             }
-            if change["role"] == role && is_wanted(change["member"].as_str().expect("event has a member name")) {
+            if change["role"] == role
+                && is_wanted(change["member"].as_str().expect("event has a member name"))
+            {
                 return change;
             }
         }
@@ -56,7 +65,10 @@ impl Dev {
 
     fn leader(&self) -> &Value {
         let members = self.ready["members"].as_array().expect("`members` is an array");
-        members.iter().find(|member| member["name"] == self.ready["leader"]).expect("the leader is a member")
+        members
+            .iter()
+            .find(|member| member["name"] == self.ready["leader"])
+            .expect("the leader is a member")
     }
 
     fn pids(&self) -> Vec<u64> {
@@ -83,7 +95,8 @@ impl Drop for Dev {
 
 fn command(dir: &Path, base_port: u16, extra_args: &[&str]) -> Command {
     let mut command = Command::new(quorate_binary());
-    // Use a private runtime directory to avoid interfering with a developer's running `quorate dev`.
+    // Use a private runtime directory to avoid interfering with a developer's running
+    // `quorate dev`.
     command
         .args(["dev", "--json", "--base-port", &base_port.to_string(), "--dir"])
         .arg(dir)
@@ -100,7 +113,11 @@ pub fn base_port() -> u16 {
 
 /// Finds a base port at which the `offsets` from each member's first port are free.
 pub fn base_port_of(members: u16, offsets: &[u16]) -> u16 {
-    free_base_port(&(0..members).flat_map(|member| offsets.iter().map(move |offset| member * 100 + offset)).collect::<Vec<_>>())
+    free_base_port(
+        &(0..members)
+            .flat_map(|member| offsets.iter().map(move |offset| member * 100 + offset))
+            .collect::<Vec<_>>(),
+    )
 }
 
 fn kill(pid: u64) {
@@ -151,21 +168,31 @@ fn client_discovers_tls_cluster_and_certificates() {
     let put = client(&["put", "greeting", "hello"], root.path());
     assert_eq!(put.stdout, b"OK\n", "{}", stderr_text(&put));
     // The reported TLS files are both sufficient and required.
-    let file = |name: &str| dev.ready["tls"][name].as_str().expect("TLS file is reported").to_owned();
+    let file =
+        |name: &str| dev.ready["tls"][name].as_str().expect("TLS file is reported").to_owned();
     let endpoints = dev.endpoints();
     let cacert = file("cacert");
-    let get = ["get", "greeting", "--print-value-only", "--endpoints", &endpoints, "--cacert", &cacert];
-    let got = client(&[&get[..], &["--cert", &file("cert"), "--key", &file("key")]].concat(), root.path());
+    let get =
+        ["get", "greeting", "--print-value-only", "--endpoints", &endpoints, "--cacert", &cacert];
+    let got = client(
+        &[&get[..], &["--cert", &file("cert"), "--key", &file("key")]].concat(),
+        root.path(),
+    );
     assert_eq!(got.stdout, b"hello\n", "{}", stderr_text(&got));
     let rejected = client(&get, root.path());
-    assert!(stderr_text(&rejected).contains("server requires a client certificate"), "{}", stderr_text(&rejected));
+    assert!(
+        stderr_text(&rejected).contains("server requires a client certificate"),
+        "{}",
+        stderr_text(&rejected)
+    );
 }
 
 #[test]
 fn ensemble_keeps_serving_after_leader_crash() {
     let root = tempfile::tempdir().expect("create temp dir");
     let base_port = base_port_of(4, &[0, 1, 707, 1707]);
-    let mut dev = Dev::start(&root.path().join("dev"), base_port, &["--zookeeper", "--observers", "1"]);
+    let mut dev =
+        Dev::start(&root.path().join("dev"), base_port, &["--zookeeper", "--observers", "1"]);
     assert_eq!(dev.pids().len(), 4);
     let zk = |arguments: &[&str]| client(&[&["zk"], arguments].concat(), root.path());
     let created = zk(&["create", "/greeting", "hello"]);
@@ -184,7 +211,11 @@ fn ensemble_keeps_serving_after_leader_crash() {
     assert!(set.status.success(), "{}", stderr_text(&set));
     dev.wait_for_role("follower", |member| member == killed);
     let missing = zk(&["get", "/nothing"]);
-    assert!(stderr_text(&missing).contains("/nothing: node does not exist"), "{}", stderr_text(&missing));
+    assert!(
+        stderr_text(&missing).contains("/nothing: node does not exist"),
+        "{}",
+        stderr_text(&missing)
+    );
 }
 
 #[test]
@@ -211,13 +242,19 @@ fn sigterm_stops_cluster_and_keeps_data() {
     assert!(!dev.pids().iter().any(|pid| is_running(*pid)), "all members must have exited");
 
     let again = Dev::start(&dir, port, &[]);
-    let got = client(&["get", "k", "--print-value-only", "--endpoints", &again.endpoints()], root.path());
+    let got =
+        client(&["get", "k", "--print-value-only", "--endpoints", &again.endpoints()], root.path());
     assert_eq!(got.stdout, b"v\n", "{}", stderr_text(&got));
     drop(again);
 
     let fresh = Dev::start(&dir, port, &["--fresh"]);
     let got = client(&["get", "k", "--endpoints", &fresh.endpoints()], root.path());
-    assert_eq!((got.stdout.as_slice(), got.status.success()), (&b""[..], true), "{}", stderr_text(&got));
+    assert_eq!(
+        (got.stdout.as_slice(), got.status.success()),
+        (&b""[..], true),
+        "{}",
+        stderr_text(&got)
+    );
     assert!(stderr_text(&got).contains("no such key: \"k\""));
 }
 
@@ -279,7 +316,8 @@ fn startup_errors_are_one_line() {
     let holder = TcpListener::bind(("127.0.0.1", port + 1)).expect("bind listener");
     let message = startup_error(&root.path().join("other"), &["--members", "1"]);
     assert!(
-        message.contains(&format!("port {} is in use by", port + 1)) && message.contains(&std::process::id().to_string()),
+        message.contains(&format!("port {} is in use by", port + 1))
+            && message.contains(&std::process::id().to_string()),
         "{message}"
     );
     drop(holder);
@@ -288,7 +326,11 @@ fn startup_errors_are_one_line() {
 #[test]
 fn etcd_commands_point_to_a_running_zookeeper_cluster() {
     let runtime_dir = tempfile::tempdir().unwrap();
-    let _dev = Dev::start(&runtime_dir.path().join("dev"), base_port_of(3, &[0, 1, 707, 1707]), &["--zookeeper"]);
+    let _dev = Dev::start(
+        &runtime_dir.path().join("dev"),
+        base_port_of(3, &[0, 1, 707, 1707]),
+        &["--zookeeper"],
+    );
     let endpoints = format!("--endpoints=127.0.0.1:{}", crate::support::free_ports(1)[0]);
     for command in ["status", "top"] {
         let error = stderr_text(&client(&[command, &endpoints], runtime_dir.path()));
@@ -307,13 +349,23 @@ fn client_reports_dev_cluster_and_backup_prefers_default_port() {
         let _real = Dev::start(&elsewhere.path().join("dev"), 2379, &["--members", "1"]);
         let put = client(&["put", "owner", "the-dev-cluster"], runtime_dir.path());
         assert!(
-            put.status.success() && stderr_text(&put).contains("`quorate dev` cluster at http://127.0.0.1:12379"),
+            put.status.success()
+                && stderr_text(&put).contains("`quorate dev` cluster at http://127.0.0.1:12379"),
             "{}",
             stderr_text(&put)
         );
-        assert_eq!(stderr_text(&client(&["put", "owner", "the-real-member"], elsewhere.path())), "");
+        assert_eq!(
+            stderr_text(&client(&["put", "owner", "the-real-member"], elsewhere.path())),
+            ""
+        );
         let backup = runtime_dir.path().join("backup.db");
-        assert!(client(&["snapshot", "save", backup.to_str().unwrap()], runtime_dir.path()).status.success());
-        assert!(String::from_utf8_lossy(&std::fs::read(backup).unwrap()).contains("the-real-member"));
+        assert!(
+            client(&["snapshot", "save", backup.to_str().unwrap()], runtime_dir.path())
+                .status
+                .success()
+        );
+        assert!(
+            String::from_utf8_lossy(&std::fs::read(backup).unwrap()).contains("the-real-member")
+        );
     });
 }

@@ -3,7 +3,9 @@
 mod failover;
 mod offline;
 
-use crate::support::{Addresses, Cluster, Kind, free_ports, quorate_binary, signal, stderr_text, wait};
+use crate::support::{
+    Addresses, Cluster, Kind, free_ports, quorate_binary, signal, stderr_text, wait,
+};
 use rustix::process::Signal;
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -20,7 +22,8 @@ impl Shell {
     fn new(endpoints: &[String]) -> Shell {
         let dir = tempfile::tempdir().expect("create temp dir");
         for name in ["etcdctl", "etcdutl", "quorate"] {
-            std::os::unix::fs::symlink(quorate_binary(), dir.path().join(name)).expect("create symlink");
+            std::os::unix::fs::symlink(quorate_binary(), dir.path().join(name))
+                .expect("create symlink");
         }
         Shell { dir, endpoints: endpoints.join(",") }
     }
@@ -46,13 +49,23 @@ impl Shell {
 
     fn assert_fails(&self, line: &str, message: &str) {
         let output = self.output(line);
-        assert!(!output.status.success() && stderr_text(&output).contains(message), "{line}: {output:?}");
+        assert!(
+            !output.status.success() && stderr_text(&output).contains(message),
+            "{line}: {output:?}"
+        );
     }
 
     fn spawn(&self, line: &str) -> Job {
-        let (file, stdout): (File, _) =
-            tempfile::NamedTempFile::new_in(&self.dir).expect("create file").keep().expect("keep file");
-        let child = self.command(&format!("exec {line}")).stdin(Stdio::piped()).stdout(file).spawn().expect("run bash");
+        let (file, stdout): (File, _) = tempfile::NamedTempFile::new_in(&self.dir)
+            .expect("create file")
+            .keep()
+            .expect("keep file");
+        let child = self
+            .command(&format!("exec {line}"))
+            .stdin(Stdio::piped())
+            .stdout(file)
+            .spawn()
+            .expect("run bash");
         Job { child, stdout }
     }
 }
@@ -97,9 +110,14 @@ fn script_lines_have_the_output_and_exit_codes_of_go() {
         let (line, expected) = step.split_once('\n').expect("a command and its output");
         let output = shell.output(line);
         let stderr = stderr_text(&output);
-        let errors: String = stderr.split_inclusive('\n').filter(|line| line.starts_with("Error: ")).collect();
+        let errors: String =
+            stderr.split_inclusive('\n').filter(|line| line.starts_with("Error: ")).collect();
         let code = output.status.code().expect("bash exits");
-        assert_eq!(format!("{}{errors}[{code}]\n", String::from_utf8_lossy(&output.stdout)), expected, "{line}\n{stderr}");
+        assert_eq!(
+            format!("{}{errors}[{code}]\n", String::from_utf8_lossy(&output.stdout)),
+            expected,
+            "{line}\n{stderr}"
+        );
     }
 }
 
@@ -126,16 +144,22 @@ fn binary_value_reaches_a_pipe_unchanged() {
     shell.run(r"printf 'k8s\0\xff\xc3' | etcdctl put k");
 
     let endpoints = format!("--endpoints {}", shell.endpoints);
-    assert_eq!(shell.output(&format!("quorate get k --print-value-only {endpoints}")).stdout, b"k8s\0\xff\xc3\n");
+    assert_eq!(
+        shell.output(&format!("quorate get k --print-value-only {endpoints}")).stdout,
+        b"k8s\0\xff\xc3\n"
+    );
     let watch = shell.spawn(&format!("quorate watch k --rev 1 {endpoints}"));
-    wait("the event", || fs::read(&watch.stdout).expect("read the output").ends_with(b"k8s\0\xff\xc3\n"));
+    wait("the event", || {
+        fs::read(&watch.stdout).expect("read the output").ends_with(b"k8s\0\xff\xc3\n")
+    });
 }
 
 #[test]
 fn lock_stops_its_command_and_descendants_when_the_lease_is_lost() {
     let cluster = Cluster::start(&[Kind::Quorate]);
     let shell = Shell::new(&cluster.endpoints());
-    let worker = "trap 'echo stopped; exit' TERM; echo ${ETCD_LOCK_KEY#l/}; while sleep 0.1; do :; done";
+    let worker =
+        "trap 'echo stopped; exit' TERM; echo ${ETCD_LOCK_KEY#l/}; while sleep 0.1; do :; done";
     fs::write(shell.dir.path().join("worker"), worker).expect("write the script");
 
     let holder = shell.spawn("etcdctl lock l -- sh -c 'sh worker; echo continued'");
@@ -152,7 +176,8 @@ fn lock_stops_its_command_and_descendants_when_the_lease_is_lost() {
 fn lock_excludes_concurrent_commands_and_fails_with_its_lease() {
     let cluster = Cluster::start(&[Kind::Quorate]);
     let shell = Shell::new(&cluster.endpoints());
-    let increment = "etcdctl lock --ttl 600 l -- sh -c 'etcdctl put n x$(etcdctl get n --print-value-only)'";
+    let increment =
+        "etcdctl lock --ttl 600 l -- sh -c 'etcdctl put n x$(etcdctl get n --print-value-only)'";
     shell.run(&format!("for _ in 1 2 3 4 5 6; do {increment} & done; wait"));
     assert_eq!(shell.run("etcdctl get '' --prefix --stream"), "n\nxxxxxx\n");
 
@@ -188,7 +213,9 @@ fn interactive_watch_reports_events_and_progress() {
     let shell = Shell::new(&cluster.endpoints());
     let mut watch = shell.spawn("etcdctl watch -i");
     let mut input = watch.child.stdin.take().expect("stdin is piped");
-    let mut send = |text: &str| std::io::Write::write_all(&mut input, text.as_bytes()).expect("write a request");
+    let mut send = |text: &str| {
+        std::io::Write::write_all(&mut input, text.as_bytes()).expect("write a request")
+    };
     send("watch a\nwatch \"b \" --prefix --rev 1 -- echo ran\n");
     shell.run("etcdctl put 'b c' 1");
     watch.wait_for("PUT\nb c\n1\nran\n");
@@ -200,20 +227,26 @@ fn interactive_watch_reports_events_and_progress() {
 
 #[test]
 fn mirror_copies_every_page_and_splits_large_revisions() {
-    let clusters = [(); 2].map(|()| Cluster::start_with(&[Kind::Quorate], &["--unsafe-no-fsync"], &[]));
+    let clusters =
+        [(); 2].map(|()| Cluster::start_with(&[Kind::Quorate], &["--unsafe-no-fsync"], &[]));
     let [source, destination] = clusters.each_ref().map(|cluster| Shell::new(&cluster.endpoints()));
     source.run(
-        "etcdctl put other 1; for i in {0..10}; do (echo; printf 'put a/%s v\n' $i-{1..92}; echo; echo) | etcdctl txn; done",
+        "etcdctl put other 1; for i in {0..10}; do (echo; printf 'put a/%s v\n' $i-{1..92}; echo; \
+         echo) | etcdctl txn; done",
     );
     let keys = || destination.run("etcdctl get '' --prefix");
-    let mirror = source.spawn(&format!("etcdctl make-mirror --prefix a/ --dest-prefix b/ {}", destination.endpoints));
+    let mirror = source.spawn(&format!(
+        "etcdctl make-mirror --prefix a/ --dest-prefix b/ {}",
+        destination.endpoints
+    ));
     let expected = source.run("etcdctl get a/ --prefix").replace("a/", "b/");
     wait("the initial copy", || keys() == expected);
     source.run("etcdctl del a/ --prefix && etcdctl put a/new 2");
     wait("the changes", || keys() == "b/new\n2\n");
     drop(mirror);
 
-    let _mirror = source.spawn(&format!("etcdctl make-mirror --prefix a/ --rev 15 {}", destination.endpoints));
+    let _mirror = source
+        .spawn(&format!("etcdctl make-mirror --prefix a/ --rev 15 {}", destination.endpoints));
     wait("the prefix to be kept with --rev", || keys() == "a/new\n2\nb/new\n2\n");
 }
 
@@ -234,7 +267,10 @@ fn credentials_are_never_sent_in_plaintext_if_tls_was_requested() {
     let ports = free_ports(3);
     let plain = format!("http://127.0.0.1:{}", ports[0]);
     let secure = format!("127.0.0.1:{}", ports[1]);
-    let addresses = Addresses::plain(format!("{plain},https://{secure}"), format!("http://127.0.0.1:{}", ports[2]));
+    let addresses = Addresses::plain(
+        format!("{plain},https://{secure}"),
+        format!("http://127.0.0.1:{}", ports[2]),
+    );
     let mut cluster = Cluster::assemble(&[Kind::Quorate], &[addresses], &["--auto-tls"], &[]);
     cluster.members[0].client.clone_from(&plain);
     cluster.members[0].spawn();
@@ -244,16 +280,24 @@ fn credentials_are_never_sent_in_plaintext_if_tls_was_requested() {
     let shell = Shell::new(&[secure]);
     assert_eq!(shell.run(&format!("{etcdctl} put a 1")), "OK\n");
     let printed = shell.run(&format!("{etcdctl} endpoint health --cluster 2>&1"));
-    assert!(printed.contains(&format!("skipping {plain}")) && printed.matches("is healthy").count() == 1, "{printed}");
+    assert!(
+        printed.contains(&format!("skipping {plain}"))
+            && printed.matches("is healthy").count() == 1,
+        "{printed}"
+    );
 
-    Shell::new(&[plain]).assert_fails(&format!("{etcdctl} get a"), "would get the credentials in plaintext");
+    Shell::new(&[plain])
+        .assert_fails(&format!("{etcdctl} get a"), "would get the credentials in plaintext");
 }
 
 #[test]
 fn empty_number_or_duration_is_rejected() {
     let shell = Shell::new(&[]);
     for flag in ["--command-timeout", "--dial-timeout", "--limit"] {
-        shell.assert_fails(&format!("etcdctl get a {flag}="), &format!("invalid argument \"\" for \"{flag}\""));
+        shell.assert_fails(
+            &format!("etcdctl get a {flag}="),
+            &format!("invalid argument \"\" for \"{flag}\""),
+        );
     }
     shell.run("ETCDCTL_COMMAND_TIMEOUT= etcdctl version");
 }

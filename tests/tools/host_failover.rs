@@ -1,4 +1,5 @@
-//! `quorate bench failover --hosts`. These tests check that its faults take effect; `cargo xtask prove` runs all scenarios.
+//! `quorate bench failover --hosts`. These tests check that its faults take effect;
+//! `cargo xtask prove` runs all scenarios.
 
 use crate::support::{network, quorate_binary, stderr_text};
 use serde_json::Value;
@@ -17,7 +18,12 @@ fn measure(args: &[&str]) -> Vec<Value> {
     assert!(output.status.success(), "{}", stderr_text(&output));
     assert_eq!(dir.path().read_dir().expect("list temp dir").count(), 0, "files were left behind");
     let report: Value = serde_json::from_slice(&output.stdout).expect("valid JSON");
-    report["runs"].as_array().expect("a list of runs").iter().map(|run| run["measurements"].clone()).collect()
+    report["runs"]
+        .as_array()
+        .expect("a list of runs")
+        .iter()
+        .map(|run| run["measurements"].clone())
+        .collect()
 }
 
 #[test]
@@ -25,7 +31,8 @@ fn dead_host_is_replaced_and_rejoins_from_a_new_address() {
     if !network::is_supported() {
         return;
     }
-    let runs = measure(&["--scenario=new-address", "--peer=quorate,quorate-zookeeper", "--peer-tls=on"]);
+    let runs =
+        measure(&["--scenario=new-address", "--peer=quorate,quorate-zookeeper", "--peer-tls=on"]);
     assert_eq!(runs.len(), 2);
     for run in runs {
         assert!(run["rounds"][0]["leader_changes"].as_u64() >= Some(1), "{run}");
@@ -39,7 +46,12 @@ fn delayed_links_add_a_round_trip_to_writes() {
         return;
     }
     // The long tick rules out an election on a slow machine.
-    let runs = measure(&["--scenario=delay", "--peer=quorate-zookeeper", "--peer-tls=off", "--tick-time=20000"]);
+    let runs = measure(&[
+        "--scenario=delay",
+        "--peer=quorate-zookeeper",
+        "--peer-tls=off",
+        "--tick-time=20000",
+    ]);
     assert!(runs[0]["median_write_ms"].as_u64() >= Some(60), "{runs:?}");
 }
 
@@ -48,5 +60,9 @@ fn missing_tools_are_reported() {
     let empty = tempfile::tempdir().expect("create temp dir");
     let output = bench().env("PATH", empty.path()).output().expect("run quorate");
     let stderr = stderr_text(&output);
-    assert!(!output.status.success() && stderr.contains("requires Linux, root, util-linux and iproute2"), "{stderr}");
+    assert!(
+        !output.status.success()
+            && stderr.contains("requires Linux, root, util-linux and iproute2"),
+        "{stderr}"
+    );
 }

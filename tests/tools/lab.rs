@@ -1,4 +1,5 @@
-//! HTTP-level tests of `quorate lab`, including cross-origin requests. The browser code is in `crates/tools/lab/src/browser`.
+//! HTTP-level tests of `quorate lab`, including cross-origin requests. The browser code is in
+//! `crates/tools/lab/src/browser`.
 
 use crate::support::quorate_binary;
 use serde_json::{Value, json};
@@ -24,21 +25,35 @@ impl Drop for Lab {
 impl Lab {
     pub fn start() -> Lab {
         let mut command = Command::new(quorate_binary());
-        let mut process = command.args(["lab", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("spawn lab");
+        let mut process =
+            command.args(["lab", "--port", "0"]).stdout(Stdio::piped()).spawn().expect("spawn lab");
         let mut line = String::new();
-        BufReader::new(process.stdout.take().expect("stdout is piped")).read_line(&mut line).expect("read first line");
-        let address =
-            line.strip_prefix("http://").and_then(|line| line.split_once('/')).expect("first line is a URL").0.to_owned();
+        BufReader::new(process.stdout.take().expect("stdout is piped"))
+            .read_line(&mut line)
+            .expect("read first line");
+        let address = line
+            .strip_prefix("http://")
+            .and_then(|line| line.split_once('/'))
+            .expect("first line is a URL")
+            .0
+            .to_owned();
         Lab { process, address }
     }
 
     /// Sends a request and returns the response's head and body.
     fn send(&self, request: &str, headers: &str, body: &str) -> (String, String) {
-        let host = if headers.contains("host: ") { String::new() } else { format!("host: {}\r\n", self.address) };
+        let host = if headers.contains("host: ") {
+            String::new()
+        } else {
+            format!("host: {}\r\n", self.address)
+        };
         let mut stream = TcpStream::connect(&self.address).expect("connect to lab");
         stream.set_read_timeout(Some(Duration::from_secs(60))).expect("set read timeout");
         let length = body.len();
-        let head = format!("{request} HTTP/1.1\r\n{host}{headers}connection: close\r\ncontent-length: {length}\r\n\r\n");
+        let head = format!(
+            "{request} HTTP/1.1\r\n{host}{headers}connection: close\r\ncontent-length: {length}\r\n\
+             \r\n"
+        );
         stream.write_all((head + body).as_bytes()).expect("send request");
         let mut response = String::new();
         stream.read_to_string(&mut response).expect("read response");
@@ -73,20 +88,31 @@ fn last_members(recording: &Value) -> &Value {
 fn every_scenario_runs_to_completion() {
     let lab = Lab::start();
     let stories = lab.json("GET /stories", "");
-    let ids: Vec<&str> =
-        stories.as_array().expect("response is an array").iter().filter_map(|story| story["id"].as_str()).collect();
+    let ids: Vec<&str> = stories
+        .as_array()
+        .expect("response is an array")
+        .iter()
+        .filter_map(|story| story["id"].as_str())
+        .collect();
     assert_eq!((ids.len(), ids[0]), (30, "R1"));
     for id in ids {
         let recording = lab.json(&format!("GET /story/{id}"), "");
         assert_eq!(recording["fault"], Value::Null, "{id}");
         for step in steps(&recording) {
-            assert!(step["moments"].as_array().is_some_and(|moments| !moments.is_empty()), "{id}: {step}");
+            assert!(
+                step["moments"].as_array().is_some_and(|moments| !moments.is_empty()),
+                "{id}: {step}"
+            );
         }
         if id == "R7" {
-            // The page shows the leader's progress table in steps whose narration mentions `matchIndex`.
-            let mentions_match_index = |step: &&Value| step["en"].as_str().is_some_and(|text| text.contains("matchIndex"));
+            // The page shows the leader's progress table in steps whose narration mentions
+            // `matchIndex`.
+            let mentions_match_index =
+                |step: &&Value| step["en"].as_str().is_some_and(|text| text.contains("matchIndex"));
             assert!(
-                steps(&recording).filter(mentions_match_index).any(|step| step["moments"].to_string().contains(r#""progress":"#))
+                steps(&recording)
+                    .filter(mentions_match_index)
+                    .any(|step| step["moments"].to_string().contains(r#""progress":"#))
             );
         }
         if id == "R1" {
@@ -102,9 +128,22 @@ fn every_scenario_runs_to_completion() {
 #[test]
 fn custom_script_runs_and_exports() {
     let lab = Lab::start();
-    let play = |commands: &[&str]| lab.json("POST /play", &json!({ "protocol": "zab", "commands": commands }).to_string());
-    let recording = play(&["cluster 3", "run 3s", "kill 3", "run 3s", "propose 1 \"</script><b>\"", "run 1s", "fly"]);
-    assert_eq!(recording["fault"], json!({ "take": 0, "step": 6, "broken": false, "text": "unknown command \"fly\"" }));
+    let play = |commands: &[&str]| {
+        lab.json("POST /play", &json!({ "protocol": "zab", "commands": commands }).to_string())
+    };
+    let recording = play(&[
+        "cluster 3",
+        "run 3s",
+        "kill 3",
+        "run 3s",
+        "propose 1 \"</script><b>\"",
+        "run 1s",
+        "fly",
+    ]);
+    assert_eq!(
+        recording["fault"],
+        json!({ "take": 0, "step": 6, "broken": false, "text": "unknown command \"fly\"" })
+    );
     let members = last_members(&recording);
     assert_eq!((&members[1]["role"], &members[2]["role"]), (&json!("leader"), &json!("down")));
     assert_eq!(members[0]["log"][0]["text"], "</script><b>");
@@ -112,7 +151,11 @@ fn custom_script_runs_and_exports() {
     let export = json!({ "film": recording, "title": { "en": "mine", "zh": "我的" }, "take": 0, "step": 3, "lang": "en" });
     let (head, page) = lab.send("POST /keep", "", &export.to_string());
     assert!(head.contains("attachment; filename=\"quorate-lab.html\""), "{head}");
-    assert!(page.starts_with("<!doctype html>") && !page.contains("</script><b>") && page.contains("\\u003c/script>\\u003cb>"));
+    assert!(
+        page.starts_with("<!doctype html>")
+            && !page.contains("</script><b>")
+            && page.contains("\\u003c/script>\\u003cb>")
+    );
 }
 
 #[test]
@@ -131,7 +174,10 @@ fn cross_origin_and_invalid_requests_are_rejected() {
         ("DELETE /stories", "", 405, "use GET for the page"),
     ] {
         let (head, message) = lab.send(request, "", body);
-        assert!(head.starts_with(&format!("HTTP/1.1 {status}")) && message.contains(reason), "{request}: {head}\n{message}");
+        assert!(
+            head.starts_with(&format!("HTTP/1.1 {status}")) && message.contains(reason),
+            "{request}: {head}\n{message}"
+        );
     }
     let (head, _) = lab.send("POST /play", "", &" ".repeat((1 << 20) + 1));
     assert!(head.starts_with("HTTP/1.1 413"), "{head}");
@@ -142,5 +188,9 @@ fn cross_origin_and_invalid_requests_are_rejected() {
             .into_iter()
             .any(|start| text.starts_with(start))
     };
-    assert!(recording["fault"]["text"].as_str().is_some_and(is_limit_error), "{}", recording["fault"]);
+    assert!(
+        recording["fault"]["text"].as_str().is_some_and(is_limit_error),
+        "{}",
+        recording["fault"]
+    );
 }

@@ -11,7 +11,11 @@ use znodes::WriteOp;
 fn etcd_names_keys_and_clients_only_to_root() {
     let metrics_port = free_ports(1)[0];
     let metrics = format!("--listen-metrics-urls=http://127.0.0.1:{metrics_port}");
-    let cluster = Cluster::start_with(&[Kind::Quorate], &["--quota-backend-bytes=2000000", "--bcrypt-cost=4", &metrics], &[]);
+    let cluster = Cluster::start_with(
+        &[Kind::Quorate],
+        &["--quota-backend-bytes=2000000", "--bcrypt-cost=4", &metrics],
+        &[],
+    );
     let endpoint = &cluster.endpoints()[0];
     let run = |line: &str| quorate(&format!("{line} --endpoints {endpoint}"));
     for key in ["events/a", "events/b"].repeat(3).into_iter().chain(["pods/a"]) {
@@ -20,21 +24,37 @@ fn etcd_names_keys_and_clients_only_to_root() {
     let report = json(run("top -w json"));
     let largest = &report["space"]["prefixes"][0];
     let load = &report["members"][0]["load"];
-    assert!(largest["prefix"] == "/registry/events/" && largest["keys"] == 2 && largest["history_bytes"] == 400_284, "{report}");
-    assert!(load["prefixes"][0]["prefix"] == "/registry/events/" && load["prefixes"][0]["requests"] == 6, "{report}");
+    assert!(
+        largest["prefix"] == "/registry/events/"
+            && largest["keys"] == 2
+            && largest["history_bytes"] == 400_284,
+        "{report}"
+    );
+    assert!(
+        load["prefixes"][0]["prefix"] == "/registry/events/"
+            && load["prefixes"][0]["requests"] == 6,
+        "{report}"
+    );
     assert_eq!(load["hosts"][0]["client"], "127.0.0.1");
     assert_eq!(json(run("top /registry/pods/ --space -w json"))["space"]["total"]["keys"], 1);
     assert!(stderr_text(&run(&format!("top {}", "k".repeat(300)))).contains("shorten the prefix"));
 
     let port = endpoint.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port");
-    assert_eq!([post(port, ""), post(port, "Origin: http://localhost\r\n"), post(metrics_port, "")], [200, 403, 404]);
+    assert_eq!(
+        [post(port, ""), post(port, "Origin: http://localhost\r\n"), post(metrics_port, "")],
+        [200, 403, 404]
+    );
     for line in ["user add root:r", "user add app:a", "auth enable"] {
         stdout(run(line));
     }
     assert_eq!(post(port, ""), 403);
     assert!(stderr_text(&run("top --user app:a")).contains("root role"));
-    wait("the prefix's name", || stdout(run("status --user root:r")).contains("prefix /registry/events/ takes"));
-    wait("the anonymous notice", || stdout(run("status --user app:a")).contains("one prefix takes"));
+    wait("the prefix's name", || {
+        stdout(run("status --user root:r")).contains("prefix /registry/events/ takes")
+    });
+    wait("the anonymous notice", || {
+        stdout(run("status --user app:a")).contains("one prefix takes")
+    });
     for route in ["/quorate/facts", "/quorate/events", "/quorate/status"] {
         assert!(!http_get(endpoint, route).expect(route).contains("registry"), "{route}");
     }
@@ -50,25 +70,43 @@ fn zookeeper_covers_all_servers_and_respects_acls() {
     for (path, bytes) in [("/app", 0), ("/app/secret", 9_000)] {
         owner.write(create(path, bytes, PERSISTENT));
     }
-    let restrict = |path: &str| WriteOp::SetAcl { path: path.to_owned(), acl: acl("auth", ""), version: -1 };
+    let restrict =
+        |path: &str| WriteOp::SetAcl { path: path.to_owned(), acl: acl("auth", ""), version: -1 };
     owner.write(restrict("/app"));
     (100..120).for_each(|xid| drop(owner.request(get(xid, "/app/secret"))));
 
     let report = json(run("top --json --digest owner:o"));
     let load = &report["members"][1]["load"];
-    assert!(report["space"]["prefixes"][0]["prefix"] == "/app/secret" && load["clients"][0]["user"] == "owner", "{report}");
-    assert!(load["prefixes"][0]["prefix"] == "/app/secret" && load["prefixes"][0]["requests"] == 21, "{report}");
+    assert!(
+        report["space"]["prefixes"][0]["prefix"] == "/app/secret"
+            && load["clients"][0]["user"] == "owner",
+        "{report}"
+    );
+    assert!(
+        load["prefixes"][0]["prefix"] == "/app/secret" && load["prefixes"][0]["requests"] == 21,
+        "{report}"
+    );
     for line in ["top", "top --digest admin:a"] {
-        assert!(stderr_text(&run(line)).contains("not authorized"), "an open root is not sufficient for {line}");
+        assert!(
+            stderr_text(&run(line)).contains("not authorized"),
+            "an open root is not sufficient for {line}"
+        );
     }
     stdout(run("top --digest super:super"));
 
     owner.authenticate("digest", "admin:a");
     owner.write(restrict("/"));
     let redacted = json(run("top --json --digest admin:a"));
-    assert!(redacted["space"]["prefixes"][0]["prefix"] == "/app" && !redacted.to_string().contains("secret"), "{redacted}");
+    assert!(
+        redacted["space"]["prefixes"][0]["prefix"] == "/app"
+            && !redacted.to_string().contains("secret"),
+        "{redacted}"
+    );
     for path in ["/app", "/app/secret", "/app/missing"] {
-        assert!(stderr_text(&run(&format!("top {path} --digest admin:a"))).contains("not authorized"), "{path}");
+        assert!(
+            stderr_text(&run(&format!("top {path} --digest admin:a"))).contains("not authorized"),
+            "{path}"
+        );
     }
 
     assert!(stderr_text(&run("top")).contains("not authorized"));
@@ -89,7 +127,9 @@ fn zookeeper_covers_all_servers_and_respects_acls() {
 fn stored_node_is_not_taken_for_a_report() {
     let ensemble = Ensemble::start(&[zookeeper::Kind::Quorate]);
     let mut client = Client::new(&ensemble.servers[0]);
-    for path in ["/zookeeper/quorate", "/zookeeper/quorate/top?show=space&prefix=&limit=10&window=60"] {
+    for path in
+        ["/zookeeper/quorate", "/zookeeper/quorate/top?show=space&prefix=&limit=10&window=60"]
+    {
         client.write(create(path, 0, PERSISTENT));
     }
     let error = stderr_text(&quorate(&format!("zk top --space --servers {}", ensemble.hosts())));

@@ -9,13 +9,18 @@ use std::thread::sleep;
 use std::time::Duration;
 
 fn run_why(sources: &[&Path], extra_args: &[&str]) -> String {
-    let output = Command::new(quorate_binary()).arg("why").args(sources).args(extra_args).output().expect("run quorate");
+    let output = Command::new(quorate_binary())
+        .arg("why")
+        .args(sources)
+        .args(extra_args)
+        .output()
+        .expect("run quorate");
     assert!(output.status.success(), "{}", stderr_text(&output));
     String::from_utf8(output.stdout).expect("UTF-8 output")
 }
 
-/// Signals the leader and expects `expected` in the explanation. Retries, because a busy machine can cause an unrelated leader
-/// change first.
+/// Signals the leader and expects `expected` in the explanation. Retries, because a busy machine
+/// can cause an unrelated leader change first.
 fn assert_explains(dev: &mut Dev, dir: &Path, signals: &[Signal], expected: &str) {
     let mut explanations = String::new();
     for _ in 0..5 {
@@ -58,7 +63,8 @@ fn explain_after(dev: &mut Dev, dir: &Path, signals: &[Signal]) -> String {
     }
     wait("a new leader", || leader_losses().len() > before);
     dev.wait_for_role("follower", |member| member == name);
-    // A stopping leader is briefly a follower. Wait for its restart, or the next incident would leave no quorum.
+    // A stopping leader is briefly a follower. Wait for its restart, or the next incident would
+    // leave no quorum.
     while signals.last() != Some(&Signal::CONT) && dev.pid_of(&name) == pid {
         dev.wait_for_role("follower", |member| member == name);
     }
@@ -74,11 +80,19 @@ fn explains_etcd_leader_changes() {
     assert_explains(&mut dev, &dir, &[Signal::KILL], "process died");
     assert_explains(&mut dev, &dir, &[Signal::TERM], "transferred leadership");
     assert_explains(&mut dev, &dir, &[Signal::STOP, Signal::CONT], "was paused for");
-    assert!(run_why(&[&dir], &["--all"]).matches("Why: ").count() >= 3, "{}", run_why(&[&dir], &["--all"]));
+    assert!(
+        run_why(&[&dir], &["--all"]).matches("Why: ").count() >= 3,
+        "{}",
+        run_why(&[&dir], &["--all"])
+    );
     // Running members report recent events too.
     let urls = dev.endpoints();
     let urls: Vec<&Path> = urls.split(',').map(Path::new).collect();
-    assert!(run_why(&urls, &["--all"]).contains("was paused for"), "{}", run_why(&urls, &["--all"]));
+    assert!(
+        run_why(&urls, &["--all"]).contains("was paused for"),
+        "{}",
+        run_why(&urls, &["--all"])
+    );
     // A single journal still yields a partial explanation.
     let partial = run_why(&[&dir.join("m1")], &["--all"]);
     assert!(partial.contains("Why: "), "{partial}");
@@ -103,8 +117,13 @@ fn non_journal_input_is_rejected() {
         (root.path(), "no journal found in"),
         (Path::new("/absent"), "cannot read /absent"),
     ] {
-        let output = Command::new(quorate_binary()).arg("why").arg(source).output().expect("run quorate");
-        assert!(!output.status.success() && stderr_text(&output).contains(expected), "{}", stderr_text(&output));
+        let output =
+            Command::new(quorate_binary()).arg("why").arg(source).output().expect("run quorate");
+        assert!(
+            !output.status.success() && stderr_text(&output).contains(expected),
+            "{}",
+            stderr_text(&output)
+        );
     }
 }
 
@@ -116,18 +135,27 @@ fn diagnostic_commands_report_from_the_last_member_and_name_the_others() {
     let urls = Vec::from_iter(endpoints.split(','));
     let run = |command: &str| {
         let endpoints = format!("--endpoints=127.0.0.1:1,{endpoints}");
-        Command::new(quorate_binary()).args(command.split(' ')).args([&endpoints, "--timeout=2"]).output().expect("run quorate")
+        Command::new(quorate_binary())
+            .args(command.split(' '))
+            .args([&endpoints, "--timeout=2"])
+            .output()
+            .expect("run quorate")
     };
     wait("the client URLs in m3's member list", || {
-        let list = Command::new(quorate_binary()).args(["member", "list", "--endpoints", urls[2]]).output().expect("run quorate");
+        let list = Command::new(quorate_binary())
+            .args(["member", "list", "--endpoints", urls[2]])
+            .output()
+            .expect("run quorate");
         urls.iter().all(|url| String::from_utf8_lossy(&list.stdout).contains(url))
     });
     let frozen = ["m1", "m2"].map(|name| dev.pid_of(name));
     frozen.iter().for_each(|&pid| signal(pid, Signal::STOP));
 
-    for (command, expected) in
-        [("why /absent --json", r#""members":["m3"]"#), ("cluster-version show", urls[2]), ("endpoint status --cluster", urls[2])]
-    {
+    for (command, expected) in [
+        ("why /absent --json", r#""members":["m3"]"#),
+        ("cluster-version show", urls[2]),
+        ("endpoint status --cluster", urls[2]),
+    ] {
         wait(command, || {
             let output = run(command);
             String::from_utf8_lossy(&output.stdout).contains(expected)

@@ -1,4 +1,5 @@
-//! After any kind of restore, zxids continue above those of the lost history, and its sessions have expired.
+//! After any kind of restore, zxids continue above those of the lost history, and its sessions have
+//! expired.
 
 use crate::support::zookeeper::admin::{SUPER, request};
 use crate::support::zookeeper::client::{Client, PERSISTENT, create, get};
@@ -28,7 +29,9 @@ impl Holder {
     pub fn acquire(server: &Server) -> Holder {
         let mut client = Client::new(server);
         wait("the lock to be free", || client.try_write(create("/lock", 0, EPHEMERAL)) == 0);
-        let Some(Ok(ReplyBody::Response(OpResponse::Data { stat, .. }))) = client.request(get(2, "/lock")) else {
+        let Some(Ok(ReplyBody::Response(OpResponse::Data { stat, .. }))) =
+            client.request(get(2, "/lock"))
+        else {
             panic!("the lock exists");
         };
         Holder { client, token: stat.czxid }
@@ -56,7 +59,9 @@ fn wipe(server: &Server) {
 pub fn save(server: &Server) -> PathBuf {
     let file = server.dir.with_extension("snapshot");
     let mut command = Command::new(quorate_binary());
-    command.args(["zk", "--digest=super:super", "--servers", &server.address(), "snapshot", "save"]).arg(&file);
+    command
+        .args(["zk", "--digest=super:super", "--servers", &server.address(), "snapshot", "save"])
+        .arg(&file);
     succeeded("snapshot save", &command.output().expect("run quorate"));
     file
 }
@@ -97,7 +102,9 @@ fn online_restore_expires_local_sessions() {
     let leader = &ensemble.servers[ensemble.leader()];
     leader.restore(&leader.snapshot());
     ensemble.wait_serving();
-    assert!(clients.iter().zip(&ensemble.servers).all(|(client, server)| client.has_expired(server, 0)));
+    assert!(
+        clients.iter().zip(&ensemble.servers).all(|(client, server)| client.has_expired(server, 0))
+    );
 }
 
 #[test]
@@ -121,7 +128,9 @@ fn repeated_offline_restore_reuses_no_zxid() {
         ensemble.respawn_all();
         let mut resumed = holder.client.resume(&ensemble.servers[2]);
         resumed.write(create("/", 0, CreateMode::Persistent { sequential: true }));
-        let Some(Ok(ReplyBody::Response(OpResponse::Data { stat, .. }))) = resumed.request(get(2, "/")) else {
+        let Some(Ok(ReplyBody::Response(OpResponse::Data { stat, .. }))) =
+            resumed.request(get(2, "/"))
+        else {
             panic!("the root exists");
         };
         assert_eq!(stat.pzxid >> 32, holder.token >> 32);
@@ -187,15 +196,19 @@ fn moving_one_server_at_a_time_keeps_the_sessions() {
         ensemble.respawn_all();
     }
 
-    let is_marked =
-        |server: &Server| fs::read(server.dir.join("version-2/quorate.origin")).is_ok_and(|text| text == b"restored\n");
+    let is_marked = |server: &Server| {
+        fs::read(server.dir.join("version-2/quorate.origin"))
+            .is_ok_and(|text| text == b"restored\n")
+    };
     wait("the copies to be current", || !ensemble.servers.iter().any(is_marked));
     let leader = ensemble.leader();
     ensemble.servers[leader].restart_as(Kind::Quorate);
     ensemble.wait_serving();
     let mut resumed = holder.client.resume(&ensemble.servers[0]);
     resumed.write(create("/later", 0, PERSISTENT));
-    let Some(Ok(ReplyBody::Response(OpResponse::Data { stat, .. }))) = resumed.request(get(2, "/later")) else {
+    let Some(Ok(ReplyBody::Response(OpResponse::Data { stat, .. }))) =
+        resumed.request(get(2, "/later"))
+    else {
         panic!("the node exists");
     };
     assert!(stat.czxid >> 32 < 1000, "the epoch jumped: {:#x}", stat.czxid);
@@ -210,7 +223,8 @@ fn forced_membership_change_is_a_restore() {
     ensemble.servers.truncate(2);
     let lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
     for server in &ensemble.servers {
-        fs::remove_file(server.dir.join("version-2/quorate.servers")).expect("remove the membership");
+        fs::remove_file(server.dir.join("version-2/quorate.servers"))
+            .expect("remove the membership");
         server.set_membership(&lines);
     }
     ensemble.respawn_all();

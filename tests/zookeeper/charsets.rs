@@ -17,7 +17,10 @@ const POSIX: (&str, &str) = ("LC_ALL", "C");
 
 #[test]
 fn ascii_identity_matches_old_acls_but_enters_no_new_one() {
-    let ensemble = Ensemble::start_with(&[Kind::Quorate], &Setup { environment: &[POSIX], ..Setup::default() });
+    let ensemble = Ensemble::start_with(
+        &[Kind::Quorate],
+        &Setup { environment: &[POSIX], ..Setup::default() },
+    );
     let server = &ensemble.servers[0];
     Client::new(server).write(create_with("/old", acl("digest", ASCII_IDENTITY)));
 
@@ -28,17 +31,25 @@ fn ascii_identity_matches_old_acls_but_enters_no_new_one() {
 
     for path in ["/old/new", "/old/multi"] {
         assert_eq!(owner.try_write(set(path)), 0);
-        assert_eq!(client(server, SIMILAR_PASSWORD).try_write(set(path)), ErrorCode::NoAuth.number());
+        assert_eq!(
+            client(server, SIMILAR_PASSWORD).try_write(set(path)),
+            ErrorCode::NoAuth.number()
+        );
     }
     for wrong in ["app:password", "app:p??ssword", "app:päsword"] {
-        assert_eq!(client(server, wrong).try_write(set("/old")), ErrorCode::NoAuth.number(), "{wrong}");
+        assert_eq!(
+            client(server, wrong).try_write(set("/old")),
+            ErrorCode::NoAuth.number(),
+            "{wrong}"
+        );
     }
 }
 
 #[test]
 fn ascii_encoding_adds_the_ascii_identity_to_new_acls() {
     let environment = &[("JVMFLAGS", "-Dfile.encoding=US-ASCII")];
-    let ensemble = Ensemble::start_with(&[Kind::Quorate], &Setup { environment, ..Setup::default() });
+    let ensemble =
+        Ensemble::start_with(&[Kind::Quorate], &Setup { environment, ..Setup::default() });
     let server = &ensemble.servers[0];
     client(server, PASSWORD).write(create_with("/new", acl("auth", "")));
     assert_eq!(client(server, "app:p\u{fffd}\u{fffd}ssword").try_write(set("/new")), 0);
@@ -49,12 +60,21 @@ fn binary_data_reaches_a_pipe_unchanged() {
     let ensemble = Ensemble::start(&[Kind::Quorate]);
     let server = &ensemble.servers[0];
     Client::new(server).write(create_with("/binary", acl("world", "anyone")));
-    Client::new(server).write(WriteOp::SetData { path: "/binary".into(), data: Some(b"\0\xff\xc3"[..].into()), version: -1 });
+    Client::new(server).write(WriteOp::SetData {
+        path: "/binary".into(),
+        data: Some(b"\0\xff\xc3"[..].into()),
+        version: -1,
+    });
 
     for (name, connect) in [("quorate", &["zk", "--servers"][..]), ("zkCli.sh", &["-server"])] {
         let mut command = Command::new(quorate_binary());
-        let output =
-            command.arg0(name).args(connect).arg(server.address()).args(["get", "/binary"]).output().expect("run quorate");
+        let output = command
+            .arg0(name)
+            .args(connect)
+            .arg(server.address())
+            .args(["get", "/binary"])
+            .output()
+            .expect("run quorate");
         assert!(output.stdout.ends_with(b"\0\xff\xc3\n"), "{name}: {output:?}");
     }
 }
@@ -75,7 +95,11 @@ pub fn check_migration_and_rollback(java: Kind) {
         let mut owner = client(server, PASSWORD);
         owner.write(create_with(paths[index], acl("auth", "")));
         paths[..=index].iter().for_each(|path| owner.write(set(path)));
-        assert_eq!(server.metric("zk_digest_mismatches_count").as_deref(), Some("0"), "after {index} restarts");
+        assert_eq!(
+            server.metric("zk_digest_mismatches_count").as_deref(),
+            Some("0"),
+            "after {index} restarts"
+        );
     }
 }
 
@@ -86,5 +110,11 @@ fn client(server: &Server, credentials: &str) -> Client {
 }
 
 fn create_with(path: &str, acl: Vec<Acl>) -> WriteOp {
-    WriteOp::Create { path: path.to_owned(), data: None, acl, mode: PERSISTENT, op: zookeeper_wire::opcode::CREATE }
+    WriteOp::Create {
+        path: path.to_owned(),
+        data: None,
+        acl,
+        mode: PERSISTENT,
+        op: zookeeper_wire::opcode::CREATE,
+    }
 }

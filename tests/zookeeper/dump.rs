@@ -26,7 +26,9 @@ fn sigquit_dumps_state_and_server_keeps_running() {
     ] {
         assert!(log.contains(text), "{text}: {log}");
     }
-    wait("the follower's dump", || follower.log().contains(&format!("follower of server {}, epoch 1", leader + 1)));
+    wait("the follower's dump", || {
+        follower.log().contains(&format!("follower of server {}, epoch 1", leader + 1))
+    });
 
     ensemble.wait_serving();
     signal(follower.pid(), Signal::QUIT);

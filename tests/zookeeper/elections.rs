@@ -14,7 +14,11 @@ pub const LONG_HOLD: &str = "quorate.electionHoldMs=30000";
 pub fn assert_clients_survive_leader_kill(ensemble: &mut Ensemble) {
     let leader = ensemble.leader();
     Client::new(&ensemble.servers[leader]).write(create("/a", 0, PERSISTENT));
-    let survivors = ensemble.servers.iter().enumerate().filter(|(index, server)| *index != leader && !server.kind.is_java());
+    let survivors = ensemble
+        .servers
+        .iter()
+        .enumerate()
+        .filter(|(index, server)| *index != leader && !server.kind.is_java());
     let mut clients: Vec<Client> = survivors.map(|(_, server)| Client::new(server)).collect();
     let watch = RequestWithHeader::read(1, QueryOp::GetData { path: "/a".to_owned() }, true);
     for client in &mut clients {
@@ -54,14 +58,22 @@ fn writes_that_were_forwarded_to_a_paused_leader_complete_once_and_in_order() {
     signal(ensemble.servers[leader].pid(), Signal::STOP);
     let pairs = |server| {
         (0..5).flat_map(move |pair| {
-            [RequestWithHeader::write(2 * pair + 100, set(&path(server))), get(2 * pair + 101, &path(server))]
+            [
+                RequestWithHeader::write(2 * pair + 100, set(&path(server))),
+                get(2 * pair + 101, &path(server)),
+            ]
         })
     };
     (0..4).for_each(|server| clients[server].send(&pairs(server).collect::<Vec<_>>()));
-    wait("another leader", || (0..3).any(|other| other != leader && ensemble.servers[other].mode().as_deref() == Some("leader")));
+    wait("another leader", || {
+        (0..3).any(|other| {
+            other != leader && ensemble.servers[other].mode().as_deref() == Some("leader")
+        })
+    });
     signal(ensemble.servers[leader].pid(), Signal::CONT);
     for server in (0..4).filter(|&server| server != leader) {
-        let replies = pairs(server).map(|request| clients[server].read_reply(&request).expect("connection is open"));
+        let replies = pairs(server)
+            .map(|request| clients[server].read_reply(&request).expect("connection is open"));
         assert_eq!(replies.skip(1).step_by(2).map(version).collect::<Vec<_>>(), [1, 2, 3, 4, 5]);
     }
 }

@@ -1,5 +1,5 @@
-//! Leader failover as seen by clients of the surviving servers. `quorate bench failover` measures the latency; these tests check
-//! only the mechanism, with margins wide enough for slow machines.
+//! Leader failover as seen by clients of the surviving servers. `quorate bench failover` measures
+//! the latency; these tests check only the mechanism, with margins wide enough for slow machines.
 
 use crate::support::{count, quorate_binary};
 use serde_json::Value;
@@ -7,7 +7,16 @@ use std::process::Command;
 
 fn measure(kills: u32, extra_args: &[&str]) -> Value {
     let mut command = Command::new(quorate_binary());
-    command.args(["bench", "failover", "--peer=quorate-zookeeper", "--json", "--kills", &kills.to_string()]).args(extra_args);
+    command
+        .args([
+            "bench",
+            "failover",
+            "--peer=quorate-zookeeper",
+            "--json",
+            "--kills",
+            &kills.to_string(),
+        ])
+        .args(extra_args);
     let output = command.output().expect("run quorate");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{stderr}");

@@ -1,4 +1,5 @@
-//! A server whose disk was wiped or put back to a copy does not decide an election, and locks no healthy server out.
+//! A server whose disk was wiped or put back to a copy does not decide an election, and locks no
+//! healthy server out.
 
 use super::after_restore::Holder;
 use super::diagnosis::{has_problem, wait_for_verdict};
@@ -20,7 +21,10 @@ fn wiped_or_reverted_server_waits_for_the_only_copy_of_a_write() {
         ensemble.servers[2].spawn();
         ensemble.wait_serving();
         assert_has_node(&ensemble, "/acknowledged", &ALL);
-        assert!(last_zxid(&ensemble.servers[2]) >> 32 < 1000, "the loss of a minority counted as a restore");
+        assert!(
+            last_zxid(&ensemble.servers[2]) >> 32 < 1000,
+            "the loss of a minority counted as a restore"
+        );
     }
 }
 
@@ -31,12 +35,20 @@ fn printed_command_accepts_the_loss_and_the_last_copy_is_kept() {
     run_printed_command(&ensemble, "member_forgot");
     ensemble.servers[..2].iter().for_each(Server::wait_serving);
     assert_single_ensemble(&ensemble, "/later", &[1, 2]);
-    assert!(last_zxid(&ensemble.servers[0]) >> 32 > 1000, "the lost epochs are unknown, so the new one comes from the clock");
+    assert!(
+        last_zxid(&ensemble.servers[0]) >> 32 > 1000,
+        "the lost epochs are unknown, so the new one comes from the clock"
+    );
 
     ensemble.servers[2].spawn();
-    wait_for_verdict(&ensemble.hosts(), |code, verdict| code == 2 && has_problem(verdict, "history_diverged"));
+    wait_for_verdict(&ensemble.hosts(), |code, verdict| {
+        code == 2 && has_problem(verdict, "history_diverged")
+    });
     assert_eq!(ensemble.servers[2].mode(), None);
-    assert!(ensemble.servers[2].has_logged("/acknowledged") && !ensemble.servers[2].has_logged("/later"));
+    assert!(
+        ensemble.servers[2].has_logged("/acknowledged")
+            && !ensemble.servers[2].has_logged("/later")
+    );
 
     fs::write(ensemble.servers[2].dir.join("quorate.accept-loss"), "").expect("create the marker");
     ensemble.wait_serving();
@@ -99,13 +111,17 @@ fn printed_command_ends_the_wait_without_autocreate() {
 #[test]
 fn unused_marker_does_not_affect_a_later_start() {
     let mut ensemble = Ensemble::start(&KINDS);
-    let markers: Vec<_> = ensemble.servers.iter().map(|server| server.dir.join("quorate.accept-loss")).collect();
+    let markers: Vec<_> =
+        ensemble.servers.iter().map(|server| server.dir.join("quorate.accept-loss")).collect();
     markers.iter().for_each(|marker| fs::write(marker, "").expect("create the marker"));
     wait("the markers to be removed", || !markers.iter().any(|marker| marker.exists()));
 
     ensemble.kill_all();
     ensemble.respawn_all();
-    assert!(last_zxid(&ensemble.servers[ensemble.leader()]) >> 32 < 1000, "the start counted as a restore");
+    assert!(
+        last_zxid(&ensemble.servers[ensemble.leader()]) >> 32 < 1000,
+        "the start counted as a restore"
+    );
 }
 
 #[test]
@@ -122,10 +138,15 @@ fn survivor_of_a_quorum_that_has_forgotten_continues_as_restored() {
         wipe(&mut ensemble.servers[2]);
         lose_data(&mut ensemble.servers[1]);
         ensemble.servers[..2].iter_mut().for_each(Server::spawn);
-        wait_for_verdict(&ensemble.hosts(), |code, verdict| code == 2 && has_problem(verdict, "member_forgot"));
+        wait_for_verdict(&ensemble.hosts(), |code, verdict| {
+            code == 2 && has_problem(verdict, "member_forgot")
+        });
         ensemble.respawn_all();
 
-        assert!(last_zxid(&ensemble.servers[0]) >> 32 > 1000, "the lost epochs are unknown, so the new one comes from the clock");
+        assert!(
+            last_zxid(&ensemble.servers[0]) >> 32 > 1000,
+            "the lost epochs are unknown, so the new one comes from the clock"
+        );
         wait("the lock to be free", || zk(&ensemble, 1, &["get", "/lock"]).is_err());
         holder.succeed(&ensemble.servers[0]);
     }
@@ -187,7 +208,9 @@ fn two_wiped_servers_recover_from_a_running_survivor() {
     ensemble.servers[1..].iter_mut().for_each(wipe);
 
     ensemble.servers[1].spawn();
-    wait_for_verdict(&ensemble.hosts(), |code, verdict| code == 2 && has_problem(verdict, "member_forgot"));
+    wait_for_verdict(&ensemble.hosts(), |code, verdict| {
+        code == 2 && has_problem(verdict, "member_forgot")
+    });
     ensemble.respawn_all();
     assert_has_node(&ensemble, "/also", &ALL);
 }
@@ -237,7 +260,9 @@ fn lose_one_of_two_copies(lose_data: fn(&mut Server)) -> Ensemble {
     ensemble.servers[2].kill();
     lose_data(&mut ensemble.servers[1]);
     ensemble.servers[..2].iter_mut().for_each(Server::spawn);
-    wait_for_verdict(&ensemble.hosts(), |code, verdict| code == 2 && has_problem(verdict, "member_forgot"));
+    wait_for_verdict(&ensemble.hosts(), |code, verdict| {
+        code == 2 && has_problem(verdict, "member_forgot")
+    });
     assert!(ensemble.servers[..2].iter().all(|server| server.mode().is_none()));
     ensemble
 }
@@ -250,7 +275,8 @@ pub fn start_led_by_last(kinds: &[Kind]) -> Ensemble {
     ensemble
 }
 
-/// Creates `node`, and waits until the server `witness` has stored that the server `subject` has it.
+/// Creates `node`, and waits until the server `witness` has stored that the server `subject` has
+/// it.
 pub fn create_and_record(ensemble: &Ensemble, node: &str, witness: usize, subject: usize) {
     zk(ensemble, subject, &["create", node, "data"]).expect("create a node");
     let zxid = last_zxid(&ensemble.servers[subject - 1]);
@@ -259,12 +285,20 @@ pub fn create_and_record(ensemble: &Ensemble, node: &str, witness: usize, subjec
 
 fn last_zxid(server: &Server) -> u64 {
     let status = server.four_letter_word("srvr").expect("server responds");
-    status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("Zxid: 0x")?, 16).ok()).expect("a zxid")
+    status
+        .lines()
+        .find_map(|line| u64::from_str_radix(line.strip_prefix("Zxid: 0x")?, 16).ok())
+        .expect("a zxid")
 }
 
 fn recorded_zxid(witness: &Server, subject: usize) -> Option<u64> {
     let text = fs::read_to_string(witness.dir.join("version-2/quorate.peers")).ok()?;
-    Some(PeerRecords::parse(text.split_whitespace().next()?)?.get(NodeId(subject as u64))?.position.zxid())
+    Some(
+        PeerRecords::parse(text.split_whitespace().next()?)?
+            .get(NodeId(subject as u64))?
+            .position
+            .zxid(),
+    )
 }
 
 fn save_copy(server: &mut Server) {
@@ -287,11 +321,18 @@ pub fn wipe(server: &mut Server) {
 fn run_printed_command(ensemble: &Ensemble, kind: &str) {
     let mut command = None;
     wait_for_verdict(&ensemble.hosts(), |_, verdict| {
-        let problem = verdict["problems"].as_array().into_iter().flatten().find(|problem| problem["kind"] == kind);
-        command = problem.and_then(|problem| Some(problem.to_string().split('`').nth(1)?.to_owned()));
+        let problem = verdict["problems"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|problem| problem["kind"] == kind);
+        command =
+            problem.and_then(|problem| Some(problem.to_string().split('`').nth(1)?.to_owned()));
         command.is_some()
     });
-    assert!(Command::new("sh").arg("-c").args(command).status().expect("run the command").success());
+    assert!(
+        Command::new("sh").arg("-c").args(command).status().expect("run the command").success()
+    );
 }
 
 pub fn assert_has_node(ensemble: &Ensemble, node: &str, ids: &[usize]) {

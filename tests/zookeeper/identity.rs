@@ -1,4 +1,5 @@
-//! A process at a server's address is only an unreachable peer, unless it is that server of the same ensemble.
+//! A process at a server's address is only an unreachable peer, unless it is that server of the
+//! same ensemble.
 
 use super::membership::{assert_single_ensemble, server_lines, zk};
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
@@ -28,7 +29,8 @@ fn server_of_another_ensemble_with_a_valid_certificate_does_not_replace_a_peer()
     ]);
 }
 
-/// Server 1 has the same peer ports in two ensembles. Its id is the lowest, so the others keep their connections to it.
+/// Server 1 has the same peer ports in two ensembles. Its id is the lowest, so the others keep
+/// their connections to it.
 fn reuse_address(extra_settings: &[&str]) {
     let settings = [&["reconfigEnabled=true", "skipACL=yes"], extra_settings].concat();
     let setup = Setup { settings: &settings, ..Setup::default() };
@@ -43,7 +45,9 @@ fn reuse_address(extra_settings: &[&str]) {
     }
 
     other.respawn_all();
-    wait("a later membership", || zk(&other, 2, &["reconfig", "--add", &other.servers[1].line]).is_ok());
+    wait("a later membership", || {
+        zk(&other, 2, &["reconfig", "--add", &other.servers[1].line]).is_ok()
+    });
     assert_serves(&other, "/other", &ALL);
     other.kill_all();
     own.respawn_all();
@@ -101,7 +105,9 @@ fn servers_with_swapped_addresses_are_not_mistaken_for_each_other() {
     ensemble.servers[..2].iter_mut().for_each(Server::spawn);
     assert_serves(&ensemble, "/swapped", &[1, 2]);
     ensemble.servers[2].spawn();
-    wait("server 3 to name the server that it reached", || ensemble.servers[2].log().contains("it is member"));
+    wait("server 3 to name the server that it reached", || {
+        ensemble.servers[2].log().contains("it is member")
+    });
     assert_serves(&ensemble, "/during", &[1, 2]);
 
     ensemble.servers[2].kill();
@@ -136,7 +142,8 @@ fn survivor_keeps_its_data_when_an_empty_majority_forms_a_new_ensemble() {
 
 /// Writes the current server lines into the zoo.cfg of the servers in `ids`.
 fn configure(ensemble: &Ensemble, ids: &[usize]) {
-    ids.iter().for_each(|id| ensemble.servers[id - 1].set_membership(&server_lines(ensemble, &ALL)));
+    ids.iter()
+        .for_each(|id| ensemble.servers[id - 1].set_membership(&server_lines(ensemble, &ALL)));
 }
 
 fn restart_empty(server: &mut Server) {
@@ -151,7 +158,9 @@ fn membership(server: &Server) -> Vec<String> {
 }
 
 fn wait_for_rejection(server: &Server) {
-    wait("the other ensemble's server to be rejected", || server.log().contains("its data belongs to another cluster"));
+    wait("the other ensemble's server to be rejected", || {
+        server.log().contains("its data belongs to another cluster")
+    });
 }
 
 fn assert_serves(ensemble: &Ensemble, node: &str, ids: &[usize]) {
@@ -162,6 +171,9 @@ fn assert_serves(ensemble: &Ensemble, node: &str, ids: &[usize]) {
 fn assert_data(ensemble: &Ensemble, ids: &[usize], present: &str, absent: &str) {
     for &id in ids {
         let children = zk(ensemble, id, &["ls", "/"]).expect("list the root");
-        assert!(children.contains(&present[1..]) && !children.contains(&absent[1..]), "server {id}: {children}");
+        assert!(
+            children.contains(&present[1..]) && !children.contains(&absent[1..]),
+            "server {id}: {children}"
+        );
     }
 }

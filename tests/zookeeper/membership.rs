@@ -1,5 +1,5 @@
-//! Static membership changes by editing zoo.cfg and restarting one server at a time. No step may split the ensemble or lose an
-//! acknowledged write.
+//! Static membership changes by editing zoo.cfg and restarting one server at a time. No step may
+//! split the ensemble or lose an acknowledged write.
 
 use super::diagnosis::{has_problem, wait_for_verdict};
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
@@ -18,20 +18,32 @@ pub fn zk(ensemble: &Ensemble, id: usize, arguments: &[&str]) -> Result<String, 
         .args(arguments)
         .output()
         .expect("run quorate");
-    if output.status.success() { Ok(String::from_utf8_lossy(&output.stdout).into_owned()) } else { Err(stderr_text(&output)) }
+    if output.status.success() {
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    } else {
+        Err(stderr_text(&output))
+    }
 }
 
-/// Creates `node` through one server, and asserts that every server in `serving` rejects a duplicate.
+/// Creates `node` through one server, and asserts that every server in `serving` rejects a
+/// duplicate.
 pub fn assert_single_ensemble(ensemble: &Ensemble, node: &str, serving: &[usize]) {
-    zk(ensemble, serving[0], &["create", node, "once"]).unwrap_or_else(|error| panic!("{node}: {error}"));
+    zk(ensemble, serving[0], &["create", node, "once"])
+        .unwrap_or_else(|error| panic!("{node}: {error}"));
     for &id in serving {
         let error = zk(ensemble, id, &["create", node, "twice"]).expect_err("node already exists");
         assert!(error.contains("node already exists"), "{node} through {id}: {error}");
     }
 }
 
-/// Restarts the servers in `order` with a new membership, checking after each that the running servers form one ensemble.
-pub fn rolling_restart(ensemble: &mut Ensemble, order: &[usize], membership: &[usize], running: &[usize]) {
+/// Restarts the servers in `order` with a new membership, checking after each that the running
+/// servers form one ensemble.
+pub fn rolling_restart(
+    ensemble: &mut Ensemble,
+    order: &[usize],
+    membership: &[usize],
+    running: &[usize],
+) {
     let lines = server_lines(ensemble, membership);
     for &id in order {
         let server = &mut ensemble.servers[id - 1];
@@ -41,7 +53,11 @@ pub fn rolling_restart(ensemble: &mut Ensemble, order: &[usize], membership: &[u
         for &id in running {
             ensemble.servers[id - 1].wait_serving();
         }
-        assert_single_ensemble(ensemble, &format!("/{membership:?}-{id}").replace([' ', ','], ""), running);
+        assert_single_ensemble(
+            ensemble,
+            &format!("/{membership:?}-{id}").replace([' ', ','], ""),
+            running,
+        );
     }
 }
 
@@ -72,7 +88,8 @@ fn ensemble_grows_and_shrinks_by_rolling_restart() {
         ensemble.servers[id - 1].wait_serving();
     }
     assert_single_ensemble(&ensemble, "/joined", &[4, 5, 1]);
-    // Restart the leader first: by majority rule alone, 3, 4 and 5 could then elect a leader independently of 1 and 2.
+    // Restart the leader first: by majority rule alone, 3, 4 and 5 could then elect a leader
+    // independently of 1 and 2.
     rolling_restart(&mut ensemble, &[3, 1, 2], &[1, 2, 3, 4, 5], &[1, 2, 3, 4, 5]);
     rolling_restart(&mut ensemble, &[5, 4, 3], &[3, 4, 5], &[1, 2, 3, 4, 5]);
     for id in [1, 2] {
@@ -83,7 +100,10 @@ fn ensemble_grows_and_shrinks_by_rolling_restart() {
     }
     assert_single_ensemble(&ensemble, "/last", &[3, 4, 5]);
     for node in ["/first", "/joined", "/last"] {
-        assert_eq!(zk(&ensemble, 4, &["get", node]).expect("node survives the changes").trim(), "once");
+        assert_eq!(
+            zk(&ensemble, 4, &["get", node]).expect("node survives the changes").trim(),
+            "once"
+        );
     }
 }
 
@@ -96,8 +116,13 @@ fn ensemble_shrinks_to_half_of_its_servers_or_fewer() {
         assert_single_ensemble(&ensemble, "/during", &[3, 1, 2]);
 
         ensemble.servers[2..].iter_mut().for_each(Server::kill);
-        wait("the change to complete", || ensemble.servers[0].log().contains("membership change complete"));
-        assert_eq!(zk(&ensemble, 1, &["get", "/during"]).expect("node survives the change").trim(), "once");
+        wait("the change to complete", || {
+            ensemble.servers[0].log().contains("membership change complete")
+        });
+        assert_eq!(
+            zk(&ensemble, 1, &["get", "/during"]).expect("node survives the change").trim(),
+            "once"
+        );
     }
 }
 
@@ -107,14 +132,18 @@ fn shrink_that_stopped_the_removed_servers_too_early_has_a_way_out() {
     assert_single_ensemble(&ensemble, "/first", &[1, 2, 3, 4, 5]);
     ensemble.servers[2..].iter_mut().for_each(Server::kill);
     restart_separately(&mut ensemble, &[1, 2], &[1, 2, 3]);
-    wait("the advice", || ensemble.servers[0].log().contains("If the quorum is lost, start them again"));
+    wait("the advice", || {
+        ensemble.servers[0].log().contains("If the quorum is lost, start them again")
+    });
 
     ensemble.servers[3].spawn();
     ensemble.servers[..2].iter().for_each(Server::wait_serving);
     start_with_membership(&mut ensemble, &[3], &[1, 2, 3]);
     ensemble.servers[2].wait_serving();
     ensemble.servers[3].terminate();
-    wait("the change to complete", || ensemble.servers[0].log().contains("membership change complete"));
+    wait("the change to complete", || {
+        ensemble.servers[0].log().contains("membership change complete")
+    });
     zk(&ensemble, 1, &["get", "/first"]).expect("node survives the change");
 }
 
@@ -124,7 +153,9 @@ fn sides_of_a_split_reject_each_other_until_one_is_emptied() {
     rolling_restart(&mut ensemble, &[4, 5], &[4, 5], &[1, 2, 3, 4, 5]);
     rolling_restart(&mut ensemble, &[1, 2, 3], &[1, 2, 3], &[1, 2, 3]);
 
-    wait("the change to complete", || ensemble.servers[3].log().contains("membership change complete"));
+    wait("the change to complete", || {
+        ensemble.servers[3].log().contains("membership change complete")
+    });
     for side in [&[4, 5][..], &[1, 2, 3]] {
         side.iter().for_each(|id| ensemble.servers[id - 1].wait_serving());
         assert_single_ensemble(&ensemble, "/new", side);
@@ -138,7 +169,11 @@ fn sides_of_a_split_reject_each_other_until_one_is_emptied() {
     restart_separately(&mut ensemble, &[1, 2, 3], &all);
     ensemble.servers[..3].iter().for_each(Server::wait_serving);
     wait_for_critical(&ensemble.hosts(), "ensemble_split");
-    assert!(ensemble.servers[3..].iter().all(|server| server.mode().is_none() && server.has_logged("/side4")));
+    assert!(
+        ensemble.servers[3..]
+            .iter()
+            .all(|server| server.mode().is_none() && server.has_logged("/side4"))
+    );
 
     empty(&mut ensemble.servers[3..]);
     start_with_membership(&mut ensemble, &[4, 5], &all);
@@ -153,7 +188,9 @@ fn removed_servers_that_have_not_continued_return_with_their_data() {
     let mut ensemble = start_subset(&all, &[Kind::Quorate; 4]);
     rolling_restart(&mut ensemble, &[1, 2], &[1, 2], &all);
     ensemble.servers[2..].iter_mut().for_each(Server::terminate);
-    wait("the change to complete", || ensemble.servers[0].log().contains("membership change complete"));
+    wait("the change to complete", || {
+        ensemble.servers[0].log().contains("membership change complete")
+    });
     assert_single_ensemble(&ensemble, "/meanwhile", &[1, 2]);
 
     restart_separately(&mut ensemble, &[1, 2], &all);
@@ -171,7 +208,11 @@ fn verdict_names_the_server_that_has_run_with_only_its_own_line() {
         let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &setup);
         assert_single_ensemble(&ensemble, "/first", &[1, 2, 3]);
         restart_separately(&mut ensemble, &[1], &[1]);
-        wait("the fence", || ensemble.servers[1..].iter().all(|server| server.log().contains("writes now also need a quorum")));
+        wait("the fence", || {
+            ensemble.servers[1..]
+                .iter()
+                .all(|server| server.log().contains("writes now also need a quorum"))
+        });
         ensemble.servers[0].terminate();
         restart_separately(&mut ensemble, &[2, 3], &[1, 2, 3]);
         wait_for_critical(&ensemble.servers[1].address(), "membership_blocked");
@@ -201,17 +242,22 @@ fn empty(servers: &mut [Server]) {
 #[test]
 fn removed_majority_that_returns_serves_only_with_its_own_lines() {
     let settings = &["standaloneEnabled=false", "syncLimit=2"];
-    let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &Setup { settings, ..Setup::default() });
+    let mut ensemble =
+        Ensemble::start_with(&[Kind::Quorate; 3], &Setup { settings, ..Setup::default() });
     assert_single_ensemble(&ensemble, "/common", &[1, 2, 3]);
     ensemble.kill_all();
     start_with_membership(&mut ensemble, &[1], &[1]);
     ensemble.servers[0].wait_serving();
     assert!(ensemble.servers[0].log().contains("may have writes that the remaining servers lack"));
-    wait_for_verdict(&ensemble.servers[0].address(), |code, verdict| code == 1 && has_problem(verdict, "removal_unconfirmed"));
+    wait_for_verdict(&ensemble.servers[0].address(), |code, verdict| {
+        code == 1 && has_problem(verdict, "removal_unconfirmed")
+    });
 
     for server in &mut ensemble.servers[1..] {
         server.spawn();
-        wait("the refusal", || server.log().contains("electing no leader, because server 1 continues this ensemble"));
+        wait("the refusal", || {
+            server.log().contains("electing no leader, because server 1 continues this ensemble")
+        });
     }
     assert_single_ensemble(&ensemble, "/new", &[1]);
     assert_eq!(ensemble.servers[2].mode(), None);
@@ -223,8 +269,10 @@ fn removed_majority_that_returns_serves_only_with_its_own_lines() {
 
 #[test]
 fn new_majority_follows_the_sole_server() {
-    let mut ensemble =
-        Ensemble::prepare(&[Kind::Quorate; 3], &Setup { settings: &["standaloneEnabled=false"], ..Setup::default() });
+    let mut ensemble = Ensemble::prepare(
+        &[Kind::Quorate; 3],
+        &Setup { settings: &["standaloneEnabled=false"], ..Setup::default() },
+    );
     start_with_membership(&mut ensemble, &[1], &[1]);
     ensemble.servers[0].wait_serving();
     assert_single_ensemble(&ensemble, "/first", &[1]);
@@ -241,21 +289,28 @@ fn new_majority_follows_the_sole_server() {
 
 #[test]
 fn partial_template_does_not_split_an_ensemble_with_reconfig() {
-    let mut ensemble =
-        Ensemble::start_with(&[Kind::Quorate; 5], &Setup { settings: &["reconfigEnabled=true"], ..Setup::default() });
+    let mut ensemble = Ensemble::start_with(
+        &[Kind::Quorate; 5],
+        &Setup { settings: &["reconfigEnabled=true"], ..Setup::default() },
+    );
     assert_single_ensemble(&ensemble, "/before", &[1, 2, 3, 4, 5]);
     for id in [1, 2] {
         restart_separately(&mut ensemble, &[id], &[1, 2]);
         ensemble.servers.iter().for_each(Server::wait_serving);
         assert_single_ensemble(&ensemble, &format!("/after{id}"), &[1, 2, 3, 4, 5]);
-        assert!(ensemble.servers[id - 1].log().contains("To start a separate ensemble on this data instead, add version="));
+        assert!(
+            ensemble.servers[id - 1]
+                .log()
+                .contains("To start a separate ensemble on this data instead, add version=")
+        );
     }
 }
 
 #[test]
 fn sole_server_with_reconfig_grows_by_template() {
     let settings = &["reconfigEnabled=true", "standaloneEnabled=false"];
-    let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 3], &Setup { settings, ..Setup::default() });
+    let mut ensemble =
+        Ensemble::prepare(&[Kind::Quorate; 3], &Setup { settings, ..Setup::default() });
     start_with_membership(&mut ensemble, &[1], &[1]);
     ensemble.servers[0].wait_serving();
     assert_single_ensemble(&ensemble, "/first", &[1]);
@@ -326,7 +381,9 @@ pub fn write_as_standalone(ensemble: &mut Ensemble) {
 }
 
 fn wait_for_rejection(server: &Server) {
-    wait("the other ensemble to be rejected", || server.log().contains("its data belongs to another cluster"));
+    wait("the other ensemble to be rejected", || {
+        server.log().contains("its data belongs to another cluster")
+    });
     assert_eq!(server.mode(), None);
 }
 
@@ -336,7 +393,8 @@ fn standalone_server_keeps_its_tree_if_the_new_servers_have_started_without_it()
         let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 3], &Setup::default());
         write_as_standalone(&mut ensemble);
         for name in ["quorate.servers", "quorate.servers.copy"].iter().filter(|_| has_run_java) {
-            fs::remove_file(ensemble.servers[0].dir.join("version-2").join(name)).expect("remove the membership");
+            fs::remove_file(ensemble.servers[0].dir.join("version-2").join(name))
+                .expect("remove the membership");
         }
 
         start_with_membership(&mut ensemble, &[2, 3], &[1, 2, 3]);
@@ -344,13 +402,19 @@ fn standalone_server_keeps_its_tree_if_the_new_servers_have_started_without_it()
         assert_single_ensemble(&ensemble, "/other", &[2, 3]);
         start_with_membership(&mut ensemble, &[1], &[1, 2, 3]);
         wait_for_rejection(&ensemble.servers[0]);
-        ensemble.servers.iter().for_each(|server| wait_for_critical(&server.address(), "ensemble_split"));
+        ensemble
+            .servers
+            .iter()
+            .for_each(|server| wait_for_critical(&server.address(), "ensemble_split"));
 
         empty(&mut ensemble.servers[1..]);
         for id in [2, 3] {
             ensemble.servers[id - 1].spawn();
             ensemble.servers[id - 1].wait_serving();
-            assert_eq!(zk(&ensemble, id, &["get", "/orders"]).expect("node was kept").trim(), "worth keeping");
+            assert_eq!(
+                zk(&ensemble, id, &["get", "/orders"]).expect("node was kept").trim(),
+                "worth keeping"
+            );
         }
     }
 }
@@ -412,7 +476,11 @@ fn servers_with_an_older_copy_of_a_standalone_server_get_its_later_writes() {
     assert_single_ensemble(&ensemble, "/first", &[1]);
     ensemble.servers[0].terminate();
     for server in &ensemble.servers[1..] {
-        let copied = Command::new("cp").arg("-R").arg(ensemble.servers[0].dir.join("version-2")).arg(&server.dir).status();
+        let copied = Command::new("cp")
+            .arg("-R")
+            .arg(ensemble.servers[0].dir.join("version-2"))
+            .arg(&server.dir)
+            .status();
         assert!(copied.expect("run cp").success());
     }
 
@@ -420,13 +488,17 @@ fn servers_with_an_older_copy_of_a_standalone_server_get_its_later_writes() {
     grow_and_read_orders(&mut ensemble);
 }
 
-/// Starts the servers as members, one after the other, and reads `/orders` from the two that did not write it.
+/// Starts the servers as members, one after the other, and reads `/orders` from the two that did
+/// not write it.
 fn grow_and_read_orders(ensemble: &mut Ensemble) {
     start_with_membership(ensemble, &[1], &[1, 2, 3]);
     for id in [2, 3] {
         start_with_membership(ensemble, &[id], &[1, 2, 3]);
         ensemble.servers[id - 1].wait_serving();
-        assert_eq!(zk(ensemble, id, &["get", "/orders"]).expect("node was kept").trim(), "worth keeping");
+        assert_eq!(
+            zk(ensemble, id, &["get", "/orders"]).expect("node was kept").trim(),
+            "worth keeping"
+        );
     }
 }
 

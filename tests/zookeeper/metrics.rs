@@ -14,13 +14,18 @@ fn reads_and_writes_are_counted_by_namespace() {
             "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n\
              metricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort={port}"
         );
-        let ensemble = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &[threads, &prometheus], ..Setup::default() });
+        let ensemble = Ensemble::start_with(
+            &[Kind::Quorate],
+            &Setup { settings: &[threads, &prometheus], ..Setup::default() },
+        );
         let _client = check_namespaces(&ensemble);
 
         let text = http_get(&format!("http://127.0.0.1:{port}"), "/metrics").expect("GET /metrics");
         for line in [
-            "\n# TYPE write_per_namespace summary\nwrite_per_namespace{key=\"app\",quantile=\"0.5\"} 10\n",
-            "\nwrite_per_namespace_count{key=\"app\"} 4\nwrite_per_namespace_sum{key=\"app\"} 139\n",
+            "\n# TYPE write_per_namespace summary\n\
+             write_per_namespace{key=\"app\",quantile=\"0.5\"} 10\n",
+            "\nwrite_per_namespace_count{key=\"app\"} 4\nwrite_per_namespace_sum{key=\"app\"} \
+             139\n",
             "\nread_per_namespace_count{key=\"app\"} 61\n",
         ] {
             assert!(text.contains(line), "{line:?} is not in {text}");
@@ -32,16 +37,26 @@ fn reads_and_writes_are_counted_by_namespace() {
 fn only_the_new_leader_reports_leader_unavailable_time() {
     let mut ensemble = Ensemble::start(&[Kind::Quorate; 3]);
     let count = |ensemble: &Ensemble, index: usize, name: &str| -> u64 {
-        ensemble.servers[index].metric(&format!("zk_cnt_{name}")).expect("metric exists").parse().unwrap()
+        ensemble.servers[index]
+            .metric(&format!("zk_cnt_{name}"))
+            .expect("metric exists")
+            .parse()
+            .unwrap()
     };
     let old_leader = ensemble.leader();
-    assert!(count(&ensemble, old_leader, "leader_unavailable_time") > 0, "the first election counts too");
+    assert!(
+        count(&ensemble, old_leader, "leader_unavailable_time") > 0,
+        "the first election counts too"
+    );
 
     ensemble.servers[old_leader].kill();
     let leader = ensemble.leader();
     ensemble.respawn_all();
     assert!(count(&ensemble, leader, "leader_unavailable_time") > 0);
-    assert!(count(&ensemble, old_leader, "unavailable_time") > count(&ensemble, old_leader, "leader_unavailable_time"));
+    assert!(
+        count(&ensemble, old_leader, "unavailable_time")
+            > count(&ensemble, old_leader, "leader_unavailable_time")
+    );
 }
 
 /// Runs a workload, and checks its metrics in `mntr`. Returns the client, which is still connected.
@@ -57,18 +72,27 @@ pub fn check_namespaces(ensemble: &Ensemble) -> Client {
     let path = || "/app".to_owned();
     let read = |op| RequestWithHeader::read(1, op, false);
     for _ in 0..20 {
-        for request in [get(1, "/app"), read(QueryOp::Exists { path: path() }), read(QueryOp::GetChildren { path: path() })] {
+        for request in [
+            get(1, "/app"),
+            read(QueryOp::Exists { path: path() }),
+            read(QueryOp::GetChildren { path: path() }),
+        ] {
             client.request(request).unwrap().unwrap();
         }
     }
-    client.request(read(QueryOp::MultiRead(vec![QueryOp::GetData { path: path() }]))).unwrap().unwrap();
+    client
+        .request(read(QueryOp::MultiRead(vec![QueryOp::GetData { path: path() }])))
+        .unwrap()
+        .unwrap();
     client.request(get(1, "/missing")).unwrap().unwrap_err();
     client.request(get(1, "/")).unwrap().unwrap();
     client.write(WriteOp::Delete { path: "/app/child".to_owned(), version: -1 });
 
     let mntr = server.four_letter_word("mntr").expect("mntr response");
-    let mut lines: Vec<&str> =
-        mntr.lines().filter(|line| line.contains("_per_namespace") && !line.contains("zookeeper")).collect();
+    let mut lines: Vec<&str> = mntr
+        .lines()
+        .filter(|line| line.contains("_per_namespace") && !line.contains("zookeeper"))
+        .collect();
     lines.sort_unstable();
     let expected = [
         "zk_avg_app_read_per_namespace\t108.0656",

@@ -1,4 +1,5 @@
-//! Finding and repairing the nodes that have lost their ACL, as docs/zookeeper/migration.md describes.
+//! Finding and repairing the nodes that have lost their ACL, as docs/zookeeper/migration.md
+//! describes.
 
 use crate::support::zookeeper::client::{Client, PERSISTENT, acl, set};
 use crate::support::zookeeper::{Ensemble, Kind};
@@ -30,7 +31,8 @@ fn node_without_acl_is_reported_until_it_is_repaired() {
     let dir = tempfile::tempdir().expect("create directory");
     let zk = |command: &str| {
         let mut zk = Command::new(quorate_binary());
-        zk.args(["zk", "--servers", &server.address(), "--auth", "digest:super:super"]).args(command.split(' '));
+        zk.args(["zk", "--servers", &server.address(), "--auth", "digest:super:super"])
+            .args(command.split(' '));
         let output = zk.current_dir(dir.path()).output().expect("run quorate zk");
         assert!(output.status.success(), "{command}: {}", stderr_text(&output));
         stderr_text(&output)

@@ -20,6 +20,7 @@ fn leadership_moves_to_a_preferred_server_that_joins_an_idle_ensemble() {
 
 pub fn spawn_with_priority(server: &mut Server, priority: u32) {
     let config = fs::read_to_string(&server.config).expect("read zoo.cfg");
-    fs::write(&server.config, format!("{config}\nquorate.leaderPriority={priority}\n")).expect("write zoo.cfg");
+    fs::write(&server.config, format!("{config}\nquorate.leaderPriority={priority}\n"))
+        .expect("write zoo.cfg");
     server.spawn();
 }

@@ -15,11 +15,18 @@ pub fn check_reports(kind: Kind) {
     let server = &ensemble.servers[0];
     let mut client = Client::new(server);
     create_with_quota(&mut client, "/app");
-    assert_eq!(client.try_write(create("/app/a", 11, PERSISTENT)), ErrorCode::QuotaExceeded.number());
+    assert_eq!(
+        client.try_write(create("/app/a", 11, PERSISTENT)),
+        ErrorCode::QuotaExceeded.number()
+    );
     client.write(create("/app/a", 10, PERSISTENT));
     client.write(create("/app/b", 0, PERSISTENT));
     for details in ["count=3, softCountLimit=2", "bytes=11, hardByteLimit=10"] {
-        assert!(server.log().contains(&format!("Quota exceeded: /app [current {details}]")), "{}", server.log());
+        assert!(
+            server.log().contains(&format!("Quota exceeded: /app [current {details}]")),
+            "{}",
+            server.log()
+        );
     }
     let names = ["count_limit", "count_usage", "bytes_limit", "bytes_usage", "exceeded_error"];
     assert_eq!(
@@ -41,7 +48,10 @@ fn unenforced_quota_is_counted_under_an_escaped_label() {
     create_with_quota(&mut client, "/a\"b");
     client.write(create("/a\"b/c", 11, PERSISTENT));
     let metrics = http_get(&format!("http://127.0.0.1:{port}"), "/metrics").expect("GET /metrics");
-    assert!(metrics.contains(r#"quorate_quota_exceeded_warning_per_namespace{key="a\"b"} 1"#), "{metrics}");
+    assert!(
+        metrics.contains(r#"quorate_quota_exceeded_warning_per_namespace{key="a\"b"} 1"#),
+        "{metrics}"
+    );
 
     client.write(WriteOp::Delete { path: limits_of("/a\"b"), version: -1 });
     let metrics = http_get(&format!("http://127.0.0.1:{port}"), "/metrics").expect("GET /metrics");
@@ -51,7 +61,9 @@ fn unenforced_quota_is_counted_under_an_escaped_label() {
 
 /// Creates a top-level node with a soft limit of two nodes and a hard limit of ten bytes.
 fn create_with_quota(client: &mut Client, path: &str) {
-    for node in [path.to_owned(), format!("/zookeeper/quota{path}"), limits_of(path), stats_of(path)] {
+    for node in
+        [path.to_owned(), format!("/zookeeper/quota{path}"), limits_of(path), stats_of(path)]
+    {
         client.write(create(&node, 0, PERSISTENT));
     }
     client.write(WriteOp::SetData {

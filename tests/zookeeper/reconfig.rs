@@ -1,4 +1,5 @@
-//! `reconfigEnabled=true` as Kubernetes operators use it: one host per server, default ports, and zoo.cfg from a template.
+//! `reconfigEnabled=true` as Kubernetes operators use it: one host per server, default ports, and
+//! zoo.cfg from a template.
 
 mod addresses;
 mod secure_port;
@@ -25,7 +26,8 @@ fn start_from_template(server: &mut Server, lines: &[String]) {
     server.spawn();
 }
 
-/// Repeats a client command until it succeeds, and returns its output. A reconfig may disconnect its client.
+/// Repeats a client command until it succeeds, and returns its output. A reconfig may disconnect
+/// its client.
 fn zk(server: &Server, line: &str) -> String {
     let mut stdout = String::new();
     wait(line, || {
@@ -47,7 +49,9 @@ fn wait_for_members(ensemble: &Ensemble, ids: &[usize]) {
     let matches = |text: String| text.lines().filter(|line| line.starts_with("server.")).eq(&lines);
     for server in ids.iter().map(|id| &ensemble.servers[id - 1]) {
         server.wait_serving();
-        wait(&format!("{} to use {lines:?}", server.name), || server.four_letter_word("conf").is_some_and(matches));
+        wait(&format!("{} to use {lines:?}", server.name), || {
+            server.four_letter_word("conf").is_some_and(matches)
+        });
         wait(&format!("{} to show {lines:?}", server.name), || matches(zk(server, "config")));
     }
 }
@@ -61,7 +65,9 @@ fn server_restarts_before_it_has_learned_that_it_was_added() {
     network::run(&HOSTS, || {
         let mut ensemble = prepare();
         let lines = [1, 2, 3].map(line);
-        ensemble.servers[..2].iter_mut().for_each(|server| start_from_template(server, &lines[..2]));
+        ensemble.servers[..2]
+            .iter_mut()
+            .for_each(|server| start_from_template(server, &lines[..2]));
         wait_for_members(&ensemble, &[1, 2]);
         start_from_template(&mut ensemble.servers[2], &lines);
         ensemble.servers[2].wait_serving();
@@ -123,7 +129,8 @@ fn wildcard_in_own_server_line_does_not_replace_address() {
         ensemble.respawn_all();
         wait_for_members(&ensemble, &[1, 2, 3]);
         for server in &ensemble.servers {
-            run(network::command(&server.name, "bash").args(["-c", "exec 3<>/dev/tcp/127.0.0.1/3888"]));
+            run(network::command(&server.name, "bash")
+                .args(["-c", "exec 3<>/dev/tcp/127.0.0.1/3888"]));
         }
         let leader = ensemble.leader();
         ensemble.servers[leader].kill();
@@ -136,7 +143,9 @@ fn a_reconfig_survives_a_restart_with_a_read_only_zoo_cfg() {
     network::run(&HOSTS, || {
         let mut ensemble = prepare();
         for server in &ensemble.servers {
-            run(Command::new("mount").args(["--no-mtab", "--bind", "--read-only"]).args([&server.config; 2]));
+            run(Command::new("mount")
+                .args(["--no-mtab", "--bind", "--read-only"])
+                .args([&server.config; 2]));
         }
         ensemble.respawn_all();
         zk(&ensemble.servers[0], "reconfig --remove 2,3");
@@ -144,7 +153,9 @@ fn a_reconfig_survives_a_restart_with_a_read_only_zoo_cfg() {
         ensemble.kill_all();
         ensemble.servers[0].spawn();
         wait_for_members(&ensemble, &[1]);
-        run(Command::new("umount").arg("--no-mtab").args(ensemble.servers.iter().map(|server| &server.config)));
+        run(Command::new("umount")
+            .arg("--no-mtab")
+            .args(ensemble.servers.iter().map(|server| &server.config)));
     });
 }
 
@@ -155,7 +166,10 @@ fn a_reconfig_takes_effect_after_the_data_directories_were_restored() {
         ensemble.respawn_all();
         ensemble.kill_all();
         let backup = ensemble.servers[0].dir.with_file_name("backup");
-        run(Command::new("cp").arg("-a").arg(ensemble.servers[0].dir.join("version-2")).arg(&backup));
+        run(Command::new("cp")
+            .arg("-a")
+            .arg(ensemble.servers[0].dir.join("version-2"))
+            .arg(&backup));
         for _ in 0..2 {
             ensemble.kill_all();
             ensemble.respawn_all();

@@ -20,34 +20,47 @@ fn exists(client: &mut Client, path: &str) -> bool {
     client.request(get(2, path)).expect("receive reply").err() != Some(ErrorCode::NoNode.number())
 }
 
-/// A client leaves a connection to a Quorate server, and learns that a write in transit there has had no effect.
+/// A client leaves a connection to a Quorate server, and learns that a write in transit there has
+/// had no effect.
 pub fn assert_election_revives_no_abandoned_write(ensemble: &mut Ensemble) {
     let leader = ensemble.leader();
-    let old = (0..3).find(|&server| server != leader && !ensemble.servers[server].kind.is_java()).expect("a Quorate follower");
+    let old = (0..3)
+        .find(|&server| server != leader && !ensemble.servers[server].kind.is_java())
+        .expect("a Quorate follower");
     let mut abandoned = Client::new(&ensemble.servers[old]);
     assert!(!exists(&mut abandoned.resume(&ensemble.servers[3 - leader - old]), "/late"));
     ensemble.servers[leader].kill();
     ensemble.wait_serving();
-    assert!(abandoned.request(RequestWithHeader::write(1, create("/late", 0, PERSISTENT))).is_none());
+    assert!(
+        abandoned.request(RequestWithHeader::write(1, create("/late", 0, PERSISTENT))).is_none()
+    );
     assert!(!exists(&mut Client::new(&ensemble.servers[old]), "/late"));
 }
 
 #[test]
 fn election_revives_no_abandoned_write() {
     let setup = Setup { settings: &[LONG_HOLD], ..Setup::default() };
-    assert_election_revives_no_abandoned_write(&mut Ensemble::start_with(&[Kind::Quorate; 3], &setup));
+    assert_election_revives_no_abandoned_write(&mut Ensemble::start_with(
+        &[Kind::Quorate; 3],
+        &setup,
+    ));
 }
 
 #[test]
 fn read_after_a_reconnect_follows_the_pending_write() {
-    let ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &Setup { settings: &["syncLimit=300"], ..Setup::default() });
+    let ensemble = Ensemble::start_with(
+        &[Kind::Quorate; 3],
+        &Setup { settings: &["syncLimit=300"], ..Setup::default() },
+    );
     let leader = &ensemble.servers[ensemble.leader()];
     let mut old = Client::new(leader);
     old.write(create("/node", 0, PERSISTENT));
     let followers = || ensemble.servers.iter().filter(|server| server.pid() != leader.pid());
     followers().for_each(Server::pause);
     old.send(&[RequestWithHeader::write(2, set("/node"))]);
-    wait("the write to be pending", || leader.metric("zk_outstanding_requests").as_deref() == Some("1"));
+    wait("the write to be pending", || {
+        leader.metric("zk_outstanding_requests").as_deref() == Some("1")
+    });
     let mut new = old.resume(leader);
     let read = get(3, "/node");
     new.send(std::slice::from_ref(&read));
@@ -58,7 +71,10 @@ fn read_after_a_reconnect_follows_the_pending_write() {
 #[test]
 fn writes_behind_unread_replies_run_after_their_client_has_exited() {
     for threads in ["threads=1", "threads=4"] {
-        let ensemble = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &[threads], ..Setup::default() });
+        let ensemble = Ensemble::start_with(
+            &[Kind::Quorate],
+            &Setup { settings: &[threads], ..Setup::default() },
+        );
         let mut other_client = Client::new(&ensemble.servers[0]);
         other_client.write(create("/large", 500_000, PERSISTENT));
 
@@ -69,11 +85,15 @@ fn writes_behind_unread_replies_run_after_their_client_has_exited() {
     }
 }
 
-/// Two clients pipeline more reads than the buffers hold. One then only pings, and the other does nothing.
+/// Two clients pipeline more reads than the buffers hold. One then only pings, and the other does
+/// nothing.
 #[test]
 fn pings_behind_unread_replies_keep_a_session_alive() {
     for threads in ["threads=1", "threads=4"] {
-        let ensemble = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &[threads], ..Setup::default() });
+        let ensemble = Ensemble::start_with(
+            &[Kind::Quorate],
+            &Setup { settings: &[threads], ..Setup::default() },
+        );
         let server = &ensemble.servers[0];
         let mut other_client = Client::new(server);
         other_client.write(create("/large", 200_000, PERSISTENT));
@@ -85,7 +105,11 @@ fn pings_behind_unread_replies_keep_a_session_alive() {
             client
         });
         wait("the silent session to expire", || {
-            pinging.send(&[RequestWithHeader { xid: xid::PING, op: opcode::PING, request: RequestBody::Ping }]);
+            pinging.send(&[RequestWithHeader {
+                xid: xid::PING,
+                op: opcode::PING,
+                request: RequestBody::Ping,
+            }]);
             !exists(&mut other_client, "/silent")
         });
         assert!(exists(&mut other_client, "/pinging"));

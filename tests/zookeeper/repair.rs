@@ -18,7 +18,9 @@ pub fn recover_from(intact: Kind) {
     let mut clients: Vec<Client> = ensemble.servers.iter().map(Client::new).collect();
     (0..20).for_each(|_| clients[0].write(set("/")));
     clients[0].write(create("/last-write", 1, PERSISTENT));
-    wait("all servers to log the writes", || ensemble.servers.iter().all(|server| server.has_logged("/last-write")));
+    wait("all servers to log the writes", || {
+        ensemble.servers.iter().all(|server| server.has_logged("/last-write"))
+    });
     ensemble.kill_all();
     for server in &mut ensemble.servers[1..] {
         overwrite(server, "log.", 300, 100);
@@ -63,7 +65,9 @@ fn leader_with_corrupt_files_synchronizes_a_learner() {
     overwrite(&ensemble.servers[leader], "snapshot.", 0, 100);
     ensemble.respawn_all();
     assert_eq!(Client::new(&ensemble.servers[0]).version("/"), Some(1));
-    wait("the leader to report the repair", || ensemble.servers[leader].log().contains("repaired its log"));
+    wait("the leader to report the repair", || {
+        ensemble.servers[leader].log().contains("repaired its log")
+    });
     assert!(!ensemble.servers[leader].log().contains("restarting for a repair"));
 }
 
@@ -75,7 +79,9 @@ fn new_leader_repairs_its_files_before_it_has_a_quorum() {
     let mut client = Client::new(&ensemble.servers[leader]);
     client.write(set("/"));
     ensemble.servers[3 - leader].kill();
-    wait("the leader to step down", || ensemble.servers[leader].log().contains("stopped leading epoch"));
+    wait("the leader to step down", || {
+        ensemble.servers[leader].log().contains("stopped leading epoch")
+    });
     // The only intact copy is in the former leader's memory.
     for server in &ensemble.servers[1..] {
         fs::remove_file(server.dir.join("version-2/snapshot.0")).expect("remove snapshot");
@@ -88,7 +94,11 @@ fn new_leader_repairs_its_files_before_it_has_a_quorum() {
 /// Zeroes a range of the newest file whose name starts with `prefix`.
 fn overwrite(server: &Server, prefix: &str, offset: u64, length: usize) {
     let files = fs::read_dir(server.dir.join("version-2")).expect("list data directory").flatten();
-    let path = files.filter(|file| file.file_name().to_string_lossy().starts_with(prefix)).map(|file| file.path()).max();
-    let file = fs::File::options().write(true).open(path.expect("a matching file")).expect("open file");
+    let path = files
+        .filter(|file| file.file_name().to_string_lossy().starts_with(prefix))
+        .map(|file| file.path())
+        .max();
+    let file =
+        fs::File::options().write(true).open(path.expect("a matching file")).expect("open file");
     file.write_all_at(&vec![0; length], offset).expect("overwrite file");
 }

@@ -1,5 +1,6 @@
-//! The `restore` admin command. Despite concurrent failures, all servers must converge on one tree, and a successful response
-//! means that it is the snapshot's. The test disks discard unsynced writes.
+//! The `restore` admin command. Despite concurrent failures, all servers must converge on one tree,
+//! and a successful response means that it is the snapshot's. The test disks discard unsynced
+//! writes.
 
 use crate::support::zookeeper::admin::{Reply, SUPER, request, upload};
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
@@ -23,7 +24,10 @@ const EPHEMERAL: CreateMode = CreateMode::Ephemeral { sequential: false };
 
 fn prepare(servers: usize, settings: &[&str]) -> Ensemble {
     let settings = [&[NO_RATE_LIMIT], settings].concat();
-    Ensemble::prepare(&vec![Kind::Quorate; servers], &Setup { settings: &settings, environment: &LOSSY, ..Setup::default() })
+    Ensemble::prepare(
+        &vec![Kind::Quorate; servers],
+        &Setup { settings: &settings, environment: &LOSSY, ..Setup::default() },
+    )
 }
 
 fn start(servers: usize, settings: &[&str]) -> Ensemble {
@@ -40,8 +44,14 @@ impl Client {
         let mut client = Client(TcpStream::connect(("127.0.0.1", port)).ok()?);
         client.0.set_read_timeout(Some(Duration::from_secs(20))).ok()?;
         let password = Bytes::from_static(&[0; 16]);
-        let connect_request =
-            ConnectRequest { protocol_version: 0, last_zxid_seen: 0, timeout: 2_000, session: 0, password, read_only: None };
+        let connect_request = ConnectRequest {
+            protocol_version: 0,
+            last_zxid_seen: 0,
+            timeout: 2_000,
+            session: 0,
+            password,
+            read_only: None,
+        };
         client.round_trip(|out| connect_request.encode(out))?;
         Some(client)
     }
@@ -57,17 +67,26 @@ impl Client {
 
     /// Creates a node and returns its zxid, or `None` on failure.
     fn create(&mut self, path: &str, mode: CreateMode) -> Option<i64> {
-        let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }];
-        let request = RequestWithHeader::write(1, WriteOp::Create { path: path.to_owned(), data: None, acl, mode, op: 1 });
+        let acl = vec![Acl {
+            permissions: Permissions::ALL,
+            id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() },
+        }];
+        let request = RequestWithHeader::write(
+            1,
+            WriteOp::Create { path: path.to_owned(), data: None, acl, mode, op: 1 },
+        );
         let reply = self.round_trip(|out| request.encode(out))?;
-        (reply[12..16] == [0; 4]).then(|| i64::from_be_bytes(reply[4..12].try_into().expect("slice has 8 bytes")))
+        (reply[12..16] == [0; 4])
+            .then(|| i64::from_be_bytes(reply[4..12].try_into().expect("slice has 8 bytes")))
     }
 }
 
 #[track_caller]
 fn create(server: &Server, path: &str, mode: CreateMode) -> i64 {
     server.wait_serving();
-    Client::connect(server.client).and_then(|mut client| client.create(path, mode)).expect("create node")
+    Client::connect(server.client)
+        .and_then(|mut client| client.create(path, mode))
+        .expect("create node")
 }
 
 /// Loads a server's tree from its snapshot, skipping the header and the trailing seals.
@@ -85,8 +104,8 @@ fn top_nodes(tree: &Tree) -> Vec<String> {
     paths
 }
 
-/// Waits for all sessions to expire, then asserts that the running servers have the same tree, with `nodes` as the root's
-/// children.
+/// Waits for all sessions to expire, then asserts that the running servers have the same tree, with
+/// `nodes` as the root's children.
 #[track_caller]
 fn assert_converged(ensemble: &Ensemble, nodes: &[&str]) {
     ensemble.wait_serving();
@@ -96,26 +115,46 @@ fn assert_converged(ensemble: &Ensemble, nodes: &[&str]) {
 /// Like `assert_converged`, without first waiting for the servers to serve.
 #[track_caller]
 fn assert_running_converged(ensemble: &Ensemble, nodes: &[&str]) {
-    let running: Vec<&Server> = ensemble.servers.iter().filter(|server| server.is_running()).collect();
-    let has_no_sessions = |server: &&Server| server.metric("zk_global_sessions").as_deref() == Some("0");
+    let running: Vec<&Server> =
+        ensemble.servers.iter().filter(|server| server.is_running()).collect();
+    let has_no_sessions =
+        |server: &&Server| server.metric("zk_global_sessions").as_deref() == Some("0");
     wait("all sessions to expire", || running.iter().all(has_no_sessions));
     let first = tree(running[0]);
     for server in running {
         let tree = tree(server);
         assert_eq!(top_nodes(&tree), nodes, "on {}", server.name);
-        assert_eq!((tree.digest(), tree.ephemerals_count()), (first.digest(), 0), "on {}", server.name);
-        assert_eq!(server.metric("zk_digest_mismatches_count").as_deref(), Some("0"), "on {}", server.name);
+        assert_eq!(
+            (tree.digest(), tree.ephemerals_count()),
+            (first.digest(), 0),
+            "on {}",
+            server.name
+        );
+        assert_eq!(
+            server.metric("zk_digest_mismatches_count").as_deref(),
+            Some("0"),
+            "on {}",
+            server.name
+        );
     }
 }
 
 fn set_aside_dirs(server: &Server) -> Vec<PathBuf> {
     let all = fs::read_dir(&server.dir).expect("list data directory").flatten();
-    all.filter(|entry| entry.file_name().to_string_lossy().starts_with("quorate.set-aside")).map(|entry| entry.path()).collect()
+    all.filter(|entry| entry.file_name().to_string_lossy().starts_with("quorate.set-aside"))
+        .map(|entry| entry.path())
+        .collect()
 }
 
 fn has_set_aside(server: &Server, text: &str) -> bool {
-    let files = set_aside_dirs(server).into_iter().flat_map(|dir| fs::read_dir(dir.join("version-2"))).flatten().flatten();
-    files.flat_map(|file| fs::read(file.path())).any(|bytes| bytes.windows(text.len()).any(|window| window == text.as_bytes()))
+    let files = set_aside_dirs(server)
+        .into_iter()
+        .flat_map(|dir| fs::read_dir(dir.join("version-2")))
+        .flatten()
+        .flatten();
+    files
+        .flat_map(|file| fs::read(file.path()))
+        .any(|bytes| bytes.windows(text.len()).any(|window| window == text.as_bytes()))
 }
 
 /// Mirrors ZooKeeper's `RestoreQuorumTest`.
@@ -157,8 +196,8 @@ fn acknowledged_restore_is_durable_and_reaches_offline_server() {
     assert_converged(&ensemble, &["/kept", "/later"]);
 }
 
-/// Restores a snapshot that reaches only the leader, which is then killed or paused while the others continue. Returns the
-/// response to the restore.
+/// Restores a snapshot that reaches only the leader, which is then killed or paused while the
+/// others continue. Returns the response to the restore.
 fn restore_without_quorum(kill_leader: bool) -> Reply {
     let mut ensemble = start(3, &["syncLimit=150"]);
     let leader = ensemble.leader();
@@ -168,7 +207,9 @@ fn restore_without_quorum(kill_leader: bool) -> Reply {
     others.iter().for_each(|&other| ensemble.servers[other].pause());
     let port = ensemble.servers[leader].admin;
     let restoring = std::thread::spawn(move || upload(port, &snapshot));
-    wait("the leader to install the snapshot", || ensemble.servers[leader].log().contains("restored an uploaded snapshot"));
+    wait("the leader to install the snapshot", || {
+        ensemble.servers[leader].log().contains("restored an uploaded snapshot")
+    });
     if kill_leader {
         ensemble.servers[leader].kill();
     } else {
@@ -193,7 +234,8 @@ fn restore_without_quorum_is_discarded() {
 
 #[test]
 fn discarded_restore_returns_error() {
-    restore_without_quorum(false).assert_rejected(500, "may have kept the old data: retry the restore");
+    restore_without_quorum(false)
+        .assert_rejected(500, "may have kept the old data: retry the restore");
 }
 
 #[test]
@@ -216,13 +258,22 @@ fn concurrent_writers_see_increasing_zxids_and_keep_later_writes() {
         written
     };
     let (restored, written) = std::thread::scope(|scope| {
-        let writers: Vec<_> =
-            ensemble.servers.iter().map(|server| server.client).map(|port| scope.spawn(move || write(port))).collect();
+        let writers: Vec<_> = ensemble
+            .servers
+            .iter()
+            .map(|server| server.client)
+            .map(|port| scope.spawn(move || write(port)))
+            .collect();
         let restoring = scope.spawn(|| {
             let restored = [ensemble.leader(), 0].map(|server| {
-                wait("writes", || ensemble.servers[server].metric("zk_znode_count").is_some_and(|count| count.len() > 1));
+                wait("writes", || {
+                    ensemble.servers[server]
+                        .metric("zk_znode_count")
+                        .is_some_and(|count| count.len() > 1)
+                });
 
-                // On a starved machine, the followers can give up on the leader while it installs the snapshot.
+                // On a starved machine, the followers can give up on the leader while it installs
+                // the snapshot.
                 let reply = upload(ensemble.servers[server].admin, &snapshot).json();
                 match reply["error"].as_str() {
                     None => reply["last_zxid"].as_i64().expect("last_zxid is an integer"),
@@ -239,14 +290,21 @@ fn concurrent_writers_see_increasing_zxids_and_keep_later_writes() {
         stop.store(true, Ordering::Relaxed);
         (
             restored.expect("join restore thread"),
-            writers.into_iter().map(|writer| writer.join().expect("join writer thread")).collect::<Vec<_>>(),
+            writers
+                .into_iter()
+                .map(|writer| writer.join().expect("join writer thread"))
+                .collect::<Vec<_>>(),
         )
     });
     assert_converged(&ensemble, &["/kept"]);
     assert!(written.iter().all(|written| written.is_sorted_by(|one, next| one.0 < next.0)));
     let tree = tree(&ensemble.servers[1]);
     for (zxid, path) in written.concat() {
-        assert_eq!(tree.stat(&path).map(|stat| stat.czxid), (zxid > restored).then_some(zxid), "{path}");
+        assert_eq!(
+            tree.stat(&path).map(|stat| stat.czxid),
+            (zxid > restored).then_some(zxid),
+            "{path}"
+        );
     }
 }
 
@@ -255,7 +313,9 @@ fn zxids_advance_past_foreign_snapshot() {
     let mut source = prepare(1, &[]);
     let dir = source.servers[0].dir.join("version-2");
     fs::create_dir(&dir).expect("create directory");
-    ["acceptedEpoch", "currentEpoch"].into_iter().for_each(|name| fs::write(dir.join(name), "40").expect("write epoch file"));
+    ["acceptedEpoch", "currentEpoch"]
+        .into_iter()
+        .for_each(|name| fs::write(dir.join(name), "40").expect("write epoch file"));
     source.respawn_all();
     let source_zxid = create(&source.servers[0], "/theirs", PERSISTENT);
     assert_eq!(source_zxid >> 32, 41);
@@ -270,10 +330,14 @@ fn zxids_advance_past_foreign_snapshot() {
     targets.iter().for_each(|target| assert_converged(target, &["/ours", "/theirs"]));
 }
 
-/// ZooKeeper's manual recommends this step. Uses the real disk, because the lossy disk would not notice the move.
+/// ZooKeeper's manual recommends this step. Uses the real disk, because the lossy disk would not
+/// notice the move.
 #[test]
 fn restore_works_after_data_files_are_moved() {
-    let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &Setup { settings: &[NO_RATE_LIMIT], ..Setup::default() });
+    let mut ensemble = Ensemble::start_with(
+        &[Kind::Quorate; 3],
+        &Setup { settings: &[NO_RATE_LIMIT], ..Setup::default() },
+    );
     create(&ensemble.servers[0], "/kept", PERSISTENT);
     let snapshot = ensemble.servers[0].snapshot();
     create(&ensemble.servers[0], "/replaced", PERSISTENT);
@@ -290,11 +354,17 @@ fn restore_works_after_data_files_are_moved() {
 
 #[test]
 fn restore_works_after_version_2_dir_is_moved() {
-    let mut standalone = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &[NO_RATE_LIMIT], ..Setup::default() });
+    let mut standalone = Ensemble::start_with(
+        &[Kind::Quorate],
+        &Setup { settings: &[NO_RATE_LIMIT], ..Setup::default() },
+    );
     let snapshot = standalone.servers[0].snapshot();
     create(&standalone.servers[0], "/replaced", PERSISTENT);
-    fs::rename(standalone.servers[0].dir.join("version-2"), standalone.servers[0].dir.join("moved"))
-        .expect("move data directory");
+    fs::rename(
+        standalone.servers[0].dir.join("version-2"),
+        standalone.servers[0].dir.join("moved"),
+    )
+    .expect("move data directory");
     standalone.servers[0].restore(&snapshot);
     standalone.kill_all();
     standalone.respawn_all();
@@ -306,7 +376,13 @@ fn restore_keeps_reconfigured_membership() {
     let mut ensemble = start(4, &["reconfigEnabled=true"]);
     let zk = |server: &Server, arguments: &[&str]| {
         let mut command = Command::new(quorate_binary());
-        command.args(["zk", "--timeout=20", "--digest=super:super", "--servers", &server.address()]);
+        command.args([
+            "zk",
+            "--timeout=20",
+            "--digest=super:super",
+            "--servers",
+            &server.address(),
+        ]);
         let output = command.args(arguments).output().expect("run quorate");
         assert!(output.status.success(), "{}", stderr_text(&output));
         String::from_utf8_lossy(&output.stdout).into_owned()
@@ -317,7 +393,8 @@ fn restore_keeps_reconfigured_membership() {
     zk(&ensemble.servers[1], &["reconfig", "--remove", &(removed + 1).to_string()]);
     ensemble.servers.remove(removed).kill();
     let config = zk(&ensemble.servers[0], &["config"]);
-    // Regression test: a server mistook the first snapshot after a reconfig for another one, and waited forever for it to finish.
+    // Regression test: a server mistook the first snapshot after a reconfig for another one, and
+    // waited forever for it to finish.
     assert_eq!([(); 2].map(|()| top_nodes(&tree(&ensemble.servers[0]))), [["/kept"]; 2]);
 
     ensemble.servers[0].restore(&snapshot);
@@ -334,7 +411,8 @@ fn restore_is_rejected_on_observer_or_with_unseen_server() {
     ensemble.servers[..2].iter_mut().for_each(Server::spawn);
     create(&ensemble.servers[0], "/kept", PERSISTENT);
     let snapshot = ensemble.servers[0].snapshot();
-    upload(ensemble.servers[ensemble.leader()].admin, &snapshot).assert_rejected(503, "server 3 has not been seen");
+    upload(ensemble.servers[ensemble.leader()].admin, &snapshot)
+        .assert_rejected(503, "server 3 has not been seen");
     ensemble.respawn_all();
     create(&ensemble.servers[2], "/replaced", PERSISTENT);
     upload(ensemble.servers[2].admin, &snapshot).assert_rejected(503, "run the restore on a voter");
@@ -348,9 +426,10 @@ fn restore_is_rejected_on_observer_or_with_unseen_server() {
 
 #[test]
 fn restore_reaches_indirect_observers_without_waiting() {
-    // `syncLimit` exceeds the request timeout, so the test fails if the leader waits for these observers, which never connect to
-    // it.
-    let setup = Setup { observers: 2, settings: &[NO_RATE_LIMIT, "syncLimit=1000"], environment: &LOSSY };
+    // `syncLimit` exceeds the request timeout, so the test fails if the leader waits for these
+    // observers, which never connect to it.
+    let setup =
+        Setup { observers: 2, settings: &[NO_RATE_LIMIT, "syncLimit=1000"], environment: &LOSSY };
     let mut ensemble = Ensemble::prepare_masters(&[Kind::Quorate; 5], &setup, free_ports(1)[0]);
     let wait_for_master = |server: &Server| {
         let master = || server.metric("zk_observer_master_id").and_then(|id| id.parse::<u8>().ok());
@@ -383,15 +462,20 @@ fn orphaned_ephemeral_node_is_deleted() {
     create(&ensemble.servers[0], "/kept", PERSISTENT);
     create(&ensemble.servers[0], "/lock", EPHEMERAL);
     let original = ensemble.servers[0].snapshot();
-    let sessions = u32::from_be_bytes(original[16..20].try_into().expect("slice has 4 bytes")) as usize;
-    let mut snapshot = [&original[..16], &[0; 4], &original[20 + 12 * sessions..original.len() - 67]].concat();
+    let sessions =
+        u32::from_be_bytes(original[16..20].try_into().expect("slice has 4 bytes")) as usize;
+    let mut snapshot =
+        [&original[..16], &[0; 4], &original[20 + 12 * sessions..original.len() - 67]].concat();
     // The seal is an Adler-32 checksum followed by "/".
-    let add = |(low, high): (u64, u64), &byte: &u8| ((low + u64::from(byte)) % 65_521, (high + low + u64::from(byte)) % 65_521);
+    let add = |(low, high): (u64, u64), &byte: &u8| {
+        ((low + u64::from(byte)) % 65_521, (high + low + u64::from(byte)) % 65_521)
+    };
     let (low, high) = snapshot.iter().fold((1, 0), add);
     snapshot.extend([&(high << 16 | low).to_be_bytes()[..], b"\0\0\0\x01/"].concat());
 
     ensemble.servers[0].restore(&snapshot);
-    let has_no_ephemerals = |server: &Server| server.metric("zk_ephemerals_count").as_deref() == Some("0");
+    let has_no_ephemerals =
+        |server: &Server| server.metric("zk_ephemerals_count").as_deref() == Some("0");
     wait("the ephemeral node to be deleted", || ensemble.servers.iter().all(has_no_ephemerals));
     assert_converged(&ensemble, &["/kept"]);
 }
@@ -409,7 +493,8 @@ fn truncated_corrupt_or_oversized_upload_changes_nothing() {
         upload(server.admin, &corrupt).assert_rejected(500, "the snapshot is corrupt at byte");
     }
     for length in [0, 10, 100, snapshot.len() - 68, snapshot.len() - 1] {
-        upload(server.admin, &snapshot[..length]).assert_rejected(500, "the snapshot is corrupt at byte");
+        upload(server.admin, &snapshot[..length])
+            .assert_rejected(500, "the snapshot is corrupt at byte");
     }
     upload(server.admin, &[0; 5_000]).assert_rejected(413, "quorate.admin.restore.maxBytes");
     // The snapshot is complete, but shorter than the declared Content-Length.
@@ -419,6 +504,12 @@ fn truncated_corrupt_or_oversized_upload_changes_nothing() {
 
     assert_eq!(client.create("/later", PERSISTENT), Some(before + 1));
     assert_eq!(top_nodes(&tree(server)), ["/kept", "/later"]);
-    let names = fs::read_dir(server.dir.join("version-2")).expect("list data directory").flatten().map(|file| file.file_name());
-    assert!(set_aside_dirs(server).is_empty() && !names.into_iter().any(|name| name.to_string_lossy().ends_with(".tmp")));
+    let names = fs::read_dir(server.dir.join("version-2"))
+        .expect("list data directory")
+        .flatten()
+        .map(|file| file.file_name());
+    assert!(
+        set_aside_dirs(server).is_empty()
+            && !names.into_iter().any(|name| name.to_string_lossy().ends_with(".tmp"))
+    );
 }

@@ -19,19 +19,28 @@ struct Installation {
 
 impl Installation {
     fn new(settings: &str) -> Installation {
-        let home = Installation { root: tempfile::tempdir().expect("create temp dir"), port: free_ports(1)[0] };
+        let home = Installation {
+            root: tempfile::tempdir().expect("create temp dir"),
+            port: free_ports(1)[0],
+        };
         for dir in ["bin", "conf", "data"] {
             fs::create_dir(home.path(dir)).expect("create directory");
         }
         for name in ["quorate", "zkServer.sh", "zkCleanup.sh", "zkServer-initialize.sh"] {
             symlink(quorate_binary(), home.path("bin").join(name)).expect("create symlink");
         }
-        home.configure(&format!("clientPort={}\nclientPortAddress=127.0.0.1\n{settings}", home.port));
+        home.configure(&format!(
+            "clientPort={}\nclientPortAddress=127.0.0.1\n{settings}",
+            home.port
+        ));
         home
     }
 
     fn configure(&self, settings: &str) {
-        self.write("conf/zoo.cfg", &format!("dataDir=data\nadmin.enableServer=false\npreAllocSize=64\n{settings}\n"));
+        self.write(
+            "conf/zoo.cfg",
+            &format!("dataDir=data\nadmin.enableServer=false\npreAllocSize=64\n{settings}\n"),
+        );
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -57,16 +66,23 @@ impl Installation {
     fn expect(&self, line: &str, code: i32, expected: &str) {
         let output = self.command(line).output().expect("run script");
         let text = String::from_utf8_lossy(&output.stdout).into_owned() + &stderr_text(&output);
-        assert!(output.status.code() == Some(code) && text.contains(expected), "{line}: {}\n{text}", output.status);
+        assert!(
+            output.status.code() == Some(code) && text.contains(expected),
+            "{line}: {}\n{text}",
+            output.status
+        );
     }
 
     fn start(&self, action: &str) {
         self.expect(&format!("zkServer.sh {action}"), 0, "Starting zookeeper ... STARTED\n");
-        wait("the server to serve", || self.command("zkServer.sh status").output().expect("run script").status.success());
+        wait("the server to serve", || {
+            self.command("zkServer.sh status").output().expect("run script").status.success()
+        });
     }
 
     fn count(&self, dir: &str, prefix: &str) -> usize {
-        let files = fs::read_dir(self.path(dir).join("version-2")).expect("list directory").flatten();
+        let files =
+            fs::read_dir(self.path(dir).join("version-2")).expect("list directory").flatten();
         files.filter(|file| file.file_name().to_string_lossy().starts_with(prefix)).count()
     }
 }
@@ -106,7 +122,9 @@ fn stale_pid_file_neither_blocks_start_nor_stops_another_process() {
     let other = Installation::new("");
     other.start("start");
     let mut unrelated = Command::new("cat").stdin(Stdio::piped()).spawn().expect("spawn cat");
-    for stale in [unrelated.id().to_string(), other.read(PID_FILE), i32::MAX.to_string(), String::new()] {
+    for stale in
+        [unrelated.id().to_string(), other.read(PID_FILE), i32::MAX.to_string(), String::new()]
+    {
         home.write(PID_FILE, &stale);
         home.expect("zkServer.sh stop", 0, "stale pid file");
         assert!(!home.path(PID_FILE).exists());
@@ -122,8 +140,16 @@ fn working_directory_precedes_installation() {
     let home = Installation::new("");
     fs::create_dir(home.path("data/conf")).expect("create directory");
     home.write("data/conf/zoo.cfg", "");
-    let output = home.command("zkServer.sh version").current_dir(home.path("data")).output().expect("run script");
-    assert!(stderr_text(&output).contains("Using config: conf/zoo.cfg"), "{}", stderr_text(&output));
+    let output = home
+        .command("zkServer.sh version")
+        .current_dir(home.path("data"))
+        .output()
+        .expect("run script");
+    assert!(
+        stderr_text(&output).contains("Using config: conf/zoo.cfg"),
+        "{}",
+        stderr_text(&output)
+    );
 }
 
 #[test]
@@ -140,7 +166,11 @@ fn sample_file_does_not_hide_configuration_elsewhere() {
         .expect("run script");
     // Otherwise the final `stop` could select a system-wide installation.
     home.configure("");
-    assert!(stderr_text(&output).contains("Using config: conf/other.cfg"), "{}", stderr_text(&output));
+    assert!(
+        stderr_text(&output).contains("Using config: conf/other.cfg"),
+        "{}",
+        stderr_text(&output)
+    );
 }
 
 #[test]
@@ -151,7 +181,8 @@ fn stop_ends_java_server() {
     let home = Installation::new("");
     let ensemble = Ensemble::start(&[Kind::Java393]);
     let java = &ensemble.servers[0];
-    fs::write(java.dir.join("zookeeper_server.pid"), java.pid().to_string()).expect("write pid file");
+    fs::write(java.dir.join("zookeeper_server.pid"), java.pid().to_string())
+        .expect("write pid file");
     home.expect(&format!("zkServer.sh stop {}", java.config.display()), 0, "STOPPED");
     assert_eq!(java.mode(), None);
 }
@@ -163,11 +194,17 @@ fn environment_files_are_executed() {
     home.expect("zkServer.sh start", 2, "java.env");
     home.write("bin/zkEnv.sh", "ZOO_LOG_DIR=$ZOOBINDIR/out\n");
     home.write("conf/zookeeper-env.sh", "\u{feff}ZOOPIDFILE=$(echo run)/zk.pid\r\n");
-    home.write("conf/java.env", "if true; then SERVER_JVMFLAGS=-Dzookeeper.snapCount=$((20 + 30)); fi\n");
+    home.write(
+        "conf/java.env",
+        "if true; then SERVER_JVMFLAGS=-Dzookeeper.snapCount=$((20 + 30)); fi\n",
+    );
     home.start("start");
     assert!(home.path("run/zk.pid").exists() && !home.path(PID_FILE).exists());
     home.expect("zkServer.sh stop", 0, "STOPPED");
-    assert!(home.read("bin/out/zookeeper-zk-server-host.out").contains("settings from SERVER_JVMFLAGS: snapCount"));
+    assert!(
+        home.read("bin/out/zookeeper-zk-server-host.out")
+            .contains("settings from SERVER_JVMFLAGS: snapCount")
+    );
 }
 
 #[test]
@@ -177,9 +214,12 @@ fn status_reaches_tls_only_server() {
     let (other_pki, _) = secure_client_port(home.port);
     home.configure(&settings);
     home.start("start");
-    for (trusted, code, expected) in [(&pki, 0, "Client SSL: true.\nMode: standalone"), (&other_pki, 1, "CLIENT_JVMFLAGS")] {
+    for (trusted, code, expected) in
+        [(&pki, 0, "Client SSL: true.\nMode: standalone"), (&other_pki, 1, "CLIENT_JVMFLAGS")]
+    {
         let stores = [("keyStore", pki.path("server.pem")), ("trustStore", trusted.path("ca.pem"))];
-        let flags = stores.map(|(store, path)| format!("-Dzookeeper.ssl.{store}.location={}", path.display()));
+        let flags = stores
+            .map(|(store, path)| format!("-Dzookeeper.ssl.{store}.location={}", path.display()));
         home.write("conf/java.env", &format!("CLIENT_JVMFLAGS='{}'", flags.join(" ")));
         home.expect("zkServer.sh status", code, expected);
     }
@@ -203,8 +243,13 @@ fn cleanup_frees_disk_space_of_running_server() {
     }
     let descriptors = format!("/proc/{}/fd", home.read(PID_FILE));
     wait("the server to close the removed files", || {
-        let mut files = fs::read_dir(&descriptors).expect("list descriptors").flatten().flat_map(|fd| fs::read_link(fd.path()));
-        !files.any(|file| file.to_str().is_some_and(|file| file.contains("/log.") && file.ends_with("(deleted)")))
+        let mut files = fs::read_dir(&descriptors)
+            .expect("list descriptors")
+            .flatten()
+            .flat_map(|fd| fs::read_link(fd.path()));
+        !files.any(|file| {
+            file.to_str().is_some_and(|file| file.contains("/log.") && file.ends_with("(deleted)"))
+        })
     });
     home.expect("zkServer.sh stop", 0, "STOPPED");
     home.expect("zkCleanup.sh --config conf 3", 0, "Removing file: ");
@@ -216,11 +261,18 @@ fn cleanup_frees_disk_space_of_running_server() {
 #[test]
 fn data_is_private_and_the_operator_s_directory_keeps_its_mode() {
     let home = Installation::new("dataLogDir=txn\naudit.enable=true");
-    let chmod = |name: &str| fs::set_permissions(home.path(name), fs::Permissions::from_mode(0o755)).expect("set permissions");
+    let chmod = |name: &str| {
+        fs::set_permissions(home.path(name), fs::Permissions::from_mode(0o755))
+            .expect("set permissions")
+    };
     ["", "data"].into_iter().for_each(chmod);
     home.expect("zkServer-initialize.sh --myid=1", 0, "Using myid");
     home.start("start");
-    home.expect(&format!("quorate zk --servers 127.0.0.1:{} create /node secret", home.port), 0, "");
+    home.expect(
+        &format!("quorate zk --servers 127.0.0.1:{} create /node secret", home.port),
+        0,
+        "",
+    );
     home.expect("zkServer.sh stop", 0, "STOPPED");
 
     let data = ["data/version-2", "data/quorate.journal", "txn/version-2"];
@@ -239,12 +291,17 @@ fn data_is_private_and_the_operator_s_directory_keeps_its_mode() {
 fn initialize_deletes_data_only_if_forced_and_stopped() {
     let home = Installation::new("dataLogDir=txn");
     home.write("conf/java.env", "ZOO_DATADIR_AUTOCREATE_DISABLE=1");
-    home.expect("zkServer.sh start", 1, "data directory is missing at data fix the path or run initialize");
+    home.expect(
+        "zkServer.sh start",
+        1,
+        "data directory is missing at data fix the path or run initialize",
+    );
     home.expect("zkServer-initialize.sh --myid=7", 0, "Using myid of 7");
     assert!(home.read("data/myid") == "7\n" && home.path("data/initialize").exists());
     home.start("start");
     home.expect("zkServer-initialize.sh --force", 1, "stop it first");
-    let without_pid_file = home.command("zkServer-initialize.sh --force").env("ZOOPIDFILE", "missing").output();
+    let without_pid_file =
+        home.command("zkServer-initialize.sh --force").env("ZOOPIDFILE", "missing").output();
     assert!(!without_pid_file.expect("run script").status.success());
     home.expect("zkServer.sh stop", 0, "STOPPED");
     home.expect("zkServer-initialize.sh", 1, "already exists");

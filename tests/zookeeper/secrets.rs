@@ -18,7 +18,8 @@ use znodes::WriteOp;
 const MARKER: &str = "s3cr3tMarker";
 /// The hash in the `superDigest` of all test servers.
 const SUPER_HASH: &str = "gG7s8t3oDEtIqF6DM9LlI/R+9Ss=";
-/// The names of the keys that get a marker. A new key that matches fails the test unless the server hides its value.
+/// The names of the keys that get a marker. A new key that matches fails the test unless the server
+/// hides its value.
 const SECRET_KEY: &str = "(?i)pass(w|phrase)|secret|token|credential|superdigest|(key|pin)$";
 
 #[test]
@@ -26,17 +27,24 @@ fn no_output_contains_a_secret() {
     let (pki, _) = secure_client_port(0);
     let dir = pki.path("");
     let mut settings = vec![
-        "client.portUnification=true\nsslQuorum=true\naudit.enable=true\nquorate.log.level=debug".to_owned(),
-        "quorum.auth.enableSasl=true\nquorum.auth.learnerRequireSasl=true\nquorum.auth.serverRequireSasl=true".to_owned(),
+        "client.portUnification=true\nsslQuorum=true\naudit.enable=true\nquorate.log.level=debug"
+            .to_owned(),
+        "quorum.auth.enableSasl=true\nquorum.auth.learnerRequireSasl=true\n\
+         quorum.auth.serverRequireSasl=true"
+            .to_owned(),
         "quorate.backup.url=s3://bucket/prefix\nquorate.slowRequestThresholdMs=0".to_owned(),
-        format!("# ssl.keyStore.password={MARKER}\nplugin.dsn=admin:{MARKER}\njmx.password=a\\\n  {MARKER}"),
+        format!(
+            "# ssl.keyStore.password={MARKER}\nplugin.dsn=admin:{MARKER}\njmx.password=a\\\n  \
+             {MARKER}"
+        ),
     ];
     for prefix in ["ssl", "ssl.quorum"] {
         settings.push(format!("{prefix}.keyStore.location={}", pki.path("server.pem").display()));
         settings.push(format!("{prefix}.trustStore.location={}", pki.path("ca.pem").display()));
     }
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
-    let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 2], &Setup { settings: &settings, ..Setup::default() });
+    let mut ensemble =
+        Ensemble::prepare(&[Kind::Quorate; 2], &Setup { settings: &settings, ..Setup::default() });
 
     // One server has the secrets in zoo.cfg, and the other in flags.
     let secrets = secret_settings(&dir);
@@ -44,13 +52,16 @@ fn no_output_contains_a_secret() {
     let sources = [(secrets.join("\n"), String::new()), (String::new(), flags.join(" "))];
     let metrics = free_ports(2);
     let s3 = start_rejecting_s3();
-    for ((server, (lines, flags)), &port) in ensemble.servers.iter_mut().zip(sources).zip(&metrics) {
+    for ((server, (lines, flags)), &port) in ensemble.servers.iter_mut().zip(sources).zip(&metrics)
+    {
         append(&server.config, &format!("{lines}\n{}", metrics_settings(port)));
         server.environment = environment(&dir, &flags, s3);
         server.spawn();
     }
     ensemble.wait_serving();
-    wait("a failed backup", || ensemble.servers.iter().any(|server| server.log().contains("AccessDenied")));
+    wait("a failed backup", || {
+        ensemble.servers.iter().any(|server| server.log().contains("AccessDenied"))
+    });
 
     let mut client = Client::new(&ensemble.servers[0]);
     client.authenticate("digest", &format!("user:{MARKER}"));
@@ -63,8 +74,12 @@ fn no_output_contains_a_secret() {
 
     for (server, &port) in ensemble.servers.iter().zip(&metrics) {
         let responses = all_responses(server, port, SUPER);
-        let (_, configuration) = responses.iter().find(|(line, _)| line.ends_with("initial_configuration")).unwrap();
-        assert!(configuration.contains(r"\nsslQuorum=true\n") && configuration.contains(r"\nserver.1="), "{configuration}");
+        let (_, configuration) =
+            responses.iter().find(|(line, _)| line.ends_with("initial_configuration")).unwrap();
+        assert!(
+            configuration.contains(r"\nsslQuorum=true\n") && configuration.contains(r"\nserver.1="),
+            "{configuration}"
+        );
         responses.iter().for_each(|(request, response)| assert_no_secret(request, response));
 
         let config = server.config.display();
@@ -126,7 +141,10 @@ fn secret_settings(dir: &Path) -> Vec<String> {
         _ => format!("{key}={MARKER}"),
     };
     let settings: Vec<String> = keys.filter(|key| is_secret.is_match(key)).map(setting).collect();
-    assert!(settings.contains(&format!("ssl.keyStore.password={MARKER}")), "has the table's format changed? {settings:?}");
+    assert!(
+        settings.contains(&format!("ssl.keyStore.password={MARKER}")),
+        "has the table's format changed? {settings:?}"
+    );
     settings
 }
 
@@ -134,7 +152,8 @@ fn flag(setting: &str) -> String {
     format!("-D{}{setting}", if setting.starts_with("java") { "" } else { "zookeeper." })
 }
 
-/// Writes a JAAS file, and returns the variables of a server with the additional JVM `flags`. All requests for S3 go to `s3`.
+/// Writes a JAAS file, and returns the variables of a server with the additional JVM `flags`. All
+/// requests for S3 go to `s3`.
 fn environment(dir: &Path, flags: &str, s3: SocketAddr) -> Vec<(String, String)> {
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
     let jaas = dir.join("jaas.conf");
@@ -146,9 +165,23 @@ fn environment(dir: &Path, flags: &str, s3: SocketAddr) -> Vec<(String, String)>
     fs::write(&jaas, sections).unwrap();
 
     let variables = [
-        ("JVMFLAGS", format!("{flags} -Djava.security.auth.login.config={} -Dapp.password={MARKER}", jaas.display())),
-        ("SERVER_JVMFLAGS", format!("-Dother.password={MARKER} -javaagent:agent.jar=password={MARKER}")),
-        ("KAFKA_JMX_OPTS", format!("-Dcom.sun.management.jmxremote.password={MARKER} -Dzookeeper.unknown={MARKER}")),
+        (
+            "JVMFLAGS",
+            format!(
+                "{flags} -Djava.security.auth.login.config={} -Dapp.password={MARKER}",
+                jaas.display()
+            ),
+        ),
+        (
+            "SERVER_JVMFLAGS",
+            format!("-Dother.password={MARKER} -javaagent:agent.jar=password={MARKER}"),
+        ),
+        (
+            "KAFKA_JMX_OPTS",
+            format!(
+                "-Dcom.sun.management.jmxremote.password={MARKER} -Dzookeeper.unknown={MARKER}"
+            ),
+        ),
         ("AWS_ENDPOINT_URL", format!("http://{s3}")),
         ("AWS_ENDPOINT_URL_S3", format!("http://{s3}")),
         ("AWS_METADATA_ENDPOINT", format!("http://{s3}")),
@@ -167,11 +200,17 @@ fn environment(dir: &Path, flags: &str, s3: SocketAddr) -> Vec<(String, String)>
 fn start_rejecting_s3() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
-    let body = format!("<Error><Code>AccessDenied</Code><Message>Denied</Message><Token-0>{MARKER}</Token-0></Error>");
+    let body = format!(
+        "<Error><Code>AccessDenied</Code><Message>Denied</Message><Token-0>{MARKER}</Token-0></Error>"
+    );
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
-            let _ = write!(stream, "HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+            let _ = write!(
+                stream,
+                "HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+                body.len()
+            );
         }
     });
     address
@@ -183,6 +222,13 @@ fn append(path: &Path, text: &str) {
 
 /// Runs `quorate` in the server's environment. Returns whether it succeeded, and all its output.
 fn run(server: &Server, line: &str) -> (bool, String) {
-    let output = Command::new(quorate_binary()).args(line.split(' ')).envs(server.environment.clone()).output().unwrap();
-    (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    let output = Command::new(quorate_binary())
+        .args(line.split(' '))
+        .envs(server.environment.clone())
+        .output()
+        .unwrap();
+    (
+        output.status.success(),
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
+    )
 }

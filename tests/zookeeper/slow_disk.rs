@@ -8,10 +8,16 @@ use zookeeper_wire::client::RequestWithHeader;
 /// At one sync per MiB, the burst would take longer than syncLimit.
 #[test]
 fn observer_with_a_slow_disk_keeps_its_clients() {
-    let mut cluster = Cluster::start(Spec { size: 4, observers: 1, has_shim: true, ..Spec::new(Product::ZooKeeper) });
+    let mut cluster = Cluster::start(Spec {
+        size: 4,
+        observers: 1,
+        has_shim: true,
+        ..Spec::new(Product::ZooKeeper)
+    });
     let mut client = Client::new(&cluster.members.zookeeper().servers[3]);
     let _fault = Fault::SlowDisk(300).inject(&mut cluster, &[3]);
-    let write = |xid| RequestWithHeader::write(xid, create(&format!("/{xid}"), 200_000, PERSISTENT));
+    let write =
+        |xid| RequestWithHeader::write(xid, create(&format!("/{xid}"), 200_000, PERSISTENT));
     let writes: Vec<RequestWithHeader> = (1..=75).map(write).collect();
     client.send(&writes);
     for write in &writes {
@@ -19,7 +25,8 @@ fn observer_with_a_slow_disk_keeps_its_clients() {
     }
 }
 
-/// The stall outlasts syncLimit, after which the leader would disconnect a client that is still waiting.
+/// The stall outlasts syncLimit, after which the leader would disconnect a client that is still
+/// waiting.
 #[test]
 fn leader_with_a_stalled_disk_responds_once_its_followers_have_synced() {
     let mut cluster = Cluster::start(Spec { has_shim: true, ..Spec::new(Product::ZooKeeper) });

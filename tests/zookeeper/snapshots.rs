@@ -16,7 +16,10 @@ const RESTORE_ENABLED: &[&str] = &["admin.restore.enabled=true"];
 
 impl ZooKeeper {
     fn with_restore_enabled(kinds: &[Kind]) -> ZooKeeper {
-        ZooKeeper(Ensemble::start_with(kinds, &Setup { settings: RESTORE_ENABLED, ..Setup::default() }))
+        ZooKeeper(Ensemble::start_with(
+            kinds,
+            &Setup { settings: RESTORE_ENABLED, ..Setup::default() },
+        ))
     }
 
     fn run(&self, command: &str) -> Output {
@@ -25,14 +28,22 @@ impl ZooKeeper {
 
     fn read(&self) -> BTreeMap<String, String> {
         let text = |command: &str| String::from_utf8(self.run(command).stdout).unwrap();
-        text("ls /test").lines().map(|key| (key.to_owned(), text(&format!("get /test/{key}")).trim()[1..].to_owned())).collect()
+        text("ls /test")
+            .lines()
+            .map(|key| (key.to_owned(), text(&format!("get /test/{key}")).trim()[1..].to_owned()))
+            .collect()
     }
 
     /// Starts servers on directories that are restored from `file`.
     fn restored(kinds: &[Kind], file: &Path) -> ZooKeeper {
-        let mut ensemble = Ensemble::prepare(kinds, &Setup { settings: RESTORE_ENABLED, ..Setup::default() });
+        let mut ensemble =
+            Ensemble::prepare(kinds, &Setup { settings: RESTORE_ENABLED, ..Setup::default() });
         for server in &ensemble.servers {
-            succeeded(quorate(&format!("zk snapshot restore {} --data-dir {}", file.display(), server.dir.display())));
+            succeeded(quorate(&format!(
+                "zk snapshot restore {} --data-dir {}",
+                file.display(),
+                server.dir.display()
+            )));
         }
         ensemble.respawn_all();
         ZooKeeper(ensemble)
@@ -46,7 +57,9 @@ impl ZooKeeper {
     }
 
     fn delete(&self, key: &str) {
-        wait("a deletion", || stderr_text(&self.run(&format!("rm /test/{key}"))).contains("does not exist"));
+        wait("a deletion", || {
+            stderr_text(&self.run(&format!("rm /test/{key}"))).contains("does not exist")
+        });
     }
 }
 
@@ -107,10 +120,15 @@ fn save_and_restore(third_server: Kind) {
 fn only_a_superuser_restores_through_the_client_port_by_default() {
     let server = ZooKeeper(Ensemble::start(&[Kind::Quorate]));
     let dir = TempDir::new().unwrap();
-    let run = |verb: &str, user: &str| server.run(&format!("snapshot {verb} {}/snapshot --digest {user}", dir.path().display()));
+    let run = |verb: &str, user: &str| {
+        server.run(&format!("snapshot {verb} {}/snapshot --digest {user}", dir.path().display()))
+    };
     let assert_rejected = || {
         let output = run("restore", "anyone:pw");
-        assert!(!output.status.success() && stderr_text(&output).contains("admin.restore.enabled=true"), "{output:?}");
+        assert!(
+            !output.status.success() && stderr_text(&output).contains("admin.restore.enabled=true"),
+            "{output:?}"
+        );
     };
     succeeded(run("save", "anyone:pw"));
     assert_rejected();
@@ -131,7 +149,8 @@ fn disabled_admin_server_leaves_its_functions_to_the_superuser_unless_they_are_e
         ("4lw.commands.whitelist=cons", "top"),
     ] {
         let settings = &["admin.enableServer=false", "4lw.commands.whitelist=srvr", setting];
-        let mut server = ZooKeeper(Ensemble::prepare(&[Kind::Quorate], &Setup { settings, ..Setup::default() }));
+        let mut server =
+            ZooKeeper(Ensemble::prepare(&[Kind::Quorate], &Setup { settings, ..Setup::default() }));
         server.0.servers[0].spawn();
         server.0.wait_serving();
         succeeded(server.run("acl set / auth::cdrwa --digest anyone:pw"));
@@ -139,10 +158,21 @@ fn disabled_admin_server_leaves_its_functions_to_the_superuser_unless_they_are_e
         for user in ["super:super", "anyone:pw"] {
             let is_allowed = |verb| user == "super:super" || verb == granted;
             let top = succeeded(server.run(&format!("top --load --json --digest {user}")));
-            assert_eq!(top["members"][0]["load"]["clients"][0].is_object(), is_allowed("top"), "{setting}: {top}");
+            assert_eq!(
+                top["members"][0]["load"]["clients"][0].is_object(),
+                is_allowed("top"),
+                "{setting}: {top}"
+            );
             for verb in ["save", "restore"] {
-                let output = server.run(&format!("snapshot {verb} {}/snapshot --digest {user}", dir.path().display()));
-                assert_eq!(output.status.success(), is_allowed(verb), "{setting}, {user}, {verb}: {output:?}");
+                let output = server.run(&format!(
+                    "snapshot {verb} {}/snapshot --digest {user}",
+                    dir.path().display()
+                ));
+                assert_eq!(
+                    output.status.success(),
+                    is_allowed(verb),
+                    "{setting}, {user}, {verb}: {output:?}"
+                );
             }
         }
     }
@@ -152,11 +182,15 @@ fn disabled_admin_server_leaves_its_functions_to_the_superuser_unless_they_are_e
 fn snapshot_commands_reveal_and_replace_only_what_the_acls_allow() {
     let server = ZooKeeper::with_restore_enabled(&[Kind::Quorate]);
     let dir = TempDir::new().unwrap();
-    let run =
-        |verb: &str, user: &str| server.run(&format!("snapshot {verb} {}/snapshot --digest {user}:pw", dir.path().display()));
+    let run = |verb: &str, user: &str| {
+        server.run(&format!("snapshot {verb} {}/snapshot --digest {user}:pw", dir.path().display()))
+    };
     let is_allowed = |verb: &str, user: &str| {
         let output = run(verb, user);
-        assert!(output.status.success() || stderr_text(&output).contains("not authorized"), "{output:?}");
+        assert!(
+            output.status.success() || stderr_text(&output).contains("not authorized"),
+            "{output:?}"
+        );
         output.status.success()
     };
     succeeded(server.run("create /secret --acl auth::cdrwa --digest owner:pw"));
@@ -171,11 +205,18 @@ fn snapshot_commands_reveal_and_replace_only_what_the_acls_allow() {
 fn snapshot_waits_while_the_server_sends_others() {
     let server = ZooKeeper(Ensemble::start(&[Kind::Quorate]));
     let dir = TempDir::new().unwrap();
-    let tokens = [(); 4].map(|()| String::from_utf8(server.run(&format!("get {SAVE}")).stdout).unwrap());
-    let command = format!("zk --servers {} snapshot save {}/snapshot --json", server.0.hosts(), dir.path().display());
+    let tokens =
+        [(); 4].map(|()| String::from_utf8(server.run(&format!("get {SAVE}")).stdout).unwrap());
+    let command = format!(
+        "zk --servers {} snapshot save {}/snapshot --json",
+        server.0.hosts(),
+        dir.path().display()
+    );
     let save = std::thread::spawn(move || quorate(&command));
     std::thread::sleep(std::time::Duration::from_secs(1));
     assert!(!save.is_finished(), "{:?}", save.join());
-    wait("the end of a download", || !server.run(&format!("get {SAVE}/{}", tokens[0].trim())).status.success());
+    wait("the end of a download", || {
+        !server.run(&format!("get {SAVE}/{}", tokens[0].trim())).status.success()
+    });
     succeeded(save.join().unwrap());
 }

@@ -11,9 +11,12 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The observer is paused, so the voters cannot tell whether it still serves the holder of a lock.
 pub fn assert_lock_outlasts_sync_limit(observer: Kind) {
-    let setup = Setup { observers: 1, settings: &[&format!("syncLimit={SYNC_LIMIT}")], ..Setup::default() };
-    let mut ensemble = Ensemble::prepare(&[Kind::Quorate, Kind::Quorate, Kind::Quorate, observer], &setup);
-    let mut lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
+    let setup =
+        Setup { observers: 1, settings: &[&format!("syncLimit={SYNC_LIMIT}")], ..Setup::default() };
+    let mut ensemble =
+        Ensemble::prepare(&[Kind::Quorate, Kind::Quorate, Kind::Quorate, observer], &setup);
+    let mut lines: Vec<String> =
+        ensemble.servers.iter().map(|server| server.line.clone()).collect();
     lines.extend(["quorate.electionHoldMs=0", "quorate.failureDetector=false"].map(str::to_owned));
     if !observer.is_java() {
         ensemble.servers[3].set_membership(&lines);
@@ -29,9 +32,14 @@ pub fn assert_lock_outlasts_sync_limit(observer: Kind) {
     ensemble.servers[3].kill();
     ensemble.wait_serving();
     let mut rival = Client::new(&ensemble.servers[ensemble.leader()]);
-    wait("the lock to be released", || rival.request(get(1, "/lock")).expect("connection is open").is_err());
+    wait("the lock to be released", || {
+        rival.request(get(1, "/lock")).expect("connection is open").is_err()
+    });
     let elapsed = failed_at.elapsed();
-    assert!(elapsed >= Duration::from_millis(TICK_MS * SYNC_LIMIT) + SESSION_TIMEOUT, "released after {elapsed:?}");
+    assert!(
+        elapsed >= Duration::from_millis(TICK_MS * SYNC_LIMIT) + SESSION_TIMEOUT,
+        "released after {elapsed:?}"
+    );
 }
 
 #[test]

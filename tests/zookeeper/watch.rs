@@ -7,20 +7,27 @@ use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
 fn zk(hosts: &str, args: &[&str]) {
-    let status = Command::new(quorate_binary()).arg("zk").args(args).args(["--servers", hosts]).stdout(Stdio::null()).status();
+    let status = Command::new(quorate_binary())
+        .arg("zk")
+        .args(args)
+        .args(["--servers", hosts])
+        .stdout(Stdio::null())
+        .status();
     assert!(status.expect("run quorate").success(), "{args:?}");
 }
 
 #[test]
 fn watch_fails_over_and_reports_missed_changes() {
     let mut ensemble = Ensemble::start(&[Kind::Quorate; 3]);
-    let others = ensemble.servers[1..].iter().map(|server| server.address()).collect::<Vec<_>>().join(",");
+    let others =
+        ensemble.servers[1..].iter().map(|server| server.address()).collect::<Vec<_>>().join(",");
     for path in ["/w", "/w/changes", "/w/goes", "/w/stays"] {
         zk(&others, &["create", path, "1"]);
     }
     let mut command = Command::new(quorate_binary());
     command.args(["zk", "watch", "/w", "--recursive", "--servers", &ensemble.hosts()]);
-    let mut watch = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("spawn zk watch");
+    let mut watch =
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("spawn zk watch");
     let mut errors = BufReader::new(watch.stderr.take().expect("piped"));
     let mut line = String::new();
     errors.read_line(&mut line).expect("read stderr");
@@ -29,7 +36,9 @@ fn watch_fails_over_and_reports_missed_changes() {
     let lines = BufReader::new(watch.stdout.take().expect("piped")).lines().map_while(Result::ok);
     let reader = std::thread::spawn({
         let output = output.clone();
-        move || lines.for_each(|line| *output.lock().expect("lock is not poisoned") += &(line + "\n"))
+        move || {
+            lines.for_each(|line| *output.lock().expect("lock is not poisoned") += &(line + "\n"))
+        }
     });
     let has_printed = |line: &str| output.lock().expect("lock is not poisoned").contains(line);
 

@@ -1,8 +1,10 @@
-//! Benchmarks Quorate against etcd and ZooKeeper on one machine, and writes tables and charts to `docs/`.
+//! Benchmarks Quorate against etcd and ZooKeeper on one machine, and writes tables and charts to
+//! `docs/`.
 //!
-//! Each workload runs against the original and then against Quorate, never concurrently. This repeats for three
-//! rounds, because machine speed varies over time. All results come from `quorate bench`, which can also be run directly. Quorate
-//! is built as for a release, unless a binary is given.
+//! Each workload runs against the original and then against Quorate, never concurrently. This
+//! repeats for three rounds, because machine speed varies over time. All results come from
+//! `quorate bench`, which can also be run directly. Quorate is built as for a release, unless a
+//! binary is given.
 
 mod backup;
 mod chart;
@@ -35,14 +37,19 @@ struct Workload {
     metrics: &'static [Metric],
 }
 
-const fn workload(title: &'static str, arguments: &'static str, metrics: &'static [Metric]) -> Workload {
+const fn workload(
+    title: &'static str,
+    arguments: &'static str,
+    metrics: &'static [Metric],
+) -> Workload {
     Workload { title, arguments, metrics }
 }
 
 /// A metric to compare, and its location in the benchmark's JSON output.
 struct Metric {
     label: &'static str,
-    /// A JSON pointer. One ending in `server_memory` refers to a list of servers and yields the maximum, in MB.
+    /// A JSON pointer. One ending in `server_memory` refers to a list of servers and yields the
+    /// maximum, in MB.
     pointer: &'static str,
     better: Better,
 }
@@ -68,10 +75,11 @@ impl Baseline {
 }
 
 /// Page footers for a release build and a source build.
-const RELEASE_FOOTER: &str = "Quorate was built with profile-guided optimization (`cargo xtask dist`).\n\
-    The profile covers most of these workloads, so others may benefit less. `cargo build --release` does not use a profile.\n";
-const SOURCE_BUILD_FOOTER: &str =
-    "Quorate was built without the profile-guided optimization of a release (`cargo xtask dist`).\n";
+const RELEASE_FOOTER: &str = "Quorate was built with profile-guided optimization (`cargo xtask dist`).\nThe profile covers \
+     most of these workloads, so others may benefit less. `cargo build --release` does not use a \
+     profile.\n";
+const SOURCE_BUILD_FOOTER: &str = "Quorate was built without the profile-guided optimization of a release (`cargo xtask \
+     dist`).\n";
 
 /// Number of rounds of every workload.
 const ROUNDS: usize = 3;
@@ -134,9 +142,10 @@ pub(crate) fn bench(arguments: &[String]) -> Result<()> {
     }
 
     let (selected, binary) = match arguments {
-        [selected @ .., flag, file] if flag == "--binary" => {
-            (selected, Some(fs::canonicalize(file).with_context(|| format!("cannot use --binary {file}"))?))
-        }
+        [selected @ .., flag, file] if flag == "--binary" => (
+            selected,
+            Some(fs::canonicalize(file).with_context(|| format!("cannot use --binary {file}"))?),
+        ),
         selected => (selected, None),
     };
     let pages = match selected {
@@ -145,7 +154,8 @@ pub(crate) fn bench(arguments: &[String]) -> Result<()> {
         [name] if name == "zookeeper" => vec![&zookeeper::PAGE],
         [name] if ["cores", "disk", "space"].contains(&name.as_str()) => Vec::new(),
         _ => {
-            let expected = "[etcd | zookeeper | cores | disk | space | backup] [--binary FILE], or node [ROUNDS]";
+            let expected = "[etcd | zookeeper | cores | disk | space | backup] [--binary FILE], or node \
+                 [ROUNDS]";
             bail!("unknown benchmark {:?}; expected {expected}", selected.join(" "));
         }
     };
@@ -160,10 +170,14 @@ pub(crate) fn bench(arguments: &[String]) -> Result<()> {
 
     let program = program()?;
     if selected == ["disk"] {
-        return write(root().join("docs/bench-disk.md"), &(disk::measure(&program)? + build_footer(&program)?));
+        return write(
+            root().join("docs/bench-disk.md"),
+            &(disk::measure(&program)? + build_footer(&program)?),
+        );
     }
 
-    let binary = fs::read(&program).with_context(|| format!("cannot read {}", program.display()))?;
+    let binary =
+        fs::read(&program).with_context(|| format!("cannot read {}", program.display()))?;
     let open = |page| SavedRuns::open(&root().join("target/bench-runs"), page, &binary);
     let mut all_saved = Vec::new();
     let mut errors = Vec::new();
@@ -173,7 +187,10 @@ pub(crate) fn bench(arguments: &[String]) -> Result<()> {
         let text = page.text(&baseline.name, &compared, &floor) + build_footer(&program)?;
         let docs = root().join("docs");
         write(docs.join(format!("bench-{}.md", page.name)), &text)?;
-        write(docs.join(format!("bench-{}.svg", page.name)), &page.chart(&baseline.name, &compared))?;
+        write(
+            docs.join(format!("bench-{}.svg", page.name)),
+            &page.chart(&baseline.name, &compared),
+        )?;
         all_saved.push(saved);
     }
     if selected == ["cores"] {
@@ -182,7 +199,10 @@ pub(crate) fn bench(arguments: &[String]) -> Result<()> {
         all_saved.push(saved);
     }
     if !errors.is_empty() {
-        bail!("the pages are incomplete; repeat the command to measure the missing runs:\n{}", errors.join("\n"));
+        bail!(
+            "the pages are incomplete; repeat the command to measure the missing runs:\n{}",
+            errors.join("\n")
+        );
     }
     all_saved.into_iter().try_for_each(SavedRuns::clear)
 }
@@ -201,22 +221,34 @@ fn compare(
     saved: &SavedRuns,
     errors: &mut Vec<String>,
 ) -> Result<(Vec<Comparison>, Floor)> {
-    let mut compared: Vec<Comparison> =
-        page.workloads.iter().map(|workload| Comparison { workload, rounds: Vec::new(), default_threads: Vec::new() }).collect();
+    let mut compared: Vec<Comparison> = page
+        .workloads
+        .iter()
+        .map(|workload| Comparison { workload, rounds: Vec::new(), default_threads: Vec::new() })
+        .collect();
     let mut floors = Vec::new();
     for round in 1..=ROUNDS {
         floors.push(saved.get_or_measure(("floor", round), || {
-            let medians: std::io::Result<_> = [floor::fsync_ms(), floor::round_trip_ms()].into_iter().collect();
+            let medians: std::io::Result<_> =
+                [floor::fsync_ms(), floor::round_trip_ms()].into_iter().collect();
             medians.context("cannot measure the latency floor")
         })?);
         for Comparison { workload, rounds, default_threads } in &mut compared {
-            eprintln!("xtask: round {round} of {ROUNDS}: {}: {}, then Quorate", workload.title, baseline.name);
-            let pointers: Vec<&str> = workload.metrics.iter().map(|metric| metric.pointer).collect();
+            eprintln!(
+                "xtask: round {round} of {ROUNDS}: {}: {}, then Quorate",
+                workload.title, baseline.name
+            );
+            let pointers: Vec<&str> =
+                workload.metrics.iter().map(|metric| metric.pointer).collect();
             let run = |server_args: &[&str]| {
                 let key = (&baseline.name, workload.arguments, server_args, &pointers, round);
-                saved.get_or_measure(key, || measure(program, page, workload.arguments, workload.metrics, server_args))
+                saved.get_or_measure(key, || {
+                    measure(program, page, workload.arguments, workload.metrics, server_args)
+                })
             };
-            match run(&baseline.args()).and_then(|theirs| Ok((theirs, run(&QUORATE_ARGS)?, run(&DEFAULT_THREADS_ARGS)?))) {
+            match run(&baseline.args())
+                .and_then(|theirs| Ok((theirs, run(&QUORATE_ARGS)?, run(&DEFAULT_THREADS_ARGS)?)))
+            {
                 Ok((theirs, with_four, with_default)) => {
                     rounds.push(Round { theirs: theirs.clone(), ours: with_four });
                     default_threads.push(Round { theirs, ours: with_default });
@@ -225,18 +257,38 @@ fn compare(
             }
         }
     }
-    Ok((compared, Floor { fsync: median(&floors, |floor| floor[0]), round_trip: median(&floors, |floor| floor[1]) }))
+    Ok((
+        compared,
+        Floor {
+            fsync: median(&floors, |floor| floor[0]),
+            round_trip: median(&floors, |floor| floor[1]),
+        },
+    ))
 }
 
-fn measure(program: &Path, page: &Page, arguments: &str, metrics: &[Metric], server_args: &[&str]) -> Result<Vec<f64>> {
+fn measure(
+    program: &Path,
+    page: &Page,
+    arguments: &str,
+    metrics: &[Metric],
+    server_args: &[&str],
+) -> Result<Vec<f64>> {
     let mut command = Command::new(program);
-    command.args(["bench", page.name]).args(arguments.split(' ')).args(server_args).arg("--json").args(page.extra_args);
+    command
+        .args(["bench", page.name])
+        .args(arguments.split(' '))
+        .args(server_args)
+        .arg("--json")
+        .args(page.extra_args);
     let output = read_with_timeout(command.current_dir(root()));
     let output = output.with_context(|| format!("`{}` failed", format_command(&command)))?;
-    let object: Value =
-        serde_json::from_str(&output).map_err(|error| anyhow!("the benchmark output is not valid JSON ({error}): {output}"))?;
+    let object: Value = serde_json::from_str(&output)
+        .map_err(|error| anyhow!("the benchmark output is not valid JSON ({error}): {output}"))?;
     if let failed @ 1.. = count_failures(&object) {
-        eprintln!("xtask: warning: the results of `{}` exclude {failed} failed requests or events", format_command(&command));
+        eprintln!(
+            "xtask: warning: the results of `{}` exclude {failed} failed requests or events",
+            format_command(&command)
+        );
     }
     metrics
         .iter()
@@ -247,20 +299,29 @@ fn measure(program: &Path, page: &Page, arguments: &str, metrics: &[Metric], ser
         .collect()
 }
 
-/// Returns the output of a benchmark, which is small enough to wait in its pipe. Its servers exit when it is killed.
+/// Returns the output of a benchmark, which is small enough to wait in its pipe. Its servers exit
+/// when it is killed.
 fn read_with_timeout(command: &mut Command) -> std::io::Result<String> {
-    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let mut child =
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let started = Instant::now();
     while child.try_wait()?.is_none() {
         if started.elapsed() > RUN_TIMEOUT {
             child.kill().and_then(|()| child.wait())?;
-            return Err(std::io::Error::other(format!("timed out after {} s", RUN_TIMEOUT.as_secs())));
+            return Err(std::io::Error::other(format!(
+                "timed out after {} s",
+                RUN_TIMEOUT.as_secs()
+            )));
         }
         std::thread::sleep(Duration::from_millis(100));
     }
     let output = child.wait_with_output()?;
     if !output.status.success() {
-        return Err(std::io::Error::other(format!("{}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim())));
+        return Err(std::io::Error::other(format!(
+            "{}: {}",
+            output.status,
+            String::from_utf8_lossy(&output.stderr).trim()
+        )));
     }
     String::from_utf8(output.stdout).map_err(std::io::Error::other)
 }
@@ -302,7 +363,10 @@ mod tests {
     #[test]
     fn memory_metric_is_the_max_over_servers() {
         let object = json!({"latency_ms": {"p50": 1.5}, "server_memory": [{"bytes": 2_000_000}, {"bytes": 5_000_000}]});
-        assert_eq!((metric_value(&object, "/latency_ms/p50"), metric_value(&object, "/server_memory")), (Some(1.5), Some(5.0)));
+        assert_eq!(
+            (metric_value(&object, "/latency_ms/p50"), metric_value(&object, "/server_memory")),
+            (Some(1.5), Some(5.0))
+        );
         assert_eq!(metric_value(&object, "/nothing"), None);
     }
 }

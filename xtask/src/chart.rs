@@ -11,7 +11,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 /// kazoo's optional dependency for SASL authentication.
-const PURE_SASL: Library = Library { name: "pure-sasl", marker: "puresasl/client.py", packages: &["pure-sasl==0.6.2"] };
+const PURE_SASL: Library =
+    Library { name: "pure-sasl", marker: "puresasl/client.py", packages: &["pure-sasl==0.6.2"] };
 
 /// The programs that must be installed on the host, each with its Debian package.
 const HOST_PROGRAMS: [(&str, &str); 4] =
@@ -43,7 +44,10 @@ pub(crate) fn prove(arguments: &[&str], binary: impl FnOnce() -> Result<PathBuf>
         bail!("the chart's scenarios create network namespaces, which requires root");
     }
     if let Some((program, package)) = HOST_PROGRAMS.iter().find(|(program, _)| !exists(program)) {
-        bail!("the chart's scenarios need {program}, which is not on PATH; install the package {package}");
+        bail!(
+            "the chart's scenarios need {program}, which is not on PATH; install the package \
+             {package}"
+        );
     }
     FETCHERS.iter().try_for_each(|fetch| fetch())?;
 
@@ -52,7 +56,9 @@ pub(crate) fn prove(arguments: &[&str], binary: impl FnOnce() -> Result<PathBuf>
     let mut command = scenarios(arguments);
     command.arg("--image").arg(archive).arg("--image-binary").arg(binary);
     if selected.split_whitespace().any(|name| name == UPGRADE_RELEASED) {
-        command.args(["--released-commit", LATEST_RELEASE, "--released-binary"]).arg(build_commit(LATEST_RELEASE)?);
+        command
+            .args(["--released-commit", LATEST_RELEASE, "--released-binary"])
+            .arg(build_commit(LATEST_RELEASE)?);
     }
     run(&mut command)
 }

@@ -1,7 +1,8 @@
 //! A rustc wrapper for test builds.
 //!
-//! It never optimizes test binaries, regardless of the profile: that takes four times as long, and the crates they use are
-//! already optimized. With Clippy, one pass both lints and builds the workspace's crates.
+//! It never optimizes test binaries, regardless of the profile: that takes four times as long, and
+//! the crates they use are already optimized. With Clippy, one pass both lints and builds the
+//! workspace's crates.
 
 use anyhow::{Context, Result};
 use std::env;
@@ -9,7 +10,8 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// Cargo keeps the output of this wrapper apart, so a build without lints never passes for one with them.
+/// Cargo keeps the output of this wrapper apart, so a build without lints never passes for one with
+/// them.
 const CLIPPY_WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
 
 /// The output of this wrapper is shared with `cargo run` and `cargo test`.
@@ -17,15 +19,23 @@ const RUSTC_WRAPPER: &str = "RUSTC_WRAPPER";
 
 pub(crate) type Environment = Vec<(&'static str, String)>;
 
-/// Returns the environment that makes cargo compile with Clippy and deny warnings. `cargo clippy` sets the same variables, but
-/// only checks.
+/// Returns the environment that makes cargo compile with Clippy and deny warnings. `cargo clippy`
+/// sets the same variables, but only checks.
 pub(crate) fn clippy_env() -> Result<Environment> {
-    Ok(vec![(CLIPPY_WRAPPER, executable()?), ("CLIPPY_ARGS", "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__".to_owned())])
+    Ok(vec![
+        (CLIPPY_WRAPPER, executable()?),
+        ("CLIPPY_ARGS", "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__".to_owned()),
+    ])
 }
 
-/// Returns the environment for a build without lints. A wrapper that the user has set, such as sccache, takes precedence.
+/// Returns the environment for a build without lints. A wrapper that the user has set, such as
+/// sccache, takes precedence.
 pub(crate) fn rustc_env() -> Result<Environment> {
-    Ok(if env::var_os(RUSTC_WRAPPER).is_some() { Vec::new() } else { vec![(RUSTC_WRAPPER, executable()?)] })
+    Ok(if env::var_os(RUSTC_WRAPPER).is_some() {
+        Vec::new()
+    } else {
+        vec![(RUSTC_WRAPPER, executable()?)]
+    })
 }
 
 fn executable() -> Result<String> {
@@ -33,10 +43,11 @@ fn executable() -> Result<String> {
     Ok(path.display().to_string())
 }
 
-/// Execs the compiler if invoked as cargo's wrapper. Returns an error message if the exec fails, or `None` if not invoked as the
-/// wrapper.
+/// Execs the compiler if invoked as cargo's wrapper. Returns an error message if the exec fails, or
+/// `None` if not invoked as the wrapper.
 pub(crate) fn exec_if_wrapper(arguments: &[OsString]) -> Option<String> {
-    let is_wrapper = |name| env::var(name).is_ok_and(|wrapper| executable().is_ok_and(|path| path == wrapper));
+    let is_wrapper =
+        |name| env::var(name).is_ok_and(|wrapper| executable().is_ok_and(|path| path == wrapper));
     let mut compiler = match arguments {
         _ if is_wrapper(CLIPPY_WRAPPER) => command(&"clippy-driver".into(), arguments),
         [rustc, arguments @ ..] if is_wrapper(RUSTC_WRAPPER) => command(rustc, arguments),
@@ -62,10 +73,20 @@ mod tests {
     #[test]
     fn only_test_binaries_are_unoptimized() {
         let args_for = |arguments: &[&str]| {
-            let command = command(&"clippy-driver".into(), &arguments.iter().map(OsString::from).collect::<Vec<_>>());
-            command.get_args().map(|argument| argument.to_string_lossy().into_owned()).collect::<Vec<_>>().join(" ")
+            let command = command(
+                &"clippy-driver".into(),
+                &arguments.iter().map(OsString::from).collect::<Vec<_>>(),
+            );
+            command
+                .get_args()
+                .map(|argument| argument.to_string_lossy().into_owned())
+                .collect::<Vec<_>>()
+                .join(" ")
         };
         assert_eq!(args_for(&["rustc", "-C", "opt-level=1"]), "rustc -C opt-level=1");
-        assert_eq!(args_for(&["rustc", "-C", "opt-level=1", "--test"]), "rustc -C opt-level=1 --test -C opt-level=0");
+        assert_eq!(
+            args_for(&["rustc", "-C", "opt-level=1", "--test"]),
+            "rustc -C opt-level=1 --test -C opt-level=0"
+        );
     }
 }

@@ -11,8 +11,8 @@ const CONDA_PACKAGE: &str = "cargo-deny>=0.19";
 /// Timeout for downloading the advisory database, as an argument of `timeout`.
 const FETCH_TIMEOUT: &str = "60s";
 
-/// Checks licenses, sources and duplicates. Advisories are optional: they need network access, and their result can change
-/// without a commit.
+/// Checks licenses, sources and duplicates. Advisories are optional: they need network access, and
+/// their result can change without a commit.
 pub(crate) fn check(with_advisories: bool) -> Result<()> {
     let program = match find_or_install() {
         Err(error) if !is_ci() => {
@@ -21,17 +21,28 @@ pub(crate) fn check(with_advisories: bool) -> Result<()> {
         }
         result => result?,
     };
-    // cargo downloads the crates through whichever mirror it is configured with, and cargo-deny stays offline.
+    // cargo downloads the crates through whichever mirror it is configured with, and cargo-deny
+    // stays offline.
     run(cargo("fetch").args(["--locked", "--quiet"]))?;
-    let check = |checks: &[&str]| run(Command::new(&program).current_dir(root()).args(["--frozen", "check"]).args(checks));
+    let check = |checks: &[&str]| {
+        run(Command::new(&program).current_dir(root()).args(["--frozen", "check"]).args(checks))
+    };
     check(&["licenses", "sources", "bans"])?;
     if !with_advisories {
         return Ok(());
     }
-    match run_quiet(Command::new("timeout").arg(FETCH_TIMEOUT).arg(&program).args(["fetch", "db"]).current_dir(root())) {
+    match run_quiet(
+        Command::new("timeout")
+            .arg(FETCH_TIMEOUT)
+            .arg(&program)
+            .args(["fetch", "db"])
+            .current_dir(root()),
+    ) {
         Ok(()) => check(&["advisories"]),
         Err(error) => {
-            eprintln!("xtask: skipped advisories, because their database is unreachable: {error:#}");
+            eprintln!(
+                "xtask: skipped advisories, because their database is unreachable: {error:#}"
+            );
             Ok(())
         }
     }
@@ -47,12 +58,22 @@ fn find_or_install() -> Result<PathBuf> {
         return Ok(program);
     }
     if !exists("micromamba") {
-        bail!("{PROGRAM} is missing: run `cargo install --locked {PROGRAM}`, or install micromamba");
+        bail!(
+            "{PROGRAM} is missing: run `cargo install --locked {PROGRAM}`, or install micromamba"
+        );
     }
     let install = || {
         // micromamba rejects the directory of an interrupted installation.
         let _ = std::fs::remove_dir_all(&prefix);
-        let options = ["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge", "--prefix"];
+        let options = [
+            "create",
+            "--yes",
+            "--quiet",
+            "--override-channels",
+            "--channel",
+            "conda-forge",
+            "--prefix",
+        ];
         run(Command::new("micromamba").args(options).arg(&prefix).arg(CONDA_PACKAGE))
     };
     install().or_else(|_| install()).map(|()| program)

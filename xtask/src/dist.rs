@@ -10,8 +10,9 @@
 //!   SHA256SUMS
 //! ```
 //!
-//! Builds should be reproducible given the same commit, profile, Rust version, tools and Debian packages. Profile counts vary
-//! between runs, so the profile is published too: `--profdata FILE` rebuilds a release from its commit and its profile.
+//! Builds should be reproducible given the same commit, profile, Rust version, tools and Debian
+//! packages. Profile counts vary between runs, so the profile is published too: `--profdata FILE`
+//! rebuilds a release from its commit and its profile.
 
 mod archive;
 mod binaries;
@@ -35,16 +36,20 @@ use std::process::Command;
 /// Selects the binary that the process tests and the stages of `prove` run.
 pub(crate) const BINARY_ENV: &str = "QUORATE_TEST_BINARY";
 
-const USAGE: &str = "usage: cargo xtask dist [--native] [--profdata FILE], or dist --check, or dist --quick [--binary FILE]";
+const USAGE: &str = "usage: cargo xtask dist [--native] [--profdata FILE], or dist --check, or dist --quick \
+     [--binary FILE]";
 
-/// Builds a release. `--check` tests its files for the host's architecture; `--quick` tests only a package.
+/// Builds a release. `--check` tests its files for the host's architecture; `--quick` tests only a
+/// package.
 pub(crate) fn dist(arguments: &[String]) -> Result<()> {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments[..] {
         [] => build_release(true, None),
         ["--native"] => build_release(false, None),
         ["--profdata", file] => build_release(true, Some(Path::new(file))),
-        ["--native", "--profdata", file] | ["--profdata", file, "--native"] => build_release(false, Some(Path::new(file))),
+        ["--native", "--profdata", file] | ["--profdata", file, "--native"] => {
+            build_release(false, Some(Path::new(file)))
+        }
         ["--check"] => check_release(&Release::from_head()?),
         ["--quick"] => build_and_check_package(None),
         ["--quick", "--binary", file] => build_and_check_package(Some(file)),
@@ -52,8 +57,8 @@ pub(crate) fn dist(arguments: &[String]) -> Result<()> {
     }
 }
 
-/// Packages the existing test binary and tests replacing etcd and ZooKeeper with it. The caller must have fetched the
-/// peers and built the tests.
+/// Packages the existing test binary and tests replacing etcd and ZooKeeper with it. The caller
+/// must have fetched the peers and built the tests.
 pub(crate) fn check_package() -> Result<()> {
     install_test::check_test_package(&Release::from_head()?, &built("quorate")?)
 }
@@ -61,15 +66,22 @@ pub(crate) fn check_package() -> Result<()> {
 /// Returns the binary that [`BINARY_ENV`] selects, or else the release binary of HEAD.
 pub(crate) fn binary() -> Result<PathBuf> {
     match std::env::var_os(BINARY_ENV) {
-        Some(path) => fs::canonicalize(&path).with_context(|| format!("invalid {BINARY_ENV} {path:?}")),
+        Some(path) => {
+            fs::canonicalize(&path).with_context(|| format!("invalid {BINARY_ENV} {path:?}"))
+        }
         None => binary_for(Architecture::host()?),
     }
 }
 
 /// Returns the release binary of HEAD, and builds it if necessary.
 pub(crate) fn binary_for(architecture: Architecture) -> Result<PathBuf> {
-    if !crate::shell::read(Command::new("git").args(["status", "--porcelain"]).current_dir(root()))?.is_empty() {
-        eprintln!("xtask: the release build of HEAD lacks the uncommitted changes; commit them, or pass --binary FILE");
+    if !crate::shell::read(Command::new("git").args(["status", "--porcelain"]).current_dir(root()))?
+        .is_empty()
+    {
+        eprintln!(
+            "xtask: the release build of HEAD lacks the uncommitted changes; commit them, or pass \
+             --binary FILE"
+        );
     }
     binaries::binary(&export_head()?.for_architecture(architecture), None)
 }
@@ -79,7 +91,9 @@ pub(crate) fn verify_checksums() -> Result<()> {
     if !dist_dir().join("SHA256SUMS").is_file() {
         bail!("{} holds no release: run `cargo xtask dist` first", dist_dir().display());
     }
-    run(Command::new("sha256sum").args(["--check", "--strict", "--quiet", "SHA256SUMS"]).current_dir(dist_dir()))
+    run(Command::new("sha256sum")
+        .args(["--check", "--strict", "--quiet", "SHA256SUMS"])
+        .current_dir(dist_dir()))
 }
 
 /// Tests a package of `file`, or else of the test binary.
@@ -88,7 +102,9 @@ fn build_and_check_package(file: Option<&str>) -> Result<()> {
         bail!("the package installation test requires root");
     }
     let binary = match file {
-        Some(file) => fs::canonicalize(file).with_context(|| format!("cannot use --binary {file}"))?,
+        Some(file) => {
+            fs::canonicalize(file).with_context(|| format!("cannot use --binary {file}"))?
+        }
         None => crate::test::build().and_then(|()| built("quorate"))?,
     };
 
@@ -122,8 +138,12 @@ fn build_release(includes_other: bool, profile: Option<&Path>) -> Result<()> {
     tools::zig()?;
     // Link-time optimization uses one core for many minutes.
     let (native_binary, other_binary) = std::thread::scope(|scope| {
-        let cross = scope.spawn(|| other.as_ref().map(|release| binaries::binary(release, None)).transpose());
-        (binaries::binary(&native, profile), cross.join().unwrap_or_else(|_| Err(anyhow!("thread panicked"))))
+        let cross = scope
+            .spawn(|| other.as_ref().map(|release| binaries::binary(release, None)).transpose());
+        (
+            binaries::binary(&native, profile),
+            cross.join().unwrap_or_else(|_| Err(anyhow!("thread panicked"))),
+        )
     });
     let native_binary = native_binary?;
     let other_binary = other_binary?;
@@ -151,14 +171,22 @@ fn pack(release: &Release, binary: &Path) -> Result<()> {
     copy(&image::build(release, binary)?, &dist_dir())
 }
 
-/// Exports HEAD to a clean directory. The files get fresh mtimes, or cargo would reuse artifacts built from another commit.
+/// Exports HEAD to a clean directory. The files get fresh mtimes, or cargo would reuse artifacts
+/// built from another commit.
 fn export_head() -> Result<Release> {
     let release = Release { tree: empty_dir("source")?, ..Release::from_head()? };
     let unpack = "git archive \"$1\" | tar --extract --touch --directory \"$2\"";
-    run(Command::new("sh").args(["-c", unpack, "sh", &release.commit]).arg(&release.tree).current_dir(root()))?;
-    let manifest = fs::read_to_string(release.tree.join("Cargo.toml")).context("cannot read Cargo.toml")?;
+    run(Command::new("sh")
+        .args(["-c", unpack, "sh", &release.commit])
+        .arg(&release.tree)
+        .current_dir(root()))?;
+    let manifest =
+        fs::read_to_string(release.tree.join("Cargo.toml")).context("cannot read Cargo.toml")?;
     if !manifest.contains(&format!("\nversion = \"{}\"\n", release.version)) {
-        bail!("version {} is not committed, and a release is built from HEAD; commit it", release.version);
+        bail!(
+            "version {} is not committed, and a release is built from HEAD; commit it",
+            release.version
+        );
     }
     Ok(release)
 }

@@ -7,12 +7,17 @@ use std::time::Duration;
 
 const PROTOCOLS: [&str; 2] = ["raft", "zab"];
 
-/// The number of clusters in CI's guided search of each protocol. A count makes the result the same on every machine.
+/// The number of clusters in CI's guided search of each protocol. A count makes the result the same
+/// on every machine.
 const CI_CLUSTERS: &str = "300";
 
 /// Runs `cargo xtask explore`: the explorer with these arguments, or without any, CI's searches.
 pub(crate) fn command(arguments: &[String]) -> Result<()> {
-    if arguments.is_empty() { fixed_search() } else { explore(&arguments.iter().map(String::as_str).collect::<Vec<_>>()) }
+    if arguments.is_empty() {
+        fixed_search()
+    } else {
+        explore(&arguments.iter().map(String::as_str).collect::<Vec<_>>())
+    }
 }
 
 /// Tries every single deviation, and a fixed set of random clusters.
@@ -43,7 +48,9 @@ pub(crate) fn find_mutants(cargo_options: &[&str]) -> Result<()> {
 fn for_each_protocol(search: impl Fn(&str) -> Result<()> + Sync) -> Result<()> {
     thread::scope(|scope| {
         let searches = PROTOCOLS.map(|protocol| scope.spawn(|| search(protocol)));
-        searches.into_iter().try_for_each(|search| search.join().unwrap_or_else(|_| Err(anyhow!("thread panicked"))))
+        searches.into_iter().try_for_each(|search| {
+            search.join().unwrap_or_else(|_| Err(anyhow!("thread panicked")))
+        })
     })
 }
 
@@ -52,5 +59,9 @@ fn explore(arguments: &[&str]) -> Result<()> {
 }
 
 fn explore_with(cargo_options: &[&str], arguments: &[&str]) -> Result<()> {
-    run(cargo("run").args(["--profile", "explore", "--package", "explore"]).args(cargo_options).arg("--").args(arguments))
+    run(cargo("run")
+        .args(["--profile", "explore", "--package", "explore"])
+        .args(cargo_options)
+        .arg("--")
+        .args(arguments))
 }

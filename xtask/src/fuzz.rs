@@ -1,7 +1,8 @@
 //! Runs libFuzzer on each target in `fuzz/`.
 //!
-//! cargo-fuzz is built into `target/tools` and builds into `target/fuzz`, so nothing is installed globally. With a nightly
-//! compiler it also detects memory errors, which adds little because the parsers are safe Rust.
+//! cargo-fuzz is built into `target/tools` and builds into `target/fuzz`, so nothing is installed
+//! globally. With a nightly compiler it also detects memory errors, which adds little because the
+//! parsers are safe Rust.
 //!
 //! ```text
 //!   target/fuzz/examples/NAME/    the target's examples, rewritten by every run
@@ -32,7 +33,9 @@ const EXPORT_ENV: &str = "QUORATE_FUZZ_EXPORT";
 /// Runs `cargo xtask fuzz`.
 pub(crate) fn command() -> Result<()> {
     let Ok(text) = std::env::var("QUORATE_FUZZ_SECONDS") else { return fuzz(DEFAULT_DURATION) };
-    let seconds = text.parse().map_err(|_| anyhow!("invalid QUORATE_FUZZ_SECONDS {text:?}: expected an integer"))?;
+    let seconds = text
+        .parse()
+        .map_err(|_| anyhow!("invalid QUORATE_FUZZ_SECONDS {text:?}: expected an integer"))?;
     fuzz_for(Duration::from_secs(seconds))
 }
 
@@ -61,8 +64,10 @@ impl Fuzzer {
         let _ = fs::remove_dir_all(&examples);
         run_quiet(Command::new(&program).env(EXPORT_ENV, &examples))?;
 
-        let mut targets: Vec<String> =
-            list(&examples)?.iter().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+        let mut targets: Vec<String> = list(&examples)?
+            .iter()
+            .map(|entry| entry.file_name().to_string_lossy().into_owned())
+            .collect();
         targets.sort();
         Ok(Fuzzer { program, targets })
     }
@@ -72,14 +77,18 @@ impl Fuzzer {
         // libFuzzer takes whole seconds, and 0 means no limit.
         let seconds = per_target.as_secs().max(1);
         let jobs = thread::available_parallelism().map_or(1, NonZero::get).min(self.targets.len());
-        eprintln!("xtask: fuzzing {} targets for {seconds} s each, {jobs} at a time", self.targets.len());
+        eprintln!(
+            "xtask: fuzzing {} targets for {seconds} s each, {jobs} at a time",
+            self.targets.len()
+        );
 
         let next = AtomicUsize::new(0);
         let (failure_tx, failures) = mpsc::channel();
         thread::scope(|scope| {
             for _ in 0..jobs {
                 scope.spawn(|| {
-                    while let Some(target) = self.targets.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    while let Some(target) = self.targets.get(next.fetch_add(1, Ordering::Relaxed))
+                    {
                         if let Err(error) = self.run_target(target, seconds) {
                             let failure = format!("fuzz target {target}: {error:#}");
                             eprintln!("xtask: {failure}");
@@ -102,11 +111,14 @@ impl Fuzzer {
             fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         }
         let log_path = output.join("log");
-        let log_file = fs::File::create(&log_path).with_context(|| format!("cannot create {}", log_path.display()))?;
+        let log_file = fs::File::create(&log_path)
+            .with_context(|| format!("cannot create {}", log_path.display()))?;
 
         let mut command = Command::new(&self.program);
         command.env(TARGET_ENV, target).args(["-timeout=20", "-rss_limit_mb=3000"]);
-        command.arg(format!("-max_total_time={seconds}")).arg(format!("-max_len={}", input_bytes_max(&examples)?));
+        command
+            .arg(format!("-max_total_time={seconds}"))
+            .arg(format!("-max_len={}", input_bytes_max(&examples)?));
         command.arg(format!("-artifact_prefix={}/", output.display()));
         // libFuzzer reads both directories, and adds new inputs to the first.
         command.arg(&corpus).arg(&examples);
@@ -116,7 +128,8 @@ impl Fuzzer {
             .status()
             .with_context(|| format!("cannot run {}", self.program.display()))?;
 
-        let log = fs::read(&log_path).with_context(|| format!("cannot read {}", log_path.display()))?;
+        let log =
+            fs::read(&log_path).with_context(|| format!("cannot read {}", log_path.display()))?;
         let log = String::from_utf8_lossy(&log);
         if status.success() {
             eprintln!("xtask: fuzz target {target}: {}", log.lines().last().unwrap_or_default());
@@ -124,7 +137,10 @@ impl Fuzzer {
         }
         let failure = format!("failed ({status}); see {}", log_path.display());
         match failing_input(&log) {
-            Some(input) => bail!("{failure}; replay the input with `{TARGET_ENV}={target} {} {input}`", self.program.display()),
+            Some(input) => bail!(
+                "{failure}; replay the input with `{TARGET_ENV}={target} {} {input}`",
+                self.program.display()
+            ),
             None => bail!(failure),
         }
     }
@@ -134,14 +150,21 @@ impl Fuzzer {
 fn input_bytes_max(examples: &Path) -> Result<u64> {
     let mut bytes_max = DEFAULT_INPUT_BYTES_MAX;
     for example in list(examples)? {
-        bytes_max = bytes_max.max(2 * example.metadata().with_context(|| format!("cannot read {}", examples.display()))?.len());
+        bytes_max = bytes_max.max(
+            2 * example
+                .metadata()
+                .with_context(|| format!("cannot read {}", examples.display()))?
+                .len(),
+        );
     }
     Ok(bytes_max)
 }
 
-/// Returns the path of the input that ended the run. libFuzzer also saves slow inputs, but continues after them.
+/// Returns the path of the input that ended the run. libFuzzer also saves slow inputs, but
+/// continues after them.
 fn failing_input(log: &str) -> Option<&str> {
-    let mut saved = log.lines().filter_map(|line| Some(line.split_once("Test unit written to ")?.1));
+    let mut saved =
+        log.lines().filter_map(|line| Some(line.split_once("Test unit written to ")?.1));
     saved.find(|path| !path.contains("/slow-unit-"))
 }
 
@@ -160,7 +183,16 @@ fn build() -> Result<PathBuf> {
     let mut build = Command::new("cargo");
     // The inherited `CARGO` selects the parent's toolchain, which may not be the one needed here.
     build.env_remove("CARGO").env("PATH", path).current_dir(root());
-    build.args(["fuzz", "build", "--fuzz-dir", "fuzz", "--features", "libfuzzer", "--target", host.trim()]);
+    build.args([
+        "fuzz",
+        "build",
+        "--fuzz-dir",
+        "fuzz",
+        "--features",
+        "libfuzzer",
+        "--target",
+        host.trim(),
+    ]);
     if run_quiet(Command::new("cargo").args(["+nightly", "--version"])).is_ok() {
         build.env("RUSTUP_TOOLCHAIN", "nightly");
     } else {
@@ -175,7 +207,9 @@ fn install() -> Result<PathBuf> {
     let tools = root().join("target/tools");
     if !tools.join("bin/cargo-fuzz").is_file() {
         let mut install = Command::new("cargo");
-        install.args(["install", "--quiet", "--locked", "cargo-fuzz", "--version", "^0.13", "--root"]).arg(&tools);
+        install
+            .args(["install", "--quiet", "--locked", "cargo-fuzz", "--version", "^0.13", "--root"])
+            .arg(&tools);
         run(install.arg("--target-dir").arg(root().join("target/tools/build")))?;
     }
     Ok(tools)
@@ -186,7 +220,9 @@ fn work_dir() -> PathBuf {
 }
 
 fn list(dir: &Path) -> Result<Vec<fs::DirEntry>> {
-    fs::read_dir(dir).and_then(|entries| entries.collect()).with_context(|| format!("cannot list {}", dir.display()))
+    fs::read_dir(dir)
+        .and_then(|entries| entries.collect())
+        .with_context(|| format!("cannot list {}", dir.display()))
 }
 
 #[cfg(test)]

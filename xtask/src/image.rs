@@ -1,4 +1,5 @@
-//! `cargo xtask image` builds one container image that replaces both the etcd and ZooKeeper images, in `target/image`:
+//! `cargo xtask image` builds one container image that replaces both the etcd and ZooKeeper images,
+//! in `target/image`:
 //!
 //! ```text
 //!   quorate-VERSION-ARCH.tar    an OCI archive, also accepted by `docker load`
@@ -7,8 +8,8 @@
 //!     configuration             the environment, ports and entrypoint of the official images    oci
 //! ```
 //!
-//! No container engine is needed, since an image is just JSON and tar files. The output is reproducible given the same binary and
-//! Debian packages.
+//! No container engine is needed, since an image is just JSON and tar files. The output is
+//! reproducible given the same binary and Debian packages.
 
 mod compose;
 mod oci;
@@ -23,7 +24,8 @@ use anyhow::{Context, Result, anyhow, bail};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Builds the image from the release binary or a given one. `--check` runs the image, and builds it if it is missing.
+/// Builds the image from the release binary or a given one. `--check` runs the image, and builds it
+/// if it is missing.
 pub(crate) fn image(arguments: &[String]) -> Result<()> {
     let release = Release::from_head()?;
     match arguments {
@@ -42,13 +44,16 @@ pub(crate) fn image(arguments: &[String]) -> Result<()> {
     }
 }
 
-/// Runs the image in several configurations, including the compose files in `docs/deploy` and any given ones. Requires root.
+/// Runs the image in several configurations, including the compose files in `docs/deploy` and any
+/// given ones. Requires root.
 pub(crate) fn check(archive: &Path, extra_files: &[String]) -> Result<()> {
     // docker-compose parses the files.
     peers::python::fetch()?;
 
-    let bundled = ["etcd", "zookeeper"].map(|name| tree().join(format!("docs/deploy/{name}-compose.yaml")));
-    let files: Vec<PathBuf> = bundled.into_iter().chain(extra_files.iter().map(PathBuf::from)).collect();
+    let bundled =
+        ["etcd", "zookeeper"].map(|name| tree().join(format!("docs/deploy/{name}-compose.yaml")));
+    let files: Vec<PathBuf> =
+        bundled.into_iter().chain(extra_files.iter().map(PathBuf::from)).collect();
     smoke_test::check(archive, &files)
 }
 
@@ -56,7 +61,10 @@ pub(crate) fn check(archive: &Path, extra_files: &[String]) -> Result<()> {
 pub(crate) fn build(release: &Release, binary: &Path) -> Result<PathBuf> {
     let packages = root::stage_debian(release.architecture, &empty_dir("debian")?)?;
     root::stage_quorate(binary, &empty_dir("quorate")?)?;
-    let layers = [root::layer(release, "debian", &[])?, root::layer(release, "quorate", &root::ZOOKEEPER_DIRS)?];
+    let layers = [
+        root::layer(release, "debian", &[])?,
+        root::layer(release, "quorate", &root::ZOOKEEPER_DIRS)?,
+    ];
     let archive = archive(release);
     oci::write(release, &layers, &packages, &archive)?;
     let megabytes = fs::metadata(&archive)?.len().div_ceil(1_000_000);
@@ -66,11 +74,13 @@ pub(crate) fn build(release: &Release, binary: &Path) -> Result<PathBuf> {
 
 /// Combines the images of all architectures in `dir`.
 pub(crate) fn combine(release: &Release, dir: &Path) -> Result<()> {
-    let images = Architecture::ALL.map(|architecture| dir.join(release.for_architecture(architecture).image()));
+    let images = Architecture::ALL
+        .map(|architecture| dir.join(release.for_architecture(architecture).image()));
     oci::combine(release, &images, &dir.join(release.multi_architecture_image()))
 }
 
-/// Extracts the binary from the release archive. Without an archive, builds the release binary of HEAD.
+/// Extracts the binary from the release archive. Without an archive, builds the release binary of
+/// HEAD.
 fn released_binary(release: &Release) -> Result<PathBuf> {
     let archive = dist_dir().join(release.archive());
     if !archive.is_file() {

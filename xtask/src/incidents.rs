@@ -10,19 +10,29 @@ use std::{fs, io};
 /// Runs all incidents. A seed varies the affected members and the durations, and adds load.
 pub(crate) fn incidents(seed: Option<&str>, binary: Option<&Path>) -> Result<TestResults> {
     crate::peers::fetch()?;
-    let target = metadata()?["target_directory"].as_str().map(PathBuf::from).context("cargo metadata has no target_directory")?;
+    let target = metadata()?["target_directory"]
+        .as_str()
+        .map(PathBuf::from)
+        .context("cargo metadata has no target_directory")?;
     let report = target.join("incidents.tsv");
     let context = || report.display().to_string();
     match fs::remove_file(&report) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error).with_context(context),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            return Err(error).with_context(context);
+        }
         _ => {}
     }
-    let path = report.to_str().with_context(|| format!("path {} is not valid UTF-8", report.display()))?;
+    let path =
+        report.to_str().with_context(|| format!("path {} is not valid UTF-8", report.display()))?;
     let mut variables = vec![("QUORATE_INCIDENTS_REPORT", path)];
     variables.extend(seed.map(|seed| ("QUORATE_INCIDENTS_SEED", seed)));
     let binary = binary.map(Path::to_string_lossy);
     variables.extend(binary.as_deref().map(|binary| (crate::dist::BINARY_ENV, binary)));
-    let results = cargo_test(&["--workspace", "--test", "processes"], &["--include-ignored", "incidents::"], &variables)?;
+    let results = cargo_test(
+        &["--workspace", "--test", "processes"],
+        &["--include-ignored", "incidents::"],
+        &variables,
+    )?;
     let rows = fs::read_to_string(&report).with_context(context)?;
     println!(
         "\nDiagnoses by `quorate why`{}:\n\n{}",
@@ -36,7 +46,13 @@ pub(crate) fn incidents(seed: Option<&str>, binary: Option<&Path>) -> Result<Tes
 fn table(rows: &str) -> String {
     let mut rows: Vec<Vec<&str>> = rows.lines().map(|row| row.split('\t').collect()).collect();
     rows.sort_unstable();
-    let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max().unwrap_or(0);
+    let width = |column: usize| {
+        rows.iter()
+            .filter_map(|row| row.get(column))
+            .map(|cell| cell.chars().count())
+            .max()
+            .unwrap_or(0)
+    };
     let widths = [width(0), width(1), width(2)];
     let mut table = String::new();
     for row in &rows {
@@ -57,9 +73,10 @@ mod tests {
 
     #[test]
     fn table_counts_correct_diagnoses() {
-        let rows = "etcd: two\t[Paused]\tWRONG\tWhy: it was killed.\netcd: one\t[Killed]\tright\tWhy: it was killed.\n";
-        let expected = "etcd: one  [Killed]  right  Why: it was killed.\netcd: two  [Paused]  WRONG  Why: it was killed.\n\n1 of 2 \
-             correct\n";
+        let rows = "etcd: two\t[Paused]\tWRONG\tWhy: it was killed.\netcd: one\t[Killed]\tright\tWhy: it \
+             was killed.\n";
+        let expected = "etcd: one  [Killed]  right  Why: it was killed.\netcd: two  [Paused]  WRONG  Why: it \
+             was killed.\n\n1 of 2 correct\n";
         assert_eq!(table(rows), expected);
     }
 }

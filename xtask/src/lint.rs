@@ -9,7 +9,9 @@ const WORKSPACE_MANIFESTS: [&str; 2] = ["Cargo.toml", "tests/standalone/Cargo.to
 
 pub(crate) fn format() -> Result<()> {
     install("rustfmt", "fmt")?;
-    WORKSPACE_MANIFESTS.iter().try_for_each(|manifest| run(cargo("fmt").args(["--all", "--check", "--manifest-path", manifest])))
+    WORKSPACE_MANIFESTS.iter().try_for_each(|manifest| {
+        run(cargo("fmt").args(["--all", "--check", "--manifest-path", manifest]))
+    })
 }
 
 /// Returns the environment that runs Clippy as part of a build.
@@ -22,8 +24,16 @@ pub(crate) fn clippy_env() -> Result<compiler::Environment> {
 pub(crate) fn fix() -> Result<()> {
     crate::standalone::update_lock_file()?;
     crate::messages::write()?;
-    run(cargo("clippy").args(["--workspace", "--all-targets", "--fix", "--allow-dirty", "--allow-staged"]))?;
-    WORKSPACE_MANIFESTS.iter().try_for_each(|manifest| run(cargo("fmt").args(["--all", "--manifest-path", manifest])))?;
+    run(cargo("clippy").args([
+        "--workspace",
+        "--all-targets",
+        "--fix",
+        "--allow-dirty",
+        "--allow-staged",
+    ]))?;
+    WORKSPACE_MANIFESTS
+        .iter()
+        .try_for_each(|manifest| run(cargo("fmt").args(["--all", "--manifest-path", manifest])))?;
     crate::test::build()?;
     run(Command::new(built("quorate")?).arg("reference").arg(root().join("docs/reference")))
 }

@@ -1,7 +1,7 @@
 //! Project automation: `cargo xtask <command>`.
 //!
-//! Written in Rust, so that a fresh clone needs only cargo. `test` and `prove` never modify tracked files; `fix`, `bench` and
-//! `mutants save` do.
+//! Written in Rust, so that a fresh clone needs only cargo. `test` and `prove` never modify tracked
+//! files; `fix`, `bench` and `mutants save` do.
 
 mod bench;
 mod chart;
@@ -110,7 +110,8 @@ fn main() -> ExitCode {
         eprintln!("xtask: {error}");
         return ExitCode::FAILURE;
     }
-    let arguments: Vec<String> = arguments.iter().map(|argument| argument.to_string_lossy().into_owned()).collect();
+    let arguments: Vec<String> =
+        arguments.iter().map(|argument| argument.to_string_lossy().into_owned()).collect();
     let result = match arguments.first().map(String::as_str) {
         Some("test") => test::test(&arguments[1..]),
         Some("prove") => prove::prove(&arguments[1..]),

@@ -1,5 +1,5 @@
-//! Generates the protobuf messages and services in `crates/etcd/wire/src/pb` from etcd's .proto files. The output is checked in,
-//! so building Quorate does not require building the generator.
+//! Generates the protobuf messages and services in `crates/etcd/wire/src/pb` from etcd's .proto
+//! files. The output is checked in, so building Quorate does not require building the generator.
 
 use crate::shell::{read, root, run};
 use crate::standalone;
@@ -22,10 +22,11 @@ const PATHS: [&str; 7] = [
 /// File that stores the hash of [`PATHS`] as of the last generation.
 const DIGEST: &str = "tests/standalone/messages/digest";
 
-/// Fails if the generated code is out of date. Skips the generator, which is slow to build, if the digest is unchanged.
+/// Fails if the generated code is out of date. Skips the generator, which is slow to build, if the
+/// digest is unchanged.
 pub(crate) fn check() -> Result<()> {
-    let is_unchanged =
-        fs::read_to_string(root().join(DIGEST)).is_ok_and(|tracked| digest().is_ok_and(|current| current == tracked));
+    let is_unchanged = fs::read_to_string(root().join(DIGEST))
+        .is_ok_and(|tracked| digest().is_ok_and(|current| current == tracked));
     if is_unchanged { Ok(()) } else { run_generator("check") }
 }
 
@@ -38,7 +39,8 @@ fn run_generator(mode: &str) -> Result<()> {
     run(Command::new(standalone::build(&["messages"])?.join("messages")).arg(mode))
 }
 
-/// The hash may differ between Rust releases. In that case `check` runs the generator until the next `write`.
+/// The hash may differ between Rust releases. In that case `check` runs the generator until the
+/// next `write`.
 fn digest() -> Result<String> {
     let list = ["ls-files", "--cached", "--others", "--exclude-standard", "--"];
     let files = read(Command::new("git").args(list).args(PATHS).current_dir(root()))?;

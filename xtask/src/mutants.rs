@@ -1,6 +1,8 @@
-//! Mutation tests. A mutant is a deliberate bug, or a past fault, that a test or the explorer must find.
+//! Mutation tests. A mutant is a deliberate bug, or a past fault, that a test or the explorer must
+//! find.
 //!
-//! The mutants and their tests are not part of the source. `mutants/` has one patch per crate, which is applied only to a copy.
+//! The mutants and their tests are not part of the source. `mutants/` has one patch per crate,
+//! which is applied only to a copy.
 
 use crate::explore;
 use crate::shell::{metadata, read, root, run, run_quiet};
@@ -19,7 +21,8 @@ const EDITED_COPY: &str = "target/mutants/edit";
 /// The copy that `prove` tests.
 const TESTED_COPY: &str = "target/mutants/prove";
 
-/// Build output of the tested copy. In the workspace's own target directory, it would replace the unpatched crates.
+/// Build output of the tested copy. In the workspace's own target directory, it would replace the
+/// unpatched crates.
 const BUILD_DIR: &str = "target/mutants/build";
 
 /// The tag of the unpatched files in a copy.
@@ -51,13 +54,14 @@ pub(crate) fn check() -> Result<()> {
     }
     run_quiet(git(&root(), &["apply", "--check"]).args(patches)).map_err(|error| {
         anyhow!(
-            "{error:#}\nThe patches in mutants/ no longer apply. Run `cargo xtask mutants apply`, resolve the rejected hunks in \
-             {EDITED_COPY}, and run `cargo xtask mutants save`."
+            "{error:#}\nThe patches in mutants/ no longer apply. Run `cargo xtask mutants apply`, \
+             resolve the rejected hunks in {EDITED_COPY}, and run `cargo xtask mutants save`."
         )
     })
 }
 
-/// Builds a patched copy once, and runs a sample of its mutation tests that the seed selects, or else all and the explorer.
+/// Builds a patched copy once, and runs a sample of its mutation tests that the seed selects, or
+/// else all and the explorer.
 pub(crate) fn prove(sample_seed: Option<u32>) -> Result<TestResults> {
     check()?;
     let copy = root().join(TESTED_COPY);
@@ -71,7 +75,9 @@ pub(crate) fn prove(sample_seed: Option<u32>) -> Result<TestResults> {
     if sample_seed.is_none() {
         explore::find_mutants(&selection)?;
     }
-    selection.extend(TESTED_PACKAGES.iter().flat_map(|package| ["--package", package, "--test", package]));
+    selection.extend(
+        TESTED_PACKAGES.iter().flat_map(|package| ["--package", package, "--test", package]),
+    );
 
     let filters = sample_seed.map_or_else(|| Ok(vec![TEST_FILTER.to_owned()]), sample)?;
     TestRun::default().run(&selection, &filters.iter().map(String::as_str).collect::<Vec<_>>())
@@ -81,12 +87,14 @@ pub(crate) fn prove(sample_seed: Option<u32>) -> Result<TestResults> {
 fn sample(seed: u32) -> Result<Vec<String>> {
     let mut filters = Vec::new();
     for patch in patches()? {
-        let text = fs::read_to_string(&patch).with_context(|| format!("cannot read {}", patch.display()))?;
+        let text = fs::read_to_string(&patch)
+            .with_context(|| format!("cannot read {}", patch.display()))?;
         let tests = text.split("\n+#[test]\n+fn ").skip(1).filter_map(|test| test.split_once('('));
         filters.extend(tests.map(|(name, _)| format!("{TEST_FILTER}{name}")));
     }
 
-    filters.sort_by_key(|filter| BuildHasherDefault::<DefaultHasher>::new().hash_one((seed, filter)));
+    filters
+        .sort_by_key(|filter| BuildHasherDefault::<DefaultHasher>::new().hash_one((seed, filter)));
     filters.truncate(SAMPLE_SIZE);
     Ok(filters)
 }
@@ -95,7 +103,9 @@ fn sample(seed: u32) -> Result<Vec<String>> {
 fn apply() -> Result<()> {
     let copy = root().join(EDITED_COPY);
     if copy.exists() {
-        bail!("{EDITED_COPY} exists: run `cargo xtask mutants save` to keep its changes, or delete it");
+        bail!(
+            "{EDITED_COPY} exists: run `cargo xtask mutants save` to keep its changes, or delete it"
+        );
     }
     create_copy(&copy)?;
     for patch in patches()? {
@@ -111,15 +121,18 @@ fn apply() -> Result<()> {
     Ok(())
 }
 
-/// Git writes no `.rej` file for a file that was moved or deleted, so `save` would drop its mutants.
+/// Git writes no `.rej` file for a file that was moved or deleted, so `save` would drop its
+/// mutants.
 fn reject_missing_files(copy: &Path, patch: &Path) -> Result<()> {
-    let text = fs::read_to_string(patch).with_context(|| format!("cannot read {}", patch.display()))?;
+    let text =
+        fs::read_to_string(patch).with_context(|| format!("cannot read {}", patch.display()))?;
     for diff in text.split("\ndiff --git ") {
         let path = diff.lines().find_map(|line| line.strip_prefix("+++ b/"));
         if let Some(path) = path.filter(|path| !copy.join(path).exists()) {
             let reject = copy.join(format!("{path}.rej"));
             create_parent(&reject)?;
-            fs::write(&reject, diff).with_context(|| format!("cannot write {}", reject.display()))?;
+            fs::write(&reject, diff)
+                .with_context(|| format!("cannot write {}", reject.display()))?;
         }
     }
     Ok(())
@@ -136,13 +149,16 @@ fn save() -> Result<()> {
         bail!("apply these hunks in {EDITED_COPY} by hand, then delete the files:\n{rejects}");
     }
     run_quiet(&mut git(&copy, &["add", "--all"]))?;
-    let diff = |format: &str, path: &str| read(&mut git(&copy, &["diff-index", "--cached", format, BASE_TAG, "--", path]));
+    let diff = |format: &str, path: &str| {
+        read(&mut git(&copy, &["diff-index", "--cached", format, BASE_TAG, "--", path]))
+    };
     let packages = package_dirs()?;
     let mut updated: BTreeMap<&str, String> = BTreeMap::new();
     // Cargo updates the lock file of a copy by itself.
     for path in diff("--name-only", ".")?.lines().filter(|&path| path != "Cargo.lock") {
         let package = packages.iter().find(|(_, dir)| Path::new(path).starts_with(dir));
-        let (name, _) = package.with_context(|| format!("{EDITED_COPY}/{path} is not part of a crate: revert it"))?;
+        let (name, _) = package
+            .with_context(|| format!("{EDITED_COPY}/{path} is not part of a crate: revert it"))?;
         *updated.entry(name).or_default() += &diff("--patch", path)?;
     }
     for patch in patches()? {
@@ -158,13 +174,16 @@ fn save() -> Result<()> {
     check()
 }
 
-/// Copies the files that Git does not ignore. The copy is a repository, or Git would use the enclosing one and skip every path.
+/// Copies the files that Git does not ignore. The copy is a repository, or Git would use the
+/// enclosing one and skip every path.
 fn create_copy(copy: &Path) -> Result<()> {
-    let files = read(&mut git(&root(), &["ls-files", "-z", "--cached", "--others", "--exclude-standard"]))?;
+    let files =
+        read(&mut git(&root(), &["ls-files", "-z", "--cached", "--others", "--exclude-standard"]))?;
     for file in files.split('\0').filter(|file| root().join(file).is_file()) {
         let target = copy.join(file);
         create_parent(&target)?;
-        fs::copy(root().join(file), &target).with_context(|| format!("cannot write {}", target.display()))?;
+        fs::copy(root().join(file), &target)
+            .with_context(|| format!("cannot write {}", target.display()))?;
     }
     run_quiet(&mut git(copy, &["init"]))?;
     run_quiet(&mut git(copy, &["add", "--all", "--force"]))?;
@@ -186,7 +205,8 @@ fn rejects(copy: &Path) -> Result<String> {
 fn package_dirs() -> Result<Vec<(String, PathBuf)>> {
     let metadata = metadata()?;
     let packages = metadata["packages"].as_array().into_iter().flatten().filter_map(|package| {
-        let dir = Path::new(package["manifest_path"].as_str()?).parent()?.strip_prefix(root()).ok()?;
+        let dir =
+            Path::new(package["manifest_path"].as_str()?).parent()?.strip_prefix(root()).ok()?;
         Some((package["name"].as_str()?.to_owned(), dir.to_owned()))
     });
     Ok(packages.collect())
@@ -194,7 +214,8 @@ fn package_dirs() -> Result<Vec<(String, PathBuf)>> {
 
 fn git(dir: &Path, arguments: &[&str]) -> Command {
     let mut git = Command::new("git");
-    // Under a hook or `git rebase --exec`, these would redirect commands for a copy to the contributor's repository.
+    // Under a hook or `git rebase --exec`, these would redirect commands for a copy to the
+    // contributor's repository.
     git.env_remove("GIT_DIR").env_remove("GIT_WORK_TREE").env_remove("GIT_INDEX_FILE");
     git.args(arguments).current_dir(dir);
     git

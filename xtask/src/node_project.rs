@@ -1,4 +1,5 @@
-//! Builds the service of `docs/raft-node.md` as a reader would: outside the repository, from a Git URL and from the packages.
+//! Builds the service of `docs/raft-node.md` as a reader would: outside the repository, from a Git
+//! URL and from the packages.
 
 use crate::package::{self, PREFIX};
 use crate::shell::{cargo, read, root, run, run_quiet};
@@ -11,28 +12,47 @@ use std::process::Command;
 const MANUAL: &str = "docs/raft-node.md";
 
 /// Name prefixes of the crates that only the servers, the commands or the feature `tls` need.
-const FORBIDDEN_CRATES: [&str; 8] = ["openssl", "tonic", "prost", "grpc", "h2", "zab", "reconciler", "indicatif"];
+const FORBIDDEN_CRATES: [&str; 8] =
+    ["openssl", "tonic", "prost", "grpc", "h2", "zab", "reconciler", "indicatif"];
 
 /// Checks that `raft-node` compiles without the features that the rest of the workspace enables.
 pub(crate) fn check_alone() -> Result<()> {
     check_dependencies()?;
     package::check_dependencies()?;
-    run_quiet(cargo("check").args(["--package", "raft-node", "--target-dir", "target/node-project"]))
+    run_quiet(cargo("check").args([
+        "--package",
+        "raft-node",
+        "--target-dir",
+        "target/node-project",
+    ]))
 }
 
 /// Builds the service with one Git dependency on HEAD. Returns the release binary.
 pub(crate) fn build_from_git() -> Result<PathBuf> {
     let commit = read(Command::new("git").args(["rev-parse", "HEAD"]).current_dir(root()))?;
-    build(|_| Ok(format!("raft-node = {{ git = \"file://{}\", rev = \"{}\" }}\n", root().display(), commit.trim())))
+    build(|_| {
+        Ok(format!(
+            "raft-node = {{ git = \"file://{}\", rev = \"{}\" }}\n",
+            root().display(),
+            commit.trim()
+        ))
+    })
 }
 
-/// Builds the service with the unpacked packages in place of a registry. Returns the release binary.
+/// Builds the service with the unpacked packages in place of a registry. Returns the release
+/// binary.
 pub(crate) fn build_from_packages() -> Result<PathBuf> {
     let packages = package::package()?;
     build(|dir| {
-        let mut dependencies = format!("{PREFIX}raft-node = \"{}\"\n\n[patch.crates-io]\n", env!("CARGO_PKG_VERSION"));
+        let mut dependencies =
+            format!("{PREFIX}raft-node = \"{}\"\n\n[patch.crates-io]\n", env!("CARGO_PKG_VERSION"));
         for package in &packages {
-            run_quiet(Command::new("tar").args(["--extract", "--touch", "--file"]).arg(package).current_dir(dir))?;
+            run_quiet(
+                Command::new("tar")
+                    .args(["--extract", "--touch", "--file"])
+                    .arg(package)
+                    .current_dir(dir),
+            )?;
             let unpacked = package.file_stem().unwrap_or_default().to_string_lossy();
             let name = unpacked.trim_end_matches(concat!("-", env!("CARGO_PKG_VERSION")));
             dependencies += &format!("{name} = {{ path = \"{unpacked}\" }}\n");
@@ -43,7 +63,8 @@ pub(crate) fn build_from_packages() -> Result<PathBuf> {
 
 /// `dependencies` returns the end of the manifest of the project in the given directory.
 fn build(dependencies: impl Fn(&Path) -> Result<String>) -> Result<PathBuf> {
-    let dir = std::env::temp_dir().join(format!("quorate-node-{:x}", RandomState::new().hash_one(())));
+    let dir =
+        std::env::temp_dir().join(format!("quorate-node-{:x}", RandomState::new().hash_one(())));
     let binary = create(&dir, dependencies).and_then(|()| compile(&dir));
     let _ = fs::remove_dir_all(&dir);
     binary
@@ -53,10 +74,14 @@ fn create(dir: &Path, dependencies: impl Fn(&Path) -> Result<String>) -> Result<
     let context = || format!("cannot create a project in {}", dir.display());
     fs::create_dir_all(dir.join("src")).with_context(context)?;
 
-    let manifest = format!("[package]\nname = \"service\"\nedition = \"2024\"\n\n[dependencies]\n{}", dependencies(dir)?);
+    let manifest = format!(
+        "[package]\nname = \"service\"\nedition = \"2024\"\n\n[dependencies]\n{}",
+        dependencies(dir)?
+    );
     fs::write(dir.join("Cargo.toml"), manifest).with_context(context)?;
 
-    let manual = read(Command::new("git").args(["show", &format!("HEAD:{MANUAL}")]).current_dir(root()))?;
+    let manual =
+        read(Command::new("git").args(["show", &format!("HEAD:{MANUAL}")]).current_dir(root()))?;
     fs::write(dir.join("src/main.rs"), service_code(&manual)?).with_context(context)
 }
 
@@ -68,17 +93,30 @@ fn compile(dir: &Path) -> Result<PathBuf> {
 }
 
 fn check_dependencies() -> Result<()> {
-    let tree = read(cargo("tree").args(["--package", "raft-node", "--edges", "no-dev", "--prefix", "none"]))?;
+    let tree = read(cargo("tree").args([
+        "--package",
+        "raft-node",
+        "--edges",
+        "no-dev",
+        "--prefix",
+        "none",
+    ]))?;
     match tree.lines().find(|line| FORBIDDEN_CRATES.iter().any(|name| line.starts_with(name))) {
-        Some(found) => Err(anyhow!("raft-node depends on {found}, which it does not need: put the dependency behind a feature")),
+        Some(found) => Err(anyhow!(
+            "raft-node depends on {found}, which it does not need: put the dependency behind a \
+             feature"
+        )),
         None => Ok(()),
     }
 }
 
 /// Returns the code block that has a state machine and a `main`.
 fn service_code(manual: &str) -> Result<&str> {
-    let blocks = manual.split("\n```").filter_map(|block| block.strip_prefix("rust")?.split_once('\n'));
-    let service = blocks.map(|(_, code)| code).find(|code| code.contains("impl StateMachine") && code.contains("fn main"));
+    let blocks =
+        manual.split("\n```").filter_map(|block| block.strip_prefix("rust")?.split_once('\n'));
+    let service = blocks
+        .map(|(_, code)| code)
+        .find(|code| code.contains("impl StateMachine") && code.contains("fn main"));
     service.with_context(|| format!("{MANUAL} has no Rust block with a complete service"))
 }
 

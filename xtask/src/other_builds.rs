@@ -1,4 +1,5 @@
-//! Runs `tests/scenarios/other_builds.rs`: clusters that mix this build with an earlier release or with another architecture.
+//! Runs `tests/scenarios/other_builds.rs`: clusters that mix this build with an earlier release or
+//! with another architecture.
 
 use crate::dist;
 use crate::peers::{self, qemu};
@@ -12,9 +13,16 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The released commits, and whether each can run beside this one. The others are upgraded with all members stopped.
-const RELEASES: [(&str, bool); 6] =
-    [("25df464", false), ("4d11ca59", false), ("b7e96573", false), ("75898aa7", false), ("634dfebf", false), ("2a95b6d8", true)];
+/// The released commits, and whether each can run beside this one. The others are upgraded with all
+/// members stopped.
+const RELEASES: [(&str, bool); 6] = [
+    ("25df464", false),
+    ("4d11ca59", false),
+    ("b7e96573", false),
+    ("75898aa7", false),
+    ("634dfebf", false),
+    ("2a95b6d8", true),
+];
 
 /// The commit of the latest release.
 pub(crate) const LATEST_RELEASE: &str = RELEASES[RELEASES.len() - 1].0;
@@ -33,8 +41,10 @@ pub(crate) fn architectures(own: &Path, other_binary: Option<PathBuf>) -> Result
     let other = Architecture::host()?.other();
     let binary = other_binary.map_or_else(|| dist::binary_for(other), Ok)?;
     let emulator = qemu::command(other, &binary)?;
-    let quote = |word: &std::ffi::OsStr| format!("'{}'", word.to_string_lossy().replace('\'', r"'\''"));
-    let words: Vec<String> = std::iter::once(emulator.get_program()).chain(emulator.get_args()).map(quote).collect();
+    let quote =
+        |word: &std::ffi::OsStr| format!("'{}'", word.to_string_lossy().replace('\'', r"'\''"));
+    let words: Vec<String> =
+        std::iter::once(emulator.get_program()).chain(emulator.get_args()).map(quote).collect();
     let script = work_dir()?.join(other.name());
     fs::write(&script, format!("#!/bin/sh\nexec {} \"$@\"\n", words.join(" ")))
         .and_then(|()| fs::set_permissions(&script, fs::Permissions::from_mode(0o755)))
@@ -44,7 +54,11 @@ pub(crate) fn architectures(own: &Path, other_binary: Option<PathBuf>) -> Result
 
 fn test_with(own: &Path, other: &Path, is_rolling: bool) -> Result<TestResults> {
     peers::fetch()?;
-    let scenarios = if is_rolling { "scenarios::other_builds::" } else { "scenarios::other_builds::after_a_full_stop::" };
+    let scenarios = if is_rolling {
+        "scenarios::other_builds::"
+    } else {
+        "scenarios::other_builds::after_a_full_stop::"
+    };
     let filter = ["--ignored", "--test-threads=2", scenarios];
     let [own, other] = [own, other].map(Path::to_string_lossy);
     let variables = [(dist::BINARY_ENV, &*own), ("QUORATE_OTHER_BINARY", &*other)];
@@ -57,12 +71,25 @@ pub(crate) fn build_commit(commit: &str) -> Result<PathBuf> {
     let binary = dir.join(commit);
     if !binary.is_file() {
         let unpack = r#"rm -rf source && mkdir source && git -C "$1" archive "$2" | tar --extract --touch --directory source"#;
-        run(Command::new("sh").args(["-c", unpack, "sh"]).arg(root()).arg(commit).current_dir(&dir))
-            .map_err(|error| anyhow!("{error:#}; a shallow clone needs `git fetch --unshallow`"))?;
+        run(Command::new("sh")
+            .args(["-c", unpack, "sh"])
+            .arg(root())
+            .arg(commit)
+            .current_dir(&dir))
+        .map_err(|error| anyhow!("{error:#}; a shallow clone needs `git fetch --unshallow`"))?;
         let mut build = cargo("build");
-        build.args(["--locked", "--package", "quorate", "--config", "profile.dev.debug=false", "--target-dir", "../build"]);
+        build.args([
+            "--locked",
+            "--package",
+            "quorate",
+            "--config",
+            "profile.dev.debug=false",
+            "--target-dir",
+            "../build",
+        ]);
         run(build.env("CARGO_INCREMENTAL", "0").current_dir(dir.join("source")))?;
-        fs::rename(dir.join("build/debug/quorate"), &binary).with_context(|| format!("cannot move {commit}"))?;
+        fs::rename(dir.join("build/debug/quorate"), &binary)
+            .with_context(|| format!("cannot move {commit}"))?;
     }
     Ok(binary)
 }

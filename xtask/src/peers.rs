@@ -1,7 +1,8 @@
 //! Fetches the upstream servers and clients that the tests use into `target/peers`.
 //!
-//! Servers come from the host's Debian mirror, using Debian's tools and signature checks. Nothing is installed, and a private apt
-//! state leaves the system's package lists untouched. Packages are unpacked into:
+//! Servers come from the host's Debian mirror, using Debian's tools and signature checks. Nothing
+//! is installed, and a private apt state leaves the system's package lists untouched. Packages are
+//! unpacked into:
 //!
 //! ```text
 //!   target/peers/etcd-3.5.16/etcd        target/peers/etcdctl-3.5.16/etcdctl
@@ -15,9 +16,10 @@
 //!   target/peers/zookeeper-c-3.9.3/        target/peers/go-1.24/
 //! ```
 //!
-//! Each Java program's directory has a `classpath` file with one relative jar path per line. Small [`drivers`] for client libraries
-//! are also built here, and those for the Rust crates etcd-client and zookeeper-client only for `prove`. Only `prove` fetches
-//! [`clickhouse`], [`containerd`], [`flink`], [`suites`], and the programs of [`conda`] other than Helm.
+//! Each Java program's directory has a `classpath` file with one relative jar path per line. Small
+//! [`drivers`] for client libraries are also built here, and those for the Rust crates etcd-client
+//! and zookeeper-client only for `prove`. Only `prove` fetches [`clickhouse`], [`containerd`],
+//! [`flink`], [`suites`], and the programs of [`conda`] other than Helm.
 
 mod apt;
 mod archive;
@@ -74,14 +76,22 @@ pub(crate) fn fetch() -> Result<()> {
 
 /// Consumes all results, and fails with one line per error.
 fn join_failures(results: impl Iterator<Item = Result<()>>) -> Result<()> {
-    let failed: Vec<String> = results.filter_map(Result::err).map(|error| format!("{error:#}")).collect();
+    let failed: Vec<String> =
+        results.filter_map(Result::err).map(|error| format!("{error:#}")).collect();
     if failed.is_empty() { Ok(()) } else { Err(anyhow!(failed.join("\n"))) }
 }
 
 /// Downloads packages from a Debian release without unpacking them.
-pub(crate) fn download(suite: &'static str, architecture: Architecture, packages: &[&str], into: &Path) -> Result<()> {
+pub(crate) fn download(
+    suite: &'static str,
+    architecture: Architecture,
+    packages: &[&str],
+    into: &Path,
+) -> Result<()> {
     let packages: Vec<String> = packages.iter().map(|package| (*package).to_owned()).collect();
-    apt::Apt::open_for(suite, (!architecture.is_host()).then_some(architecture))?.download(&packages, into).map(|_| ())
+    apt::Apt::open_for(suite, (!architecture.is_host()).then_some(architecture))?
+        .download(&packages, into)
+        .map(|_| ())
 }
 
 /// Returns the URI of the host's Debian mirror.
@@ -94,8 +104,8 @@ pub(crate) fn peer_dir(name: &str) -> PathBuf {
     root().join("target/peers").join(name)
 }
 
-/// Creates an empty staging directory for `name`. It is renamed into place at the end, so an interrupted run leaves nothing that
-/// looks complete.
+/// Creates an empty staging directory for `name`. It is renamed into place at the end, so an
+/// interrupted run leaves nothing that looks complete.
 fn staging_dir(name: &str) -> Result<PathBuf> {
     let staging_dir = peer_dir(&format!(".{name}"));
     let _ = fs::remove_dir_all(&staging_dir);
@@ -107,7 +117,8 @@ fn staging_dir(name: &str) -> Result<PathBuf> {
 fn commit_staging(name: &str) -> Result<()> {
     let target = peer_dir(name);
     let _ = fs::remove_dir_all(&target);
-    fs::rename(peer_dir(&format!(".{name}")), &target).with_context(|| format!("cannot rename to {}", target.display()))
+    fs::rename(peer_dir(&format!(".{name}")), &target)
+        .with_context(|| format!("cannot rename to {}", target.display()))
 }
 
 fn create_dir(path: &Path) -> Result<()> {

@@ -15,7 +15,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow, bail};
 use table::{STAGES, Stage};
 
-/// The distance between the first seeds of a soak's repetitions, which exceeds the number of seeds that one uses.
+/// The distance between the first seeds of a soak's repetitions, which exceeds the number of seeds
+/// that one uses.
 const SEED_STEP: u32 = 1_000;
 
 /// Runs the gate, or the stages that `arguments` names.
@@ -37,7 +38,10 @@ pub(crate) fn prove(arguments: &[String]) -> Result<()> {
 pub(crate) fn soak(arguments: &[String]) -> Result<()> {
     let (selected, options) = Options::parse(arguments)?;
     if selected.is_empty() || options.resumes || !matches!(options.length, Length::Soak(_)) {
-        bail!("a soak needs a stage and a duration, and cannot resume: `cargo xtask soak search --for 2h`");
+        bail!(
+            "a soak needs a stage and a duration, and cannot resume: `cargo xtask soak search \
+             --for 2h`"
+        );
     }
     run(Stages::default(), &selected, &options)
 }
@@ -50,7 +54,9 @@ fn run(mut stages: Stages, selected: &[&Stage], options: &Options) -> Result<()>
             _ => stage.run(options),
         });
     }
-    stages.report().map_err(|error| anyhow!("{error:#}; `--seed {}` repeats this run's choices", options.seed))
+    stages
+        .report()
+        .map_err(|error| anyhow!("{error:#}; `--seed {}` repeats this run's choices", options.seed))
 }
 
 /// Runs a stage with new seeds until it fails or the time is up.
@@ -78,10 +84,17 @@ fn resumable_stages(options: &Options) -> Result<Stages> {
 
     let binary = options.binary()?;
     let mut hasher = DefaultHasher::new();
-    std::fs::read(&binary).with_context(|| format!("cannot read {}", binary.display()))?.hash(&mut hasher);
-    let dir = root().join(format!("target/prove/{}-{:x}", git(["rev-parse", "HEAD"])?.trim(), hasher.finish()));
+    std::fs::read(&binary)
+        .with_context(|| format!("cannot read {}", binary.display()))?
+        .hash(&mut hasher);
+    let dir = root().join(format!(
+        "target/prove/{}-{:x}",
+        git(["rev-parse", "HEAD"])?.trim(),
+        hasher.finish()
+    ));
     if !options.resumes && dir.exists() {
-        std::fs::remove_dir_all(&dir).with_context(|| format!("cannot remove {}", dir.display()))?;
+        std::fs::remove_dir_all(&dir)
+            .with_context(|| format!("cannot remove {}", dir.display()))?;
     }
     Ok(Stages::resumable(dir))
 }

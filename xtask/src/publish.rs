@@ -1,7 +1,8 @@
-//! Publishes the files of `dist`: the image and the chart to an OCI registry, and the files to a GitHub release.
+//! Publishes the files of `dist`: the image and the chart to an OCI registry, and the files to a
+//! GitHub release.
 //!
-//! skopeo and Helm must be logged in to the registry, and `gh` to GitHub. A run that failed can be repeated. A published
-//! release is never changed.
+//! skopeo and Helm must be logged in to the registry, and `gh` to GitHub. A run that failed can be
+//! repeated. A published release is never changed.
 
 use crate::dist::{dist_dir, verify_checksums};
 use crate::peers::conda;
@@ -18,7 +19,9 @@ const CHART: &str = "packaging/helm/quorate";
 pub(crate) fn publish(arguments: &[String]) -> Result<()> {
     let (tag, registry) = match arguments {
         [tag, flag] if flag == "--check" => (tag, None),
-        [tag, flag, registry] if flag == "--registry" && !registry.is_empty() => (tag, Some(registry.trim_end_matches('/'))),
+        [tag, flag, registry] if flag == "--registry" && !registry.is_empty() => {
+            (tag, Some(registry.trim_end_matches('/')))
+        }
         _ => bail!(USAGE),
     };
     let release = Release::from_head()?;
@@ -38,14 +41,19 @@ pub(crate) fn publish(arguments: &[String]) -> Result<()> {
     open_draft(tag, &dir.join("notes.md"))?;
     let image = format!("oci-archive:{}", release.multi_architecture_image());
     let destination = format!("docker://{registry}/quorate:{}", release.version);
-    run(Command::new("skopeo").args(["copy", "--all", "--preserve-digests", &image, &destination]).current_dir(dist_dir()))?;
+    run(Command::new("skopeo")
+        .args(["copy", "--all", "--preserve-digests", &image, &destination])
+        .current_dir(dist_dir()))?;
     run(Command::new(helm).arg("push").arg(&chart).arg(format!("oci://{registry}/charts")))?;
     complete_release(tag)
 }
 
 fn check_tag(release: &Release, tag: &str) -> Result<()> {
     if tag.strip_prefix('v') != Some(&release.version) {
-        bail!("the tag {tag:?} does not match the version in Cargo.toml; expected v{}", release.version);
+        bail!(
+            "the tag {tag:?} does not match the version in Cargo.toml; expected v{}",
+            release.version
+        );
     }
     let tagged = git(&["rev-parse", &format!("refs/tags/{tag}^{{commit}}")])
         .map_err(|_| anyhow!("the tag {tag} does not exist; create it with `git tag {tag}`"))?;
@@ -53,15 +61,27 @@ fn check_tag(release: &Release, tag: &str) -> Result<()> {
         bail!("HEAD is not at {tag}; run `git checkout {tag}`");
     }
     if !git(&["status", "--porcelain"])?.is_empty() {
-        bail!("the working tree has changes, which would be published with the chart; commit or remove them");
+        bail!(
+            "the working tree has changes, which would be published with the chart; commit or \
+             remove them"
+        );
     }
     Ok(())
 }
 
 fn check_remote_tag(release: &Release, tag: &str) -> Result<()> {
     // The second pattern gives the commit of an annotated tag.
-    let targets = git(&["ls-remote", "origin", &format!("refs/tags/{tag}"), &format!("refs/tags/{tag}^{{}}")])?;
-    if targets.contains(&release.commit) { Ok(()) } else { Err(anyhow!("origin has no tag {tag} on this commit; push it")) }
+    let targets = git(&[
+        "ls-remote",
+        "origin",
+        &format!("refs/tags/{tag}"),
+        &format!("refs/tags/{tag}^{{}}"),
+    ])?;
+    if targets.contains(&release.commit) {
+        Ok(())
+    } else {
+        Err(anyhow!("origin has no tag {tag} on this commit; push it"))
+    }
 }
 
 fn git(arguments: &[&str]) -> Result<String> {
@@ -80,9 +100,17 @@ fn check_chart(version: &str, chart: &str) -> Result<()> {
 /// Returns the changelog's section for `version`.
 fn notes(version: &str, changelog: &str) -> Result<String> {
     let heading = format!("## {version}");
-    let section = changelog.lines().skip_while(|line| *line != heading).skip(1).take_while(|line| !line.starts_with("## "));
+    let section = changelog
+        .lines()
+        .skip_while(|line| *line != heading)
+        .skip(1)
+        .take_while(|line| !line.starts_with("## "));
     let text = section.collect::<Vec<_>>().join("\n").trim().to_owned();
-    if text.is_empty() { Err(anyhow!("CHANGELOG.md has no section `{heading}`; write it")) } else { Ok(text + "\n") }
+    if text.is_empty() {
+        Err(anyhow!("CHANGELOG.md has no section `{heading}`; write it"))
+    } else {
+        Ok(text + "\n")
+    }
 }
 
 /// Fails unless `target/dist` holds both architectures, built from HEAD.
@@ -93,8 +121,12 @@ fn check_files(release: &Release) -> Result<()> {
         let script = r#"tar --extract --to-stdout --file "$1" "$2/quorate" | grep --quiet --text --fixed-strings "$3""#;
         let mut find = Command::new("sh");
         find.args(["-c", script, "sh", &release.archive(), &release.directory(), &release.commit]);
-        run_quiet(find.env("LC_ALL", "C").current_dir(dist_dir()))
-            .map_err(|_| anyhow!("{} is missing, or was built from another commit; run `cargo xtask dist`", release.archive()))?;
+        run_quiet(find.env("LC_ALL", "C").current_dir(dist_dir())).map_err(|_| {
+            anyhow!(
+                "{} is missing, or was built from another commit; run `cargo xtask dist`",
+                release.archive()
+            )
+        })?;
     }
     Ok(())
 }
@@ -109,8 +141,11 @@ fn package_chart(helm: &Path, release: &Release, registry: &str, dir: &Path) -> 
 }
 
 fn with_registry(values: &str, registry: &str) -> Result<String> {
-    let setting = |registry: &str| format!("\nimage:\n  registry: {}\n", serde_json::Value::from(registry));
-    let (before, after) = values.split_once(&setting("")).context("values.yaml has no empty image.registry to set")?;
+    let setting =
+        |registry: &str| format!("\nimage:\n  registry: {}\n", serde_json::Value::from(registry));
+    let (before, after) = values
+        .split_once(&setting(""))
+        .context("values.yaml has no empty image.registry to set")?;
     Ok([before, &setting(registry), after].concat())
 }
 
@@ -124,10 +159,13 @@ fn gh(action: &str, tag: &str) -> Command {
 fn open_draft(tag: &str, notes: &Path) -> Result<()> {
     match read(gh("view", tag).args(["--json", "isDraft", "--jq", ".isDraft"])) {
         Ok(is_draft) if is_draft.trim() == "true" => Ok(()),
-        Ok(_) => Err(anyhow!("{tag} is already published, and another build has other checksums; release a new version")),
-        Err(error) if error.to_string().contains("release not found") => {
-            run(gh("create", tag).args(["--draft", "--verify-tag", "--title", tag, "--notes-file"]).arg(notes))
-        }
+        Ok(_) => Err(anyhow!(
+            "{tag} is already published, and another build has other checksums; release a new \
+             version"
+        )),
+        Err(error) if error.to_string().contains("release not found") => run(gh("create", tag)
+            .args(["--draft", "--verify-tag", "--title", tag, "--notes-file"])
+            .arg(notes)),
         Err(error) => Err(error),
     }
 }
@@ -135,7 +173,10 @@ fn open_draft(tag: &str, notes: &Path) -> Result<()> {
 fn complete_release(tag: &str) -> Result<()> {
     let sums = dist_dir().join("SHA256SUMS");
     let listed = read_text(&sums)?;
-    let files = listed.lines().filter_map(|line| line.split_whitespace().nth(1)).map(|name| dist_dir().join(name));
+    let files = listed
+        .lines()
+        .filter_map(|line| line.split_whitespace().nth(1))
+        .map(|name| dist_dir().join(name));
     run(gh("upload", tag).arg("--clobber").args(files).arg(&sums))?;
     run(gh("edit", tag).arg("--draft=false"))
 }
@@ -157,13 +198,16 @@ mod tests {
         let version = env!("CARGO_PKG_VERSION");
         let chart = read_text(&root().join(CHART).join("Chart.yaml")).unwrap();
         check_chart(version, &chart).unwrap();
-        assert!(check_chart("9.9.9", &chart).unwrap_err().to_string().contains("set `version: 9.9.9`"));
+        assert!(
+            check_chart("9.9.9", &chart).unwrap_err().to_string().contains("set `version: 9.9.9`")
+        );
         notes(version, &read_text(&root().join("CHANGELOG.md")).unwrap()).unwrap();
     }
 
     #[test]
     fn notes_are_one_section() {
-        let changelog = "# Changelog\n\n## 0.2.10\n\nnewer\n\n## 0.2.1\n\n### New\n\nthis\n\n## 0.1.0\n\nolder\n";
+        let changelog = "# Changelog\n\n## 0.2.10\n\nnewer\n\n## 0.2.1\n\n### New\n\nthis\n\n## 0.1.0\n\n\
+             older\n";
         assert_eq!(notes("0.2.1", changelog).unwrap(), "### New\n\nthis\n");
         assert!(notes("0.2", changelog).is_err());
     }
@@ -171,6 +215,10 @@ mod tests {
     #[test]
     fn the_published_chart_names_its_registry() {
         let values = read_text(&root().join(CHART).join("values.yaml")).unwrap();
-        assert!(with_registry(&values, "registry.example/team").unwrap().contains("  registry: \"registry.example/team\"\n"));
+        assert!(
+            with_registry(&values, "registry.example/team")
+                .unwrap()
+                .contains("  registry: \"registry.example/team\"\n")
+        );
     }
 }

@@ -17,7 +17,9 @@ impl Architecture {
 
     pub(crate) fn host() -> Result<Architecture> {
         let host = Architecture::ALL.into_iter().find(|architecture| architecture.is_host());
-        host.with_context(|| format!("releases are built on x86_64 or aarch64, not on {}", std::env::consts::ARCH))
+        host.with_context(|| {
+            format!("releases are built on x86_64 or aarch64, not on {}", std::env::consts::ARCH)
+        })
     }
 
     pub(crate) fn is_host(self) -> bool {
@@ -70,9 +72,13 @@ impl Release {
     pub(crate) fn from_head() -> Result<Release> {
         let metadata = metadata()?;
         let packages = metadata["packages"].as_array().into_iter().flatten();
-        let version = packages.filter(|package| package["name"] == "quorate").find_map(|package| package["version"].as_str());
-        let last = read(Command::new("git").args(["log", "-1", "--format=%H %ct"]).current_dir(root()))?;
-        let (commit, time) = last.trim().split_once(' ').context("cannot parse the last commit from git log")?;
+        let version = packages
+            .filter(|package| package["name"] == "quorate")
+            .find_map(|package| package["version"].as_str());
+        let last =
+            read(Command::new("git").args(["log", "-1", "--format=%H %ct"]).current_dir(root()))?;
+        let (commit, time) =
+            last.trim().split_once(' ').context("cannot parse the last commit from git log")?;
         Ok(Release {
             tree: root(),
             version: version.context("package quorate not found in cargo metadata")?.to_owned(),
@@ -88,7 +94,9 @@ impl Release {
 
     /// The commit time in UTC, formatted by an option of `date`.
     pub(crate) fn date(&self, format: &str) -> Result<String> {
-        Ok(read(Command::new("date").args(["--utc", format, &format!("--date=@{}", self.time)]))?.trim().to_owned())
+        Ok(read(Command::new("date").args(["--utc", format, &format!("--date=@{}", self.time)]))?
+            .trim()
+            .to_owned())
     }
 
     /// The top directory of the archive.

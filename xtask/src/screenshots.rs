@@ -12,7 +12,11 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 /// File name, `quorate` arguments, and scenario in `tests/tools/browser/screenshots.cjs`.
 const SCREENSHOTS: [(&str, &[&str], &str); 3] = [
     ("live-etcd.webp", &["dev", "--json", "--fresh", "--base-port", "12379"], "raft"),
-    ("live-zookeeper.webp", &["dev", "--json", "--fresh", "--base-port", "12181", "--zookeeper"], "ensemble"),
+    (
+        "live-zookeeper.webp",
+        &["dev", "--json", "--fresh", "--base-port", "12181", "--zookeeper"],
+        "ensemble",
+    ),
     ("lab.webp", &["lab", "--port", "0"], "lab"),
 ];
 
@@ -35,10 +39,13 @@ pub(crate) fn take() -> Result<()> {
         let server = PageServer::start(&program, arguments)?;
         let peers_dir = root().join("target/peers");
         let mut node = Command::new("node");
-        node.arg(root().join("tests/tools/browser/screenshots.cjs")).args([&server.address, scenario]);
-        node.env("NODE_PATH", peers_dir.join("node-playwright/node_modules")).env("CHROMIUM", peers_dir.join("chromium"));
+        node.arg(root().join("tests/tools/browser/screenshots.cjs"))
+            .args([&server.address, scenario]);
+        node.env("NODE_PATH", peers_dir.join("node-playwright/node_modules"))
+            .env("CHROMIUM", peers_dir.join("chromium"));
         run(node.env("SCREENSHOT", &screenshot))?;
-        let bytes = fs::metadata(&screenshot).with_context(|| screenshot.display().to_string())?.len();
+        let bytes =
+            fs::metadata(&screenshot).with_context(|| screenshot.display().to_string())?.len();
         if bytes > BYTES_MAX {
             bail!("{} is {bytes} bytes, over the limit of {BYTES_MAX}", screenshot.display());
         }
@@ -59,17 +66,27 @@ impl PageServer {
     fn start(program: &Path, arguments: &[&str]) -> Result<PageServer> {
         let dir = root().join("target/screenshots");
         fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
-        // Use a private runtime directory, so that other commands keep using any dev cluster that is already running.
+        // Use a private runtime directory, so that other commands keep using any dev cluster that
+        // is already running.
         let command = &mut Command::new(program);
-        command.args(arguments).current_dir(&dir).env("XDG_RUNTIME_DIR", &dir).stdin(Stdio::null()).stdout(Stdio::piped());
-        let mut process = command.spawn().with_context(|| format!("cannot run {}", program.display()))?;
+        command
+            .args(arguments)
+            .current_dir(&dir)
+            .env("XDG_RUNTIME_DIR", &dir)
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped());
+        let mut process =
+            command.spawn().with_context(|| format!("cannot run {}", program.display()))?;
         let mut line = String::new();
         let mut lines = BufReader::new(process.stdout.take().expect("stdout is piped"));
         let read = lines.read_line(&mut line);
-        let server = PageServer { process, address: address(&line).unwrap_or_default(), _lines: lines };
+        let server =
+            PageServer { process, address: address(&line).unwrap_or_default(), _lines: lines };
         match read {
             Ok(_) if !server.address.is_empty() => Ok(server),
-            _ => Err(anyhow!("quorate {} did not print its page URL: {line:?}", arguments.join(" "))),
+            _ => {
+                Err(anyhow!("quorate {} did not print its page URL: {line:?}", arguments.join(" ")))
+            }
         }
     }
 }
@@ -85,7 +102,11 @@ impl Drop for PageServer {
 fn address(line: &str) -> Option<String> {
     match serde_json::from_str::<Value>(line) {
         Ok(ready) => ready["page"].as_str().map(str::to_owned),
-        Err(_) => line.split_whitespace().next().filter(|word| word.starts_with("http://")).map(str::to_owned),
+        Err(_) => line
+            .split_whitespace()
+            .next()
+            .filter(|word| word.starts_with("http://"))
+            .map(str::to_owned),
     }
 }
 

@@ -1,5 +1,5 @@
-//! Lints JavaScript and Python files with ESLint and Ruff, and Go files with gofmt and `go vet`. Type-checks Python
-//! source with mypy.
+//! Lints JavaScript and Python files with ESLint and Ruff, and Go files with gofmt and `go vet`.
+//! Type-checks Python source with mypy.
 //!
 //! The page tests type-check the JavaScript source with `tsc`.
 
@@ -26,25 +26,44 @@ const MYPY: Library = Library {
 
 /// Checks every file that is not exempt. A tool is fetched only if it has files to check.
 pub(crate) fn check() -> Result<()> {
-    let files =
-        read(Command::new("git").args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]).current_dir(root()))?;
+    let files = read(
+        Command::new("git")
+            .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
+            .current_dir(root()),
+    )?;
     let files: Vec<&str> = files.split('\0').filter(|file| root().join(file).is_file()).collect();
     let python = select(&files, &[".py"], EXEMPT);
-    let source: Vec<&str> = python.iter().copied().filter(|file| !file.split('/').any(|part| part == "tests")).collect();
+    let source: Vec<&str> = python
+        .iter()
+        .copied()
+        .filter(|file| !file.split('/').any(|part| part == "tests"))
+        .collect();
     let go = select(&files, &[".go"], EXEMPT);
-    eslint(&select(&files, &[".js", ".cjs", ".mjs"], EXEMPT)).and(ruff(&python)).and(mypy(&source)).and(lint_go(&go))
+    eslint(&select(&files, &[".js", ".cjs", ".mjs"], EXEMPT))
+        .and(ruff(&python))
+        .and(mypy(&source))
+        .and(lint_go(&go))
 }
 
 fn select<'a>(files: &[&'a str], extensions: &[&str], exempt: &str) -> Vec<&'a str> {
     let has_extension = |file: &&str| extensions.iter().any(|extension| file.ends_with(extension));
-    files.iter().copied().filter(has_extension).filter(|file| !exempt.lines().any(|line| line == *file)).collect()
+    files
+        .iter()
+        .copied()
+        .filter(has_extension)
+        .filter(|file| !exempt.lines().any(|line| line == *file))
+        .collect()
 }
 
 fn eslint(files: &[&str]) -> Result<()> {
     node::fetch_one(ESLINT, ".ci/lint", "eslint")?;
     let modules = peer_dir(ESLINT).join("node_modules");
     let mut eslint = Command::new(modules.join(".bin/eslint"));
-    run(eslint.args(["--config", ".ci/lint/eslint.config.cjs"]).args(files).env("NODE_PATH", modules).current_dir(root()))
+    run(eslint
+        .args(["--config", ".ci/lint/eslint.config.cjs"])
+        .args(files)
+        .env("NODE_PATH", modules)
+        .current_dir(root()))
 }
 
 fn ruff(files: &[&str]) -> Result<()> {
@@ -53,7 +72,10 @@ fn ruff(files: &[&str]) -> Result<()> {
     }
     RUFF.fetch()?;
     let mut ruff = Command::new(peer_dir(RUFF.name).join(RUFF.marker));
-    run(ruff.args(["check", "--no-cache", "--config", ".ci/lint/ruff.toml"]).args(files).current_dir(root()))
+    run(ruff
+        .args(["check", "--no-cache", "--config", ".ci/lint/ruff.toml"])
+        .args(files)
+        .current_dir(root()))
 }
 
 fn mypy(files: &[&str]) -> Result<()> {
@@ -86,6 +108,9 @@ mod tests {
     #[test]
     fn only_exact_paths_are_exempt() {
         let files = ["tests/old.py", "tests/new.py", "old.py", "page.js"];
-        assert_eq!(select(&files, &[".py"], "# comment\ntests/old.py\n"), ["tests/new.py", "old.py"]);
+        assert_eq!(
+            select(&files, &[".py"], "# comment\ntests/old.py\n"),
+            ["tests/new.py", "old.py"]
+        );
     }
 }

@@ -24,7 +24,8 @@ pub(crate) struct TestResults {
 const PANIC_LINES: usize = 12;
 
 impl TestResults {
-    /// Counts tests as skipped instead of passed. Each line has a name and a reason, separated by a tab.
+    /// Counts tests as skipped instead of passed. Each line has a name and a reason, separated by a
+    /// tab.
     pub(crate) fn with_skips(mut self, lines: &str) -> TestResults {
         let skips = lines.lines().rev().filter_map(|line| line.split_once('\t'));
         self.skipped = skips.map(|(name, reason)| (name.to_owned(), reason.to_owned())).collect();
@@ -36,14 +37,18 @@ impl TestResults {
     /// Parses one line of a test binary's output.
     pub(crate) fn parse_line(&mut self, line: &str) {
         if let Some(counts) = line.strip_prefix("test result: ") {
-            let passed = |part: &str| part.strip_suffix(" passed")?.rsplit(' ').next()?.parse::<u64>().ok();
+            let passed =
+                |part: &str| part.strip_suffix(" passed")?.rsplit(' ').next()?.parse::<u64>().ok();
             self.passed += counts.split("; ").find_map(passed).unwrap_or(0);
-        } else if let Some(name) = line.strip_prefix("test ").and_then(|rest| rest.strip_suffix(" ... FAILED")) {
+        } else if let Some(name) =
+            line.strip_prefix("test ").and_then(|rest| rest.strip_suffix(" ... FAILED"))
+        {
             self.failed.push(name.to_owned());
         } else if line.starts_with("thread '") && line.contains(" panicked at ") {
             self.lines_left = PANIC_LINES;
         }
-        self.lines_left = if line.is_empty() || line == "stack backtrace:" { 0 } else { self.lines_left };
+        self.lines_left =
+            if line.is_empty() || line == "stack backtrace:" { 0 } else { self.lines_left };
         if self.lines_left > 0 {
             self.lines_left -= 1;
             self.panics.push(line.chars().take(300).collect());
@@ -80,15 +85,25 @@ impl Stages {
 
     /// A group that could not start.
     pub(crate) fn failed(name: &'static str, error: anyhow::Error) -> Stages {
-        Stages { results: vec![Stage { name, duration: Some(Duration::ZERO), result: Err(error) }], passed_dir: None }
+        Stages {
+            results: vec![Stage { name, duration: Some(Duration::ZERO), result: Err(error) }],
+            passed_dir: None,
+        }
     }
 
     /// Runs a stage and records its result. A failure does not prevent later stages.
-    pub(crate) fn run<T: Into<TestResults>>(&mut self, name: &'static str, stage: impl FnOnce() -> Result<T>) {
+    pub(crate) fn run<T: Into<TestResults>>(
+        &mut self,
+        name: &'static str,
+        stage: impl FnOnce() -> Result<T>,
+    ) {
         self.run_group(name, || {
             let started = Instant::now();
             let result = stage().map(Into::into);
-            Stages { results: vec![Stage { name, duration: Some(started.elapsed()), result }], passed_dir: None }
+            Stages {
+                results: vec![Stage { name, duration: Some(started.elapsed()), result }],
+                passed_dir: None,
+            }
         });
     }
 
@@ -96,20 +111,32 @@ impl Stages {
     pub(crate) fn run_group(&mut self, name: &'static str, group: impl FnOnce() -> Stages) {
         let marker = self.passed_dir.as_ref().map(|dir| dir.join(name));
         if marker.as_ref().is_some_and(|marker| marker.exists()) {
-            return self.results.push(Stage { name, duration: None, result: Ok(TestResults::default()) });
+            return self.results.push(Stage {
+                name,
+                duration: None,
+                result: Ok(TestResults::default()),
+            });
         }
         let group = group();
         if let Some(marker) = marker
             && group.has_passed()
-            && let Err(error) = marker.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&marker, ""))
+            && let Err(error) = marker
+                .parent()
+                .map_or(Ok(()), fs::create_dir_all)
+                .and_then(|()| fs::write(&marker, ""))
         {
-            eprintln!("xtask: cannot write {}: {error}; the stage will run again", marker.display());
+            eprintln!(
+                "xtask: cannot write {}: {error}; the stage will run again",
+                marker.display()
+            );
         }
         self.append(group);
     }
 
     pub(crate) fn has_passed(&self) -> bool {
-        self.results.iter().all(|stage| stage.result.as_ref().is_ok_and(|results| results.failed.is_empty()))
+        self.results
+            .iter()
+            .all(|stage| stage.result.as_ref().is_ok_and(|results| results.failed.is_empty()))
     }
 
     /// Adds the results of stages that ran concurrently.
@@ -120,7 +147,9 @@ impl Stages {
     /// Prints the skipped tests by reason, and returns their number.
     fn print_skips(&self) -> usize {
         let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for (name, reason) in self.results.iter().flat_map(|stage| &stage.result).flat_map(|results| &results.skipped) {
+        for (name, reason) in
+            self.results.iter().flat_map(|stage| &stage.result).flat_map(|results| &results.skipped)
+        {
             by_reason.entry(reason).or_default().push(name);
         }
         for (reason, names) in &by_reason {
@@ -140,10 +169,16 @@ impl Stages {
             let error = result.as_ref().err().map(|error| format!("{error:#}"));
             let results = result.unwrap_or_default();
             let succeeded = error.is_none() && results.failed.is_empty();
-            let time = duration
-                .map_or("earlier run".to_owned(), |time| format!("{} min {:>2} s", time.as_secs() / 60, time.as_secs() % 60));
+            let time = duration.map_or("earlier run".to_owned(), |time| {
+                format!("{} min {:>2} s", time.as_secs() / 60, time.as_secs() % 60)
+            });
             println!("{name:<28} {time:>12}  {}", if succeeded { "ok" } else { "FAILED" });
-            results.failed.iter().chain(&results.panics).chain(&error).for_each(|line| println!("    {line}"));
+            results
+                .failed
+                .iter()
+                .chain(&results.panics)
+                .chain(&error)
+                .for_each(|line| println!("    {line}"));
             if !succeeded {
                 stages.push(name);
             }
@@ -165,10 +200,13 @@ mod tests {
         let mut ran = Vec::new();
         for _ in 0..2 {
             let mut stages = Stages::resumable(dir.clone());
-            let failed_test = TestResults { failed: vec!["a".to_owned()], ..TestResults::default() };
-            for (name, result) in
-                [("passes", Ok(TestResults::default())), ("error", Err(anyhow!("failed"))), ("test", Ok(failed_test))]
-            {
+            let failed_test =
+                TestResults { failed: vec!["a".to_owned()], ..TestResults::default() };
+            for (name, result) in [
+                ("passes", Ok(TestResults::default())),
+                ("error", Err(anyhow!("failed"))),
+                ("test", Ok(failed_test)),
+            ] {
                 stages.run(name, || {
                     ran.push(name);
                     result
@@ -181,7 +219,8 @@ mod tests {
 
     #[test]
     fn skipped_test_counts_once_and_not_as_passed() {
-        let results = TestResults { passed: 5, failed: vec!["b".to_owned()], ..TestResults::default() };
+        let results =
+            TestResults { passed: 5, failed: vec!["b".to_owned()], ..TestResults::default() };
         let results = results.with_skips("a\tno root\na\tno Java\nb\tno root\n");
         assert_eq!(results.passed, 4);
         assert_eq!(results.skipped, [("a".to_owned(), "no root".to_owned())].into());
@@ -196,12 +235,17 @@ mod tests {
             "thread 'votes::another' (7) panicked at votes.rs:3:9:",
             "no vote",
             "",
-            "test result: FAILED. 46 passed; 1 failed; 1 ignored; 0 measured; 53 filtered out; finished in 398.37s",
-            "test result: ok. 3 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.00s",
+            "test result: FAILED. 46 passed; 1 failed; 1 ignored; 0 measured; 53 filtered out; \
+             finished in 398.37s",
+            "test result: ok. 3 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; finished \
+             in 0.00s",
         ] {
             results.parse_line(line);
         }
         assert_eq!((results.passed, results.failed), (49, vec!["votes::another".to_owned()]));
-        assert_eq!(results.panics, ["thread 'votes::another' (7) panicked at votes.rs:3:9:", "no vote"]);
+        assert_eq!(
+            results.panics,
+            ["thread 'votes::another' (7) panicked at votes.rs:3:9:", "no vote"]
+        );
     }
 }

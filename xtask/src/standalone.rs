@@ -1,4 +1,5 @@
-//! Builds the programs in `tests/standalone`, a separate workspace for dependencies that nothing else needs.
+//! Builds the programs in `tests/standalone`, a separate workspace for dependencies that nothing
+//! else needs.
 
 use crate::lint;
 use crate::shell::{cargo, read, root, run, run_quiet};
@@ -24,9 +25,11 @@ pub(crate) fn run_release(name: &str, arguments: &[String]) -> Result<()> {
     run(standalone_cargo("run").args(["--release", "--package", name, "--"]).args(arguments))
 }
 
-/// The lock file includes `raft-node`'s dependencies, so a change in the root workspace can make it stale.
+/// The lock file includes `raft-node`'s dependencies, so a change in the root workspace can make it
+/// stale.
 pub(crate) fn check_lock_file() -> Result<()> {
-    run_quiet(standalone_cargo("update").arg("--workspace")).map_err(|error| anyhow!("{error:#}; run `cargo xtask fix`"))
+    run_quiet(standalone_cargo("update").arg("--workspace"))
+        .map_err(|error| anyhow!("{error:#}; run `cargo xtask fix`"))
 }
 
 pub(crate) fn update_lock_file() -> Result<()> {
@@ -35,7 +38,9 @@ pub(crate) fn update_lock_file() -> Result<()> {
 
 fn standalone_cargo(command: &str) -> Command {
     let mut cargo = cargo(command);
-    cargo.args(["--quiet", "--locked", "--manifest-path", MANIFEST]).env("CARGO_TARGET_DIR", target());
+    cargo
+        .args(["--quiet", "--locked", "--manifest-path", MANIFEST])
+        .env("CARGO_TARGET_DIR", target());
     cargo
 }
 

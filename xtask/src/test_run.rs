@@ -28,18 +28,30 @@ pub(crate) struct TestRun<'a> {
 }
 
 /// Runs tests of the linted build. None may be skipped.
-pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str, &str)]) -> Result<TestResults> {
-    TestRun { compiler: lint::clippy_env()?, variables: [variables, &[REQUIRED]].concat(), drops_privileges: false }
-        .run(selection, filter)
+pub(crate) fn cargo_test(
+    selection: &[&str],
+    filter: &[&str],
+    variables: &[(&str, &str)],
+) -> Result<TestResults> {
+    TestRun {
+        compiler: lint::clippy_env()?,
+        variables: [variables, &[REQUIRED]].concat(),
+        drops_privileges: false,
+    }
+    .run(selection, filter)
 }
 
 impl TestRun<'_> {
-    /// Runs tests, streams their output and counts the results. `selection` is passed to cargo and `filter` to the test binaries.
-    /// Returns an error only if the tests could not run.
+    /// Runs tests, streams their output and counts the results. `selection` is passed to cargo and
+    /// `filter` to the test binaries. Returns an error only if the tests could not run.
     pub(crate) fn run(&self, selection: &[&str], filter: &[&str]) -> Result<TestResults> {
         if selection.contains(&"--tests") || selection.contains(&"processes") {
-            // The process tests run this example. Given a selection, `cargo test` builds an example only as a test.
-            run(cargo("build").args(selection).args(["--profile=test", "--example=key_value"]).envs(self.compiler.clone()))?;
+            // The process tests run this example. Given a selection, `cargo test` builds an example
+            // only as a test.
+            run(cargo("build")
+                .args(selection)
+                .args(["--profile=test", "--example=key_value"])
+                .envs(self.compiler.clone()))?;
         }
 
         let mut command = cargo("test");
@@ -55,12 +67,15 @@ impl TestRun<'_> {
         }
         command.envs(self.compiler.clone()).envs(self.variables.iter().copied());
 
-        // libtest has no result for a test that finds out that it cannot run. Such a test passes, and adds a line to this file.
+        // libtest has no result for a test that finds out that it cannot run. Such a test passes,
+        // and adds a line to this file.
         let dir = if self.drops_privileges { "/tmp".into() } else { std::env::temp_dir() };
         let skips = dir.join(format!("quorate-skips-{:x}", RandomState::new().hash_one(())));
         let context = || format!("cannot use {}", skips.display());
         let mode = Permissions::from_mode(if self.drops_privileges { 0o622 } else { 0o600 });
-        File::create_new(&skips).and_then(|file| file.set_permissions(mode)).with_context(context)?;
+        File::create_new(&skips)
+            .and_then(|file| file.set_permissions(mode))
+            .with_context(context)?;
 
         let results = stream(command.env("QUORATE_TEST_SKIPS", &skips));
         let skipped = fs::read_to_string(&skips).with_context(context)?;
@@ -76,7 +91,9 @@ fn stream(command: &mut Command) -> Result<TestResults> {
     let mut child = command.stdout(Stdio::piped()).spawn().with_context(context)?;
     let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
     let (line_tx, lines) = mpsc::channel();
-    std::thread::spawn(move || output.split(b'\n').map_while(Result::ok).try_for_each(|line| line_tx.send(line)));
+    std::thread::spawn(move || {
+        output.split(b'\n').map_while(Result::ok).try_for_each(|line| line_tx.send(line))
+    });
     let mut results = TestResults::default();
     let mut failures = String::new();
     let status = loop {
@@ -84,7 +101,8 @@ fn stream(command: &mut Command) -> Result<TestResults> {
             Ok(line) => {
                 let line = String::from_utf8_lossy(&line) + "\n";
                 results.parse_line(line.trim_end());
-                // Buffer the output of failed tests, so that concurrent stages do not interleave with it.
+                // Buffer the output of failed tests, so that concurrent stages do not interleave
+                // with it.
                 if line == "failures:\n" || !failures.is_empty() {
                     failures += &line;
                 } else {
@@ -100,7 +118,9 @@ fn stream(command: &mut Command) -> Result<TestResults> {
                     break status;
                 }
             }
-            Err(mpsc::RecvTimeoutError::Disconnected) => break child.wait().with_context(context)?,
+            Err(mpsc::RecvTimeoutError::Disconnected) => {
+                break child.wait().with_context(context)?;
+            }
         }
     };
     print!("{failures}");

@@ -1,4 +1,5 @@
-//! Repository checks beyond the compiler's: crate dependencies, the file conventions of STYLE.md, and broken links.
+//! Repository checks beyond the compiler's: crate dependencies, the file conventions of STYLE.md,
+//! and broken links.
 
 mod cycles;
 mod files;

@@ -1,8 +1,10 @@
-//! A follower's failure detector: tells a dead or unreachable leader from a slow one, long before the election timeout.
+//! A follower's failure detector: tells a dead or unreachable leader from a slow one, long before
+//! the election timeout.
 //!
-//! Silence alone proves little: the leader's process may be paused, or TCP may be waiting to retransmit one lost packet. After a
-//! missed heartbeat, the detector therefore *probes* the leader's host by opening new TCP connections. A kernel accepts them even
-//! for a paused process, and each one is an independent trial on a lossy link.
+//! Silence alone proves little: the leader's process may be paused, or TCP may be waiting to
+//! retransmit one lost packet. After a missed heartbeat, the detector therefore *probes* the
+//! leader's host by opening new TCP connections. A kernel accepts them even for a paused process,
+//! and each one is an independent trial on a lossy link.
 //!
 //! ```text
 //!   last contact      heartbeat missed   probes                    all have failed
@@ -10,17 +12,20 @@
 //!        0                 100 ms       120                           205
 //! ```
 //!
-//! Any message from the leader, or any accepted probe, restarts this timeline. It stretches with the heartbeat interval and with
-//! the measured round-trip time and jitter. Lost probes and false alarms add probes for a few minutes.
+//! Any message from the leader, or any accepted probe, restarts this timeline. It stretches with
+//! the heartbeat interval and with the measured round-trip time and jitter. Lost probes and false
+//! alarms add probes for a few minutes.
 //!
-//! A proxy accepts connections for a process that has exited. But a paused process does not close its connections, so a leader
-//! whose link has closed and cannot be reopened is suspected too.
+//! A proxy accepts connections for a process that has exited. But a paused process does not close
+//! its connections, so a leader whose link has closed and cannot be reopened is suspected too.
 //!
-//! Two rules protect against local faults. The detector suspects no leader until one probe of it has succeeded. And only the
-//! driver declares a probe unanswered, so a follower that is itself paused or overloaded draws no conclusion from its clock.
+//! Two rules protect against local faults. The detector suspects no leader until one probe of it
+//! has succeeded. And only the driver declares a probe unanswered, so a follower that is itself
+//! paused or overloaded draws no conclusion from its clock.
 //!
-//! The detector may be wrong (Chandra and Toueg, "Unreliable Failure Detectors for Reliable Distributed Systems", 1996). It only
-//! chooses when to ask the other voters for an election, which is safe at any time: see [`Consensus::suspect_leader`].
+//! The detector may be wrong (Chandra and Toueg, "Unreliable Failure Detectors for Reliable
+//! Distributed Systems", 1996). It only chooses when to ask the other voters for an election, which
+//! is safe at any time: see [`Consensus::suspect_leader`].
 //!
 //! [`Consensus::suspect_leader`]: crate::Consensus::suspect_leader
 
@@ -35,7 +40,8 @@ use round_trips::RoundTrips;
 
 /// Lower bound of the time scale. Below it, the protocol's own timeouts are fast enough.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// Number of failed probes that raise a suspicion. At 10% packet loss, one series in 20,000 fails by chance.
+/// Number of failed probes that raise a suspicion. At 10% packet loss, one series in 20,000 fails
+/// by chance.
 const PROBES_MIN: u32 = 6;
 const PROBES_MAX: u32 = 4 * PROBES_MIN;
 /// Heartbeat intervals between two round-trip measurements.
@@ -69,11 +75,13 @@ pub struct HostProbe {
     series: Option<u64>,
 }
 
-/// The outcome of a [`HostProbe`]. A driver reports none if it cannot probe, for example for lack of file descriptors.
+/// The outcome of a [`HostProbe`]. A driver reports none if it cannot probe, for example for lack
+/// of file descriptors.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum ProbeOutcome {
-    /// The host accepted the connection after this time. Report it even after `Unanswered`, so that the timeout adapts.
+    /// The host accepted the connection after this time. Report it even after `Unanswered`, so that
+    /// the timeout adapts.
     Accepted(Duration),
     /// The host or a firewall refused the connection.
     Refused,
@@ -108,17 +116,25 @@ pub struct Suspicion {
 
 impl fmt::Display for Suspicion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "suspects leader {}: no message for {} ms", self.leader, self.silence.as_millis())?;
+        write!(
+            f,
+            "suspects leader {}: no message for {} ms",
+            self.leader,
+            self.silence.as_millis()
+        )?;
         if self.disconnected {
             f.write_str(", connection closed")?;
         }
         let failures = [(self.unanswered, "unanswered"), (self.refused, "refused")];
-        failures.iter().filter(|(count, _)| *count > 0).try_for_each(|(count, cause)| write!(f, ", {count} probes {cause}"))
+        failures
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .try_for_each(|(count, cause)| write!(f, ", {count} probes {cause}"))
     }
 }
 
-/// Decides when a follower suspects its leader. Call [`poll`](Self::poll) after every protocol step and probe outcome, and at the
-/// [`deadline`](Self::deadline).
+/// Decides when a follower suspects its leader. Call [`poll`](Self::poll) after every protocol step
+/// and probe outcome, and at the [`deadline`](Self::deadline).
 #[derive(Clone, Debug, Default)]
 pub struct FailureDetector {
     /// The current or most recent leader.
@@ -151,13 +167,26 @@ struct Series {
 
 impl FailureDetector {
     /// Returns the action that is due, if any. `leader` is the result of
-    /// [`Consensus::monitored_leader`](crate::Consensus::monitored_leader), and `is_connected` the state of the link to it.
-    pub fn poll(&mut self, now: Instant, leader: Option<MonitoredLeader>, is_connected: bool) -> Option<DetectorAction> {
+    /// [`Consensus::monitored_leader`](crate::Consensus::monitored_leader), and `is_connected` the
+    /// state of the link to it.
+    pub fn poll(
+        &mut self,
+        now: Instant,
+        leader: Option<MonitoredLeader>,
+        is_connected: bool,
+    ) -> Option<DetectorAction> {
         self.deadline = None;
-        let leader = leader.map(|leader| MonitoredLeader { interval: leader.interval.max(INTERVAL_MIN), ..leader })?;
+        let leader = leader.map(|leader| MonitoredLeader {
+            interval: leader.interval.max(INTERVAL_MIN),
+            ..leader
+        })?;
         let monitor = match &mut self.monitor {
             Some(monitor) if monitor.leader.id == leader.id => monitor,
-            other => other.insert(Monitor::new(now, leader, other.as_ref().map_or(0, |previous| previous.series.id))),
+            other => other.insert(Monitor::new(
+                now,
+                leader,
+                other.as_ref().map_or(0, |previous| previous.series.id),
+            )),
         };
         if leader.last_contact > monitor.leader.last_contact {
             monitor.on_contact(leader);
@@ -173,7 +202,10 @@ impl FailureDetector {
 
     /// Records the outcome of a probe.
     pub fn on_probe(&mut self, now: Instant, probe: HostProbe, outcome: ProbeOutcome) {
-        let Some(monitor) = self.monitor.as_mut().filter(|monitor| monitor.leader.id == probe.peer) else { return };
+        let Some(monitor) = self.monitor.as_mut().filter(|monitor| monitor.leader.id == probe.peer)
+        else {
+            return;
+        };
         if let ProbeOutcome::Accepted(round_trip) = outcome {
             monitor.round_trips.record(round_trip);
         }
@@ -208,7 +240,8 @@ impl Monitor {
     }
 
     fn on_contact(&mut self, leader: MonitoredLeader) {
-        // The path may have changed. In particular, a member that receives but cannot send must not accumulate false alarms.
+        // The path may have changed. In particular, a member that receives but cannot send must not
+        // accumulate false alarms.
         if leader.last_contact.since(self.leader.last_contact) > leader.interval * STALE_INTERVALS {
             self.round_trips = RoundTrips::default();
             self.measure_at = leader.last_contact;
@@ -250,7 +283,13 @@ impl Monitor {
             self.suspected_at = Some(now);
             let silence = now.since(last_contact);
             let disconnected = self.disconnected_at.is_some();
-            return Some(DetectorAction::Suspect(Suspicion { leader, silence, unanswered, refused, disconnected }));
+            return Some(DetectorAction::Suspect(Suspicion {
+                leader,
+                silence,
+                unanswered,
+                refused,
+                disconnected,
+            }));
         }
         let series = if self.next_probe_at() <= now {
             self.series.sent += 1;
@@ -262,8 +301,13 @@ impl Monitor {
         } else {
             return None;
         };
-        self.measure_at = now + interval * self.round_trips.intervals_until_next(MEASUREMENT_INTERVALS);
-        Some(DetectorAction::Probe(HostProbe { peer: leader, timeout: self.probe_timeout(), series }))
+        self.measure_at =
+            now + interval * self.round_trips.intervals_until_next(MEASUREMENT_INTERVALS);
+        Some(DetectorAction::Probe(HostProbe {
+            peer: leader,
+            timeout: self.probe_timeout(),
+            series,
+        }))
     }
 
     fn deadline(&self) -> Instant {
@@ -276,7 +320,8 @@ impl Monitor {
     }
 
     fn probe_timeout(&self) -> Duration {
-        (self.round_trips.typical() * 3 / 2 + self.round_trips.jitter() * 2).max(self.leader.interval / 4)
+        (self.round_trips.typical() * 3 / 2 + self.round_trips.jitter() * 2)
+            .max(self.leader.interval / 4)
     }
 
     /// Allows for a redial delay and for the TCP, TLS and protocol handshakes.

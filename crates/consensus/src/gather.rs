@@ -1,10 +1,11 @@
-//! An output buffer that references large entries instead of copying them, for vectored writes to the WAL and to peers.
+//! An output buffer that references large entries instead of copying them, for vectored writes to
+//! the WAL and to peers.
 
 use alloc::vec::Vec;
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// Minimum size of data to share rather than copy. Sharing less saves no measurable time, and hyper writes at most 64 slices at a
-/// time.
+/// Minimum size of data to share rather than copy. Sharing less saves no measurable time, and hyper
+/// writes at most 64 slices at a time.
 const SHARED_MIN: usize = 4 << 10;
 
 /// The destination of an encoder.
@@ -53,7 +54,9 @@ impl GatherBuffer {
         let shared = &self.shared[self.shared.partition_point(|(at, _)| *at < skipped)..];
         let mut from = skipped;
         let last = shared.last().map_or(skipped, |(at, _)| *at);
-        let before_last = shared.iter().flat_map(move |(at, data)| [&self.own[core::mem::replace(&mut from, *at)..*at], data]);
+        let before_last = shared
+            .iter()
+            .flat_map(move |(at, data)| [&self.own[core::mem::replace(&mut from, *at)..*at], data]);
         before_last.chain([&self.own[last..]]).filter(|slice| !slice.is_empty())
     }
 
@@ -121,11 +124,18 @@ mod tests {
                 let data = Bytes::from(vec![number; length]);
                 gathered.put_data(&data);
                 copied.put_data(&data);
-                assert_eq!(gathered.slices(0).any(|slice| slice.as_ptr() == data.as_ptr()), length == SHARED_MIN);
+                assert_eq!(
+                    gathered.slices(0).any(|slice| slice.as_ptr() == data.as_ptr()),
+                    length == SHARED_MIN
+                );
             }
             assert_eq!(gathered.written(), copied.len());
             for (own, all) in starts {
-                assert_eq!(gathered.slices(own).collect::<Vec<_>>().concat(), copied[all..], "{choice}");
+                assert_eq!(
+                    gathered.slices(own).collect::<Vec<_>>().concat(),
+                    copied[all..],
+                    "{choice}"
+                );
             }
             assert_eq!(gathered.into_chunks().concat(), copied, "{choice}");
         }

@@ -10,8 +10,8 @@ pub enum Input<M> {
     /// The deadline has passed.
     Timeout,
 
-    /// A message arrived from another member of this cluster. The driver must not deliver messages from a link that it has
-    /// reported lost.
+    /// A message arrived from another member of this cluster. The driver must not deliver messages
+    /// from a link that it has reported lost.
     Receive {
         /// The sender.
         from: NodeId,
@@ -25,7 +25,8 @@ pub enum Input<M> {
         peer: NodeId,
         /// The kind of link.
         link: LinkKind,
-        /// Identifies the peer's process and changes on every restart. 0 if the peer does not report it.
+        /// Identifies the peer's process and changes on every restart. 0 if the peer does not
+        /// report it.
         incarnation: u64,
     },
 
@@ -39,14 +40,15 @@ pub enum Input<M> {
         cause: LinkLoss,
     },
 
-    /// Proposes commands. Valid only while `next()` is `Some`; the commands get consecutive positions starting there.
+    /// Proposes commands. Valid only while `next()` is `Some`; the commands get consecutive
+    /// positions starting there.
     Propose {
         /// The encoded commands.
         commands: Vec<Bytes>,
     },
 
-    /// Requests a read that observes everything committed before this input. Results in `Output::ReadReady` or `Output::Drop`.
-    /// Raft: ReadIndex (thesis §6.4). Zab: SYNC.
+    /// Requests a read that observes everything committed before this input. Results in
+    /// `Output::ReadReady` or `Output::Drop`. Raft: ReadIndex (thesis §6.4). Zab: SYNC.
     Read {
         /// Correlates the read with its result. Must not be reused.
         id: ReadId,
@@ -64,8 +66,9 @@ pub enum Input<M> {
         position: Position,
     },
 
-    /// The result of `Output::Fetch`: contiguous entries from the first requested index, limited by the budget. Empty if the log
-    /// no longer contains the first entry (Raft) or any entry in the range (Zab).
+    /// The result of `Output::Fetch`: contiguous entries from the first requested index, limited by
+    /// the budget. Empty if the log no longer contains the first entry (Raft) or any entry in the
+    /// range (Zab).
     Fetched {
         /// The reader that the entries were fetched for.
         reader: FetchRecipient,
@@ -73,12 +76,14 @@ pub enum Input<M> {
         entries: Vec<Entry>,
     },
 
-    /// A snapshot of the state machine is durable, and the log is about to be compacted up to and including index `cut`.
+    /// A snapshot of the state machine is durable, and the log is about to be compacted up to and
+    /// including index `cut`.
     SnapshotTaken {
         /// The snapshot's metadata.
         snapshot: Snapshot,
         /// The compaction index. Must not exceed the snapshot's index or
-        /// [`Consensus::log_held_after`](crate::Consensus::log_held_after). Ignored by Zab, whose log is purged in whole files.
+        /// [`Consensus::log_held_after`](crate::Consensus::log_held_after). Ignored by Zab, whose
+        /// log is purged in whole files.
         cut: u64,
     },
 
@@ -112,8 +117,8 @@ pub enum Input<M> {
         note: SideMessage,
     },
 
-    /// Proposes a membership change in the original system's encoding (raftpb.ConfChange). It is either appended to the log or
-    /// rejected with `Output::Drop`.
+    /// Proposes a membership change in the original system's encoding (raftpb.ConfChange). It is
+    /// either appended to the log or rejected with `Output::Drop`.
     Reconfigure {
         /// The encoded change.
         change: Bytes,
@@ -146,14 +151,16 @@ pub enum LinkKind {
 pub enum LinkLoss {
     /// A timeout, a reset or any other error. The peer may still be running.
     Lost,
-    /// The stream ended with FIN or RST, *and* all of the peer's addresses refused a new connection: no process is listening.
+    /// The stream ended with FIN or RST, *and* all of the peer's addresses refused a new
+    /// connection: no process is listening.
     Refused,
 }
 
 /// A message between members that is not part of log replication.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SideMessage {
-    /// A client's write for the leader to prepare and propose. Raft: MsgProp, whose bytes are the command itself. Zab: REQUEST.
+    /// A client's write for the leader to prepare and propose. Raft: MsgProp, whose bytes are the
+    /// command itself. Zab: REQUEST.
     Request(Vec<(EntryKind, Bytes)>),
     /// A message about client sessions. ZooKeeper only.
     Sessions(SessionMessage),
@@ -162,7 +169,8 @@ pub enum SideMessage {
 /// A message between ZooKeeper's members about client sessions. Only the leader expires sessions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SessionMessage {
-    /// To the leader: recently active sessions, each with its timeout in milliseconds from now. Piggybacked on the ping reply.
+    /// To the leader: recently active sessions, each with its timeout in milliseconds from now.
+    /// Piggybacked on the ping reply.
     Touched(Vec<(i64, i32)>),
     /// To the leader: checks whether the session of a reconnecting client is still valid.
     Revalidate {
@@ -171,7 +179,8 @@ pub enum SessionMessage {
         /// The session timeout in milliseconds.
         timeout: i32,
     },
-    /// The leader's reply to `Revalidate`. If the session is valid, the requesting member now serves it.
+    /// The leader's reply to `Revalidate`. If the session is valid, the requesting member now
+    /// serves it.
     Revalidated {
         /// The session id.
         session: i64,

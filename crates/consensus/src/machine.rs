@@ -12,33 +12,41 @@ use core::time::Duration;
 ///
 /// Seven methods are required:
 ///
-/// - Writes: [`prepare`](Self::prepare) turns a request into a command, and [`apply`](Self::apply) executes it once committed.
-/// - Log position: [`skip`](Self::skip) advances past an entry without a command, and [`applied`](Self::applied) reports the last entry.
+/// - Writes: [`prepare`](Self::prepare) turns a request into a command, and [`apply`](Self::apply)
+///   executes it once committed.
+/// - Log position: [`skip`](Self::skip) advances past an entry without a command, and
+///   [`applied`](Self::applied) reports the last entry.
 /// - Reads: [`read`](Self::read) serves a query.
-/// - Snapshots: [`begin_snapshot`](Self::begin_snapshot) and [`snapshot_chunk`](Self::snapshot_chunk) encode the state, and
-///   [`Restore`] decodes it.
+/// - Snapshots: [`begin_snapshot`](Self::begin_snapshot) and
+///   [`snapshot_chunk`](Self::snapshot_chunk) encode the state, and [`Restore`] decodes it.
 ///
-/// `apply` must be deterministic: it may depend only on the state, the position and the command. Member-specific inputs, such as
-/// wall time and outstanding requests, are resolved into the command by `prepare`, which runs only on the leader.
+/// `apply` must be deterministic: it may depend only on the state, the position and the command.
+/// Member-specific inputs, such as wall time and outstanding requests, are resolved into the
+/// command by `prepare`, which runs only on the leader.
 ///
-/// The `raft-node` crate runs a service from a smaller interface: apply, query, snapshot and restore.
+/// The `raft-node` crate runs a service from a smaller interface: apply, query, snapshot and
+/// restore.
 ///
 /// # Optional methods
 ///
-/// Override a group only for its feature. A wrapper around another state machine must forward these methods, too.
+/// Override a group only for its feature. A wrapper around another state machine must forward these
+/// methods, too.
 ///
 /// - Membership changes: [`configuration`](Self::configuration).
 /// - Leader-only state: [`lead`](Self::lead), [`on_step_down`](Self::on_step_down).
-/// - Timers, such as lease expiry: [`deadline`](Self::deadline), [`due`](Self::due), [`set_time`](Self::set_time),
-///   [`stalled`](Self::stalled).
-/// - Large snapshots: [`end_snapshot`](Self::end_snapshot), [`detached_snapshot`](Self::detached_snapshot).
-/// - Long-running commands: [`begin_apply`](Self::begin_apply), [`continue_apply`](Self::continue_apply).
+/// - Timers, such as lease expiry: [`deadline`](Self::deadline), [`due`](Self::due),
+///   [`set_time`](Self::set_time), [`stalled`](Self::stalled).
+/// - Large snapshots: [`end_snapshot`](Self::end_snapshot),
+///   [`detached_snapshot`](Self::detached_snapshot).
+/// - Long-running commands: [`begin_apply`](Self::begin_apply),
+///   [`continue_apply`](Self::continue_apply).
 /// - Queries that modify member-local state: [`read_mut`](Self::read_mut).
-/// - Long-running queries: [`begin_read`](Self::begin_read), [`continue_read`](Self::continue_read),
-///   [`end_read`](Self::end_read).
-/// - Query scheduling under load: [`is_queued`](Self::is_queued), [`query_bytes`](Self::query_bytes),
-///   [`response_weight`](Self::response_weight).
-/// - ZooKeeper's sessions: [`on_session_message`](Self::on_session_message), [`take_session_request`](Self::take_session_request),
+/// - Long-running queries: [`begin_read`](Self::begin_read),
+///   [`continue_read`](Self::continue_read), [`end_read`](Self::end_read).
+/// - Query scheduling under load: [`is_queued`](Self::is_queued),
+///   [`query_bytes`](Self::query_bytes), [`response_weight`](Self::response_weight).
+/// - ZooKeeper's sessions: [`on_session_message`](Self::on_session_message),
+///   [`take_session_request`](Self::take_session_request),
 ///   [`session_timeouts`](Self::session_timeouts).
 pub trait StateMachine: Sized {
     /// A client's write request.
@@ -54,12 +62,25 @@ pub trait StateMachine: Sized {
     /// The progress of a snapshot that is being taken.
     type Cursor;
 
-    /// Converts a request into the command to propose at `next`. etcd uses the request unchanged; ZooKeeper builds a transaction
-    /// against the tree plus the outstanding changes. `from` is the member that received the request. Leader only.
-    fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: Self::Request) -> Self::Command;
+    /// Converts a request into the command to propose at `next`. etcd uses the request unchanged;
+    /// ZooKeeper builds a transaction against the tree plus the outstanding changes. `from` is the
+    /// member that received the request. Leader only.
+    fn prepare(
+        &mut self,
+        next: Position,
+        wall: WallTime,
+        from: NodeId,
+        request: Self::Request,
+    ) -> Self::Command;
 
-    /// Applies a committed command and appends its watch events to `events`. Called once per command, in log order. Infallible.
-    fn apply(&mut self, position: Position, command: Self::Command, events: &mut Vec<Self::Event>) -> Self::Response;
+    /// Applies a committed command and appends its watch events to `events`. Called once per
+    /// command, in log order. Infallible.
+    fn apply(
+        &mut self,
+        position: Position,
+        command: Self::Command,
+        events: &mut Vec<Self::Event>,
+    ) -> Self::Response;
 
     /// Advances the applied position past an entry without a command (a new leader's no-op).
     fn skip(&mut self, position: Position);
@@ -70,24 +91,27 @@ pub trait StateMachine: Sized {
     /// Serves a read from the applied state.
     fn read(&self, query: Self::Query) -> Self::Response;
 
-    /// Begins a point-in-time snapshot while commands continue to be applied. Later changes may appear in the snapshot only if
-    /// replaying the later commands on it still yields the correct state (ZooKeeper's fuzzy snapshots).
+    /// Begins a point-in-time snapshot while commands continue to be applied. Later changes may
+    /// appear in the snapshot only if replaying the later commands on it still yields the correct
+    /// state (ZooKeeper's fuzzy snapshots).
     fn begin_snapshot(&mut self) -> Self::Cursor;
 
-    /// Returns the next chunk of about `budget` bytes, or `None` at the end. The cost must not scale with the snapshot's total
-    /// size.
+    /// Returns the next chunk of about `budget` bytes, or `None` at the end. The cost must not
+    /// scale with the snapshot's total size.
     fn snapshot_chunk(&self, cursor: &mut Self::Cursor, budget: usize) -> Option<Bytes>;
 
-    /// The cluster membership, if the state machine tracks it from the log. Also `None` while the membership is incomplete.
+    /// The cluster membership, if the state machine tracks it from the log. Also `None` while the
+    /// membership is incomplete.
     fn configuration(&self) -> Option<Configuration> {
         None
     }
 
-    /// Called once this member is leader and has applied all entries of earlier epochs. Restarts leader-only timers.
+    /// Called once this member is leader and has applied all entries of earlier epochs. Restarts
+    /// leader-only timers.
     fn lead(&mut self, _now: Instant) {}
 
-    /// Called when leadership is lost. Discards commands that were prepared but not applied. Must be implemented if `prepare`
-    /// or `lead` keeps state.
+    /// Called when leadership is lost. Discards commands that were prepared but not applied. Must
+    /// be implemented if `prepare` or `lead` keeps state.
     fn on_step_down(&mut self) {}
 
     /// The time at which to call `due`. [`Instant::NEVER`] unless this member is the leader.
@@ -95,16 +119,19 @@ pub trait StateMachine: Sized {
         Instant::NEVER
     }
 
-    /// Returns the requests triggered by timers (expirations). The leader replicates them like any other request.
-    /// Must be implemented together with `deadline`, which would otherwise stay expired.
+    /// Returns the requests triggered by timers (expirations). The leader replicates them like any
+    /// other request. Must be implemented together with `deadline`, which would otherwise stay
+    /// expired.
     fn due(&mut self, _now: Instant) -> Vec<Self::Request> {
         Vec::new()
     }
 
-    /// Reports the current time. Called before any other method for each event. The default ignores it.
+    /// Reports the current time. Called before any other method for each event. The default ignores
+    /// it.
     fn set_time(&mut self, _now: Instant, _wall: WallTime) {}
 
-    /// Reports how long this leader was paused and unable to receive client requests. Timers may be extended by that time.
+    /// Reports how long this leader was paused and unable to receive client requests. Timers may be
+    /// extended by that time.
     fn stalled(&mut self, _time: Duration) {}
 
     /// Releases a completed or cancelled snapshot. The default drops the cursor.
@@ -112,17 +139,19 @@ pub trait StateMachine: Sized {
 
     /// Returns a snapshot that another thread can write, in chunks of about `budget` bytes.
     ///
-    /// The default builds all chunks eagerly. A large state machine should share its state with the snapshot instead.
+    /// The default builds all chunks eagerly. A large state machine should share its state with the
+    /// snapshot instead.
     fn detached_snapshot(&mut self, budget: usize) -> DetachedSnapshot {
         let mut cursor = self.begin_snapshot();
-        let chunks: Vec<Bytes> = core::iter::from_fn(|| self.snapshot_chunk(&mut cursor, budget)).collect();
+        let chunks: Vec<Bytes> =
+            core::iter::from_fn(|| self.snapshot_chunk(&mut cursor, budget)).collect();
         self.end_snapshot(cursor);
         DetachedSnapshot::new(chunks.into_iter())
     }
 
-    /// Incremental version of [`StateMachine::apply`], so that a command whose cost grows with the data does not block other
-    /// work. If it returns `None`, the caller interleaves [`StateMachine::continue_apply`] with other work until the command
-    /// completes.
+    /// Incremental version of [`StateMachine::apply`], so that a command whose cost grows with the
+    /// data does not block other work. If it returns `None`, the caller interleaves
+    /// [`StateMachine::continue_apply`] with other work until the command completes.
     ///
     /// Until then, [`StateMachine::applied`] and reads reflect the state before the command.
     fn begin_apply(
@@ -139,15 +168,15 @@ pub trait StateMachine: Sized {
         unreachable!("continue_apply must be implemented if begin_apply returns None")
     }
 
-    /// Like [`StateMachine::read`], but may modify member-local state, such as an etcd lease timer. Must not modify replicated
-    /// state.
+    /// Like [`StateMachine::read`], but may modify member-local state, such as an etcd lease timer.
+    /// Must not modify replicated state.
     fn read_mut(&mut self, query: Self::Query) -> Self::Response {
         self.read(query)
     }
 
-    /// Incremental version of [`StateMachine::read_mut`]. If it returns `Err`, the caller interleaves
-    /// [`StateMachine::continue_read`] with other work until the query completes. The response reflects the state at the start
-    /// of the query.
+    /// Incremental version of [`StateMachine::read_mut`]. If it returns `Err`, the caller
+    /// interleaves [`StateMachine::continue_read`] with other work until the query completes. The
+    /// response reflects the state at the start of the query.
     fn begin_read(&mut self, query: Self::Query) -> Result<Self::Response, LongQueryId> {
         Ok(self.read_mut(query))
     }
@@ -160,8 +189,8 @@ pub trait StateMachine: Sized {
     /// Cancels a query in progress.
     fn end_read(&mut self, _query: LongQueryId) {}
 
-    /// Whether the query is queued behind others under load. Return false only for cheap, time-sensitive queries with small
-    /// responses.
+    /// Whether the query is queued behind others under load. Return false only for cheap,
+    /// time-sensitive queries with small responses.
     fn is_queued(_query: &Self::Query) -> bool {
         true
     }
@@ -176,14 +205,20 @@ pub trait StateMachine: Sized {
         0
     }
 
-    /// Handles a session update or query from a member, possibly the leader itself, and returns the reply. Leader only; unused by
-    /// etcd.
-    fn on_session_message(&mut self, _now: Instant, _from: NodeId, _note: SessionMessage) -> Option<SessionMessage> {
+    /// Handles a session update or query from a member, possibly the leader itself, and returns the
+    /// reply. Leader only; unused by etcd.
+    fn on_session_message(
+        &mut self,
+        _now: Instant,
+        _from: NodeId,
+        _note: SessionMessage,
+    ) -> Option<SessionMessage> {
         None
     }
 
-    /// Returns a request that the last call of `on_session_message` caused. The leader queues it behind the writes that it has received, as if
-    /// that member had forwarded it, and drops it if its leadership ends first.
+    /// Returns a request that the last call of `on_session_message` caused. The leader queues it
+    /// behind the writes that it has received, as if that member had forwarded it, and drops it if
+    /// its leadership ends first.
     fn take_session_request(&mut self) -> Option<Self::Request> {
         None
     }
@@ -218,10 +253,11 @@ impl fmt::Debug for DetachedSnapshot {
     }
 }
 
-/// A state machine that can be restored from a snapshot alone. One that is backed by a data file is instead created by the file's
-/// owner.
+/// A state machine that can be restored from a snapshot alone. One that is backed by a data file is
+/// instead created by the file's owner.
 pub trait Restore: StateMachine {
-    /// Restores a state machine from snapshot chunks. The chunk boundaries may differ from the original ones.
+    /// Restores a state machine from snapshot chunks. The chunk boundaries may differ from the
+    /// original ones.
     fn restore(chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Self, RestoreError>;
 }
 

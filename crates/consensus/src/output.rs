@@ -1,21 +1,25 @@
 //! The outputs of a protocol.
 
-use crate::{Entry, HardState, LinkKind, LinkLoss, NodeId, Position, ReadId, SideMessage, Snapshot};
+use crate::{
+    Entry, HardState, LinkKind, LinkLoss, NodeId, Position, ReadId, SideMessage, Snapshot,
+};
 use alloc::vec::Vec;
 use core::fmt;
 
-/// An action that a protocol requests from its driver. The driver may run it at once: an output that depends on a sync is emitted only after that
-/// sync.
+/// An action that a protocol requests from its driver. The driver may run it at once: an output
+/// that depends on a sync is emitted only after that sync.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Output<M, D> {
-    /// Write and sync the data, then report `Input::Persisted`. Several writes may be in flight; they must take effect in order.
+    /// Write and sync the data, then report `Input::Persisted`. Several writes may be in flight;
+    /// they must take effect in order.
     Persist(Persist),
 
-    /// Send a message. Messages to one peer are sent in order. Raft tolerates loss, delay and duplication; Zab tolerates loss
-    /// only when the link fails.
+    /// Send a message. Messages to one peer are sent in order. Raft tolerates loss, delay and
+    /// duplication; Zab tolerates loss only when the link fails.
     Send {
-        /// The receiver: a member of the configuration, or a peer that has sent this member a message (a new member does not know the leader from the
-        /// log yet). Never this member itself.
+        /// The receiver: a member of the configuration, or a peer that has sent this member a
+        /// message (a new member does not know the leader from the log yet). Never this member
+        /// itself.
         to: NodeId,
         /// The message.
         message: M,
@@ -27,7 +31,8 @@ pub enum Output<M, D> {
         entries: Vec<Entry>,
     },
 
-    /// The read can be served: the state machine has applied everything that was committed when the read was requested.
+    /// The read can be served: the state machine has applied everything that was committed when the
+    /// read was requested.
     ReadReady {
         /// The id from `Input::Read`.
         id: ReadId,
@@ -41,7 +46,8 @@ pub enum Output<M, D> {
         reason: DropReason,
     },
 
-    /// Read entries from the log on disk, then report `Input::Fetched`. At most one fetch is in flight per reader.
+    /// Read entries from the log on disk, then report `Input::Fetched`. At most one fetch is in
+    /// flight per reader.
     Fetch(Fetch),
 
     /// Open a link. Zab only; Raft's driver maintains links automatically.
@@ -62,8 +68,8 @@ pub enum Output<M, D> {
         why: LinkLoss,
     },
 
-    /// Send the latest snapshot (Zab: the one named in the message) together with `message`, then report `Input::SnapshotSent`.
-    /// At most one transfer is in flight per peer.
+    /// Send the latest snapshot (Zab: the one named in the message) together with `message`, then
+    /// report `Input::SnapshotSent`. At most one transfer is in flight per peer.
     SendSnapshot {
         /// The receiver.
         to: NodeId,
@@ -71,13 +77,14 @@ pub enum Output<M, D> {
         message: M,
     },
 
-    /// Durably replace the log and the state machine with the received snapshot, then report `Input::Installed`.
+    /// Durably replace the log and the state machine with the received snapshot, then report
+    /// `Input::Installed`.
     InstallSnapshot {
         /// The snapshot's metadata.
         snapshot: Snapshot,
-        /// Committed entries to install atomically with the snapshot, so that the result covers the last of them. Otherwise a
-        /// crash could lose entries that the member has acknowledged. Zab only: a Raft snapshot is never behind the receiver's
-        /// commit index.
+        /// Committed entries to install atomically with the snapshot, so that the result covers the
+        /// last of them. Otherwise a crash could lose entries that the member has acknowledged. Zab
+        /// only: a Raft snapshot is never behind the receiver's commit index.
         entries: Vec<Entry>,
     },
 
@@ -101,8 +108,9 @@ pub enum Output<M, D> {
     Explain(D),
 }
 
-/// Data to write and sync as one unit. If a crash tears the write, the surviving part must begin with the hard state: a member
-/// that has an entry must also have the commit index that it knew when the entry arrived.
+/// Data to write and sync as one unit. If a crash tears the write, the surviving part must begin
+/// with the hard state: a member that has an entry must also have the commit index that it knew
+/// when the entry arrived.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Persist {
     /// Increases by one with each request.
@@ -131,8 +139,9 @@ pub struct Ticket(pub u64);
 pub struct Fetch {
     /// The reader that needs the entries.
     pub reader: FetchRecipient,
-    /// The first index to read. For Zab this is a zxid. Zxids have gaps, so the result starts with the last entry at or before
-    /// it, or with the log's first entry if that is its immediate successor. The result is empty if the log starts later.
+    /// The first index to read. For Zab this is a zxid. Zxids have gaps, so the result starts with
+    /// the last entry at or before it, or with the log's first entry if that is its immediate
+    /// successor. The result is empty if the log starts later.
     pub first: u64,
     /// The last index to read. For Zab this is a zxid.
     pub last: u64,
@@ -149,7 +158,8 @@ pub enum FetchRecipient {
     Peer(NodeId),
 }
 
-/// The role of a member. ZooKeeper: LOOKING is a candidate; FOLLOWING and OBSERVING name the leader that was elected.
+/// The role of a member. ZooKeeper: LOOKING is a candidate; FOLLOWING and OBSERVING name the leader
+/// that was elected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
     /// Follows `leader`, if it knows one.

@@ -1,8 +1,9 @@
 //! Overlaps rounds of messages at a bounded rate.
 //!
-//! A read cannot join a round that started before it arrived. With one round at a time, it waits half a round trip on average
-//! for its own round to start. With a round per read, the messages grow with the load. So rounds overlap, and the gap between two
-//! is an eighth of the time that the rounds in flight span. That span approaches the round-trip time, which therefore needs no
+//! A read cannot join a round that started before it arrived. With one round at a time, it waits
+//! half a round trip on average for its own round to start. With a round per read, the messages
+//! grow with the load. So rounds overlap, and the gap between two is an eighth of the time that the
+//! rounds in flight span. That span approaches the round-trip time, which therefore needs no
 //! estimate. If the responses stop, the gaps grow geometrically.
 
 use crate::Instant;
@@ -11,12 +12,14 @@ use core::time::Duration;
 
 /// Number of rounds per round trip under constant load.
 const ROUNDS_PER_ROUND_TRIP: u32 = 8;
-/// Minimum time between the starts of overlapping rounds. On a faster network, rounds do not overlap.
+/// Minimum time between the starts of overlapping rounds. On a faster network, rounds do not
+/// overlap.
 const GAP_MIN: Duration = Duration::from_micros(500);
 /// Maximum number of rounds in flight.
 const IN_FLIGHT_MAX: usize = 64;
 
-/// The rounds in flight, oldest first, and the time at which another may start. Safety never depends on that time.
+/// The rounds in flight, oldest first, and the time at which another may start. Safety never
+/// depends on that time.
 #[derive(Clone, Debug)]
 pub struct RoundPacer<Round> {
     in_flight: VecDeque<(Instant, Round)>,
@@ -29,9 +32,12 @@ impl<Round> Default for RoundPacer<Round> {
 }
 
 impl<Round> RoundPacer<Round> {
-    /// The earliest time for the next round: [`Instant::ZERO`] if none is in flight, and [`Instant::NEVER`] if too many are.
+    /// The earliest time for the next round: [`Instant::ZERO`] if none is in flight, and
+    /// [`Instant::NEVER`] if too many are.
     pub fn next_start(&self) -> Instant {
-        let (Some(&(oldest, _)), Some(&(newest, _))) = (self.in_flight.front(), self.in_flight.back()) else {
+        let (Some(&(oldest, _)), Some(&(newest, _))) =
+            (self.in_flight.front(), self.in_flight.back())
+        else {
             return Instant::ZERO;
         };
         if self.in_flight.len() >= IN_FLIGHT_MAX {

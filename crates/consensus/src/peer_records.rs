@@ -1,31 +1,36 @@
 //! Detects a member that has forgotten, because its disk was wiped or put back to a copy.
 //!
-//! Each member announces the latest committed position that it has synced, and its peers store that in a [`PeerRecord`]. A log never
-//! drops a committed entry, so a member that returns with less, or with another directory, has lost synced data. Records may be
-//! old, lost or passed on by a third member: that can hide a loss, but cannot accuse an intact member.
+//! Each member announces the latest committed position that it has synced, and its peers store that
+//! in a [`PeerRecord`]. A log never drops a committed entry, so a member that returns with less, or
+//! with another directory, has lost synced data. Records may be old, lost or passed on by a third
+//! member: that can hide a loss, but cannot accuse an intact member.
 //!
-//! A record shows that a member has forgotten, but not how much. It may have acknowledged later entries, and voted in later
-//! epochs. So **its vote does not count** until one of two things has happened since its start:
+//! A record shows that a member has forgotten, but not how much. It may have acknowledged later
+//! entries, and voted in later epochs. So **its vote does not count** until one of two things has
+//! happened since its start:
 //!
 //! | | Its entries | Its votes |
 //! |---|---|---|
 //! | It has caught up from a leader that a quorum of other members confirms | That leader has every committed entry | That quorum has left all earlier epochs, and the leader has won this one |
 //! | All other voters have responded | An entry was committed on a quorum, so a respondent has it, unless that whole quorum has forgotten. The member supports only a log that reaches all of theirs | A candidate stores its epoch before it uses a vote, and its voters store it too. The member supports only an epoch after all of theirs |
 //!
-//! A majority of responses is not enough: the one member that shares an entry or a vote with this one may be among the rest. If all
-//! have responded and an entry is still missing, no wait can bring it back. The next leader's epoch then exceeds those of all
-//! records, so its log supersedes them.
+//! A majority of responses is not enough: the one member that shares an entry or a vote with this
+//! one may be among the rest. If all have responded and an entry is still missing, no wait can
+//! bring it back. The next leader's epoch then exceeds those of all records, so its log supersedes
+//! them.
 
 use crate::{DirId, NodeId, Position, SmallMap};
 use core::fmt;
 
-/// Maximum number of records to parse, far above any real cluster size. It bounds the cost of the O(n) insertions.
+/// Maximum number of records to parse, far above any real cluster size. It bounds the cost of the
+/// O(n) insertions.
 const MEMBERS_MAX: usize = 4096;
 
 /// What a member is known to have stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct PeerRecord {
-    /// Its data directory. `None` if it is unknown, or if the transport already rejects another [directory](crate::DirIds).
+    /// Its data directory. `None` if it is unknown, or if the transport already rejects another
+    /// [directory](crate::DirIds).
     pub dir_id: Option<DirId>,
     /// A committed position that it has synced.
     pub position: Position,
@@ -33,7 +38,8 @@ pub struct PeerRecord {
 
 /// The latest record of each member.
 ///
-/// The text format is a comma-separated list of `member=epoch.index` or `member=epoch.index@dir_id`, in hexadecimal.
+/// The text format is a comma-separated list of `member=epoch.index` or
+/// `member=epoch.index@dir_id`, in hexadecimal.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PeerRecords(SmallMap<NodeId, PeerRecord>);
 
@@ -51,11 +57,12 @@ impl PeerRecords {
     /// Whether `member` has forgotten, if it runs on `dir_id` and its log now ends at `last`.
     pub fn has_forgotten(&self, member: NodeId, dir_id: Option<DirId>, last: Position) -> bool {
         let Some(record) = self.get(member) else { return false };
-        last < record.position || record.dir_id.zip(dir_id).is_some_and(|(recorded, current)| recorded != current)
+        last < record.position
+            || record.dir_id.zip(dir_id).is_some_and(|(recorded, current)| recorded != current)
     }
 
-    /// Stores what `member` has announced about itself, unless that is less than its record. A member that has forgotten must
-    /// announce nothing until it has caught up.
+    /// Stores what `member` has announced about itself, unless that is less than its record. A
+    /// member that has forgotten must announce nothing until it has caught up.
     pub fn record(&mut self, member: NodeId, record: PeerRecord) {
         if self.get(member).is_none_or(|known| known.position <= record.position) {
             self.0.insert(member, record);
@@ -93,7 +100,10 @@ impl PeerRecords {
                 None => (record, None),
             };
             let (epoch, index) = position.split_once('.')?;
-            records.record(NodeId(hex(member)?), PeerRecord { dir_id, position: Position::new(hex(epoch)?, hex(index)?) });
+            records.record(
+                NodeId(hex(member)?),
+                PeerRecord { dir_id, position: Position::new(hex(epoch)?, hex(index)?) },
+            );
         }
         Some(records)
     }
@@ -102,7 +112,13 @@ impl PeerRecords {
 impl fmt::Display for PeerRecords {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, (member, PeerRecord { dir_id, position })) in self.iter().enumerate() {
-            write!(f, "{}{member}={:x}.{:x}", if index == 0 { "" } else { "," }, position.epoch, position.index)?;
+            write!(
+                f,
+                "{}{member}={:x}.{:x}",
+                if index == 0 { "" } else { "," },
+                position.epoch,
+                position.index
+            )?;
             if let Some(dir_id) = dir_id {
                 write!(f, "@{dir_id}")?;
             }
@@ -123,12 +139,21 @@ mod tests {
     #[test]
     fn member_with_less_or_with_another_directory_has_forgotten() {
         let known = records("1=2.5@a");
-        let has_forgotten = |id, dir, epoch, index| known.has_forgotten(NodeId(id), DirId::new(dir), Position::new(epoch, index));
+        let has_forgotten = |id, dir, epoch, index| {
+            known.has_forgotten(NodeId(id), DirId::new(dir), Position::new(epoch, index))
+        };
 
-        assert!(has_forgotten(1, 0xa, 2, 4) && has_forgotten(1, 0xa, 1, 9) && has_forgotten(1, 0xb, 2, 5));
+        assert!(
+            has_forgotten(1, 0xa, 2, 4)
+                && has_forgotten(1, 0xa, 1, 9)
+                && has_forgotten(1, 0xb, 2, 5)
+        );
         assert!(!has_forgotten(1, 0xa, 2, 5) && !has_forgotten(1, 0, 2, 5));
         assert!(!has_forgotten(1, 0xa, 3, 1), "a later epoch supersedes the record");
-        assert!(!has_forgotten(2, 0xb, 0, 0), "a member that starts for the first time has no record");
+        assert!(
+            !has_forgotten(2, 0xb, 0, 0),
+            "a member that starts for the first time has no record"
+        );
     }
 
     #[test]
@@ -137,8 +162,14 @@ mod tests {
         known.merge(&records("1=2.5@c,2=2.6@d,3=1.1"));
         assert_eq!(known, records("1=2.5@a,2=2.6@d,3=1.1"));
 
-        known.record(NodeId(1), PeerRecord { dir_id: DirId::new(0xc), position: Position::new(2, 5) });
-        known.record(NodeId(2), PeerRecord { dir_id: DirId::new(0xe), position: Position::new(2, 5) });
+        known.record(
+            NodeId(1),
+            PeerRecord { dir_id: DirId::new(0xc), position: Position::new(2, 5) },
+        );
+        known.record(
+            NodeId(2),
+            PeerRecord { dir_id: DirId::new(0xe), position: Position::new(2, 5) },
+        );
         assert_eq!(known, records("1=2.5@c,2=2.6@d,3=1.1"));
     }
 

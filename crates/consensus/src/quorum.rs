@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 
 /// The members of a cluster.
 ///
-/// All quorum calculations go through this type, which keeps joint configurations and ZooKeeper's weights and groups out of the
-/// rest of the code.
+/// All quorum calculations go through this type, which keeps joint configurations and ZooKeeper's
+/// weights and groups out of the rest of the code.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Configuration {
     /// Members whose votes and acknowledgements count toward quorums.
@@ -18,14 +18,14 @@ pub struct Configuration {
     pub hierarchy: Option<Hierarchy>,
 }
 
-/// ZooKeeper's hierarchical quorums (`QuorumHierarchical`): a quorum has more than half of the weight in a majority of the
-/// groups.
+/// ZooKeeper's hierarchical quorums (`QuorumHierarchical`): a quorum has more than half of the
+/// weight in a majority of the groups.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Hierarchy {
     /// The group of each voter. Voters without a group are not counted.
     pub groups: BTreeMap<NodeId, u64>,
-    /// The weight of each voter in its group, 1 by default. A voter of weight 0 is never elected, and a group of weight 0 is
-    /// ignored.
+    /// The weight of each voter in its group, 1 by default. A voter of weight 0 is never elected,
+    /// and a group of weight 0 is ignored.
     pub weights: BTreeMap<NodeId, u64>,
 }
 
@@ -51,10 +51,14 @@ impl Configuration {
         self.voters.len() / 2 + 1
     }
 
-    /// Whether the members that satisfy `predicate` form a quorum. Always false if there are no voters.
+    /// Whether the members that satisfy `predicate` form a quorum. Always false if there are no
+    /// voters.
     pub fn is_quorum(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
         match &self.hierarchy {
-            None => !self.voters.is_empty() && self.voters.iter().filter(|&&id| predicate(id)).count() >= self.majority(),
+            None => {
+                !self.voters.is_empty()
+                    && self.voters.iter().filter(|&&id| predicate(id)).count() >= self.majority()
+            }
             Some(_) => self.is_quorum_of_groups(&predicate),
         }
     }
@@ -64,13 +68,15 @@ impl Configuration {
         match &self.hierarchy {
             _ if !self.voters.contains(&id) => 0,
             None => 1,
-            Some(hierarchy) if hierarchy.groups.contains_key(&id) => hierarchy.weights.get(&id).copied().unwrap_or(1),
+            Some(hierarchy) if hierarchy.groups.contains_key(&id) => {
+                hierarchy.weights.get(&id).copied().unwrap_or(1)
+            }
             Some(_) => 0,
         }
     }
 
-    /// `QuorumHierarchical.containsQuorum`: requires more than half of the weight in more than half of the groups of nonzero
-    /// weight.
+    /// `QuorumHierarchical.containsQuorum`: requires more than half of the weight in more than half
+    /// of the groups of nonzero weight.
     fn is_quorum_of_groups(&self, predicate: &dyn Fn(NodeId) -> bool) -> bool {
         let groups = self.hierarchy.iter().flat_map(|hierarchy| &hierarchy.groups);
         let mut sums: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
@@ -95,8 +101,9 @@ impl Configuration {
         }
     }
 
-    /// The greatest value that a quorum has reached, or `None` if there are no voters. Match indexes yield the commit index (Raft
-    /// §5.3); contact times yield the last contact with a quorum.
+    /// The greatest value that a quorum has reached, or `None` if there are no voters. Match
+    /// indexes yield the commit index (Raft §5.3); contact times yield the last contact with a
+    /// quorum.
     pub fn quorum_value<T: Ord>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
         // A leader calls this on every step, so avoid allocating for typical cluster sizes.
         let (mut inline, mut spilled): ([Option<T>; 7], Vec<Option<T>>) = Default::default();
@@ -107,8 +114,13 @@ impl Configuration {
         values.iter_mut().zip(&self.voters).for_each(|(slot, &id)| *slot = Some(value(id)));
         values.sort_unstable();
         if self.hierarchy.is_some() {
-            // A member that has reached a value has also reached every smaller one. So search from the top for the greatest value with a quorum.
-            return values.iter_mut().rev().filter_map(Option::take).find(|reached| self.is_quorum(|id| value(id) >= *reached));
+            // A member that has reached a value has also reached every smaller one. So search from
+            // the top for the greatest value with a quorum.
+            return values
+                .iter_mut()
+                .rev()
+                .filter_map(Option::take)
+                .find(|reached| self.is_quorum(|id| value(id) >= *reached));
         }
         values[values.len().checked_sub(self.majority())?].take()
     }
@@ -144,7 +156,11 @@ mod tests {
     #[test]
     fn reached_is_the_median_for_any_size() {
         for voters in 1..=12 {
-            assert_eq!(of(voters).quorum_value(|NodeId(id)| 100 - id), Some(100 - (voters / 2 + 1)), "{voters} voters");
+            assert_eq!(
+                of(voters).quorum_value(|NodeId(id)| 100 - id),
+                Some(100 - (voters / 2 + 1)),
+                "{voters} voters"
+            );
         }
     }
 
@@ -190,9 +206,16 @@ mod tests {
     fn zero_weight_voters_are_ignored() {
         let mut configuration = three_groups();
         let hierarchy = configuration.hierarchy.as_mut().unwrap();
-        hierarchy.weights = BTreeMap::from([(NodeId(7), 0), (NodeId(8), 0), (NodeId(9), 0), (NodeId(3), 0), (NodeId(1), 5)]);
+        hierarchy.weights = BTreeMap::from([
+            (NodeId(7), 0),
+            (NodeId(8), 0),
+            (NodeId(9), 0),
+            (NodeId(3), 0),
+            (NodeId(1), 5),
+        ]);
         let quorum = |ids: &[u64]| configuration.is_quorum(|id| ids.contains(&id.0));
-        // The third group has weight 0, so both others are needed. Server 1 alone is a majority of the first.
+        // The third group has weight 0, so both others are needed. Server 1 alone is a majority of
+        // the first.
         assert!(quorum(&[1, 4, 5]));
         assert!(!quorum(&[2, 3, 4, 5, 6, 7, 8, 9]));
         assert!(!quorum(&[1, 2, 3, 7, 8, 9]));

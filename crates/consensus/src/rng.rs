@@ -44,7 +44,8 @@ impl Rng {
         self.below(denominator) < numerator
     }
 
-    /// Derives an independent generator, so that one component's draws do not affect another's sequence.
+    /// Derives an independent generator, so that one component's draws do not affect another's
+    /// sequence.
     pub fn fork(&mut self) -> Rng {
         Rng(self.next_u64())
     }

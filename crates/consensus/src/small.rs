@@ -1,7 +1,9 @@
-//! A map and a set for small collections, such as the members of a cluster, backed by sorted vectors.
+//! A map and a set for small collections, such as the members of a cluster, backed by sorted
+//! vectors.
 //!
-//! They behave like `BTreeMap` and `BTreeSet`, but are faster for a few entries, and each instantiation compiles much faster.
-//! Insertion and removal are O(n), so use a B-tree for any collection whose size clients control.
+//! They behave like `BTreeMap` and `BTreeSet`, but are faster for a few entries, and each
+//! instantiation compiles much faster. Insertion and removal are O(n), so use a B-tree for any
+//! collection whose size clients control.
 
 mod map;
 mod set;
@@ -26,7 +28,10 @@ mod tests {
             match rng.below(8) {
                 0..=2 => assert_eq!(actual.insert(key, value), model.insert(key, value)),
                 3 => assert_eq!(actual.remove(&key), model.remove(&key)),
-                4 => assert_eq!(actual.get_or_insert_with(key, || value), model.entry(key).or_insert(value)),
+                4 => assert_eq!(
+                    actual.get_or_insert_with(key, || value),
+                    model.entry(key).or_insert(value)
+                ),
                 5 => assert_eq!(actual.pop_first(), model.pop_first()),
                 6 => {
                     actual.retain(|other, value| (other + *value) % 12 != key);
@@ -34,17 +39,24 @@ mod tests {
                 }
                 _ => {
                     assert!(
-                        actual.range(key..key + 3).eq(model.range(key..key + 3)) && actual.range(..=key).eq(model.range(..=key))
+                        actual.range(key..key + 3).eq(model.range(key..key + 3))
+                            && actual.range(..=key).eq(model.range(..=key))
                     )
                 }
             }
-            assert_eq!((actual.get(&key), format!("{actual:?}")), (model.get(&key), format!("{model:?}")));
+            assert_eq!(
+                (actual.get(&key), format!("{actual:?}")),
+                (model.get(&key), format!("{model:?}"))
+            );
         }
     }
 
     #[test]
     fn last_duplicate_key_wins() {
-        assert_eq!(SmallMap::from([(2, 'a'), (1, 'b'), (2, 'c')]), SmallMap::from([(1, 'b'), (2, 'c')]));
+        assert_eq!(
+            SmallMap::from([(2, 'a'), (1, 'b'), (2, 'c')]),
+            SmallMap::from([(1, 'b'), (2, 'c')])
+        );
     }
 
     #[test]
@@ -59,7 +71,10 @@ mod tests {
             } else {
                 assert_eq!(actual.remove(&item), model.remove(&item));
             }
-            assert_eq!((actual.contains(&item), format!("{actual:?}")), (model.contains(&item), format!("{model:?}")));
+            assert_eq!(
+                (actual.contains(&item), format!("{actual:?}")),
+                (model.contains(&item), format!("{model:?}"))
+            );
         }
     }
 }

@@ -27,7 +27,8 @@ pub(crate) enum Command {
     Lab(LabArgs),
     /// Validate a configuration and show its effect, without starting a server
     Check(CheckArgs),
-    /// Run an etcd member, configured by etcd's flags, ETCD_* variables or YAML file (see quorate etcd --help)
+    /// Run an etcd member, configured by etcd's flags, ETCD_* variables or YAML file (see quorate
+    /// etcd --help)
     #[command(disable_help_flag = true)]
     Etcd {
         /// etcd's flags
@@ -61,10 +62,16 @@ pub(crate) enum Command {
         action: backup::BackupCommand,
     },
     /// Check the data directory of a stopped member for corruption
-    #[command(after_help = "Exit status: 0 if the data is intact, 1 if it is corrupt, 2 if it could not be checked.")]
+    #[command(
+        after_help = "Exit status: 0 if the data is intact, 1 if it is corrupt, 2 if it could not be \
+             checked."
+    )]
     Verify(salvage::VerifyArgs),
     /// Copy the readable data of a stopped member to a new single member, and list what is lost
-    #[command(after_help = "Exit status: 0 if nothing was lost, 1 if the output lacks some data, 2 if nothing was written.")]
+    #[command(
+        after_help = "Exit status: 0 if nothing was lost, 1 if the output lacks some data, 2 if nothing was \
+             written."
+    )]
     Salvage(salvage::SalvageArgs),
     /// Explain why the leader changed, from the members' journals
     Why(WhyArgs),
@@ -96,14 +103,21 @@ pub(crate) enum Command {
 
 impl Cli {
     pub(crate) fn definition() -> clap::Command {
-        crate::help::group_commands(Cli::command().mut_subcommand("zk", ConnectionArgs::add_output_option))
+        crate::help::group_commands(
+            Cli::command().mut_subcommand("zk", ConnectionArgs::add_output_option),
+        )
     }
 
     /// Exits if the command line is invalid, or requests help.
     pub(crate) fn from_command_line(arguments: &[OsString]) -> Cli {
-        let matches = Cli::definition().try_get_matches_from(arguments).unwrap_or_else(|error| Cli::try_habits(arguments, error));
-        let mut cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut Cli::definition()).exit());
-        if let (Command::Zk { reach, .. }, Some((_, matches))) = (&mut cli.command, matches.subcommand()) {
+        let matches = Cli::definition()
+            .try_get_matches_from(arguments)
+            .unwrap_or_else(|error| Cli::try_habits(arguments, error));
+        let mut cli = Cli::from_arg_matches(&matches)
+            .unwrap_or_else(|error| error.format(&mut Cli::definition()).exit());
+        if let (Command::Zk { reach, .. }, Some((_, matches))) =
+            (&mut cli.command, matches.subcommand())
+        {
             reach.apply_output_option(matches);
         }
         cli
@@ -119,7 +133,8 @@ impl Cli {
         if error.kind() == ErrorKind::UnknownArgument
             && let Some(reordered) = words.reordered()
         {
-            match Cli::definition().try_get_matches_from(std::iter::once(program).chain(&reordered)) {
+            match Cli::definition().try_get_matches_from(std::iter::once(program).chain(&reordered))
+            {
                 Ok(matches) => return matches,
                 Err(reordered_error) => error = reordered_error,
             }
@@ -135,14 +150,20 @@ impl Cli {
         let mut script = Vec::new();
         let all = Cli::definition();
         let visible = all.get_subcommands().filter(|command| !command.is_hide_set()).cloned();
-        clap_complete::generate(shell, &mut clap::Command::new("quorate").subcommands(visible), "quorate", &mut script);
+        clap_complete::generate(
+            shell,
+            &mut clap::Command::new("quorate").subcommands(visible),
+            "quorate",
+            &mut script,
+        );
         script
     }
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CheckArgs {
-    /// An etcd.yml, a zoo.cfg, a JAAS file, or a file of ETCD_* variables such as /etc/default/etcd [default: the current environment]
+    /// An etcd.yml, a zoo.cfg, a JAAS file, or a file of ETCD_* variables such as /etc/default/etcd
+    /// [default: the current environment]
     pub(crate) file: Option<PathBuf>,
     /// Exit with status 1 if there are warnings
     #[arg(long)]

@@ -18,13 +18,16 @@ use std::process::{Command, ExitCode};
 use tokio::signal::unix::{SignalKind, signal};
 use zookeeper_server::command::{EntrypointFiles, container_files};
 
-/// The uid and gid of the `zookeeper` user. They match the official image, so that volumes work with either one.
+/// The uid and gid of the `zookeeper` user. They match the official image, so that volumes work
+/// with either one.
 const ZOOKEEPER_UID: u32 = 1000;
 
 /// Prepares the environment for the command in `args`, then execs it.
 pub(crate) fn entrypoint(args: &[String]) -> ExitCode {
     let args = match args {
-        [] if std::env::vars_os().any(|(name, _)| is_etcd_variable(&name.to_string_lossy())) => vec!["etcd".to_owned()],
+        [] if std::env::vars_os().any(|(name, _)| is_etcd_variable(&name.to_string_lossy())) => {
+            vec!["etcd".to_owned()]
+        }
         [] => ["zkServer.sh", "start-foreground"].map(str::to_owned).to_vec(),
         // Bare flags must be for etcd, since ZooKeeper takes none.
         [flag, ..] if flag.starts_with('-') => [&["etcd".to_owned()], args].concat(),
@@ -33,11 +36,13 @@ pub(crate) fn entrypoint(args: &[String]) -> ExitCode {
     let name = Path::new(&args[0]).file_name().and_then(|name| name.to_str());
     let mut command = Command::new(&args[0]);
     command.args(&args[1..]);
-    let is_server = name.is_some_and(|name| matches!(name, "zkServer.sh" | "zkServer" | "zookeeper"));
+    let is_server =
+        name.is_some_and(|name| matches!(name, "zkServer.sh" | "zkServer" | "zookeeper"));
     if is_server || !involves_etcd(&args) {
         let files = container_files();
         // Do not change the owner of a mounted zoo.cfg.
-        let new_config = files.as_ref().map(EntrypointFiles::config_path).filter(|path| !path.exists());
+        let new_config =
+            files.as_ref().map(EntrypointFiles::config_path).filter(|path| !path.exists());
         if let Some(files) = &files
             && let Err(error) = files.write()
         {
@@ -46,8 +51,13 @@ pub(crate) fn entrypoint(args: &[String]) -> ExitCode {
         if is_server && getuid().is_root() {
             let dirs = files.map(|files| files.dirs).unwrap_or_default();
             let chowned = dirs.iter().chain(&new_config).try_for_each(|path| chown_recursive(path));
-            let error = chowned.map_or_else(|error| error, |()| command.uid(ZOOKEEPER_UID).gid(ZOOKEEPER_UID).exec());
-            eprintln!("quorate: cannot switch to the zookeeper user; running the server as root: {error}");
+            let error = chowned.map_or_else(
+                |error| error,
+                |()| command.uid(ZOOKEEPER_UID).gid(ZOOKEEPER_UID).exec(),
+            );
+            eprintln!(
+                "quorate: cannot switch to the zookeeper user; running the server as root: {error}"
+            );
             command = Command::new(&args[0]);
             command.args(&args[1..]);
         }
@@ -57,13 +67,15 @@ pub(crate) fn entrypoint(args: &[String]) -> ExitCode {
     ExitCode::from(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 })
 }
 
-/// Returns whether the command involves etcd, in which case ZooKeeper's files would interfere with its data.
+/// Returns whether the command involves etcd, in which case ZooKeeper's files would interfere with
+/// its data.
 fn involves_etcd(args: &[String]) -> bool {
-    args.iter().any(|arg| arg.contains("etcd")) || std::env::vars_os().any(|(name, _)| is_etcd_variable(&name.to_string_lossy()))
+    args.iter().any(|arg| arg.contains("etcd"))
+        || std::env::vars_os().any(|(name, _)| is_etcd_variable(&name.to_string_lossy()))
 }
 
-/// Returns whether a variable sets an etcd flag. Excludes those that Kubernetes injects into every pod for a service named etcd,
-/// such as `ETCD_SERVICE_HOST` and `ETCD_PORT`.
+/// Returns whether a variable sets an etcd flag. Excludes those that Kubernetes injects into every
+/// pod for a service named etcd, such as `ETCD_SERVICE_HOST` and `ETCD_PORT`.
 fn is_etcd_variable(variable: &str) -> bool {
     variable.starts_with("ETCD_") && !variable.contains("_SERVICE_") && !variable.contains("_PORT")
 }
@@ -86,13 +98,16 @@ fn chown_recursive(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// When running as PID 1, reaps orphaned processes, such as those left by a timed-out probe, so that they do not remain zombies.
-/// Only for servers: a command that spawns children needs their exit statuses.
+/// When running as PID 1, reaps orphaned processes, such as those left by a timed-out probe, so
+/// that they do not remain zombies. Only for servers: a command that spawns children needs their
+/// exit statuses.
 pub(crate) fn reap_orphans() {
     if std::process::id() != 1 {
         return;
     }
-    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_io().build() else { return };
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_io().build() else {
+        return;
+    };
     let reap = move || {
         runtime.block_on(async {
             let Ok(mut sigchld) = signal(SignalKind::child()) else { return };
@@ -113,7 +128,13 @@ mod tests {
     #[test]
     fn kubernetes_service_variables_are_not_etcd_flags() {
         assert!(["ETCD_NAME", "ETCD_INITIAL_CLUSTER"].iter().all(|name| is_etcd_variable(name)));
-        let others = ["ETCD_SERVICE_HOST", "ETCD_PORT", "ETCD_MEMBERS_PORT_2379_TCP", "ETCDCTL_API", "ZOO_MY_ID"];
+        let others = [
+            "ETCD_SERVICE_HOST",
+            "ETCD_PORT",
+            "ETCD_MEMBERS_PORT_2379_TCP",
+            "ETCDCTL_API",
+            "ZOO_MY_ID",
+        ];
         assert!(!others.iter().any(|name| is_etcd_variable(name)));
     }
 }

@@ -42,7 +42,8 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
 
-/// Messages are small and short-lived; glibc's allocator retains their memory and contends on locks.
+/// Messages are small and short-lived; glibc's allocator retains their memory and contends on
+/// locks.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -51,8 +52,12 @@ fn main() -> ExitCode {
     let _flush_guard = cli::logging::FlushGuard;
     let raw_arguments: Vec<_> = std::env::args_os().collect();
     // Only etcd's keys and values need the exact bytes.
-    let arguments: Vec<String> = raw_arguments.iter().map(|argument| argument.to_string_lossy().into_owned()).collect();
-    let program_name = arguments.first().and_then(|path| Path::new(path).file_name()).and_then(|name| name.to_str());
+    let arguments: Vec<String> =
+        raw_arguments.iter().map(|argument| argument.to_string_lossy().into_owned()).collect();
+    let program_name = arguments
+        .first()
+        .and_then(|path| Path::new(path).file_name())
+        .and_then(|name| name.to_str());
     match (program_name, arguments.get(1).map(String::as_str)) {
         // Drop-in mode: invoked as `etcd`, the binary accepts only etcd's flags.
         (Some("etcd"), _) => serve(|| etcd_server::command::run(&arguments[1..])),
@@ -60,10 +65,18 @@ fn main() -> ExitCode {
         (Some("etcdutl"), _) => etcd_client::etcdutl(&raw_arguments[1..]),
         (_, Some("etcd")) => serve(|| etcd_server::command::run(&arguments[2..])),
         (Some("zookeeper"), _) => serve(|| zookeeper_server::command::run(&arguments[1..])),
-        (Some("zkServer" | "zkServer.sh"), _) => serve(|| zookeeper_server::command::run_script(&arguments[0], &arguments[1..])),
-        (Some("zkCli" | "zkCli.sh"), _) => zookeeper_client::run_script(&arguments[0], &arguments[1..]),
-        (Some("zkCleanup" | "zkCleanup.sh"), _) => zookeeper_server::command::run_cleanup_script(&arguments[0], &arguments[1..]),
-        (Some("zkServer-initialize.sh"), _) => zookeeper_server::command::run_initialize_script(&arguments[0], &arguments[1..]),
+        (Some("zkServer" | "zkServer.sh"), _) => {
+            serve(|| zookeeper_server::command::run_script(&arguments[0], &arguments[1..]))
+        }
+        (Some("zkCli" | "zkCli.sh"), _) => {
+            zookeeper_client::run_script(&arguments[0], &arguments[1..])
+        }
+        (Some("zkCleanup" | "zkCleanup.sh"), _) => {
+            zookeeper_server::command::run_cleanup_script(&arguments[0], &arguments[1..])
+        }
+        (Some("zkServer-initialize.sh"), _) => {
+            zookeeper_server::command::run_initialize_script(&arguments[0], &arguments[1..])
+        }
         (Some("docker-entrypoint.sh"), _) => container::entrypoint(&arguments[1..]),
         (Some("zookeeper-server-start" | "zookeeper-server-start.sh"), _) => {
             serve(|| zookeeper_server::command::run_kafka_script(&arguments[1..]))
@@ -89,7 +102,13 @@ fn command(command: Command) -> ExitCode {
         Command::Lab(options) => lab::run(&options),
         Command::Check(options) => check::run(&options),
         Command::EtcdClient(command) => command.run(|status| {
-            zookeeper_client::status_if_zookeeper(&status.endpoints, status.tls_files, status.timeout, status.json, status.check)
+            zookeeper_client::status_if_zookeeper(
+                &status.endpoints,
+                status.tls_files,
+                status.timeout,
+                status.json,
+                status.check,
+            )
         }),
         Command::Zk { reach, action } => zookeeper_client::run(&reach, &action),
         Command::Completion { shell } => {
@@ -107,7 +126,9 @@ fn command(command: Command) -> ExitCode {
         Command::Bench { action: BenchCommand::Latency(options) } => bench::latency(&options),
         Command::Bench { action: BenchCommand::Fairness(options) } => bench::fairness(&options),
         Command::Version => version::print_verbose(),
-        Command::Manual { dir } => exit_code(manual::write(&dir).with_context(|| format!("cannot write {}", dir.display()))),
+        Command::Manual { dir } => exit_code(
+            manual::write(&dir).with_context(|| format!("cannot write {}", dir.display())),
+        ),
         Command::Reference { dir } => exit_code(reference::write(&dir)),
     }
 }

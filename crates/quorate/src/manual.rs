@@ -35,7 +35,8 @@ mod tests {
     fn server_pages_list_their_settings() {
         let dir = tempfile::tempdir().expect("create a temporary directory");
         write(dir.path()).expect("write the man pages");
-        let page = |name: &str| std::fs::read_to_string(dir.path().join(name)).expect("read the man page");
+        let page =
+            |name: &str| std::fs::read_to_string(dir.path().join(name)).expect("read the man page");
         assert!(page("quorate-etcd.1").contains(r"\-\-initial\-cluster"));
         assert!(page("quorate-zookeeper.1").contains("DATADIR"));
         assert!(page("quorate-snapshot-save.1").contains("SYNOPSIS"));

@@ -5,7 +5,9 @@ use std::process::ExitCode;
 
 /// Whether the arguments are `--version --verbose`.
 pub(crate) fn is_requested(arguments: &[String]) -> bool {
-    let has = |long: &str, short: &str| arguments.iter().any(|argument| argument == long || argument == short);
+    let has = |long: &str, short: &str| {
+        arguments.iter().any(|argument| argument == long || argument == short)
+    };
     arguments.len() == 2 && has("--version", "-V") && has("--verbose", "-v")
 }
 
@@ -15,7 +17,12 @@ pub(crate) fn print_verbose() -> ExitCode {
     // Set only for release builds. Other builds may contain uncommitted changes.
     let commit = option_env!("QUORATE_COMMIT").unwrap_or("not recorded (not a release build)");
     let optimized = if cfg!(debug_assertions) { "with assertions" } else { "optimized" };
-    let platform = format!("{}-{} with {}, {optimized}", std::env::consts::ARCH, std::env::consts::OS, env!("QUORATE_LIBC"));
+    let platform = format!(
+        "{}-{} with {}, {optimized}",
+        std::env::consts::ARCH,
+        std::env::consts::OS,
+        env!("QUORATE_LIBC")
+    );
     for (name, value) in [
         ("commit", commit),
         ("compiler", env!("QUORATE_COMPILER")),

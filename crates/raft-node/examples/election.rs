@@ -5,7 +5,9 @@ use raft_node::{Node, Options, parse_peers, tokio};
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let args: Vec<String> = std::env::args().collect();
-    let [_, id, dir, peers] = &args[..] else { return Err("usage: election ID DIR ID=HOST:PORT,...".into()) };
+    let [_, id, dir, peers] = &args[..] else {
+        return Err("usage: election ID DIR ID=HOST:PORT,...".into());
+    };
     let node = Node::start(Options::new(id.parse()?, dir, parse_peers(peers)?), ()).await?;
 
     let mut watch = node.leadership();

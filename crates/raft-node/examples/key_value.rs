@@ -1,4 +1,5 @@
-//! A durable, linearizable key-value service. A client sends one request per line, and gets one line back.
+//! A durable, linearizable key-value service. A client sends one request per line, and gets one
+//! line back.
 
 use raft_node::{ApplyError, Error, Node, Options, Snapshot, StateMachine, parse_peers, tokio};
 use std::collections::BTreeMap;
@@ -7,10 +8,10 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
 
-const USAGE: &str = "usage: key_value ID DIR CLIENT_ADDRESS ID=HOST:PORT,... [--join] [--force-bootstrap] [--listen=IP:PORT] \
-                     [--snapshot-entries=N] [--restore=FILE | --recover | --change-address]";
-const REQUESTS: &str =
-    "get KEY, put KEY VALUE, cas KEY OLD NEW, leader, status, backup, add ID ADDRESS, promote ID, remove ID, transfer ID";
+const USAGE: &str = "usage: key_value ID DIR CLIENT_ADDRESS ID=HOST:PORT,... [--join] [--force-bootstrap] \
+     [--listen=IP:PORT] [--snapshot-entries=N] [--restore=FILE | --recover | --change-address]";
+const REQUESTS: &str = "get KEY, put KEY VALUE, cas KEY OLD NEW, leader, status, backup, add ID ADDRESS, promote ID, \
+     remove ID, transfer ID";
 
 #[derive(Default)]
 struct Store(BTreeMap<String, String>);
@@ -21,7 +22,9 @@ impl StateMachine for Store {
 
     fn try_apply(&mut self, _index: u64, command: &[u8]) -> Result<String, ApplyError> {
         match str::from_utf8(command)?.split_whitespace().collect::<Vec<_>>()[..] {
-            ["cas", key, old, _] if self.0.get(key).is_none_or(|value| value != old) => return Ok("mismatch".into()),
+            ["cas", key, old, _] if self.0.get(key).is_none_or(|value| value != old) => {
+                return Ok("mismatch".into());
+            }
             ["put", key, value] | ["cas", key, _, value] => self.0.insert(key.into(), value.into()),
             // A newer member may know this command, so skipping it would make the states differ.
             _ => return Err("unknown command; upgrade this member".into()),
@@ -35,19 +38,25 @@ impl StateMachine for Store {
 
     fn snapshot(&self) -> Snapshot {
         let pairs = self.0.clone();
-        Snapshot::new(move |output| pairs.iter().try_for_each(|(key, value)| writeln!(output, "put {key} {value}")))
+        Snapshot::new(move |output| {
+            pairs.iter().try_for_each(|(key, value)| writeln!(output, "put {key} {value}"))
+        })
     }
 
     fn restore(&mut self, input: &mut dyn BufRead) -> io::Result<()> {
         self.0.clear();
-        input.lines().try_for_each(|line| self.try_apply(0, line?.as_bytes()).map(drop).map_err(io::Error::other))
+        input.lines().try_for_each(|line| {
+            self.try_apply(0, line?.as_bytes()).map(drop).map_err(io::Error::other)
+        })
     }
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let args: Vec<String> = std::env::args().collect();
-    let [_, id, dir, client_address, peers, flags @ ..] = &args[..] else { return Err(USAGE.into()) };
+    let [_, id, dir, client_address, peers, flags @ ..] = &args[..] else {
+        return Err(USAGE.into());
+    };
     let mut options = Options::new(id.parse()?, dir, parse_peers(peers)?);
     for flag in flags {
         match flag.split_once('=') {
@@ -58,7 +67,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             // These change the directory of a stopped member, and exit.
             Some(("--restore", file)) => return Ok(raft_node::restore(&options, file).await?),
             None if flag == "--recover" => return Ok(raft_node::recover(&options).await?),
-            None if flag == "--change-address" => return Ok(raft_node::change_address(&options).await?),
+            None if flag == "--change-address" => {
+                return Ok(raft_node::change_address(&options).await?);
+            }
             _ => return Err(USAGE.into()),
         }
     }
@@ -99,7 +110,9 @@ async fn respond(node: &Node<Store>, line: &str) -> Result<String, Error> {
     match (&words[..], words.get(1).and_then(|id| id.parse().ok())) {
         (["get", key], _) => return node.read(key.to_string()).await,
         (["put", _, _] | ["cas", _, _, _], _) => return node.write(line).await,
-        (["leader"], _) => return Ok(node.status().leader.map_or("none".into(), |id| format!("leader {id}"))),
+        (["leader"], _) => {
+            return Ok(node.status().leader.map_or("none".into(), |id| format!("leader {id}")));
+        }
         (["status"], _) => return Ok(format!("{:?}", node.status())),
         (["backup"], _) => drop(node.backup(format!("backup.{}", node.status().id)).await?),
         (["add", _, address], Some(id)) => node.add_learner(id, *address).await?,

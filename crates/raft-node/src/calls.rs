@@ -33,26 +33,49 @@ pub(crate) struct Calls<S: StateMachine> {
 }
 
 impl<S: StateMachine> Calls<S> {
-    pub(crate) fn new(replica: Sender<ReplicaInput<S>>, shared: Arc<Shared>, ticks: Ticks) -> Calls<S> {
+    pub(crate) fn new(
+        replica: Sender<ReplicaInput<S>>,
+        shared: Arc<Shared>,
+        ticks: Ticks,
+    ) -> Calls<S> {
         let capacity = Arc::new(Semaphore::new(PENDING_BYTES_MAX));
-        Calls { replica, shared, ticks, capacity, id_prefix: random_u64(), next_id: AtomicU64::new(random_u64()) }
+        Calls {
+            replica,
+            shared,
+            ticks,
+            capacity,
+            id_prefix: random_u64(),
+            next_id: AtomicU64::new(random_u64()),
+        }
     }
 
     pub(crate) async fn write(&self, command: impl AsRef<[u8]>) -> Result<S::Response, Error> {
         let bytes = command.as_ref().len();
         if !self.shared.has_space() {
-            let freed = async { drop(self.shared.space.subscribe().wait_for(|&level| level < SpaceLevel::Low).await) };
-            self.ticks.timeout(self.shared.options.request_timeout, Cause::DiskFull, freed).await.map_err(Error::NotApplied)?;
+            let freed = async {
+                drop(self.shared.space.subscribe().wait_for(|&level| level < SpaceLevel::Low).await)
+            };
+            self.ticks
+                .timeout(self.shared.options.request_timeout, Cause::DiskFull, freed)
+                .await
+                .map_err(Error::NotApplied)?;
         }
 
         let permit = self.admit(bytes).await?;
-        let response = self.submit(permit, move |id| codec::user_command(id, command.as_ref())).await?;
+        let response =
+            self.submit(permit, move |id| codec::user_command(id, command.as_ref())).await?;
         Ok(response.expect("a command has a response"))
     }
 
     /// Succeeds once the entry is applied, even if another change came first and voided it.
-    pub(crate) async fn change(&self, checked_index: u64, change: RosterChange) -> Result<(), Error> {
-        self.submit(self.admit_admin()?, |id| codec::change_command(id, checked_index, change)).await.map(drop)
+    pub(crate) async fn change(
+        &self,
+        checked_index: u64,
+        change: RosterChange,
+    ) -> Result<(), Error> {
+        self.submit(self.admit_admin()?, |id| codec::change_command(id, checked_index, change))
+            .await
+            .map(drop)
     }
 
     pub(crate) async fn query(&self, query: S::Query) -> Result<S::Response, Error> {
@@ -98,19 +121,30 @@ impl<S: StateMachine> Calls<S> {
         permit: OwnedSemaphorePermit,
         encode: impl FnOnce(RequestId) -> Command,
     ) -> Result<Option<S::Response>, Error> {
-        let id = RequestId(u128::from(self.id_prefix) << 64 | u128::from(self.next_id.fetch_add(1, Ordering::Relaxed)));
+        let id = RequestId(
+            u128::from(self.id_prefix) << 64
+                | u128::from(self.next_id.fetch_add(1, Ordering::Relaxed)),
+        );
 
         // If this future is dropped, the guard withdraws a write that still waits for a leader.
         let call = CallGuard::begin();
         let (reply, response) = oneshot::channel();
         let pending = PendingWrite { reply, _permit: permit };
-        self.replica.send(ReplicaInput::Write(encode(id), call.handle(), pending)).map_err(|_| STOPPED)?;
+        self.replica
+            .send(ReplicaInput::Write(encode(id), call.handle(), pending))
+            .map_err(|_| STOPPED)?;
         self.wait(response, Error::OutcomeUnknown).await?.receive()
     }
 
     /// Returns even if the state machine blocks the replica's thread.
-    async fn wait<T>(&self, response: oneshot::Receiver<T>, error: fn(Cause) -> Error) -> Result<T, Error> {
-        let received = self.unless_stalled(self.shared.options.request_timeout + RESPONSE_GRACE, response).await;
+    async fn wait<T>(
+        &self,
+        response: oneshot::Receiver<T>,
+        error: fn(Cause) -> Error,
+    ) -> Result<T, Error> {
+        let received = self
+            .unless_stalled(self.shared.options.request_timeout + RESPONSE_GRACE, response)
+            .await;
         received.map_err(error)?.map_err(|_| error(Cause::Stopped))
     }
 
@@ -119,7 +153,13 @@ impl<S: StateMachine> Calls<S> {
         if let Ok(permit) = self.capacity.clone().try_acquire_many_owned(permits) {
             return Ok(permit);
         }
-        match self.unless_stalled(self.shared.options.request_timeout, self.capacity.clone().acquire_many_owned(permits)).await {
+        match self
+            .unless_stalled(
+                self.shared.options.request_timeout,
+                self.capacity.clone().acquire_many_owned(permits),
+            )
+            .await
+        {
             Ok(Ok(permit)) => Ok(permit),
             Err(Cause::TimedOut) => Err(Error::NotApplied(self.shared.timeout_cause())),
             _ => Err(STOPPED),
@@ -127,8 +167,17 @@ impl<S: StateMachine> Calls<S> {
     }
 
     /// Fails once the state machine has executed nothing for `duration`.
-    fn unless_stalled<F: Future>(&self, duration: Duration, future: F) -> impl Future<Output = Result<F::Output, Cause>> {
-        self.ticks.stall_timeout(duration, Cause::TimedOut, || self.shared.executed.load(Ordering::Relaxed), future)
+    fn unless_stalled<F: Future>(
+        &self,
+        duration: Duration,
+        future: F,
+    ) -> impl Future<Output = Result<F::Output, Cause>> {
+        self.ticks.stall_timeout(
+            duration,
+            Cause::TimedOut,
+            || self.shared.executed.load(Ordering::Relaxed),
+            future,
+        )
     }
 
     /// Administration runs one call at a time, and does not queue behind the user's calls.

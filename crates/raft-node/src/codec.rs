@@ -39,10 +39,16 @@ pub(crate) fn decode(encoded: &Bytes) -> Result<Command, Undecodable> {
         CHANGE => Some(serde_json::from_slice(payload).map_err(|_| unknown())?),
         _ => return Err(unknown()),
     };
-    Ok(Command { id: RequestId(header.get_u128()), change, payload_start: HEADER_BYTES, encoded: encoded.clone() })
+    Ok(Command {
+        id: RequestId(header.get_u128()),
+        change,
+        payload_start: HEADER_BYTES,
+        encoded: encoded.clone(),
+    })
 }
 
-/// Leaves `is_local_id` undefined: every forwarded write is bound to a term, so no leader needs to return one.
+/// Leaves `is_local_id` undefined: every forwarded write is bound to a term, so no leader needs to
+/// return one.
 pub(crate) struct Codec<S>(pub(crate) PhantomData<S>);
 
 impl<S: StateMachine> replica::Codec for Codec<S> {
@@ -64,7 +70,11 @@ impl<S: StateMachine> replica::Codec for Codec<S> {
         request.encoded.clone()
     }
 
-    fn decode_request(&self, _: EntryKind, data: &Bytes) -> Result<(RequestId, Command), Undecodable> {
+    fn decode_request(
+        &self,
+        _: EntryKind,
+        data: &Bytes,
+    ) -> Result<(RequestId, Command), Undecodable> {
         decode(data).map(|command| (command.id, command))
     }
 

@@ -19,7 +19,11 @@ mod snapshot;
 mod threads;
 
 pub(crate) use backup::{open_backup, write_backup};
-pub(crate) use directory::{DATA_LOST, DIVERGED, Directory, RECEIVED_SNAPSHOT, REMOVED, SUPERSEDED};
+pub(crate) use directory::{
+    DATA_LOST, DIVERGED, Directory, RECEIVED_SNAPSHOT, REMOVED, SUPERSEDED,
+};
 pub(crate) use metadata::{Metadata, PeerRejection};
 pub(crate) use snapshot::{CHUNK_BYTES_MAX, SnapshotFile, SnapshotHeader, SnapshotWriter};
-pub(crate) use threads::{CapturedSnapshot, DiskQueues, LogCommand, ReceivedSnapshot, SERIALIZER_EXIT_TIMEOUT};
+pub(crate) use threads::{
+    CapturedSnapshot, DiskQueues, LogCommand, ReceivedSnapshot, SERIALIZER_EXIT_TIMEOUT,
+};

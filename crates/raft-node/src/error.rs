@@ -5,15 +5,17 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use storage::{DiskError, RecoveryError};
 
-const REPLACE: &str = "remove this member from the cluster, and add one with a new id and an empty directory";
-pub(crate) const SOLE_FOUNDER: &str = "peers lists only this member, so it would bootstrap a second cluster if it lost its directory; \
-                                       restart it with the join option to run with other members";
+const REPLACE: &str =
+    "remove this member from the cluster, and add one with a new id and an empty directory";
+pub(crate) const SOLE_FOUNDER: &str = "peers lists only this member, so it would bootstrap a second cluster if it lost its \
+     directory; restart it with the join option to run with other members";
 
 /// A failed call.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The call has had no effect, and never will. It is safe to repeat it at any member. A read fails only in this way.
+    /// The call has had no effect, and never will. It is safe to repeat it at any member. A read
+    /// fails only in this way.
     #[error("not applied: {0}")]
     NotApplied(Cause),
     /// The call may have taken effect, or may do so later, but at most once.
@@ -29,16 +31,23 @@ pub enum Cause {
     #[error("no leader is available; check that a majority of the voters is running and connected")]
     NoLeader,
     /// The request timeout expired.
-    #[error("timed out; check that a majority of the voters is running and connected, and that their state machines keep up")]
+    #[error(
+        "timed out; check that a majority of the voters is running and connected, and that their \
+         state machines keep up"
+    )]
     TimedOut,
     /// The leader changed, and this member could not determine the outcome.
     #[error("the leader changed")]
     LeaderChanged,
-    /// This member is stopping or has stopped. [`Node::stopped`](crate::Node::stopped) has the reason.
+    /// This member is stopping or has stopped. [`Node::stopped`](crate::Node::stopped) has the
+    /// reason.
     #[error("this member has stopped; use another member")]
     Stopped,
     /// The command exceeds [`Options::command_bytes_max`](crate::Options::command_bytes_max).
-    #[error("the command has {bytes} bytes, but command_bytes_max is {bytes_max}; split the command or raise the limit")]
+    #[error(
+        "the command has {bytes} bytes, but command_bytes_max is {bytes_max}; split the command or \
+         raise the limit"
+    )]
     #[non_exhaustive]
     TooLarge {
         /// The size of the command.
@@ -50,10 +59,16 @@ pub enum Cause {
     #[error("{0}")]
     InvalidMember(String),
     /// The learner, or the target of a transfer, did not catch up within the request timeout.
-    #[error("the member has not caught up; check that it is running and that the leader has no backlog, and try again")]
+    #[error(
+        "the member has not caught up; check that it is running and that the leader has no \
+         backlog, and try again"
+    )]
     NotCaughtUp,
     /// After the change, the voters that are reachable and up to date would be no majority.
-    #[error("the healthy voters would be no majority; repair or remove the unreachable or lagging ones first")]
+    #[error(
+        "the healthy voters would be no majority; repair or remove the unreachable or lagging ones \
+         first"
+    )]
     WouldLoseQuorum,
     /// Another membership change is in progress.
     #[error("another membership change is in progress; try again")]
@@ -61,12 +76,14 @@ pub enum Cause {
     /// This member's disk stayed almost full for the request timeout.
     #[error("this member's disk is full; free some space, or use another member")]
     DiskFull,
-    /// The backup file could not be written. An earlier file at its path is unchanged, and the member continues.
+    /// The backup file could not be written. An earlier file at its path is unchanged, and the
+    /// member continues.
     #[error("cannot write the backup: {0}")]
     BackupFailed(String),
 }
 
-/// The reason why a member cannot start, or has stopped. `Debug` prints the message too, so `main` can return this error.
+/// The reason why a member cannot start, or has stopped. `Debug` prints the message too, so `main`
+/// can return this error.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodeError {
@@ -85,28 +102,36 @@ pub enum NodeError {
     /// The cluster knows this id with another data directory. The path is that of the marker
     /// file that rejects further starts with the same data.
     #[error(
-        "this member's data directory was wiped or replaced, so it lacks earlier votes and entries; {REPLACE}; \
-         only if you have put its latest data back, delete {0} instead"
+        "this member's data directory was wiped or replaced, so it lacks earlier votes and \
+         entries; {REPLACE}; only if you have put its latest data back, delete {0} instead"
     )]
     DataLost(PathBuf),
     /// The member was removed.
-    #[error("this member was removed from the cluster; to return, add it with a new id and an empty directory")]
-    Removed,
-    /// The cluster was [recovered](crate::recover) without this member, or the member has [moved](crate::change_address) and left
-    /// this copy of its directory behind. The path is that of the marker file that rejects further starts.
     #[error(
-        "this data directory is superseded: the cluster was recovered without it, or the member has moved to another address; to \
-         return, add a member with a new id and an empty directory; only if you have stopped its successor permanently, delete {0}"
+        "this member was removed from the cluster; to return, add it with a new id and an empty \
+         directory"
+    )]
+    Removed,
+    /// The cluster was [recovered](crate::recover) without this member, or the member has
+    /// [moved](crate::change_address) and left this copy of its directory behind. The path is that
+    /// of the marker file that rejects further starts.
+    #[error(
+        "this data directory is superseded: the cluster was recovered without it, or the member \
+         has moved to another address; to return, add a member with a new id and an empty \
+         directory; only if you have stopped its successor permanently, delete {0}"
     )]
     Superseded(PathBuf),
-    /// The leader has committed other entries than this member, because some member's directory was rolled back. Only this member may
-    /// have the writes that the cluster has lost. The path is that of the marker file that rejects further starts.
+    /// The leader has committed other entries than this member, because some member's directory was
+    /// rolled back. Only this member may have the writes that the cluster has lost. The path is
+    /// that of the marker file that rejects further starts.
     #[error(
-        "this member's committed log conflicts with the leader's, so the cluster has lost writes; its data is unchanged; to keep the \
-         cluster's history, {REPLACE}; to keep this member's, stop all members, delete {0}, and recover this member"
+        "this member's committed log conflicts with the leader's, so the cluster has lost writes; \
+         its data is unchanged; to keep the cluster's history, {REPLACE}; to keep this member's, \
+         stop all members, delete {0}, and recover this member"
     )]
     Diverged(PathBuf),
-    /// A recovery would split a working cluster, or this member cannot continue it. Nothing was changed.
+    /// A recovery would split a working cluster, or this member cannot continue it. Nothing was
+    /// changed.
     #[error("cannot recover: {0}")]
     CannotRecover(String),
     /// The file is not a backup, or is corrupt or incomplete.
@@ -115,7 +140,8 @@ pub enum NodeError {
     /// A new member's peers belong to another cluster, do not know it, or are unreachable.
     #[error("cannot join the cluster: {0}")]
     CannotJoin(String),
-    /// The state machine panicked, hung during a stop, failed to apply a command or to restore a snapshot, or is ahead of the log.
+    /// The state machine panicked, hung during a stop, failed to apply a command or to restore a
+    /// snapshot, or is ahead of the log.
     #[error("the state machine failed: {0}")]
     StateMachine(String),
     /// A disk, a socket or a thread failed.
@@ -129,7 +155,9 @@ impl NodeError {
     }
 
     pub(crate) fn panicked() -> NodeError {
-        NodeError::System("raft-node panicked; restart the member, and report the panic message".to_owned())
+        NodeError::System(
+            "raft-node panicked; restart the member, and report the panic message".to_owned(),
+        )
     }
 
     pub(crate) fn machine_panicked() -> NodeError {
@@ -144,14 +172,21 @@ impl NodeError {
         }
     }
 
-    /// Converts an error from reading a backup, for which the advice about a data directory would be wrong.
+    /// Converts an error from reading a backup, for which the advice about a data directory would
+    /// be wrong.
     pub(crate) fn backup(error: NodeError) -> NodeError {
-        if let NodeError::Corrupt(problem) = error { NodeError::InvalidBackup(problem) } else { error }
+        if let NodeError::Corrupt(problem) = error {
+            NodeError::InvalidBackup(problem)
+        } else {
+            error
+        }
     }
 
     pub(crate) fn recovery(error: RecoveryError) -> NodeError {
         match error {
-            RecoveryError::Disk(error) if error.source.kind() != ErrorKind::NotFound => NodeError::disk(error),
+            RecoveryError::Disk(error) if error.source.kind() != ErrorKind::NotFound => {
+                NodeError::disk(error)
+            }
             RecoveryError::Version { .. } => NodeError::Unsupported(error.to_string()),
             _ => NodeError::Corrupt(error.to_string()),
         }

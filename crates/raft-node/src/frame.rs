@@ -1,4 +1,5 @@
-//! The checksummed unit of snapshot files and peer connections. All integers in this crate's formats are big-endian.
+//! The checksummed unit of snapshot files and peer connections. All integers in this crate's
+//! formats are big-endian.
 //!
 //! ```text
 //!   length: u32 │ CRC-32C of the offset, the length and the payload: u32 │ payload
@@ -32,7 +33,11 @@ pub(crate) fn payload_bytes(mut header: &[u8], bytes_max: usize) -> Result<usize
 }
 
 pub(crate) fn verify(header: &[u8], offset: u64, payload: &[u8]) -> Result<()> {
-    if header[4..HEADER_BYTES] == checksum(offset, payload).to_be_bytes() { Ok(()) } else { Err(invalid("checksum mismatch")) }
+    if header[4..HEADER_BYTES] == checksum(offset, payload).to_be_bytes() {
+        Ok(())
+    } else {
+        Err(invalid("checksum mismatch"))
+    }
 }
 
 pub(crate) fn invalid(reason: impl ToString) -> Error {

@@ -1,6 +1,7 @@
 //! A complete Raft member for your own state machine.
 //!
-//! Implement [`StateMachine`], and start a [`Node`] in each process. `docs/raft-node.md` is the manual.
+//! Implement [`StateMachine`], and start a [`Node`] in each process. `docs/raft-node.md` is the
+//! manual.
 //!
 //! ```no_run
 //! # async fn elect() -> Result<(), raft_node::NodeError> {
@@ -15,7 +16,8 @@
 //! # Ok(()) }
 //! ```
 //!
-//! A member runs on its own threads, so its futures work on any executor. [`tokio`] is re-exported for programs that have none.
+//! A member runs on its own threads, so its futures work on any executor. [`tokio`] is re-exported
+//! for programs that have none.
 //!
 //! # Source layout
 //!
@@ -26,8 +28,8 @@
 //!     └─▶ admin ─┘       machine              └──▶ disk: WAL, snapshots, metadata
 //! ```
 //!
-//! `startup` opens or creates the data directory, and `supervisor` starts and stops the threads. `offline` and `recovery`
-//! change the directory of a stopped member.
+//! `startup` opens or creates the data directory, and `supervisor` starts and stops the threads.
+//! `offline` and `recovery` change the directory of a stopped member.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]

@@ -45,7 +45,12 @@ pub(crate) enum NoSession {
 }
 
 impl Links {
-    pub(crate) fn open(&self, peer: NodeId, process: u64, received_bytes: Arc<AtomicU64>) -> Arc<Session> {
+    pub(crate) fn open(
+        &self,
+        peer: NodeId,
+        process: u64,
+        received_bytes: Arc<AtomicU64>,
+    ) -> Arc<Session> {
         let session = Arc::new(Session { process, received_bytes, ..Session::default() });
         let mut links = lock(&self.0);
         let link = links.entry(peer).or_default();
@@ -83,7 +88,8 @@ impl Links {
         lock(&self.0).get(&peer)?.dialed.map(|(_, address)| address)
     }
 
-    /// Like [`Self::address`], unless another process has connected since, which may be at another address.
+    /// Like [`Self::address`], unless another process has connected since, which may be at another
+    /// address.
     pub(crate) fn current_address(&self, peer: NodeId) -> Option<SocketAddr> {
         let links = lock(&self.0);
         let link = links.get(&peer)?;

@@ -18,9 +18,11 @@ pub(crate) struct Machine<S> {
     shared: Arc<Shared>,
     pub(crate) roster: Roster,
     applied: Position,
-    /// The state has loaded the commands up to this index from its own files. The log is replayed for the membership only.
+    /// The state has loaded the commands up to this index from its own files. The log is replayed
+    /// for the membership only.
     stored_index: u64,
-    /// The user's snapshot pushes its data, so it travels beside the replica's chunks, which stay empty.
+    /// The user's snapshot pushes its data, so it travels beside the replica's chunks, which stay
+    /// empty.
     pub(crate) captured: Option<CapturedSnapshot>,
     /// Why the next command cannot be applied.
     pub(crate) error: Option<NodeError>,
@@ -36,12 +38,26 @@ pub(crate) struct Command {
 
 impl<S: StateMachine> Machine<S> {
     /// The log is applied from `base`.
-    pub(crate) fn new(state: S, shared: Arc<Shared>, base: &SnapshotHeader, stored_index: u64) -> Machine<S> {
+    pub(crate) fn new(
+        state: S,
+        shared: Arc<Shared>,
+        base: &SnapshotHeader,
+        stored_index: u64,
+    ) -> Machine<S> {
         let roster = base.roster.clone();
-        Machine { state: Some(state), shared, roster, applied: base.position(), stored_index, captured: None, error: None }
+        Machine {
+            state: Some(state),
+            shared,
+            roster,
+            applied: base.position(),
+            stored_index,
+            captured: None,
+            error: None,
+        }
     }
 
-    /// Restores the leader's snapshot. The result replaces this machine, which must not be used again.
+    /// Restores the leader's snapshot. The result replaces this machine, which must not be used
+    /// again.
     pub(crate) fn install(&mut self, file: &SnapshotFile) -> Result<Machine<S>, NodeError> {
         let mut state = self.state.take().expect("the machine is in use");
         restore(self.shared.options.id, &mut state, file, &self.shared.has_stopped)?;
@@ -53,11 +69,18 @@ impl<S: StateMachine> Machine<S> {
     }
 
     pub(crate) fn capture(&self) -> CapturedSnapshot {
-        // All members take a snapshot at the same entry, so stopping on a panic would stop the cluster.
+        // All members take a snapshot at the same entry, so stopping on a panic would stop the
+        // cluster.
         let captured = catch_unwind(AssertUnwindSafe(|| self.state().snapshot()));
-        let data = captured.unwrap_or_else(|_| Snapshot::new(|_| Err(io::Error::other("StateMachine::snapshot panicked"))));
+        let data = captured.unwrap_or_else(|_| {
+            Snapshot::new(|_| Err(io::Error::other("StateMachine::snapshot panicked")))
+        });
 
-        let header = SnapshotHeader { term: self.applied.epoch, index: self.applied.index, roster: self.roster.clone() };
+        let header = SnapshotHeader {
+            term: self.applied.epoch,
+            index: self.applied.index,
+            roster: self.roster.clone(),
+        };
         CapturedSnapshot { header, data }
     }
 }
@@ -65,7 +88,8 @@ impl<S: StateMachine> Machine<S> {
 impl<S: StateMachine> consensus::StateMachine for Machine<S> {
     type Request = Command;
     type Command = Command;
-    /// The replica only confirms reads. Their queries stay in its loop, which can then repeat them after an election.
+    /// The replica only confirms reads. Their queries stay in its loop, which can then repeat them
+    /// after an election.
     type Query = ();
     /// `None` unless the user's command was applied.
     type Response = Option<S::Response>;
@@ -81,7 +105,12 @@ impl<S: StateMachine> consensus::StateMachine for Machine<S> {
     }
 
     /// Leaves the command unfinished if the member stops or fails. That interrupts the batch.
-    fn begin_apply(&mut self, position: Position, command: Command, _: &mut Vec<()>) -> Option<Self::Response> {
+    fn begin_apply(
+        &mut self,
+        position: Position,
+        command: Command,
+        _: &mut Vec<()>,
+    ) -> Option<Self::Response> {
         if self.shared.has_stopped.load(Ordering::Relaxed) {
             return None;
         }
@@ -94,7 +123,8 @@ impl<S: StateMachine> consensus::StateMachine for Machine<S> {
             match state.try_apply(position.index, &command.encoded[command.payload_start..]) {
                 Ok(applied) => response = Some(applied),
                 Err(error) => {
-                    let problem = format!("cannot apply the command at index {}: {error}", position.index);
+                    let problem =
+                        format!("cannot apply the command at index {}: {error}", position.index);
                     self.error = Some(NodeError::StateMachine(problem));
                     return None;
                 }
@@ -126,7 +156,8 @@ impl<S: StateMachine> consensus::StateMachine for Machine<S> {
         None
     }
 
-    /// Captures nothing while the state is ahead of the replay. Whoever restored that snapshot would apply commands twice.
+    /// Captures nothing while the state is ahead of the replay. Whoever restored that snapshot
+    /// would apply commands twice.
     fn begin_snapshot(&mut self) {
         self.captured = (self.applied.index >= self.stored_index).then(|| self.capture());
     }

@@ -20,21 +20,23 @@ use tokio::task::JoinSet;
 
 /// A running member. Every method works at any member, leader or not.
 ///
-/// Clones share the member. Dropping the last one stops it in the background; [`Node::stop`] also waits. Dropping the future of a
-/// call is safe, and leaves its outcome unknown.
+/// Clones share the member. Dropping the last one stops it in the background; [`Node::stop`] also
+/// waits. Dropping the future of a call is safe, and leaves its outcome unknown.
 pub struct Node<S: StateMachine>(pub(crate) Arc<Running<S>>);
 
 impl<S: StateMachine> Node<S> {
-    /// Starts a member, without waiting for an election. `machine` is the state before the first command, which must be the same on
-    /// every member and at every start, unless it reports an [applied index](StateMachine::applied_index).
+    /// Starts a member, without waiting for an election. `machine` is the state before the first
+    /// command, which must be the same on every member and at every start, unless it reports an
+    /// [applied index](StateMachine::applied_index).
     pub async fn start(options: Options, machine: S) -> Result<Node<S>, NodeError> {
         Ok(Node(Arc::new(supervisor::start(options, machine).await?)))
     }
 
-    /// Replicates a command, and returns the result of [`StateMachine::try_apply`] once a majority has synced it to disk.
+    /// Replicates a command, and returns the result of [`StateMachine::try_apply`] once a majority
+    /// has synced it to disk.
     ///
-    /// A command that an election loses is submitted again, and is never applied twice. Under overload, the call waits.
-    /// Concurrent writes are applied in any order.
+    /// A command that an election loses is submitted again, and is never applied twice. Under
+    /// overload, the call waits. Concurrent writes are applied in any order.
     pub async fn write(&self, command: impl AsRef<[u8]>) -> Result<S::Response, Error> {
         let bytes = command.as_ref().len();
         let bytes_max = self.shared().options.command_bytes_max;
@@ -44,12 +46,14 @@ impl<S: StateMachine> Node<S> {
         self.calls().write(command).await
     }
 
-    /// Runs [`StateMachine::query`] on a state that includes every write that completed before this call, at any member.
+    /// Runs [`StateMachine::query`] on a state that includes every write that completed before this
+    /// call, at any member.
     pub async fn read(&self, query: S::Query) -> Result<S::Response, Error> {
         self.calls().query(query).await
     }
 
-    /// Adds a member that does not vote yet. Then start it with [`Options::join`]. Repeating this call does no harm.
+    /// Adds a member that does not vote yet. Then start it with [`Options::join`]. Repeating this
+    /// call does no harm.
     pub async fn add_learner(&self, id: u64, address: impl Into<String>) -> Result<(), Error> {
         let address = address.into();
         crate::options::validate_member(id, &address)
@@ -65,8 +69,9 @@ impl<S: StateMachine> Node<S> {
         self.administer(|admin| admin.change(RosterChange::Promote { id, dir_id: None })).await
     }
 
-    /// Removes a member permanently, unless the cluster would lose its quorum. A leader first transfers its leadership. The removed
-    /// member stops with [`NodeError::Removed`] once the remaining voters know. Repeating this call does no harm.
+    /// Removes a member permanently, unless the cluster would lose its quorum. A leader first
+    /// transfers its leadership. The removed member stops with [`NodeError::Removed`] once the
+    /// remaining voters know. Repeating this call does no harm.
     pub async fn remove(&self, id: u64) -> Result<(), Error> {
         self.administer(|admin| admin.change(RosterChange::Remove { id })).await
     }
@@ -76,28 +81,39 @@ impl<S: StateMachine> Node<S> {
         self.administer(|admin| admin.transfer(id)).await
     }
 
-    /// Writes the state to a file for [`restore`](crate::restore), and returns the index of the last log entry in it.
+    /// Writes the state to a file for [`restore`](crate::restore), and returns the index of the
+    /// last log entry in it.
     ///
-    /// The backup includes every write that completed before this call. Commands continue while it is written. The file is
-    /// checksummed, and replaces an earlier one only once it is complete and synced. Its directory must exist. A member writes one
-    /// backup at a time, and a stop interrupts it.
+    /// The backup includes every write that completed before this call. Commands continue while it
+    /// is written. The file is checksummed, and replaces an earlier one only once it is complete
+    /// and synced. Its directory must exist. A member writes one backup at a time, and a stop
+    /// interrupts it.
     pub async fn backup(&self, path: impl Into<PathBuf>) -> Result<u64, Error> {
         let path = path.into();
         let shared = self.0.shared.clone();
-        let locked = self.calls().ticks.timeout(Duration::MAX, Cause::TimedOut, shared.backup_lock.clone().lock_owned());
+        let locked = self.calls().ticks.timeout(
+            Duration::MAX,
+            Cause::TimedOut,
+            shared.backup_lock.clone().lock_owned(),
+        );
         let lock = locked.await.map_err(Error::NotApplied)?;
         let captured = self.calls().capture().await?;
         let index = captured.header.index;
 
         let failed = |error: NodeError| Error::NotApplied(Cause::BackupFailed(error.to_string()));
         let (reply, written) = oneshot::channel();
-        let thread = thread::Builder::new().name(format!("raft-{}-backup", self.shared().options.id));
+        let thread =
+            thread::Builder::new().name(format!("raft-{}-backup", self.shared().options.id));
         let write = move || {
             let _lock = lock;
             drop(reply.send(write_backup(&path, captured, &shared)));
         };
         thread.spawn(write).map_err(NodeError::thread).map_err(failed)?;
-        written.await.unwrap_or_else(|_| Err(NodeError::machine_panicked())).map(|()| index).map_err(failed)
+        written
+            .await
+            .unwrap_or_else(|_| Err(NodeError::machine_panicked()))
+            .map(|()| index)
+            .map_err(failed)
     }
 
     /// Watches the leader and this member's fencing token.
@@ -142,8 +158,9 @@ impl<S: StateMachine> Node<S> {
         }
     }
 
-    /// Stops the member: withdraws its token, transfers its leadership, lets pending calls finish, drops the state machine, and
-    /// releases the directory and the port. A backlog is interrupted between two commands. Returns the same result as [`Node::stopped`].
+    /// Stops the member: withdraws its token, transfers its leadership, lets pending calls finish,
+    /// drops the state machine, and releases the directory and the port. A backlog is interrupted
+    /// between two commands. Returns the same result as [`Node::stopped`].
     pub async fn stop(&self) -> Result<(), NodeError> {
         self.shared().stop_requested.notify_one();
         self.stopped().await
@@ -162,15 +179,23 @@ impl<S: StateMachine> Node<S> {
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
         let shared = self.shared();
-        let locked =
-            self.calls().ticks.timeout(shared.options.admin_timeout(), Cause::ChangeInProgress, shared.admin_lock.lock());
+        let locked = self.calls().ticks.timeout(
+            shared.options.admin_timeout(),
+            Cause::ChangeInProgress,
+            shared.admin_lock.lock(),
+        );
         let _lock = locked.await.map_err(Error::NotApplied)?;
-        let Some(transport) = self.0.transport.upgrade() else { return Err(Error::NotApplied(Cause::Stopped)) };
+        let Some(transport) = self.0.transport.upgrade() else {
+            return Err(Error::NotApplied(Cause::Stopped));
+        };
 
         // Dropping the set cancels the operation.
         let mut task = JoinSet::new();
         task.spawn_on(operation(Admin::new(self.calls().clone(), transport)), &self.0.runtime);
-        task.join_next().await.and_then(Result::ok).unwrap_or(Err(Error::OutcomeUnknown(Cause::Stopped)))
+        task.join_next()
+            .await
+            .and_then(Result::ok)
+            .unwrap_or(Err(Error::OutcomeUnknown(Cause::Stopped)))
     }
 
     fn shared(&self) -> &Shared {

@@ -8,8 +8,9 @@
 //!      ◀═══ metadata, messages, pings ════▶    on the Link connection
 //! ```
 //!
-//! Both ends of every connection send their [`Metadata`] and verify the other's. A member stores what it learns before it reads a
-//! message. A process on a copy of a data directory passes that check, but is not at the member's address.
+//! Both ends of every connection send their [`Metadata`] and verify the other's. A member stores
+//! what it learns before it reads a message. A process on a copy of a data directory passes that
+//! check, but is not at the member's address.
 
 mod bootstrap;
 mod connection;
@@ -31,7 +32,9 @@ pub(crate) use outbox::Outbox;
 pub(crate) use security::Security;
 
 use crate::NodeError;
-use crate::disk::{Directory, Metadata, PeerRejection, RECEIVED_SNAPSHOT, ReceivedSnapshot, SUPERSEDED};
+use crate::disk::{
+    Directory, Metadata, PeerRejection, RECEIVED_SNAPSHOT, ReceivedSnapshot, SUPERSEDED,
+};
 use crate::frame::invalid;
 use crate::protocol_loop::LocalEvent;
 use crate::recorder::Recorder;
@@ -50,18 +53,42 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
 
-/// Maximum size of the received messages that wait for the protocol. Further ones wait in the network.
+/// Maximum size of the received messages that wait for the protocol. Further ones wait in the
+/// network.
 const INBOX_BYTES_MAX: usize = 64 << 20;
 
 /// An input for the protocol loop from the network.
 pub(crate) enum PeerEvent {
-    Received { from: NodeId, dir_id: Option<DirId>, message: Message, _permit: OwnedSemaphorePermit },
-    Connected { peer: NodeId, process: u64, sends_reports: bool },
-    Disconnected { peer: NodeId, cause: LinkLoss },
+    Received {
+        from: NodeId,
+        dir_id: Option<DirId>,
+        message: Message,
+        _permit: OwnedSemaphorePermit,
+    },
+    Connected {
+        peer: NodeId,
+        process: u64,
+        sends_reports: bool,
+    },
+    Disconnected {
+        peer: NodeId,
+        cause: LinkLoss,
+    },
     HostProbed(HostProbe, ProbeOutcome),
-    SnapshotSent { to: NodeId, delivered: bool },
-    SnapshotArrived { from: NodeId, term: u64, received: Box<ReceivedSnapshot> },
-    Ping { peer: NodeId, has_space: bool, is_behind: bool },
+    SnapshotSent {
+        to: NodeId,
+        delivered: bool,
+    },
+    SnapshotArrived {
+        from: NodeId,
+        term: u64,
+        received: Box<ReceivedSnapshot>,
+    },
+    Ping {
+        peer: NodeId,
+        has_space: bool,
+        is_behind: bool,
+    },
 }
 
 pub(crate) struct Transport {
@@ -140,10 +167,20 @@ impl Transport {
 
     pub(crate) fn probe_host(self: &Arc<Self>, probe: HostProbe) {
         let Some(address) = self.shared.links.address(probe.peer) else { return };
-        let counter = self.shared.links.session(probe.peer).map(|session| session.received_bytes.clone()).unwrap_or_default();
+        let counter = self
+            .shared
+            .links
+            .session(probe.peer)
+            .map(|session| session.received_bytes.clone())
+            .unwrap_or_default();
         let transport = self.clone();
         let report = move |outcome| transport.report(PeerEvent::HostProbed(probe, outcome));
-        self.spawn(probe_host(address, probe.timeout, move || counter.load(Ordering::Relaxed), report));
+        self.spawn(probe_host(
+            address,
+            probe.timeout,
+            move || counter.load(Ordering::Relaxed),
+            report,
+        ));
     }
 
     pub(crate) fn probe_peer(&self, probe: PeerProbe) {
@@ -158,18 +195,35 @@ impl Transport {
 
     pub(crate) fn store_roster(self: &Arc<Self>, roster: Roster) {
         let transport = self.clone();
-        self.spawn(async move { drop(transport.update_metadata(move |own| Ok(own.with_roster(&roster))).await) });
+        self.spawn(async move {
+            drop(transport.update_metadata(move |own| Ok(own.with_roster(&roster))).await)
+        });
     }
 
     /// Connects to a member's address, and verifies the process there.
-    pub(crate) async fn dial(self: &Arc<Self>, peer: NodeId, purpose: Purpose) -> io::Result<(Connection, Hello)> {
+    pub(crate) async fn dial(
+        self: &Arc<Self>,
+        peer: NodeId,
+        purpose: Purpose,
+    ) -> io::Result<(Connection, Hello)> {
         let metadata = self.shared.metadata();
-        self.dial_at(metadata.address(peer.0).ok_or_else(|| invalid("it is not a member"))?, peer, purpose).await
+        self.dial_at(
+            metadata.address(peer.0).ok_or_else(|| invalid("it is not a member"))?,
+            peer,
+            purpose,
+        )
+        .await
     }
 
-    async fn dial_at(self: &Arc<Self>, address: &str, peer: NodeId, purpose: Purpose) -> io::Result<(Connection, Hello)> {
+    async fn dial_at(
+        self: &Arc<Self>,
+        address: &str,
+        peer: NodeId,
+        purpose: Purpose,
+    ) -> io::Result<(Connection, Hello)> {
         let request = Request { to: peer.0, purpose, caller: Some(self.hello()) };
-        let (connection, hello) = Connection::dial(&self.security, &self.shared.options, address, &request).await?;
+        let (connection, hello) =
+            Connection::dial(&self.security, &self.shared.options, address, &request).await?;
         self.learn(peer, hello.metadata.clone()).await?;
         self.shared.links.set_address(peer, hello.process, connection.address);
         Ok((connection, hello))
@@ -192,7 +246,8 @@ impl Transport {
         self.accept(peer, theirs).await
     }
 
-    /// Like `learn`, without the check of a bootstrap. Stops this member if the peer proves that its directory is outdated.
+    /// Like `learn`, without the check of a bootstrap. Stops this member if the peer proves that
+    /// its directory is outdated.
     async fn accept(self: &Arc<Self>, peer: NodeId, theirs: Metadata) -> io::Result<()> {
         let own = self.shared.metadata();
         if own.has_lost_data(&theirs) {
@@ -212,10 +267,14 @@ impl Transport {
         Err(Directory::superseded(&options.dir, options.id))
     }
 
-    /// Like `learn`, for a connected peer. Its messages wait only for the founders' directory ids, which identify the bootstrap.
+    /// Like `learn`, for a connected peer. Its messages wait only for the founders' directory ids,
+    /// which identify the bootstrap.
     async fn learn_update(self: &Arc<Self>, peer: NodeId, theirs: Metadata) -> io::Result<()> {
         let own = self.shared.metadata();
-        let has_new_founder = theirs.dir_ids.iter().any(|(id, _)| own.is_founder(id) && own.dir_ids.get(id).is_none());
+        let has_new_founder = theirs
+            .dir_ids
+            .iter()
+            .any(|(id, _)| own.is_founder(id) && own.dir_ids.get(id).is_none());
         if has_new_founder || own.merge(&theirs, peer).is_err() {
             return self.learn(peer, theirs).await;
         }
@@ -248,13 +307,16 @@ impl Transport {
         stored.await?.map_err(invalid)
     }
 
-    /// Runs disk I/O on another thread, to its end even if the future is dropped. An error stops the member.
+    /// Runs disk I/O on another thread, to its end even if the future is dropped. An error stops
+    /// the member.
     async fn on_disk<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Transport) -> Result<T, NodeError> + Send + 'static,
     ) -> io::Result<T> {
         let transport = self.clone();
-        let task = spawn_blocking(move || work(&transport).inspect_err(|error| transport.shared.fail(error.clone())));
+        let task = spawn_blocking(move || {
+            work(&transport).inspect_err(|error| transport.shared.fail(error.clone()))
+        });
         task.await?.map_err(io::Error::other)
     }
 }

@@ -1,6 +1,9 @@
-//! The I/O of the protocol's [event loop](replica::event_loop). It never waits for a disk or for the state machine.
+//! The I/O of the protocol's [event loop](replica::event_loop). It never waits for a disk or for
+//! the state machine.
 
-use crate::disk::{CapturedSnapshot, Directory, DiskQueues, LogCommand, ReceivedSnapshot, SnapshotFile};
+use crate::disk::{
+    CapturedSnapshot, Directory, DiskQueues, LogCommand, ReceivedSnapshot, SnapshotFile,
+};
 use crate::machine::Command;
 use crate::peer::{Frame, PeerEvent, Transport};
 use crate::recorder::Recorder;
@@ -10,8 +13,9 @@ use consensus::{EntryKind, Input, LinkKind, NodeId, Role, SmallSet, Snapshot};
 use journal::Event;
 use raft::{Body, Decision, Message, Raft};
 use replica::{
-    Diagnostic, InputBatch, LeaderPriority, NetworkOp, PriorityAnnouncement, PriorityView, ProtocolCommand, ProtocolIo,
-    ProtocolReport, ProtocolRunner, Roster, SpaceLevel, StorageOp, event_loop, fencing_token,
+    Diagnostic, InputBatch, LeaderPriority, NetworkOp, PriorityAnnouncement, PriorityView,
+    ProtocolCommand, ProtocolIo, ProtocolReport, ProtocolRunner, Roster, SpaceLevel, StorageOp,
+    event_loop, fencing_token,
 };
 use runtime::clock::{ClockJumpDetector, wall};
 use runtime::contacts::{ContactAction, ContactTracker};
@@ -76,7 +80,9 @@ impl NodeProtocolIo {
     ) -> Self {
         NodeProtocolIo {
             protocol: replica::ProtocolLoop::new(runner, transport.shared.clock.now()),
-            contacts: ContactTracker::new(transport.shared.options.election_timeout / 2, |id| id.to_string()),
+            contacts: ContactTracker::new(transport.shared.options.election_timeout / 2, |id| {
+                id.to_string()
+            }),
             transport,
             disk,
             peers_file,
@@ -110,7 +116,8 @@ impl NodeProtocolIo {
                 self.transport.recorder.record(event, &text);
             }
 
-            // The replica is silent during a batch, which may take longer than the timeout for a hung state machine.
+            // The replica is silent during a batch, which may take longer than the timeout for a
+            // hung state machine.
             let executed = self.transport.shared.executed.load(Ordering::Relaxed);
             if std::mem::replace(&mut last_executed, executed) != executed {
                 self.protocol.on_replica_progress(now);
@@ -124,15 +131,23 @@ impl NodeProtocolIo {
 
             for action in self.contacts.poll(now, self.protocol.role(), reads_peers) {
                 match action {
-                    ContactAction::Record(event, text) => self.transport.recorder.record(event, &text),
+                    ContactAction::Record(event, text) => {
+                        self.transport.recorder.record(event, &text)
+                    }
                     ContactAction::Probe(probe) => self.transport.probe_peer(probe),
                 }
             }
         }
     }
 
-    /// Takes the user's commands out of `proposals`, and proposes them without waiting for this leader's state machine.
-    fn propose_forwarded(&mut self, from: NodeId, term: u64, proposals: &mut Vec<(EntryKind, Bytes)>) {
+    /// Takes the user's commands out of `proposals`, and proposes them without waiting for this
+    /// leader's state machine.
+    fn propose_forwarded(
+        &mut self,
+        from: NodeId,
+        term: u64,
+        proposals: &mut Vec<(EntryKind, Bytes)>,
+    ) {
         let mut commands = Vec::new();
         proposals.retain(|(_, data)| match codec::decode(data) {
             Ok(Command { id, change: None, encoded, .. }) => {
@@ -143,14 +158,19 @@ impl NodeProtocolIo {
         });
 
         if !commands.is_empty() {
-            self.protocol.step(|runner, now, effects| runner.propose_forwarded(now, from, term, commands, effects));
+            self.protocol.step(|runner, now, effects| {
+                runner.propose_forwarded(now, from, term, commands, effects)
+            });
         }
     }
 
     fn announce_backlog(&self, is_behind: bool) {
         let shared = &self.transport.shared;
         if shared.is_behind.swap(is_behind, Ordering::Relaxed) != is_behind {
-            self.roster.voters.iter().for_each(|&voter| self.transport.send(NodeId(voter), &shared.ping()));
+            self.roster
+                .voters
+                .iter()
+                .for_each(|&voter| self.transport.send(NodeId(voter), &shared.ping()));
         }
     }
 
@@ -166,18 +186,24 @@ impl NodeProtocolIo {
         self.transport.store_roster(roster);
     }
 
-    /// The message with which a removed member would report its commit index. That member may have stopped.
+    /// The message with which a removed member would report its commit index. That member may have
+    /// stopped.
     fn shared_commit(&self) -> Option<Input<Message>> {
         let raft = self.protocol.consensus();
         let metadata = raft.leader().is_none().then(|| self.transport.shared.metadata())?;
-        let hint =
-            metadata.roster.proven_commit(raft.commit_index(), |change| raft.term_at(change.index) == Some(change.epoch))?;
+        let hint = metadata.roster.proven_commit(raft.commit_index(), |change| {
+            raft.term_at(change.index) == Some(change.epoch)
+        })?;
         let from = NodeId(*metadata.roster.removed.last()?);
-        Some(Input::Receive { from, message: Message { term: 0, body: Body::Refused { previous: 0, hint } } })
+        Some(Input::Receive {
+            from,
+            message: Message { term: 0, body: Body::Refused { previous: 0, hint } },
+        })
     }
 
     fn publish(&self, leadership: Leadership) {
-        self.leadership.send_if_modified(|published| std::mem::replace(published, leadership) != leadership);
+        self.leadership
+            .send_if_modified(|published| std::mem::replace(published, leadership) != leadership);
     }
 }
 
@@ -208,7 +234,9 @@ impl ProtocolIo for NodeProtocolIo {
                 self.protocol.consensus_mut().set_disk_low(level >= SpaceLevel::Scarce);
                 self.to_replica.push(ToReplica::Space(level));
             }
-            LocalEvent::Transfer(to) => self.protocol.on_command(ProtocolCommand::TransferLeadership(to)),
+            LocalEvent::Transfer(to) => {
+                self.protocol.on_command(ProtocolCommand::TransferLeadership(to))
+            }
             LocalEvent::Stopping => self.is_stopping = true,
         }
         Ok(())
@@ -236,7 +264,11 @@ impl ProtocolIo for NodeProtocolIo {
                 self.protocol.consensus_mut().set_sends_reports(peer, sends_reports);
                 self.protocol.consensus_mut().set_accepts_bound_proposals(peer, true);
                 self.protocol.consensus_mut().set_accepts_bound_reads(peer, true);
-                self.protocol.handle(Input::Connected { peer, link: LinkKind::Peer, incarnation: process });
+                self.protocol.handle(Input::Connected {
+                    peer,
+                    link: LinkKind::Peer,
+                    incarnation: process,
+                });
             }
             PeerEvent::Disconnected { peer, cause } => {
                 self.protocol.consensus_mut().set_leader_eligible(peer, false);
@@ -245,17 +277,24 @@ impl ProtocolIo for NodeProtocolIo {
             }
             PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(probe, outcome),
 
-            PeerEvent::SnapshotSent { to, delivered } => self.protocol.handle(Input::SnapshotSent { to, delivered }),
+            PeerEvent::SnapshotSent { to, delivered } => {
+                self.protocol.handle(Input::SnapshotSent { to, delivered })
+            }
             PeerEvent::SnapshotArrived { from, term, received } => {
-                let message = Message { term, body: Body::InstallSnapshot { snapshot: received.file.header.metadata() } };
+                let message = Message {
+                    term,
+                    body: Body::InstallSnapshot { snapshot: received.file.header.metadata() },
+                };
                 self.adopt_roster(received.file.header.roster.clone());
                 self.received = Some(received);
                 self.protocol.handle(Input::SnapshotArrived { from, message });
             }
 
             PeerEvent::Ping { peer, has_space, is_behind } => {
-                let priority = if is_behind { LeaderPriority::LOWEST } else { LeaderPriority::default() };
-                self.protocol.on_peer_priority(peer, Some(PriorityAnnouncement::not_ready(priority)));
+                let priority =
+                    if is_behind { LeaderPriority::LOWEST } else { LeaderPriority::default() };
+                self.protocol
+                    .on_peer_priority(peer, Some(PriorityAnnouncement::not_ready(priority)));
                 self.protocol.consensus_mut().set_leader_eligible(peer, has_space);
             }
         }
@@ -299,7 +338,8 @@ impl ProtocolIo for NodeProtocolIo {
             self.transport.shared.fail(Directory::diverged(&options.dir, options.id));
         }
 
-        let token = fencing_token(raft.role(), raft.term(), raft.term_at(raft.applied()), self.is_stopping);
+        let token =
+            fencing_token(raft.role(), raft.term(), raft.term_at(raft.applied()), self.is_stopping);
         self.publish(Leadership { leader: raft.leader().map(|leader| leader.0), token });
         Ok(())
     }
@@ -311,18 +351,27 @@ impl ProtocolIo for NodeProtocolIo {
     fn storage(&mut self, op: StorageOp) -> Result<(), Infallible> {
         match op {
             StorageOp::Write(persists) => drop(self.disk.log.send(LogCommand::Persist(persists))),
-            StorageOp::CompactLog { upto } => drop(self.disk.log.send(LogCommand::Compact { upto })),
+            StorageOp::CompactLog { upto } => {
+                drop(self.disk.log.send(LogCommand::Compact { upto }))
+            }
             StorageOp::Fetch(fetch) => drop(self.disk.reads.send(fetch)),
             StorageOp::SaveSnapshot { .. } => {
-                let captured = self.captured.take().expect("a snapshot is captured before it is saved");
+                let captured =
+                    self.captured.take().expect("a snapshot is captured before it is saved");
                 drop(self.disk.snapshots.send(captured));
             }
             StorageOp::InstallSnapshot { .. } => {
-                let received = self.received.take().expect("the protocol installs the snapshot that has just arrived");
+                let received = self
+                    .received
+                    .take()
+                    .expect("the protocol installs the snapshot that has just arrived");
                 drop(self.disk.log.send(LogCommand::Install(received)));
             }
             StorageOp::DiscardSnapshot => {
-                let received = self.received.take().expect("the protocol discards the snapshot that has just arrived");
+                let received = self
+                    .received
+                    .take()
+                    .expect("the protocol discards the snapshot that has just arrived");
                 self.transport.discard_snapshot(*received);
             }
         }
@@ -332,9 +381,13 @@ impl ProtocolIo for NodeProtocolIo {
     fn network(&mut self, op: NetworkOp<Message>) -> Result<(), Infallible> {
         match op {
             NetworkOp::Send { to, message } => self.transport.send(to, &Frame::Message(message)),
-            NetworkOp::SendSnapshot { to, message } => self.transport.send_snapshot(to, message.term),
+            NetworkOp::SendSnapshot { to, message } => {
+                self.transport.send_snapshot(to, message.term)
+            }
             NetworkOp::ProbeHost(probe) => self.transport.probe_host(probe),
-            NetworkOp::AnnouncePriority(announcement) => self.announce_backlog(announcement.priority == LeaderPriority::LOWEST),
+            NetworkOp::AnnouncePriority(announcement) => {
+                self.announce_backlog(announcement.priority == LeaderPriority::LOWEST)
+            }
             NetworkOp::Connect { .. } | NetworkOp::Disconnect { .. } => {}
         }
         Ok(())
@@ -345,7 +398,9 @@ impl ProtocolIo for NodeProtocolIo {
         let now = self.protocol.now();
         match diagnostic {
             Diagnostic::Role { epoch: term, role } => {
-                if let Role::Follower { leader: Some(leader) } | Role::Learner { leader: Some(leader) } = role {
+                if let Role::Follower { leader: Some(leader) }
+                | Role::Learner { leader: Some(leader) } = role
+                {
                     recorder.record(
                         Event::Following { leader: leader.to_string(), term },
                         &format!("following {leader} in term {term}"),
@@ -354,7 +409,11 @@ impl ProtocolIo for NodeProtocolIo {
             }
             Diagnostic::Decision(decision) => {
                 recorder.record_decision(&decision);
-                if let Decision::Campaigned { why: raft::CampaignReason::Silence { leader, .. }, .. } = decision {
+                if let Decision::Campaigned {
+                    why: raft::CampaignReason::Silence { leader, .. },
+                    ..
+                } = decision
+                {
                     self.contacts.on_leader_silent(now, leader);
                 }
             }

@@ -1,4 +1,5 @@
-//! Records events in the `tracing` log, and in the journal that `quorate why` reads. There, member 1 is `m1`.
+//! Records events in the `tracing` log, and in the journal that `quorate why` reads. There, member
+//! 1 is `m1`.
 
 use crate::NodeError;
 use journal::{Event, Journal, Source, affects_leadership};
@@ -23,8 +24,13 @@ impl Recorder {
     pub(crate) fn start(id: u64, disk: &Disk) -> Result<(Recorder, JoinHandle<()>), NodeError> {
         let mut writer = JournalWriter::new(Journal::open(disk).map_err(NodeError::disk)?);
         let (entries, queue) = channel();
-        let thread = Builder::new().name(format!("raft-{id}-journal")).spawn(move || writer.drain_after_failure(&queue, Some));
-        Ok((Recorder { id, limiter: Arc::new(JournalLimiter::new()), entries }, thread.map_err(NodeError::thread)?))
+        let thread = Builder::new()
+            .name(format!("raft-{id}-journal"))
+            .spawn(move || writer.drain_after_failure(&queue, Some));
+        Ok((
+            Recorder { id, limiter: Arc::new(JournalLimiter::new()), entries },
+            thread.map_err(NodeError::thread)?,
+        ))
     }
 
     pub(crate) fn record(&self, event: Event, text: &str) {
@@ -51,9 +57,12 @@ impl Recorder {
     }
 
     fn write(&self, event: &Event, text: &str) {
-        let name = |id: &str| u64::from_str_radix(id, 16).map_or_else(|_| id.to_owned(), |id| format!("m{id}"));
+        let name = |id: &str| {
+            u64::from_str_radix(id, 16).map_or_else(|_| id.to_owned(), |id| format!("m{id}"))
+        };
         let source = Source::Member(format!("m{}", self.id));
-        let line = || journal::encode(&source, &event.map_members(&name), &format!("{source} {text}"));
+        let line =
+            || journal::encode(&source, &event.map_members(&name), &format!("{source} {text}"));
         let entry = match event {
             Event::Started { .. } => self.limiter.header_entry(wall().0, line),
             _ => self.limiter.entry(wall().0, line),

@@ -7,7 +7,10 @@ use crate::responses::{self, Reply};
 use crate::shared::Shared;
 use crate::{Cause, Error, NodeError, StateMachine};
 use consensus::{DetachedSnapshot, Instant, Snapshot, WallTime};
-use replica::{CallHandle, Effect, Effects, Event, ProtocolCommand, Rejection, Replica, RequestResult, RequestToken, SpaceLevel};
+use replica::{
+    CallHandle, Effect, Effects, Event, ProtocolCommand, Rejection, Replica, RequestResult,
+    RequestToken, SpaceLevel,
+};
 use runtime::replica_queue;
 use std::collections::{BTreeMap, VecDeque};
 use std::mem::{replace, take};
@@ -19,16 +22,18 @@ use tokio::sync::OwnedSemaphorePermit;
 
 /// Maximum number of inputs per iteration.
 const BATCH_MAX: usize = 1024;
-/// Maximum time that a batch of writes waits for the previous one: about one replication round under load.
+/// Maximum time that a batch of writes waits for the previous one: about one replication round
+/// under load.
 pub(crate) const BATCH_DELAY_MAX: Duration = Duration::from_millis(3);
 /// Number of writes that are worth a replication round of their own.
 const HELD_WRITES_MAX: usize = 256;
 /// Delay before the reads that the protocol dropped are submitted again.
 const READ_RETRY_DELAY: Duration = Duration::from_millis(5);
-/// Maximum time for queries per iteration, so that they do not hold up the writes of the whole cluster.
+/// Maximum time for queries per iteration, so that they do not hold up the writes of the whole
+/// cluster.
 const QUERY_TIME_MAX: Duration = Duration::from_millis(10);
-/// Minimum number of busy iterations before a call times out. A call behind a backlog needs a few iterations, however long they take.
-/// A lost call still times out.
+/// Minimum number of busy iterations before a call times out. A call behind a backlog needs a few
+/// iterations, however long they take. A lost call still times out.
 const ITERATIONS_PER_TIMEOUT: u32 = 64;
 
 pub(crate) enum ReplicaInput<S: StateMachine> {
@@ -59,7 +64,8 @@ pub(crate) struct ReplicaLoop<S: StateMachine> {
     protocol: replica_queue::Sender<FromReplica>,
     effects: Effects<Machine<S>>,
     now: Instant,
-    /// The time in long iterations that does not count toward timeouts. This loop's clock lags the member's by as much.
+    /// The time in long iterations that does not count toward timeouts. This loop's clock lags the
+    /// member's by as much.
     overload: Duration,
     responses: Vec<(Reply<WriteResult<S>>, WriteResult<S>)>,
     confirmed_reads: VecDeque<Read<S>>,
@@ -106,19 +112,31 @@ impl<S: StateMachine> ReplicaLoop<S> {
 
     pub(crate) fn run(mut self, inputs: &Receiver<ReplicaInput<S>>) -> Result<(), NodeError> {
         self.report_roster();
-        // The WAL is compacted in whole segments, so it still has entries that the protocol had dropped before the restart.
+        // The WAL is compacted in whole segments, so it still has entries that the protocol had
+        // dropped before the restart.
         self.handle(Event::Durable(self.replica.snapshot_metadata()))?;
 
         while !self.shared.has_stopped.load(Ordering::Relaxed) {
-            let read_deadline = self.reads.first_key_value().map_or(Instant::NEVER, |(_, batch)| batch.deadline);
-            let deadline = self.replica.deadline().min(read_deadline).min(self.submit_reads_at).min(self.submit_writes_at());
-            let timeout = if self.confirmed_reads.is_empty() { deadline.since(self.read_clock()) } else { Duration::ZERO };
+            let read_deadline =
+                self.reads.first_key_value().map_or(Instant::NEVER, |(_, batch)| batch.deadline);
+            let deadline = self
+                .replica
+                .deadline()
+                .min(read_deadline)
+                .min(self.submit_reads_at)
+                .min(self.submit_writes_at());
+            let timeout = if self.confirmed_reads.is_empty() {
+                deadline.since(self.read_clock())
+            } else {
+                Duration::ZERO
+            };
             let first = inputs.recv_timeout(timeout).ok();
 
             self.now = self.read_clock();
             self.iterate(first.into_iter().chain(inputs.try_iter().take(BATCH_MAX)))?;
             let elapsed = self.read_clock().since(self.now);
-            self.overload += elapsed.saturating_sub(self.shared.options.request_timeout / ITERATIONS_PER_TIMEOUT);
+            self.overload += elapsed
+                .saturating_sub(self.shared.options.request_timeout / ITERATIONS_PER_TIMEOUT);
         }
         Ok(())
     }
@@ -155,21 +173,30 @@ impl<S: StateMachine> ReplicaLoop<S> {
         if self.replica.deadline() <= self.now {
             self.handle(Event::Timeout)?;
         }
-        while let Some(batch) = self.reads.first_entry().filter(|batch| batch.get().deadline <= self.now) {
+        while let Some(batch) =
+            self.reads.first_entry().filter(|batch| batch.get().deadline <= self.now)
+        {
             let cause = self.shared.timeout_cause();
-            batch.remove().reads.into_iter().for_each(|read| read(Err(Error::NotApplied(cause.clone()))));
+            batch
+                .remove()
+                .reads
+                .into_iter()
+                .for_each(|read| read(Err(Error::NotApplied(cause.clone()))));
         }
         self.run_queries();
         Ok(())
     }
 
-    /// A small batch waits for the responses to the previous one, so that those callers' next writes share its replication round.
-    /// The protocol's own batching starts a round before these responses, which keeps the callers split into two groups.
+    /// A small batch waits for the responses to the previous one, so that those callers' next
+    /// writes share its replication round. The protocol's own batching starts a round before these
+    /// responses, which keeps the callers split into two groups.
     fn submit_writes_at(&self) -> Instant {
         let in_flight = self.writes.len() - self.unsubmitted_writes.len();
         match self.unsubmitted_writes.len() {
             0 => Instant::NEVER,
-            count if count < HELD_WRITES_MAX && in_flight >= responses::BATCH_MIN => self.writes_submitted_at + BATCH_DELAY_MAX,
+            count if count < HELD_WRITES_MAX && in_flight >= responses::BATCH_MIN => {
+                self.writes_submitted_at + BATCH_DELAY_MAX
+            }
             _ => Instant::ZERO,
         }
     }
@@ -190,7 +217,10 @@ impl<S: StateMachine> ReplicaLoop<S> {
     fn submit_reads(&mut self, reads: Vec<Read<S>>) -> Result<(), NodeError> {
         if !reads.is_empty() {
             let token = self.next_token();
-            self.reads.insert(token, ReadBatch { deadline: self.now + self.shared.options.request_timeout, reads });
+            self.reads.insert(
+                token,
+                ReadBatch { deadline: self.now + self.shared.options.request_timeout, reads },
+            );
             self.unsubmitted_reads.push((token, ()));
         } else if self.now < self.submit_reads_at {
             return Ok(());
@@ -223,13 +253,18 @@ impl<S: StateMachine> ReplicaLoop<S> {
         let previous = replace(&mut self.saved, snapshot);
         if self.space >= SpaceLevel::Scarce {
             self.trim_log(self.saved.clone());
-        } else if self.saved.position.index < previous.position.index + self.shared.options.entries_kept() {
+        } else if self.saved.position.index
+            < previous.position.index + self.shared.options.entries_kept()
+        {
             // The entries are so large that the usual tail would exceed `snapshot_bytes`.
             self.trim_log(previous);
         }
 
-        // The next snapshot may have become due meanwhile. The replica would notice that only with another entry.
-        if self.replica.status().applied.index.saturating_sub(self.saved.position.index) >= self.shared.options.snapshot_entries {
+        // The next snapshot may have become due meanwhile. The replica would notice that only with
+        // another entry.
+        if self.replica.status().applied.index.saturating_sub(self.saved.position.index)
+            >= self.shared.options.snapshot_entries
+        {
             self.handle(Event::TakeSnapshot)?;
         }
         Ok(())
@@ -267,14 +302,19 @@ impl<S: StateMachine> ReplicaLoop<S> {
 
         for effect in effects.drain(..) {
             match effect {
-                Effect::Command(ProtocolCommand::SaveSnapshot(snapshot, chunks)) => self.save_snapshot(snapshot, chunks),
+                Effect::Command(ProtocolCommand::SaveSnapshot(snapshot, chunks)) => {
+                    self.save_snapshot(snapshot, chunks)
+                }
                 Effect::Command(command) => {
                     let is_deferrable = matches!(command, ProtocolCommand::Applied(_));
                     self.protocol.send(FromReplica::Command(command), is_deferrable);
                 }
                 Effect::Respond { token, result } => self.respond(token, result),
                 Effect::Stop(reason) => return Err(NodeError::Unsupported(reason)),
-                Effect::Reconfigured(_) | Effect::Notify { .. } | Effect::SessionMessage(_) | Effect::Serving(_) => {}
+                Effect::Reconfigured(_)
+                | Effect::Notify { .. }
+                | Effect::SessionMessage(_)
+                | Effect::Serving(_) => {}
             }
         }
         self.effects = effects;
@@ -287,15 +327,22 @@ impl<S: StateMachine> ReplicaLoop<S> {
     }
 
     fn save_snapshot(&mut self, snapshot: Snapshot, chunks: DetachedSnapshot) {
-        let Some(captured) = self.replica.machine_mut().captured.take() else { return self.replica.abandon_snapshot(&snapshot) };
+        let Some(captured) = self.replica.machine_mut().captured.take() else {
+            return self.replica.abandon_snapshot(&snapshot);
+        };
         self.protocol.send(FromReplica::Captured(captured), false);
-        self.protocol.send(FromReplica::Command(ProtocolCommand::SaveSnapshot(snapshot, chunks)), false);
+        self.protocol
+            .send(FromReplica::Command(ProtocolCommand::SaveSnapshot(snapshot, chunks)), false);
     }
 
     fn respond(&mut self, token: RequestToken, result: RequestResult<Option<S::Response>>) {
         match (self.writes.remove(&token), result) {
-            (Some(write), RequestResult::Applied(_, response)) => self.responses.push((write.reply, Ok(response))),
-            (Some(write), RequestResult::Rejected(rejection)) => self.responses.push((write.reply, Err(write_error(rejection)))),
+            (Some(write), RequestResult::Applied(_, response)) => {
+                self.responses.push((write.reply, Ok(response)))
+            }
+            (Some(write), RequestResult::Rejected(rejection)) => {
+                self.responses.push((write.reply, Err(write_error(rejection))))
+            }
             (None, RequestResult::Read(..)) => {
                 let reads = self.reads.remove(&token).into_iter().flat_map(|batch| batch.reads);
                 self.confirmed_reads.extend(reads);
@@ -326,6 +373,8 @@ fn write_error(rejection: Rejection) -> Error {
         Rejection::TooManyRequests => Error::NotApplied(Cause::ChangeInProgress),
         Rejection::LeaderChanged => Error::OutcomeUnknown(Cause::LeaderChanged),
         Rejection::ConnectionLost | Rejection::TimedOut => Error::OutcomeUnknown(Cause::TimedOut),
-        Rejection::NotLeader | Rejection::BadTransferee => unreachable!("only a transfer fails with {rejection:?}"),
+        Rejection::NotLeader | Rejection::BadTransferee => {
+            unreachable!("only a transfer fails with {rejection:?}")
+        }
     }
 }

@@ -1,8 +1,9 @@
 //! Delivers the responses to a batch of writes with one wake-up in each direction.
 //!
-//! Waking a task from another thread costs a system call, whereas waking it from its own executor does not. So the replica's thread
-//! wakes only the first caller, which passes on the other responses. The thread sleeps until all are received, and then finds the
-//! callers' next writes as one batch. If the first caller is late, the thread delivers the responses itself.
+//! Waking a task from another thread costs a system call, whereas waking it from its own executor
+//! does not. So the replica's thread wakes only the first caller, which passes on the other
+//! responses. The thread sleeps until all are received, and then finds the callers' next writes as
+//! one batch. If the first caller is late, the thread delivers the responses itself.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
@@ -31,7 +32,9 @@ struct Batch<T> {
 pub(crate) fn deliver<T>(mut responses: Vec<(Reply<T>, T)>) {
     responses.retain(|(reply, _)| !reply.is_closed());
     if responses.len() < BATCH_MIN {
-        return responses.into_iter().for_each(|(reply, value)| drop(reply.send(Response { value, batch: None })));
+        return responses
+            .into_iter()
+            .for_each(|(reply, value)| drop(reply.send(Response { value, batch: None })));
     }
 
     let (reply, value) = responses.remove(0);
@@ -57,7 +60,8 @@ impl<T> Response<T> {
 
 impl<T> Batch<T> {
     fn flush(&self, receipt: Option<&Arc<Batch<T>>>) {
-        let undelivered = std::mem::take(&mut *self.undelivered.lock().unwrap_or_else(PoisonError::into_inner));
+        let undelivered =
+            std::mem::take(&mut *self.undelivered.lock().unwrap_or_else(PoisonError::into_inner));
         for (reply, value) in undelivered {
             drop(reply.send(Response { value, batch: receipt.cloned() }));
         }
@@ -77,7 +81,8 @@ mod tests {
 
     #[test]
     fn caller_that_does_not_poll_withholds_no_response() {
-        let (replies, receivers): (Vec<_>, Vec<_>) = (0..BATCH_MIN).map(|_| oneshot::channel()).unzip();
+        let (replies, receivers): (Vec<_>, Vec<_>) =
+            (0..BATCH_MIN).map(|_| oneshot::channel()).unzip();
         deliver(replies.into_iter().zip(0..).collect());
         for (value, mut receiver) in receivers.into_iter().enumerate().rev() {
             assert_eq!(value, receiver.try_recv().unwrap().receive());
@@ -88,7 +93,10 @@ mod tests {
     fn first_response_delivers_the_others_when_received_or_dropped() {
         for consume in [Response::receive, drop] {
             let (reply, mut receiver) = oneshot::channel();
-            let batch = Batch { undelivered: Mutex::new(vec![(reply, ())]), _receipt: mpsc::sync_channel(0).0 };
+            let batch = Batch {
+                undelivered: Mutex::new(vec![(reply, ())]),
+                _receipt: mpsc::sync_channel(0).0,
+            };
             consume(Response { value: (), batch: Some(Arc::new(batch)) });
             assert!(receiver.try_recv().is_ok());
         }

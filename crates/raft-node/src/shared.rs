@@ -1,4 +1,5 @@
-//! The state that a member's threads and handles share. It outlives the member, so it holds no file, socket or thread.
+//! The state that a member's threads and handles share. It outlives the member, so it holds no
+//! file, socket or thread.
 
 use crate::disk::{Directory, Metadata};
 use crate::links::Links;
@@ -28,9 +29,11 @@ pub(crate) struct Shared {
     pub(crate) applied: AtomicU64,
     pub(crate) snapshot: AtomicU64,
     pub(crate) snapshot_error: watch::Sender<Option<String>>,
-    /// Whether this follower's state machine has a backlog, so that a departing leader should choose another successor.
+    /// Whether this follower's state machine has a backlog, so that a departing leader should
+    /// choose another successor.
     pub(crate) is_behind: AtomicBool,
-    /// Number of commands and queries that the state machine has executed. It distinguishes overload from an outage.
+    /// Number of commands and queries that the state machine has executed. It distinguishes
+    /// overload from an outage.
     pub(crate) executed: AtomicU64,
     /// Held during a membership change or a transfer.
     pub(crate) admin_lock: Mutex<()>,
@@ -89,7 +92,10 @@ impl Shared {
     }
 
     pub(crate) fn ping(&self) -> Frame {
-        Frame::Ping { has_space: self.has_space(), is_behind: self.is_behind.load(Ordering::Relaxed) }
+        Frame::Ping {
+            has_space: self.has_space(),
+            is_behind: self.is_behind.load(Ordering::Relaxed),
+        }
     }
 
     pub(crate) fn metadata(&self) -> Arc<Metadata> {
@@ -102,7 +108,11 @@ impl Shared {
 
     /// Returns false if the member stops first.
     pub(crate) async fn wait_for_leader(&self, condition: impl Fn(u64) -> bool) -> bool {
-        self.leadership.clone().wait_for(|leadership| leadership.leader.is_some_and(&condition)).await.is_ok()
+        self.leadership
+            .clone()
+            .wait_for(|leadership| leadership.leader.is_some_and(&condition))
+            .await
+            .is_ok()
     }
 
     /// Stops the member. The first error is the one that it reports.
@@ -117,7 +127,10 @@ impl Shared {
     }
 
     /// Returns the failure callback of a thread.
-    pub(crate) fn on_failure(self: &Arc<Self>, panicked: fn() -> NodeError) -> impl Fn(Option<NodeError>) + Send + use<> {
+    pub(crate) fn on_failure(
+        self: &Arc<Self>,
+        panicked: fn() -> NodeError,
+    ) -> impl Fn(Option<NodeError>) + Send + use<> {
         let shared = self.clone();
         move |error| shared.fail(error.unwrap_or_else(panicked))
     }

@@ -24,13 +24,18 @@ pub(crate) struct Opened {
     pub(crate) listeners: Vec<TcpListener>,
 }
 
-/// Blocks the runtime, which has no other work yet. A new member stores no metadata until all checks have passed.
-pub(crate) async fn open(options: &Options, state: &mut impl StateMachine) -> Result<Opened, NodeError> {
+/// Blocks the runtime, which has no other work yet. A new member stores no metadata until all
+/// checks have passed.
+pub(crate) async fn open(
+    options: &Options,
+    state: &mut impl StateMachine,
+) -> Result<Opened, NodeError> {
     options.validate()?;
     let security = Security::new(options)?;
     if options.join && options.peers.len() == 1 && !Directory::is_initialized(&options.dir) {
         return Err(NodeError::InvalidOptions(format!(
-            "join is set and {} has no data, but peers has no other member; add the address of a running one",
+            "join is set and {} has no data, but peers has no other member; add the address of a \
+             running one",
             options.dir.display()
         )));
     }
@@ -49,7 +54,9 @@ pub(crate) async fn open(options: &Options, state: &mut impl StateMachine) -> Re
 
     let base = match directory.snapshot() {
         Some(file) => SnapshotHeader::clone(&file.header),
-        None => SnapshotHeader { term: 0, index: 0, roster: Roster::new(metadata.founders.clone()) },
+        None => {
+            SnapshotHeader { term: 0, index: 0, roster: Roster::new(metadata.founders.clone()) }
+        }
     };
     let stored_index = restore::at_start(options.id, state, directory.snapshot())?;
 
@@ -62,16 +69,30 @@ pub(crate) async fn open(options: &Options, state: &mut impl StateMachine) -> Re
         check_stored_index(options, stored_index, log.metadata().last)?;
         log
     };
-    Ok(Opened { directory: Arc::new(directory), metadata, log, base, stored_index, security, listeners })
+    Ok(Opened {
+        directory: Arc::new(directory),
+        metadata,
+        log,
+        base,
+        stored_index,
+        security,
+        listeners,
+    })
 }
 
-/// A state machine that persists itself gets only entries that the local log has synced. So a state that is ahead of the log has
-/// another history, and skipping the commands up to its index would lose them.
-fn check_stored_index(options: &Options, stored_index: Option<u64>, last_index: u64) -> Result<(), NodeError> {
+/// A state machine that persists itself gets only entries that the local log has synced. So a state
+/// that is ahead of the log has another history, and skipping the commands up to its index would
+/// lose them.
+fn check_stored_index(
+    options: &Options,
+    stored_index: Option<u64>,
+    last_index: u64,
+) -> Result<(), NodeError> {
     let Some(index) = stored_index.filter(|&index| index > last_index) else { return Ok(()) };
     Err(NodeError::StateMachine(format!(
-        "its applied index is {index}, but the log in {} ends at {last_index}; check that dir is the directory that belongs to this \
-         state, or else move the state machine's files away, and the member will rebuild them",
+        "its applied index is {index}, but the log in {} ends at {last_index}; check that dir is \
+         the directory that belongs to this state, or else move the state machine's files away, \
+         and the member will rebuild them",
         options.dir.display()
     )))
 }
@@ -81,7 +102,8 @@ fn check_stored(options: &Options, stored: Metadata) -> Result<Metadata, NodeErr
     check_id(options, &stored)?;
     match stored.address(stored.id) {
         Some(address) if address != options.address() => Err(NodeError::InvalidOptions(format!(
-            "this member's address is {}, but {dir} belongs to the member at {address}; to move it, call change_address",
+            "this member's address is {}, but {dir} belongs to the member at {address}; to move \
+             it, call change_address",
             options.address()
         ))),
         Some(_) if stored.roster.addresses.len() > 1 && !options.first_start().may_have_peers() => {
@@ -96,7 +118,12 @@ pub(crate) fn check_id(options: &Options, stored: &Metadata) -> Result<(), NodeE
     if stored.id == options.id {
         return Ok(());
     }
-    Err(NodeError::InvalidOptions(format!("id is {}, but {} belongs to member {}", options.id, options.dir.display(), stored.id)))
+    Err(NodeError::InvalidOptions(format!(
+        "id is {}, but {} belongs to member {}",
+        options.id,
+        options.dir.display(),
+        stored.id
+    )))
 }
 
 /// The initial members start in any order, so an unreachable one is no error.
@@ -106,7 +133,9 @@ async fn bootstrap(options: &Options, security: &Security) -> Result<Metadata, N
     for (id, response) in inquire(options, security, options.other_peers()).await {
         let Ok(hello) = response else { continue };
         match check_peer(options, &own, id, &hello.metadata) {
-            Err(NodeError::CannotJoin(_)) if options.first_start().tolerates(foreign_peers + 1) => foreign_peers += 1,
+            Err(NodeError::CannotJoin(_)) if options.first_start().tolerates(foreign_peers + 1) => {
+                foreign_peers += 1
+            }
             result => result?,
         }
     }
@@ -121,26 +150,39 @@ async fn join(options: &Options, security: &Security) -> Result<Metadata, NodeEr
         for (id, response) in inquire(options, security, options.other_peers()).await {
             let peer = format!("member {id} at {}", options.peers[&id]);
             match response.map(|hello| hello.metadata) {
-                Ok(theirs) if theirs.roster.removed.contains(&options.id) => return Err(NodeError::Removed),
+                Ok(theirs) if theirs.roster.removed.contains(&options.id) => {
+                    return Err(NodeError::Removed);
+                }
                 Ok(theirs) if theirs.address(options.id) == Some(options.address()) => {
                     let own = joined.unwrap_or_else(|| Metadata::joining(options.id, &theirs));
                     check_peer(options, &own, id, &theirs)?;
                     joined = Some(own.with_roster(&theirs.roster));
                 }
-                Ok(_) => problems.push(format!("{peer} knows no member {} at {}: add it first", options.id, options.address())),
+                Ok(_) => problems.push(format!(
+                    "{peer} knows no member {} at {}: add it first",
+                    options.id,
+                    options.address()
+                )),
                 Err(error) => problems.push(format!("{peer}: {error}")),
             }
         }
 
         match joined {
             Some(own) => return Ok(own),
-            None if Instant::now() >= deadline => return Err(NodeError::CannotJoin(problems.join("; "))),
+            None if Instant::now() >= deadline => {
+                return Err(NodeError::CannotJoin(problems.join("; ")));
+            }
             None => sleep(REDIAL_DELAY_MAX).await,
         }
     }
 }
 
-fn check_peer(options: &Options, own: &Metadata, id: u64, theirs: &Metadata) -> Result<(), NodeError> {
+fn check_peer(
+    options: &Options,
+    own: &Metadata,
+    id: u64,
+    theirs: &Metadata,
+) -> Result<(), NodeError> {
     if own.founders == theirs.founders && theirs.roster.removed.contains(&own.id) {
         return Err(NodeError::Removed);
     }
@@ -149,13 +191,16 @@ fn check_peer(options: &Options, own: &Metadata, id: u64, theirs: &Metadata) -> 
     }
     // A later member may have taken over the address.
     let merged = own.merge(theirs, NodeId(theirs.id));
-    merged.map(drop).map_err(|reason| NodeError::CannotJoin(format!("rejected the process at {}: {reason}", options.peers[&id])))
+    merged.map(drop).map_err(|reason| {
+        NodeError::CannotJoin(format!("rejected the process at {}: {reason}", options.peers[&id]))
+    })
 }
 
 async fn listen(options: &Options, security: &Security) -> Result<Vec<TcpListener>, NodeError> {
     // Without a separate listen address, a second process fails to bind.
     if options.listen.is_some()
-        && let Some((_, Ok(hello))) = inquire(options, security, [(options.id, options.address())]).await.pop_first()
+        && let Some((_, Ok(hello))) =
+            inquire(options, security, [(options.id, options.address())]).await.pop_first()
     {
         return Err(NodeError::AlreadyRunning(format!(
             "member {} is already running at {}",
@@ -163,9 +208,13 @@ async fn listen(options: &Options, security: &Security) -> Result<Vec<TcpListene
             options.address()
         )));
     }
-    let address = options.listen.map_or_else(|| options.address().to_owned(), |address| address.to_string());
+    let address =
+        options.listen.map_or_else(|| options.address().to_owned(), |address| address.to_string());
     bind(&address).await.map_err(|error| {
-        NodeError::System(format!("cannot listen on {address}: {error}; use a free port of this host, or set the listen option"))
+        NodeError::System(format!(
+            "cannot listen on {address}: {error}; use a free port of this host, or set the listen \
+             option"
+        ))
     })
 }
 

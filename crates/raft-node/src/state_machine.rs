@@ -9,8 +9,9 @@ pub type ApplyError = Box<dyn Error + Send + Sync>;
 
 /// The replicated state of a service. `()` implements it for programs that need only an election.
 ///
-/// The methods run one at a time, outside any async runtime, and may block. A slow one delays this member's calls, but no heartbeat.
-/// A panic stops the member with [`NodeError::StateMachine`](crate::NodeError::StateMachine), except in a snapshot.
+/// The methods run one at a time, outside any async runtime, and may block. A slow one delays this
+/// member's calls, but no heartbeat. A panic stops the member with
+/// [`NodeError::StateMachine`](crate::NodeError::StateMachine), except in a snapshot.
 pub trait StateMachine: Send + 'static {
     /// The argument of [`Node::read`](crate::Node::read). It never leaves the process.
     type Query: Send + 'static;
@@ -19,17 +20,20 @@ pub trait StateMachine: Send + 'static {
 
     /// Applies a committed command, with its index in the log. Indexes rise, and have gaps.
     ///
-    /// Every member applies the same commands in the same order. The new state may depend only on the old state and the command.
+    /// Every member applies the same commands in the same order. The new state may depend only on
+    /// the old state and the command.
     ///
-    /// An error stops this member, which gets the command again at its next start. Return one if another member might succeed: after
-    /// an I/O error, or for a command of a newer version. A rejection that is the same on every member is a response instead.
+    /// An error stops this member, which gets the command again at its next start. Return one if
+    /// another member might succeed: after an I/O error, or for a command of a newer version. A
+    /// rejection that is the same on every member is a response instead.
     fn try_apply(&mut self, index: u64, command: &[u8]) -> Result<Self::Response, ApplyError>;
 
-    /// For a state machine that persists itself: the index of the last command in its state, or 0 if it is empty. Store that index
-    /// in the same transaction as the command's changes. `None` means that the state is empty at every start.
+    /// For a state machine that persists itself: the index of the last command in its state, or 0
+    /// if it is empty. Store that index in the same transaction as the command's changes. `None`
+    /// means that the state is empty at every start.
     ///
-    /// The member calls this once, when it starts. If the state is newer than the member's snapshot, only the later commands are
-    /// applied. Otherwise the snapshot is restored.
+    /// The member calls this once, when it starts. If the state is newer than the member's
+    /// snapshot, only the later commands are applied. Otherwise the snapshot is restored.
     fn applied_index(&self) -> Option<u64> {
         None
     }
@@ -37,11 +41,12 @@ pub trait StateMachine: Send + 'static {
     /// Reads the state.
     fn query(&self, query: Self::Query) -> Self::Response;
 
-    /// Captures the current state, for example by cloning it. Another thread writes it while further commands are applied.
+    /// Captures the current state, for example by cloning it. Another thread writes it while
+    /// further commands are applied.
     fn snapshot(&self) -> Snapshot;
 
-    /// Replaces the **entire** state with the data that a [`Snapshot`] wrote, on this member or another. An error stops the member.
-    /// Once the member stops, reading `input` fails.
+    /// Replaces the **entire** state with the data that a [`Snapshot`] wrote, on this member or
+    /// another. An error stops the member. Once the member stops, reading `input` fails.
     fn restore(&mut self, input: &mut dyn BufRead) -> io::Result<()>;
 }
 
@@ -51,10 +56,11 @@ type WriteState = dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send;
 pub struct Snapshot(Box<WriteState>);
 
 impl Snapshot {
-    /// Wraps a function that serializes the state. Its output is buffered, checksummed and streamed to disk.
+    /// Wraps a function that serializes the state. Its output is buffered, checksummed and streamed
+    /// to disk.
     ///
-    /// After an error or a panic, the member keeps its log, and tries again when the next snapshot is due. Once the member stops,
-    /// the function's writes fail.
+    /// After an error or a panic, the member keeps its log, and tries again when the next snapshot
+    /// is due. Once the member stops, the function's writes fail.
     pub fn new(write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static) -> Snapshot {
         Snapshot(Box::new(write))
     }

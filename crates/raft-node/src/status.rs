@@ -12,11 +12,12 @@ use tokio::sync::watch;
 pub struct Leadership {
     /// The leader's id, if one is known.
     pub leader: Option<u64>,
-    /// The fencing token, while **this** member leads and has applied all commands of earlier leaders. Each leadership of a
-    /// cluster has a higher token than all earlier ones.
+    /// The fencing token, while **this** member leads and has applied all commands of earlier
+    /// leaders. Each leadership of a cluster has a higher token than all earlier ones.
     ///
-    /// A paused or partitioned leader learns late that it was replaced. So send the token with each request to an external
-    /// resource, and make the resource reject any token below the highest that it has seen.
+    /// A paused or partitioned leader learns late that it was replaced. So send the token with each
+    /// request to an external resource, and make the resource reject any token below the highest
+    /// that it has seen.
     pub token: Option<u64>,
 }
 
@@ -25,15 +26,17 @@ pub struct Leadership {
 pub struct LeadershipWatch(pub(crate) watch::Receiver<Leadership>);
 
 impl LeadershipWatch {
-    /// Returns the current leadership on the first call, and then waits for a change. A slow caller gets only the latest. A member
-    /// that stops or fails withdraws its token, and `None` follows. Cancel safe.
+    /// Returns the current leadership on the first call, and then waits for a change. A slow caller
+    /// gets only the latest. A member that stops or fails withdraws its token, and `None` follows.
+    /// Cancel safe.
     pub async fn next(&mut self) -> Option<Leadership> {
         self.0.changed().await.ok()?;
         Some(*self.0.borrow_and_update())
     }
 }
 
-/// The state of one member. It may lag the cluster's. It implements Serde's traits, and later releases only add fields.
+/// The state of one member. It may lag the cluster's. It implements Serde's traits, and later
+/// releases only add fields.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Status {
@@ -43,7 +46,8 @@ pub struct Status {
     pub leader: Option<u64>,
     /// The Raft term.
     pub term: u64,
-    /// The term and the index of the last entry in this member's log. The member with the highest pair is the most up to date.
+    /// The term and the index of the last entry in this member's log. The member with the highest
+    /// pair is the most up to date.
     pub last_entry: (u64, u64),
     /// The index of the last log entry that this member knows to be committed.
     pub committed: u64,
@@ -69,7 +73,8 @@ pub struct Member {
     pub is_voter: bool,
     /// Why the reporting member has no connection to this one.
     pub error: Option<String>,
-    /// The state of the replication to this member. Only the leader reports it, for each of the others.
+    /// The state of the replication to this member. Only the leader reports it, for each of the
+    /// others.
     pub progress: Option<Progress>,
 }
 
@@ -81,7 +86,8 @@ pub struct Progress {
     pub matched: u64,
     /// Whether the member lacks compacted entries, so that the leader is sending it a snapshot.
     pub needs_snapshot: bool,
-    /// Milliseconds since the member's last response. `None` if it has not responded to this leader.
+    /// Milliseconds since the member's last response. `None` if it has not responded to this
+    /// leader.
     pub silence_ms: Option<u64>,
 }
 

@@ -1,8 +1,11 @@
-//! A member's main thread. It starts the other threads, runs the protocol and the transport, and stops everything.
+//! A member's main thread. It starts the other threads, runs the protocol and the transport, and
+//! stops everything.
 
 use crate::calls::Calls;
 use crate::codec::Codec;
-use crate::disk::{DATA_LOST, DIVERGED, Directory, DiskQueues, Metadata, REMOVED, SERIALIZER_EXIT_TIMEOUT};
+use crate::disk::{
+    DATA_LOST, DIVERGED, Directory, DiskQueues, Metadata, REMOVED, SERIALIZER_EXIT_TIMEOUT,
+};
 use crate::machine::Machine;
 use crate::peer::{self, Transport};
 use crate::protocol_loop::{LocalEvent, NodeProtocolIo};
@@ -55,7 +58,10 @@ impl<S: StateMachine> Drop for Running<S> {
     }
 }
 
-pub(crate) async fn start<S: StateMachine>(options: Options, state: S) -> Result<Running<S>, NodeError> {
+pub(crate) async fn start<S: StateMachine>(
+    options: Options,
+    state: S,
+) -> Result<Running<S>, NodeError> {
     let (started, running) = oneshot::channel();
     let (exited, mut exit) = watch::channel(None);
     let thread = thread::Builder::new().name(format!("raft-{}", options.id)).spawn(move || {
@@ -76,7 +82,8 @@ fn run<S: StateMachine>(
     mut started: oneshot::Sender<Running<S>>,
     exit: watch::Receiver<Exit>,
 ) -> Result<(), NodeError> {
-    // No future owns the state machine, because its destructor may block, which panics inside `block_on`.
+    // No future owns the state machine, because its destructor may block, which panics inside
+    // `block_on`.
     let runtime = Builder::new_current_thread().enable_all().build().map_err(NodeError::thread)?;
     let opened = runtime.block_on(async {
         tokio::select! {
@@ -90,7 +97,12 @@ fn run<S: StateMachine>(
     };
 
     let (leadership, watched) = watch::channel(Leadership::default());
-    let shared = Arc::new(Shared::new(options, opened.metadata.clone(), watched, opened.directory.space.clone()));
+    let shared = Arc::new(Shared::new(
+        options,
+        opened.metadata.clone(),
+        watched,
+        opened.directory.space.clone(),
+    ));
 
     let mut supervisor = Supervisor {
         shared: shared.clone(),
@@ -108,7 +120,8 @@ fn run<S: StateMachine>(
         Err(error) => shared.fail(error),
     }
 
-    // This drops the tasks, and with them the sockets and the threads' queues. It does not wait for a DNS lookup.
+    // This drops the tasks, and with them the sockets and the threads' queues. It does not wait for
+    // a DNS lookup.
     runtime.shutdown_background();
     supervisor.join();
     match shared.failure() {
@@ -151,18 +164,30 @@ impl<S: StateMachine> Member<S> {
 }
 
 impl<S: StateMachine> Supervisor<S> {
-    fn spawn(&mut self, opened: Opened, state: S, leadership: watch::Sender<Leadership>) -> Result<Member<S>, NodeError> {
+    fn spawn(
+        &mut self,
+        opened: Opened,
+        state: S,
+        leadership: watch::Sender<Leadership>,
+    ) -> Result<Member<S>, NodeError> {
         let Opened { directory, metadata, log, base, stored_index, security, listeners } = opened;
         let shared = self.shared.clone();
         let recorder = self.start_journal(&directory)?;
         let space_recorder = recorder.clone();
         let record_space = move |event, text: String| space_recorder.warn(event, &text);
-        let _space_monitor = directory.space.start(|_| (), record_space).map_err(NodeError::thread)?;
+        let _space_monitor =
+            directory.space.start(|_| (), record_space).map_err(NodeError::thread)?;
 
         let (peer_events, peers) = unbounded_channel();
         let (local_events, disk) = unbounded_channel();
-        let transport =
-            Arc::new(Transport::new(shared.clone(), directory.clone(), security, recorder, peer_events, local_events.clone()));
+        let transport = Arc::new(Transport::new(
+            shared.clone(),
+            directory.clone(),
+            security,
+            recorder,
+            peer_events,
+            local_events.clone(),
+        ));
         transport.spawn(peer::serve(transport.clone(), listeners));
         transport.spawn(ticks::count(self.ticks.clone()));
         transport.spawn(watch_space(transport.clone()));
@@ -170,20 +195,31 @@ impl<S: StateMachine> Supervisor<S> {
         let roster = metadata.with_roster(&base.roster).roster;
         let machine = Machine::new(state, shared.clone(), &base, stored_index.unwrap_or(0));
         let (mut runner, replica) = assemble(&shared, &log, machine, stored_index.is_some());
-        let (peers_file, thread) = PeersFile::open(&directory.disk, runner.consensus_mut(), ()).map_err(NodeError::thread)?;
+        let (peers_file, thread) = PeersFile::open(&directory.disk, runner.consensus_mut(), ())
+            .map_err(NodeError::thread)?;
         self.threads.push(thread);
-        let queues = DiskQueues::start(log, &shared, &directory, local_events, &mut self.threads).map_err(NodeError::thread)?;
+        let queues = DiskQueues::start(log, &shared, &directory, local_events, &mut self.threads)
+            .map_err(NodeError::thread)?;
 
         let (to_protocol, from_replica) = replica_queue::channel();
         let replica_loop = ReplicaLoop::new(replica, shared.clone(), to_protocol);
         let name = format!("raft-{}-machine", shared.options.id);
-        let thread = DiskThread::start(name, shared.on_failure(NodeError::machine_panicked), |inputs| replica_loop.run(inputs));
+        let thread =
+            DiskThread::start(name, shared.on_failure(NodeError::machine_panicked), |inputs| {
+                replica_loop.run(inputs)
+            });
         let to_replica = self.replica.insert(thread.map_err(NodeError::thread)?).commands.clone();
-        let calls = Arc::new(Calls::new(to_replica.clone(), shared.clone(), Ticks(self.ticks.subscribe())));
+        let calls =
+            Arc::new(Calls::new(to_replica.clone(), shared.clone(), Ticks(self.ticks.subscribe())));
 
         let inputs = ProtocolInputQueues { peers, disk, replica: from_replica };
-        let protocol_loop = NodeProtocolIo::new(runner, transport.clone(), queues, peers_file, leadership, roster);
-        transport.spawn(protocol_loop.run(inputs, move |messages| drop(to_replica.send(ReplicaInput::Protocol(messages)))));
+        let protocol_loop =
+            NodeProtocolIo::new(runner, transport.clone(), queues, peers_file, leadership, roster);
+        transport.spawn(
+            protocol_loop.run(inputs, move |messages| {
+                drop(to_replica.send(ReplicaInput::Protocol(messages)))
+            }),
+        );
 
         Ok(Member { transport, calls, directory, _space_monitor })
     }
@@ -194,7 +230,8 @@ impl<S: StateMachine> Supervisor<S> {
 
         let cluster = format!("{RAFT_NODE_PREFIX}{:x}", self.shared.metadata().cluster());
         let timeout_ms = millis(self.shared.options.election_timeout);
-        let text = format!("started in cluster {cluster}, with an election timeout of {timeout_ms} ms");
+        let text =
+            format!("started in cluster {cluster}, with an election timeout of {timeout_ms} ms");
         recorder.record(Event::Started { cluster: Some(cluster), timeout_ms }, &text);
         Ok(recorder)
     }
@@ -206,15 +243,19 @@ impl<S: StateMachine> Supervisor<S> {
             self.directory.mark(DATA_LOST, self.shared.options.id, self.shared.metadata().dir_id());
         }
         if matches!(self.shared.failure(), Some(NodeError::Diverged(_))) {
-            storage::without_reserve(|| self.directory.mark(DIVERGED, self.shared.options.id, None));
+            storage::without_reserve(|| {
+                self.directory.mark(DIVERGED, self.shared.options.id, None)
+            });
         }
 
         if let Some(replica) = self.replica {
             let _ = replica.commands.send(ReplicaInput::Wake);
-            // This thread writes none of the member's files, so one that hangs in the user's code can be left behind.
+            // This thread writes none of the member's files, so one that hangs in the user's code
+            // can be left behind.
             if !wait_until(|| replica.handle.is_finished(), MACHINE_EXIT_TIMEOUT) {
                 self.shared.fail(NodeError::StateMachine(
-                    "one of its methods is still running; the member has stopped without it".to_owned(),
+                    "one of its methods is still running; the member has stopped without it"
+                        .to_owned(),
                 ));
             }
         }
@@ -234,21 +275,41 @@ pub(crate) fn assemble<S: StateMachine>(
     let RecoveredLogMetadata { hard_state, base, terms, last, lost, .. } = log.metadata();
     let applied = machine.applied();
     let configuration = machine.roster.configuration();
-    let recovered = raft::Recovered { hard_state, base, terms, last, applied, configuration: configuration.clone() };
+    let recovered = raft::Recovered {
+        hard_state,
+        base,
+        terms,
+        last,
+        applied,
+        configuration: configuration.clone(),
+    };
     shared.term.store(hard_state.epoch, Ordering::Relaxed);
     shared.applied.store(applied.index, Ordering::Relaxed);
     shared.snapshot.store(applied.index, Ordering::Relaxed);
 
-    let Options { heartbeat_interval, election_timeout, request_timeout, snapshot_entries, snapshot_bytes, .. } = shared.options;
+    let Options {
+        heartbeat_interval,
+        election_timeout,
+        request_timeout,
+        snapshot_entries,
+        snapshot_bytes,
+        ..
+    } = shared.options;
     let first_term = term_after_recovery(0, wall());
-    let config = raft::Config { heartbeat_interval, election_timeout, first_term, ..raft::Config::new(shared.id()) };
+    let config = raft::Config {
+        heartbeat_interval,
+        election_timeout,
+        first_term,
+        ..raft::Config::new(shared.id())
+    };
     let defaults = replica::Options::default();
     let options = replica::Options {
         request_timeout,
         failure_detector: true,
         stall_timeout: election_timeout,
         batch_delay_max: BATCH_DELAY_MAX,
-        // Each member limits its own calls. This limit would reject a leader's writes because of the forwarded ones.
+        // Each member limits its own calls. This limit would reject a leader's writes because of
+        // the forwarded ones.
         waiting_bytes_max: usize::MAX,
         snapshot_entries,
         snapshot_bytes,
@@ -264,11 +325,19 @@ pub(crate) fn assemble<S: StateMachine>(
     }
     shared.log.publish(&raft);
     let runner = ProtocolRunner::new(shared.id(), raft, options.clone());
-    let replica = Replica::new(shared.id(), runner.state(), machine, Codec(PhantomData), configuration, options);
+    let replica = Replica::new(
+        shared.id(),
+        runner.state(),
+        machine,
+        Codec(PhantomData),
+        configuration,
+        options,
+    );
     (runner, replica)
 }
 
-/// Reports the disk's level to the replica. A leader with a full disk transfers its leadership, if another voter has space.
+/// Reports the disk's level to the replica. A leader with a full disk transfers its leadership, if
+/// another voter has space.
 async fn watch_space(transport: Arc<Transport>) {
     let shared = &transport.shared;
     let mut level = shared.space.subscribe();
@@ -281,7 +350,11 @@ async fn watch_space(transport: Arc<Transport>) {
     }
 }
 
-async fn wait_for_end<S: StateMachine>(transport: &Arc<Transport>, calls: &Calls<S>, directory: &Directory) {
+async fn wait_for_end<S: StateMachine>(
+    transport: &Arc<Transport>,
+    calls: &Calls<S>,
+    directory: &Directory,
+) {
     let Transport { shared, recorder, panics, .. } = &**transport;
     let removal = async {
         shared.wait_for_metadata(Metadata::is_removed).await;
@@ -322,7 +395,8 @@ async fn wait_for_release(transport: &Arc<Transport>) {
         let mut survey = transport.survey(&roster.voters);
         while shared.metadata().roster.index == roster.index {
             let (id, hello) = survey.next().await;
-            if hello.is_some_and(|hello| hello.metadata.roster.removed.contains(&shared.options.id)) {
+            if hello.is_some_and(|hello| hello.metadata.roster.removed.contains(&shared.options.id))
+            {
                 informed.insert(id);
             }
             if roster.releases(shared.options.id, &informed) {
@@ -337,7 +411,12 @@ async fn shut_down<S: StateMachine>(transport: &Transport, calls: &Calls<S>) {
     let Options { id, election_timeout, .. } = shared.options;
     transport.report_local(LocalEvent::Stopping);
 
-    let has_successor = shared.metadata().roster.voters.iter().any(|&voter| shared.links.session(NodeId(voter)).is_some());
+    let has_successor = shared
+        .metadata()
+        .roster
+        .voters
+        .iter()
+        .any(|&voter| shared.links.session(NodeId(voter)).is_some());
     let plan = ShutdownPlan {
         transfer_timeout: has_successor.then_some(election_timeout * 2),
         successor_timeout: election_timeout,
@@ -348,7 +427,8 @@ async fn shut_down<S: StateMachine>(transport: &Transport, calls: &Calls<S>) {
     // With this plan, only the role matters.
     let status = || {
         let leader = shared.leader().map(NodeId);
-        let role = if leader == Some(shared.id()) { Role::Leader } else { Role::Follower { leader } };
+        let role =
+            if leader == Some(shared.id()) { Role::Leader } else { Role::Follower { leader } };
         replica::Status {
             epoch: 0,
             role,

@@ -22,7 +22,8 @@ pub(crate) fn noise(valid: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     (0..3000_u32).map(move |seed| {
         let mut bytes = valid.to_vec();
         for edit in 0..seed % 4 {
-            let [kind, value, low, high, ..] = XxHash3_128::oneshot(&(seed * 4 + edit).to_le_bytes()).to_le_bytes();
+            let [kind, value, low, high, ..] =
+                XxHash3_128::oneshot(&(seed * 4 + edit).to_le_bytes()).to_le_bytes();
             let start = usize::from(u16::from_le_bytes([low, high])) % (bytes.len() + 1);
             let (length, replacement) = match kind % 6 {
                 0 => (1, vec![value]),
@@ -38,7 +39,8 @@ pub(crate) fn noise(valid: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     })
 }
 
-/// The monitor subtracts the backlog from the measured space, so this needs no file system of its own.
+/// The monitor subtracts the backlog from the measured space, so this needs no file system of its
+/// own.
 async fn set_disk_full(cluster: &Cluster, id: u64, is_full: bool) {
     let shared = &cluster.nodes[&id].0.shared;
     shared.space.set_backlog(if is_full { u64::MAX } else { 0 });
@@ -52,8 +54,16 @@ async fn member_with_a_full_disk_compacts_stops_leading_and_holds_writes() {
     set_disk_full(&cluster, 2, true).await;
     set_disk_full(&cluster, 1, true).await;
     let full = cluster.nodes[&1].clone();
-    until(|| full.status().leader == Some(3) && full.status().snapshot > 0 && cluster.journal(1).contains("full disk")).await;
-    assert!(matches!(full.transfer_leadership(2).await, Err(Error::NotApplied(Cause::InvalidMember(_)))));
+    until(|| {
+        full.status().leader == Some(3)
+            && full.status().snapshot > 0
+            && cluster.journal(1).contains("full disk")
+    })
+    .await;
+    assert!(matches!(
+        full.transfer_leadership(2).await,
+        Err(Error::NotApplied(Cause::InvalidMember(_)))
+    ));
 
     let held = tokio::spawn(async move { full.write("held").await });
     cluster.write(3, 3).await;
@@ -77,7 +87,15 @@ async fn stopping_leader_passes_over_a_member_with_a_backlog() {
         // Each acknowledgement follows its sender's ping.
         cluster.write(3, 1).await;
         let last = nodes[&3].status().applied;
-        until(|| nodes[&3].status().members.iter().filter_map(|member| member.progress).all(|it| it.matched == last)).await;
+        until(|| {
+            nodes[&3]
+                .status()
+                .members
+                .iter()
+                .filter_map(|member| member.progress)
+                .all(|it| it.matched == last)
+        })
+        .await;
         cluster.stop(3).await;
         until(|| nodes[&successor].status().leader.is_some_and(|leader| leader != 3)).await;
         assert_eq!(nodes[&successor].status().leader, Some(successor));
@@ -127,9 +145,18 @@ async fn unverified_caller_cannot_declare_the_data_lost() {
     let request = Request {
         to: 1,
         purpose: Purpose::Invite,
-        caller: Some(Hello { process: 1, applied: 0, has_space: true, sends_reports: true, metadata }),
+        caller: Some(Hello {
+            process: 1,
+            applied: 0,
+            has_space: true,
+            sends_reports: true,
+            metadata,
+        }),
     };
-    let _connection = Connection::dial(&Security::Plaintext, &cluster.options[&1], &cluster.address(1), &request).await.unwrap();
+    let _connection =
+        Connection::dial(&Security::Plaintext, &cluster.options[&1], &cluster.address(1), &request)
+            .await
+            .unwrap();
 
     until(|| cluster.journal(1).contains("data directory")).await;
     cluster.stop(1).await;
@@ -149,7 +176,8 @@ async fn replica_has_room_for_local_writes_behind_any_forwarded_ones() {
 
 #[tokio::test]
 async fn write_is_not_applied_if_the_disk_stays_full() {
-    let mut cluster = Cluster::plan(1, |options| options.request_timeout = Duration::from_millis(1));
+    let mut cluster =
+        Cluster::plan(1, |options| options.request_timeout = Duration::from_millis(1));
     cluster.start(1).await;
     set_disk_full(&cluster, 1, true).await;
     assert_eq!(soon(cluster.nodes[&1].write("x")).await, Err(Error::NotApplied(Cause::DiskFull)));
@@ -167,18 +195,25 @@ async fn stalled_metadata_write_delays_no_message() {
 
 #[tokio::test]
 async fn stop_withdraws_the_token_first_under_backpressure() {
-    let cluster = Cluster::running(1, |options| options.election_timeout = Duration::from_secs(10)).await;
+    let cluster =
+        Cluster::running(1, |options| options.election_timeout = Duration::from_secs(10)).await;
     let (_, term) = cluster.leader().await;
     let node = &cluster.nodes[&1];
     let _release = block(node).await;
 
     // Forwarded writes fill the backlog of the blocked replica.
     let data = bytes::Bytes::from(vec![0xff; 1 << 20]);
-    let proposals = vec![(EntryKind::Command, data); (replica::Options::default().backlog_bytes_max >> 20) + 1];
+    let proposals =
+        vec![(EntryKind::Command, data); (replica::Options::default().backlog_bytes_max >> 20) + 1];
     let message = Message { term, body: Body::Propose { proposals } };
     let inbox = Arc::new(Semaphore::new(1));
     let _permit = inbox.clone().try_acquire_owned().unwrap();
-    node.0.transport.upgrade().unwrap().report(PeerEvent::Received { from: NodeId(2), dir_id: None, message, _permit });
+    node.0.transport.upgrade().unwrap().report(PeerEvent::Received {
+        from: NodeId(2),
+        dir_id: None,
+        message,
+        _permit,
+    });
     until(|| inbox.available_permits() == 1).await;
 
     node.0.shared.stop_requested.notify_one();

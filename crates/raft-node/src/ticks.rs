@@ -6,7 +6,8 @@ use tokio::sync::watch;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// The number of intervals since the member started. The channel closes once the member has stopped.
+/// The number of intervals since the member started. The channel closes once the member has
+/// stopped.
 pub(crate) struct Ticks(pub(crate) watch::Receiver<u64>);
 
 pub(crate) async fn count(ticks: watch::Sender<u64>) {
@@ -18,7 +19,12 @@ pub(crate) async fn count(ticks: watch::Sender<u64>) {
 
 impl Ticks {
     /// Fails with `cause` after at least `duration`, or with [`Cause::Stopped`].
-    pub(crate) async fn timeout<T>(&self, duration: Duration, cause: Cause, future: impl Future<Output = T>) -> Result<T, Cause> {
+    pub(crate) async fn timeout<T>(
+        &self,
+        duration: Duration,
+        cause: Cause,
+        future: impl Future<Output = T>,
+    ) -> Result<T, Cause> {
         self.stall_timeout(duration, cause, || 0, future).await
     }
 
@@ -38,7 +44,9 @@ impl Ticks {
                 let now = *ticks.borrow();
                 if std::mem::replace(&mut last_progress, progress()) != last_progress {
                     start = now;
-                } else if u128::from(now - start) > duration.as_millis().div_ceil(INTERVAL.as_millis()) {
+                } else if u128::from(now - start)
+                    > duration.as_millis().div_ceil(INTERVAL.as_millis())
+                {
                     return cause;
                 }
             }

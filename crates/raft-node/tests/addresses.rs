@@ -14,7 +14,8 @@ fn set_peer(cluster: &mut Cluster, id: u64, peer: u64, address: &str) {
 #[tokio::test]
 async fn members_move_one_at_a_time_while_the_others_keep_their_options() {
     let mut cluster = Cluster::running(3, |_| {}).await;
-    // The lower id of two dials the link, so both directions are needed. Member 3 has an outdated address of member 1.
+    // The lower id of two dials the link, so both directions are needed. Member 3 has an outdated
+    // address of member 1.
     for (id, spare) in [(1, 5), (3, 6)] {
         let address = cluster.address(spare);
         cluster.stop(id).await;
@@ -65,7 +66,10 @@ async fn new_member_takes_the_address_that_another_has_left() {
     change_address(&cluster.options[&2]).await.unwrap();
     cluster.start(2).await;
     cluster.write(2, 1).await;
-    assert!(matches!(cluster.nodes[&1].add_learner(3, &moved).await, Err(Error::NotApplied(Cause::InvalidMember(_)))));
+    assert!(matches!(
+        cluster.nodes[&1].add_learner(3, &moved).await,
+        Err(Error::NotApplied(Cause::InvalidMember(_)))
+    ));
 
     set_peer(&mut cluster, 3, 2, &moved);
     set_peer(&mut cluster, 3, 3, &vacated);

@@ -57,7 +57,8 @@ async fn second_restore_of_a_backup_has_higher_tokens_and_rejects_the_members_of
 
         cluster.nodes[&1].add_learner(2, cluster.address(2)).await.unwrap();
         cluster.start(2).await;
-        until(|| cluster.reports(1, "another history") && cluster.reports(2, "another history")).await;
+        until(|| cluster.reports(1, "another history") && cluster.reports(2, "another history"))
+            .await;
         cluster.stop(2).await;
         fs::remove_dir_all(cluster.dir(2)).unwrap();
         cluster.add_voter(1, 2).await;
@@ -88,16 +89,25 @@ async fn restore_rejects_a_corrupt_backup_and_a_directory_with_data() {
     let mut cluster = Cluster::running(1, |_| {}).await;
     let backup = cluster.root.path().join("backup");
     cluster.nodes[&1].backup(&backup).await.unwrap();
-    assert!(matches!(restore(&cluster.options[&1], &backup).await, Err(NodeError::AlreadyRunning(_))));
+    assert!(matches!(
+        restore(&cluster.options[&1], &backup).await,
+        Err(NodeError::AlreadyRunning(_))
+    ));
     cluster.stop(1).await;
-    assert!(matches!(restore(&cluster.options[&1], &backup).await, Err(NodeError::InvalidOptions(_))));
+    assert!(matches!(
+        restore(&cluster.options[&1], &backup).await,
+        Err(NodeError::InvalidOptions(_))
+    ));
 
     let original = fs::read(&backup).unwrap();
     let mut flipped = original.clone();
     flipped[original.len() - 10] ^= 1;
     for corrupt in [&b"no backup"[..], &flipped, &original[..original.len() - 8]] {
         fs::write(&backup, corrupt).unwrap();
-        assert!(matches!(restore(&cluster.options[&2], &backup).await, Err(NodeError::InvalidBackup(_))));
+        assert!(matches!(
+            restore(&cluster.options[&2], &backup).await,
+            Err(NodeError::InvalidBackup(_))
+        ));
     }
 
     // The failed attempts do not block the directory.

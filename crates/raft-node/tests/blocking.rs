@@ -9,7 +9,8 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 
-/// Owns a runtime, as the synchronous clients of many databases do. Using or dropping it inside another runtime panics.
+/// Owns a runtime, as the synchronous clients of many databases do. Using or dropping it inside
+/// another runtime panics.
 struct RuntimeOwner {
     runtime: Runtime,
     count: u8,
@@ -45,7 +46,8 @@ impl StateMachine for RuntimeOwner {
     }
 }
 
-/// Counts the steps of long work: a backlog of slow commands, or a snapshot or a restore that never ends.
+/// Counts the steps of long work: a backlog of slow commands, or a snapshot or a restore that never
+/// ends.
 struct Endless(Arc<AtomicU64>);
 
 impl StateMachine for Endless {
@@ -96,8 +98,14 @@ async fn state_machine_may_block_at_a_start_and_in_its_destructor() {
 
     let mut invalid = options.clone();
     invalid.peers.clear();
-    assert!(matches!(Node::start(invalid, RuntimeOwner::new()).await, Err(NodeError::InvalidOptions(_))));
-    assert!(matches!(Node::start(options.clone(), RuntimeOwner::new()).await, Err(NodeError::AlreadyRunning(_))));
+    assert!(matches!(
+        Node::start(invalid, RuntimeOwner::new()).await,
+        Err(NodeError::InvalidOptions(_))
+    ));
+    assert!(matches!(
+        Node::start(options.clone(), RuntimeOwner::new()).await,
+        Err(NodeError::AlreadyRunning(_))
+    ));
     node.stop().await.unwrap();
 
     let node = Node::start(options.clone(), RuntimeOwner::new()).await.unwrap();
@@ -108,8 +116,10 @@ async fn state_machine_may_block_at_a_start_and_in_its_destructor() {
 #[tokio::test]
 async fn stop_interrupts_a_batch() {
     let mut cluster = Cluster::running(1, |_| {}).await;
-    let writes: JoinSet<_> =
-        vec![cluster.nodes[&1].clone(); 1000].into_iter().map(|node| async move { node.write("x").await.unwrap() }).collect();
+    let writes: JoinSet<_> = vec![cluster.nodes[&1].clone(); 1000]
+        .into_iter()
+        .map(|node| async move { node.write("x").await.unwrap() })
+        .collect();
     writes.join_all().await;
     cluster.stop(1).await;
     assert_stop_interrupts(&cluster, 1).await;

@@ -36,7 +36,9 @@ async fn wiped_founders_wait_for_a_paused_survivor_and_then_stop() {
     [1, 2].into_iter().for_each(|id| fs::remove_dir_all(cluster.dir(id)).unwrap());
 
     start_two(&mut cluster).await;
-    let is_waiting = |id| cluster.reports(id, "waits for member 3") && cluster.journal(id).contains("force_bootstrap");
+    let is_waiting = |id| {
+        cluster.reports(id, "waits for member 3") && cluster.journal(id).contains("force_bootstrap")
+    };
     until(|| is_waiting(1) && is_waiting(2) || cluster.nodes[&1].status().term > 0).await;
     assert!(cluster.nodes.values().all(|node| node.status().term == 0));
 
@@ -46,7 +48,10 @@ async fn wiped_founders_wait_for_a_paused_survivor_and_then_stop() {
     cluster.start(3).await;
     let proxy = tokio::spawn(resume(paused, behind_proxy));
     for id in [1, 2] {
-        assert!(matches!(soon(cluster.nodes.remove(&id).unwrap().stopped()).await, Err(NodeError::DataLost(_))));
+        assert!(matches!(
+            soon(cluster.nodes.remove(&id).unwrap().stopped()).await,
+            Err(NodeError::DataLost(_))
+        ));
     }
 
     proxy.abort();

@@ -56,8 +56,10 @@ async fn calls_survive_leader_crashes_and_writes_apply_exactly_once() {
 
 #[tokio::test]
 async fn overload_makes_calls_wait() {
-    // A link closes after three election timeouts of silence, and loses its forwarded writes. A starved test must not cause that.
-    let cluster = Cluster::running(3, |options| options.election_timeout = Duration::from_secs(8)).await;
+    // A link closes after three election timeouts of silence, and loses its forwarded writes. A
+    // starved test must not cause that.
+    let cluster =
+        Cluster::running(3, |options| options.election_timeout = Duration::from_secs(8)).await;
     let follower = &cluster.nodes[&(cluster.leader().await.0 % 3 + 1)];
     let mut writes = JoinSet::new();
     // More than the replica admits at once.
@@ -72,11 +74,14 @@ async fn overload_makes_calls_wait() {
 #[tokio::test]
 async fn backlog_that_outlasts_the_timeouts_fails_no_call_and_is_no_hang() {
     let run = async |is_write| {
-        let cluster = Cluster::running(1, |options| options.request_timeout = Duration::from_secs(10)).await;
+        let cluster =
+            Cluster::running(1, |options| options.request_timeout = Duration::from_secs(10)).await;
         let mut calls = JoinSet::new();
         for node in vec![cluster.nodes[&1].clone(); 240] {
             let query = Box::new(|| std::thread::sleep(Duration::from_millis(100)));
-            calls.spawn(async move { if is_write { node.write("slow").await } else { node.read(query).await } });
+            calls.spawn(async move {
+                if is_write { node.write("slow").await } else { node.read(query).await }
+            });
         }
         while let Some(result) = calls.join_next().await {
             result.unwrap().unwrap();
@@ -90,7 +95,10 @@ async fn backlog_that_outlasts_the_timeouts_fails_no_call_and_is_no_hang() {
 async fn oversized_command_is_not_applied() {
     let mut cluster = Cluster::running(1, |options| options.command_bytes_max = 10).await;
     let result = cluster.nodes[&1].write("x".repeat(11)).await;
-    assert!(matches!(result, Err(Error::NotApplied(Cause::TooLarge { bytes: 11, bytes_max: 10, .. }))));
+    assert!(matches!(
+        result,
+        Err(Error::NotApplied(Cause::TooLarge { bytes: 11, bytes_max: 10, .. }))
+    ));
     cluster.write_line(1, "x".repeat(10)).await;
     cluster.verify().await;
 }
@@ -98,7 +106,10 @@ async fn oversized_command_is_not_applied() {
 #[tokio::test]
 async fn write_that_times_out_or_is_dropped_without_a_leader_is_never_applied() {
     let mut cluster = Cluster::plan(5, |_| {});
-    let impatient = cluster.try_start(1, |options| options.request_timeout = Duration::from_millis(50)).await.unwrap();
+    let impatient = cluster
+        .try_start(1, |options| options.request_timeout = Duration::from_millis(50))
+        .await
+        .unwrap();
     assert_eq!(impatient.write("timed out").await, Err(Error::NotApplied(Cause::NoLeader)));
     assert_eq!(read(&impatient).await, Err(Error::NotApplied(Cause::NoLeader)));
     cluster.start(2).await;
@@ -114,7 +125,8 @@ async fn write_that_times_out_or_is_dropped_without_a_leader_is_never_applied() 
 
 #[tokio::test]
 async fn leader_without_a_quorum_withdraws_its_token_and_cannot_know_an_outcome() {
-    let mut cluster = Cluster::running(2, |options| options.election_timeout = Duration::from_secs(2)).await;
+    let mut cluster =
+        Cluster::running(2, |options| options.election_timeout = Duration::from_secs(2)).await;
     let (leader, node) = loop {
         let (leader, token) = cluster.leader().await;
         let node = cluster.nodes[&leader].clone();
@@ -151,7 +163,11 @@ async fn tokens_increase_and_end_with_the_member() {
 
         let records = journal::parse(&cluster.journal(leader));
         assert!(records.iter().all(|record| record.source.to_string() == format!("m{leader}")));
-        assert!(records.iter().any(|record| matches!(record.event, Event::Leading { term, .. } if term == token)));
+        assert!(
+            records
+                .iter()
+                .any(|record| matches!(record.event, Event::Leading { term, .. } if term == token))
+        );
         assert!(records.iter().any(|record| match record.event {
             Event::TransferStarted { .. } => is_graceful,
             Event::Failed { .. } => !is_graceful,
@@ -232,7 +248,10 @@ async fn hung_state_machine_hangs_no_call() {
     let node = cluster.try_start(1, |_| {}).await.unwrap();
     let _release = soon(block(&node)).await;
     let results = soon(async { tokio::join!(node.write("x"), read(&node)) }).await;
-    assert_eq!(results, (Err(Error::OutcomeUnknown(Cause::TimedOut)), Err(Error::NotApplied(Cause::TimedOut))));
+    assert_eq!(
+        results,
+        (Err(Error::OutcomeUnknown(Cause::TimedOut)), Err(Error::NotApplied(Cause::TimedOut)))
+    );
 
     // The hung member never frees the capacity that the later writes wait for.
     let mut writes = JoinSet::new();
@@ -244,7 +263,8 @@ async fn hung_state_machine_hangs_no_call() {
 
 #[tokio::test]
 async fn hung_state_machine_is_reported_by_stop_which_ends_its_calls() {
-    let cluster = Cluster::running(1, |options| options.request_timeout = Duration::from_secs(3600)).await;
+    let cluster =
+        Cluster::running(1, |options| options.request_timeout = Duration::from_secs(3600)).await;
     let node = &cluster.nodes[&1];
     let _release = block(node).await;
     let (written, stopped) = soon(async { tokio::join!(node.write("x"), node.stop()) }).await;

@@ -69,13 +69,18 @@ impl Cluster {
     pub(crate) fn plan(size: u64, configure: impl Fn(&mut Options)) -> Cluster {
         // On an address of its own, no other test takes the port of a stopped member.
         let [b, c, d, ..] = runtime::clock::random_u64().to_le_bytes();
-        let ip = if cfg!(target_os = "linux") { Ipv4Addr::new(127, b.clamp(1, 254), c, d) } else { Ipv4Addr::LOCALHOST };
+        let ip = if cfg!(target_os = "linux") {
+            Ipv4Addr::new(127, b.clamp(1, 254), c, d)
+        } else {
+            Ipv4Addr::LOCALHOST
+        };
         let ports: Vec<_> = (0..6).map(|_| TcpListener::bind((ip, 0)).unwrap()).collect();
         let peer = |id: u64| (id, ports[id as usize - 1].local_addr().unwrap().to_string());
 
         let root = tempfile::tempdir().unwrap();
         let options = (1..=6).map(|id| {
-            let mut options = Options::new(id, root.path().join(id.to_string()), (1..=size.max(id)).map(peer));
+            let mut options =
+                Options::new(id, root.path().join(id.to_string()), (1..=size.max(id)).map(peer));
             options.join = id > size;
             options.request_timeout = TIMEOUT;
             configure(&mut options);
@@ -89,7 +94,14 @@ impl Cluster {
         for id in 1..=size {
             cluster.start(id).await;
         }
-        until(|| cluster.nodes.values().flat_map(|node| node.status().members).all(|member| member.error.is_none())).await;
+        until(|| {
+            cluster
+                .nodes
+                .values()
+                .flat_map(|node| node.status().members)
+                .all(|member| member.error.is_none())
+        })
+        .await;
         cluster.write(1, 1).await;
         cluster
     }
@@ -107,13 +119,18 @@ impl Cluster {
         self.nodes.insert(id, self.try_start(id, |_| {}).await.unwrap());
     }
 
-    pub(crate) async fn try_start(&self, id: u64, configure: impl FnOnce(&mut Options)) -> Result<Node<Lines>, NodeError> {
+    pub(crate) async fn try_start(
+        &self,
+        id: u64,
+        configure: impl FnOnce(&mut Options),
+    ) -> Result<Node<Lines>, NodeError> {
         let mut options = self.options[&id].clone();
         configure(&mut options);
         Node::start(options, Lines::default()).await
     }
 
-    /// Returns the error of a start that a peer's response rejects. The timeout for that response follows the election timeout.
+    /// Returns the error of a start that a peer's response rejects. The timeout for that response
+    /// follows the election timeout.
     pub(crate) async fn rejected_start(&self, id: u64, join: bool) -> NodeError {
         let configure = |options: &mut Options| {
             options.join = join;
@@ -129,7 +146,10 @@ impl Cluster {
     /// Stops a member without a transfer, by a panic of its state machine.
     pub(crate) async fn crash(&mut self, id: u64) {
         let node = self.nodes.remove(&id).unwrap();
-        assert!(matches!(node.read(Box::new(|| panic!("deliberate crash"))).await, Err(Error::NotApplied(_))));
+        assert!(matches!(
+            node.read(Box::new(|| panic!("deliberate crash"))).await,
+            Err(Error::NotApplied(_))
+        ));
         assert!(matches!(soon(node.stopped()).await, Err(NodeError::StateMachine(_))));
     }
 
@@ -166,8 +186,8 @@ impl Cluster {
         self.written.push(line);
     }
 
-    /// Writes until the running members have dropped their current entries. One snapshot covers them, the next exceeds the
-    /// retained tail, and the third starts only after the compaction.
+    /// Writes until the running members have dropped their current entries. One snapshot covers
+    /// them, the next exceeds the retained tail, and the third starts only after the compaction.
     pub(crate) async fn compact(&mut self) {
         for _ in 0..3 {
             let applied = self.nodes.values().map(|node| node.status().applied).max().unwrap();
@@ -192,12 +212,23 @@ impl Cluster {
     }
 
     pub(crate) fn copy_dir(&self, from: u64, to: u64) {
-        assert!(std::process::Command::new("cp").arg("-R").args([self.dir(from), self.dir(to)]).status().unwrap().success());
+        assert!(
+            std::process::Command::new("cp")
+                .arg("-R")
+                .args([self.dir(from), self.dir(to)])
+                .status()
+                .unwrap()
+                .success()
+        );
     }
 
     /// Whether member `id` reports `text` as the error of one of its links.
     pub(crate) fn reports(&self, id: u64, text: &str) -> bool {
-        self.nodes[&id].status().members.iter().any(|member| member.error.as_ref().is_some_and(|error| error.contains(text)))
+        self.nodes[&id]
+            .status()
+            .members
+            .iter()
+            .any(|member| member.error.as_ref().is_some_and(|error| error.contains(text)))
     }
 
     pub(crate) fn journal(&self, id: u64) -> String {

@@ -74,7 +74,9 @@ async fn corrupt_or_missing_file_is_reported_and_left_alone() {
     until(|| cluster.nodes[&1].status().snapshot > 0).await;
     cluster.stop(1).await;
 
-    for (name, offset) in [("raft-node", 30), ("snapshot", 20), ("snapshot", 400), ("log/0000000000000001.log", 1000)] {
+    for (name, offset) in
+        [("raft-node", 30), ("snapshot", 20), ("snapshot", 400), ("log/0000000000000001.log", 1000)]
+    {
         let path = cluster.dir(1).join(name);
         let original = fs::read(&path).unwrap();
         let mut flipped = original.clone();
@@ -82,7 +84,10 @@ async fn corrupt_or_missing_file_is_reported_and_left_alone() {
         for corrupt in [&flipped[..], &original[..offset]] {
             fs::write(&path, corrupt).unwrap();
             let error = cluster.try_start(1, |_| {}).await.unwrap_err();
-            assert!(matches!(&error, NodeError::Corrupt(text) if text.contains(name)), "{name}: {error}");
+            assert!(
+                matches!(&error, NodeError::Corrupt(text) if text.contains(name)),
+                "{name}: {error}"
+            );
             assert!(fs::read(&path).unwrap() == corrupt);
         }
         fs::write(&path, original).unwrap();
@@ -107,7 +112,8 @@ async fn directory_belongs_to_one_process_id_and_address() {
 
     let other_id = cluster.try_start(2, |options| options.dir = cluster.dir(1)).await;
     assert!(matches!(other_id, Err(NodeError::InvalidOptions(_))));
-    let other_address = cluster.try_start(1, |options| options.peers = [(1, cluster.address(2))].into()).await;
+    let other_address =
+        cluster.try_start(1, |options| options.peers = [(1, cluster.address(2))].into()).await;
     assert!(matches!(other_address, Err(NodeError::InvalidOptions(_))));
 }
 

@@ -54,7 +54,10 @@ async fn member_that_was_removed_while_down_stops() {
     for _ in 0..2 {
         cluster.nodes[&1].remove(2).await.unwrap();
     }
-    assert_eq!(soon(cluster.try_start(2, |_| {}).await.unwrap().stopped()).await, Err(NodeError::Removed));
+    assert_eq!(
+        soon(cluster.try_start(2, |_| {}).await.unwrap().stopped()).await,
+        Err(NodeError::Removed)
+    );
 
     let result = cluster.nodes[&3].add_learner(2, cluster.address(2)).await;
     assert!(matches!(result, Err(Error::NotApplied(Cause::InvalidMember(_)))));
@@ -69,13 +72,19 @@ async fn returning_member_finds_a_cluster_of_members_that_it_never_knew() {
     for (old, new) in [(1, 4), (2, 5)] {
         cluster.add_voter(old, new).await;
         cluster.nodes[&new].remove(old).await.unwrap();
-        assert_eq!(soon(cluster.nodes.remove(&old).unwrap().stopped()).await, Err(NodeError::Removed));
+        assert_eq!(
+            soon(cluster.nodes.remove(&old).unwrap().stopped()).await,
+            Err(NodeError::Removed)
+        );
     }
 
     cluster.start(3).await;
     cluster.write(3, 1).await;
     cluster.verify().await;
-    assert_eq!(cluster.nodes[&3].status().members.iter().map(|member| member.id).collect::<Vec<_>>(), [3, 4, 5]);
+    assert_eq!(
+        cluster.nodes[&3].status().members.iter().map(|member| member.id).collect::<Vec<_>>(),
+        [3, 4, 5]
+    );
 }
 
 #[tokio::test]
@@ -86,8 +95,14 @@ async fn no_change_loses_the_quorum() {
     assert!(matches!(cluster.nodes[&1].transfer_leadership(3).await, Err(Error::NotApplied(_))));
 
     cluster.nodes[&1].add_learner(4, cluster.address(4)).await.unwrap();
-    let impatient = cluster.try_start(3, |options| options.request_timeout = Duration::from_secs(1)).await.unwrap();
-    soon(async { while impatient.promote(4).await.unwrap_err() != Error::NotApplied(Cause::NotCaughtUp) {} }).await;
+    let impatient = cluster
+        .try_start(3, |options| options.request_timeout = Duration::from_secs(1))
+        .await
+        .unwrap();
+    soon(async {
+        while impatient.promote(4).await.unwrap_err() != Error::NotApplied(Cause::NotCaughtUp) {}
+    })
+    .await;
     impatient.stop().await.unwrap();
     cluster.write(1, 1).await;
 }
@@ -116,7 +131,8 @@ async fn invalid_changes_and_joins_are_rejected() {
         assert!(matches!(result, Err(Error::NotApplied(Cause::InvalidMember(_)))), "{result:?}");
     }
 
-    let not_added = cluster.try_start(2, |options| options.request_timeout = Duration::from_millis(1)).await;
+    let not_added =
+        cluster.try_start(2, |options| options.request_timeout = Duration::from_millis(1)).await;
     assert!(matches!(not_added, Err(NodeError::CannotJoin(_))));
     node.add_learner(2, cluster.address(2)).await.unwrap();
     assert!(matches!(cluster.rejected_start(2, false).await, NodeError::CannotJoin(_)));
@@ -153,8 +169,16 @@ async fn lagging_voter_is_neither_a_successor_nor_part_of_the_remaining_quorum()
     cluster.write(2, 1).await;
 
     let node = &cluster.nodes[&1];
-    soon(async { while node.remove(2).await.unwrap_err() != Error::NotApplied(Cause::WouldLoseQuorum) {} }).await;
-    soon(async { while node.transfer_leadership(3).await.unwrap_err() != Error::NotApplied(Cause::NotCaughtUp) {} }).await;
+    soon(async {
+        while node.remove(2).await.unwrap_err() != Error::NotApplied(Cause::WouldLoseQuorum) {}
+    })
+    .await;
+    soon(async {
+        while node.transfer_leadership(3).await.unwrap_err()
+            != Error::NotApplied(Cause::NotCaughtUp)
+        {}
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -31,7 +31,10 @@ async fn cluster_next_door_with_the_same_ids_is_rejected() {
     let mut cluster = Cluster::running(2, |_| {}).await;
     let mut neighbor = Cluster::growable().await;
     neighbor.nodes[&1].add_learner(2, cluster.address(2)).await.unwrap();
-    until(|| neighbor.reports(1, "another cluster") && cluster.journal(2).contains("another cluster")).await;
+    until(|| {
+        neighbor.reports(1, "another cluster") && cluster.journal(2).contains("another cluster")
+    })
+    .await;
 
     neighbor.write(1, 5).await;
     cluster.write(2, 1).await;
@@ -69,7 +72,12 @@ async fn intact_data_starts_in_a_directory_that_was_rejected_as_empty() {
     assert!(marker.exists() && error.to_string().contains(marker.to_str().unwrap()), "{error}");
 
     assert!(
-        std::process::Command::new("cp").arg("-R").args([cluster.dir(6).join("."), cluster.dir(3)]).status().unwrap().success()
+        std::process::Command::new("cp")
+            .arg("-R")
+            .args([cluster.dir(6).join("."), cluster.dir(3)])
+            .status()
+            .unwrap()
+            .success()
     );
     cluster.start(3).await;
     cluster.verify().await;
@@ -79,13 +87,18 @@ async fn intact_data_starts_in_a_directory_that_was_rejected_as_empty() {
 async fn wiped_sole_founder_cannot_bootstrap_again_while_its_peers_are_down() {
     let mut cluster = Cluster::running(1, |_| {}).await;
     let result = cluster.nodes[&1].add_learner(2, cluster.address(2)).await;
-    assert!(matches!(result, Err(Error::NotApplied(Cause::InvalidMember(text))) if text.contains("join")));
+    assert!(
+        matches!(result, Err(Error::NotApplied(Cause::InvalidMember(text))) if text.contains("join"))
+    );
 
     cluster = Cluster::growable().await;
     cluster.add_voter(1, 2).await;
     cluster.stop(2).await;
     cluster.stop(1).await;
-    assert!(matches!(cluster.try_start(1, |options| options.join = false).await, Err(NodeError::InvalidOptions(_))));
+    assert!(matches!(
+        cluster.try_start(1, |options| options.join = false).await,
+        Err(NodeError::InvalidOptions(_))
+    ));
     fs::remove_dir_all(cluster.dir(1)).unwrap();
     assert!(matches!(cluster.try_start(1, |_| {}).await, Err(NodeError::InvalidOptions(_))));
 }
@@ -123,7 +136,10 @@ async fn reverted_member_elects_no_leader_until_it_has_caught_up() {
     cluster.write(2, 1).await;
     let synced = cluster.nodes[&2].status().applied;
     let records = cluster.dir(3).join("peers");
-    let recorded = || consensus::PeerRecords::parse(fs::read_to_string(&records).ok()?.split(' ').next()?)?.get(NodeId(2));
+    let recorded = || {
+        consensus::PeerRecords::parse(fs::read_to_string(&records).ok()?.split(' ').next()?)?
+            .get(NodeId(2))
+    };
     until(|| recorded().is_some_and(|record| record.position.index >= synced)).await;
     cluster.stop(3).await;
     cluster.leader().await;
@@ -141,7 +157,8 @@ async fn reverted_member_elects_no_leader_until_it_has_caught_up() {
     cluster.start(1).await;
     cluster.leader().await;
     cluster.verify().await;
-    until(|| !fs::read_to_string(cluster.dir(2).join("peers")).unwrap().starts_with("forgotten")).await;
+    until(|| !fs::read_to_string(cluster.dir(2).join("peers")).unwrap().starts_with("forgotten"))
+        .await;
     cluster.stop(1).await;
     cluster.leader().await;
     cluster.write(2, 1).await;
@@ -159,7 +176,8 @@ async fn majority_bootstraps_beside_a_misconfigured_member() {
 
 #[tokio::test]
 async fn idle_connections_make_room_for_new_ones() {
-    let mut cluster = Cluster::plan(1, |options| options.election_timeout = Duration::from_secs(600));
+    let mut cluster =
+        Cluster::plan(1, |options| options.election_timeout = Duration::from_secs(600));
     cluster.start(1).await;
     let mut sockets = Vec::new();
     for _ in 0..70 {
@@ -215,7 +233,8 @@ async fn address_can_be_a_host_name() {
     let mut cluster = Cluster::growable().await;
     // A bound socket that does not listen reserves the port, and Linux lets the member bind it too.
     let address = std::net::TcpListener::bind("localhost:0").unwrap().local_addr().unwrap();
-    let reservation = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.unwrap();
+    let reservation =
+        if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.unwrap();
     reservation.set_reuseaddr(true).unwrap();
     reservation.bind((address.ip(), 0).into()).unwrap();
     let port = reservation.local_addr().unwrap().port();
@@ -234,7 +253,9 @@ async fn tls_carries_messages_and_snapshots_and_requires_the_ca() {
         let validity = Duration::from_secs(86_400);
         let issuer = tls::Issuer::new(name, validity).unwrap();
         let ca = issuer.issued.write(cluster.root.path(), &format!("{name}-ca")).unwrap();
-        let issued = issuer.issue(tls::CertificateParams { common_name: "member", hosts: &hosts, validity }).unwrap();
+        let issued = issuer
+            .issue(tls::CertificateParams { common_name: "member", hosts: &hosts, validity })
+            .unwrap();
         let files = issued.write(cluster.root.path(), name).unwrap();
         Tls::new(files.certificate, files.key, ca.certificate)
     });
@@ -253,7 +274,8 @@ async fn tls_carries_messages_and_snapshots_and_requires_the_ca() {
         assert_eq!(rejected.status().applied, 0);
         rejected.stop().await.unwrap();
     }
-    let missing = cluster.try_start(1, |options| options.tls.as_mut().unwrap().key = cluster.dir(6)).await;
+    let missing =
+        cluster.try_start(1, |options| options.tls.as_mut().unwrap().key = cluster.dir(6)).await;
     assert!(matches!(missing, Err(NodeError::InvalidOptions(_))));
 
     cluster.start(1).await;

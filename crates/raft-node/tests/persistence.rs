@@ -60,12 +60,18 @@ impl StateMachine for Recorder {
 
     fn snapshot(&self) -> Snapshot {
         let commands = self.files().commands;
-        Snapshot::new(move |output| commands.iter().try_for_each(|command| writeln!(output, "{command}")))
+        Snapshot::new(move |output| {
+            commands.iter().try_for_each(|command| writeln!(output, "{command}"))
+        })
     }
 
     fn restore(&mut self, input: &mut dyn BufRead) -> io::Result<()> {
         let mut files = self.files.lock().unwrap();
-        *files = Files { index: 0, commands: input.lines().collect::<io::Result<_>>()?, restores: files.restores + 1 };
+        *files = Files {
+            index: 0,
+            commands: input.lines().collect::<io::Result<_>>()?,
+            restores: files.restores + 1,
+        };
         Ok(())
     }
 }
@@ -100,7 +106,10 @@ async fn stored_state_gets_each_command_once_and_an_older_one_is_restored() {
         *recorder.files.lock().unwrap() = Files { restores: 0, ..files };
         let node = recorder.start(options).await;
         write(&node, &mut written, 1, 0).await;
-        assert_eq!((node.read(()).await.unwrap(), recorder.files().restores), (written.clone(), restores));
+        assert_eq!(
+            (node.read(()).await.unwrap(), recorder.files().restores),
+            (written.clone(), restores)
+        );
         node.stop().await.unwrap();
     }
 }
@@ -148,7 +157,10 @@ async fn state_that_is_ahead_of_the_log_is_rejected_and_kept() {
             raft_node::restore(options, &backup).await.unwrap();
         }
         let error = Node::start(options.clone(), recorder.clone()).await.unwrap_err();
-        assert!(matches!(&error, NodeError::StateMachine(problem) if problem.contains("applied index")), "{error}");
+        assert!(
+            matches!(&error, NodeError::StateMachine(problem) if problem.contains("applied index")),
+            "{error}"
+        );
         assert_eq!(recorder.files().commands, written);
     }
 
@@ -175,7 +187,10 @@ async fn commands_are_upgraded_one_member_at_a_time_and_a_forgotten_member_stops
             write(&nodes[&1], &mut written, 2, 0).await;
             write(&nodes[&1], &mut written, 1, 0).await;
             let error = soon(nodes[&3].stopped()).await.unwrap_err();
-            assert!(matches!(&error, NodeError::StateMachine(problem) if problem.ends_with("unknown command")), "{error}");
+            assert!(
+                matches!(&error, NodeError::StateMachine(problem) if problem.ends_with("unknown command")),
+                "{error}"
+            );
             assert_eq!(recorders[&3].files().commands, written[..written.len() - 2]);
             assert!(matches!(nodes[&3].read(()).await, Err(Error::NotApplied(_))));
         } else {
@@ -226,7 +241,8 @@ async fn redb_store_of_the_manual_resumes_and_is_rebuilt() {
 #[test]
 fn snapshot_round_trips_through_a_buffer() {
     let dir = tempfile::tempdir().unwrap();
-    let [mut original, mut copy] = ["original", "copy"].map(|name| Store::open(dir.path().join(name)).unwrap());
+    let [mut original, mut copy] =
+        ["original", "copy"].map(|name| Store::open(dir.path().join(name)).unwrap());
     original.try_apply(1, b"put color red").unwrap();
     let snapshot = original.snapshot();
     original.try_apply(2, b"put color blue").unwrap();

@@ -33,7 +33,10 @@ async fn survivor_continues_with_higher_tokens_and_supersedes_the_others() {
         assert!(matches!(soon(returned.stopped()).await, Err(NodeError::Superseded(_))));
     }
     cluster.verify().await;
-    assert_eq!(cluster.nodes[&1].status().members.iter().map(|member| member.id).collect::<Vec<_>>(), [1, 4]);
+    assert_eq!(
+        cluster.nodes[&1].status().members.iter().map(|member| member.id).collect::<Vec<_>>(),
+        [1, 4]
+    );
 
     // They would be a quorum of the old cluster.
     cluster.stop(1).await;
@@ -57,7 +60,10 @@ async fn later_voter_and_then_a_learner_are_recovered() {
         recover(&cluster.options[&survivor]).await.unwrap();
         cluster.start(survivor).await;
         assert!(cluster.leader().await.1 > token);
-        cluster.nodes[&survivor].add_learner(survivor + 1, cluster.address(survivor + 1)).await.unwrap();
+        cluster.nodes[&survivor]
+            .add_learner(survivor + 1, cluster.address(survivor + 1))
+            .await
+            .unwrap();
         cluster.start(survivor + 1).await;
     }
     cluster.write(4, 1).await;
@@ -66,7 +72,8 @@ async fn later_voter_and_then_a_learner_are_recovered() {
 
 #[tokio::test]
 async fn recovery_keeps_entries_whose_commit_the_survivor_has_not_seen() {
-    let mut cluster = Cluster::running(2, |options| options.election_timeout = Duration::from_secs(2)).await;
+    let mut cluster =
+        Cluster::running(2, |options| options.election_timeout = Duration::from_secs(2)).await;
     cluster.nodes[&1].transfer_leadership(1).await.unwrap();
     cluster.write(1, 1).await;
     cluster.crash(2).await;
@@ -94,12 +101,16 @@ async fn recovery_is_rejected_while_it_would_split_the_cluster() {
 
     cluster.stop(1).await;
     cluster.stop(2).await;
-    assert!(matches!(recover(&cluster.options[&1]).await, Err(NodeError::CannotRecover(text)) if text.contains("quorum")));
+    assert!(
+        matches!(recover(&cluster.options[&1]).await, Err(NodeError::CannotRecover(text)) if text.contains("quorum"))
+    );
 
     cluster.stop(3).await;
     recover(&cluster.options[&1]).await.unwrap();
     cluster.start(1).await;
-    assert!(matches!(recover(&cluster.options[&2]).await, Err(NodeError::CannotRecover(text)) if text.contains("member 1")));
+    assert!(
+        matches!(recover(&cluster.options[&2]).await, Err(NodeError::CannotRecover(text)) if text.contains("member 1"))
+    );
     cluster.verify().await;
 }
 
@@ -153,7 +164,9 @@ async fn member_whose_writes_a_rollback_has_lost_stops_and_keeps_them() {
     cluster.nodes[&2].write("other history").await.unwrap();
 
     let returned = cluster.try_start(1, |_| {}).await.unwrap();
-    let Err(NodeError::Diverged(marker)) = soon(returned.stopped()).await else { panic!("the member has not diverged") };
+    let Err(NodeError::Diverged(marker)) = soon(returned.stopped()).await else {
+        panic!("the member has not diverged")
+    };
     cluster.stop(2).await;
     cluster.stop(3).await;
     assert!(matches!(cluster.try_start(1, |_| {}).await, Err(NodeError::Diverged(_))));

@@ -57,13 +57,21 @@ impl StateMachine for Store {
     fn try_apply(&mut self, index: u64, command: &[u8]) -> Result<String, ApplyError> {
         let mut txn = self.db.begin_write()?;
         // The member's log is durable, and repeats what a crash undoes.
-        txn.set_durability(if index.is_multiple_of(100) { Durability::Immediate } else { Durability::None })?;
+        txn.set_durability(if index.is_multiple_of(100) {
+            Durability::Immediate
+        } else {
+            Durability::None
+        })?;
         txn.open_table(APPLIED)?.insert((), index)?;
 
         let mut pairs = txn.open_table(PAIRS)?;
         let response = match str::from_utf8(command)?.split_whitespace().collect::<Vec<_>>()[..] {
-            ["cas", key, old, _] if pairs.get(key)?.is_none_or(|value| value.value() != old) => "mismatch",
-            ["put", key, value] | ["cas", key, _, value] => pairs.insert(key, value).map(|_| "ok")?,
+            ["cas", key, old, _] if pairs.get(key)?.is_none_or(|value| value.value() != old) => {
+                "mismatch"
+            }
+            ["put", key, value] | ["cas", key, _, value] => {
+                pairs.insert(key, value).map(|_| "ok")?
+            }
             _ => return Err("unknown command; upgrade this member".into()),
         };
         drop(pairs);
@@ -80,7 +88,8 @@ impl StateMachine for Store {
         // Begin the transaction here: the function runs later, while further commands are applied.
         let txn = self.db.begin_read();
         Snapshot::new(move |output| {
-            let pairs = txn.map_err(io::Error::other)?.open_table(PAIRS).map_err(io::Error::other)?;
+            let pairs =
+                txn.map_err(io::Error::other)?.open_table(PAIRS).map_err(io::Error::other)?;
             for pair in pairs.iter().map_err(io::Error::other)? {
                 let (key, value) = pair.map_err(io::Error::other)?;
                 writeln!(output, "put {} {}", key.value(), value.value())?;

@@ -13,8 +13,14 @@ async fn leader_reports_the_commit_index_and_a_follower_that_lags() {
     let leader = &cluster.nodes[&1];
     until(|| leader.status().members[1].progress.unwrap().matched == leader.status().applied).await;
     let status = leader.status();
-    assert_eq!((status.last_entry, status.committed), ((status.term, status.applied), status.applied));
-    assert!(status.members[0].progress.is_none() && status.members[1].progress.unwrap().silence_ms.is_some());
+    assert_eq!(
+        (status.last_entry, status.committed),
+        ((status.term, status.applied), status.applied)
+    );
+    assert!(
+        status.members[0].progress.is_none()
+            && status.members[1].progress.unwrap().silence_ms.is_some()
+    );
     assert!(status.members[2].progress.unwrap().matched <= status.committed - 5);
     assert!(cluster.nodes[&2].status().members.iter().all(|member| member.progress.is_none()));
 

@@ -1,10 +1,13 @@
-//! Measures the entries per second that three members take from proposal to apply, on one thread and without network or disk.
+//! Measures the entries per second that three members take from proposal to apply, on one thread
+//! and without network or disk.
 //!
-//! Messages are passed unencoded and writes complete immediately, so only the protocol's cost remains. Uses the same allocator as
-//! the server.
+//! Messages are passed unencoded and writes complete immediately, so only the protocol's cost
+//! remains. Uses the same allocator as the server.
 
 use bytes::Bytes;
-use consensus::{Configuration, Consensus, HardState, Input, Instant, NodeId, Output, Position, Role};
+use consensus::{
+    Configuration, Consensus, HardState, Input, Instant, NodeId, Output, Position, Role,
+};
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use raft::{Config, Decision, Message, Raft, Recovered};
 use std::collections::VecDeque;
@@ -51,7 +54,8 @@ impl Cluster {
             Member { raft, applied: 0, since_snapshot: 0 }
         };
         let members = ids.map(member).into();
-        let mut cluster = Cluster { members, wire: VecDeque::new(), now: Instant::ZERO, out: Vec::new() };
+        let mut cluster =
+            Cluster { members, wire: VecDeque::new(), now: Instant::ZERO, out: Vec::new() };
         cluster.now = cluster.members[0].raft.deadline();
         cluster.step(0, Input::Timeout);
         cluster.settle();
@@ -69,7 +73,9 @@ impl Cluster {
 
             for output in out.drain(..) {
                 match output {
-                    Output::Send { to, message } => self.wire.push_back((member.raft.id(), to, message)),
+                    Output::Send { to, message } => {
+                        self.wire.push_back((member.raft.id(), to, message))
+                    }
                     Output::Persist(persist) => {
                         inputs.push_back(Input::Persisted { ticket: persist.ticket });
                         black_box(persist);
@@ -103,13 +109,20 @@ impl Cluster {
         self.step(0, Input::Propose { commands });
         self.settle();
         // Followers learn the commit index from the next append or heartbeat.
-        assert!(self.members.iter().all(|member| member.applied >= upto), "a member did not apply the batch");
+        assert!(
+            self.members.iter().all(|member| member.applied >= upto),
+            "a member did not apply the batch"
+        );
         for member in &mut self.members {
             if member.since_snapshot >= SNAPSHOT_ENTRIES {
                 member.since_snapshot = 0;
                 let position = member.raft.committed();
-                let snapshot = consensus::Snapshot { position, configuration: member.raft.configuration().clone() };
-                let input = Input::SnapshotTaken { snapshot, cut: position.index.saturating_sub(5_000) };
+                let snapshot = consensus::Snapshot {
+                    position,
+                    configuration: member.raft.configuration().clone(),
+                };
+                let input =
+                    Input::SnapshotTaken { snapshot, cut: position.index.saturating_sub(5_000) };
                 member.raft.step(self.now, input, &mut self.out);
                 self.out.clear();
             }
@@ -124,9 +137,14 @@ fn replication(criterion: &mut Criterion) {
         group.throughput(Throughput::Elements(size));
         group.bench_function(BenchmarkId::new("entries in batches of", size), |bencher| {
             let mut cluster = Cluster::new();
-            // Requests are encoded before they reach the protocol, so measure freeing them but not building them.
+            // Requests are encoded before they reach the protocol, so measure freeing them but not
+            // building them.
             let batch = || (0..size).map(|_| Bytes::copy_from_slice(&data)).collect::<Vec<_>>();
-            bencher.iter_batched(batch, |commands| cluster.replicate(commands), criterion::BatchSize::SmallInput);
+            bencher.iter_batched(
+                batch,
+                |commands| cluster.replicate(commands),
+                criterion::BatchSize::SmallInput,
+            );
         });
     }
     group.finish();

@@ -1,4 +1,5 @@
-//! Three members in one process elect a leader, replicate entries, survive the leader's crash and let it rejoin.
+//! Three members in one process elect a leader, replicate entries, survive the leader's crash and
+//! let it rejoin.
 //!
 //!     cargo run -p raft --example three_members
 //!
@@ -6,7 +7,8 @@
 
 use bytes::Bytes;
 use consensus::{
-    Append, Configuration, Consensus, Entry, Fetch, HardState, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist,
+    Append, Configuration, Consensus, Entry, Fetch, HardState, Input, Instant, LinkKind, LinkLoss,
+    NodeId, Output, Persist,
 };
 use raft::{Config, Message, Raft, Recovered};
 use std::collections::{BTreeMap, VecDeque};
@@ -80,23 +82,28 @@ impl Cluster {
     fn execute(&mut self, id: NodeId, output: Output<Message, raft::Decision>) {
         let disk = self.disks.entry(id).or_default();
         match output {
-            // Report `Persisted` only after the fsync: it releases the votes and acknowledgements that depend on this write.
+            // Report `Persisted` only after the fsync: it releases the votes and acknowledgements
+            // that depend on this write.
             Output::Persist(persist) => {
                 let ticket = persist.ticket;
                 disk.write(persist);
                 self.events.push_back((id, Input::Persisted { ticket }));
             }
-            Output::Send { to, message } => self.events.push_back((to, Input::Receive { from: id, message })),
+            Output::Send { to, message } => {
+                self.events.push_back((to, Input::Receive { from: id, message }))
+            }
 
             Output::Apply { entries } => {
                 let position = entries.last().expect("Apply is never empty").position;
                 // Skip the empty no-op entry of a new leader.
                 let commands = entries.iter().filter(|entry| !entry.data.is_empty());
-                let commands = commands.map(|entry| String::from_utf8_lossy(&entry.data).into_owned());
+                let commands =
+                    commands.map(|entry| String::from_utf8_lossy(&entry.data).into_owned());
                 self.running.get_mut(&id).expect("member is running").machine.extend(commands);
                 self.events.push_back((id, Input::Applied { position }));
             }
-            // The state machine needs entries that are not cached. In this example, that happens after a restart.
+            // The state machine needs entries that are not cached. In this example, that happens
+            // after a restart.
             Output::Fetch(fetch) => {
                 let reader = fetch.reader;
                 let entries = disk.read(fetch);
@@ -105,8 +112,8 @@ impl Cluster {
 
             Output::Explain(decision) => self.log(id, &decision.to_string()),
             Output::ChangeRole { .. } => {}
-            // This example never compacts the log, so it needs no snapshots. None of its inputs results in `ReadReady`, `Drop` or
-            // `SideMessageReceived`.
+            // This example never compacts the log, so it needs no snapshots. None of its inputs
+            // results in `ReadReady`, `Drop` or `SideMessageReceived`.
             other => unreachable!("unexpected output {other:?}"),
         }
     }
@@ -119,7 +126,8 @@ impl Cluster {
         let recovered = self.disks.entry(id).or_default().recovered();
         let raft = Raft::new(Config::new(id), recovered, incarnation, self.now);
         for (&peer, member) in &self.running {
-            let connected = |peer, incarnation| Input::Connected { peer, link: LinkKind::Peer, incarnation };
+            let connected =
+                |peer, incarnation| Input::Connected { peer, link: LinkKind::Peer, incarnation };
             self.events.push_back((id, connected(peer, member.incarnation)));
             self.events.push_back((peer, connected(id, incarnation)));
         }
@@ -132,11 +140,15 @@ impl Cluster {
         self.running.remove(&id);
         self.events.retain(|&(to, _)| to != id);
         for &peer in self.running.keys() {
-            self.events.push_back((peer, Input::Disconnected { peer: id, link: LinkKind::Peer, cause: LinkLoss::Refused }));
+            self.events.push_back((
+                peer,
+                Input::Disconnected { peer: id, link: LinkKind::Peer, cause: LinkLoss::Refused },
+            ));
         }
     }
 
-    /// Waits for a leader and proposes `commands`. `next()` is `Some` on a leader that accepts proposals.
+    /// Waits for a leader and proposes `commands`. `next()` is `Some` on a leader that accepts
+    /// proposals.
     fn propose(&mut self, commands: &[&'static str]) -> NodeId {
         let leader = loop {
             match self.running.values().find(|member| member.raft.next().is_some()) {
@@ -187,7 +199,13 @@ impl Disk {
         let runs = self.log.chunk_by(|one, next| one.position.epoch == next.position.epoch);
         let terms = runs.map(|run| (run[0].position.index, run[0].position.epoch)).collect();
         let configuration = Configuration::of(MEMBERS);
-        Recovered { hard_state: self.hard_state, terms, last: self.log.len() as u64, configuration, ..Recovered::default() }
+        Recovered {
+            hard_state: self.hard_state,
+            terms,
+            last: self.log.len() as u64,
+            configuration,
+            ..Recovered::default()
+        }
     }
 }
 

@@ -1,19 +1,23 @@
-//! Lets a member rejoin under a leader after its disk has lost even its term and vote. [`crate::forgetting`] detects such a loss,
-//! and ends the abstention if there is no leader. A member that knows its term uses [`crate::lost_entries`].
+//! Lets a member rejoin under a leader after its disk has lost even its term and vote.
+//! [`crate::forgetting`] detects such a loss, and ends the abstention if there is no leader. A
+//! member that knows its term uses [`crate::lost_entries`].
 //!
-//! Such a member may have voted in the current or a later term, and entries may have been committed on its acknowledgement. It
-//! therefore stays out of all quorums until it has recovered: it does not vote or campaign, acknowledges only entries that were
-//! committed without it, and does not echo heartbeat contexts.
+//! Such a member may have voted in the current or a later term, and entries may have been committed
+//! on its acknowledgement. It therefore stays out of all quorums until it has recovered: it does
+//! not vote or campaign, acknowledges only entries that were committed without it, and does not
+//! echo heartbeat contexts.
 //!
 //! ```text
 //!   start ──▶ requests a read index ──▶ syncs the log up to it ──▶ persists the hard state ──▶ votes again
 //! ```
 //!
-//! The read index is confirmed after the restart by a quorum of *other* members, so it covers all earlier commits and proves that
-//! there is no other leader. The member also waits two election timeouts, so that every campaign in which it may have voted has
-//! ended. It then uses up its vote for the current term, which the leader has already won.
+//! The read index is confirmed after the restart by a quorum of *other* members, so it covers all
+//! earlier commits and proves that there is no other leader. The member also waits two election
+//! timeouts, so that every campaign in which it may have voted has ended. It then uses up its vote
+//! for the current term, which the leader has already won.
 //!
-//! The leader, in turn, resets the member's [`crate::Progress`] when the link reports a new incarnation.
+//! The leader, in turn, resets the member's [`crate::Progress`] when the link reports a new
+//! incarnation.
 
 use crate::Body;
 use crate::context::Context;
@@ -48,33 +52,51 @@ impl Abstention {
     }
 
     /// Advances to the next stage, if possible.
-    pub(crate) fn advance(&mut self, ctx: &mut Context, log: &Log, reads: &mut LocalReads, leader: Option<NodeId>) {
+    pub(crate) fn advance(
+        &mut self,
+        ctx: &mut Context,
+        log: &Log,
+        reads: &mut LocalReads,
+        leader: Option<NodeId>,
+    ) {
         let now = ctx.now();
         match &mut self.stage {
             AbstentionStage::Persisting(_) => {}
 
             AbstentionStage::Confirmed { term, index } if *term == ctx.term() => {
-                if has_outlasted_campaigns(ctx, self.since) && *index <= log.committed().min(ctx.disk.synced()) {
+                if has_outlasted_campaigns(ctx, self.since)
+                    && *index <= log.committed().min(ctx.disk.synced())
+                {
                     ctx.vote_for(ctx.vote().unwrap_or(ctx.id()));
                     self.stage = AbstentionStage::Persisting(ctx.disk.hard_state_ticket());
                 }
             }
 
-            AbstentionStage::Requested { leader: target, since, context } if leader == Some(*target) => {
-                if now.since(*since) >= ctx.config().heartbeat_interval * READ_INDEX_RETRY_HEARTBEATS {
+            AbstentionStage::Requested { leader: target, since, context }
+                if leader == Some(*target) =>
+            {
+                if now.since(*since)
+                    >= ctx.config().heartbeat_interval * READ_INDEX_RETRY_HEARTBEATS
+                {
                     *since = now;
-                    ctx.send_without_term(*target, Body::ReadIndex { context: retry_context(context, now) });
+                    ctx.send_without_term(
+                        *target,
+                        Body::ReadIndex { context: retry_context(context, now) },
+                    );
                 }
             }
 
             // A request or a confirmation is void once the leader or the term has changed.
-            AbstentionStage::NoLeader | AbstentionStage::Requested { .. } | AbstentionStage::Confirmed { .. } => {
+            AbstentionStage::NoLeader
+            | AbstentionStage::Requested { .. }
+            | AbstentionStage::Confirmed { .. } => {
                 let Some(leader) = leader else {
                     self.stage = AbstentionStage::NoLeader;
                     return;
                 };
                 let context = reads.unique_context();
-                self.stage = AbstentionStage::Requested { leader, context: context.clone(), since: now };
+                self.stage =
+                    AbstentionStage::Requested { leader, context: context.clone(), since: now };
                 ctx.send_without_term(leader, Body::ReadIndex { context });
             }
         }
@@ -91,14 +113,20 @@ impl Abstention {
 
     /// Whether only the missing entries keep the abstention from ending.
     pub(crate) fn is_confirmed(&self, ctx: &Context) -> bool {
-        matches!(self.stage, AbstentionStage::Confirmed { .. }) && has_outlasted_campaigns(ctx, self.since)
+        matches!(self.stage, AbstentionStage::Confirmed { .. })
+            && has_outlasted_campaigns(ctx, self.since)
     }
 
-    /// Whether no leader is about to end the abstention. `last_contact` is that with the current leader.
+    /// Whether no leader is about to end the abstention. `last_contact` is that with the current
+    /// leader.
     pub(crate) fn lacks_leader(&self, ctx: &Context, last_contact: Option<Instant>) -> bool {
         match self.stage {
-            AbstentionStage::NoLeader | AbstentionStage::Requested { .. } => has_outlasted_campaigns(ctx, self.since),
-            AbstentionStage::Confirmed { .. } => has_outlasted_campaigns(ctx, last_contact.unwrap_or(self.since)),
+            AbstentionStage::NoLeader | AbstentionStage::Requested { .. } => {
+                has_outlasted_campaigns(ctx, self.since)
+            }
+            AbstentionStage::Confirmed { .. } => {
+                has_outlasted_campaigns(ctx, last_contact.unwrap_or(self.since))
+            }
             AbstentionStage::Persisting(_) => false,
         }
     }

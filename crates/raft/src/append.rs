@@ -19,13 +19,28 @@ pub(crate) struct Follower<'a> {
 
 impl Follower<'_> {
     /// Handles an append from the current leader.
-    pub(crate) fn on_append(&mut self, leader: NodeId, previous: Position, entries: Vec<Entry>, commit: u64) {
-        check_quorum::send_receipt_if_busy(self.ctx, leader, previous, self.snapshots.is_installing());
+    pub(crate) fn on_append(
+        &mut self,
+        leader: NodeId,
+        previous: Position,
+        entries: Vec<Entry>,
+        commit: u64,
+    ) {
+        check_quorum::send_receipt_if_busy(
+            self.ctx,
+            leader,
+            previous,
+            self.snapshots.is_installing(),
+        );
         if self.snapshots.is_installing() {
             // The log is about to be replaced. The leader will retry.
             return;
         }
-        if self.recovery.witness_mut().is_some_and(|witness| witness.rejects_append(self.ctx, leader, previous)) {
+        if self
+            .recovery
+            .witness_mut()
+            .is_some_and(|witness| witness.rejects_append(self.ctx, leader, previous))
+        {
             return;
         }
         if let Err(what) = validate_entries(previous, &entries, self.ctx.term()) {
@@ -48,11 +63,15 @@ impl Follower<'_> {
             witness.on_heartbeat();
         }
 
-        // The leader may rely on an acknowledgement that this member has forgotten, and the log may have older entries instead.
-        let may_conflict = self.recovery.abstains() && self.log.term_at(commit) != Some(self.ctx.term());
+        // The leader may rely on an acknowledgement that this member has forgotten, and the log may
+        // have older entries instead.
+        let may_conflict =
+            self.recovery.abstains() && self.log.term_at(commit) != Some(self.ctx.term());
         if commit > self.log.last().index {
-            self.ctx
-                .explain(Decision::ProtocolViolation { from: leader, what: "commit index is beyond the end of the local log" });
+            self.ctx.explain(Decision::ProtocolViolation {
+                from: leader,
+                what: "commit index is beyond the end of the local log",
+            });
         } else if !self.snapshots.is_installing() && !may_conflict {
             self.log.commit_to(commit);
         }
@@ -62,16 +81,25 @@ impl Follower<'_> {
         self.ctx.send(leader, Body::HeartbeatAck { context });
     }
 
-    /// Sends our term to the leader of a lower term. Otherwise a member that incremented its term during a partition could
-    /// neither win (the others hold a lease) nor follow (it ignores the leader). Forcing one election lets it rejoin (etcd PR
+    /// Sends our term to the leader of a lower term. Otherwise a member that incremented its term
+    /// during a partition could neither win (the others hold a lease) nor follow (it ignores the
+    /// leader). Forcing one election lets it rejoin (etcd PR
     /// #5468).
     ///
-    /// A leader that is no longer a member always gets this response (§5.1), because its successor never contacts it.
+    /// A leader that is no longer a member always gets this response (§5.1), because its successor
+    /// never contacts it.
     pub(crate) fn on_stale_leader(&mut self, leader: NodeId, leader_term: u64) {
         let members = self.ctx.members();
         let is_member = members.is_voter(leader) || members.all().learners.contains(&leader);
-        if self.ctx.config().notifies_stale_leaders() || !is_member || self.recovery.lost_bound().is_some() {
-            self.ctx.explain(Decision::StaleLeader { leader, theirs: leader_term, mine: self.ctx.term() });
+        if self.ctx.config().notifies_stale_leaders()
+            || !is_member
+            || self.recovery.lost_bound().is_some()
+        {
+            self.ctx.explain(Decision::StaleLeader {
+                leader,
+                theirs: leader_term,
+                mine: self.ctx.term(),
+            });
             self.ctx.send(leader, Body::Appended { upto: 0 });
         }
     }
@@ -85,8 +113,15 @@ impl Follower<'_> {
     }
 
     /// Stores the entries of an append that matches the log at `previous`.
-    fn accept_append(&mut self, leader: NodeId, previous: Position, mut entries: Vec<Entry>, commit: u64) {
-        // Keep matching entries: the append may be stale, and the log may have newer entries after it (§5.3).
+    fn accept_append(
+        &mut self,
+        leader: NodeId,
+        previous: Position,
+        mut entries: Vec<Entry>,
+        commit: u64,
+    ) {
+        // Keep matching entries: the append may be stale, and the log may have newer entries after
+        // it (§5.3).
         let known = entries.iter().take_while(|entry| self.log.contains(entry.position)).count();
         entries.truncate(change::acceptable_entry_count(self.log, &entries, known));
         let upto = previous.index + entries.len() as u64;
@@ -102,8 +137,11 @@ impl Follower<'_> {
     }
 
     pub(crate) fn reject_append(&mut self, leader: NodeId, previous: Position) {
-        // The latest entry that may match: no later than `previous`, and of no higher term (end of §5.3).
-        let hint = self.log.find_conflict_by_term(previous.index.min(self.log.last().index), previous.epoch);
+        // The latest entry that may match: no later than `previous`, and of no higher term (end of
+        // §5.3).
+        let hint = self
+            .log
+            .find_conflict_by_term(previous.index.min(self.log.last().index), previous.epoch);
         self.ctx.explain(Decision::RejectedAppend { leader, previous, hint });
         self.ctx.send(leader, Body::Refused { previous: previous.index, hint });
     }
@@ -116,7 +154,11 @@ pub(crate) fn extend_log(ctx: &mut Context, log: &mut Log, after: Position, entr
 }
 
 /// Checks that `entries` are contiguous and can follow `previous` in the log of a leader of `term`.
-pub(crate) fn validate_entries(previous: Position, entries: &[Entry], term: u64) -> Result<(), &'static str> {
+pub(crate) fn validate_entries(
+    previous: Position,
+    entries: &[Entry],
+    term: u64,
+) -> Result<(), &'static str> {
     if (previous.index == 0) != (previous.epoch == 0) {
         return Err("append has an invalid previous position");
     }

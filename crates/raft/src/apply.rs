@@ -6,7 +6,8 @@ use crate::role::Role;
 use alloc::vec::Vec;
 use consensus::{Entry, FetchRecipient, Output, Position};
 
-/// Maximum cached bytes of entries that all followers already have. They are kept for followers in a later term.
+/// Maximum cached bytes of entries that all followers already have. They are kept for followers in
+/// a later term.
 const REPLICATED_CACHE_BYTES_MAX: usize = 1 << 20;
 
 /// The state machine's progress. At most one `Output::Apply` is in flight.
@@ -32,8 +33,9 @@ impl Applier {
         self.early_apply_bytes_max = Some(backlog_bytes_max);
     }
 
-    /// Whether committed entries are applied without waiting for the local sync. They are durable on a quorum (thesis §10.2.1). A
-    /// membership change waits: after a restart, this member would otherwise count the quorums of an earlier configuration.
+    /// Whether committed entries are applied without waiting for the local sync. They are durable
+    /// on a quorum (thesis §10.2.1). A membership change waits: after a restart, this member would
+    /// otherwise count the quorums of an earlier configuration.
     pub(crate) fn applies_early(&self, ctx: &Context, log: &Log) -> bool {
         self.early_apply_bytes_max.is_some_and(|bytes_max| ctx.disk.unsynced_bytes() <= bytes_max)
             && !log.may_have_change_in(self.applied, log.last().index)
@@ -41,7 +43,9 @@ impl Applier {
 
     /// Whether entries are ready to apply and no apply or fetch is in flight.
     pub(crate) fn is_ready(&self, ctx: &Context, log: &Log) -> bool {
-        self.applying.is_none() && !log.is_fetching(FetchRecipient::Machine) && self.applied < self.limit(ctx, log)
+        self.applying.is_none()
+            && !log.is_fetching(FetchRecipient::Machine)
+            && self.applied < self.limit(ctx, log)
     }
 
     /// Passes the next entries to the state machine, or fetches them if they are not cached.
@@ -64,7 +68,8 @@ impl Applier {
     pub(crate) fn on_fetched(&mut self, ctx: &mut Context, log: &Log, entries: Vec<Entry>) {
         let upto = self.limit(ctx, log);
         let is_next = entries.first().is_some_and(|first| first.position.index == self.applied + 1);
-        let entries: Vec<Entry> = entries.into_iter().take_while(|entry| entry.position.index <= upto).collect();
+        let entries: Vec<Entry> =
+            entries.into_iter().take_while(|entry| entry.position.index <= upto).collect();
         if self.applying.is_none() && is_next && !entries.is_empty() {
             self.apply(ctx, entries);
         }
@@ -77,7 +82,10 @@ impl Applier {
             return false;
         }
 
-        assert!(self.applying.is_some_and(|upto| position.index <= upto), "applied {position} without a matching Output::Apply");
+        assert!(
+            self.applying.is_some_and(|upto| position.index <= upto),
+            "applied {position} without a matching Output::Apply"
+        );
         self.applied = position.index;
         self.applying = self.applying.filter(|&upto| upto > position.index);
         log.on_applied(position.index);
@@ -90,11 +98,13 @@ impl Applier {
         self.applying = None;
     }
 
-    /// Evicts applied and synced entries while the cache is over its limits. A witness applies nothing, so it may evict all
-    /// synced entries.
+    /// Evicts applied and synced entries while the cache is over its limits. A witness applies
+    /// nothing, so it may evict all synced entries.
     pub(crate) fn shrink_cache(&self, ctx: &Context, log: &mut Log, role: &Role, is_witness: bool) {
-        let evictable_upto = if is_witness { ctx.disk.synced() } else { self.applied.min(ctx.disk.synced()) };
-        let replicated_upto = role.followers().map(|(_, progress)| progress.matched()).fold(evictable_upto, u64::min);
+        let evictable_upto =
+            if is_witness { ctx.disk.synced() } else { self.applied.min(ctx.disk.synced()) };
+        let replicated_upto =
+            role.followers().map(|(_, progress)| progress.matched()).fold(evictable_upto, u64::min);
         log.shrink_cache(ctx.config().cache_bytes_max, evictable_upto);
         log.shrink_cache(REPLICATED_CACHE_BYTES_MAX, replicated_upto);
     }
@@ -103,11 +113,16 @@ impl Applier {
     pub(crate) fn check_committed(&self, log: &Log) {
         let committed = log.committed();
         assert!(log.base().index <= self.applied, "log compacted beyond the applied index");
-        assert!(self.applied <= committed, "applied index {} exceeds commit index {committed}", self.applied);
+        assert!(
+            self.applied <= committed,
+            "applied index {} exceeds commit index {committed}",
+            self.applied
+        );
         assert!(self.applying.is_none_or(|upto| upto <= committed), "applying uncommitted entries");
     }
 
-    /// Panics if entries after `synced` are being applied, unless early apply is enabled (VERIFICATION: 8).
+    /// Panics if entries after `synced` are being applied, unless early apply is enabled
+    /// (VERIFICATION: 8).
     pub(crate) fn check_synced(&self, synced: u64) {
         let is_synced = self.applying.is_none_or(|upto| upto <= synced);
         assert!(is_synced || self.early_apply_bytes_max.is_some(), "applying unsynced entries");
@@ -115,7 +130,11 @@ impl Applier {
 
     /// The last index that may be applied.
     fn limit(&self, ctx: &Context, log: &Log) -> u64 {
-        if self.applies_early(ctx, log) { log.committed() } else { log.committed().min(ctx.disk.synced()) }
+        if self.applies_early(ctx, log) {
+            log.committed()
+        } else {
+            log.committed().min(ctx.disk.synced())
+        }
     }
 
     fn apply(&mut self, ctx: &mut Context, entries: Vec<Entry>) {

@@ -1,22 +1,25 @@
-//! Check Quorum: a leader that cannot serve steps down, because its messages keep the followers from electing another (thesis
-//! §6.2, §4.2.3).
+//! Check Quorum: a leader that cannot serve steps down, because its messages keep the followers
+//! from electing another (thesis §6.2, §4.2.3).
 //!
 //! | A quorum responds to | The leader steps down after |
 //! |---|---|
 //! | nothing | the quorum timeout |
 //! | only heartbeats, or only appends | two quorum timeouts, at least 2 s, plus the time to transmit its largest pending append |
 //!
-//! The second rule goes beyond the thesis and etcd. etcd's transport carries appends and heartbeats on separate connections, and
-//! either can die alone. Without appends nothing commits. Without heartbeats no read is confirmed.
+//! The second rule goes beyond the thesis and etcd. etcd's transport carries appends and heartbeats
+//! on separate connections, and either can die alone. Without appends nothing commits. Without
+//! heartbeats no read is confirmed.
 //!
 //! # Slow is not dead
 //!
-//! Another leader would not help a follower with a slow disk or a slow link. A follower that must delay its acknowledgement
-//! therefore sends a receipt, until its disk counts as hung. No response to appends is expected during a snapshot transfer.
+//! Another leader would not help a follower with a slow disk or a slow link. A follower that must
+//! delay its acknowledgement therefore sends a receipt, until its disk counts as hung. No response
+//! to appends is expected during a snapshot transfer.
 //!
-//! The quorum timeout is one election timeout. But TCP doubles its retransmission timeout, from 200 ms on most kernels, so three
-//! lost packets in a row stall a connection for 1.4 s. A leader that has recently seen a shorter stall of its quorum waits for 1.75
-//! election timeouts. (etcd always waits for one to two.)
+//! The quorum timeout is one election timeout. But TCP doubles its retransmission timeout, from 200
+//! ms on most kernels, so three lost packets in a row stall a connection for 1.4 s. A leader that
+//! has recently seen a shorter stall of its quorum waits for 1.75 election timeouts. (etcd always
+//! waits for one to two.)
 
 use crate::apply::Applier;
 use crate::context::Context;
@@ -30,10 +33,11 @@ use core::time::Duration;
 
 /// Time after a stall, in election timeouts, for which the network counts as lossy.
 const LOSSY_TIMEOUTS: u32 = 60;
-/// Minimum time to wait for a response to one kind of request. TCP's timeouts do not shrink with the election timeout.
+/// Minimum time to wait for a response to one kind of request. TCP's timeouts do not shrink with
+/// the election timeout.
 const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_secs(2);
-/// The same if the followers cannot form a quorum without the leader, so that an election is unlikely to help. It leaves time for
-/// the transport to replace a dead connection.
+/// The same if the followers cannot form a quorum without the leader, so that an election is
+/// unlikely to help. It leaves time for the transport to replace a dead connection.
 const INDISPENSABLE_TIMEOUT_MIN: Duration = Duration::from_secs(7);
 /// Minimum rate at which a working link carries an append.
 const BYTES_PER_MILLISECOND_MIN: u64 = 16;
@@ -60,17 +64,26 @@ impl QuorumMonitor {
         self.since
     }
 
-    /// Returns a reason to step down after the quorum timeout without quorum contact, since another leader may have been elected.
-    pub(crate) fn check_contact(&self, ctx: &Context, replication: &Replication) -> Option<StepDownReason> {
+    /// Returns a reason to step down after the quorum timeout without quorum contact, since another
+    /// leader may have been elected.
+    pub(crate) fn check_contact(
+        &self,
+        ctx: &Context,
+        replication: &Replication,
+    ) -> Option<StepDownReason> {
         let now = ctx.now();
-        if self.has_quorum_at(ctx, replication, now) || !ctx.config().check_quorum || now < pause::leader_grace_until(ctx) {
+        if self.has_quorum_at(ctx, replication, now)
+            || !ctx.config().check_quorum
+            || now < pause::leader_grace_until(ctx)
+        {
             return None;
         }
 
         let lasted = now.since(self.last_quorum_contact(ctx, replication)?);
         let timeout = self.quorum_timeout(ctx);
-        let is_active =
-            |progress: &Progress| progress.last_contact().is_some_and(|last_contact| now.since(last_contact) <= timeout);
+        let is_active = |progress: &Progress| {
+            progress.last_contact().is_some_and(|last_contact| now.since(last_contact) <= timeout)
+        };
         Some(quorum_lost(ctx, replication, lasted, is_active))
     }
 
@@ -85,18 +98,26 @@ impl QuorumMonitor {
     ) -> Option<StepDownReason> {
         let now = ctx.now();
         let timeout = self.response_timeout(ctx, replication);
-        let waited = |progress: &Progress| progress.unanswered_since().map_or(Duration::ZERO, |since| now.since(since));
+        let waited = |progress: &Progress| {
+            progress.unanswered_since().map_or(Duration::ZERO, |since| now.since(since))
+        };
         let is_responsive = |progress: &Progress| {
-            waited(progress) <= timeout + Duration::from_millis(progress.append_bytes_max() as u64 / BYTES_PER_MILLISECOND_MIN)
+            waited(progress)
+                <= timeout
+                    + Duration::from_millis(
+                        progress.append_bytes_max() as u64 / BYTES_PER_MILLISECOND_MIN,
+                    )
         };
 
-        // If a quorum's disks are stalled, no election can succeed. But during a membership change, the responsive followers may be
-        // a quorum of a configuration that this leader has not applied.
+        // If a quorum's disks are stalled, no election can succeed. But during a membership change,
+        // the responsive followers may be a quorum of a configuration that this leader has not
+        // applied.
         let write_age = ctx.disk.oldest_write_age(now);
         let is_stalled = write_age > timeout;
         let is_changing = log.may_have_change_in(applier.applied(), log.last().index);
         // Responses could not be received during this member's own pause.
-        let is_excused = now < pause::leader_grace_until(ctx) || is_stalled && (!is_changing || recovery.is_sole_voter(ctx));
+        let is_excused = now < pause::leader_grace_until(ctx)
+            || is_stalled && (!is_changing || recovery.is_sole_voter(ctx));
         let can_replicate = |id| replication.follower(id).map_or(!is_stalled, is_responsive);
         if is_excused || !ctx.config().check_quorum || ctx.members().is_quorum(can_replicate) {
             return None;
@@ -106,7 +127,11 @@ impl QuorumMonitor {
             return Some(StepDownReason::DiskStuck { lasted: write_age });
         }
         let followers = replication.followers().map(|(_, progress)| progress);
-        let lasted = followers.filter(|progress| !is_responsive(progress)).map(waited).min().unwrap_or(timeout);
+        let lasted = followers
+            .filter(|progress| !is_responsive(progress))
+            .map(waited)
+            .min()
+            .unwrap_or(timeout);
         Some(quorum_lost(ctx, replication, lasted, is_responsive))
     }
 
@@ -125,23 +150,33 @@ impl QuorumMonitor {
     }
 
     /// Records a follower's response to a request of this `kind`.
-    pub(crate) fn on_response(&mut self, ctx: &Context, replication: &mut Replication, from: NodeId, kind: RequestKind) {
+    pub(crate) fn on_response(
+        &mut self,
+        ctx: &Context,
+        replication: &mut Replication,
+        from: NodeId,
+        kind: RequestKind,
+    ) {
         let now = ctx.now();
         let timeout = ctx.config().election_timeout;
         let Some(progress) = replication.follower(from) else { return };
 
-        // Measure the silence before this response ends it. A stall that began before this member's own pause does not count.
-        let silence = progress.last_contact().map_or(Duration::ZERO, |last_contact| now.since(last_contact));
+        // Measure the silence before this response ends it. A stall that began before this member's
+        // own pause does not count.
+        let silence =
+            progress.last_contact().map_or(Duration::ZERO, |last_contact| now.since(last_contact));
         let stall_min = (timeout / 4).max(ctx.config().heartbeat_interval * 2);
         let is_stall = |since: Instant| now.since(since) > stall_min && since >= ctx.resumed_at();
-        let was_quorum_stalled = silence > stall_min && self.last_quorum_contact(ctx, replication).is_some_and(is_stall);
+        let was_quorum_stalled =
+            silence > stall_min && self.last_quorum_contact(ctx, replication).is_some_and(is_stall);
 
         let Some(progress) = replication.follower_mut(from) else { return };
         progress.record_contact(now);
         progress.stop_response_timer(kind);
 
         if silence > timeout {
-            // The follower was unreachable, so earlier requests say nothing about its connections now.
+            // The follower was unreachable, so earlier requests say nothing about its connections
+            // now.
             progress.stop_response_timer(RequestKind::Heartbeat);
             progress.stop_response_timer(RequestKind::Append);
         } else if was_quorum_stalled {
@@ -150,11 +185,16 @@ impl QuorumMonitor {
     }
 
     /// Time of the last contact with a quorum, counting this member.
-    pub(crate) fn last_quorum_contact(&self, ctx: &Context, replication: &Replication) -> Option<Instant> {
+    pub(crate) fn last_quorum_contact(
+        &self,
+        ctx: &Context,
+        replication: &Replication,
+    ) -> Option<Instant> {
         ctx.members().quorum_value(|id| self.last_contact(ctx, replication, id))
     }
 
-    /// Whether a quorum was active within the quorum timeout before `time`. Runs on every step, so it avoids sorting.
+    /// Whether a quorum was active within the quorum timeout before `time`. Runs on every step, so
+    /// it avoids sorting.
     fn has_quorum_at(&self, ctx: &Context, replication: &Replication, time: Instant) -> bool {
         let timeout = self.quorum_timeout(ctx);
         ctx.members().is_quorum(|id| time.since(self.last_contact(ctx, replication, id)) <= timeout)
@@ -170,20 +210,35 @@ impl QuorumMonitor {
     fn response_timeout(&self, ctx: &Context, replication: &Replication) -> Duration {
         let quorum_timeout = self.quorum_timeout(ctx);
         let timeout = (quorum_timeout * 2).max(RESPONSE_TIMEOUT_MIN);
-        let is_active = |id| id != ctx.id() && ctx.now().since(self.last_contact(ctx, replication, id)) <= quorum_timeout;
-        if ctx.members().is_quorum(is_active) { timeout } else { timeout.max(INDISPENSABLE_TIMEOUT_MIN) }
+        let is_active = |id| {
+            id != ctx.id()
+                && ctx.now().since(self.last_contact(ctx, replication, id)) <= quorum_timeout
+        };
+        if ctx.members().is_quorum(is_active) {
+            timeout
+        } else {
+            timeout.max(INDISPENSABLE_TIMEOUT_MIN)
+        }
     }
 
     fn last_contact(&self, ctx: &Context, replication: &Replication, id: NodeId) -> Instant {
         if id == ctx.id() {
             return ctx.now();
         }
-        replication.follower(id).map_or(self.since, |progress| progress.inactive_since().max(self.since))
+        replication
+            .follower(id)
+            .map_or(self.since, |progress| progress.inactive_since().max(self.since))
     }
 }
 
-/// Reports the arrival of an append after `previous` if this follower's disk delays the acknowledgement.
-pub(crate) fn send_receipt_if_busy(ctx: &mut Context, leader: NodeId, previous: Position, is_installing: bool) {
+/// Reports the arrival of an append after `previous` if this follower's disk delays the
+/// acknowledgement.
+pub(crate) fn send_receipt_if_busy(
+    ctx: &mut Context,
+    leader: NodeId,
+    previous: Position,
+    is_installing: bool,
+) {
     let timeout = ctx.config().election_timeout;
     let write_age = ctx.disk.oldest_write_age(ctx.now());
     let is_busy = is_installing || write_age > timeout;
@@ -201,7 +256,9 @@ fn quorum_lost(
     lasted: Duration,
     is_active: impl Fn(&Progress) -> bool,
 ) -> StepDownReason {
-    let others = replication.followers().filter(|&(id, progress)| ctx.members().is_voter(id) && is_active(progress));
+    let others = replication
+        .followers()
+        .filter(|&(id, progress)| ctx.members().is_voter(id) && is_active(progress));
     let active = usize::from(ctx.is_voter()) + others.count();
     StepDownReason::QuorumLost { active, of: ctx.members().voters().len(), lasted }
 }

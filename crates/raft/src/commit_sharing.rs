@@ -1,6 +1,7 @@
 //! Shares the commit index among members that cannot elect a leader.
 //!
-//! A membership change takes effect when it is applied, so members can disagree on whose votes are needed:
+//! A membership change takes effect when it is applied, so members can disagree on whose votes are
+//! needed:
 //!
 //! ```text
 //!   voters 1, 2, 3; leader 2 is removed and crashes
@@ -9,18 +10,22 @@
 //!   no leader is elected, although all members are up
 //! ```
 //!
-//! If 1 knew that the change is committed, it would not need 2. Normally only the leader announces the commit index. Here every
-//! member that has had no contact with a leader for a long time sends it to its voters, once per election timeout. A non-voter also
-//! sends it to each candidate at once. Commitment is permanent, so any member that has the same entry can trust the message,
+//! If 1 knew that the change is committed, it would not need 2. Normally only the leader announces
+//! the commit index. Here every member that has had no contact with a leader for a long time sends
+//! it to its voters, once per election timeout. A non-voter also sends it to each candidate at
+//! once. Commitment is permanent, so any member that has the same entry can trust the message,
 //! regardless of its sender or age.
 //!
-//! The rule has its own timer, and ignores roles and whether a leader is known. The only member that knows of the commit may be a
-//! learner, which no candidate contacts. The only one that can win may not know of its promotion, and so never forgets a dead
-//! leader. Contact counts only after a commit in the leader's term, because a member that cannot replicate may win every election.
-//! That leader accepts the message too: it may be waiting for the disk of a voter that is already removed.
+//! The rule has its own timer, and ignores roles and whether a leader is known. The only member
+//! that knows of the commit may be a learner, which no candidate contacts. The only one that can
+//! win may not know of its promotion, and so never forgets a dead leader. Contact counts only after
+//! a commit in the leader's term, because a member that cannot replicate may win every election.
+//! That leader accepts the message too: it may be waiting for the disk of a voter that is already
+//! removed.
 //!
-//! etcd has no such message. It is encoded as an append rejection at index 0 with term 0, which cannot otherwise occur and which
-//! etcd members ignore (MsgAppResp; `Progress.MaybeDecrTo` treats it as stale).
+//! etcd has no such message. It is encoded as an append rejection at index 0 with term 0, which
+//! cannot otherwise occur and which etcd members ignore (MsgAppResp; `Progress.MaybeDecrTo` treats
+//! it as stale).
 
 use crate::Body;
 use crate::context::Context;
@@ -28,13 +33,15 @@ use crate::log::Log;
 use crate::recovery::Recovery;
 use consensus::{Instant, NodeId};
 
-/// Time without a leader, in election timeouts, after which the commit index is shared. Normal elections finish sooner.
+/// Time without a leader, in election timeouts, after which the commit index is shared. Normal
+/// elections finish sooner.
 const LEADERLESS_TIMEOUTS: u32 = 4;
 
 /// The timer for sharing the commit index.
 #[derive(Clone, Debug)]
 pub(crate) struct CommitSharing {
-    /// Last time at which this member led, or had contact with a leader whose term has a committed entry.
+    /// Last time at which this member led, or had contact with a leader whose term has a committed
+    /// entry.
     leader_seen_at: Instant,
     /// Last time at which this member sent its commit position to all voters.
     shared_at: Instant,
@@ -66,10 +73,18 @@ impl CommitSharing {
         }
     }
 
-    /// Sends the commit position to a candidate, which may not be a voter in this member's configuration.
-    pub(crate) fn share_with_candidate(&self, ctx: &mut Context, log: &Log, recovery: &Recovery, to: NodeId) {
-        // A witness also reports that the start of its log is committed. The only member with a state machine may be unable to win
-        // an election, and must apply its log up to there before its state is of use.
+    /// Sends the commit position to a candidate, which may not be a voter in this member's
+    /// configuration.
+    pub(crate) fn share_with_candidate(
+        &self,
+        ctx: &mut Context,
+        log: &Log,
+        recovery: &Recovery,
+        to: NodeId,
+    ) {
+        // A witness also reports that the start of its log is committed. The only member with a
+        // state machine may be unable to win an election, and must apply its log up to there before
+        // its state is of use.
         if recovery.is_witness() {
             ctx.send_without_term(to, Body::Refused { previous: 0, hint: log.base() });
         }

@@ -1,4 +1,5 @@
-//! The state that every handler needs: settings, time, term, membership, and the outputs of the current step.
+//! The state that every handler needs: settings, time, term, membership, and the outputs of the
+//! current step.
 
 use crate::disk::PersistTracker;
 use crate::members::Members;
@@ -34,7 +35,14 @@ pub(crate) struct Context {
 
 impl Context {
     /// The context of a member that starts at `now`, with a log that is synced up to `last`.
-    pub(crate) fn new(config: Config, rng: Rng, now: Instant, hard_state: HardState, members: Members, last: u64) -> Context {
+    pub(crate) fn new(
+        config: Config,
+        rng: Rng,
+        now: Instant,
+        hard_state: HardState,
+        members: Members,
+        last: u64,
+    ) -> Context {
         Context {
             config,
             rng,

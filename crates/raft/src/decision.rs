@@ -1,4 +1,5 @@
-//! The decisions of a member, with their reasons. They are structured data; `Display` formats them as sentences.
+//! The decisions of a member, with their reasons. They are structured data; `Display` formats them
+//! as sentences.
 
 use alloc::collections::BTreeSet;
 use consensus::{Configuration, NodeId, Position};
@@ -29,8 +30,8 @@ pub enum Decision {
         theirs: Position,
         /// The last entry of this member's log.
         mine: Position,
-        /// If true, that pre-candidate campaigned first and can win. If false, it has a more up-to-date log, or an equal log and
-        /// a higher id.
+        /// If true, that pre-candidate campaigned first and can win. If false, it has a more
+        /// up-to-date log, or an equal log and a higher id.
         asked_first: bool,
     },
     /// This member won the election.
@@ -73,8 +74,8 @@ pub enum Decision {
         /// The reason for the rejection.
         because: VoteRejection,
     },
-    /// This member deferred a pre-vote request because of leader contact within the election timeout. It responds when that lease
-    /// expires or the leader's address refuses connections.
+    /// This member deferred a pre-vote request because of leader contact within the election
+    /// timeout. It responds when that lease expires or the leader's address refuses connections.
     PreVoteDeferred {
         /// The waiting candidate.
         candidate: NodeId,
@@ -102,13 +103,14 @@ pub enum Decision {
         /// The reason for the transfer.
         because: StepDownReason,
     },
-    /// This member detected from an overdue timer that its process was paused. It waits for the next heartbeat before it treats
-    /// peers as failed.
+    /// This member detected from an overdue timer that its process was paused. It waits for the
+    /// next heartbeat before it treats peers as failed.
     Paused {
         /// The time by which the timer was overdue.
         lasted: Duration,
     },
-    /// This member sent its higher term to a stale leader. This unblocks a candidate that could neither win nor follow (etcd PR
+    /// This member sent its higher term to a stale leader. This unblocks a candidate that could
+    /// neither win nor follow (etcd PR
     /// #5468).
     StaleLeader {
         /// The stale leader.
@@ -134,7 +136,8 @@ pub enum Decision {
         /// A description of the problem.
         what: &'static str,
     },
-    /// This member has [diverged](crate::Raft::has_diverged): its leader has committed a different history.
+    /// This member has [diverged](crate::Raft::has_diverged): its leader has committed a different
+    /// history.
     ContradictsCommitted {
         /// The sender.
         from: NodeId,
@@ -184,7 +187,8 @@ pub enum Decision {
         /// The reason for the failure.
         because: &'static str,
     },
-    /// This member learned that its disk has lost synced data, and abstains: see [`Raft::remember_peers`](crate::Raft::remember_peers).
+    /// This member learned that its disk has lost synced data, and abstains: see
+    /// [`Raft::remember_peers`](crate::Raft::remember_peers).
     Forgot {
         /// The peer that has the evidence.
         from: NodeId,
@@ -200,7 +204,8 @@ pub enum Decision {
         /// The position that a candidate's log must reach to get this member's vote.
         longest: Position,
     },
-    /// This member resumed voting after data loss: it has persisted all entries that a leader confirmed as committed.
+    /// This member resumed voting after data loss: it has persisted all entries that a leader
+    /// confirmed as committed.
     VotesAgain {
         /// This member's commit index.
         committed: u64,
@@ -209,7 +214,8 @@ pub enum Decision {
     MembersChanged {
         /// The new membership.
         configuration: Configuration,
-        /// The outgoing voters of a joint configuration, whose quorum is also required. Otherwise empty.
+        /// The outgoing voters of a joint configuration, whose quorum is also required. Otherwise
+        /// empty.
         old: BTreeSet<NodeId>,
     },
     /// A non-leader shared its commit position because no leader could be elected.
@@ -238,7 +244,8 @@ pub enum Decision {
 /// The two rounds of an election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum VoteKind {
-    /// The pre-vote, which tests whether the member could win without changing any term or vote (thesis §9.6).
+    /// The pre-vote, which tests whether the member could win without changing any term or vote
+    /// (thesis §9.6).
     Pre,
     /// The vote (§5.2).
     Real,
@@ -294,7 +301,8 @@ pub enum Ineligibility {
     },
     /// A snapshot is being installed.
     Installing,
-    /// A committed membership change may still be unapplied. The campaign starts once it is applied.
+    /// A committed membership change may still be unapplied. The campaign starts once it is
+    /// applied.
     ChangeNotApplied {
         /// The commit index.
         committed: u64,
@@ -320,7 +328,8 @@ pub enum VoteRejection {
     },
     /// The voter is the leader.
     Leads,
-    /// The voter may have granted a lease before it restarted. With lease reads, it waits an election timeout before voting.
+    /// The voter may have granted a lease before it restarted. With lease reads, it waits an
+    /// election timeout before voting.
     LeaseBeforeRestart {
         /// The remaining wait.
         left: Duration,
@@ -366,8 +375,9 @@ impl VoteRejection {
 /// The reason why a leader stepped down.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StepDownReason {
-    /// The leader had no contact with a quorum for more than an election timeout. Or a quorum has stopped responding to either
-    /// appends or heartbeats; [`Decision::LeadershipTransfer`] then precedes the decision to step down.
+    /// The leader had no contact with a quorum for more than an election timeout. Or a quorum has
+    /// stopped responding to either appends or heartbeats; [`Decision::LeadershipTransfer`] then
+    /// precedes the decision to step down.
     QuorumLost {
         /// The number of recently active voters, including the leader.
         active: usize,
@@ -376,8 +386,8 @@ pub enum StepDownReason {
         /// Time since the last contact with a quorum.
         lasted: Duration,
     },
-    /// A local log write has been pending for more than an election timeout, while a quorum of followers has synced the same
-    /// entries.
+    /// A local log write has been pending for more than an election timeout, while a quorum of
+    /// followers has synced the same entries.
     DiskStuck {
         /// Age of the pending write.
         lasted: Duration,
@@ -396,71 +406,130 @@ pub enum StepDownReason {
 impl fmt::Display for Decision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Decision::Campaigned { kind: VoteKind::Pre, term, why } => write!(f, "started a pre-vote for term {term}: {why}"),
-            Decision::Campaigned { kind: VoteKind::Real, term, why } => write!(f, "started an election in term {term}: {why}"),
+            Decision::Campaigned { kind: VoteKind::Pre, term, why } => {
+                write!(f, "started a pre-vote for term {term}: {why}")
+            }
+            Decision::Campaigned { kind: VoteKind::Real, term, why } => {
+                write!(f, "started an election in term {term}: {why}")
+            }
             Decision::CampaignSkipped(reason) => write!(f, "cannot campaign: {reason}"),
             Decision::Withdrew { before, asked_first: true, .. } => {
                 write!(f, "withdrew in favor of {before}, which campaigned first")
             }
             Decision::Withdrew { before, theirs, mine, asked_first: false } => {
-                write!(f, "withdrew in favor of {before}: its log ends at {theirs}, the local log at {mine}")?;
+                write!(
+                    f,
+                    "withdrew in favor of {before}: its log ends at {theirs}, the local log at \
+                     {mine}"
+                )?;
                 if theirs == mine { f.write_str(", and its id is higher") } else { Ok(()) }
             }
-            Decision::Won { term, votes, of } => write!(f, "won the election of term {term}: {votes} of {of} votes"),
+            Decision::Won { term, votes, of } => {
+                write!(f, "won the election of term {term}: {votes} of {of} votes")
+            }
             Decision::Lost { kind, term, against, of } => {
                 write!(f, "lost the {kind} of term {term}: {against} of {of} voters rejected it")
             }
             Decision::Voted { candidate, kind: VoteKind::Pre, term } => {
                 write!(f, "granted a pre-vote to {candidate} for term {term}")
             }
-            Decision::Voted { candidate, kind: VoteKind::Real, term } => write!(f, "voted for {candidate} in term {term}"),
+            Decision::Voted { candidate, kind: VoteKind::Real, term } => {
+                write!(f, "voted for {candidate} in term {term}")
+            }
             Decision::RejectedVote { candidate, kind, term, because } => {
                 write!(f, "rejected the {kind} request of {candidate} for term {term}: {because}")
             }
             Decision::PreVoteDeferred { candidate, leader, left } => {
-                write!(f, "deferred the request of {candidate}: lease of {leader} has {} left", DisplayDuration(*left))
+                write!(
+                    f,
+                    "deferred the request of {candidate}: lease of {leader} has {} left",
+                    DisplayDuration(*left)
+                )
             }
-            Decision::LeadershipTransfer { because: StepDownReason::QuorumLost { active, of, lasted } } => write!(
+            Decision::LeadershipTransfer {
+                because: StepDownReason::QuorumLost { active, of, lasted },
+            } => write!(
                 f,
-                "transferring leadership: only {active} of {of} voters responded to both appends and heartbeats in the last {}",
+                "transferring leadership: only {active} of {of} voters responded to both appends \
+                 and heartbeats in the last {}",
                 DisplayDuration(*lasted)
             ),
-            Decision::LeadershipTransfer { because } => write!(f, "transferring leadership: {because}"),
+            Decision::LeadershipTransfer { because } => {
+                write!(f, "transferring leadership: {because}")
+            }
             Decision::Paused { lasted } => {
-                write!(f, "paused for at least {}: waiting for the next heartbeat", DisplayDuration(*lasted))
+                write!(
+                    f,
+                    "paused for at least {}: waiting for the next heartbeat",
+                    DisplayDuration(*lasted)
+                )
             }
             Decision::AdoptedTerm { term, from } => write!(f, "adopted term {term} from {from}"),
-            Decision::SteppedDown { term, because } => write!(f, "stepped down in term {term}: {because}"),
+            Decision::SteppedDown { term, because } => {
+                write!(f, "stepped down in term {term}: {because}")
+            }
             Decision::StaleLeader { leader, theirs, mine } => {
                 write!(f, "reported term {mine} to {leader}, the stale leader of term {theirs}")
             }
             Decision::RejectedAppend { leader, previous, hint } => {
-                write!(f, "rejected an append from {leader}: no entry {previous}; the logs may match up to {hint}")
+                write!(
+                    f,
+                    "rejected an append from {leader}: no entry {previous}; the logs may match up \
+                     to {hint}"
+                )
             }
-            Decision::ProtocolViolation { from, what } => write!(f, "ignored a message from {from}: {what}"),
+            Decision::ProtocolViolation { from, what } => {
+                write!(f, "ignored a message from {from}: {what}")
+            }
             Decision::ContradictsCommitted { from, entry, committed } => {
-                write!(f, "diverged: entry {entry} of leader {from} conflicts with the local log (commit index {committed})")
+                write!(
+                    f,
+                    "diverged: entry {entry} of leader {from} conflicts with the local log (commit \
+                     index {committed})"
+                )
             }
             Decision::FollowerLostEntries { follower, matched } => {
-                write!(f, "{follower} lost entries that it had acknowledged up to index {matched}: resending the log")
+                write!(
+                    f,
+                    "{follower} lost entries that it had acknowledged up to index {matched}: \
+                     resending the log"
+                )
             }
             Decision::SendsSnapshot { to, needs, base } => {
-                write!(f, "sending a snapshot to {to}, which needs entry {needs}: the log is compacted up to index {base}")
+                write!(
+                    f,
+                    "sending a snapshot to {to}, which needs entry {needs}: the log is compacted \
+                     up to index {base}"
+                )
             }
             Decision::RejectedSnapshot { from, index, committed } => {
-                write!(f, "rejected a snapshot from {from} at index {index}: the local commit index is {committed}")
+                write!(
+                    f,
+                    "rejected a snapshot from {from} at index {index}: the local commit index is \
+                     {committed}"
+                )
             }
             Decision::Transfers { to, matched, last } => {
-                write!(f, "transferring leadership to {to} (match index {matched}, last index {last})")
+                write!(
+                    f,
+                    "transferring leadership to {to} (match index {matched}, last index {last})"
+                )
             }
-            Decision::TransferEnded { to, because } => write!(f, "did not transfer leadership to {to}: {because}"),
+            Decision::TransferEnded { to, because } => {
+                write!(f, "did not transfer leadership to {to}: {because}")
+            }
             Decision::Forgot { from, synced, last } => write!(
                 f,
-                "lost synced data: {from} knows that this member had entry {synced}, but its log ends at {last}. It votes again once it \
-                 has caught up, or all other voters have responded"
+                "lost synced data: {from} knows that this member had entry {synced}, but its log \
+                 ends at {last}. It votes again once it has caught up, or all other voters have \
+                 responded"
             ),
             Decision::AllResponded { term, longest } => {
-                write!(f, "all other voters have responded: votes from term {term} on, for a log that reaches {longest}")
+                write!(
+                    f,
+                    "all other voters have responded: votes from term {term} on, for a log that \
+                     reaches {longest}"
+                )
             }
             Decision::VotesAgain { committed } => {
                 write!(f, "resumed voting: the log is durable up to commit index {committed}")
@@ -471,15 +540,27 @@ impl fmt::Display for Decision {
                     write!(f, ", in joint consensus with {}", MemberList(old))?;
                 }
                 if configuration.learners.iter().any(|learner| !old.contains(learner)) {
-                    write!(f, "; learners are {}", MemberList(&configuration.learners.difference(old).copied().collect()))?;
+                    write!(
+                        f,
+                        "; learners are {}",
+                        MemberList(&configuration.learners.difference(old).copied().collect())
+                    )?;
                 }
                 Ok(())
             }
-            Decision::CommitReceived { from, entry } => write!(f, "learned from {from} that entry {entry} is committed"),
-            Decision::ChangeWaits { entry, applied } => {
-                write!(f, "rejecting membership changes until entry {entry} is applied (applied index {applied})")
+            Decision::CommitReceived { from, entry } => {
+                write!(f, "learned from {from} that entry {entry} is committed")
             }
-            Decision::NotLeader { from, what } => write!(f, "dropped a {what} request from {from}: not the leader"),
+            Decision::ChangeWaits { entry, applied } => {
+                write!(
+                    f,
+                    "rejecting membership changes until entry {entry} is applied (applied index \
+                     {applied})"
+                )
+            }
+            Decision::NotLeader { from, what } => {
+                write!(f, "dropped a {what} request from {from}: not the leader")
+            }
         }
     }
 }
@@ -499,10 +580,14 @@ impl fmt::Display for CampaignReason {
             CampaignReason::Silence { leader, lasted } => {
                 write!(f, "no heartbeat from {leader} for {}", DisplayDuration(*lasted))
             }
-            CampaignReason::NoLeader { lasted } => write!(f, "no leader for {}", DisplayDuration(*lasted)),
+            CampaignReason::NoLeader { lasted } => {
+                write!(f, "no leader for {}", DisplayDuration(*lasted))
+            }
             CampaignReason::Undecided => f.write_str("the last election had no result"),
             CampaignReason::LinkRefused { leader } => write!(f, "connection to {leader} refused"),
-            CampaignReason::PreVoteWon { votes, of } => write!(f, "received {votes} of {of} pre-votes"),
+            CampaignReason::PreVoteWon { votes, of } => {
+                write!(f, "received {votes} of {of} pre-votes")
+            }
             CampaignReason::Transfer { leader } => write!(f, "{leader} is transferring leadership"),
             CampaignReason::Alone => f.write_str("this member is the only voter"),
         }
@@ -513,11 +598,19 @@ impl fmt::Display for Ineligibility {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Ineligibility::NotAVoter => f.write_str("not a voter"),
-            Ineligibility::DiskStuck { lasted } => write!(f, "WAL write pending for {}", DisplayDuration(*lasted)),
-            Ineligibility::LacksCommitted { entry } => write!(f, "the log lacks entry {entry}, which a peer has committed"),
+            Ineligibility::DiskStuck { lasted } => {
+                write!(f, "WAL write pending for {}", DisplayDuration(*lasted))
+            }
+            Ineligibility::LacksCommitted { entry } => {
+                write!(f, "the log lacks entry {entry}, which a peer has committed")
+            }
             Ineligibility::Installing => f.write_str("a snapshot is being installed"),
             Ineligibility::ChangeNotApplied { committed, applied } => {
-                write!(f, "a membership change may be pending between applied index {applied} and commit index {committed}")
+                write!(
+                    f,
+                    "a membership change may be pending between applied index {applied} and commit \
+                     index {committed}"
+                )
             }
         }
     }
@@ -526,7 +619,9 @@ impl fmt::Display for Ineligibility {
 impl fmt::Display for VoteRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            VoteRejection::Lease { leader, left } => write!(f, "lease of {leader} has {} left", DisplayDuration(*left)),
+            VoteRejection::Lease { leader, left } => {
+                write!(f, "lease of {leader} has {} left", DisplayDuration(*left))
+            }
             VoteRejection::Leads => f.write_str("this member is the leader"),
             VoteRejection::LeaseBeforeRestart { left } => {
                 write!(f, "a previously granted lease may have {} left", DisplayDuration(*left))
@@ -538,10 +633,16 @@ impl fmt::Display for VoteRejection {
                 write!(f, "the candidate's log lacks entry {entry}, which a peer has committed")
             }
             VoteRejection::AlreadyVoted { candidate } => write!(f, "already voted for {candidate}"),
-            VoteRejection::LeaderKnown { leader } => write!(f, "{leader} is the leader of this term"),
+            VoteRejection::LeaderKnown { leader } => {
+                write!(f, "{leader} is the leader of this term")
+            }
             VoteRejection::LowerTerm { mine } => write!(f, "the current term is {mine}"),
-            VoteRejection::Abstains => f.write_str("this member lost synced data and has not caught up with a leader yet"),
-            &VoteRejection::ALSO_CAMPAIGNING => f.write_str("this member is also campaigning, with an equal log and a higher id"),
+            VoteRejection::Abstains => {
+                f.write_str("this member lost synced data and has not caught up with a leader yet")
+            }
+            &VoteRejection::ALSO_CAMPAIGNING => {
+                f.write_str("this member is also campaigning, with an equal log and a higher id")
+            }
         }
     }
 }
@@ -550,9 +651,15 @@ impl fmt::Display for StepDownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             StepDownReason::QuorumLost { active, of, lasted } => {
-                write!(f, "only {active} of {of} voters active in the last {}", DisplayDuration(*lasted))
+                write!(
+                    f,
+                    "only {active} of {of} voters active in the last {}",
+                    DisplayDuration(*lasted)
+                )
             }
-            StepDownReason::DiskStuck { lasted } => write!(f, "WAL write pending for {}", DisplayDuration(*lasted)),
+            StepDownReason::DiskStuck { lasted } => {
+                write!(f, "WAL write pending for {}", DisplayDuration(*lasted))
+            }
             StepDownReason::NotAVoter => f.write_str("no longer a voter"),
             StepDownReason::HigherTerm { term, from } => write!(f, "{from} has term {term}"),
         }
@@ -593,28 +700,48 @@ mod tests {
         let campaigned = Decision::Campaigned {
             kind: VoteKind::Pre,
             term: 5,
-            why: CampaignReason::Silence { leader: NodeId(3), lasted: Duration::from_millis(1_249) },
+            why: CampaignReason::Silence {
+                leader: NodeId(3),
+                lasted: Duration::from_millis(1_249),
+            },
         };
-        assert_eq!(campaigned.to_string(), "started a pre-vote for term 5: no heartbeat from 3 for 1.2 s");
+        assert_eq!(
+            campaigned.to_string(),
+            "started a pre-vote for term 5: no heartbeat from 3 for 1.2 s"
+        );
         let rejected = Decision::RejectedVote {
             candidate: NodeId(2),
             kind: VoteKind::Real,
             term: 6,
-            because: VoteRejection::LogBehind { theirs: Position::new(4, 17), mine: Position::new(5, 3) },
+            because: VoteRejection::LogBehind {
+                theirs: Position::new(4, 17),
+                mine: Position::new(5, 3),
+            },
         };
         assert_eq!(
             rejected.to_string(),
-            "rejected the vote request of 2 for term 6: the candidate's log ends at (4, 17), the local log at (5, 3)"
+            "rejected the vote request of 2 for term 6: the candidate's log ends at (4, 17), the \
+             local log at (5, 3)"
         );
         let stepped_down = Decision::SteppedDown {
             term: 5,
-            because: StepDownReason::QuorumLost { active: 1, of: 3, lasted: Duration::from_millis(1_000) },
+            because: StepDownReason::QuorumLost {
+                active: 1,
+                of: 3,
+                lasted: Duration::from_millis(1_000),
+            },
         };
-        assert_eq!(stepped_down.to_string(), "stepped down in term 5: only 1 of 3 voters active in the last 1.0 s");
+        assert_eq!(
+            stepped_down.to_string(),
+            "stepped down in term 5: only 1 of 3 voters active in the last 1.0 s"
+        );
         let voters = |ids: [u64; 2]| Configuration::of(ids.map(NodeId));
         let learners = [NodeId(1), NodeId(9)].into();
         let configuration = Configuration { learners, ..voters([2, 3]) };
         let changed = Decision::MembersChanged { configuration, old: voters([1, 2]).voters };
-        assert_eq!(changed.to_string(), "voters are now 2, 3, in joint consensus with 1, 2; learners are 9");
+        assert_eq!(
+            changed.to_string(),
+            "voters are now 2, 3, in joint consensus with 1, 2; learners are 9"
+        );
     }
 }

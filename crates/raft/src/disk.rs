@@ -1,7 +1,8 @@
 //! Tracks pending disk writes and the messages that wait for them.
 //!
-//! Votes, append acknowledgements and all messages of a term that is not yet durable are withheld until the fsync that they
-//! depend on (Raft thesis §3.8). This lets the driver execute every output immediately.
+//! Votes, append acknowledgements and all messages of a term that is not yet durable are withheld
+//! until the fsync that they depend on (Raft thesis §3.8). This lets the driver execute every
+//! output immediately.
 //!
 //! ```text
 //!   step ── Persist(7) ──▶ disk        withheld: (7, Vote to 2), (7, Appended to 2)
@@ -9,8 +10,9 @@
 //!   Persisted(7) ──▶ synced advances, Vote and Appended are sent
 //! ```
 //!
-//! A truncation invalidates earlier tickets for the truncated positions. If entry 12 of term 1 is replaced by entry 12 of term 2
-//! while its write is in flight, the completion of that write does not make the new entry durable.
+//! A truncation invalidates earlier tickets for the truncated positions. If entry 12 of term 1 is
+//! replaced by entry 12 of term 2 while its write is in flight, the completion of that write does
+//! not make the new entry durable.
 
 use crate::log::entry_size;
 use crate::{Body, Message};
@@ -77,11 +79,14 @@ struct MessageAwaitingSync {
 }
 
 impl MessageAwaitingSync {
-    /// Whether `newer`, a message to the same peer that is released at `until`, makes this message redundant.
+    /// Whether `newer`, a message to the same peer that is released at `until`, makes this message
+    /// redundant.
     fn is_superseded_by(&self, until: Ticket, newer: &Message) -> bool {
         match (&self.message.body, &newer.body) {
             // Acknowledgements of different writes are released separately.
-            (Body::Appended { upto }, Body::Appended { upto: newer_upto }) => self.until == until && upto <= newer_upto,
+            (Body::Appended { upto }, Body::Appended { upto: newer_upto }) => {
+                self.until == until && upto <= newer_upto
+            }
             (Body::Vote { .. } | Body::PreVote { .. }, _) => self.message == *newer,
             (old, newer) => mem::discriminant(old) == mem::discriminant(newer),
         }
@@ -119,19 +124,26 @@ impl PersistTracker {
 
     pub(crate) fn oldest_append(&self) -> Option<OldestAppend> {
         let oldest = |pending: &PendingWrite| {
-            Some(OldestAppend { since: pending.since, upto: pending.upto?, quorum_acked_at: pending.quorum_acked_at })
+            Some(OldestAppend {
+                since: pending.since,
+                upto: pending.upto?,
+                quorum_acked_at: pending.quorum_acked_at,
+            })
         };
         self.pending.iter().find_map(oldest)
     }
 
     /// Records that a quorum of followers has acknowledged the log up to `upto`.
     pub(crate) fn on_quorum_acked(&mut self, upto: u64, now: Instant) {
-        for pending in self.pending.iter_mut().filter(|pending| pending.upto.is_some_and(|last| last <= upto)) {
+        for pending in
+            self.pending.iter_mut().filter(|pending| pending.upto.is_some_and(|last| last <= upto))
+        {
             pending.quorum_acked_at.get_or_insert(now);
         }
     }
 
-    /// Excludes a pause, during which completions could not be observed, from the age of the pending writes.
+    /// Excludes a pause, during which completions could not be observed, from the age of the
+    /// pending writes.
     pub(crate) fn shift_write_timers(&mut self, paused: Duration, now: Instant) {
         let shift = |time: Instant| (time + paused).min(now);
         for pending in &mut self.pending {
@@ -157,7 +169,8 @@ impl PersistTracker {
         self.withheld.retain(|withheld| withheld.message.term >= term);
     }
 
-    /// Schedules a log update for this step's `Persist`. `truncates` is true if it drops existing entries.
+    /// Schedules a log update for this step's `Persist`. `truncates` is true if it drops existing
+    /// entries.
     pub(crate) fn on_append(&mut self, append: Append, truncates: bool) {
         assert!(self.append.is_none(), "at most one append per step");
         let after = append.after.index;
@@ -197,7 +210,8 @@ impl PersistTracker {
         if index <= self.synced {
             return Ticket(0);
         }
-        let pending = self.pending.iter().find(|pending| pending.upto.is_some_and(|upto| upto >= index));
+        let pending =
+            self.pending.iter().find(|pending| pending.upto.is_some_and(|upto| upto >= index));
         pending.map_or(self.next, |pending| pending.ticket)
     }
 
@@ -205,16 +219,17 @@ impl PersistTracker {
         ticket <= self.confirmed
     }
 
-    /// Holds a message until the write `until` is durable. Superseded messages are dropped, so the queue stays small if the disk
-    /// stalls.
+    /// Holds a message until the write `until` is durable. Superseded messages are dropped, so the
+    /// queue stays small if the disk stalls.
     pub(crate) fn withhold(&mut self, until: Ticket, to: NodeId, message: Message) {
         self.withheld.retain(|old| old.to != to || !old.is_superseded_by(until, &message));
         self.withheld.push(MessageAwaitingSync { until, to, message });
     }
 
-    /// The highest commit index that this step's write may record. Normally this can include the write's own entries: a member
-    /// that has a membership change must know that the previous change is committed (see `change`). A truncating write is limited
-    /// to the retained prefix, or a write torn after the hard state would leave stale entries that appear committed.
+    /// The highest commit index that this step's write may record. Normally this can include the
+    /// write's own entries: a member that has a membership change must know that the previous
+    /// change is committed (see `change`). A truncating write is limited to the retained prefix, or
+    /// a write torn after the hard state would leave stale entries that appear committed.
     pub(crate) fn persistable_commit(&self, committed: u64) -> u64 {
         committed.min(self.truncates_after.unwrap_or(u64::MAX))
     }
@@ -244,8 +259,8 @@ impl PersistTracker {
         self.withheld.retain(|withheld| withheld.to != peer);
     }
 
-    /// Combines this step's changes into one write. The commit index is only a hint, so it is piggybacked unless
-    /// [required](Self::require_commit_write).
+    /// Combines this step's changes into one write. The commit index is only a hint, so it is
+    /// piggybacked unless [required](Self::require_commit_write).
     pub(crate) fn flush(&mut self, now: Instant, hard_state: HardState) -> Option<Persist> {
         if !self.hard_state_changed && self.append.is_none() {
             return None;
@@ -259,14 +274,24 @@ impl PersistTracker {
         self.next = Ticket(ticket.0 + 1);
         let append = self.append.take();
         self.truncates_after = None;
-        let upto = append.as_ref().map(|append| append.entries.last().map_or(append.after, |entry| entry.position).index);
+        let upto = append
+            .as_ref()
+            .map(|append| append.entries.last().map_or(append.after, |entry| entry.position).index);
         let bytes = append.iter().flat_map(|append| &append.entries).map(entry_size).sum();
         self.pending_bytes += bytes;
-        self.pending.push_back(PendingWrite { ticket, since: now, quorum_acked_at: None, upto, bytes, committed });
+        self.pending.push_back(PendingWrite {
+            ticket,
+            since: now,
+            quorum_acked_at: None,
+            upto,
+            bytes,
+            committed,
+        });
         Some(Persist { ticket, hard_state: changed.then_some(hard_state), append })
     }
 
-    /// Marks the writes up to `ticket` as durable, and returns the released messages in their original order.
+    /// Marks the writes up to `ticket` as durable, and returns the released messages in their
+    /// original order.
     pub(crate) fn on_persisted(&mut self, ticket: Ticket, now: Instant) -> Vec<(NodeId, Message)> {
         assert!(ticket < self.next, "{ticket:?} was never issued");
         self.confirmed = self.confirmed.max(ticket);
@@ -276,7 +301,8 @@ impl PersistTracker {
             }
             self.synced = self.synced.max(pending.upto.unwrap_or(0));
             self.synced_commit = pending.committed;
-            self.recent_latency = now.since(pending.since).max(self.recent_latency - self.recent_latency / 8);
+            self.recent_latency =
+                now.since(pending.since).max(self.recent_latency - self.recent_latency / 8);
             self.pending_bytes -= pending.bytes;
             self.pending.pop_front();
         }
@@ -293,7 +319,10 @@ impl PersistTracker {
     /// Whether every withheld message is waiting for a pending write.
     pub(crate) fn is_consistent(&self) -> bool {
         self.confirmed < self.next
-            && self.withheld.iter().all(|withheld| withheld.until > self.confirmed && withheld.until < self.next)
+            && self
+                .withheld
+                .iter()
+                .all(|withheld| withheld.until > self.confirmed && withheld.until < self.next)
             && self.pending.iter().all(|pending| pending.ticket > self.confirmed)
     }
 }
@@ -325,7 +354,10 @@ mod tests {
             kind: EntryKind::Command,
             data: Bytes::new(),
         };
-        Append { after: Position::new(1, after), entries: terms.iter().enumerate().map(entry).collect() }
+        Append {
+            after: Position::new(1, after),
+            entries: terms.iter().enumerate().map(entry).collect(),
+        }
     }
 
     fn appended(upto: u64) -> Message {
@@ -338,7 +370,8 @@ mod tests {
 
     #[test]
     fn a_rewritten_entry_is_synced_by_its_second_write_only() {
-        // Entry 12 is replaced while its first write is in flight. That write's completion must not acknowledge the new entry.
+        // Entry 12 is replaced while its first write is in flight. That write's completion must not
+        // acknowledge the new entry.
         let mut disk = PersistTracker::new(11, 0);
         disk.on_append(append(11, &[1]), false);
         let first = flush(&mut disk);
@@ -384,7 +417,11 @@ mod tests {
         disk.withhold(hard_state, NodeId(2), appended(0));
         disk.on_hard_state_changed(3);
         let newer = flush(&mut disk);
-        assert_eq!(disk.on_persisted(newer, Instant::ZERO), vec![], "responses of an older term are dropped");
+        assert_eq!(
+            disk.on_persisted(newer, Instant::ZERO),
+            vec![],
+            "responses of an older term are dropped"
+        );
     }
 
     #[test]
@@ -394,9 +431,11 @@ mod tests {
         let log = flush(&mut disk);
         for _ in 0..100 {
             for peer in [2, 3] {
-                for body in
-                    [Body::HeartbeatAck { context: Bytes::new() }, Body::Appended { upto: 2 }, Body::Vote { granted: false }]
-                {
+                for body in [
+                    Body::HeartbeatAck { context: Bytes::new() },
+                    Body::Appended { upto: 2 },
+                    Body::Vote { granted: false },
+                ] {
                     disk.withhold(log, NodeId(peer), Message { term: 2, body });
                 }
             }
@@ -408,9 +447,16 @@ mod tests {
     fn commit_index_is_piggybacked() {
         let mut disk = PersistTracker::new(5, 3);
         let hard_state = |committed| HardState { epoch: 1, committed, ..HardState::default() };
-        assert_eq!(disk.flush(Instant::ZERO, hard_state(4)), None, "the commit index alone causes no write");
+        assert_eq!(
+            disk.flush(Instant::ZERO, hard_state(4)),
+            None,
+            "the commit index alone causes no write"
+        );
         disk.on_append(append(5, &[1]), false);
-        assert_eq!(disk.flush(Instant::ZERO, hard_state(4)).unwrap().hard_state, Some(hard_state(4)));
+        assert_eq!(
+            disk.flush(Instant::ZERO, hard_state(4)).unwrap().hard_state,
+            Some(hard_state(4))
+        );
         disk.on_append(append(6, &[1]), false);
         assert_eq!(disk.flush(Instant::ZERO, hard_state(4)).unwrap().hard_state, None);
     }

@@ -1,7 +1,7 @@
 //! Stops a member whose committed history differs from its leader's.
 //!
-//! Raft assumes that a disk keeps what it has synced. If one is put back to an earlier state, and no voter can tell, a leader is
-//! elected that lacks committed entries (violates §5.4.3):
+//! Raft assumes that a disk keeps what it has synced. If one is put back to an earlier state, and
+//! no voter can tell, a leader is elected that lacks committed entries (violates §5.4.3):
 //!
 //! ```text
 //!   1:  (1, 1) (1, 2) (1, 3)     committed with 2, and then paused
@@ -9,14 +9,16 @@
 //!   3:  (1, 1) (2, 2)            lagged, and was elected by 2
 //! ```
 //!
-//! Member 1 has applied entries that the cluster has replaced. It must not serve beside the others, and has the only copy of those
-//! entries. So it *diverges*: it ignores its peers, never campaigns, serves no reads, and leaves its log as it is.
+//! Member 1 has applied entries that the cluster has replaced. It must not serve beside the others,
+//! and has the only copy of those entries. So it *diverges*: it ignores its peers, never campaigns,
+//! serves no reads, and leaves its log as it is.
 //!
 //! # Evidence
 //!
-//! Both of the conflicting entries must be committed (State Machine Safety, §5.4.3). A conflict with an entry that the leader has
-//! not committed proves nothing: the leader may be deposed, and this member may know of a later term's commit from a
-//! [peer](crate::commit_sharing). Such an append is only left unacknowledged.
+//! Both of the conflicting entries must be committed (State Machine Safety, §5.4.3). A conflict
+//! with an entry that the leader has not committed proves nothing: the leader may be deposed, and
+//! this member may know of a later term's commit from a [peer](crate::commit_sharing). Such an
+//! append is only left unacknowledged.
 //!
 //! | Message | Rule |
 //! |---|---|
@@ -24,7 +26,8 @@
 //! | Heartbeat | Its commit index is at most an index that this member has acknowledged |
 //! | Read index | It names an entry of the leader's term (thesis §6.4), so it is ignored if the log has an older entry there |
 //!
-//! Members that exchange reports also compare their [terms](crate::terms), which decides between two histories that could both lead.
+//! Members that exchange reports also compare their [terms](crate::terms), which decides between
+//! two histories that could both lead.
 
 use crate::append::validate_entries;
 use crate::log::Log;
@@ -33,26 +36,36 @@ use consensus::{Entry, NodeId, Position};
 use core::iter;
 
 impl Raft {
-    /// Whether this member has found that its committed log conflicts with its leader's, because a disk in the cluster has lost
-    /// synced data. It then takes no further part. The driver must stop serving clients, and must remember this across restarts.
+    /// Whether this member has found that its committed log conflicts with its leader's, because a
+    /// disk in the cluster has lost synced data. It then takes no further part. The driver must
+    /// stop serving clients, and must remember this across restarts.
     pub fn has_diverged(&self) -> bool {
         self.recovery.has_diverged()
     }
 
-    /// Declares that this member [diverged](Raft::has_diverged) before it restarted. Call it immediately after [`Raft::new`].
+    /// Declares that this member [diverged](Raft::has_diverged) before it restarted. Call it
+    /// immediately after [`Raft::new`].
     pub fn resume_diverged(&mut self) {
         self.recovery.on_diverged();
         self.become_follower(None);
     }
 
     /// Whether an append agrees with the committed log. If not, this has handled it.
-    pub(crate) fn admits_append(&mut self, leader: NodeId, previous: Position, entries: &[Entry], commit: u64) -> bool {
+    pub(crate) fn admits_append(
+        &mut self,
+        leader: NodeId,
+        previous: Position,
+        entries: &[Entry],
+        commit: u64,
+    ) -> bool {
         if !self.admits_reported_terms(leader) {
             return false;
         }
 
         let mut positions = iter::once(previous).chain(entries.iter().map(|entry| entry.position));
-        let Some(entry) = positions.find(|&position| conflicts(&self.log, position)) else { return true };
+        let Some(entry) = positions.find(|&position| conflicts(&self.log, position)) else {
+            return true;
+        };
 
         // An invalid append is no evidence, and is reported as usual.
         if validate_entries(previous, entries, self.term()).is_err() {
@@ -65,13 +78,16 @@ impl Raft {
             // The leader then probes backwards, to the first conflict.
             self.as_follower().reject_append(leader, previous);
         } else {
-            self.ctx.explain(Decision::ProtocolViolation { from: leader, what: "append conflicts with a committed entry" });
+            self.ctx.explain(Decision::ProtocolViolation {
+                from: leader,
+                what: "append conflicts with a committed entry",
+            });
         }
         false
     }
 
-    /// Whether a snapshot at `position`, sent in `term`, agrees with the committed log. A former leader's does not stop this member,
-    /// whose history may be the one that continues.
+    /// Whether a snapshot at `position`, sent in `term`, agrees with the committed log. A former
+    /// leader's does not stop this member, whose history may be the one that continues.
     pub(crate) fn admits_snapshot(&mut self, from: NodeId, term: u64, position: Position) -> bool {
         let is_current = term == self.term();
         if is_current && !self.admits_reported_terms(from) {
@@ -85,7 +101,8 @@ impl Raft {
         !has_conflict
     }
 
-    /// Whether the entries up to a read index are, or will be, the leader's. If not, the request is retried.
+    /// Whether the entries up to a read index are, or will be, the leader's. If not, the request is
+    /// retried.
     pub(crate) fn admits_read_index(&self, index: u64) -> bool {
         let last = self.log.last();
         // Members that do not lead respond to a poll with index 0.
@@ -93,16 +110,22 @@ impl Raft {
     }
 
     pub(crate) fn diverge(&mut self, from: NodeId, entry: Position) {
-        self.ctx.explain(Decision::ContradictsCommitted { from, entry, committed: self.log.committed() });
+        self.ctx.explain(Decision::ContradictsCommitted {
+            from,
+            entry,
+            committed: self.log.committed(),
+        });
         self.resume_diverged();
     }
 }
 
-/// Whether no log can contain both `position` and the committed entries of `log` (Log Matching, §5.3).
+/// Whether no log can contain both `position` and the committed entries of `log` (Log Matching,
+/// §5.3).
 pub(crate) fn conflicts(log: &Log, position: Position) -> bool {
     let committed = log.committed_position();
     if position.index > committed.index {
         return position.epoch < committed.epoch;
     }
-    log.term_at(position.index).map_or(position.epoch > log.base().epoch, |term| term != position.epoch)
+    log.term_at(position.index)
+        .map_or(position.epoch > log.base().epoch, |term| term != position.epoch)
 }

@@ -1,4 +1,5 @@
-//! Leader election (Raft §5.2; Pre-Vote: thesis §9.6). For concurrent campaigns, see [`crate::rivals`].
+//! Leader election (Raft §5.2; Pre-Vote: thesis §9.6). For concurrent campaigns, see
+//! [`crate::rivals`].
 //!
 //! ```text
 //!           timeout, connection refused        quorum of pre-votes          quorum of votes
@@ -8,14 +9,17 @@
 //!                      higher term, leader discovered, election lost, quorum lost
 //! ```
 //!
-//! A leader steps down if it loses contact with a quorum: see [`crate::check_quorum`]. If a follower then responds after all, the
-//! former leader campaigns at once: see [`crate::lease`].
+//! A leader steps down if it loses contact with a quorum: see [`crate::check_quorum`]. If a
+//! follower then responds after all, the former leader campaigns at once: see [`crate::lease`].
 
 use crate::change::has_unapplied_change;
 use crate::role::{Candidacy, DeferredCandidacy, FollowerState, LeaderState, PreCandidacy, Role};
 use crate::slow_disk::{stalled_write_age, write_latency};
 use crate::vote::{VoteRequest, take_deferred_pre_votes};
-use crate::{Body, CampaignReason, Decision, Ineligibility, Raft, StepDownReason, VoteKind, VoteRejection, rivals};
+use crate::{
+    Body, CampaignReason, Decision, Ineligibility, Raft, StepDownReason, VoteKind, VoteRejection,
+    rivals,
+};
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec;
@@ -34,18 +38,25 @@ impl Raft {
             self.ctx.explain(Decision::AdoptedTerm { term, from });
         }
 
-        // Keep the timer of a follower or candidate running: only leader contact or a granted vote resets it (§5.2). Otherwise
-        // a candidate that cannot win but times out first could keep the others from ever campaigning.
+        // Keep the timer of a follower or candidate running: only leader contact or a granted vote
+        // resets it (§5.2). Otherwise a candidate that cannot win but times out first could keep
+        // the others from ever campaigning.
         let running = match &self.role {
             Role::Candidate(candidacy) if self.recovery.is_promotable(&self.ctx) => {
                 // The rival may win without this member's vote, so leave time for its first append.
-                let earliest = self.ctx.now() + self.config().heartbeat_interval + write_latency(&self.ctx) * 2;
+                let earliest = self.ctx.now()
+                    + self.config().heartbeat_interval
+                    + write_latency(&self.ctx) * 2;
                 Some((self.ctx.now(), candidacy.election_at.max(earliest)))
             }
-            role => role.following().map(|following| (following.last_contact, following.election_at)),
+            role => {
+                role.following().map(|following| (following.last_contact, following.election_at))
+            }
         };
         self.become_follower(None);
-        if let (Some((last_contact, election_at)), Some(following)) = (running, self.role.following_mut()) {
+        if let (Some((last_contact, election_at)), Some(following)) =
+            (running, self.role.following_mut())
+        {
             following.last_contact = last_contact;
             following.election_at = election_at;
         }
@@ -82,7 +93,10 @@ impl Raft {
     pub(crate) fn become_follower(&mut self, leader: Option<NodeId>) {
         self.if_leader(|leader| leader.abandon());
         let election_at = self.random_election_deadline();
-        self.role = Role::follower_or_learner(&self.ctx, FollowerState::new(leader, self.ctx.now(), election_at));
+        self.role = Role::follower_or_learner(
+            &self.ctx,
+            FollowerState::new(leader, self.ctx.now(), election_at),
+        );
     }
 
     /// Starts a campaign, unless this member cannot lead or must wait.
@@ -91,8 +105,9 @@ impl Raft {
         if !self.recovery.is_promotable(&self.ctx) || !self.check_eligibility() {
             self.become_follower(None);
         } else if has_granted_lease && let Some(following) = self.role.following_mut() {
-            // A read lease also rules out this member's vote for itself (thesis §6.4.1). Even a sole voter may have granted
-            // one, to a leader that has not applied its own removal yet.
+            // A read lease also rules out this member's vote for itself (thesis §6.4.1). Even a
+            // sole voter may have granted one, to a leader that has not applied its own removal
+            // yet.
             following.election_at = self.lease.until();
         } else if self.ctx.now() < self.rivals.withdrawn_until() {
             self.become_follower(None);
@@ -106,13 +121,18 @@ impl Raft {
         }
     }
 
-    /// Requests pre-votes. The term and vote are unchanged, so a member that cannot win does not disrupt the cluster (thesis
-    /// §9.6).
+    /// Requests pre-votes. The term and vote are unchanged, so a member that cannot win does not
+    /// disrupt the cluster (thesis §9.6).
     fn become_pre_candidate(&mut self, reason: CampaignReason) {
         let election_at = self.random_election_deadline();
         let responses = BTreeMap::from([(self.id(), true)]);
-        self.role = Role::PreCandidate(PreCandidacy { since: self.ctx.now(), responses, election_at });
-        self.ctx.explain(Decision::Campaigned { kind: VoteKind::Pre, term: self.term() + 1, why: reason });
+        self.role =
+            Role::PreCandidate(PreCandidacy { since: self.ctx.now(), responses, election_at });
+        self.ctx.explain(Decision::Campaigned {
+            kind: VoteKind::Pre,
+            term: self.term() + 1,
+            why: reason,
+        });
 
         for peer in self.ctx.other_voters() {
             self.request_vote(peer);
@@ -129,9 +149,18 @@ impl Raft {
         self.ctx.enter_term(term_min.max(self.term() + 1), Some(self.id()));
 
         let own_vote = self.ctx.disk.hard_state_ticket();
-        self.role =
-            Role::Candidate(Candidacy { responses: BTreeMap::new(), own_vote, transfer, is_outranked: false, election_at });
-        self.ctx.explain(Decision::Campaigned { kind: VoteKind::Real, term: self.term(), why: reason });
+        self.role = Role::Candidate(Candidacy {
+            responses: BTreeMap::new(),
+            own_vote,
+            transfer,
+            is_outranked: false,
+            election_at,
+        });
+        self.ctx.explain(Decision::Campaigned {
+            kind: VoteKind::Real,
+            term: self.term(),
+            why: reason,
+        });
 
         for peer in self.ctx.other_voters() {
             self.request_vote(peer);
@@ -139,7 +168,8 @@ impl Raft {
         self.count_own_vote();
     }
 
-    /// Becomes leader and appends a no-op entry. Committing it commits all earlier entries (§5.4.2, §8).
+    /// Becomes leader and appends a no-op entry. Committing it commits all earlier entries (§5.4.2,
+    /// §8).
     fn become_leader(&mut self) {
         self.reads.cancel_requests();
         self.rivals.on_elected();
@@ -147,16 +177,21 @@ impl Raft {
         self.if_leader(|leader| leader.replicator().append(EntryKind::Command, vec![Bytes::new()]));
     }
 
-    /// Defers a campaign until the pending change is applied. The campaign is dropped if a leader emerges first.
+    /// Defers a campaign until the pending change is applied. The campaign is dropped if a leader
+    /// emerges first.
     pub(crate) fn defer_campaign(&mut self, reason: CampaignReason, transfer: bool) {
-        let ineligibility = Ineligibility::ChangeNotApplied { committed: self.log.committed(), applied: self.applied() };
+        let ineligibility = Ineligibility::ChangeNotApplied {
+            committed: self.log.committed(),
+            applied: self.applied(),
+        };
         self.ctx.explain(Decision::CampaignSkipped(ineligibility));
         if !transfer {
             self.become_follower(None);
         }
 
         // A leader abandons its transfer after an election timeout (thesis §3.10).
-        let until = if transfer { self.ctx.now() + self.config().election_timeout } else { Instant::NEVER };
+        let until =
+            if transfer { self.ctx.now() + self.config().election_timeout } else { Instant::NEVER };
         if let Some(following) = self.role.following_mut() {
             following.deferred_campaign = Some(DeferredCandidacy { reason, transfer, until });
         }
@@ -168,11 +203,20 @@ impl Raft {
             return;
         }
         let Some(following) = self.role.following_mut() else { return };
-        let Some(DeferredCandidacy { reason, transfer, until }) = following.deferred_campaign.take() else { return };
+        let Some(DeferredCandidacy { reason, transfer, until }) =
+            following.deferred_campaign.take()
+        else {
+            return;
+        };
 
         // Drop the campaign if it has expired or the leader's status no longer justifies it.
-        let still_needed = if transfer { following.leader.is_some() } else { following.leader.is_none() };
-        if still_needed && self.ctx.now() < until && self.recovery.is_promotable(&self.ctx) && self.check_eligibility() {
+        let still_needed =
+            if transfer { following.leader.is_some() } else { following.leader.is_none() };
+        if still_needed
+            && self.ctx.now() < until
+            && self.recovery.is_promotable(&self.ctx)
+            && self.check_eligibility()
+        {
             if transfer { self.become_candidate(reason, true) } else { self.campaign(reason) }
         }
     }
@@ -198,15 +242,18 @@ impl Raft {
         }
     }
 
-    /// Returns a new election deadline, or `Instant::NEVER` for a non-voter. It is randomized so that split votes are rare and
-    /// resolve quickly (§5.2). It falls at least a few heartbeats after the leader would step down, because the leader may be
-    /// about to resume.
+    /// Returns a new election deadline, or `Instant::NEVER` for a non-voter. It is randomized so
+    /// that split votes are rare and resolve quickly (§5.2). It falls at least a few heartbeats
+    /// after the leader would step down, because the leader may be about to resume.
     pub(crate) fn random_election_deadline(&mut self) -> Instant {
         let timeout = self.config().election_timeout;
 
-        // If several terms in a row have had no leader, the latency is probably close to the spread of the timers, which must be
-        // much larger (thesis §9.2). The timers then use etcd's wider range. The vote lease is renewed at every leader contact.
-        let randomized = if rivals::has_split_often(&self.ctx, &self.log) && self.lease.until() < self.ctx.now() {
+        // If several terms in a row have had no leader, the latency is probably close to the spread
+        // of the timers, which must be much larger (thesis §9.2). The timers then use etcd's wider
+        // range. The vote lease is renewed at every leader contact.
+        let randomized = if rivals::has_split_often(&self.ctx, &self.log)
+            && self.lease.until() < self.ctx.now()
+        {
             self.ctx.random_duration(timeout, timeout * 2)
         } else {
             self.ctx.random_duration(timeout * 27 / 20, timeout * 35 / 20)
@@ -221,7 +268,8 @@ impl Raft {
 impl Raft {
     /// Starts an early election if `peer` is the leader and refuses connections.
     pub(crate) fn on_leader_link_lost(&mut self, peer: NodeId, loss: LinkLoss) {
-        let is_leader = self.role.following().is_some_and(|following| following.leader == Some(peer));
+        let is_leader =
+            self.role.following().is_some_and(|following| following.leader == Some(peer));
         if is_leader && loss == LinkLoss::Refused && self.config().uses_early_election() {
             self.start_early_election(CampaignReason::LinkRefused { leader: peer });
         }
@@ -230,27 +278,37 @@ impl Raft {
     /// Starts an early election because the failure detector suspects the leader.
     pub(crate) fn on_leader_suspected(&mut self) {
         if let Some(MonitoredLeader { id: leader, last_contact, .. }) = self.monitored_leader() {
-            self.start_early_election(CampaignReason::Silence { leader, lasted: self.ctx.now().since(last_contact) });
+            self.start_early_election(CampaignReason::Silence {
+                leader,
+                lasted: self.ctx.now().since(last_contact),
+            });
         }
     }
 
-    /// Starts an early election if this member stepped down for lack of a quorum. The response shows that a follower is reachable
-    /// again and still waits for this member.
+    /// Starts an early election if this member stepped down for lack of a quorum. The response
+    /// shows that a follower is reachable again and still waits for this member.
     pub(crate) fn on_late_follower_response(&mut self) {
-        let Role::Follower(FollowerState { lost_quorum: true, last_contact, election_at, .. }) = self.role else { return };
-        // Drivers see a leader become a follower first, so do not step down and campaign in one step.
+        let Role::Follower(FollowerState { lost_quorum: true, last_contact, election_at, .. }) =
+            self.role
+        else {
+            return;
+        };
+        // Drivers see a leader become a follower first, so do not step down and campaign in one
+        // step.
         if !self.config().uses_early_election() || self.reported_role.1 == consensus::Role::Leader {
             return;
         }
 
         self.campaign(CampaignReason::NoLeader { lasted: self.ctx.now().since(last_contact) });
-        // Go members ignore the request during their lease, so this attempt must not postpone the regular one.
+        // Go members ignore the request during their lease, so this attempt must not postpone the
+        // regular one.
         if let Role::PreCandidate(candidacy) = &mut self.role {
             candidacy.election_at = election_at;
         }
     }
 
-    /// Campaigns at the leader's request (thesis §3.10). Skips Pre-Vote, since this member is not recovering from a partition.
+    /// Campaigns at the leader's request (thesis §3.10). Skips Pre-Vote, since this member is not
+    /// recovering from a partition.
     pub(crate) fn on_timeout_now(&mut self, leader: NodeId) {
         if !matches!(&self.role, Role::Follower(following) if following.leader == Some(leader)) {
             let what = "TimeoutNow from a member that is not the current leader";
@@ -266,25 +324,30 @@ impl Raft {
         }
     }
 
-    /// Campaigns in place of a pre-candidate whose log is behind (§5.4.1), if the leader's lease has expired here too. A member that
-    /// lost the leader first has the older log, so the election would otherwise wait for this member's timer.
+    /// Campaigns in place of a pre-candidate whose log is behind (§5.4.1), if the leader's lease
+    /// has expired here too. A member that lost the leader first has the older log, so the election
+    /// would otherwise wait for this member's timer.
     fn on_outdated_pre_candidate(&mut self) {
-        let Some(MonitoredLeader { id: leader, last_contact, .. }) = self.monitored_leader() else { return };
+        let Some(MonitoredLeader { id: leader, last_contact, .. }) = self.monitored_leader() else {
+            return;
+        };
         let lasted = self.ctx.now().since(last_contact);
-        let has_lease_expired = lasted >= self.config().election_timeout && self.lease.rejection(&self.ctx, &self.role).is_none();
+        let has_lease_expired = lasted >= self.config().election_timeout
+            && self.lease.rejection(&self.ctx, &self.role).is_none();
         if has_lease_expired && self.recovery.is_promotable(&self.ctx) {
             self.campaign(CampaignReason::Silence { leader, lasted });
         }
     }
 
-    /// Gives up the leader's vote lease and starts a pre-vote. Voters that still have the leader withhold their pre-votes, so the
-    /// term changes only if a quorum has lost it (thesis §9.6).
+    /// Gives up the leader's vote lease and starts a pre-vote. Voters that still have the leader
+    /// withhold their pre-votes, so the term changes only if a quorum has lost it (thesis §9.6).
     fn start_early_election(&mut self, reason: CampaignReason) {
         let deferred = take_deferred_pre_votes(&self.ctx, &mut self.role);
         self.become_follower(None);
 
         let best = self.voter().best_request(&deferred);
-        if let Some(request) = best.filter(|request| self.ctx.members().is_voter(request.candidate)) {
+        if let Some(request) = best.filter(|request| self.ctx.members().is_voter(request.candidate))
+        {
             // Another member noticed first and is waiting for our pre-vote.
             rivals::explain_withdrawal(&mut self.ctx, &self.log, request, true);
             self.decide_vote(request);
@@ -304,8 +367,13 @@ impl Raft {
         let id = self.id();
         let responses = match (&mut self.role, kind) {
             (Role::PreCandidate(candidacy), VoteKind::Pre) => &mut candidacy.responses,
-            // Requests are sent only after our own vote is durable, so an earlier response cannot be valid.
-            (Role::Candidate(candidacy), VoteKind::Real) if candidacy.responses.contains_key(&id) => &mut candidacy.responses,
+            // Requests are sent only after our own vote is durable, so an earlier response cannot
+            // be valid.
+            (Role::Candidate(candidacy), VoteKind::Real)
+                if candidacy.responses.contains_key(&id) =>
+            {
+                &mut candidacy.responses
+            }
             // Stale response to an earlier campaign.
             _ => return,
         };
@@ -339,13 +407,18 @@ impl Raft {
             _ => return,
         };
 
-        // The request is withheld until term and vote are durable. Otherwise the candidate could vote twice after a crash.
+        // The request is withheld until term and vote are durable. Otherwise the candidate could
+        // vote twice after a crash.
         self.ctx.send_at(term, peer, request, self.ctx.disk.hard_state_ticket());
     }
 
     /// Counts the votes again after a report.
     pub(crate) fn recount_votes(&mut self) {
-        self.tally_votes(if matches!(self.role, Role::PreCandidate(_)) { VoteKind::Pre } else { VoteKind::Real });
+        self.tally_votes(if matches!(self.role, Role::PreCandidate(_)) {
+            VoteKind::Pre
+        } else {
+            VoteKind::Real
+        });
     }
 
     fn tally_votes(&mut self, kind: VoteKind) {
@@ -354,9 +427,13 @@ impl Raft {
             Role::Candidate(candidacy) => (candidacy.responses.clone(), self.term()),
             _ => return,
         };
-        responses.retain(|&voter, granted| !*granted || voter == self.id() || self.reports.counts_vote(voter, term));
+        responses.retain(|&voter, granted| {
+            !*granted || voter == self.id() || self.reports.counts_vote(voter, term)
+        });
         let members = self.ctx.members();
-        let count = |granted: bool| responses.iter().filter(|&(&id, &vote)| vote == granted && members.is_voter(id)).count();
+        let count = |granted: bool| {
+            responses.iter().filter(|&(&id, &vote)| vote == granted && members.is_voter(id)).count()
+        };
         let votes = count(true);
         let against = count(false);
         let of = members.voters().len();
@@ -364,14 +441,17 @@ impl Raft {
 
         match (members.tally(&responses), kind) {
             (VoteResult::Pending, _) => {
-                if matches!(&self.role, Role::Candidate(candidacy) if self.rivals.should_retry(&self.ctx, &self.log, candidacy)) {
+                if matches!(&self.role, Role::Candidate(candidacy) if self.rivals.should_retry(&self.ctx, &self.log, candidacy))
+                {
                     self.campaign(CampaignReason::Undecided);
                 }
             }
 
             // Only voters that have forgotten the entry can elect this log: see `forgetting`.
             (VoteResult::Won, _) if self.log.last() < required_commit => {
-                self.ctx.explain(Decision::CampaignSkipped(Ineligibility::LacksCommitted { entry: required_commit }));
+                self.ctx.explain(Decision::CampaignSkipped(Ineligibility::LacksCommitted {
+                    entry: required_commit,
+                }));
                 self.become_follower(None);
             }
 
@@ -379,7 +459,9 @@ impl Raft {
             (VoteResult::Won, VoteKind::Pre) if has_unapplied_change(&self.log, &self.applier) => {
                 self.defer_campaign(CampaignReason::Undecided, false)
             }
-            (VoteResult::Won, VoteKind::Pre) => self.become_candidate(CampaignReason::PreVoteWon { votes, of }, false),
+            (VoteResult::Won, VoteKind::Pre) => {
+                self.become_candidate(CampaignReason::PreVoteWon { votes, of }, false)
+            }
             (VoteResult::Won, VoteKind::Real) => {
                 self.ctx.explain(Decision::Won { term: self.term(), votes, of });
                 self.become_leader();
@@ -412,11 +494,13 @@ impl Raft {
             if request.kind == VoteKind::Real {
                 self.adopt_term(request.term, request.candidate);
             }
-        } else if let Some(because @ VoteRejection::LeaseBeforeRestart { .. }) = self.lease.rejection(&self.ctx, &self.role)
+        } else if let Some(because @ VoteRejection::LeaseBeforeRestart { .. }) =
+            self.lease.rejection(&self.ctx, &self.role)
             && self.vote().is_none()
             && !bypasses_lease
         {
-            // A read lease outlasts its term, which a late rejection or a WAL repair may have ended (thesis §6.4.1).
+            // A read lease outlasts its term, which a late rejection or a WAL repair may have ended
+            // (thesis §6.4.1).
             return request.ignore(&mut self.ctx, because);
         }
 
@@ -426,8 +510,8 @@ impl Raft {
         self.decide_vote(request);
     }
 
-    /// Responds to deferred pre-vote requests if the lease has ended. Granting two at once would split the vote, so only the
-    /// highest-ranked viable candidate gets a grant. The others retry.
+    /// Responds to deferred pre-vote requests if the lease has ended. Granting two at once would
+    /// split the vote, so only the highest-ranked viable candidate gets a grant. The others retry.
     pub(crate) fn process_deferred_pre_votes(&mut self) {
         if self.lease.rejection(&self.ctx, &self.role).is_some() {
             return;
@@ -435,28 +519,46 @@ impl Raft {
 
         let mut deferred = take_deferred_pre_votes(&self.ctx, &mut self.role);
         if let Some(best) = self.voter().best_request(&deferred) {
-            // Rejecting an outdated log starts this member's own campaign, which would compete with the best candidate.
-            deferred.retain(|request| request.candidate == best.candidate || request.term <= self.term());
+            // Rejecting an outdated log starts this member's own campaign, which would compete with
+            // the best candidate.
+            deferred.retain(|request| {
+                request.candidate == best.candidate || request.term <= self.term()
+            });
         }
 
         for request in deferred {
-            if request.term < self.term() { request.reject_stale(&mut self.ctx) } else { self.decide_vote(request) }
+            if request.term < self.term() {
+                request.reject_stale(&mut self.ctx)
+            } else {
+                self.decide_vote(request)
+            }
         }
     }
 
-    /// Releases the vote lease if `candidate`, which campaigns for a later term, is this member's leader.
+    /// Releases the vote lease if `candidate`, which campaigns for a later term, is this member's
+    /// leader.
     fn release_lease_of(&mut self, candidate: NodeId) {
-        let Some(following) = self.role.following_mut().filter(|following| following.leader == Some(candidate)) else { return };
+        let Some(following) =
+            self.role.following_mut().filter(|following| following.leader == Some(candidate))
+        else {
+            return;
+        };
         following.leader_resigned = true;
-        // The former leader may still be unable to reach a quorum, so other candidates must not wait for it.
+        // The former leader may still be unable to reach a quorum, so other candidates must not
+        // wait for it.
         self.process_deferred_pre_votes();
     }
 
-    /// Handles a request for the current term, or a pre-vote request for a later one. Learners respond too, since they may not
-    /// know yet that they were promoted.
+    /// Handles a request for the current term, or a pre-vote request for a later one. Learners
+    /// respond too, since they may not know yet that they were promoted.
     fn decide_vote(&mut self, request: VoteRequest) {
         self.rivals.record_participant(request.candidate);
-        self.commit_sharing.share_with_candidate(&mut self.ctx, &self.log, &self.recovery, request.candidate);
+        self.commit_sharing.share_with_candidate(
+            &mut self.ctx,
+            &self.log,
+            &self.recovery,
+            request.candidate,
+        );
 
         let rejection = self.voter().rejection(request);
         if rejection.is_none() {
@@ -483,7 +585,10 @@ impl Raft {
 
     /// Withdraws in favor of a rival that gets this member's pre-vote: rule 1 of [`crate::rivals`].
     fn withdraw_for(&mut self, rival: VoteRequest) {
-        if !self.config().uses_early_election() || rival.term <= self.term() || !self.ctx.members().is_voter(rival.candidate) {
+        if !self.config().uses_early_election()
+            || rival.term <= self.term()
+            || !self.ctx.members().is_voter(rival.candidate)
+        {
             return;
         }
 

@@ -1,4 +1,5 @@
-//! Keeps a member whose disk was put back to a copy from deciding an election. [`consensus::PeerRecords`] has the rule.
+//! Keeps a member whose disk was put back to a copy from deciding an election.
+//! [`consensus::PeerRecords`] has the rule.
 //!
 //! ```text
 //!                 a record shows more                  all other voters have reported
@@ -11,27 +12,32 @@
 //!
 //! # Evidence
 //!
-//! Members exchange [reports](crate::report) when they connect, before they grant a vote, and once per election timeout while entries
-//! are committed. Followers send them to each other too, so they need nothing from the leader.
+//! Members exchange [reports](crate::report) when they connect, before they grant a vote, and once
+//! per election timeout while entries are committed. Followers send them to each other too, so they
+//! need nothing from the leader.
 //!
-//! - A member neither follows a peer nor votes for it until it has that peer's report. It therefore learns of its loss before new
-//!   entries can hide it.
-//! - With five members, it may vote before it meets the one that has the record. That one's vote comes with the record, so the
-//!   candidate discounts the earlier vote.
-//! - A heartbeat's commit index is evidence too, because the leader limits it to what the member has acknowledged. A Go leader gives
-//!   no other.
+//! - A member neither follows a peer nor votes for it until it has that peer's report. It therefore
+//!   learns of its loss before new entries can hide it.
+//! - With five members, it may vote before it meets the one that has the record. That one's vote
+//!   comes with the record, so the candidate discounts the earlier vote.
+//! - A heartbeat's commit index is evidence too, because the leader limits it to what the member
+//!   has acknowledged. A Go leader gives no other.
 //!
 //! # The newest copy
 //!
-//! Records lag, so they miss copies that are close together. A peer that reports a commit still proves that no log without it may win
-//! (§5.4.3). Such a candidate gets no vote, and does not take office. That peer may be unable to win, or may fail. So the rule lapses
-//! after [`REPORTED_COMMIT_TIMEOUTS`], and the peer then [diverges](crate::divergence), which keeps its entries.
+//! Records lag, so they miss copies that are close together. A peer that reports a commit still
+//! proves that no log without it may win (§5.4.3). Such a candidate gets no vote, and does not take
+//! office. That peer may be unable to win, or may fail. So the rule lapses after
+//! [`REPORTED_COMMIT_TIMEOUTS`], and the peer then [diverges](crate::divergence), which keeps its
+//! entries.
 //!
 //! # Responses
 //!
-//! The member's own membership may be outdated, so it awaits the voters of the report with the highest commit index. A later change
-//! is then in the log of one of them. A peer that sends no reports responds with its vote requests, or as a leader with its heartbeats.
-//! Their commit index covers what it has committed on this member's acknowledgement, and its term covers all earlier entries.
+//! The member's own membership may be outdated, so it awaits the voters of the report with the
+//! highest commit index. A later change is then in the log of one of them. A peer that sends no
+//! reports responds with its vote requests, or as a leader with its heartbeats. Their commit index
+//! covers what it has committed on this member's acknowledgement, and its term covers all earlier
+//! entries.
 
 use crate::change::has_unapplied_change;
 use crate::report::Report;
@@ -48,13 +54,15 @@ const FORGOTTEN: &str = "forgotten ";
 /// Maximum time, in election timeouts, for which elections wait for a log with a reported commit.
 const REPORTED_COMMIT_TIMEOUTS: u32 = 20;
 
-/// What a member stores in addition to its log, to detect a disk that was put back to a copy. It converts to and from one line of text.
+/// What a member stores in addition to its log, to detect a disk that was put back to a copy. It
+/// converts to and from one line of text.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct PeerMemory {
     /// What the other members have synced. The driver may store changes lazily.
     pub records: PeerRecords,
-    /// Whether this member has forgotten, and has not caught up yet. The driver must store `true` before it executes the outputs.
+    /// Whether this member has forgotten, and has not caught up yet. The driver must store `true`
+    /// before it executes the outputs.
     pub has_forgotten: bool,
     pub(crate) terms: CommittedTerms,
 }
@@ -65,13 +73,23 @@ impl PeerMemory {
         let has_forgotten = text.starts_with(FORGOTTEN);
         let mut fields = text.trim_start_matches(FORGOTTEN).split(' ');
         let records = PeerRecords::parse(fields.next()?)?;
-        Some(PeerMemory { records, has_forgotten, terms: CommittedTerms::parse(fields.next().unwrap_or_default())? })
+        Some(PeerMemory {
+            records,
+            has_forgotten,
+            terms: CommittedTerms::parse(fields.next().unwrap_or_default())?,
+        })
     }
 }
 
 impl fmt::Display for PeerMemory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{} {}", if self.has_forgotten { FORGOTTEN } else { "" }, self.records, self.terms)
+        write!(
+            f,
+            "{}{} {}",
+            if self.has_forgotten { FORGOTTEN } else { "" },
+            self.records,
+            self.terms
+        )
     }
 }
 
@@ -104,7 +122,8 @@ struct ReportingPeer {
 }
 
 impl Reports {
-    /// A peer with a record has sent reports before. Its first message may arrive before its connection is announced.
+    /// A peer with a record has sent reports before. Its first message may arrive before its
+    /// connection is announced.
     fn is_reporter(&self, peer: NodeId) -> bool {
         let declared = self.peers.get(&peer).and_then(|known| known.sends_reports);
         self.is_enabled && declared.unwrap_or_else(|| self.memory.records.get(peer).is_some())
@@ -129,7 +148,8 @@ impl Reports {
             return true;
         }
 
-        // A voter that knows of its loss resumes in a later term than any vote that it granted before it knew.
+        // A voter that knows of its loss resumes in a later term than any vote that it granted
+        // before it knew.
         self.latest(voter).is_some_and(|report| {
             if report.knows_of_loss {
                 !report.abstains && report.term <= term
@@ -142,8 +162,9 @@ impl Reports {
 
 // The driver's interface.
 impl Raft {
-    /// Enables the detection of members whose disks were put back to copies. Call it after [`Raft::new`] and
-    /// [`Raft::recover_lost_entries`], with the stored [`Raft::peer_memory`], or with the default if there is none.
+    /// Enables the detection of members whose disks were put back to copies. Call it after
+    /// [`Raft::new`] and [`Raft::recover_lost_entries`], with the stored [`Raft::peer_memory`], or
+    /// with the default if there is none.
     pub fn remember_peers(&mut self, mut memory: PeerMemory) {
         memory.terms.retain_in(&self.log);
         if memory.has_forgotten {
@@ -157,7 +178,8 @@ impl Raft {
         &self.reports.memory
     }
 
-    /// Declares whether a peer has called [`Raft::remember_peers`]. Call it before each [`Input::Connected`](consensus::Input::Connected).
+    /// Declares whether a peer has called [`Raft::remember_peers`]. Call it before each
+    /// [`Input::Connected`](consensus::Input::Connected).
     pub fn set_sends_reports(&mut self, peer: NodeId, sends_reports: bool) {
         self.reports.peer_mut(peer).sends_reports = Some(sends_reports);
     }
@@ -219,10 +241,13 @@ impl Raft {
         let mut records = self.reports.memory.records.clone();
         records.record(self.id(), PeerRecord { dir_id: None, position: self.synced_commit() });
 
-        // After a change from two voters to three, the other old voter and the new one can commit without this member.
+        // After a change from two voters to three, the other old voter and the new one can commit
+        // without this member.
         let voters = self.ctx.members().voters();
-        let may_be_bypassed = voters.len() <= 2 && self.log.has_change_in(self.applied(), self.log.last().index);
-        let is_settled = self.is_witness() || !may_be_bypassed && !has_unapplied_change(&self.log, &self.applier);
+        let may_be_bypassed =
+            voters.len() <= 2 && self.log.has_change_in(self.applied(), self.log.last().index);
+        let is_settled = self.is_witness()
+            || !may_be_bypassed && !has_unapplied_change(&self.log, &self.applier);
 
         Report {
             term: self.term(),
@@ -242,12 +267,17 @@ impl Raft {
         if self.snapshots.is_installing() {
             return Position::ZERO;
         }
-        self.log.position(self.log.committed().min(self.ctx.disk.synced())).unwrap_or(Position::ZERO)
+        self.log
+            .position(self.log.committed().min(self.ctx.disk.synced()))
+            .unwrap_or(Position::ZERO)
     }
 
     /// A leader knows more of a follower than that follower's last report shows.
     fn record_acknowledged(&mut self, peer: NodeId) {
-        let matched = self.progress().find(|&(id, _)| id == peer).map_or(0, |(_, progress)| progress.matched());
+        let matched = self
+            .progress()
+            .find(|&(id, _)| id == peer)
+            .map_or(0, |(_, progress)| progress.matched());
         if let Some(position) = self.log.position(matched.min(self.log.committed()))
             && position.index > 0
             && self.reports.is_reporter(peer)
@@ -271,16 +301,21 @@ impl Raft {
             self.on_records(from, &report.records);
         }
 
-        // Two members that abstain would keep replying to each other. They report periodically instead.
+        // Two members that abstain would keep replying to each other. They report periodically
+        // instead.
         let is_first = self.reports.latest(from).is_none();
-        let is_unaware = !report.knows_of_loss && self.reports.memory.records.has_forgotten(from, None, report.last);
-        let replies = (report.wants_reply || is_unaware && shares_history) && (is_first || !self.abstains());
-        *self.reports.peer_mut(from) = ReportingPeer { sends_reports: Some(true), has_reported: true, latest: Some(report) };
+        let is_unaware = !report.knows_of_loss
+            && self.reports.memory.records.has_forgotten(from, None, report.last);
+        let replies =
+            (report.wants_reply || is_unaware && shares_history) && (is_first || !self.abstains());
+        *self.reports.peer_mut(from) =
+            ReportingPeer { sends_reports: Some(true), has_reported: true, latest: Some(report) };
         if replies {
             self.send_report(from);
         }
 
-        // The peer may have ignored this campaign's request, or its vote may have overtaken its report.
+        // The peer may have ignored this campaign's request, or its vote may have overtaken its
+        // report.
         if is_first {
             self.request_vote(from);
         }
@@ -288,22 +323,28 @@ impl Raft {
     }
 
     fn on_records(&mut self, from: NodeId, records: &PeerRecords) {
-        if let Some(own) = records.get(self.id()).filter(|own| own.position > self.voter().voting_position()) {
+        if let Some(own) =
+            records.get(self.id()).filter(|own| own.position > self.voter().voting_position())
+        {
             self.on_forgotten(from, own.position.index);
         }
-        if let Some(theirs) = records.get(from).filter(|theirs| theirs.position > self.reports.commit) {
+        if let Some(theirs) =
+            records.get(from).filter(|theirs| theirs.position > self.reports.commit)
+        {
             self.reports.commit = theirs.position;
-            self.reports.commit_expires_at = self.ctx.now() + self.config().election_timeout * REPORTED_COMMIT_TIMEOUTS;
+            self.reports.commit_expires_at =
+                self.ctx.now() + self.config().election_timeout * REPORTED_COMMIT_TIMEOUTS;
         }
 
-        let records = records.clone().filtered(|id| id != self.id() && self.configuration().contains(id));
+        let records =
+            records.clone().filtered(|id| id != self.id() && self.configuration().contains(id));
         self.reports.memory.records.merge(&records);
     }
 
     /// Whether this member may follow `peer` or vote for it. If not, requests its report.
     pub(crate) fn is_introduced(&mut self, peer: NodeId) -> bool {
-        let is_introduced =
-            self.reports.peers.get(&peer).is_some_and(|known| known.has_reported) || !self.reports.is_reporter(peer);
+        let is_introduced = self.reports.peers.get(&peer).is_some_and(|known| known.has_reported)
+            || !self.reports.is_reporter(peer);
         if !is_introduced {
             self.send_report(peer);
         }
@@ -318,15 +359,23 @@ impl Raft {
         }
 
         if let Body::Heartbeat { commit, .. } = *body {
-            let known = self.reports.latest(from).filter(|known| known.term >= term).map_or(Position::ZERO, |known| known.last);
+            let known = self
+                .reports
+                .latest(from)
+                .filter(|known| known.term >= term)
+                .map_or(Position::ZERO, |known| known.last);
             if term >= self.term() && known < Position::new(term, commit) {
                 self.record_response(from, term, Position::new(term, commit));
             }
         }
 
         match body {
-            Body::Append { .. } | Body::Heartbeat { .. } | Body::TimeoutNow => self.is_introduced(from),
-            Body::PreVote { granted: true } | Body::Vote { granted: true } if self.reports.latest(from).is_none() => {
+            Body::Append { .. } | Body::Heartbeat { .. } | Body::TimeoutNow => {
+                self.is_introduced(from)
+            }
+            Body::PreVote { granted: true } | Body::Vote { granted: true }
+                if self.reports.latest(from).is_none() =>
+            {
                 self.send_report(from);
                 true
             }
@@ -337,11 +386,13 @@ impl Raft {
     /// Counts a message as the response of a peer that sends no reports.
     fn record_response(&mut self, from: NodeId, term: u64, last: Position) {
         if self.abstains() && !self.reports.is_reporter(from) {
-            self.reports.peer_mut(from).latest = Some(Report { term, last, voters: Some([].into()), ..Report::default() });
+            self.reports.peer_mut(from).latest =
+                Some(Report { term, last, voters: Some([].into()), ..Report::default() });
         }
     }
 
-    /// Handles a heartbeat's commit index, which the leader believes this member to have. Call it after the heartbeat's response.
+    /// Handles a heartbeat's commit index, which the leader believes this member to have. Call it
+    /// after the heartbeat's response.
     pub(crate) fn check_acknowledged(&mut self, leader: NodeId, commit: u64) {
         let is_explained = self.lost_entries().is_some() || self.snapshots.is_installing();
         if !self.reports.is_enabled || commit <= self.log.last().index || is_explained {
@@ -349,8 +400,11 @@ impl Raft {
         }
         self.on_forgotten(leader, commit);
 
-        // Go etcd never lowers a match index, so only a new leader sends the entries. A quorum of others can elect one.
-        if !self.peers.reports_restarts(leader) && self.recovery.abstention().is_some_and(|it| it.is_confirmed(&self.ctx)) {
+        // Go etcd never lowers a match index, so only a new leader sends the entries. A quorum of
+        // others can elect one.
+        if !self.peers.reports_restarts(leader)
+            && self.recovery.abstention().is_some_and(|it| it.is_confirmed(&self.ctx))
+        {
             self.enter_later_term(self.term() + 1, Some(leader));
         }
     }
@@ -373,19 +427,25 @@ impl Raft {
 
     fn advance_recovery(&mut self) {
         if let Some(abstention) = self.recovery.abstention() {
-            let last_contact = self.role.following().filter(|it| it.leader.is_some()).map(|it| it.last_contact);
+            let last_contact =
+                self.role.following().filter(|it| it.leader.is_some()).map(|it| it.last_contact);
             if abstention.lacks_leader(&self.ctx, last_contact)
                 && let Some((term, longest)) = self.responses()
             {
                 self.resume_voting(term + 1, longest);
             }
-        } else if self.reports.resumed_in.is_none_or(|term| self.log.term_at(self.ctx.disk.synced()) >= Some(term)) {
+        } else if self
+            .reports
+            .resumed_in
+            .is_none_or(|term| self.log.term_at(self.ctx.disk.synced()) >= Some(term))
+        {
             self.reports.memory.has_forgotten = false;
             self.reports.resumed_in = None;
         } else if let Some(bound) = self.recovery.forgotten_bound()
             && let Some((_, longest)) = self.responses().filter(|&(_, longest)| longest < bound)
         {
-            // The longest log had entries that were not synced, and its member has lost them in a crash.
+            // The longest log had entries that were not synced, and its member has lost them in a
+            // crash.
             self.recovery.bound_forgotten(&self.log, longest);
             self.restart_election_timer();
         }
@@ -394,8 +454,10 @@ impl Raft {
     /// The highest term and the longest log among all voters, if all have responded.
     fn responses(&self) -> Option<(u64, Position)> {
         let own = self.own_report();
-        let reports = || self.reports.peers.values().filter_map(|peer| peer.latest.as_ref()).chain([&own]);
-        let memberships = reports().filter_map(|report| Some((report.committed, report.voters.as_ref()?)));
+        let reports =
+            || self.reports.peers.values().filter_map(|peer| peer.latest.as_ref()).chain([&own]);
+        let memberships =
+            reports().filter_map(|report| Some((report.committed, report.voters.as_ref()?)));
         let (_, voters) = memberships.filter(|(_, voters)| !voters.is_empty()).max()?;
 
         let mut longest = own.last;

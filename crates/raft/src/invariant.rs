@@ -1,4 +1,5 @@
-//! The invariants of one member. Every step checks those on safety, and with debug assertions all of them.
+//! The invariants of one member. Every step checks those on safety, and with debug assertions all
+//! of them.
 
 use crate::Raft;
 use crate::context::Context;
@@ -8,7 +9,8 @@ use crate::role::Role;
 use consensus::Consensus as _;
 
 impl Raft {
-    /// Panics if an invariant is violated, which indicates a bug in this crate. With debug assertions, every step calls it.
+    /// Panics if an invariant is violated, which indicates a bug in this crate. With debug
+    /// assertions, every step calls it.
     pub fn check(&self) {
         self.check_safety();
         self.applier.check_synced(self.ctx.disk.synced());
@@ -26,7 +28,9 @@ impl Raft {
                 assert!(!self.snapshots.is_installing(), "leader is installing a snapshot");
                 check_progress(&self.ctx, &self.log, &leading.replication);
             }
-            Role::Candidate(_) => assert!(self.vote() == Some(self.id()), "candidate did not vote for itself"),
+            Role::Candidate(_) => {
+                assert!(self.vote() == Some(self.id()), "candidate did not vote for itself")
+            }
             Role::Follower(_) | Role::Learner(_) | Role::PreCandidate(_) => {}
         }
     }
@@ -35,8 +39,9 @@ impl Raft {
         if cfg!(debug_assertions) { self.check() } else { self.check_safety() }
     }
 
-    /// Stops a production member before its driver executes the outputs of a corrupt state. So an assertion belongs here only if it
-    /// takes constant time, protects data, and holds for every input from a peer.
+    /// Stops a production member before its driver executes the outputs of a corrupt state. So an
+    /// assertion belongs here only if it takes constant time, protects data, and holds for every
+    /// input from a peer.
     fn check_safety(&self) {
         let last = self.log.last().index;
         let committed = self.log.committed();
@@ -50,11 +55,22 @@ impl Raft {
 }
 
 fn check_progress(ctx: &Context, log: &Log, replication: &Replication) {
-    assert!(replication.followers().map(|(id, _)| id).eq(ctx.other_members()), "progress map does not match the membership");
+    assert!(
+        replication.followers().map(|(id, _)| id).eq(ctx.other_members()),
+        "progress map does not match the membership"
+    );
     for (id, progress) in replication.followers() {
         // VERIFICATION: 19.
-        assert!(progress.matched() < progress.next(), "{id}: match {} is not before next", progress.matched());
-        assert!(progress.next() <= log.last().index + 1, "{id}: next {} is beyond the log", progress.next());
+        assert!(
+            progress.matched() < progress.next(),
+            "{id}: match {} is not before next",
+            progress.matched()
+        );
+        assert!(
+            progress.next() <= log.last().index + 1,
+            "{id}: next {} is beyond the log",
+            progress.next()
+        );
         assert!(id != ctx.id(), "leader tracks itself as a follower");
     }
 }

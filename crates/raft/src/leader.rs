@@ -36,16 +36,29 @@ pub(crate) struct Leader<'a> {
 impl Leader<'_> {
     pub(crate) fn replicator(&mut self) -> Replicator<'_> {
         let replication = &mut self.state.replication;
-        Replicator { ctx: self.ctx, log: self.log, replication, peers: self.peers, snapshots: self.snapshots }
+        Replicator {
+            ctx: self.ctx,
+            log: self.log,
+            replication,
+            peers: self.peers,
+            snapshots: self.snapshots,
+        }
     }
 
     pub(crate) fn reads(&mut self) -> LeaderReads<'_> {
         let LeaderState { replication, rounds, transfers, .. } = self.state;
-        let replicator = Replicator { ctx: self.ctx, log: self.log, replication, peers: self.peers, snapshots: self.snapshots };
+        let replicator = Replicator {
+            ctx: self.ctx,
+            log: self.log,
+            replication,
+            peers: self.peers,
+            snapshots: self.snapshots,
+        };
         LeaderReads { rounds, local: self.local_reads, replicator, transfers }
     }
 
-    /// Proposes encoded commands as one log write, and one append to each follower that can accept it.
+    /// Proposes encoded commands as one log write, and one append to each follower that can accept
+    /// it.
     pub(crate) fn on_propose(&mut self, commands: Vec<Bytes>) {
         match self.state.proposal_drop_reason(self.ctx) {
             Some(reason) => self.ctx.drop_request(Dropped::Proposal, reason),
@@ -67,9 +80,14 @@ impl Leader<'_> {
         slow_disk::record_quorum_ack(self.ctx, &self.state.replication);
         self.replicator().advance_commit();
 
-        // The acknowledgement has opened the follower's window, and may cover entries that were committed without it.
+        // The acknowledgement has opened the follower's window, and may cover entries that were
+        // committed without it.
         let committed = self.log.committed();
-        let send_commit = self.state.replication.follower(from).is_some_and(|progress| progress.can_learn_commit(committed));
+        let send_commit = self
+            .state
+            .replication
+            .follower(from)
+            .is_some_and(|progress| progress.can_learn_commit(committed));
         self.replicator().replicate(from, send_commit);
         self.state.transfers.advance(self.ctx, self.log, &self.state.replication);
     }
@@ -100,12 +118,15 @@ impl Leader<'_> {
 
     pub(crate) fn send_heartbeats_if_due(&mut self) {
         if self.is_heartbeat_due() {
-            self.state.replication.schedule_heartbeat(self.ctx.now() + self.ctx.config().heartbeat_interval);
+            self.state
+                .replication
+                .schedule_heartbeat(self.ctx.now() + self.ctx.config().heartbeat_interval);
             self.reads().send_heartbeats();
         }
     }
 
-    /// Appends a membership change, unless an earlier one may still be pending: see [`crate::change`].
+    /// Appends a membership change, unless an earlier one may still be pending: see
+    /// [`crate::change`].
     pub(crate) fn on_reconfigure(&mut self, change: Bytes) {
         if let Some(reason) = self.state.proposal_drop_reason(self.ctx) {
             return self.ctx.drop_request(Dropped::Reconfiguration, reason);
@@ -122,10 +143,15 @@ impl Leader<'_> {
         self.append_change(change);
     }
 
-    /// Proposes leaving the joint configuration if it is set to end automatically (etcd: AutoLeave).
+    /// Proposes leaving the joint configuration if it is set to end automatically (etcd:
+    /// AutoLeave).
     pub(crate) fn leave_joint(&mut self) {
-        let Some(leave) = self.ctx.members().joint().and_then(|joint| joint.auto_leave()).cloned() else { return };
-        let accepts_change = self.state.proposal_drop_reason(self.ctx).is_none() && self.state.changes.is_open(self.applier);
+        let Some(leave) = self.ctx.members().joint().and_then(|joint| joint.auto_leave()).cloned()
+        else {
+            return;
+        };
+        let accepts_change = self.state.proposal_drop_reason(self.ctx).is_none()
+            && self.state.changes.is_open(self.applier);
         // A step can append only once. If it already has, a later step retries.
         if accepts_change && !self.ctx.disk.has_append() {
             self.append_change(leave);
@@ -135,7 +161,8 @@ impl Leader<'_> {
     pub(crate) fn remove_peer(&mut self, peer: NodeId) {
         self.state.replication.remove_peer(peer);
         self.state.rounds.remove_peer(peer);
-        // Only a leader drops withheld messages: a removed leader needs its followers' responses to transfer leadership.
+        // Only a leader drops withheld messages: a removed leader needs its followers' responses to
+        // transfer leadership.
         self.ctx.disk.remove_peer(peer);
     }
 
@@ -150,8 +177,13 @@ impl Leader<'_> {
             }
         }
 
-        if self.state.transfers.target().is_some_and(|target| !self.ctx.members().is_voter(target)) {
-            self.state.transfers.abort(self.ctx, DropReason::BadTarget, "the target is no longer a voter");
+        if self.state.transfers.target().is_some_and(|target| !self.ctx.members().is_voter(target))
+        {
+            self.state.transfers.abort(
+                self.ctx,
+                DropReason::BadTarget,
+                "the target is no longer a voter",
+            );
         }
         for member in members.into_iter().filter(|&member| !before.all().contains(member)) {
             self.replicator().replicate(member, true);
@@ -183,7 +215,11 @@ impl Leader<'_> {
         if !self.state.transfers.start(self.ctx, to, local) {
             return;
         }
-        self.ctx.explain(Decision::Transfers { to, matched: self.state.replication.matched(to), last: self.log.last().index });
+        self.ctx.explain(Decision::Transfers {
+            to,
+            matched: self.state.replication.matched(to),
+            last: self.log.last().index,
+        });
 
         self.state.transfers.advance(self.ctx, self.log, &self.state.replication);
         if self.state.transfers.is_catching_up() {
@@ -192,17 +228,19 @@ impl Leader<'_> {
         }
     }
 
-    /// Gives up leadership if no quorum responds to both appends and heartbeats. Checked before each periodic heartbeat.
+    /// Gives up leadership if no quorum responds to both appends and heartbeats. Checked before
+    /// each periodic heartbeat.
     pub(crate) fn check_replication(&mut self) -> Option<StepDownReason> {
         if !self.is_heartbeat_due() {
             return None;
         }
         let LeaderState { quorum, replication, .. } = &*self.state;
-        let because = quorum.check_responses(self.ctx, replication, self.log, self.applier, self.recovery)?;
+        let because =
+            quorum.check_responses(self.ctx, replication, self.log, self.applier, self.recovery)?;
         self.ctx.explain(Decision::LeadershipTransfer { because });
 
-        // The followers hold a lease, which only a transfer bypasses. The target cannot be brought up to date first (thesis §3.10),
-        // so it may lose the election.
+        // The followers hold a lease, which only a transfer bypasses. The target cannot be brought
+        // up to date first (thesis §3.10), so it may lose the election.
         if let Some(successor) = self.best_successor() {
             self.successors.on_resigned(self.ctx, successor);
             self.ctx.send(successor, Body::TimeoutNow);
@@ -210,8 +248,9 @@ impl Leader<'_> {
         Some(because)
     }
 
-    /// Transfers leadership if this leader is no longer a voter (thesis §4.2.2). It keeps leading while it tries successive
-    /// targets, because some may not know yet that its vote is no longer needed, and can only learn that from it.
+    /// Transfers leadership if this leader is no longer a voter (thesis §4.2.2). It keeps leading
+    /// while it tries successive targets, because some may not know yet that its vote is no longer
+    /// needed, and can only learn that from it.
     pub(crate) fn check_membership(&mut self) -> Option<StepDownReason> {
         if self.state.transfers.is_active() || self.ctx.is_voter() {
             return None;
@@ -226,7 +265,8 @@ impl Leader<'_> {
         None
     }
 
-    /// Transfers leadership, or else gives it up, if a log write has stalled: see [`crate::slow_disk`].
+    /// Transfers leadership, or else gives it up, if a log write has stalled: see
+    /// [`crate::slow_disk`].
     pub(crate) fn check_disk(&mut self) -> Option<StepDownReason> {
         if !self.state.is_disk_overdue(self.ctx, self.log, self.applier, self.recovery) {
             return None;
@@ -248,7 +288,11 @@ impl Leader<'_> {
     pub(crate) fn abandon(&mut self) {
         self.reads().abandon_rounds();
         if self.state.transfers.is_catching_up() {
-            self.state.transfers.abort(self.ctx, DropReason::LeaderChanged, "leadership was lost during the transfer");
+            self.state.transfers.abort(
+                self.ctx,
+                DropReason::LeaderChanged,
+                "leadership was lost during the transfer",
+            );
         }
     }
 

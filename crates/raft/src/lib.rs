@@ -1,15 +1,16 @@
 //! Raft, as a pure function of messages and time.
 //!
-//! **To run a replicated service, use the `raft-node` crate** (`docs/raft-node.md`), which adds the WAL, the network and the event
-//! loop. Use this crate directly to supply your own I/O.
+//! **To run a replicated service, use the `raft-node` crate** (`docs/raft-node.md`), which adds the
+//! WAL, the network and the event loop. Use this crate directly to supply your own I/O.
 //!
 //! # Drive a member
 //!
-//! [`Raft`] is one member of a cluster. It performs no I/O and reads no clock. A driver feeds it events ([`Input`]) and executes
-//! the resulting actions ([`Output`]):
+//! [`Raft`] is one member of a cluster. It performs no I/O and reads no clock. A driver feeds it
+//! events ([`Input`]) and executes the resulting actions ([`Output`]):
 //!
 //! 1. Create the member with [`Raft::new`].
-//! 2. Call [`step`](Consensus::step) for each event, and with [`Input::Timeout`] at the [`deadline`](Consensus::deadline).
+//! 2. Call [`step`](Consensus::step) for each event, and with [`Input::Timeout`] at the
+//!    [`deadline`](Consensus::deadline).
 //! 3. Submit commands with [`Input::Propose`] while [`next`](Consensus::next) is `Some`.
 //!
 //! [`Consensus`] groups its other methods by feature. This driver runs three members in memory:
@@ -75,9 +76,10 @@
 //!
 //! # Design
 //!
-//! The implementation follows Diego Ongaro and John Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014; cited
-//! as §), and Ongaro's thesis "Consensus: Bridging Theory and Practice" (cited as thesis §), with etcd's extensions. [`Message`]
-//! is equivalent to etcd's messages, so a member can run in a mixed cluster with etcd.
+//! The implementation follows Diego Ongaro and John Ousterhout, "In Search of an Understandable
+//! Consensus Algorithm" (2014; cited as §), and Ongaro's thesis "Consensus: Bridging Theory and
+//! Practice" (cited as thesis §), with etcd's extensions. [`Message`] is equivalent to etcd's
+//! messages, so a member can run in a mixed cluster with etcd.
 //!
 //! ```text
 //!                 higher term, leader discovered, election lost
@@ -88,14 +90,16 @@
 //!        └────────────── higher term, quorum lost, disk stalled ────────────┘
 //! ```
 //!
-//! All inputs go through [`Consensus::step`]. A step handles expired timers, then its input. It then emits, in order: a role
-//! change, at most one write, the messages that do not depend on a pending write, entries to apply, and reads that are ready.
-//! Other messages are held in `disk` until their write is synced, so the driver can execute every output immediately.
+//! All inputs go through [`Consensus::step`]. A step handles expired timers, then its input. It
+//! then emits, in order: a role change, at most one write, the messages that do not depend on a
+//! pending write, entries to apply, and reads that are ready. Other messages are held in `disk`
+//! until their write is synced, so the driver can execute every output immediately.
 //!
 //! # Source layout
 //!
-//! [`Raft`] consists of parts that own their state. Its own methods only dispatch inputs and change the role. Every other handler
-//! borrows the `Context` and the parts that it needs, so its signature shows what it can change.
+//! [`Raft`] consists of parts that own their state. Its own methods only dispatch inputs and change
+//! the role. Every other handler borrows the `Context` and the parts that it needs, so its
+//! signature shows what it can change.
 //!
 //! | module | purpose |
 //! |---|---|
@@ -176,7 +180,9 @@ mod transfer;
 mod vote;
 
 pub use config::{Config, Recovered};
-pub use decision::{CampaignReason, Decision, Ineligibility, StepDownReason, VoteKind, VoteRejection};
+pub use decision::{
+    CampaignReason, Decision, Ineligibility, StepDownReason, VoteKind, VoteRejection,
+};
 pub use forgetting::PeerMemory;
 pub use members::Joint;
 pub use message::{Body, Message};
@@ -185,7 +191,9 @@ pub use progress::{Progress, ReplicationMode};
 use alloc::vec::Vec;
 use apply::Applier;
 use commit_sharing::CommitSharing;
-use consensus::{Configuration, Consensus, Input, Instant, MonitoredLeader, Output, Position, Rng, Snapshot};
+use consensus::{
+    Configuration, Consensus, Input, Instant, MonitoredLeader, Output, Position, Rng, Snapshot,
+};
 use context::Context;
 use forgetting::Reports;
 use forward::Forwarder;
@@ -202,7 +210,8 @@ use transfer::{ForwardedTransfer, Successors};
 
 type RaftOutput = Output<Message, Decision>;
 
-/// One member of a Raft cluster. The driver steps it through [`Consensus`] and inspects it through the accessors.
+/// One member of a Raft cluster. The driver steps it through [`Consensus`] and inspects it through
+/// the accessors.
 #[derive(Clone, Debug)]
 pub struct Raft {
     ctx: Context,
@@ -237,12 +246,14 @@ pub struct Raft {
 impl Raft {
     /// Starts a member at `now` from its recovered state.
     ///
-    /// `seed` determines election timeouts and ReadIndex contexts. Use a different seed for every member and every start: equal
-    /// timeouts split the vote, and a reused context lets a stale response match a new request.
+    /// `seed` determines election timeouts and ReadIndex contexts. Use a different seed for every
+    /// member and every start: equal timeouts split the vote, and a reused context lets a stale
+    /// response match a new request.
     ///
     /// # Panics
     ///
-    /// If `recovered` is inconsistent: `base <= applied <= last` must hold, and `terms` must cover the log.
+    /// If `recovered` is inconsistent: `base <= applied <= last` must hold, and `terms` must cover
+    /// the log.
     pub fn new(config: Config, recovered: Recovered, seed: u64, now: Instant) -> Raft {
         let Recovered { hard_state, base, terms, last, applied, configuration } = recovered;
         assert!(
@@ -252,7 +263,14 @@ impl Raft {
 
         let mut rng = Rng::new(seed);
         let reads = LocalReads::new(config.id, rng.next_u64());
-        let ctx = Context::new(config, rng, now, hard_state, Members::Simple(configuration.clone()), last);
+        let ctx = Context::new(
+            config,
+            rng,
+            now,
+            hard_state,
+            Members::Simple(configuration.clone()),
+            last,
+        );
         let committed = hard_state.committed.max(applied.index).min(last);
 
         let mut raft = Raft {
@@ -275,7 +293,8 @@ impl Raft {
             ctx,
         };
 
-        // Start the election timer, or become a learner. The initial role is not reported as a change.
+        // Start the election timer, or become a learner. The initial role is not reported as a
+        // change.
         raft.become_follower(None);
         if raft.recovery.is_sole_voter(&raft.ctx) {
             // A sole voter has no leader to wait for.
@@ -294,7 +313,12 @@ impl Consensus for Raft {
         self.run_step(now, out, |raft| raft.on_input(input));
     }
 
-    fn reconfigure(&mut self, now: Instant, configuration: Configuration, out: &mut Vec<RaftOutput>) {
+    fn reconfigure(
+        &mut self,
+        now: Instant,
+        configuration: Configuration,
+        out: &mut Vec<RaftOutput>,
+    ) {
         self.run_step(now, out, |raft| raft.change_members(Members::Simple(configuration)));
     }
 
@@ -326,10 +350,18 @@ impl Consensus for Raft {
 
     fn deadline(&self) -> Instant {
         let role = self.role.deadline(&self.ctx, &self.log, &self.applier, &self.recovery);
-        let due = role.min(self.forwarded_transfer.deadline()).min(read::deadline(&self.ctx, &self.reads, &self.role));
+        let due = role.min(self.forwarded_transfer.deadline()).min(read::deadline(
+            &self.ctx,
+            &self.reads,
+            &self.role,
+        ));
 
-        // A member can start as a non-voter, without a timer, while the entries that make it a voter are still unapplied.
-        if due == Instant::NEVER && self.has_state_machine() && self.applier.is_ready(&self.ctx, &self.log) {
+        // A member can start as a non-voter, without a timer, while the entries that make it a
+        // voter are still unapplied.
+        if due == Instant::NEVER
+            && self.has_state_machine()
+            && self.applier.is_ready(&self.ctx, &self.log)
+        {
             return self.ctx.now();
         }
         if self.has_diverged() {
@@ -346,14 +378,16 @@ impl Consensus for Raft {
         }
 
         // The next step would start a transfer, and drop the proposal.
-        let is_disk_overdue = leading.is_disk_overdue(&self.ctx, &self.log, &self.applier, &self.recovery);
+        let is_disk_overdue =
+            leading.is_disk_overdue(&self.ctx, &self.log, &self.applier, &self.recovery);
         (!is_disk_overdue).then(|| Position::new(self.term(), self.log.last().index + 1))
     }
 
     fn is_role_confirmed(&self) -> bool {
         // Clients could not get through during the pause either. They retry within this time.
         let resumed_at = self.ctx.resumed_at();
-        resumed_at == Instant::ZERO || self.ctx.now().since(resumed_at) >= self.config().election_timeout
+        resumed_at == Instant::ZERO
+            || self.ctx.now().since(resumed_at) >= self.config().election_timeout
     }
 
     fn serving(&self) -> bool {

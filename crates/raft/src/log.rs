@@ -15,7 +15,8 @@ use history::TermHistory;
 
 /// The replicated log and its commit index.
 ///
-/// Invariants: the terms and the cache end at the same entry, and committed entries are never truncated.
+/// Invariants: the terms and the cache end at the same entry, and committed entries are never
+/// truncated.
 #[derive(Clone, Debug)]
 pub(crate) struct Log {
     history: TermHistory,
@@ -27,7 +28,8 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// A recovered log that begins after `base` and ends at `last`. `terms` as in [`crate::Recovered::terms`].
+    /// A recovered log that begins after `base` and ends at `last`. `terms` as in
+    /// [`crate::Recovered::terms`].
     pub(crate) fn new(base: Position, terms: Vec<(u64, u64)>, last: u64, committed: u64) -> Log {
         Log {
             history: TermHistory::new(base, terms, last),
@@ -109,7 +111,10 @@ impl Log {
         if index <= self.committed {
             return false;
         }
-        assert!(index <= self.history.last().index, "commit index {index} is beyond the end of the log");
+        assert!(
+            index <= self.history.last().index,
+            "commit index {index} is beyond the end of the log"
+        );
         self.committed = index;
         true
     }
@@ -126,7 +131,8 @@ impl Log {
         }
     }
 
-    /// Resets to an empty log after an installed snapshot. Fetches stay in flight, because the driver still completes them.
+    /// Resets to an empty log after an installed snapshot. Fetches stay in flight, because the
+    /// driver still completes them.
     pub(crate) fn reset(&mut self, base: Position) {
         self.history.reset(base);
         self.cache = EntryCache::new(base.index);
@@ -144,8 +150,15 @@ impl Log {
         self.cache.shrink(bytes_max, evictable_upto);
     }
 
-    /// Starts a fetch of the uncached part of `first..=last`, unless `reader` already has one in flight.
-    pub(crate) fn start_fetch(&mut self, reader: FetchRecipient, first: u64, last: u64, budget: usize) -> Option<Fetch> {
+    /// Starts a fetch of the uncached part of `first..=last`, unless `reader` already has one in
+    /// flight.
+    pub(crate) fn start_fetch(
+        &mut self,
+        reader: FetchRecipient,
+        first: u64,
+        last: u64,
+        budget: usize,
+    ) -> Option<Fetch> {
         if self.is_fetching(reader) {
             return None;
         }
@@ -158,12 +171,18 @@ impl Log {
         self.fetches.contains_key(&reader)
     }
 
-    /// Returns the usable entries of a completed fetch, or `None` if `reader` has no fetch in flight.
-    pub(crate) fn finish_fetch(&mut self, reader: FetchRecipient, entries: Vec<Entry>) -> Option<Vec<Entry>> {
+    /// Returns the usable entries of a completed fetch, or `None` if `reader` has no fetch in
+    /// flight.
+    pub(crate) fn finish_fetch(
+        &mut self,
+        reader: FetchRecipient,
+        entries: Vec<Entry>,
+    ) -> Option<Vec<Entry>> {
         let fetch = self.fetches.remove(&reader)?;
         // The log may have changed during the fetch. Use only the prefix that still matches.
         let is_valid = |(offset, entry): &(usize, Entry)| {
-            entry.position.index == fetch.first + *offset as u64 && self.history.contains(entry.position)
+            entry.position.index == fetch.first + *offset as u64
+                && self.history.contains(entry.position)
         };
         Some(entries.into_iter().enumerate().take_while(is_valid).map(|(_, entry)| entry).collect())
     }
@@ -174,7 +193,11 @@ impl Log {
 
     /// Panics unless the cache is a suffix of the log and contains all entries after `synced`.
     pub(crate) fn check_cache(&self, synced: u64) {
-        assert_eq!(self.cache.end(), self.last().index + 1, "the cache does not end where the log ends");
+        assert_eq!(
+            self.cache.end(),
+            self.last().index + 1,
+            "the cache does not end where the log ends"
+        );
         assert!(self.cache.first() <= synced + 1, "an unsynced entry is missing from the cache");
     }
 }

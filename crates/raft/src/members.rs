@@ -1,7 +1,7 @@
 //! Membership and quorums. All quorum calculations go through this module.
 //!
-//! Normally one configuration is active. While several members change at once there are two, and every decision needs a quorum of
-//! each: see [`Joint`].
+//! Normally one configuration is active. While several members change at once there are two, and
+//! every decision needs a quorum of each: see [`Joint`].
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -14,8 +14,9 @@ use consensus::{Configuration, NodeId, VoteResult};
 ///   old ──▶ old and new ──▶ new
 /// ```
 ///
-/// While it is active, every decision needs a quorum of both the old and the new voters. A joint quorum therefore intersects
-/// every quorum of either configuration, no matter how much the two differ.
+/// While it is active, every decision needs a quorum of both the old and the new voters. A joint
+/// quorum therefore intersects every quorum of either configuration, no matter how much the two
+/// differ.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Joint {
     members: Configuration,
@@ -32,21 +33,25 @@ impl Joint {
     /// If either has no voters.
     pub fn new(old: impl IntoIterator<Item = NodeId>, new: Configuration) -> Joint {
         let old = Configuration::of(old);
-        assert!(!old.voters.is_empty() && !new.voters.is_empty(), "both configurations must have voters");
+        assert!(
+            !old.voters.is_empty() && !new.voters.is_empty(),
+            "both configurations must have voters"
+        );
         let mut members = new.clone();
         members.learners.extend(old.voters.difference(&new.voters));
         Joint { members, voters: [old, new], auto_leave: None }
     }
 
-    /// Makes the leader propose `change` to leave the joint configuration as soon as it takes effect. Otherwise the caller must
-    /// do so with [`Input::Reconfigure`](consensus::Input::Reconfigure).
+    /// Makes the leader propose `change` to leave the joint configuration as soon as it takes
+    /// effect. Otherwise the caller must do so with
+    /// [`Input::Reconfigure`](consensus::Input::Reconfigure).
     #[must_use]
     pub fn ended_by(self, change: Bytes) -> Joint {
         Joint { auto_leave: Some(change), ..self }
     }
 
-    /// The configuration to store in [`Recovered`](crate::Recovered) and in snapshots: the new one, with the departing voters
-    /// added as learners.
+    /// The configuration to store in [`Recovered`](crate::Recovered) and in snapshots: the new one,
+    /// with the departing voters added as learners.
     pub fn members(&self) -> &Configuration {
         &self.members
     }
@@ -95,11 +100,17 @@ impl Members {
 
     /// The voters of all active configurations.
     pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
-        self.voter_configs().iter().flat_map(|configuration| &configuration.voters).copied().collect()
+        self.voter_configs()
+            .iter()
+            .flat_map(|configuration| &configuration.voters)
+            .copied()
+            .collect()
     }
 
     pub(crate) fn is_sole_voter(&self, id: NodeId) -> bool {
-        self.voter_configs().iter().all(|configuration| configuration.voters.len() == 1 && configuration.voters.contains(&id))
+        self.voter_configs().iter().all(|configuration| {
+            configuration.voters.len() == 1 && configuration.voters.contains(&id)
+        })
     }
 
     pub(crate) fn is_voter(&self, id: NodeId) -> bool {
@@ -114,12 +125,17 @@ impl Members {
     /// See [`Configuration::quorum_value`].
     pub(crate) fn quorum_value<T: Ord>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
         // A configuration without voters yields `None`, which sorts below any value.
-        self.voter_configs().iter().map(|configuration| configuration.quorum_value(&value)).min().flatten()
+        self.voter_configs()
+            .iter()
+            .map(|configuration| configuration.quorum_value(&value))
+            .min()
+            .flatten()
     }
 
     /// See [`Configuration::tally`].
     pub(crate) fn tally(&self, votes: &BTreeMap<NodeId, bool>) -> VoteResult {
-        let tallies = || self.voter_configs().iter().map(|configuration| configuration.tally(votes));
+        let tallies =
+            || self.voter_configs().iter().map(|configuration| configuration.tally(votes));
         if tallies().any(|tally| tally == VoteResult::Lost) {
             VoteResult::Lost
         } else if tallies().all(|tally| tally == VoteResult::Won) {
@@ -148,7 +164,9 @@ mod tests {
         assert!(!quorum(&[1, 2, 3]) && !quorum(&[3, 4, 5]));
         assert_eq!(members.quorum_value(|id| [0, 9, 8, 7, 6, 5][id.0 as usize]), Some(6));
         let tally = |yes: &[u64], no: &[u64]| {
-            let votes = |ids: &[u64], granted| ids.iter().map(|&id| (NodeId(id), granted)).collect::<BTreeMap<_, _>>();
+            let votes = |ids: &[u64], granted| {
+                ids.iter().map(|&id| (NodeId(id), granted)).collect::<BTreeMap<_, _>>()
+            };
             members.tally(&votes(yes, true).into_iter().chain(votes(no, false)).collect())
         };
         assert_eq!(tally(&[1, 2], &[]), VoteResult::Pending);

@@ -1,16 +1,18 @@
 //! Handles a pause of this member, for example when its machine was migrated, suspended or starved.
 //!
-//! After a pause the clock has jumped and the peers appear unresponsive, although they may have kept sending, or may have been
-//! paused too. A member whose timer is long overdue therefore gets a grace period before it treats its peers as failed. It
-//! processes its queued messages and waits for one more heartbeat; a leader also allows for a worst-case round trip:
+//! After a pause the clock has jumped and the peers appear unresponsive, although they may have
+//! kept sending, or may have been paused too. A member whose timer is long overdue therefore gets a
+//! grace period before it treats its peers as failed. It processes its queued messages and waits
+//! for one more heartbeat; a leader also allows for a worst-case round trip:
 //!
 //! ```text
 //!   follower  ──last contact──╳ paused ╳──resumes────heartbeat──▶ campaigns if no heartbeat has arrived
 //!   leader    ──heartbeat─────╳ paused ╳──heartbeat──responses──▶ steps down if no quorum has responded
 //! ```
 //!
-//! There is only one grace period per loss of contact, so a machine that is always late still detects failures. Guarantees that
-//! depend on the clock are not extended: a read lease expires on time.
+//! There is only one grace period per loss of contact, so a machine that is always late still
+//! detects failures. Guarantees that depend on the clock are not extended: a read lease expires on
+//! time.
 
 use crate::context::Context;
 use crate::recovery::Recovery;
@@ -31,9 +33,14 @@ pub(crate) fn detect(ctx: &mut Context, role: &mut Role, recovery: &Recovery) {
     let (due, last_contact) = match &*role {
         Role::Leader(leading) if is_late(leading.replication.heartbeat_at()) => {
             let last_contact = leading.quorum.last_quorum_contact(ctx, &leading.replication);
-            (leading.replication.heartbeat_at(), last_contact.unwrap_or(leading.quorum.elected_at()))
+            (
+                leading.replication.heartbeat_at(),
+                last_contact.unwrap_or(leading.quorum.elected_at()),
+            )
         }
-        Role::Follower(following) if following.leader.is_some() && is_late(following.election_at) => {
+        Role::Follower(following)
+            if following.leader.is_some() && is_late(following.election_at) =>
+        {
             (following.election_at, following.last_contact)
         }
         _ => return,
@@ -48,7 +55,8 @@ pub(crate) fn detect(ctx: &mut Context, role: &mut Role, recovery: &Recovery) {
     ctx.resume_after(if role.is_leader() { lasted } else { now.since(last_contact) });
     ctx.explain(Decision::Paused { lasted });
 
-    let latency = if role.is_leader() { ctx.config().round_trip_max() } else { ctx.config().latency_max() };
+    let latency =
+        if role.is_leader() { ctx.config().round_trip_max() } else { ctx.config().latency_max() };
     let delay = ctx.random_duration(latency, latency + heartbeat);
     if let Some(following) = role.following_mut() {
         following.election_at = now + delay;

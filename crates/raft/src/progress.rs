@@ -28,7 +28,8 @@ pub struct Progress {
     last_contact: Option<Instant>,
     /// Send time of the first heartbeat since the last heartbeat response.
     heartbeat_unanswered_since: Option<Instant>,
-    /// Send time of the first append since the last append response, while the follower lacked entries.
+    /// Send time of the first append since the last append response, while the follower lacked
+    /// entries.
     append_unanswered_since: Option<Instant>,
     /// Entry bytes of the largest append that may still be in transit.
     append_bytes_max: usize,
@@ -43,15 +44,16 @@ pub struct Progress {
     inflight: Inflight,
     /// Lag in entries at the last compaction; `None` if there has been none since tracking began.
     lag_at_compaction: Option<u64>,
-    /// The follower rejected a probe at `matched`. A second rejection confirms that it lost entries.
+    /// The follower rejected a probe at `matched`. A second rejection confirms that it lost
+    /// entries.
     loss_suspected: bool,
 }
 
 /// The way in which a leader replicates to a follower.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplicationMode {
-    /// The match index is unknown. The leader sends one append, then waits for an append or heartbeat response before sending the
-    /// next.
+    /// The match index is unknown. The leader sends one append, then waits for an append or
+    /// heartbeat response before sending the next.
     Probe {
         /// Whether a probe is in flight.
         waiting: bool,
@@ -65,7 +67,8 @@ pub enum ReplicationMode {
     },
 }
 
-/// The leader's two kinds of requests. A transport may carry them on separate connections, which fail independently.
+/// The leader's two kinds of requests. A transport may carry them on separate connections, which
+/// fail independently.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RequestKind {
     Heartbeat,
@@ -79,9 +82,11 @@ pub(crate) enum RejectionOutcome {
     Stale,
     /// `next` was decreased, and the leader should retry.
     Retry,
-    /// The follower rejected an index that it had acknowledged. The response may be stale, so wait for a second one.
+    /// The follower rejected an index that it had acknowledged. The response may be stale, so wait
+    /// for a second one.
     LossSuspected,
-    /// A second rejection confirmed that the follower lost acknowledged entries. Its progress was reset.
+    /// A second rejection confirmed that the follower lost acknowledged entries. Its progress was
+    /// reset.
     Lost,
 }
 
@@ -106,7 +111,8 @@ impl Progress {
         }
     }
 
-    /// The last index up to which the follower's log is known to equal the leader's (the paper's matchIndex).
+    /// The last index up to which the follower's log is known to equal the leader's (the paper's
+    /// matchIndex).
     pub fn matched(&self) -> u64 {
         self.matched
     }
@@ -128,7 +134,8 @@ impl Progress {
 
     /// The later of the last contact and the promotion to voter.
     pub(crate) fn inactive_since(&self) -> Instant {
-        self.last_contact.map_or(self.voter_since, |last_contact| last_contact.max(self.voter_since))
+        self.last_contact
+            .map_or(self.voter_since, |last_contact| last_contact.max(self.voter_since))
     }
 
     pub(crate) fn on_promoted(&mut self, now: Instant) {
@@ -189,7 +196,8 @@ impl Progress {
         self.acked_heartbeat_sent_at = self.acked_heartbeat_sent_at.max(Some(sent));
     }
 
-    /// Allows another probe. After a heartbeat response, the previous probe has either arrived or been lost.
+    /// Allows another probe. After a heartbeat response, the previous probe has either arrived or
+    /// been lost.
     pub(crate) fn resume(&mut self) {
         if let ReplicationMode::Probe { waiting } = &mut self.mode {
             *waiting = false;
@@ -198,25 +206,33 @@ impl Progress {
 
     /// Whether all appends, including empty ones, are blocked.
     pub(crate) fn is_paused(&self) -> bool {
-        matches!(self.mode, ReplicationMode::Probe { waiting: true } | ReplicationMode::Snapshot { .. })
+        matches!(
+            self.mode,
+            ReplicationMode::Probe { waiting: true } | ReplicationMode::Snapshot { .. }
+        )
     }
 
     /// Whether the in-flight window is full.
     pub(crate) fn is_full(&self, messages_max: usize, bytes_max: usize) -> bool {
-        self.mode == ReplicationMode::Replicate && (self.inflight.count() >= messages_max || self.inflight.bytes() >= bytes_max)
+        self.mode == ReplicationMode::Replicate
+            && (self.inflight.count() >= messages_max || self.inflight.bytes() >= bytes_max)
     }
 
     /// Maximum entry bytes that can be sent now.
     pub(crate) fn send_budget(&self, message_bytes_max: usize, bytes_max: usize) -> usize {
         match self.mode {
-            ReplicationMode::Replicate => bytes_max.saturating_sub(self.inflight.bytes()).max(message_bytes_max),
+            ReplicationMode::Replicate => {
+                bytes_max.saturating_sub(self.inflight.bytes()).max(message_bytes_max)
+            }
             ReplicationMode::Probe { .. } | ReplicationMode::Snapshot { .. } => message_bytes_max,
         }
     }
 
     /// Whether the follower is receiving entries and has reduced its lag since the last compaction.
     pub(crate) fn is_catching_up(&self, last: u64) -> bool {
-        let lag_decreased = self.lag_at_compaction.is_none_or(|lag_at_compaction| last - self.matched < lag_at_compaction);
+        let lag_decreased = self
+            .lag_at_compaction
+            .is_none_or(|lag_at_compaction| last - self.matched < lag_at_compaction);
         lag_decreased && self.matched > 0 && !matches!(self.mode, ReplicationMode::Snapshot { .. })
     }
 
@@ -244,20 +260,23 @@ impl Progress {
         self.commit_sent = self.commit_sent.max(commit);
     }
 
-    /// Whether to advance the follower's commit index with an empty append (etcd: CanBumpCommit). A fast follower with entries in
-    /// flight instead gets it after their acknowledgement or with the next entries, which saves two messages.
+    /// Whether to advance the follower's commit index with an empty append (etcd: CanBumpCommit). A
+    /// fast follower with entries in flight instead gets it after their acknowledgement or with the
+    /// next entries, which saves two messages.
     pub(crate) fn can_learn_commit(&self, committed: u64) -> bool {
         self.lacks_commit(committed) && !self.inflight.expects_ack_soon()
     }
 
-    /// Whether the follower was sent entries up to `committed` that it does not know to be committed.
+    /// Whether the follower was sent entries up to `committed` that it does not know to be
+    /// committed.
     pub(crate) fn lacks_commit(&self, committed: u64) -> bool {
         committed > self.commit_sent && self.commit_sent < self.next - 1
     }
 
     /// Records an acknowledgement up to `upto`. Returns true if the match index advanced.
     ///
-    /// `base` is the leader's last compacted index. A follower that has reached it no longer needs its pending snapshot.
+    /// `base` is the leader's last compacted index. A follower that has reached it no longer needs
+    /// its pending snapshot.
     pub(crate) fn on_appended(&mut self, upto: u64, base: u64, now: Instant) -> bool {
         let advanced = upto > self.matched;
         self.loss_suspected = false;
@@ -266,11 +285,18 @@ impl Progress {
             self.next = self.next.max(upto + 1);
         }
         match self.mode {
-            // A successful probe starts pipelining. Stale and term-only responses must not, as they would restart the search or
-            // trigger another snapshot. Neither must a response below `base`: `next` would move back to compacted entries (Raft
-            // §7), although a snapshot may just have been delivered.
-            ReplicationMode::Probe { .. } if (advanced && upto >= base) || upto + 1 == self.next => self.become_replicate(),
-            ReplicationMode::Snapshot { .. } if advanced && self.matched >= base => self.become_replicate(),
+            // A successful probe starts pipelining. Stale and term-only responses must not, as they
+            // would restart the search or trigger another snapshot. Neither must a response below
+            // `base`: `next` would move back to compacted entries (Raft §7), although a snapshot
+            // may just have been delivered.
+            ReplicationMode::Probe { .. }
+                if (advanced && upto >= base) || upto + 1 == self.next =>
+            {
+                self.become_replicate()
+            }
+            ReplicationMode::Snapshot { .. } if advanced && self.matched >= base => {
+                self.become_replicate()
+            }
             ReplicationMode::Replicate => {
                 if self.inflight.acknowledge(upto, now) {
                     // Appends arrive in order, so repeated probes have arrived too.
@@ -282,9 +308,14 @@ impl Progress {
         advanced
     }
 
-    /// Handles the rejection of an append at `previous`. The logs may match up to `conflict`, which was found by term.
-    /// `reports_restarts` is true if the follower sends an incarnation number.
-    pub(crate) fn on_rejected(&mut self, previous: u64, conflict: u64, reports_restarts: bool) -> RejectionOutcome {
+    /// Handles the rejection of an append at `previous`. The logs may match up to `conflict`, which
+    /// was found by term. `reports_restarts` is true if the follower sends an incarnation number.
+    pub(crate) fn on_rejected(
+        &mut self,
+        previous: u64,
+        conflict: u64,
+        reports_restarts: bool,
+    ) -> RejectionOutcome {
         match self.mode {
             ReplicationMode::Snapshot { .. } => RejectionOutcome::Stale,
             ReplicationMode::Replicate if previous <= self.matched => RejectionOutcome::Stale,
@@ -297,15 +328,19 @@ impl Progress {
             // Only one probe is in flight, so any other rejection is stale.
             ReplicationMode::Probe { .. } if previous != self.next - 1 => RejectionOutcome::Stale,
 
-            // Without a restart, the follower cannot have lost acknowledged entries, so even a repeated rejection is stale.
-            ReplicationMode::Probe { .. } if previous <= self.matched && reports_restarts => RejectionOutcome::Stale,
+            // Without a restart, the follower cannot have lost acknowledged entries, so even a
+            // repeated rejection is stale.
+            ReplicationMode::Probe { .. } if previous <= self.matched && reports_restarts => {
+                RejectionOutcome::Stale
+            }
             ReplicationMode::Probe { .. } if previous <= self.matched => {
                 if !self.loss_suspected {
                     self.loss_suspected = true;
                     return RejectionOutcome::LossSuspected;
                 }
 
-                // The first rejection may have been stale. A second one shows that the match index is wrong.
+                // The first rejection may have been stale. A second one shows that the match index
+                // is wrong.
                 *self = Progress {
                     last_contact: self.last_contact,
                     voter_since: self.voter_since,
@@ -323,8 +358,8 @@ impl Progress {
         }
     }
 
-    /// Assumes that in-flight appends were lost with the link. Probing resumes at the same index; a snapshot transfer reports its
-    /// result separately.
+    /// Assumes that in-flight appends were lost with the link. Probing resumes at the same index; a
+    /// snapshot transfer reports its result separately.
     pub(crate) fn on_disconnected(&mut self) {
         match self.mode {
             ReplicationMode::Replicate => self.become_probe(),
@@ -336,19 +371,26 @@ impl Progress {
     /// Starts probing after the last known match.
     fn become_probe(&mut self) {
         let floor = match self.mode {
-            // Assume that the snapshot arrived. If not, the probe is rejected and another snapshot is sent.
+            // Assume that the snapshot arrived. If not, the probe is rejected and another snapshot
+            // is sent.
             ReplicationMode::Snapshot { index } => index,
             ReplicationMode::Probe { .. } | ReplicationMode::Replicate => 0,
         };
         self.reset_mode(ReplicationMode::Probe { waiting: false }, self.matched.max(floor) + 1);
     }
 
-    /// Resets the progress of a restarted follower, which may have lost its disk. The last contact is kept; otherwise the Check
-    /// Quorum deadline could move into the past in the middle of a step.
+    /// Resets the progress of a restarted follower, which may have lost its disk. The last contact
+    /// is kept; otherwise the Check Quorum deadline could move into the past in the middle of a
+    /// step.
     pub(crate) fn reset(&mut self, last: u64) {
         let mode = self.mode;
-        *self = Progress { last_contact: self.last_contact, voter_since: self.voter_since, ..Progress::new(last) };
-        // The snapshot may be on its way to the new process, whose response can precede its connection.
+        *self = Progress {
+            last_contact: self.last_contact,
+            voter_since: self.voter_since,
+            ..Progress::new(last)
+        };
+        // The snapshot may be on its way to the new process, whose response can precede its
+        // connection.
         if let ReplicationMode::Snapshot { index } = mode {
             self.become_snapshot(index);
         }
@@ -368,7 +410,8 @@ impl Progress {
         } else {
             self.become_probe();
         }
-        // Wait for the snapshot's acknowledgement or, after a failure, for a heartbeat response before retrying.
+        // Wait for the snapshot's acknowledgement or, after a failure, for a heartbeat response
+        // before retrying.
         self.mode = ReplicationMode::Probe { waiting: true };
     }
 
@@ -420,7 +463,10 @@ mod tests {
         progress.record_contact(Instant::from_nanos(5));
         progress.on_appended(7, 0, Instant::ZERO);
         progress.reset(9);
-        assert_eq!((progress.matched(), progress.next(), progress.last_contact()), (0, 10, Some(Instant::from_nanos(5))));
+        assert_eq!(
+            (progress.matched(), progress.next(), progress.last_contact()),
+            (0, 10, Some(Instant::from_nanos(5)))
+        );
     }
 
     #[test]
@@ -432,7 +478,8 @@ mod tests {
             assert_eq!(progress.on_rejected(7, 3, true), RejectionOutcome::Stale);
         }
         assert_eq!(progress.matched(), 7);
-        // A follower without an incarnation number may have lost its disk, so its second rejection is trusted.
+        // A follower without an incarnation number may have lost its disk, so its second rejection
+        // is trusted.
         assert_eq!(progress.on_rejected(7, 3, false), RejectionOutcome::LossSuspected);
         assert_eq!(progress.on_rejected(7, 3, false), RejectionOutcome::Lost);
         assert_eq!(progress.matched(), 0);
@@ -457,7 +504,10 @@ mod tests {
         assert!(!progress.is_paused());
         progress.on_sent(2, 20, 0, Instant::ZERO);
         assert!(progress.on_appended(11, 0, Instant::ZERO));
-        assert_eq!((progress.mode(), progress.matched(), progress.next()), (ReplicationMode::Replicate, 11, 12));
+        assert_eq!(
+            (progress.mode(), progress.matched(), progress.next()),
+            (ReplicationMode::Replicate, 11, 12)
+        );
     }
 
     #[test]
@@ -494,7 +544,11 @@ mod tests {
         ];
         for (mut progress, rejected, conflict, outcome, next) in cases {
             let before = progress.clone();
-            assert_eq!(progress.on_rejected(rejected, conflict, false), outcome, "rejection at {rejected} with {before:?}");
+            assert_eq!(
+                progress.on_rejected(rejected, conflict, false),
+                outcome,
+                "rejection at {rejected} with {before:?}"
+            );
             assert_eq!(progress.next(), next, "rejection at {rejected} with {before:?}");
         }
     }
@@ -541,10 +595,16 @@ mod tests {
         let mut searching = Progress::new(99);
         searching.on_sent(1, 1, 0, Instant::ZERO);
         searching.on_disconnected();
-        assert_eq!((searching.mode(), searching.next()), (ReplicationMode::Probe { waiting: false }, 100));
+        assert_eq!(
+            (searching.mode(), searching.next()),
+            (ReplicationMode::Probe { waiting: false }, 100)
+        );
         let mut pipelining = replicating(5, 9);
         pipelining.on_disconnected();
-        assert_eq!((pipelining.mode(), pipelining.next()), (ReplicationMode::Probe { waiting: false }, 6));
+        assert_eq!(
+            (pipelining.mode(), pipelining.next()),
+            (ReplicationMode::Probe { waiting: false }, 6)
+        );
     }
 
     #[test]

@@ -6,10 +6,11 @@
 //!
 //! A read needs two facts about a term, both observed after the read arrived, in any order:
 //!
-//! 1. The commit index of the term's leader. The leader must have committed an entry of its own, or the index could lag behind
-//!    those of earlier leaders.
-//! 2. A quorum of voters that have not left the term. Then no later leader was elected before the read arrived, so the index
-//!    covers everything committed by then. A member that [abstains](crate::abstain) does not count: it may have forgotten a term.
+//! 1. The commit index of the term's leader. The leader must have committed an entry of its own, or
+//!    the index could lag behind those of earlier leaders.
+//! 2. A quorum of voters that have not left the term. Then no later leader was elected before the
+//!    read arrived, so the index covers everything committed by then. A member that
+//!    [abstains](crate::abstain) does not count: it may have forgotten a term.
 //!
 //! There are three ways to learn them, and none uses a clock:
 //!
@@ -19,18 +20,21 @@
 //! | Bound request | the leader and the follower whose ReadIndex request carries the term | 1 |
 //! | Poll | that follower and the voters that respond to copies of its request | 1 |
 //!
-//! A bound request is evidence only for the sender's reads, because it may have been sent before any other read arrived. If the
-//! two members are no quorum, the leader responds to the poll and also starts a round. The first to finish serves the read, so a
-//! follower that reaches only the leader loses no time.
+//! A bound request is evidence only for the sender's reads, because it may have been sent before
+//! any other read arrived. If the two members are no quorum, the leader responds to the poll and
+//! also starts a round. The first to finish serves the read, so a follower that reaches only the
+//! leader loses no time.
 //!
-//! Rounds and requests overlap ([`consensus::RoundPacer`]). The evidence for one is also evidence for the earlier ones, but never
-//! for a later one. Lease reads skip the round while a quorum is known to reject votes: see [`crate::lease`].
+//! Rounds and requests overlap ([`consensus::RoundPacer`]). The evidence for one is also evidence
+//! for the earlier ones, but never for a later one. Lease reads skip the round while a quorum is
+//! known to reject votes: see [`crate::lease`].
 //!
 //! # Membership changes
 //!
-//! The first leader of a later term is elected in the latest committed configuration, or in the one before it
-//! ([`crate::change`]). The current leader uses one of these two as well, so its quorums intersect that election's. A follower
-//! can be any number of changes behind. It therefore counts a poll only once it has applied every change up to the read index.
+//! The first leader of a later term is elected in the latest committed configuration, or in the one
+//! before it ([`crate::change`]). The current leader uses one of these two as well, so its quorums
+//! intersect that election's. A follower can be any number of changes behind. It therefore counts a
+//! poll only once it has applied every change up to the read index.
 
 mod local;
 mod requests;
@@ -104,10 +108,10 @@ impl LeaderReads<'_> {
     /// Handles a follower's ReadIndex request. `term` is 0 unless the request is bound.
     pub(crate) fn on_read_index(&mut self, from: NodeId, term: u64, context: Bytes) {
         if self.replicator.replication.follower(from).is_none() {
-            return self
-                .replicator
-                .ctx
-                .explain(Decision::ProtocolViolation { from, what: "ReadIndex request from a non-member" });
+            return self.replicator.ctx.explain(Decision::ProtocolViolation {
+                from,
+                what: "ReadIndex request from a non-member",
+            });
         }
 
         let is_in_term = term != 0 && term == self.replicator.ctx.term();
@@ -119,7 +123,10 @@ impl LeaderReads<'_> {
         }
 
         if let Err(QueueFull) = self.rounds.enqueue(from, context) {
-            self.replicator.ctx.explain(Decision::ProtocolViolation { from, what: "too many pending ReadIndex requests" });
+            self.replicator.ctx.explain(Decision::ProtocolViolation {
+                from,
+                what: "too many pending ReadIndex requests",
+            });
         }
     }
 
@@ -173,14 +180,21 @@ impl LeaderReads<'_> {
         }
     }
 
-    /// Requeues local reads for the next leader when leadership is lost. Followers retry their own requests.
+    /// Requeues local reads for the next leader when leadership is lost. Followers retry their own
+    /// requests.
     pub(crate) fn abandon_rounds(&mut self) {
         self.local.requeue(self.rounds.abandon());
     }
 
-    /// Responds to a follower. Its reads also need the commit index, which would otherwise wait for the follower's disk.
+    /// Responds to a follower. Its reads also need the commit index, which would otherwise wait for
+    /// the follower's disk.
     fn send_read_index(&mut self, to: NodeId, context: Bytes, index: u64) {
-        if self.replicator.replication.follower(to).is_some_and(|progress| progress.lacks_commit(index)) {
+        if self
+            .replicator
+            .replication
+            .follower(to)
+            .is_some_and(|progress| progress.lacks_commit(index))
+        {
             self.replicator.replicate(to, true);
         }
         self.replicator.ctx.send(to, Body::ReadIndexReady { context, index });
@@ -188,15 +202,16 @@ impl LeaderReads<'_> {
 
     fn pop_confirmed_round(&mut self) -> Option<ReadBatch> {
         let ctx = &*self.replicator.ctx;
-        let is_leased =
-            lease::read_lease_until(ctx, self.replicator.replication, self.transfers).is_some_and(|until| ctx.now() < until);
+        let is_leased = lease::read_lease_until(ctx, self.replicator.replication, self.transfers)
+            .is_some_and(|until| ctx.now() < until);
         self.rounds.pop_confirmed(|acks| {
             let has_acked = |member| member == ctx.id() || acks.contains(&member);
             is_leased || ctx.members().is_quorum(has_acked)
         })
     }
 
-    /// This leader's commit index. It is current only after the leader has committed an entry in its term (thesis §6.4, step 1).
+    /// This leader's commit index. It is current only after the leader has committed an entry in
+    /// its term (thesis §6.4, step 1).
     fn read_index(&self) -> Option<u64> {
         let Replicator { ctx, log, .. } = &self.replicator;
         (log.term_at(log.committed()) == Some(ctx.term())).then_some(log.committed())
@@ -204,13 +219,17 @@ impl LeaderReads<'_> {
 }
 
 impl FollowerReads<'_> {
-    /// Handles a poll, or a ReadIndex request that was meant for the leader. `term` is 0 in the second case.
+    /// Handles a poll, or a ReadIndex request that was meant for the leader. `term` is 0 in the
+    /// second case.
     pub(crate) fn on_read_index(&mut self, from: NodeId, term: u64, context: &Bytes) {
         if term == 0 {
             // The follower will retry.
             self.ctx.explain(Decision::NotLeader { from, what: "read" });
         } else if term == self.ctx.term() && !self.recovery.abstains() {
-            self.ctx.send(from, Body::ReadIndexReady { context: poll_response_context(context), index: 0 });
+            self.ctx.send(
+                from,
+                Body::ReadIndexReady { context: poll_response_context(context), index: 0 },
+            );
         }
     }
 
@@ -227,7 +246,8 @@ impl FollowerReads<'_> {
         }
     }
 
-    /// Sends a request to the leader, and a poll to the other voters if they are needed for a quorum.
+    /// Sends a request to the leader, and a poll to the other voters if they are needed for a
+    /// quorum.
     fn send_request(&mut self, leader: NodeId, context: Bytes) {
         let id = self.ctx.id();
         let requests = &self.local.requests;
@@ -236,13 +256,16 @@ impl FollowerReads<'_> {
             return self.ctx.send(leader, Body::ReadIndex { context });
         }
 
-        let has_poll_quorum = self.ctx.members().is_quorum(|voter| voter == id || requests.accepts_bound(voter));
+        let has_poll_quorum =
+            self.ctx.members().is_quorum(|voter| voter == id || requests.accepts_bound(voter));
         if !may_bind || !has_poll_quorum || requests.is_leader_near(self.ctx.now()) {
             return self.ctx.send_without_term(leader, Body::ReadIndex { context });
         }
 
-        let is_polled = |&voter: &NodeId| voter != id && voter != leader && requests.accepts_bound(voter);
-        let polled: Vec<NodeId> = self.ctx.members().voters().into_iter().filter(is_polled).collect();
+        let is_polled =
+            |&voter: &NodeId| voter != id && voter != leader && requests.accepts_bound(voter);
+        let polled: Vec<NodeId> =
+            self.ctx.members().voters().into_iter().filter(is_polled).collect();
         for to in [leader].into_iter().chain(polled) {
             self.ctx.send(to, Body::ReadIndex { context: context.clone() });
         }
@@ -261,7 +284,9 @@ impl FollowerReads<'_> {
 
     /// Whether every membership change up to `index` is applied.
     fn knows_membership_at(&self, index: u64) -> bool {
-        index <= self.log.committed() && !has_unapplied_change(self.log, self.applier) && !self.snapshots.is_installing()
+        index <= self.log.committed()
+            && !has_unapplied_change(self.log, self.applier)
+            && !self.snapshots.is_installing()
     }
 }
 

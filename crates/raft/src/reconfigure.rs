@@ -1,5 +1,5 @@
-//! Switches to a new membership, after an applied change ([`crate::change`]) or an installed snapshot (§7). Either can change
-//! the role.
+//! Switches to a new membership, after an applied change ([`crate::change`]) or an installed
+//! snapshot (§7). Either can change the role.
 
 use crate::members::Members;
 use crate::role::Role;
@@ -37,8 +37,8 @@ impl Raft {
         }
     }
 
-    /// Updates the follower or learner role, and starts or stops the election timer, to match the membership. Keeps the leader
-    /// and its last contact time.
+    /// Updates the follower or learner role, and starts or stops the election timer, to match the
+    /// membership. Keeps the leader and its last contact time.
     pub(crate) fn update_follower_membership(&mut self) {
         let Some(mut following) = self.role.following().cloned() else { return };
         if self.recovery.is_promotable(&self.ctx) != (following.election_at != Instant::NEVER) {
@@ -67,13 +67,21 @@ impl Raft {
             return;
         }
 
-        // The configuration may omit this member: a later entry adds it, for the first time or again.
+        // The configuration may omit this member: a later entry adds it, for the first time or
+        // again.
         if snapshot.configuration.voters.is_empty() {
-            return snapshot::reject(&mut self.ctx, &self.log, from, position.index, DropReason::BadTarget);
+            return snapshot::reject(
+                &mut self.ctx,
+                &self.log,
+                from,
+                position.index,
+                DropReason::BadTarget,
+            );
         }
 
-        // Only heartbeats identify the leader: the sender may have died while the snapshot was being synced. But a candidate that
-        // needs the snapshot cannot win, so it stops campaigning.
+        // Only heartbeats identify the leader: the sender may have died while the snapshot was
+        // being synced. But a candidate that needs the snapshot cannot win, so it stops
+        // campaigning.
         if self.role.following().is_none() {
             self.become_follower(None);
         }
@@ -110,8 +118,9 @@ impl Raft {
     }
 
     fn on_follower_membership_changed(&mut self, before: &Members) {
-        let is_leader_removed =
-            self.leader().is_some_and(|leader| before.is_voter(leader) && !self.ctx.members().is_voter(leader));
+        let is_leader_removed = self
+            .leader()
+            .is_some_and(|leader| before.is_voter(leader) && !self.ctx.members().is_voter(leader));
         if before.all().contains(self.id()) && !self.configuration().contains(self.id()) {
             // A removed member receives no more messages.
             self.become_follower(None);
@@ -123,12 +132,14 @@ impl Raft {
         }
     }
 
-    /// Shortens the election timer when the leader leaves the cluster. The leader sends `TimeoutNow`, but members that already
-    /// ignore it would miss that message and wait a full timeout.
+    /// Shortens the election timer when the leader leaves the cluster. The leader sends
+    /// `TimeoutNow`, but members that already ignore it would miss that message and wait a full
+    /// timeout.
     fn on_leader_removed(&mut self) {
         let heartbeat = self.config().heartbeat_interval;
         let soon = self.ctx.now() + self.ctx.random_duration(heartbeat * 2, heartbeat * 4);
-        let is_early = self.config().uses_early_election() && self.recovery.is_promotable(&self.ctx);
+        let is_early =
+            self.config().uses_early_election() && self.recovery.is_promotable(&self.ctx);
 
         let Some(following) = self.role.following_mut() else { return };
         following.leader_resigned = true;

@@ -32,7 +32,8 @@ impl Recovery {
         Recovery { abstention, lost: None, forgotten: None, witness: None, has_diverged: false }
     }
 
-    /// Whether this member may campaign: it is a voter in its own configuration and has lost no data.
+    /// Whether this member may campaign: it is a voter in its own configuration and has lost no
+    /// data.
     pub(crate) fn is_promotable(&self, ctx: &Context) -> bool {
         ctx.is_voter() && self.has_intact_log() && !self.is_witness()
     }
@@ -86,7 +87,8 @@ impl Recovery {
         self.lost = Some(lost);
     }
 
-    /// Ends the recovery of lost entries once the synced log has reached their bound. Returns true if it has just ended.
+    /// Ends the recovery of lost entries once the synced log has reached their bound. Returns true
+    /// if it has just ended.
     pub(crate) fn try_end_entry_recovery(&mut self, ctx: &mut Context, log: &Log) -> bool {
         let synced = ctx.disk.synced();
         let had_lost = self.lost_bound().is_some();

@@ -39,12 +39,14 @@ pub(crate) struct FollowerState {
     pub(crate) election_at: Instant,
     /// The reason to report for the next campaign, if more specific than a timeout.
     pub(crate) campaign_reason: Option<CampaignReason>,
-    /// The leader has stepped down, or is about to because it is no longer a voter. Its delayed messages do not reset this.
+    /// The leader has stepped down, or is about to because it is no longer a voter. Its delayed
+    /// messages do not reset this.
     pub(crate) leader_resigned: bool,
     /// This member led the current term until Check Quorum failed, and has not campaigned since.
     pub(crate) lost_quorum: bool,
     pub(crate) deferred_campaign: Option<DeferredCandidacy>,
-    /// Pre-vote requests deferred until the leader's lease expires or its address refuses connections.
+    /// Pre-vote requests deferred until the leader's lease expires or its address refuses
+    /// connections.
     pub(crate) deferred_pre_votes: SmallMap<NodeId, DeferredPreVote>,
 }
 
@@ -175,7 +177,11 @@ impl Role {
     }
 
     /// Makes a follower campaign at `election_at`.
-    pub(crate) fn schedule_campaign(&mut self, election_at: Instant, reason: Option<CampaignReason>) {
+    pub(crate) fn schedule_campaign(
+        &mut self,
+        election_at: Instant,
+        reason: Option<CampaignReason>,
+    ) {
         if let Some(following) = self.following_mut() {
             following.election_at = election_at;
             following.campaign_reason = reason;
@@ -183,10 +189,17 @@ impl Role {
     }
 
     /// The next time at which a timer of this role expires.
-    pub(crate) fn deadline(&self, ctx: &Context, log: &Log, applier: &Applier, recovery: &Recovery) -> Instant {
+    pub(crate) fn deadline(
+        &self,
+        ctx: &Context,
+        log: &Log,
+        applier: &Applier,
+        recovery: &Recovery,
+    ) -> Instant {
         match self {
             Role::Leader(leading) => leading.deadline(ctx, log, applier, recovery),
-            Role::PreCandidate(PreCandidacy { election_at, .. }) | Role::Candidate(Candidacy { election_at, .. }) => *election_at,
+            Role::PreCandidate(PreCandidacy { election_at, .. })
+            | Role::Candidate(Candidacy { election_at, .. }) => *election_at,
             Role::Follower(following) | Role::Learner(following) => following.deadline(ctx),
         }
     }
@@ -228,7 +241,11 @@ impl LeaderState {
     /// The state of a new leader whose log ends at `last`, before its first entry.
     pub(crate) fn new(ctx: &Context, last: u64) -> LeaderState {
         LeaderState {
-            replication: Replication::new(ctx.other_members(), last, ctx.now() + ctx.config().heartbeat_interval),
+            replication: Replication::new(
+                ctx.other_members(),
+                last,
+                ctx.now() + ctx.config().heartbeat_interval,
+            ),
             rounds: ReadIndexRounds::default(),
             quorum: QuorumMonitor::new(ctx.now()),
             transfers: Transfers::default(),
@@ -243,21 +260,35 @@ impl LeaderState {
         if self.transfers.is_active() {
             return Some(DropReason::Transferring);
         }
-        (self.replication.uncommitted_bytes() >= ctx.config().uncommitted_bytes_max).then_some(DropReason::Busy)
+        (self.replication.uncommitted_bytes() >= ctx.config().uncommitted_bytes_max)
+            .then_some(DropReason::Busy)
     }
 
-    /// Whether no quorum has responded since a recent pause, during which another leader may have been elected.
+    /// Whether no quorum has responded since a recent pause, during which another leader may have
+    /// been elected.
     pub(crate) fn may_be_deposed(&self, ctx: &Context) -> bool {
         ctx.now() < pause::leader_grace_until(ctx)
             && self.quorum.last_quorum_contact(ctx, &self.replication) < Some(ctx.resumed_at())
     }
 
     /// Whether this leader must give up leadership because a log write has stalled.
-    pub(crate) fn is_disk_overdue(&self, ctx: &Context, log: &Log, applier: &Applier, recovery: &Recovery) -> bool {
+    pub(crate) fn is_disk_overdue(
+        &self,
+        ctx: &Context,
+        log: &Log,
+        applier: &Applier,
+        recovery: &Recovery,
+    ) -> bool {
         ctx.config().check_quorum && ctx.now() > self.disk_deadline(ctx, log, applier, recovery)
     }
 
-    fn deadline(&self, ctx: &Context, log: &Log, applier: &Applier, recovery: &Recovery) -> Instant {
+    fn deadline(
+        &self,
+        ctx: &Context,
+        log: &Log,
+        applier: &Applier,
+        recovery: &Recovery,
+    ) -> Instant {
         let deadline = self.replication.heartbeat_at().min(self.transfers.deadline());
         if !ctx.config().check_quorum {
             return deadline;
@@ -265,11 +296,18 @@ impl LeaderState {
 
         // A write that has just become the oldest may already be overdue.
         let tick = Duration::from_nanos(1);
-        let disk_deadline = (self.disk_deadline(ctx, log, applier, recovery) + tick).max(ctx.now() + tick);
+        let disk_deadline =
+            (self.disk_deadline(ctx, log, applier, recovery) + tick).max(ctx.now() + tick);
         deadline.min(self.quorum.deadline(ctx, &self.replication)).min(disk_deadline)
     }
 
-    fn disk_deadline(&self, ctx: &Context, log: &Log, applier: &Applier, recovery: &Recovery) -> Instant {
+    fn disk_deadline(
+        &self,
+        ctx: &Context,
+        log: &Log,
+        applier: &Applier,
+        recovery: &Recovery,
+    ) -> Instant {
         // A transfer has its own deadline, and a sole voter remains leader.
         if self.transfers.is_active() || recovery.is_sole_voter(ctx) {
             return Instant::NEVER;

@@ -17,7 +17,8 @@ use consensus::{DropReason, Dropped, NodeId, Output, Snapshot};
 #[derive(Clone, Debug)]
 pub(crate) struct Snapshots {
     newest: Snapshot,
-    /// Whether an `Output::InstallSnapshot` is in flight. The log and the state machine must not change meanwhile.
+    /// Whether an `Output::InstallSnapshot` is in flight. The log and the state machine must not
+    /// change meanwhile.
     is_installing: bool,
 }
 
@@ -38,12 +39,21 @@ impl Snapshots {
     }
 
     /// Sends the newest snapshot to a follower that needs compacted entries.
-    pub(crate) fn send(&self, ctx: &mut Context, log: &Log, peers: &mut Peers, to: NodeId, progress: &mut Progress) {
+    pub(crate) fn send(
+        &self,
+        ctx: &mut Context,
+        log: &Log,
+        peers: &mut Peers,
+        to: NodeId,
+        progress: &mut Progress,
+    ) {
         // No append is sent until the transfer ends, however long it takes.
         progress.stop_response_timer(RequestKind::Append);
 
         // Skip an unresponsive follower, or the snapshot would be resent repeatedly.
-        let is_silent = progress.last_contact().is_none_or(|contact| ctx.now().since(contact) > ctx.config().election_timeout);
+        let is_silent = progress
+            .last_contact()
+            .is_none_or(|contact| ctx.now().since(contact) > ctx.config().election_timeout);
         if peers.is_sending_snapshot(to) || is_silent {
             return;
         }
@@ -54,7 +64,10 @@ impl Snapshots {
         progress.become_snapshot(index);
         peers.start_snapshot(to, index);
 
-        let message = Message { term: ctx.term(), body: Body::InstallSnapshot { snapshot: self.newest.clone() } };
+        let message = Message {
+            term: ctx.term(),
+            body: Body::InstallSnapshot { snapshot: self.newest.clone() },
+        };
         ctx.emit(Output::SendSnapshot { to, message });
     }
 
@@ -66,7 +79,10 @@ impl Snapshots {
     /// Resets the log, which `snapshot` has durably replaced.
     pub(crate) fn finish_install(&mut self, ctx: &mut Context, log: &mut Log, snapshot: Snapshot) {
         let position = snapshot.position;
-        assert!(position.index > log.committed(), "installed snapshot {position} is not ahead of the commit index");
+        assert!(
+            position.index > log.committed(),
+            "installed snapshot {position} is not ahead of the commit index"
+        );
 
         self.is_installing = false;
         self.newest = snapshot;

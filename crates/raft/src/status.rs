@@ -34,7 +34,8 @@ impl Raft {
         self.role.leader(&self.ctx)
     }
 
-    /// The position just before the log's first entry: [`Position::ZERO`], or the last compacted entry.
+    /// The position just before the log's first entry: [`Position::ZERO`], or the last compacted
+    /// entry.
     pub fn base(&self) -> Position {
         self.log.base()
     }
@@ -44,12 +45,14 @@ impl Raft {
         self.log.last()
     }
 
-    /// The term of the entry at `index`; `None` before [`base`](Raft::base) and after [`last`](Raft::last).
+    /// The term of the entry at `index`; `None` before [`base`](Raft::base) and after
+    /// [`last`](Raft::last).
     pub fn term_at(&self, index: u64) -> Option<u64> {
         self.log.term_at(index)
     }
 
-    /// The index of the last entry that is known to be committed. [`Consensus::committed`](consensus::Consensus::committed) has its term, too.
+    /// The index of the last entry that is known to be committed.
+    /// [`Consensus::committed`](consensus::Consensus::committed) has its term, too.
     pub fn commit_index(&self) -> u64 {
         self.log.committed()
     }
@@ -69,26 +72,30 @@ impl Raft {
         self.ctx.members().joint()
     }
 
-    /// The voters that this leader is replicating to, each with its match index and the time of its last response. These are the
-    /// possible targets of a leadership transfer. Empty on other members and during a joint configuration.
+    /// The voters that this leader is replicating to, each with its match index and the time of its
+    /// last response. These are the possible targets of a leadership transfer. Empty on other
+    /// members and during a joint configuration.
     pub fn successors(&self) -> impl Iterator<Item = (NodeId, u64, Instant)> {
         self.progress()
             .filter(|&(id, progress)| {
                 self.joint().is_none()
                     && self.successors.contains(&self.ctx, id)
-                    && (progress.mode() == ReplicationMode::Replicate || progress.matched() == self.last().index)
+                    && (progress.mode() == ReplicationMode::Replicate
+                        || progress.matched() == self.last().index)
             })
             .filter_map(|(id, progress)| Some((id, progress.matched(), progress.last_contact()?)))
     }
 
-    /// The replication progress of every other member, ordered by id. Empty unless this member is the leader.
+    /// The replication progress of every other member, ordered by id. Empty unless this member is
+    /// the leader.
     pub fn progress(&self) -> impl Iterator<Item = (NodeId, &Progress)> {
         self.role.followers()
     }
 
-    /// The time until which this leader may serve reads without a quorum round trip. `None` if this member is not the leader,
-    /// [`lease_reads`](Config::lease_reads) is off, or no quorum has acknowledged a heartbeat yet. Also `None` once the leader
-    /// has sent `TimeoutNow`, because that election bypasses leases.
+    /// The time until which this leader may serve reads without a quorum round trip. `None` if this
+    /// member is not the leader, [`lease_reads`](Config::lease_reads) is off, or no quorum has
+    /// acknowledged a heartbeat yet. Also `None` once the leader has sent `TimeoutNow`, because
+    /// that election bypasses leases.
     pub fn lease_until(&self) -> Option<Instant> {
         let leading = self.role.leading()?;
         lease::read_lease_until(&self.ctx, &leading.replication, &leading.transfers)

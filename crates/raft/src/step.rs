@@ -1,4 +1,5 @@
-//! Runs one step: expired timers, then the input, then the outputs. Each handler is lent only the parts that it needs.
+//! Runs one step: expired timers, then the input, then the outputs. Each handler is lent only the
+//! parts that it needs.
 
 use crate::append::Follower;
 use crate::leader::Leader;
@@ -9,18 +10,27 @@ use crate::{Body, CampaignReason, Decision, Message, Raft, RaftOutput, StepDownR
 use crate::{change, commit_sharing, forward, pause, read, retention, snapshot};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{DropReason, Dropped, Entry, FetchRecipient, Input, Instant, NodeId, Output, Position, Snapshot, Ticket};
+use consensus::{
+    DropReason, Dropped, Entry, FetchRecipient, Input, Instant, NodeId, Output, Position, Snapshot,
+    Ticket,
+};
 
 /// Maximum valid term or index. Leaves enough headroom that additions cannot overflow.
 const TERM_OR_INDEX_MAX: u64 = 1 << 62;
-/// Maximum term that is accepted unconditionally. Elections never reach it, and a cluster pushed there by a bogus message keeps
-/// working.
+/// Maximum term that is accepted unconditionally. Elections never reach it, and a cluster pushed
+/// there by a bogus message keeps working.
 const UNCHECKED_TERM_MAX: u64 = 1 << 61;
-/// Maximum term increase per message above `UNCHECKED_TERM_MAX`, so that one bogus message cannot exhaust the remaining terms.
+/// Maximum term increase per message above `UNCHECKED_TERM_MAX`, so that one bogus message cannot
+/// exhaust the remaining terms.
 const TERM_JUMP_MAX: u64 = 1 << 32;
 
 impl Raft {
-    pub(crate) fn run_step(&mut self, now: Instant, out: &mut Vec<RaftOutput>, handler: impl FnOnce(&mut Raft)) {
+    pub(crate) fn run_step(
+        &mut self,
+        now: Instant,
+        out: &mut Vec<RaftOutput>,
+        handler: impl FnOnce(&mut Raft),
+    ) {
         self.ctx.begin_step(now, out);
 
         // Timers come first, so that a paused process does not act on an outdated role.
@@ -42,7 +52,8 @@ impl Raft {
 
         match &self.role {
             Role::Leader(_) => self.check_leader_timers(),
-            Role::PreCandidate(PreCandidacy { election_at, .. }) | Role::Candidate(Candidacy { election_at, .. }) => {
+            Role::PreCandidate(PreCandidacy { election_at, .. })
+            | Role::Candidate(Candidacy { election_at, .. }) => {
                 if *election_at <= now {
                     self.campaign(CampaignReason::Undecided);
                 }
@@ -75,16 +86,22 @@ impl Raft {
 
     /// Steps down if this leader has lost contact with its quorum.
     pub(crate) fn check_quorum(&mut self) {
-        if self.check_leader(|leader| leader.state.quorum.check_contact(leader.ctx, &leader.state.replication))
-            && let Some(following) = self.role.following_mut()
+        if self.check_leader(|leader| {
+            leader.state.quorum.check_contact(leader.ctx, &leader.state.replication)
+        }) && let Some(following) = self.role.following_mut()
         {
             following.lost_quorum = true;
         }
     }
 
     /// Steps down if this member leads and `check` returns a reason. Returns true in that case.
-    pub(crate) fn check_leader(&mut self, check: impl FnOnce(&mut Leader<'_>) -> Option<StepDownReason>) -> bool {
-        let Some(because) = self.as_leader().and_then(|mut leader| check(&mut leader)) else { return false };
+    pub(crate) fn check_leader(
+        &mut self,
+        check: impl FnOnce(&mut Leader<'_>) -> Option<StepDownReason>,
+    ) -> bool {
+        let Some(because) = self.as_leader().and_then(|mut leader| check(&mut leader)) else {
+            return false;
+        };
         self.step_down(because);
         true
     }
@@ -107,11 +124,15 @@ impl Raft {
             // Clients.
             Input::Propose { commands } => match self.as_leader() {
                 Some(mut leader) => leader.on_propose(commands),
-                None => self.ctx.drop_request(Dropped::Proposal, self.role.not_leader_reason(&self.ctx)),
+                None => {
+                    self.ctx.drop_request(Dropped::Proposal, self.role.not_leader_reason(&self.ctx))
+                }
             },
             Input::Reconfigure { change } => match self.as_leader() {
                 Some(mut leader) => leader.on_reconfigure(change),
-                None => self.ctx.drop_request(Dropped::Reconfiguration, self.role.not_leader_reason(&self.ctx)),
+                None => self
+                    .ctx
+                    .drop_request(Dropped::Reconfiguration, self.role.not_leader_reason(&self.ctx)),
             },
             Input::TransferLeadership { to } => match self.as_leader() {
                 Some(mut leader) => leader.transfer(to, true),
@@ -121,7 +142,9 @@ impl Raft {
                 }
             },
             Input::Read { id } => read::on_read(&mut self.ctx, &mut self.reads, &self.recovery, id),
-            Input::SendSideMessage { to, note } => self.forwarder.forward(&mut self.ctx, &self.role, to, note),
+            Input::SendSideMessage { to, note } => {
+                self.forwarder.forward(&mut self.ctx, &self.role, to, note)
+            }
 
             // The disk and the state machine.
             Input::Persisted { ticket } => self.on_persisted(ticket),
@@ -129,7 +152,9 @@ impl Raft {
             Input::Fetched { reader, entries } => self.on_fetched(reader, entries),
 
             // Snapshots.
-            Input::SnapshotArrived { .. } if self.has_diverged() => self.ctx.drop_request(Dropped::Snapshot, DropReason::Stale),
+            Input::SnapshotArrived { .. } if self.has_diverged() => {
+                self.ctx.drop_request(Dropped::Snapshot, DropReason::Stale)
+            }
             Input::SnapshotTaken { snapshot, cut } => self.on_snapshot_taken(snapshot, cut),
             Input::SnapshotSent { to, delivered } => self.on_snapshot_sent(to, delivered),
             Input::SnapshotArrived { from, message } => self.on_snapshot_arrived(from, message),
@@ -146,8 +171,8 @@ impl Raft {
 
         if !self.is_plausible_term(term) {
             self.ctx.explain(Decision::ProtocolViolation { from, what: "implausibly high term" });
-            // A bogus message may have pushed the peer slightly above the limit. Move up to the limit so that the terms can
-            // converge.
+            // A bogus message may have pushed the peer slightly above the limit. Move up to the
+            // limit so that the terms can converge.
             if self.term() < UNCHECKED_TERM_MAX && term <= TERM_OR_INDEX_MAX {
                 self.adopt_term(UNCHECKED_TERM_MAX, from);
             }
@@ -155,23 +180,37 @@ impl Raft {
         }
 
         if !self.admits_history_of(from, &body) {
-            return self
-                .ctx
-                .explain(Decision::ProtocolViolation { from, what: "its committed history conflicts with this member's" });
+            return self.ctx.explain(Decision::ProtocolViolation {
+                from,
+                what: "its committed history conflicts with this member's",
+            });
         }
 
         match body {
             // These messages are exempt from the term rules.
-            Body::Propose { proposals } => return forward::on_forwarded(&mut self.ctx, &self.role, from, term, proposals),
+            Body::Propose { proposals } => {
+                return forward::on_forwarded(&mut self.ctx, &self.role, from, term, proposals);
+            }
             Body::ReadIndex { context } => return self.on_read_index(from, term, context),
-            Body::Refused { previous: 0, hint } if term == 0 => return self.on_shared_commit(from, hint),
+            Body::Refused { previous: 0, hint } if term == 0 => {
+                return self.on_shared_commit(from, hint);
+            }
             Body::HeartbeatAck { context } if term == 0 => return self.on_report(from, &context),
-            Body::TransferLeadership { to } if term <= self.term() => return self.on_transfer_leadership(from, to),
+            Body::TransferLeadership { to } if term <= self.term() => {
+                return self.on_transfer_leadership(from, to);
+            }
             // Snapshots must arrive through `SnapshotArrived`.
             Body::InstallSnapshot { .. } => {
-                return self.ctx.explain(Decision::ProtocolViolation { from, what: "snapshot message without snapshot data" });
+                return self.ctx.explain(Decision::ProtocolViolation {
+                    from,
+                    what: "snapshot message without snapshot data",
+                });
             }
-            _ if term == 0 => return self.ctx.explain(Decision::ProtocolViolation { from, what: "missing term" }),
+            _ if term == 0 => {
+                return self
+                    .ctx
+                    .explain(Decision::ProtocolViolation { from, what: "missing term" });
+            }
             _ if !self.admits_sender(from, term, &body) => return,
             _ => {}
         }
@@ -191,7 +230,8 @@ impl Raft {
         }
 
         if term > self.term() {
-            let was_rejected = matches!((&self.role, &body), (Role::Candidate(_), Body::Vote { .. }));
+            let was_rejected =
+                matches!((&self.role, &body), (Role::Candidate(_), Body::Vote { .. }));
             self.adopt_term(term, from);
             if was_rejected {
                 self.rivals.on_stale_campaign(&self.ctx, &mut self.role);
@@ -211,7 +251,10 @@ impl Raft {
         match body {
             // From the leader.
             Body::Append { .. } | Body::Heartbeat { .. } if !self.may_lead(from) => {
-                self.ctx.explain(Decision::ProtocolViolation { from, what: "this term already has a different leader" });
+                self.ctx.explain(Decision::ProtocolViolation {
+                    from,
+                    what: "this term already has a different leader",
+                });
             }
             Body::Append { previous, entries, commit } => {
                 self.follow(from);
@@ -227,12 +270,18 @@ impl Raft {
             Body::TimeoutNow => self.on_timeout_now(from),
 
             // From a follower.
-            Body::Appended { upto } if is_leader => self.if_leader(|leader| leader.on_appended(from, upto)),
+            Body::Appended { upto } if is_leader => {
+                self.if_leader(|leader| leader.on_appended(from, upto))
+            }
             Body::Refused { previous, hint } if is_leader => {
                 self.if_leader(|leader| leader.on_append_rejected(from, previous, hint))
             }
-            Body::HeartbeatAck { context } if is_leader => self.if_leader(|leader| leader.on_heartbeat_ack(from, &context)),
-            Body::Appended { .. } | Body::Refused { .. } | Body::HeartbeatAck { .. } => self.on_late_follower_response(),
+            Body::HeartbeatAck { context } if is_leader => {
+                self.if_leader(|leader| leader.on_heartbeat_ack(from, &context))
+            }
+            Body::Appended { .. } | Body::Refused { .. } | Body::HeartbeatAck { .. } => {
+                self.on_late_follower_response()
+            }
             Body::TransferLeadership { to } => self.on_transfer_leadership(from, to),
 
             // From any voter.
@@ -257,7 +306,10 @@ impl Raft {
 
     fn on_read_index(&mut self, from: NodeId, term: u64, context: Bytes) {
         if context.len() > CONTEXT_BYTES_MAX {
-            return self.ctx.explain(Decision::ProtocolViolation { from, what: "ReadIndex context is too long" });
+            return self.ctx.explain(Decision::ProtocolViolation {
+                from,
+                what: "ReadIndex context is too long",
+            });
         }
         match self.as_leader() {
             Some(mut leader) => leader.reads().on_read_index(from, term, context),
@@ -280,7 +332,8 @@ impl Raft {
             return;
         }
 
-        // A leader decides on the entries of its own term. An earlier one may be the change that gives it a working quorum.
+        // A leader decides on the entries of its own term. An earlier one may be the change that
+        // gives it a working quorum.
         if self.role.is_leader() && entry.epoch == self.term() {
             return;
         }
@@ -288,7 +341,8 @@ impl Raft {
         self.ctx.explain(Decision::CommitReceived { from, entry });
         self.log.commit_to(entry.index);
 
-        if self.role.following().is_none() && change::has_unapplied_change(&self.log, &self.applier) {
+        if self.role.following().is_none() && change::has_unapplied_change(&self.log, &self.applier)
+        {
             // The campaign may be using an outdated set of voters.
             self.defer_campaign(CampaignReason::Undecided, false);
         }
@@ -301,7 +355,8 @@ impl Raft {
         self.if_leader(|leader| leader.replicator().on_connected(peer, has_restarted));
         self.request_vote(peer);
 
-        // A witness does not know the voters, so it sends the commit position to each peer that connects.
+        // A witness does not know the voters, so it sends the commit position to each peer that
+        // connects.
         if self.is_witness() && self.leader().is_none() {
             commit_sharing::send_commit(&mut self.ctx, &self.log, peer);
         }
@@ -321,7 +376,12 @@ impl Raft {
 
     fn on_applied(&mut self, position: Position) {
         if self.applier.on_applied(&mut self.log, position) {
-            self.applier.shrink_cache(&self.ctx, &mut self.log, &self.role, self.recovery.is_witness());
+            self.applier.shrink_cache(
+                &self.ctx,
+                &mut self.log,
+                &self.role,
+                self.recovery.is_witness(),
+            );
             self.resume_deferred_campaign();
         }
     }
@@ -332,46 +392,68 @@ impl Raft {
         match reader {
             FetchRecipient::Machine if self.snapshots.is_installing() => {}
             FetchRecipient::Machine => self.applier.on_fetched(&mut self.ctx, &self.log, entries),
-            FetchRecipient::Peer(peer) => self.if_leader(|leader| leader.replicator().on_fetched(peer, entries)),
+            FetchRecipient::Peer(peer) => {
+                self.if_leader(|leader| leader.replicator().on_fetched(peer, entries))
+            }
         }
     }
 
     /// Compacts the log up to `compact_index` once a local snapshot is durable.
     fn on_snapshot_taken(&mut self, snapshot: Snapshot, compact_index: u64) {
-        assert!(compact_index <= snapshot.position.index, "compaction index exceeds the snapshot index");
+        assert!(
+            compact_index <= snapshot.position.index,
+            "compaction index exceeds the snapshot index"
+        );
         self.snapshots.on_taken(snapshot);
         retention::record_follower_lag(&self.ctx, &self.log, &mut self.role, &mut self.peers);
         self.log.compact(compact_index.min(self.applied()).min(self.ctx.disk.synced()));
     }
 
     fn on_snapshot_sent(&mut self, to: NodeId, delivered: bool) {
-        let pinned_until = if delivered { self.ctx.now() + self.config().catch_up_timeout } else { self.ctx.now() };
+        let pinned_until = if delivered {
+            self.ctx.now() + self.config().catch_up_timeout
+        } else {
+            self.ctx.now()
+        };
         self.peers.finish_snapshot(to, pinned_until);
         if let Some(progress) = self.role.follower_mut(to) {
             progress.on_snapshot_sent(delivered);
         }
     }
 
-    /// Handles a fully received snapshot. It does not count as leader contact, because the transfer may have outlasted the
-    /// sender's leadership.
+    /// Handles a fully received snapshot. It does not count as leader contact, because the transfer
+    /// may have outlasted the sender's leadership.
     fn on_snapshot_arrived(&mut self, from: NodeId, message: Message) {
         let Message { term, body: Body::InstallSnapshot { snapshot } } = message else {
-            self.ctx.explain(Decision::ProtocolViolation { from, what: "snapshot data with a non-snapshot message" });
+            self.ctx.explain(Decision::ProtocolViolation {
+                from,
+                what: "snapshot data with a non-snapshot message",
+            });
             return self.ctx.drop_request(Dropped::Snapshot, DropReason::Unsupported);
         };
         let position = snapshot.position;
-        if !self.is_plausible_term(term) || position.index > TERM_OR_INDEX_MAX || position.epoch > term {
-            return snapshot::reject(&mut self.ctx, &self.log, from, position.index, DropReason::Stale);
+        if !self.is_plausible_term(term)
+            || position.index > TERM_OR_INDEX_MAX
+            || position.epoch > term
+        {
+            return snapshot::reject(
+                &mut self.ctx,
+                &self.log,
+                from,
+                position.index,
+                DropReason::Stale,
+            );
         }
 
         if term > self.term() {
             self.adopt_term(term, from);
         }
         let is_acceptable = if term < self.term() {
-            // A snapshot contains only committed entries, so it is valid in any term (§5.4.3). Its sender is not treated as the
-            // leader.
+            // A snapshot contains only committed entries, so it is valid in any term (§5.4.3). Its
+            // sender is not treated as the leader.
             self.as_follower().on_stale_leader(from, term);
-            // A leader already has all committed entries, and must keep its log for those that it commits.
+            // A leader already has all committed entries, and must keep its log for those that it
+            // commits.
             !self.role.is_leader()
         } else {
             self.may_lead(from)
@@ -385,10 +467,13 @@ impl Raft {
     }
 
     fn is_plausible_term(&self, term: u64) -> bool {
-        term <= UNCHECKED_TERM_MAX.max(self.term().saturating_add(TERM_JUMP_MAX)).min(TERM_OR_INDEX_MAX)
+        term <= UNCHECKED_TERM_MAX
+            .max(self.term().saturating_add(TERM_JUMP_MAX))
+            .min(TERM_OR_INDEX_MAX)
     }
 
-    /// Whether `from` can be the leader of this term, as far as this member knows (Election Safety, §5.2).
+    /// Whether `from` can be the leader of this term, as far as this member knows (Election Safety,
+    /// §5.2).
     fn may_lead(&self, from: NodeId) -> bool {
         self.leader().is_none_or(|leader| leader == from)
     }
@@ -469,7 +554,12 @@ impl Raft {
     }
 
     pub(crate) fn as_follower(&mut self) -> Follower<'_> {
-        Follower { ctx: &mut self.ctx, log: &mut self.log, recovery: &mut self.recovery, snapshots: &self.snapshots }
+        Follower {
+            ctx: &mut self.ctx,
+            log: &mut self.log,
+            recovery: &mut self.recovery,
+            snapshots: &self.snapshots,
+        }
     }
 
     fn follower_reads(&mut self) -> FollowerReads<'_> {
@@ -479,6 +569,12 @@ impl Raft {
 
     pub(crate) fn voter(&self) -> Voter<'_> {
         let required_commit = self.reports.required_commit(self.ctx.now());
-        Voter { ctx: &self.ctx, log: &self.log, role: &self.role, recovery: &self.recovery, required_commit }
+        Voter {
+            ctx: &self.ctx,
+            log: &self.log,
+            role: &self.role,
+            recovery: &self.recovery,
+            required_commit,
+        }
     }
 }

@@ -1,17 +1,20 @@
-//! The latest terms with committed entries, which a member remembers and [reports](crate::report). They show a
-//! [divergence](crate::divergence) that the positions in a leader's messages hide:
+//! The latest terms with committed entries, which a member remembers and [reports](crate::report).
+//! They show a [divergence](crate::divergence) that the positions in a leader's messages hide:
 //!
-//! - A snapshot beyond the commit index looks like a continuation of any log. The start of a term in it may not.
-//! - A reverted voter can elect a second leader in one term (violates §5.2), so that two histories have equal positions. A process
-//!   leads a term at most once, so its random id tells them apart.
+//! - A snapshot beyond the commit index looks like a continuation of any log. The start of a term
+//!   in it may not.
+//! - A reverted voter can elect a second leader in one term (violates §5.2), so that two histories
+//!   have equal positions. A process leads a term at most once, so its random id tells them apart.
 //!
-//! Every record is a fact about committed entries, so one that is late or lost causes no false alarm.
+//! Every record is a fact about committed entries, so one that is late or lost causes no false
+//! alarm.
 //!
 //! # Which history continues
 //!
-//! The one that a quorum shares, even if the other has the longer log or the higher term. A member ignores the records and the
-//! requests of a peer with another history, so it never votes for it. It follows that peer, and diverges, only if its own history has
-//! no quorum. It still adopts that peer's term from a response, so that the next leader's messages are current there.
+//! The one that a quorum shares, even if the other has the longer log or the higher term. A member
+//! ignores the records and the requests of a peer with another history, so it never votes for it.
+//! It follows that peer, and diverges, only if its own history has no quorum. It still adopts that
+//! peer's term from a response, so that the next leader's messages are current there.
 
 use crate::divergence::conflicts;
 use crate::log::Log;
@@ -42,7 +45,9 @@ impl Raft {
     /// Whether to handle a message, as far as its sender's history is concerned.
     pub(crate) fn admits_history_of(&self, from: NodeId, body: &Body) -> bool {
         match body {
-            Body::Appended { .. } | Body::Refused { previous: 1.., .. } | Body::HeartbeatAck { .. } => true,
+            Body::Appended { .. }
+            | Body::Refused { previous: 1.., .. }
+            | Body::HeartbeatAck { .. } => true,
             Body::PreVote { .. } | Body::Vote { .. } => true,
             _ if self.conflict_with(from).is_none() => true,
             Body::Append { .. } | Body::Heartbeat { .. } => !self.shares_history_with_quorum(),
@@ -50,8 +55,8 @@ impl Raft {
         }
     }
 
-    /// Whether the terms that `leader` has reported agree with this member's history. If not, this member diverges, unless its
-    /// history is the one that continues.
+    /// Whether the terms that `leader` has reported agree with this member's history. If not, this
+    /// member diverges, unless its history is the one that continues.
     pub(crate) fn admits_reported_terms(&mut self, leader: NodeId) -> bool {
         let Some(entry) = self.conflict_with(leader) else { return true };
         if !self.shares_history_with_quorum() {
@@ -60,7 +65,8 @@ impl Raft {
         false
     }
 
-    /// A position that the sender of `report` has committed, and that this member's history cannot have.
+    /// A position that the sender of `report` has committed, and that this member's history cannot
+    /// have.
     pub(crate) fn find_conflict(&self, report: &Report) -> Option<Position> {
         let own = &self.peer_memory().terms;
         if report.terms == *own { None } else { report.terms.find_conflict(own, &self.log) }
@@ -71,14 +77,18 @@ impl Raft {
     }
 
     fn shares_history_with_quorum(&self) -> bool {
-        let agrees = |voter| self.reports.latest(voter).is_some_and(|report| self.find_conflict(report).is_none());
+        let agrees = |voter| {
+            self.reports.latest(voter).is_some_and(|report| self.find_conflict(report).is_none())
+        };
         self.ctx.members().is_quorum(|voter| voter == self.id() || agrees(voter))
     }
 
     /// Records the term of the commit index, and what the leader knows of the terms up to it.
     pub(crate) fn record_terms(&mut self) {
         let leader = self.leader();
-        if !self.reports.is_enabled || leader.is_some_and(|leader| !self.admits_reported_terms(leader)) {
+        if !self.reports.is_enabled
+            || leader.is_some_and(|leader| !self.admits_reported_terms(leader))
+        {
             return;
         }
 
@@ -86,22 +96,37 @@ impl Raft {
         let is_current = committed.epoch == self.term();
         if self.peer_memory().terms.0.last().map_or(0, |last| last.start.epoch) < committed.epoch {
             let before = self.log.find_conflict_by_term(committed.index, committed.epoch - 1);
-            let (index, previous) =
-                if before.epoch == committed.epoch { (before.index, 0) } else { (before.index + 1, before.epoch) };
+            let (index, previous) = if before.epoch == committed.epoch {
+                (before.index, 0)
+            } else {
+                (before.index + 1, before.epoch)
+            };
             let process = if is_current && self.role.is_leader() { self.process } else { 0 };
-            self.reports.memory.terms.record(CommittedTerm { start: Position::new(committed.epoch, index), process, previous });
+            self.reports.memory.terms.record(CommittedTerm {
+                start: Position::new(committed.epoch, index),
+                process,
+                previous,
+            });
             if process != 0 {
-                // Until the followers know the process, they cannot recognize another history of this term.
+                // Until the followers know the process, they cannot recognize another history of
+                // this term.
                 self.expedite_reports();
             }
         }
 
-        // An entry of the leader's term implies all of that leader's earlier entries (Log Matching, §5.3).
+        // An entry of the leader's term implies all of that leader's earlier entries (Log Matching,
+        // §5.3).
         if is_current
             && let Some(report) = leader.and_then(|leader| self.reports.latest(leader))
             && report.terms != self.peer_memory().terms
         {
-            for term in report.terms.0.clone().into_iter().filter(|term| term.start.epoch <= committed.epoch) {
+            for term in report
+                .terms
+                .0
+                .clone()
+                .into_iter()
+                .filter(|term| term.start.epoch <= committed.epoch)
+            {
                 self.reports.memory.terms.record(term);
             }
         }
@@ -125,17 +150,25 @@ impl CommittedTerms {
         self.0.is_empty()
     }
 
-    /// Drops the terms that `log` cannot have. They were stored ahead of it, or belong to data that it has replaced.
+    /// Drops the terms that `log` cannot have. They were stored ahead of it, or belong to data that
+    /// it has replaced.
     pub(crate) fn retain_in(&mut self, log: &Log) {
         let base = log.base();
-        self.0.retain(|term| log.contains(term.start) || term.start.index < base.index && term.start.epoch <= base.epoch);
+        self.0.retain(|term| {
+            log.contains(term.start)
+                || term.start.index < base.index && term.start.epoch <= base.epoch
+        });
     }
 
     fn record(&mut self, term: CommittedTerm) {
         match self.0.binary_search_by_key(&term.start.epoch, |known| known.start.epoch) {
             Ok(at) => {
                 let known = self.0[at];
-                let earliest = if (term.start, known.previous) < (known.start, term.previous) { term } else { known };
+                let earliest = if (term.start, known.previous) < (known.start, term.previous) {
+                    term
+                } else {
+                    known
+                };
                 self.0[at] = CommittedTerm { process: known.process.max(term.process), ..earliest };
             }
             Err(at) => self.0.insert(at, term),
@@ -147,14 +180,18 @@ impl CommittedTerms {
     fn find_conflict(&self, own: &CommittedTerms, log: &Log) -> Option<Position> {
         let has_other_leader = |term: &CommittedTerm| {
             let known = own.0.iter().find(|known| known.start.epoch == term.start.epoch);
-            known.is_some_and(|known| known.process != 0 && term.process != 0 && known.process != term.process)
+            known.is_some_and(|known| {
+                known.process != 0 && term.process != 0 && known.process != term.process
+            })
         };
         // A later term looks like a continuation of the log, unless the entry before it conflicts.
         let has_other_predecessor = |term: &CommittedTerm| {
-            term.previous != 0 && conflicts(log, Position::new(term.previous, term.start.index.saturating_sub(1)))
+            term.previous != 0
+                && conflicts(log, Position::new(term.previous, term.start.index.saturating_sub(1)))
         };
-        let has_conflict =
-            |term: &&CommittedTerm| conflicts(log, term.start) || has_other_leader(term) || has_other_predecessor(term);
+        let has_conflict = |term: &&CommittedTerm| {
+            conflicts(log, term.start) || has_other_leader(term) || has_other_predecessor(term)
+        };
         self.0.iter().find(has_conflict).map(|term| term.start)
     }
 }
@@ -162,7 +199,13 @@ impl CommittedTerms {
 impl fmt::Display for CommittedTerms {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (offset, CommittedTerm { start, process, previous }) in self.0.iter().enumerate() {
-            write!(f, "{}{:x}.{:x}.{process:x}.{previous:x}", if offset == 0 { "" } else { "," }, start.epoch, start.index)?;
+            write!(
+                f,
+                "{}{:x}.{:x}.{process:x}.{previous:x}",
+                if offset == 0 { "" } else { "," },
+                start.epoch,
+                start.index
+            )?;
         }
         Ok(())
     }
@@ -176,7 +219,8 @@ mod tests {
     #[test]
     fn stored_terms_that_the_log_cannot_have_are_dropped() {
         let log = Log::new(Position::new(3, 10), [(11, 3), (12, 6)].into(), 13, 10);
-        let mut terms = CommittedTerms::parse("1.1.a.0,3.9.0.1,4.5.b.3,5.c.c.3,6.c.d.3,7.e.e.6").unwrap();
+        let mut terms =
+            CommittedTerms::parse("1.1.a.0,3.9.0.1,4.5.b.3,5.c.c.3,6.c.d.3,7.e.e.6").unwrap();
         terms.retain_in(&log);
         assert_eq!(terms.to_string(), "1.1.a.0,3.9.0.1,6.c.d.3");
     }

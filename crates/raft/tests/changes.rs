@@ -8,7 +8,10 @@ use raft::{Body, Config, Joint};
 const BUSY: (Dropped, DropReason) = (Dropped::Reconfiguration, DropReason::Busy);
 
 fn is_busy(single: &SingleMember) -> bool {
-    single.out.iter().any(|out| matches!(out, Output::Drop { what, reason } if (*what, *reason) == BUSY))
+    single
+        .out
+        .iter()
+        .any(|out| matches!(out, Output::Drop { what, reason } if (*what, *reason) == BUSY))
 }
 
 #[test]
@@ -39,7 +42,11 @@ fn added_member_catches_up_and_joins_quorum() {
 #[test]
 fn campaign_starts_as_soon_as_a_slow_change_is_applied() {
     let mut member = SingleMember::of_three(&[]);
-    let change = Entry { position: at(1, 1), kind: EntryKind::Configuration, data: Bytes::from("no effect") };
+    let change = Entry {
+        position: at(1, 1),
+        kind: EntryKind::Configuration,
+        data: Bytes::from("no effect"),
+    };
     member.receive(2, 1, Body::Append { previous: at(0, 0), entries: vec![change], commit: 1 });
     member.sync();
     while member.raft.leader().is_some() {
@@ -59,13 +66,17 @@ fn leader_accepts_one_change_at_a_time() {
     // The recovered entry may be a membership change, and may be uncommitted.
     let mut leader = SingleMember::of_three(&[1]);
     leader.elect().sync();
-    let change = |text: &str| Input::Reconfigure { change: Bytes::copy_from_slice(text.as_bytes()) };
+    let change =
+        |text: &str| Input::Reconfigure { change: Bytes::copy_from_slice(text.as_bytes()) };
     leader.step(change("add 4"));
     assert!(is_busy(&leader), "no entry of the current term is committed yet (Ongaro, 2015)");
     leader.receive(2, 2, Body::Appended { upto: 2 });
     leader.step(change("add 4"));
     assert!(is_busy(&leader), "committed, but not yet applied");
-    leader.step(Input::Fetched { reader: consensus::FetchRecipient::Machine, entries: vec![crate::support::entry(1, 1, "")] });
+    leader.step(Input::Fetched {
+        reader: consensus::FetchRecipient::Machine,
+        entries: vec![crate::support::entry(1, 1, "")],
+    });
     leader.step(Input::Applied { position: at(1, 1) });
     leader.step(Input::Applied { position: at(2, 2) });
     leader.step(change("add 4"));
@@ -119,16 +130,27 @@ fn promoted_learner_votes_immediately() {
 #[test]
 fn unapplied_change_defers_campaign() {
     let disk = Disk::with_terms(&[1, 1]);
-    let mut member = SingleMember::new(Config::new(id(1)), disk.recovered(Configuration::of([id(1), id(2), id(3)])));
+    let mut member = SingleMember::new(
+        Config::new(id(1)),
+        disk.recovered(Configuration::of([id(1), id(2), id(3)])),
+    );
     member.receive(2, 1, Body::Heartbeat { commit: 2, context: Bytes::new() });
     member.sync();
     member.time_out();
-    assert_eq!(member.raft.role(), Role::Follower { leader: None }, "recovered entries may be membership changes");
+    assert_eq!(
+        member.raft.role(),
+        Role::Follower { leader: None },
+        "recovered entries may be membership changes"
+    );
     assert_eq!(member.sent(), []);
     let entries = vec![crate::support::entry(1, 1, ""), crate::support::entry(1, 2, "")];
     member.step(Input::Fetched { reader: consensus::FetchRecipient::Machine, entries });
     member.step(Input::Applied { position: at(1, 2) });
-    assert_eq!(member.raft.role(), Role::PreCandidate, "campaigns as soon as the entries are applied");
+    assert_eq!(
+        member.raft.role(),
+        Role::PreCandidate,
+        "campaigns as soon as the entries are applied"
+    );
 }
 
 #[test]
@@ -149,7 +171,10 @@ fn joint_change_replaces_all_voters() {
     cluster.run(millis(3_000));
     for member in 4..=6 {
         assert_eq!(cluster.voters(member), [4, 5, 6]);
-        assert!(cluster.raft(member).joint().is_none(), "the joint configuration is left automatically");
+        assert!(
+            cluster.raft(member).joint().is_none(),
+            "the joint configuration is left automatically"
+        );
     }
     assert!(cluster.leader().unwrap() > 3);
     assert_eq!(cluster.raft(leader).role(), Role::Follower { leader: None });
@@ -165,7 +190,8 @@ fn joint_configuration_needs_both_majorities() {
         for member in 4..=5 {
             cluster.join(member);
         }
-        // Member 3 is in both configurations. It cannot leave the joint one, because it reaches a majority of only one side.
+        // Member 3 is in both configurations. It cannot leave the joint one, because it reaches a
+        // majority of only one side.
         cluster.change(3, "remove 1, remove 2, add 4, add 5");
         while cluster.raft(3).joint().is_none() {
             let (from, to, message) = cluster.wire.pop_front().unwrap();
@@ -187,11 +213,16 @@ fn joint_configuration_needs_both_majorities() {
 fn restart_resumes_joint_configuration() {
     let new = Configuration::of([id(3), id(4), id(5)]);
     let joint = Joint::new([id(1), id(2), id(3)], new);
-    let mut member = SingleMember::new(Config::new(id(1)), Disk::default().recovered(joint.members().clone()));
+    let mut member =
+        SingleMember::new(Config::new(id(1)), Disk::default().recovered(joint.members().clone()));
     assert_eq!(member.raft.role(), Role::Learner { leader: None });
     member.raft.resume_joint(joint);
     member.time_out();
-    assert_eq!(member.raft.role(), Role::PreCandidate, "an outgoing voter can campaign in a joint configuration");
+    assert_eq!(
+        member.raft.role(),
+        Role::PreCandidate,
+        "an outgoing voter can campaign in a joint configuration"
+    );
     for other in [2, 3] {
         member.receive(other, 1, Body::PreVote { granted: true });
     }
@@ -202,13 +233,18 @@ fn restart_resumes_joint_configuration() {
 
 /// The commit index recorded by the last write.
 fn committed_on_disk(single: &SingleMember) -> u64 {
-    let hard_states =
-        single.out.iter().filter_map(|out| if let Output::Persist(persist) = out { persist.hard_state } else { None });
+    let hard_states = single.out.iter().filter_map(|out| {
+        if let Output::Persist(persist) = out { persist.hard_state } else { None }
+    });
     hard_states.last().map_or(0, |hard_state| hard_state.committed)
 }
 
 fn changes(first: u64, count: u64) -> Vec<Entry> {
-    let change = |index| Entry { position: at(2, index), kind: EntryKind::Configuration, data: Bytes::from("learn 9") };
+    let change = |index| Entry {
+        position: at(2, index),
+        kind: EntryKind::Configuration,
+        data: Bytes::from("learn 9"),
+    };
     (first..first + count).map(change).collect()
 }
 
@@ -222,12 +258,21 @@ fn change_is_persisted_with_commit_of_previous_change() {
         "the commit index is written with the second change"
     );
 
-    // A truncating write cannot record that commit index: if torn, it would leave stale entries that appear committed.
+    // A truncating write cannot record that commit index: if torn, it would leave stale entries
+    // that appear committed.
     let mut follower = SingleMember::of_three(&[1, 1]);
     follower.receive(2, 2, Body::Append { previous: at(1, 1), entries: changes(2, 2), commit: 2 });
-    assert_eq!((follower.raft.last(), committed_on_disk(&follower)), (at(2, 2), 1), "the second change is not accepted");
+    assert_eq!(
+        (follower.raft.last(), committed_on_disk(&follower)),
+        (at(2, 2), 1),
+        "the second change is not accepted"
+    );
     follower.sync();
-    assert_eq!(committed_on_disk(&follower), 2, "the commit of the first change follows in its own write");
+    assert_eq!(
+        committed_on_disk(&follower),
+        2,
+        "the commit of the first change follows in its own write"
+    );
     assert!(follower.sent().contains(&(2, 2, Body::Appended { upto: 2 })));
     follower.receive(2, 2, Body::Append { previous: at(2, 2), entries: changes(3, 1), commit: 2 });
     assert_eq!(follower.raft.last(), at(2, 3));
@@ -244,14 +289,22 @@ fn failover_is_fast_when_removed_leader_is_unreachable() {
     }
     cluster.isolate(leader);
     cluster.run(millis(600));
-    assert!(cluster.leader().is_some_and(|next| next != leader), "failover takes less than an election timeout");
+    assert!(
+        cluster.leader().is_some_and(|next| next != leader),
+        "failover takes less than an election timeout"
+    );
 }
 
-/// The member joined through a snapshot that predates its addition, and its peers are no longer running.
+/// The member joined through a snapshot that predates its addition, and its peers are no longer
+/// running.
 #[test]
 fn restarted_member_applies_its_addition_without_peers() {
     let recovered = raft::Recovered {
-        hard_state: consensus::HardState { epoch: 2, committed: 3, ..consensus::HardState::default() },
+        hard_state: consensus::HardState {
+            epoch: 2,
+            committed: 3,
+            ..consensus::HardState::default()
+        },
         base: consensus::Position::new(2, 1),
         terms: vec![(2, 2)],
         last: 3,

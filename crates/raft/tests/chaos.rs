@@ -1,9 +1,12 @@
 //! Randomized test of Raft's guarantees under message loss, duplication, delay and data loss.
 //!
-//! The simulator does the same with the real replica and storage. This lightweight version finds protocol bugs within a second.
+//! The simulator does the same with the real replica and storage. This lightweight version finds
+//! protocol bugs within a second.
 
 use crate::support::{Cluster, id, millis};
-use consensus::{Consensus as _, Entry, Input, LinkKind, LinkLoss, NodeId, ReadId, Rng, Role, Ticket};
+use consensus::{
+    Consensus as _, Entry, Input, LinkKind, LinkLoss, NodeId, ReadId, Rng, Role, Ticket,
+};
 use raft::{Config, Message};
 use std::collections::BTreeMap;
 
@@ -29,9 +32,13 @@ impl Checker {
             let raft = &member.raft;
             if raft.role() == Role::Leader {
                 if !self.leaders.contains_key(&raft.term()) {
-                    // VERIFICATION: 13. Quorums that are one change apart always intersect; those two changes apart may not.
+                    // VERIFICATION: 13. Quorums that are one change apart always intersect; those
+                    // two changes apart may not.
                     let newer = cluster.changes.range(raft.applied() + 1..).count();
-                    assert!(newer <= 1, "{id} was elected with a configuration that is {newer} changes old");
+                    assert!(
+                        newer <= 1,
+                        "{id} was elected with a configuration that is {newer} changes old"
+                    );
                 }
                 let known = *self.leaders.entry(raft.term()).or_insert(id);
                 assert_eq!(known, id, "two leaders in term {}", raft.term());
@@ -41,23 +48,36 @@ impl Checker {
             *term = member.disk.hard_state.epoch;
             if let Some(vote) = member.disk.hard_state.vote {
                 let known = *self.votes.entry((id, member.disk.hard_state.epoch)).or_insert(vote);
-                assert_eq!(known, vote, "{id} voted twice in term {}", member.disk.hard_state.epoch);
+                assert_eq!(
+                    known, vote,
+                    "{id} voted twice in term {}",
+                    member.disk.hard_state.epoch
+                );
             }
             let checked = self.checked.entry(id).or_default();
             for entry in &member.applied[*checked..] {
-                let known = self.applied.entry(entry.position.index).or_insert_with(|| entry.clone());
+                let known =
+                    self.applied.entry(entry.position.index).or_insert_with(|| entry.clone());
                 assert_eq!(known, entry, "{id} applied a conflicting entry");
             }
             *checked = member.applied.len();
             for read in std::mem::take(&mut member.ready) {
-                assert!(raft.applied() >= self.reads[&read], "{id} served {read:?} from stale state");
-                assert_eq!(self.pending_reads.remove(&read), Some(id), "{id} served {read:?} twice");
+                assert!(
+                    raft.applied() >= self.reads[&read],
+                    "{id} served {read:?} from stale state"
+                );
+                assert_eq!(
+                    self.pending_reads.remove(&read),
+                    Some(id),
+                    "{id} served {read:?} twice"
+                );
             }
         }
     }
 
-    /// Checks that a newly committed entry is durable on a quorum of voters (VERIFICATION: 8, 14). `applied` and `committed` are
-    /// the values from before the step, during which the membership may have changed.
+    /// Checks that a newly committed entry is durable on a quorum of voters (VERIFICATION: 8, 14).
+    /// `applied` and `committed` are the values from before the step, during which the membership
+    /// may have changed.
     fn check_commit(cluster: &Cluster, leader: u64, applied: u64, committed: u64) {
         let raft = cluster.raft(leader);
         if raft.role() != Role::Leader || raft.commit_index() == committed {
@@ -66,10 +86,15 @@ impl Checker {
         let position = raft.committed();
         let has_entry = |member: NodeId| {
             let disk = &cluster.members[&member].disk;
-            disk.base.index >= position.index || disk.log.iter().any(|entry| entry.position == position)
+            disk.base.index >= position.index
+                || disk.log.iter().any(|entry| entry.position == position)
         };
-        let mut active = std::iter::once(cluster.members_at(applied)).chain(cluster.changes.range(applied + 1..).map(|it| it.1));
-        assert!(active.any(|members| members.is_quorum(has_entry)), "{leader} committed {position} without a quorum");
+        let mut active = std::iter::once(cluster.members_at(applied))
+            .chain(cluster.changes.range(applied + 1..).map(|it| it.1));
+        assert!(
+            active.any(|members| members.is_quorum(has_entry)),
+            "{leader} committed {position} without a quorum"
+        );
     }
 
     fn last_applied(&self) -> u64 {
@@ -108,7 +133,8 @@ impl Simulation {
         let lease_reads = rng.one_in(1, 4);
         let small = rng.one_in(1, 2);
         let changes = rng.one_in(2, 3);
-        // Without Pre-Vote and leases, a member that is unaware of its removal keeps increasing the term.
+        // Without Pre-Vote and leases, a member that is unaware of its removal keeps increasing the
+        // term.
         let accepts_removed_peers = pre_vote && lease && rng.one_in(1, 2);
         let configure = |config: &mut Config| {
             config.pre_vote = pre_vote;
@@ -165,7 +191,9 @@ impl Simulation {
         }
         let at = self.rng.below(self.in_flight.len().min(8) as u64) as usize;
         let (from, to, message) = self.in_flight.remove(at);
-        let lost = self.rng.one_in(1, 12) || self.cluster.blocked_links.contains(&(from, to)) || self.is_ignored(from, to);
+        let lost = self.rng.one_in(1, 12)
+            || self.cluster.blocked_links.contains(&(from, to))
+            || self.is_ignored(from, to);
         if self.rng.one_in(1, 20) {
             self.in_flight.push((from, to, message.clone()));
         }
@@ -177,16 +205,20 @@ impl Simulation {
     /// Whether `to` drops messages from `from` because it has applied its removal.
     fn is_ignored(&self, from: NodeId, to: NodeId) -> bool {
         let applied = self.cluster.raft(to.0).applied();
-        let was_member = self.cluster.changes.range(..=applied).any(|(_, members)| members.contains(from));
-        !self.accepts_removed_peers && was_member && !self.cluster.members_at(applied).contains(from)
+        let was_member =
+            self.cluster.changes.range(..=applied).any(|(_, members)| members.contains(from));
+        !self.accepts_removed_peers
+            && was_member
+            && !self.cluster.members_at(applied).contains(from)
     }
 
     /// Proposes a random membership change. Removed members are never re-added.
     fn change_members(&mut self) {
         let Some(leader) = self.cluster.leader().filter(|_| self.changes) else { return };
         let members = self.cluster.members_at(self.cluster.raft(leader).applied()).new.clone();
-        let pick =
-            |rng: &mut Rng, candidates: Vec<NodeId>| candidates.get(rng.below(candidates.len().max(1) as u64) as usize).copied();
+        let pick = |rng: &mut Rng, candidates: Vec<NodeId>| {
+            candidates.get(rng.below(candidates.len().max(1) as u64) as usize).copied()
+        };
         let voter = pick(&mut self.rng, members.voters.iter().copied().collect());
         let learner = pick(&mut self.rng, members.learners.iter().copied().collect());
         let kind = self.rng.below(6);
@@ -200,7 +232,8 @@ impl Simulation {
         if let Some(learner) = learner.filter(|_| kind == 3 || kind == 2) {
             parts.push(format!("add {}", learner.0));
         }
-        if let Some(voter) = voter.filter(|_| members.voters.len() > 1 && (kind == 4 || kind == 2)) {
+        if let Some(voter) = voter.filter(|_| members.voters.len() > 1 && (kind == 4 || kind == 2))
+        {
             parts.push(format!("remove {}", voter.0));
         }
         if !parts.is_empty() {
@@ -211,11 +244,18 @@ impl Simulation {
     /// Reports the links between a member and all its peers as connected.
     fn connect(&mut self, number: u64) {
         for other in (1..=self.count).filter(|&other| other != number) {
-            let incarnation = |sim: &Simulation, number| sim.incarnations.get(&number).copied().unwrap_or(1);
+            let incarnation =
+                |sim: &Simulation, number| sim.incarnations.get(&number).copied().unwrap_or(1);
             let local = incarnation(self, number);
             let remote = incarnation(self, other);
-            self.step(other, Input::Connected { peer: id(number), link: LinkKind::Peer, incarnation: local });
-            self.step(number, Input::Connected { peer: id(other), link: LinkKind::Peer, incarnation: remote });
+            self.step(
+                other,
+                Input::Connected { peer: id(number), link: LinkKind::Peer, incarnation: local },
+            );
+            self.step(
+                number,
+                Input::Connected { peer: id(other), link: LinkKind::Peer, incarnation: remote },
+            );
         }
     }
 
@@ -223,7 +263,9 @@ impl Simulation {
         self.cluster.now = self.cluster.now + millis(1 + self.rng.below(40));
         let now = self.cluster.now;
         for number in 1..=self.count {
-            if !self.cluster.down.contains(&id(number)) && self.cluster.raft(number).deadline() <= now {
+            if !self.cluster.down.contains(&id(number))
+                && self.cluster.raft(number).deadline() <= now
+            {
                 self.step(number, Input::Timeout);
             }
         }
@@ -253,11 +295,16 @@ impl Simulation {
     fn restart(&mut self, number: u64) {
         self.incarnations.entry(number).and_modify(|it| *it += 1).or_insert(2);
         // At most a minority may be recovering from data loss at any time.
-        let abstaining = self.cluster.members.values().filter(|member| member.raft.abstains()).count() as u64;
+        let abstaining =
+            self.cluster.members.values().filter(|member| member.raft.abstains()).count() as u64;
         // A member that has caught up no longer needs to abstain.
         let still_abstains = self.cluster.raft(number).abstains();
         self.cluster.member(number).config.abstains = still_abstains;
-        if !self.changes && self.count >= 3 && abstaining < (self.count - 1) / 2 && self.rng.one_in(1, 8) {
+        if !self.changes
+            && self.count >= 3
+            && abstaining < (self.count - 1) / 2
+            && self.rng.one_in(1, 8)
+        {
             self.wipe(number);
         }
         // The state machine may lose recently applied entries.
@@ -306,7 +353,9 @@ impl Simulation {
             65..80 => self.advance_time(),
             80..88 => {
                 let number = self.random_member();
-                if self.cluster.raft(number).next().is_some() && !self.cluster.down.contains(&id(number)) {
+                if self.cluster.raft(number).next().is_some()
+                    && !self.cluster.down.contains(&id(number))
+                {
                     let commands = (0..1 + self.rng.below(3)).map(|_| {
                         self.write_count += 1;
                         format!("{}", self.write_count).into_bytes().into()
@@ -381,18 +430,23 @@ impl Simulation {
         }
     }
 
-    /// Takes a snapshot at the applied index and compacts the log. Snapshot transfers are instantaneous.
+    /// Takes a snapshot at the applied index and compacts the log. Snapshot transfers are
+    /// instantaneous.
     fn snapshot(&mut self, number: u64) {
         let member = self.cluster.member(number);
         let applied = member.raft.applied();
-        if applied <= member.disk.base.index || !member.pending_writes.is_empty() || !member.installs.is_empty() {
+        if applied <= member.disk.base.index
+            || !member.pending_writes.is_empty()
+            || !member.installs.is_empty()
+        {
             return;
         }
         let position = member.disk.position(applied);
         let configuration = member.raft.configuration().clone();
         let snapshot = consensus::Snapshot { position, configuration };
         member.disk.applied = position;
-        let compact_index = member.disk.base.index + 1 + self.rng.below(applied - member.disk.base.index);
+        let compact_index =
+            member.disk.base.index + 1 + self.rng.below(applied - member.disk.base.index);
         member.disk.compact(compact_index);
         self.step(number, Input::SnapshotTaken { snapshot, cut: compact_index });
     }
@@ -431,7 +485,13 @@ impl Simulation {
     fn dump_state(&self) {
         for (id, member) in &self.cluster.members {
             let raft = &member.raft;
-            eprintln!("{id}: {:?}, term {}, last {}, committed {}", raft.role(), raft.term(), raft.last(), raft.commit_index());
+            eprintln!(
+                "{id}: {:?}, term {}, last {}, committed {}",
+                raft.role(),
+                raft.term(),
+                raft.last(),
+                raft.commit_index()
+            );
             for (id, progress) in raft.progress() {
                 eprintln!("    {id}: {progress:?}");
             }
@@ -441,7 +501,8 @@ impl Simulation {
         }
     }
 
-    /// Heals all faults, then checks that a stable leader is elected, all members catch up and all reads complete.
+    /// Heals all faults, then checks that a stable leader is elected, all members catch up and all
+    /// reads complete.
     fn check_convergence(&mut self) {
         self.cluster.heal();
         self.cluster.slow_disks.clear();
@@ -470,9 +531,11 @@ impl Simulation {
                 self.step(to.0, Input::Receive { from, message });
             }
             if phase == 1_500 {
-                leader = self.cluster.leader().map(|leader| (leader, self.cluster.raft(leader).term()));
+                leader =
+                    self.cluster.leader().map(|leader| (leader, self.cluster.raft(leader).term()));
                 if leader.is_none() && self.changes && !self.cluster.raft(1).config().pre_vote {
-                    // Without Pre-Vote, a member that is unaware of its removal can disrupt every election.
+                    // Without Pre-Vote, a member that is unaware of its removal can disrupt every
+                    // election.
                     return;
                 }
                 if leader.is_none() {
@@ -497,9 +560,17 @@ impl Simulation {
         self.checker.pending_reads.retain(|_, member| members.contains(&member.0));
         for number in members {
             let raft = self.cluster.raft(number);
-            assert_eq!((raft.last(), raft.applied()), (last, last.index), "member {number} did not catch up");
+            assert_eq!(
+                (raft.last(), raft.applied()),
+                (last, last.index),
+                "member {number} did not catch up"
+            );
         }
-        assert!(self.checker.pending_reads.is_empty(), "reads never completed: {:?}", self.checker.pending_reads);
+        assert!(
+            self.checker.pending_reads.is_empty(),
+            "reads never completed: {:?}",
+            self.checker.pending_reads
+        );
     }
 }
 
@@ -508,7 +579,10 @@ fn run(seed: u64) -> [usize; 3] {
     let mut sim = Simulation::new(seed);
     for number in 1..=sim.count {
         for other in (1..=sim.count).filter(|&other| other != number) {
-            sim.step(other, Input::Connected { peer: id(number), link: LinkKind::Peer, incarnation: 1 });
+            sim.step(
+                other,
+                Input::Connected { peer: id(number), link: LinkKind::Peer, incarnation: 1 },
+            );
         }
         if sim.rng.one_in(2, 3) {
             sim.cluster.slow_disks.insert(id(number));

@@ -1,4 +1,5 @@
-//! A leader stays only while a quorum responds to both appends and heartbeats, but a slow quorum is not a lost one.
+//! A leader stays only while a quorum responds to both appends and heartbeats, but a slow quorum is
+//! not a lost one.
 
 use crate::support::{Cluster, id, millis};
 use consensus::{Consensus as _, Input, NodeId, Position, Role, Snapshot};
@@ -6,7 +7,9 @@ use raft::{Body, Decision};
 
 /// A cluster that member 1 leads in term 1.
 fn led_by_first(members: u64) -> Cluster {
-    let mut cluster = Cluster::with(members, |config| config.election_timer = (config.id == id(1)).then_some(millis(1_300)));
+    let mut cluster = Cluster::with(members, |config| {
+        config.election_timer = (config.id == id(1)).then_some(millis(1_300))
+    });
     assert_eq!(cluster.elect(), 1);
     cluster.run(millis(200));
     cluster
@@ -29,7 +32,11 @@ fn leader_whose_appends_are_lost_transfers_leadership() {
         cluster.run(millis(1_900));
         assert!(first_still_leads(&cluster));
         cluster.run(millis(300));
-        assert_eq!(cluster.leader(), Some(2), "the election must not wait for the followers' leases");
+        assert_eq!(
+            cluster.leader(),
+            Some(2),
+            "the election must not wait for the followers' leases"
+        );
         cluster.propose(2, "committed");
         cluster.run(millis(10_000));
         assert_eq!((cluster.leader(), cluster.data(1)), (Some(2), vec!["committed".to_owned()]));
@@ -121,7 +128,10 @@ fn leader_waits_while_its_quorum_receives_and_installs_a_snapshot() {
     cluster.isolate(3);
     cluster.propose(1, "x");
     cluster.run(millis(3_000));
-    let snapshot = Snapshot { position: Position::new(1, 2), configuration: cluster.raft(1).configuration().clone() };
+    let snapshot = Snapshot {
+        position: Position::new(1, 2),
+        configuration: cluster.raft(1).configuration().clone(),
+    };
     cluster.step(1, Input::SnapshotTaken { snapshot, cut: 2 });
     cluster.heal();
     cluster.down.insert(id(2));
@@ -133,7 +143,11 @@ fn leader_waits_while_its_quorum_receives_and_installs_a_snapshot() {
     cluster.step(1, Input::SnapshotSent { to: id(3), delivered: true });
     cluster.run(millis(20_000));
     assert!(first_still_leads(&cluster));
-    assert_eq!((cluster.member(3).installs.len(), cluster.raft(1).commit_index()), (1, 2), "the installation is pending");
+    assert_eq!(
+        (cluster.member(3).installs.len(), cluster.raft(1).commit_index()),
+        (1, 2),
+        "the installation is pending"
+    );
 }
 
 #[test]
@@ -143,18 +157,29 @@ fn quorum_timeout_is_longer_for_a_minute_after_a_stall() {
         cluster.run(millis(outage_ms));
         cluster.drops = |_, _| false;
         cluster.run(millis(100));
-        cluster.member(1).decisions.iter().any(|decision| matches!(decision, Decision::SteppedDown { .. }))
+        cluster
+            .member(1)
+            .decisions
+            .iter()
+            .any(|decision| matches!(decision, Decision::SteppedDown { .. }))
     };
     assert!(steps_down_in_outage(&mut led_by_first(3), 1_100));
-    for (healthy_ms, outage_ms, steps_down) in [(50_000, 1_500, false), (50_000, 1_800, true), (60_000, 1_100, true)] {
+    for (healthy_ms, outage_ms, steps_down) in
+        [(50_000, 1_500, false), (50_000, 1_800, true), (60_000, 1_100, true)]
+    {
         let mut cluster = led_by_first(3);
         assert!(!steps_down_in_outage(&mut cluster, 300));
         cluster.run(millis(healthy_ms));
-        assert_eq!(steps_down_in_outage(&mut cluster, outage_ms), steps_down, "{outage_ms} ms after {healthy_ms} ms");
+        assert_eq!(
+            steps_down_in_outage(&mut cluster, outage_ms),
+            steps_down,
+            "{outage_ms} ms after {healthy_ms} ms"
+        );
     }
 }
 
-/// A driver proposes without firing the timer first if the deadline has not passed, and relies on `next()`.
+/// A driver proposes without firing the timer first if the deadline has not passed, and relies on
+/// `next()`.
 #[test]
 fn deadline_announces_a_step_down_when_the_longer_quorum_timeout_ends() {
     let mut cluster = led_by_first(3);

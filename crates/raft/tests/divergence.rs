@@ -2,12 +2,15 @@
 
 use crate::support::{Disk, SingleMember, at, entry, id};
 use bytes::Bytes;
-use consensus::{Configuration, Consensus as _, Input, Instant, Output, Position, ReadId, Snapshot};
+use consensus::{
+    Configuration, Consensus as _, Input, Instant, Output, Position, ReadId, Snapshot,
+};
 use raft::{Body, Config, Message};
 
 pub(crate) type Configure<'a> = &'a dyn Fn(&mut Config);
 
-/// A follower with (2, 3) and (3, 4) after the base (2, 2), which are applied, and the uncommitted (3, 5).
+/// A follower with (2, 3) and (3, 4) after the base (2, 2), which are applied, and the uncommitted
+/// (3, 5).
 fn follower(configure: Configure<'_>) -> SingleMember {
     let mut disk = Disk::with_terms(&[1, 2, 2, 3, 3]);
     disk.compact(2);
@@ -24,7 +27,10 @@ fn probe(previous: Position, commit: u64) -> Body {
 
 fn send_snapshot(member: &mut SingleMember, term: u64, position: Position) {
     let snapshot = Snapshot { position, configuration: member.raft.configuration().clone() };
-    member.step(Input::SnapshotArrived { from: id(2), message: Message { term, body: Body::InstallSnapshot { snapshot } } });
+    member.step(Input::SnapshotArrived {
+        from: id(2),
+        message: Message { term, body: Body::InstallSnapshot { snapshot } },
+    });
 }
 
 fn has_acknowledged(member: &mut SingleMember) -> bool {
@@ -44,7 +50,9 @@ pub(crate) fn reads_at(index: u64, configure: Configure<'_>) -> bool {
     member.receive(2, 4, Body::Heartbeat { commit: 0, context: Bytes::new() });
     member.sync();
     member.step(Input::Read { id: ReadId(1) });
-    let [(2, _, Body::ReadIndex { context })] = &member.sent()[..] else { panic!("no request: {:?}", member.out) };
+    let [(2, _, Body::ReadIndex { context })] = &member.sent()[..] else {
+        panic!("no request: {:?}", member.out)
+    };
 
     let out = member.receive(2, 4, Body::ReadIndexReady { context: context.clone(), index });
     out.iter().any(|out| matches!(out, Output::ReadReady { .. }))
@@ -56,16 +64,28 @@ fn only_a_position_that_no_common_log_can_have_is_a_conflict() {
     for previous in [at(3, 1), at(1, 2), at(4, 3), at(2, 4), at(4, 4), at(2, 5), at(2, 9)] {
         assert!(diverges_at(previous, &|_| {}), "{previous}");
     }
-    for previous in [Position::ZERO, at(1, 1), at(2, 1), at(2, 2), at(2, 3), at(3, 4), at(4, 5), at(3, 9), at(9, 3)] {
+    for previous in [
+        Position::ZERO,
+        at(1, 1),
+        at(2, 1),
+        at(2, 2),
+        at(2, 3),
+        at(3, 4),
+        at(4, 5),
+        at(3, 9),
+        at(9, 3),
+    ] {
         assert!(!diverges_at(previous, &|_| {}), "{previous}");
     }
 }
 
-// Figure 8: a peer may have reported that a later leader has committed the entry that this one would replace.
+// Figure 8: a peer may have reported that a later leader has committed the entry that this one
+// would replace.
 #[test]
 fn conflict_that_the_leader_has_not_committed_is_only_left_unacknowledged() {
     let mut member = follower(&|_| {});
-    let append = |commit| Body::Append { previous: at(2, 3), entries: vec![entry(4, 4, "x")], commit };
+    let append =
+        |commit| Body::Append { previous: at(2, 3), entries: vec![entry(4, 4, "x")], commit };
     for body in [append(3), probe(at(4, 4), 3)] {
         member.receive(2, 4, body);
         assert!(!has_acknowledged(&mut member) && !member.raft.has_diverged());
@@ -79,10 +99,15 @@ fn conflict_that_the_leader_has_not_committed_is_only_left_unacknowledged() {
 
 #[test]
 fn conflicting_snapshot_is_never_installed_and_only_the_current_leaders_stops_a_member() {
-    for (term, position, diverges) in [(4, at(4, 3), true), (4, at(2, 9), true), (2, at(2, 9), false)] {
+    for (term, position, diverges) in
+        [(4, at(4, 3), true), (4, at(2, 9), true), (2, at(2, 9), false)]
+    {
         let mut member = follower(&|_| {});
         send_snapshot(&mut member, term, position);
-        assert!(!member.out.iter().any(|out| matches!(out, Output::InstallSnapshot { .. })), "{position}");
+        assert!(
+            !member.out.iter().any(|out| matches!(out, Output::InstallSnapshot { .. })),
+            "{position}"
+        );
         assert!(!has_acknowledged(&mut member), "{position}");
         assert_eq!(member.raft.has_diverged(), diverges, "{position} in term {term}");
     }

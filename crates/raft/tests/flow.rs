@@ -3,15 +3,20 @@
 use crate::support::{Cluster, Disk, SingleMember, at, entry, id, millis};
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus as _, Fetch, FetchRecipient, Input, LinkKind, NodeId, Output, Position, Role, Snapshot,
+    Configuration, Consensus as _, Fetch, FetchRecipient, Input, LinkKind, NodeId, Output,
+    Position, Role, Snapshot,
 };
 use raft::{Body, Config, Message, Progress, ReplicationMode};
 
-/// Returns member 1 of three as leader of term 1, with its first entry acknowledged by both followers.
+/// Returns member 1 of three as leader of term 1, with its first entry acknowledged by both
+/// followers.
 fn leader(configure: impl Fn(&mut Config)) -> SingleMember {
     let mut config = Config::new(id(1));
     configure(&mut config);
-    let mut leader = SingleMember::new(config, Disk::default().recovered(Configuration::of((1..=3).map(NodeId))));
+    let mut leader = SingleMember::new(
+        config,
+        Disk::default().recovered(Configuration::of((1..=3).map(NodeId))),
+    );
     leader.elect();
     leader.sync();
     for follower in [2, 3] {
@@ -27,7 +32,9 @@ fn propose(leader: &mut SingleMember, commands: &[&str]) {
 
 fn to(leader: &SingleMember, peer: u64) -> Vec<(u64, usize)> {
     let append = |(to, _, body)| match body {
-        Body::Append { previous, entries, .. } if to == peer => Some((previous.index, entries.len())),
+        Body::Append { previous, entries, .. } if to == peer => {
+            Some((previous.index, entries.len()))
+        }
         _ => None,
     };
     leader.sent().into_iter().filter_map(append).collect()
@@ -51,7 +58,8 @@ fn batch_is_written_and_sent_together() {
 
 #[test]
 fn appends_are_split_by_size_and_held_back_by_the_window() {
-    let mut leader = leader(|config| (config.message_bytes_max, config.inflight_messages_max) = (2, 2));
+    let mut leader =
+        leader(|config| (config.message_bytes_max, config.inflight_messages_max) = (2, 2));
     propose(&mut leader, &["a", "b", "cc", "ddd", "e"]);
     assert_eq!(to(&leader, 2), [(1, 2), (3, 1)]);
     leader.receive(2, 1, Body::Appended { upto: 3 });
@@ -83,7 +91,11 @@ fn commit_index_waits_for_entries_in_flight_only_on_a_fast_link() {
 #[test]
 fn reconnected_follower_is_probed_on_each_heartbeat_ack() {
     let mut leader = leader(|_| {});
-    leader.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, cause: consensus::LinkLoss::Lost });
+    leader.step(Input::Disconnected {
+        peer: id(2),
+        link: LinkKind::Peer,
+        cause: consensus::LinkLoss::Lost,
+    });
     propose(&mut leader, &["a"]);
     assert_eq!(to(&leader, 2), [(1, 1)]);
     propose(&mut leader, &["b"]);
@@ -93,13 +105,17 @@ fn reconnected_follower_is_probed_on_each_heartbeat_ack() {
         assert_eq!(to(&leader, 2), [(1, 2)]);
     }
     leader.receive(2, 1, Body::Appended { upto: 3 });
-    assert_eq!((progress(&leader, 2).mode(), progress(&leader, 2).next()), (ReplicationMode::Replicate, 4));
+    assert_eq!(
+        (progress(&leader, 2).mode(), progress(&leader, 2).next()),
+        (ReplicationMode::Replicate, 4)
+    );
 }
 
 #[test]
 fn new_incarnation_resets_progress() {
     let mut leader = leader(|_| {});
-    let connected = |incarnation| Input::Connected { peer: id(2), link: LinkKind::Peer, incarnation };
+    let connected =
+        |incarnation| Input::Connected { peer: id(2), link: LinkKind::Peer, incarnation };
     for (incarnation, matched) in [(0, 1), (7, 0), (7, 1), (0, 1), (8, 0)] {
         leader.step(connected(incarnation));
         assert_eq!(progress(&leader, 2).matched(), matched, "incarnation {incarnation}");
@@ -112,14 +128,21 @@ fn log_loss_is_detected_on_second_rejection() {
     let mut leader = leader(|_| {});
     propose(&mut leader, &["a"]);
     leader.receive(2, 1, Body::Appended { upto: 2 });
-    leader.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, cause: consensus::LinkLoss::Lost });
+    leader.step(Input::Disconnected {
+        peer: id(2),
+        link: LinkKind::Peer,
+        cause: consensus::LinkLoss::Lost,
+    });
     leader.step(Input::Connected { peer: id(2), link: LinkKind::Peer, incarnation: 0 });
     leader.receive(2, 1, Body::Refused { previous: 2, hint: Position::ZERO });
     assert_eq!(progress(&leader, 2).matched(), 2);
     leader.receive(2, 1, ack());
     assert_eq!(to(&leader, 2), [(2, 0)]);
     leader.receive(2, 1, Body::Refused { previous: 2, hint: Position::ZERO });
-    assert_eq!(leader.decisions(), ["2 lost entries that it had acknowledged up to index 2: resending the log"]);
+    assert_eq!(
+        leader.decisions(),
+        ["2 lost entries that it had acknowledged up to index 2: resending the log"]
+    );
     assert_eq!(to(&leader, 2), [(0, 2)]);
 }
 
@@ -128,9 +151,16 @@ fn proposals_stop_at_uncommitted_limit() {
     let mut leader = leader(|config| config.uncommitted_bytes_max = 4);
     assert_eq!(leader.raft.next(), Some(at(1, 2)));
     propose(&mut leader, &["larger than what may be open"]);
-    assert_eq!(leader.raft.next(), None, "an oversized first proposal is accepted and reaches the limit");
+    assert_eq!(
+        leader.raft.next(),
+        None,
+        "an oversized first proposal is accepted and reaches the limit"
+    );
     propose(&mut leader, &["b"]);
-    assert!(leader.out.contains(&Output::Drop { what: consensus::Dropped::Proposal, reason: consensus::DropReason::Busy }));
+    assert!(leader.out.contains(&Output::Drop {
+        what: consensus::Dropped::Proposal,
+        reason: consensus::DropReason::Busy
+    }));
     leader.receive(2, 1, Body::Appended { upto: 2 });
     leader.receive(3, 1, Body::Appended { upto: 2 });
     assert_eq!(leader.raft.next(), Some(at(1, 3)));
@@ -138,7 +168,8 @@ fn proposals_stop_at_uncommitted_limit() {
 
 #[test]
 fn old_entries_come_from_the_disk() {
-    let mut cluster = Cluster::with(3, |config| (config.cache_bytes_max, config.message_bytes_max) = (1, 64));
+    let mut cluster =
+        Cluster::with(3, |config| (config.cache_bytes_max, config.message_bytes_max) = (1, 64));
     let leader = cluster.elect();
     let lagging = leader % 3 + 1;
     cluster.isolate(lagging);
@@ -179,11 +210,18 @@ fn fetched_entries_are_read_ahead_and_split_by_size() {
     let mut config = Config::new(id(1));
     config.message_bytes_max = 2;
     config.inflight_bytes_max = 6;
-    let mut leader = SingleMember::new(config, Disk::with_terms(&[1; 9]).recovered(Configuration::of((1..=3).map(NodeId))));
+    let mut leader = SingleMember::new(
+        config,
+        Disk::with_terms(&[1; 9]).recovered(Configuration::of((1..=3).map(NodeId))),
+    );
     leader.elect();
     let term = leader.raft.term();
     let fetch = |leader: &SingleMember| {
-        leader.out.iter().find_map(|out| if let Output::Fetch(fetch) = out { Some(*fetch) } else { None }).unwrap()
+        leader
+            .out
+            .iter()
+            .find_map(|out| if let Output::Fetch(fetch) = out { Some(*fetch) } else { None })
+            .unwrap()
     };
     let read = |leader: &mut SingleMember, entries: std::ops::RangeInclusive<u64>| {
         let entries = entries.map(|index| entry(1, index, "a")).collect();
@@ -211,7 +249,10 @@ fn stale_fetched_entries_are_discarded() {
     let fetch = Fetch { reader: FetchRecipient::Peer(id(2)), first: 2, last: 4, budget: 1 << 20 };
     assert!(leader.out.contains(&Output::Fetch(fetch)));
     leader.receive(2, term, ack());
-    assert!(!leader.out.iter().any(|out| matches!(out, Output::Fetch(_))), "only one fetch is in flight");
+    assert!(
+        !leader.out.iter().any(|out| matches!(out, Output::Fetch(_))),
+        "only one fetch is in flight"
+    );
     // Entry 3 does not match the log, so only the entries before it are sent.
     let entries = vec![entry(1, 2, ""), entry(9, 3, ""), entry(1, 4, "")];
     leader.step(Input::Fetched { reader: fetch.reader, entries });
@@ -231,15 +272,24 @@ fn a_follower_behind_the_log_gets_a_snapshot() {
     let position = cluster.raft(leader).committed();
     let configuration = cluster.raft(leader).configuration().clone();
     let snapshot = Snapshot { position, configuration };
-    cluster.step(leader, Input::SnapshotTaken { snapshot: snapshot.clone(), cut: position.index - 1 });
+    cluster
+        .step(leader, Input::SnapshotTaken { snapshot: snapshot.clone(), cut: position.index - 1 });
     cluster.member(leader).disk.compact(position.index - 1);
     cluster.propose(leader, "after");
     cluster.run(millis(300));
-    assert_eq!(cluster.member(leader).snapshots, [], "no snapshot is sent to an unresponsive follower");
+    assert_eq!(
+        cluster.member(leader).snapshots,
+        [],
+        "no snapshot is sent to an unresponsive follower"
+    );
     cluster.heal();
     cluster.run(millis(300));
     let message = Message { term: 1, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
-    assert_eq!(cluster.member(leader).snapshots, [(id(lagging), message.clone())], "only one snapshot is in flight");
+    assert_eq!(
+        cluster.member(leader).snapshots,
+        [(id(lagging), message.clone())],
+        "only one snapshot is in flight"
+    );
 
     cluster.step(lagging, Input::SnapshotArrived { from: id(leader), message: message.clone() });
     assert_eq!(cluster.member(lagging).installs, std::slice::from_ref(&snapshot));
@@ -248,7 +298,10 @@ fn a_follower_behind_the_log_gets_a_snapshot() {
     cluster.step(leader, Input::SnapshotSent { to: id(lagging), delivered: true });
     cluster.settle();
     cluster.run(millis(300));
-    assert_eq!((cluster.data(lagging), cluster.raft(lagging).base()), (vec!["after".into()], position));
+    assert_eq!(
+        (cluster.data(lagging), cluster.raft(lagging).base()),
+        (vec!["after".into()], position)
+    );
 
     // A duplicate of the snapshot is behind the commit index.
     cluster.step(lagging, Input::SnapshotArrived { from: id(leader), message });
@@ -263,14 +316,23 @@ fn snapshot_install_blocks_appends_and_campaigns() {
     let snapshot = Snapshot { position: at(2, 9), configuration };
     let message = Message { term: 3, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
     follower.step(Input::SnapshotArrived { from: id(2), message });
-    follower.receive(2, 3, Body::Append { previous: at(1, 1), entries: vec![entry(2, 2, "")], commit: 2 });
+    follower.receive(
+        2,
+        3,
+        Body::Append { previous: at(1, 1), entries: vec![entry(2, 2, "")], commit: 2 },
+    );
     follower.receive(2, 3, Body::Heartbeat { commit: 1, context: Bytes::new() });
     assert_eq!((follower.raft.last(), follower.raft.commit_index()), (at(1, 1), 0));
     follower.time_out();
     assert_eq!(follower.raft.role(), Role::Follower { leader: None });
-    assert!(follower.decisions().contains(&"cannot campaign: a snapshot is being installed".into()));
+    assert!(
+        follower.decisions().contains(&"cannot campaign: a snapshot is being installed".into())
+    );
     follower.step(Input::Installed { snapshot });
-    assert_eq!((follower.raft.last(), follower.raft.commit_index(), follower.raft.applied()), (at(2, 9), 9, 9));
+    assert_eq!(
+        (follower.raft.last(), follower.raft.commit_index(), follower.raft.applied()),
+        (at(2, 9), 9, 9)
+    );
 }
 
 #[test]
@@ -282,18 +344,29 @@ fn stale_term_snapshot_is_installed_without_changing_leader() {
     follower.sync();
     let message = Message { term: 3, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
     let out = follower.step(Input::SnapshotArrived { from: id(2), message });
-    assert!(out.contains(&consensus::Output::InstallSnapshot { snapshot: snapshot.clone(), entries: vec![] }));
+    assert!(out.contains(&consensus::Output::InstallSnapshot {
+        snapshot: snapshot.clone(),
+        entries: vec![]
+    }));
     follower.step(Input::Installed { snapshot });
     assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) });
-    assert!(follower.sent().contains(&(3, 4, Body::Appended { upto: 9 })), "the snapshot is acknowledged to the current leader");
+    assert!(
+        follower.sent().contains(&(3, 4, Body::Appended { upto: 9 })),
+        "the snapshot is acknowledged to the current leader"
+    );
 }
 
 #[test]
 fn snapshot_from_dead_leader_is_installed_without_following_it() {
     let mut follower = SingleMember::of_three(&[1]);
-    let snapshot = Snapshot { position: at(2, 9), configuration: follower.raft.configuration().clone() };
+    let snapshot =
+        Snapshot { position: at(2, 9), configuration: follower.raft.configuration().clone() };
     follower.receive(2, 3, Body::Heartbeat { commit: 0, context: Bytes::new() });
-    follower.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, cause: consensus::LinkLoss::Refused });
+    follower.step(Input::Disconnected {
+        peer: id(2),
+        link: LinkKind::Peer,
+        cause: consensus::LinkLoss::Refused,
+    });
     let message = Message { term: 3, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
     let out = follower.step(Input::SnapshotArrived { from: id(2), message });
     assert!(out.contains(&Output::InstallSnapshot { snapshot, entries: vec![] }));
@@ -308,19 +381,27 @@ fn snapshot_does_not_reset_election_timer() {
     let deadline = follower.raft.deadline();
     // The snapshot may have been sent long ago.
     follower.now = follower.now + millis(900);
-    let snapshot = Snapshot { position: at(2, 9), configuration: follower.raft.configuration().clone() };
-    follower.step(Input::SnapshotArrived { from: id(2), message: Message { term: 3, body: Body::InstallSnapshot { snapshot } } });
+    let snapshot =
+        Snapshot { position: at(2, 9), configuration: follower.raft.configuration().clone() };
+    follower.step(Input::SnapshotArrived {
+        from: id(2),
+        message: Message { term: 3, body: Body::InstallSnapshot { snapshot } },
+    });
     assert_eq!(follower.raft.deadline(), deadline);
 }
 
 #[test]
 fn stale_snapshot_does_not_end_campaign() {
     let disk = Disk { applied: at(1, 2), ..Disk::with_terms(&[1, 1]) };
-    let mut candidate = SingleMember::new(Config::new(id(1)), disk.recovered(Configuration::of([id(1), id(2), id(3)])));
+    let mut candidate = SingleMember::new(
+        Config::new(id(1)),
+        disk.recovered(Configuration::of([id(1), id(2), id(3)])),
+    );
     candidate.time_out();
     let role = candidate.raft.role();
     assert!(matches!(role, Role::PreCandidate | Role::Candidate), "{role:?}");
-    let snapshot = Snapshot { position: at(1, 1), configuration: candidate.raft.configuration().clone() };
+    let snapshot =
+        Snapshot { position: at(1, 1), configuration: candidate.raft.configuration().clone() };
     let message = Message { term: 1, body: Body::InstallSnapshot { snapshot } };
     candidate.step(Input::SnapshotArrived { from: id(2), message });
     assert_eq!(candidate.raft.role(), role);
@@ -341,7 +422,9 @@ fn invalid_messages_do_not_corrupt_state() {
         Body::Appended { upto: u64::MAX },
         Body::Refused { previous: u64::MAX, hint: max_position },
         Body::Refused { previous: 0, hint: Position::ZERO },
-        Body::InstallSnapshot { snapshot: Snapshot { position: max_position, configuration: Configuration::default() } },
+        Body::InstallSnapshot {
+            snapshot: Snapshot { position: max_position, configuration: Configuration::default() },
+        },
         Body::RequestVote { last: max_position, transfer: true },
         Body::RequestPreVote { last: max_position },
         Body::ReadIndexReady { context: Bytes::new(), index: u64::MAX },
@@ -368,7 +451,10 @@ fn invalid_messages_do_not_corrupt_state() {
                     let snapshot = Message { term, body: body.clone() };
                     member.step(Input::SnapshotArrived { from: id(from), message: snapshot });
                     member.sync();
-                    assert!(member.raft.commit_index() <= 3 && member.raft.last().index <= 3, "{body:?} of term {term}");
+                    assert!(
+                        member.raft.commit_index() <= 3 && member.raft.last().index <= 3,
+                        "{body:?} of term {term}"
+                    );
                 }
             }
         }
@@ -378,9 +464,21 @@ fn invalid_messages_do_not_corrupt_state() {
 #[test]
 fn committed_entries_are_never_truncated() {
     let mut follower = SingleMember::of_three(&[]);
-    follower.receive(2, 1, Body::Append { previous: Position::ZERO, entries: vec![entry(1, 1, ""), entry(1, 2, "")], commit: 2 });
+    follower.receive(
+        2,
+        1,
+        Body::Append {
+            previous: Position::ZERO,
+            entries: vec![entry(1, 1, ""), entry(1, 2, "")],
+            commit: 2,
+        },
+    );
     follower.sync();
-    follower.receive(3, 2, Body::Append { previous: Position::ZERO, entries: vec![entry(2, 1, "")], commit: 0 });
+    follower.receive(
+        3,
+        2,
+        Body::Append { previous: Position::ZERO, entries: vec![entry(2, 1, "")], commit: 0 },
+    );
     assert_eq!(follower.raft.last(), at(1, 2));
     follower.receive(3, 2, Body::Append { previous: at(1, 2), entries: vec![], commit: 2 });
     assert_eq!(follower.raft.last(), at(1, 2));
@@ -399,12 +497,16 @@ fn out_of_range_hint_is_clamped() {
 
 #[test]
 fn term_only_response_does_not_restart_probing() {
-    // Member 2 sent this term to a stale leader, which then campaigned and won the term without 2. The response arrives only now.
+    // Member 2 sent this term to a stale leader, which then campaigned and won the term without 2.
+    // The response arrives only now.
     let mut leader = SingleMember::of_three(&[1, 1, 1]);
     leader.elect();
     assert_eq!(progress(&leader, 2).next(), 4);
     leader.receive(2, 2, Body::Appended { upto: 0 });
-    assert_eq!((progress(&leader, 2).mode(), progress(&leader, 2).next()), (ReplicationMode::Probe { waiting: true }, 4));
+    assert_eq!(
+        (progress(&leader, 2).mode(), progress(&leader, 2).next()),
+        (ReplicationMode::Probe { waiting: true }, 4)
+    );
     assert_eq!(to(&leader, 2), [], "the log is not resent from the start");
     // The response to the probe itself ends probing, even if it does not advance the match index.
     leader.receive(2, 2, Body::Appended { upto: 3 });
@@ -413,12 +515,21 @@ fn term_only_response_does_not_restart_probing() {
 
 #[test]
 fn snapshot_needs_a_voter_but_not_this_member() {
-    for (configuration, is_rejected) in [(Configuration::default(), true), (Configuration::of([id(2), id(3)]), false)] {
+    for (configuration, is_rejected) in
+        [(Configuration::default(), true), (Configuration::of([id(2), id(3)]), false)]
+    {
         let mut follower = SingleMember::of_three(&[1]);
-        let message =
-            Message { term: 3, body: Body::InstallSnapshot { snapshot: Snapshot { position: at(2, 9), configuration } } };
+        let message = Message {
+            term: 3,
+            body: Body::InstallSnapshot {
+                snapshot: Snapshot { position: at(2, 9), configuration },
+            },
+        };
         follower.step(Input::SnapshotArrived { from: id(2), message });
-        let rejected = Output::Drop { what: consensus::Dropped::Snapshot, reason: consensus::DropReason::BadTarget };
+        let rejected = Output::Drop {
+            what: consensus::Dropped::Snapshot,
+            reason: consensus::DropReason::BadTarget,
+        };
         assert_eq!(follower.out.contains(&rejected), is_rejected, "{:?}", follower.out);
     }
 }

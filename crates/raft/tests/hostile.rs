@@ -29,7 +29,11 @@ fn bogus_message_cannot_exhaust_terms() {
         let leader = cluster.elect();
         cluster.propose(leader, "still here");
         cluster.settle();
-        assert!(cluster.raft(leader).term() < UNCHECKED_TERM_MAX + (3 << 32), "at term {}", cluster.raft(leader).term());
+        assert!(
+            cluster.raft(leader).term() < UNCHECKED_TERM_MAX + (3 << 32),
+            "at term {}",
+            cluster.raft(leader).term()
+        );
     }
     assert_eq!(cluster.data(1).len(), 7);
 }
@@ -38,7 +42,9 @@ fn bogus_message_cannot_exhaust_terms() {
 fn terms_converge_after_one_is_inflated() {
     let mut cluster = Cluster::new(3);
     cluster.elect();
-    for term in [1 << 40, UNCHECKED_TERM_MAX, UNCHECKED_TERM_MAX + 1, UNCHECKED_TERM_MAX + 7, 1 << 62, MAX] {
+    for term in
+        [1 << 40, UNCHECKED_TERM_MAX, UNCHECKED_TERM_MAX + 1, UNCHECKED_TERM_MAX + 7, 1 << 62, MAX]
+    {
         let message = Message { term, body: Body::Vote { granted: false } };
         cluster.step(3, Input::Receive { from: id(1), message });
     }
@@ -47,9 +53,8 @@ fn terms_converge_after_one_is_inflated() {
     cluster.settle();
     // Only the member with the inflated term and one peer remain, so their terms must converge.
     cluster.elect();
-    assert!(
-        (2..=3).all(|number| cluster.raft(number).term() > UNCHECKED_TERM_MAX + 7 && cluster.raft(number).leader().is_some())
-    );
+    assert!((2..=3).all(|number| cluster.raft(number).term() > UNCHECKED_TERM_MAX + 7
+        && cluster.raft(number).leader().is_some()));
 }
 
 #[test]
@@ -57,7 +62,11 @@ fn votes_with_implausible_term_elect_no_leader() {
     let mut candidate = SingleMember::of_three(&[1]);
     candidate.time_out();
     candidate.receive(2, 1 << 62, Body::Vote { granted: true });
-    candidate.receive(3, 1 << 62, Body::Append { previous: at(1, 1), entries: vec![], commit: MAX });
+    candidate.receive(
+        3,
+        1 << 62,
+        Body::Append { previous: at(1, 1), entries: vec![], commit: MAX },
+    );
     assert_eq!(candidate.raft.leader(), None);
     assert_eq!(candidate.raft.term(), UNCHECKED_TERM_MAX);
 }

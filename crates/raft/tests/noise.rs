@@ -1,13 +1,15 @@
 //! Fuzzes one member with arbitrary messages in arbitrary order.
 //!
-//! Terms and indexes are either close to the member's own or extreme. The test checks no cluster-level behavior, only that the
-//! member's invariants hold after every step ([`raft::Raft::check`]) and that its writes are valid for its disk.
+//! Terms and indexes are either close to the member's own or extreme. The test checks no
+//! cluster-level behavior, only that the member's invariants hold after every step
+//! ([`raft::Raft::check`]) and that its writes are valid for its disk.
 
 use crate::reads::poll_response;
 use crate::support::{Disk, Out, SingleMember, entry, id, millis};
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus as _, Input, Instant, LinkKind, LinkLoss, Output, Persist, Position, ReadId, Rng, Role, Snapshot,
+    Configuration, Consensus as _, Input, Instant, LinkKind, LinkLoss, Output, Persist, Position,
+    ReadId, Rng, Role, Snapshot,
 };
 use raft::{Body, Config, Message};
 use std::collections::VecDeque;
@@ -25,7 +27,8 @@ struct Member {
     reads: u64,
     /// The last context that the member sent in a heartbeat or a ReadIndex request.
     last_context: Bytes,
-    /// Number of reads served as leader and in other roles. Both need a response with a valid context.
+    /// Number of reads served as leader and in other roles. Both need a response with a valid
+    /// context.
     leader_reads: u64,
     follower_reads: u64,
     seed: u64,
@@ -60,15 +63,29 @@ impl Member {
         self.completions.clear();
         let recovered = self.disk.recovered(self.configuration.clone());
         let now = self.single.now;
-        self.single = SingleMember { raft: raft::Raft::new(config, recovered, self.rng.next_u64(), now), now, out: Vec::new() };
+        self.single = SingleMember {
+            raft: raft::Raft::new(config, recovered, self.rng.next_u64(), now),
+            now,
+            out: Vec::new(),
+        };
     }
 
     fn step(&mut self, input: Input<Message>) {
-        let before = (self.single.raft.term(), self.single.raft.commit_index(), self.single.raft.applied());
+        let before =
+            (self.single.raft.term(), self.single.raft.commit_index(), self.single.raft.applied());
         self.single.step(input);
-        let after = (self.single.raft.term(), self.single.raft.commit_index(), self.single.raft.applied());
-        assert!(before.0 <= after.0 && before.1 <= after.1 && before.2 <= after.2, "seed {}: {before:?}, {after:?}", self.seed);
-        assert!(self.single.raft.deadline() > self.single.now, "seed {}: deadline is not in the future", self.seed);
+        let after =
+            (self.single.raft.term(), self.single.raft.commit_index(), self.single.raft.applied());
+        assert!(
+            before.0 <= after.0 && before.1 <= after.1 && before.2 <= after.2,
+            "seed {}: {before:?}, {after:?}",
+            self.seed
+        );
+        assert!(
+            self.single.raft.deadline() > self.single.now,
+            "seed {}: deadline is not in the future",
+            self.seed
+        );
         for out in std::mem::take(&mut self.single.out) {
             self.execute(out);
         }
@@ -79,11 +96,18 @@ impl Member {
             Output::Persist(persist) => self.writes.push_back(persist),
             Output::Apply { entries } => {
                 let position = entries.last().expect("Apply is never empty").position;
-                assert_eq!(entries[0].position.index, self.single.raft.applied() + 1, "seed {}", self.seed);
+                assert_eq!(
+                    entries[0].position.index,
+                    self.single.raft.applied() + 1,
+                    "seed {}",
+                    self.seed
+                );
                 self.completions.push_back(Input::Applied { position });
             }
             Output::Fetch(fetch) => {
-                let wanted = |entry: &&consensus::Entry| (fetch.first..=fetch.last).contains(&entry.position.index);
+                let wanted = |entry: &&consensus::Entry| {
+                    (fetch.first..=fetch.last).contains(&entry.position.index)
+                };
                 let entries = self.disk.log.iter().filter(wanted).cloned().collect();
                 self.completions.push_back(Input::Fetched { reader: fetch.reader, entries });
             }
@@ -91,14 +115,23 @@ impl Member {
                 let delivered = self.rng.one_in(1, 2);
                 self.completions.push_back(Input::SnapshotSent { to, delivered });
             }
-            Output::InstallSnapshot { snapshot, .. } => self.completions.push_back(Input::Installed { snapshot }),
+            Output::InstallSnapshot { snapshot, .. } => {
+                self.completions.push_back(Input::Installed { snapshot })
+            }
             Output::Send { to, message } => {
-                assert!(to != id(1) && self.configuration.contains(to), "seed {}: sends to {to}", self.seed);
-                if let Body::Heartbeat { context, .. } | Body::ReadIndex { context } = message.body {
+                assert!(
+                    to != id(1) && self.configuration.contains(to),
+                    "seed {}: sends to {to}",
+                    self.seed
+                );
+                if let Body::Heartbeat { context, .. } | Body::ReadIndex { context } = message.body
+                {
                     self.last_context = context;
                 }
             }
-            Output::ReadReady { .. } if self.single.raft.role() == Role::Leader => self.leader_reads += 1,
+            Output::ReadReady { .. } if self.single.raft.role() == Role::Leader => {
+                self.leader_reads += 1
+            }
             Output::ReadReady { .. } => self.follower_reads += 1,
             _ => {}
         }
@@ -150,7 +183,11 @@ impl Member {
                     if self.rng.one_in(1, 3) {
                         term = self.number(self.single.raft.term());
                     }
-                    let index = if self.rng.one_in(1, 30) { self.number(near) } else { previous.index.saturating_add(offset) };
+                    let index = if self.rng.one_in(1, 30) {
+                        self.number(near)
+                    } else {
+                        previous.index.saturating_add(offset)
+                    };
                     entry(term, index, "x")
                 });
                 let entries = entries.collect();
@@ -161,7 +198,10 @@ impl Member {
             9 => Body::Heartbeat { commit: self.number(committed), context },
             10 => Body::HeartbeatAck { context },
             11 => Body::InstallSnapshot {
-                snapshot: Snapshot { position: self.position(last), configuration: self.configuration.clone() },
+                snapshot: Snapshot {
+                    position: self.position(last),
+                    configuration: self.configuration.clone(),
+                },
             },
             12 => Body::Propose { proposals: Vec::new() },
             13 if self.rng.one_in(1, 2) => Body::ReadIndex { context },
@@ -241,14 +281,22 @@ impl Member {
         let (term, body) = match self.single.raft.role() {
             Role::PreCandidate => (self.single.raft.term() + 1, Body::PreVote { granted: true }),
             Role::Candidate => (self.single.raft.term(), Body::Vote { granted: true }),
-            Role::Leader => (self.single.raft.term(), Body::Appended { upto: self.single.raft.last().index }),
+            Role::Leader => {
+                (self.single.raft.term(), Body::Appended { upto: self.single.raft.last().index })
+            }
             Role::Follower { .. } | Role::Learner { .. } => {
-                self.single.now = self.single.now.max(self.single.raft.deadline().min(self.single.now + millis(2_000)));
+                self.single.now = self
+                    .single
+                    .now
+                    .max(self.single.raft.deadline().min(self.single.now + millis(2_000)));
                 return self.step(Input::Timeout);
             }
         };
         for peer in 2..=self.configuration.voters.len() as u64 {
-            self.step(Input::Receive { from: id(peer), message: Message { term, body: body.clone() } });
+            self.step(Input::Receive {
+                from: id(peer),
+                message: Message { term, body: body.clone() },
+            });
         }
     }
 
@@ -275,7 +323,10 @@ impl Member {
     fn cut(&mut self) {
         let applied = self.single.raft.applied();
         let Some(term) = self.single.raft.term_at(applied) else { return };
-        let snapshot = Snapshot { position: Position::new(term, applied), configuration: self.configuration.clone() };
+        let snapshot = Snapshot {
+            position: Position::new(term, applied),
+            configuration: self.configuration.clone(),
+        };
         let cut = applied.saturating_sub(self.rng.below(2));
         if cut > self.disk.base.index {
             self.step(Input::SnapshotTaken { snapshot, cut });
@@ -300,7 +351,8 @@ fn config(rng: &mut Rng) -> Config {
 
 #[test]
 fn invariants_hold_under_arbitrary_messages() {
-    let seeds = std::env::var("SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(DEFAULT_SEEDS);
+    let seeds =
+        std::env::var("SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(DEFAULT_SEEDS);
     let mut leader_reads = 0;
     let mut follower_reads = 0;
     for seed in 0..seeds {
@@ -313,6 +365,9 @@ fn invariants_hold_under_arbitrary_messages() {
         follower_reads += member.follower_reads;
     }
     if seeds >= DEFAULT_SEEDS {
-        assert!(leader_reads > 0 && follower_reads > 0, "reads served: {leader_reads} as leader, {follower_reads} as follower");
+        assert!(
+            leader_reads > 0 && follower_reads > 0,
+            "reads served: {leader_reads} as leader, {follower_reads} as follower"
+        );
     }
 }

@@ -1,5 +1,6 @@
-//! One test for each rule in §5 of the Raft paper (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm",
-//! extended version). Pre-Vote, Check Quorum and leases are disabled, since the paper does not have them.
+//! One test for each rule in §5 of the Raft paper (Ongaro and Ousterhout, "In Search of an
+//! Understandable Consensus Algorithm", extended version). Pre-Vote, Check Quorum and leases are
+//! disabled, since the paper does not have them.
 
 use crate::support::{Cluster, Disk, Out, SingleMember, at, entry, id, millis};
 use bytes::Bytes;
@@ -19,7 +20,10 @@ fn disable_extensions(config: &mut Config) {
 fn member(members: u64, terms: &[u64]) -> SingleMember {
     let mut config = Config::new(id(1));
     disable_extensions(&mut config);
-    SingleMember::new(config, Disk::with_terms(terms).recovered(Configuration::of((1..=members).map(id))))
+    SingleMember::new(
+        config,
+        Disk::with_terms(terms).recovered(Configuration::of((1..=members).map(id))),
+    )
 }
 
 /// Like `member`, but elected leader of the next term. Its no-op entry is synced only locally.
@@ -31,11 +35,16 @@ fn leader(members: u64, terms: &[u64]) -> SingleMember {
 }
 
 fn append(previous: Position, entries: &[(u64, u64)], commit: u64) -> Body {
-    Body::Append { previous, entries: entries.iter().map(|&(term, index)| entry(term, index, "")).collect(), commit }
+    Body::Append {
+        previous,
+        entries: entries.iter().map(|&(term, index)| entry(term, index, "")).collect(),
+        commit,
+    }
 }
 
 fn applied(out: &[Out]) -> Vec<u64> {
-    let apply = |out: &Out| if let Output::Apply { entries } = out { Some(entries.clone()) } else { None };
+    let apply =
+        |out: &Out| if let Output::Apply { entries } = out { Some(entries.clone()) } else { None };
     out.iter().filter_map(apply).flatten().map(|entry| entry.position.index).collect()
 }
 
@@ -69,7 +78,10 @@ fn a_leader_or_candidate_of_an_old_term_becomes_follower() {
     candidate.time_out();
     assert_eq!(candidate.raft.role(), Role::Candidate);
     candidate.receive(2, 7, Body::Heartbeat { commit: 0, context: Bytes::new() });
-    assert_eq!((candidate.raft.role(), candidate.raft.term()), (Role::Follower { leader: Some(id(2)) }, 7));
+    assert_eq!(
+        (candidate.raft.role(), candidate.raft.term()),
+        (Role::Follower { leader: Some(id(2)) }, 7)
+    );
 }
 
 // §5.1: "a request with a stale term number, it rejects the request"
@@ -96,7 +108,10 @@ fn heartbeats_prevent_campaign() {
         follower.now = follower.now + millis(900);
         follower.receive(2, 1, Body::Heartbeat { commit: 0, context: Bytes::new() });
     }
-    assert_eq!((follower.raft.role(), follower.raft.term()), (Role::Follower { leader: Some(id(2)) }, 1));
+    assert_eq!(
+        (follower.raft.role(), follower.raft.term()),
+        (Role::Follower { leader: Some(id(2)) }, 1)
+    );
 }
 
 // §5.2: "Leaders send periodic heartbeats … to all followers"
@@ -124,7 +139,10 @@ fn a_leader_sends_heartbeats_to_all() {
 fn follower_campaigns_and_votes_for_itself_on_timeout() {
     let mut follower = member(3, &[1, 1]);
     follower.time_out();
-    assert_eq!((follower.raft.role(), follower.raft.term(), follower.raft.vote()), (Role::Candidate, 2, Some(id(1))));
+    assert_eq!(
+        (follower.raft.role(), follower.raft.term(), follower.raft.vote()),
+        (Role::Candidate, 2, Some(id(1)))
+    );
     assert_eq!(follower.sent(), [], "nothing is sent before the vote is durable");
     let request = Body::RequestVote { last: at(1, 2), transfer: false };
     follower.sync();
@@ -155,7 +173,11 @@ fn a_majority_of_votes_elects() {
         for voter in 2..2 + votes + rejections {
             candidate.receive(voter, 1, Body::Vote { granted: voter >= 2 + rejections });
         }
-        assert_eq!(candidate.raft.role(), expected, "{votes} for and {rejections} against of {members}");
+        assert_eq!(
+            candidate.raft.role(),
+            expected,
+            "{votes} for and {rejections} against of {members}"
+        );
     }
 }
 
@@ -181,7 +203,11 @@ fn member_votes_once_per_term() {
     voter.receive(3, 1, request.clone());
     assert_eq!(voter.sent(), [(3, 1, Body::Vote { granted: false })]);
     voter.receive(2, 1, request);
-    assert_eq!(voter.sent(), [(2, 1, Body::Vote { granted: true })], "a repeated request gets the same response");
+    assert_eq!(
+        voter.sent(),
+        [(2, 1, Body::Vote { granted: true })],
+        "a repeated request gets the same response"
+    );
 }
 
 // §5.2: "It then sends heartbeat messages to all of the other servers"
@@ -240,7 +266,9 @@ fn election_timeout_is_randomized_on_each_reset() {
             assert!(timeout <= delay && delay < timeout * 2, "{delay:?}");
             timeouts.insert(delay);
             // Complete the write, because a member with a stalled disk stops campaigning.
-            let ticket = out.iter().find_map(|out| if let Output::Persist(persist) = out { Some(persist.ticket) } else { None });
+            let ticket = out.iter().find_map(|out| {
+                if let Output::Persist(persist) = out { Some(persist.ticket) } else { None }
+            });
             raft.step(now, Input::Persisted { ticket: ticket.unwrap() }, &mut out);
         }
     }
@@ -260,7 +288,9 @@ fn command_is_written_and_sent_in_parallel() {
     let written: Vec<_> = leader
         .out
         .iter()
-        .filter_map(|out| if let Output::Persist(persist) = out { persist.append.clone() } else { None })
+        .filter_map(
+            |out| if let Output::Persist(persist) = out { persist.append.clone() } else { None },
+        )
         .collect();
     assert_eq!(written, [append]);
     let body = Body::Append { previous: at(1, 1), entries: vec![entry(1, 2, "x")], commit: 1 };
@@ -360,12 +390,20 @@ fn leader_retries_appends_until_follower_responds() {
 #[test]
 fn mismatched_append_is_rejected() {
     // (previous, whether the log with terms 1 1 2 contains it)
-    let cases = [(at(1, 2), true), (at(2, 3), true), (at(0, 0), true), (at(1, 3), false), (at(2, 4), false), (at(3, 2), false)];
+    let cases = [
+        (at(1, 2), true),
+        (at(2, 3), true),
+        (at(0, 0), true),
+        (at(1, 3), false),
+        (at(2, 4), false),
+        (at(3, 2), false),
+    ];
     for (previous, accepted) in cases {
         let mut follower = member(3, &[1, 1, 2]);
         follower.receive(2, 4, append(previous, &[], 0));
         follower.sync();
-        let rejected = follower.sent().iter().any(|(_, _, body)| matches!(body, Body::Refused { .. }));
+        let rejected =
+            follower.sent().iter().any(|(_, _, body)| matches!(body, Body::Refused { .. }));
         assert_eq!(rejected, !accepted, "{previous}");
     }
 }
@@ -387,7 +425,8 @@ fn only_conflicting_suffix_is_overwritten() {
         let mut follower = member(3, &[1, 1, 2]);
         follower.receive(2, 3, append(previous, &entries, 0));
         let last = follower.raft.last().index;
-        let terms: Vec<u64> = (1..=last).map(|index| follower.raft.term_at(index).unwrap()).collect();
+        let terms: Vec<u64> =
+            (1..=last).map(|index| follower.raft.term_at(index).unwrap()).collect();
         assert_eq!(terms, expected, "{entries:?} after {previous}");
     }
 }
@@ -427,15 +466,22 @@ fn backtracking_takes_one_probe_for_each_divergent_term() {
     other.extend([3; 20]);
     other.extend([4; 20]);
     other.extend([5; 20]);
-    let mut disks = vec![Disk::with_terms(&leader_terms), Disk::with_terms(&other), Disk::with_terms(&leader_terms)];
+    let mut disks = vec![
+        Disk::with_terms(&leader_terms),
+        Disk::with_terms(&other),
+        Disk::with_terms(&leader_terms),
+    ];
     disks[0].hard_state.epoch = 6;
     let mut cluster = Cluster::with_disks(disks, disable_extensions);
     cluster.time_out(1);
     cluster.settle();
     assert_eq!(cluster.log(2), cluster.log(1));
     let rejected = cluster.members[&id(2)].outputs.iter();
-    let rejected =
-        rejected.filter(|out| matches!(out, Output::Send { message: Message { body: Body::Refused { .. }, .. }, .. })).count();
+    let rejected = rejected
+        .filter(|out| {
+            matches!(out, Output::Send { message: Message { body: Body::Refused { .. }, .. }, .. })
+        })
+        .count();
     assert!(rejected <= 3, "{rejected} probes were rejected");
 }
 

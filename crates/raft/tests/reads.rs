@@ -2,14 +2,20 @@
 
 use crate::support::{Cluster, Disk, Out, SingleMember, at, entry, id, millis};
 use bytes::Bytes;
-use consensus::{Configuration, Consensus as _, DropReason, Dropped, Input, NodeId, Output, Position, ReadId, Role};
+use consensus::{
+    Configuration, Consensus as _, DropReason, Dropped, Input, NodeId, Output, Position, ReadId,
+    Role,
+};
 use raft::{Body, Config, Raft};
 use std::time::Duration;
 
 fn elected(members: u64, configure: impl Fn(&mut Config)) -> SingleMember {
     let mut config = Config::new(id(1));
     configure(&mut config);
-    let mut leader = SingleMember::new(config, Disk::default().recovered(Configuration::of((1..=members).map(NodeId))));
+    let mut leader = SingleMember::new(
+        config,
+        Disk::default().recovered(Configuration::of((1..=members).map(NodeId))),
+    );
     leader.elect();
     leader.sync();
     leader
@@ -25,12 +31,14 @@ pub(crate) fn established(members: u64, configure: impl Fn(&mut Config)) -> Sing
     leader
 }
 
-/// Returns a follower of member 2 in term 1 that has applied one entry. All its peers accept bound reads.
+/// Returns a follower of member 2 in term 1 that has applied one entry. All its peers accept bound
+/// reads.
 pub(crate) fn bound_follower(members: u64, configure: impl Fn(&mut Config)) -> SingleMember {
     let mut config = Config::new(id(1));
     configure(&mut config);
     let disk = Disk { applied: at(1, 1), ..Disk::with_terms(&[1]) };
-    let mut follower = SingleMember::new(config, disk.recovered(Configuration::of((1..=members).map(NodeId))));
+    let mut follower =
+        SingleMember::new(config, disk.recovered(Configuration::of((1..=members).map(NodeId))));
     accept_bound_reads(&mut follower.raft);
     follower.receive(2, 1, Body::Heartbeat { commit: 1, context: Bytes::new() });
     follower
@@ -48,7 +56,8 @@ pub(crate) fn poll_response(context: &[u8], index: u64) -> Body {
 
 /// The recipient and term of each ReadIndex request.
 fn request_terms(member: &SingleMember) -> Vec<(u64, u64)> {
-    let requests = member.sent().into_iter().filter(|(_, _, body)| matches!(body, Body::ReadIndex { .. }));
+    let requests =
+        member.sent().into_iter().filter(|(_, _, body)| matches!(body, Body::ReadIndex { .. }));
     requests.map(|(to, term, _)| (to, term)).collect()
 }
 
@@ -61,7 +70,9 @@ pub(crate) fn contexts(member: &SingleMember) -> Vec<(u64, Bytes)> {
 }
 
 pub(crate) fn ready(out: &[Out]) -> Vec<u64> {
-    out.iter().filter_map(|out| if let Output::ReadReady { id } = out { Some(id.0) } else { None }).collect()
+    out.iter()
+        .filter_map(|out| if let Output::ReadReady { id } = out { Some(id.0) } else { None })
+        .collect()
 }
 
 pub(crate) fn read(member: &mut SingleMember, id: u64) -> Vec<u64> {
@@ -85,7 +96,11 @@ fn read_needs_quorum_round_started_after_it() {
     assert_eq!(ready(leader.receive(4, 1, echo())), [1]);
     let next = contexts(&leader);
     assert_ne!(next[0].1, context, "each round has its own context");
-    assert_eq!(ready(leader.receive(5, 1, echo())), [], "a stale ack does not confirm the new round");
+    assert_eq!(
+        ready(leader.receive(5, 1, echo())),
+        [],
+        "a stale ack does not confirm the new round"
+    );
 }
 
 #[test]
@@ -104,7 +119,11 @@ fn new_leader_serves_reads_only_after_first_commit() {
     assert_eq!(contexts(&leader), []);
     leader.receive(2, 1, Body::Appended { upto: 1 });
     let context = contexts(&leader)[0].1.clone();
-    assert_eq!(ready(leader.receive(2, 1, Body::HeartbeatAck { context })), [], "the read index is not applied yet");
+    assert_eq!(
+        ready(leader.receive(2, 1, Body::HeartbeatAck { context })),
+        [],
+        "the read index is not applied yet"
+    );
     assert_eq!(ready(leader.step(Input::Applied { position: at(1, 1) })), [1]);
 }
 
@@ -140,8 +159,22 @@ fn follower_retries_read_index() {
     follower.receive(3, 2, heartbeat());
     let other = contexts(&follower);
     assert!(other.len() == 1 && other[0].0 == 3 && other[0].1 != first[0].1);
-    assert_eq!(ready(follower.receive(3, 2, Body::ReadIndexReady { context: first[0].1.clone(), index: 0 })), []);
-    assert_eq!(ready(follower.receive(3, 2, Body::ReadIndexReady { context: other[0].1.clone(), index: 0 })), [1, 2]);
+    assert_eq!(
+        ready(follower.receive(
+            3,
+            2,
+            Body::ReadIndexReady { context: first[0].1.clone(), index: 0 }
+        )),
+        []
+    );
+    assert_eq!(
+        ready(follower.receive(
+            3,
+            2,
+            Body::ReadIndexReady { context: other[0].1.clone(), index: 0 }
+        )),
+        [1, 2]
+    );
 }
 
 #[test]
@@ -158,9 +191,24 @@ fn response_after_retry_is_accepted() {
     assert!(next.len() == 1 && next[0].1 != requests[0].1);
 
     let late = Body::ReadIndexReady { context: requests[0].1.clone(), index: 0 };
-    assert_eq!(ready(follower.receive(2, 1, late.clone())), [1], "read 2 arrived after the request was sent");
-    assert_eq!(ready(follower.receive(2, 1, late)), [], "the response to the retry does not confirm read 2");
-    assert_eq!(ready(follower.receive(2, 1, Body::ReadIndexReady { context: next[0].1.clone(), index: 0 })), [2]);
+    assert_eq!(
+        ready(follower.receive(2, 1, late.clone())),
+        [1],
+        "read 2 arrived after the request was sent"
+    );
+    assert_eq!(
+        ready(follower.receive(2, 1, late)),
+        [],
+        "the response to the retry does not confirm read 2"
+    );
+    assert_eq!(
+        ready(follower.receive(
+            2,
+            1,
+            Body::ReadIndexReady { context: next[0].1.clone(), index: 0 }
+        )),
+        [2]
+    );
 }
 
 /// A Go leader would confirm a repeated context with the heartbeat responses of the first attempt.
@@ -204,7 +252,10 @@ fn pacer_deadline_wakes_leader_and_follower() {
 
         member.time_out();
         assert_ne!(contexts(&member)[0], first[0]);
-        assert!(member.raft.deadline() > member.now + millis(50), "no read is waiting for the pacer");
+        assert!(
+            member.raft.deadline() > member.now + millis(50),
+            "no read is waiting for the pacer"
+        );
     }
 }
 
@@ -248,7 +299,10 @@ fn request_of_another_term_gets_no_immediate_response() {
     for term in [0, 1, 2] {
         for mut member in [established(3, |_| {}), bound_follower(5, |_| {})] {
             member.receive(3, term, Body::ReadIndex { context: Bytes::from_static(b"read") });
-            let responds = member.sent().iter().any(|(_, _, body)| matches!(body, Body::ReadIndexReady { .. }));
+            let responds = member
+                .sent()
+                .iter()
+                .any(|(_, _, body)| matches!(body, Body::ReadIndexReady { .. }));
             assert_eq!(responds, term == 1, "{:?}, request of term {term}", member.raft.role());
         }
     }
@@ -276,7 +330,9 @@ fn read_rounds_do_not_multiply_retransmissions() {
     let mut leader = established(3, |_| {});
     leader.step(Input::Propose { commands: vec![Bytes::from_static(b"x")] });
     leader.sync();
-    let retransmits = |leader: &SingleMember| leader.sent().iter().any(|sent| matches!(sent, (2, _, Body::Append { .. })));
+    let retransmits = |leader: &SingleMember| {
+        leader.sent().iter().any(|sent| matches!(sent, (2, _, Body::Append { .. })))
+    };
 
     let mut retransmitting_rounds = Vec::new();
     for round in 0..90 {
@@ -317,7 +373,11 @@ fn foreign_context_is_echoed_verbatim() {
     leader.receive(3, 0, Body::ReadIndex { context: request_context.clone() });
     let context = contexts(&leader)[0].1.clone();
     leader.receive(2, 1, Body::HeartbeatAck { context });
-    assert!(leader.sent().contains(&(3, 1, Body::ReadIndexReady { context: request_context, index: 1 })));
+    assert!(leader.sent().contains(&(
+        3,
+        1,
+        Body::ReadIndexReady { context: request_context, index: 1 }
+    )));
 }
 
 #[test]
@@ -328,10 +388,21 @@ fn reads_survive_leader_change() {
     let requests = contexts(&leader);
     assert_eq!((requests.len(), requests[0].0), (1, 2));
 
-    leader.receive(2, 2, Body::Append { previous: at(1, 1), entries: vec![entry(2, 2, "")], commit: 2 });
+    leader.receive(
+        2,
+        2,
+        Body::Append { previous: at(1, 1), entries: vec![entry(2, 2, "")], commit: 2 },
+    );
     leader.sync();
     leader.step(Input::Applied { position: at(2, 2) });
-    assert_eq!(ready(leader.receive(2, 2, Body::ReadIndexReady { context: requests[0].1.clone(), index: 2 })), [1]);
+    assert_eq!(
+        ready(leader.receive(
+            2,
+            2,
+            Body::ReadIndexReady { context: requests[0].1.clone(), index: 2 }
+        )),
+        [1]
+    );
 }
 
 #[test]
@@ -343,7 +414,8 @@ fn lease_reads_need_no_round_while_the_lease_holds() {
     let context = contexts(&leader)[0].1.clone();
     leader.now = leader.now + millis(30);
     leader.receive(2, 1, Body::HeartbeatAck { context });
-    // The lease starts at the send time, not at the response, and is shortened by twice the 1% drift.
+    // The lease starts at the send time, not at the response, and is shortened by twice the 1%
+    // drift.
     let until = leader.raft.lease_until().unwrap();
     assert!(until > sent + millis(980) && until < sent + millis(981), "{until}");
     assert_eq!(read(&mut leader, 1), [1]);
@@ -364,7 +436,10 @@ fn transfer_waits_for_target_to_catch_up() {
     leader.receive(2, 1, Body::Appended { upto: 2 });
     assert!(leader.sent().contains(&(2, 1, Body::TimeoutNow)));
     leader.receive(2, 1, Body::Appended { upto: 2 });
-    assert!(!leader.sent().iter().any(|(_, _, body)| *body == Body::TimeoutNow), "TimeoutNow is sent once");
+    assert!(
+        !leader.sent().iter().any(|(_, _, body)| *body == Body::TimeoutNow),
+        "TimeoutNow is sent once"
+    );
 }
 
 #[test]
@@ -379,7 +454,11 @@ fn transfer_times_out() {
     leader.receive(3, 1, Body::HeartbeatAck { context: Bytes::new() });
     leader.now = start + millis(1_000);
     leader.step(Input::Timeout);
-    assert!(leader.out.contains(&Output::Drop { what: Dropped::Transfer, reason: DropReason::TimedOut }));
+    assert!(
+        leader
+            .out
+            .contains(&Output::Drop { what: Dropped::Transfer, reason: DropReason::TimedOut })
+    );
     leader.receive(2, 1, Body::HeartbeatAck { context: Bytes::new() });
     assert_eq!((leader.raft.role(), leader.raft.next()), (Role::Leader, Some(at(1, 2))));
 }
@@ -415,12 +494,23 @@ fn transfer_defaults_to_most_up_to_date_voter() {
 #[test]
 fn bogus_read_index_does_not_block_later_reads() {
     let mut follower = SingleMember::of_three(&[]);
-    follower.receive(2, 2, Body::Append { previous: Position::ZERO, entries: vec![crate::support::entry(2, 1, "")], commit: 1 });
+    follower.receive(
+        2,
+        2,
+        Body::Append {
+            previous: Position::ZERO,
+            entries: vec![crate::support::entry(2, 1, "")],
+            commit: 1,
+        },
+    );
     follower.sync();
     follower.step(Input::Applied { position: at(2, 1) });
     read(&mut follower, 1);
     let context = contexts(&follower)[0].1.clone();
-    assert_eq!(ready(follower.receive(2, 2, Body::ReadIndexReady { context, index: u64::MAX })), []);
+    assert_eq!(
+        ready(follower.receive(2, 2, Body::ReadIndexReady { context, index: u64::MAX })),
+        []
+    );
     read(&mut follower, 2);
     let context = contexts(&follower)[0].1.clone();
     assert_eq!(ready(follower.receive(2, 2, Body::ReadIndexReady { context, index: 1 })), [2]);

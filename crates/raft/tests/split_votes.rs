@@ -11,11 +11,13 @@ type Link = VecDeque<(Instant, Option<Input<raft::Message>>)>;
 #[test]
 fn repeated_split_votes_end() {
     // If the timers keep their narrow range, more than 1% of these elections are long.
-    let long_elections: Vec<u64> = (0..1_000).map(first_term_with_leader).filter(|&term| term > 7).collect();
+    let long_elections: Vec<u64> =
+        (0..1_000).map(first_term_with_leader).filter(|&term| term > 7).collect();
     assert!(long_elections.len() < 8, "leaders were elected only in terms {long_elections:?}");
 }
 
-/// Runs three of five voters, so that a candidate needs every vote. A round trip takes a third of the election timeout.
+/// Runs three of five voters, so that a candidate needs every vote. A round trip takes a third of
+/// the election timeout.
 fn first_term_with_leader(seed: u64) -> u64 {
     let mut cluster = Cluster::new(5);
     cluster.down.extend([id(4), id(5)]);
@@ -31,7 +33,8 @@ fn first_term_with_leader(seed: u64) -> u64 {
         }
 
         in_flight.extend(cluster.wire.drain(..).map(|envelope| (cluster.now + latency, envelope)));
-        let (deadline, number) = (1..=3).map(|number| (cluster.raft(number).deadline(), number)).min().unwrap();
+        let (deadline, number) =
+            (1..=3).map(|number| (cluster.raft(number).deadline(), number)).min().unwrap();
         if in_flight.front().is_some_and(|&(arrival, _)| arrival <= deadline) {
             let (arrival, (from, to, message)) = in_flight.pop_front().unwrap();
             cluster.now = arrival;
@@ -48,15 +51,19 @@ fn starved_failover_needs_no_timeout_and_at_most_one_retry() {
     for (members, terms_max) in [(3, 1), (5, 2)] {
         for (delay_max, sync_max) in [(2, 2), (100, 300), (150, 5)] {
             for seed in 0..300 {
-                let (terms, timed_out) = fail_over(members, seed, millis(delay_max), millis(sync_max));
-                assert!(terms <= terms_max && !timed_out, "{members} members, {delay_max} ms, seed {seed}: {terms} terms");
+                let (terms, timed_out) =
+                    fail_over(members, seed, millis(delay_max), millis(sync_max));
+                assert!(
+                    terms <= terms_max && !timed_out,
+                    "{members} members, {delay_max} ms, seed {seed}: {terms} terms"
+                );
             }
         }
     }
 }
 
-/// Kills the leader, with random delays for each message and sync. Returns the number of terms until the next leader, and
-/// whether a candidate's timer expired.
+/// Kills the leader, with random delays for each message and sync. Returns the number of terms
+/// until the next leader, and whether a candidate's timer expired.
 fn fail_over(members: u64, seed: u64, delay_max: Duration, sync_max: Duration) -> (u64, bool) {
     let mut rng = Rng::new(seed);
     let mut cluster = Cluster::new(members);
@@ -69,8 +76,15 @@ fn fail_over(members: u64, seed: u64, delay_max: Duration, sync_max: Duration) -
     // A link from a member to itself stands for its disk.
     let mut links: BTreeMap<(u64, u64), Link> = BTreeMap::new();
     for &number in &survivors {
-        let refused = Input::Disconnected { peer: id(leader), link: LinkKind::Peer, cause: LinkLoss::Refused };
-        links.insert((leader, number), [(cluster.now + rng.between(Duration::ZERO, delay_max), Some(refused))].into());
+        let refused = Input::Disconnected {
+            peer: id(leader),
+            link: LinkKind::Peer,
+            cause: LinkLoss::Refused,
+        };
+        links.insert(
+            (leader, number),
+            [(cluster.now + rng.between(Duration::ZERO, delay_max), Some(refused))].into(),
+        );
     }
 
     let mut timed_out = false;
@@ -82,7 +96,10 @@ fn fail_over(members: u64, seed: u64, delay_max: Duration, sync_max: Duration) -
         let now = cluster.now;
         for (from, to, message) in cluster.wire.drain(..) {
             let arrival = now + rng.between(Duration::ZERO, delay_max);
-            links.entry((from.0, to.0)).or_default().push_back((arrival, Some(Input::Receive { from, message })));
+            links
+                .entry((from.0, to.0))
+                .or_default()
+                .push_back((arrival, Some(Input::Receive { from, message })));
         }
         for &number in &survivors {
             let disk = links.entry((number, number)).or_default();
@@ -91,7 +108,11 @@ fn fail_over(members: u64, seed: u64, delay_max: Duration, sync_max: Duration) -
             }
         }
 
-        let (deadline, number) = survivors.iter().map(|&number| (cluster.raft(number).deadline(), number)).min().unwrap();
+        let (deadline, number) = survivors
+            .iter()
+            .map(|&number| (cluster.raft(number).deadline(), number))
+            .min()
+            .unwrap();
         let next = links.iter().filter_map(|(&link, queue)| Some((queue.front()?.0, link))).min();
         let Some((arrival, link)) = next.filter(|&(arrival, _)| arrival <= deadline) else {
             timed_out |= cluster.raft(number).role() == consensus::Role::Candidate;

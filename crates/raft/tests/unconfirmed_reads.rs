@@ -1,8 +1,11 @@
 //! Reads that lack exactly one condition for their confirmation, and must wait.
 //!
-//! Each scenario returns whether the read was released. The mutation tests run the same scenarios without that condition.
+//! Each scenario returns whether the read was released. The mutation tests run the same scenarios
+//! without that condition.
 
-use crate::reads::{accept_bound_reads, bound_follower, contexts, established, poll_response, read, ready};
+use crate::reads::{
+    accept_bound_reads, bound_follower, contexts, established, poll_response, read, ready,
+};
 use crate::support::{Cluster, Disk, SingleMember, at, entry, id, millis};
 use bytes::Bytes;
 use consensus::{Configuration, Consensus as _, Entry, EntryKind, Input, ReadId, Role, Snapshot};
@@ -111,15 +114,23 @@ pub(crate) fn poll_with_outdated_membership(configure: Configure<'_>) -> bool {
     follower.receive(3, 1, poll_response(&context, 0));
 
     // Members 1, 2 and 3 are a quorum of five voters, but 4 to 7 may have elected another leader.
-    let changes = [entry(1, 2, "add 6"), entry(1, 3, "add 7")].map(|entry| Entry { kind: EntryKind::Configuration, ..entry });
+    let changes = [entry(1, 2, "add 6"), entry(1, 3, "add 7")]
+        .map(|entry| Entry { kind: EntryKind::Configuration, ..entry });
     follower.receive(2, 1, Body::Append { previous: at(1, 1), entries: changes.into(), commit: 3 });
     follower.sync();
     for voters in [6, 7] {
-        follower.raft.reconfigure(follower.now, Configuration::of((1..=voters).map(id)), &mut follower.out);
+        follower.raft.reconfigure(
+            follower.now,
+            Configuration::of((1..=voters).map(id)),
+            &mut follower.out,
+        );
     }
     let is_released = ready(follower.step(Input::Applied { position: at(1, 3) })) == [1];
 
-    assert!(is_released || ready(follower.receive(4, 1, poll_response(&context, 0))) == [1], "four of seven are a quorum");
+    assert!(
+        is_released || ready(follower.receive(4, 1, poll_response(&context, 0))) == [1],
+        "four of seven are a quorum"
+    );
     is_released
 }
 
@@ -134,7 +145,8 @@ pub(crate) fn poll_across_terms(configure: Configure<'_>) -> bool {
     follower.now = follower.now + millis(10);
     follower.receive(2, 1, poll_response(&context, 1));
 
-    // That index misses the writes of term 2. The same member leads again in term 3, when the poll is repeated.
+    // That index misses the writes of term 2. The same member leads again in term 3, when the poll
+    // is repeated.
     follower.now = follower.now + millis(500);
     follower.receive(2, 3, Body::Heartbeat { commit: 1, context: Bytes::new() });
     follower.sync();
@@ -173,7 +185,9 @@ fn echo_confirms_no_later_round() {
 pub(crate) fn echo_earlier_round(configure: Configure<'_>) -> bool {
     let mut leader = established(3, configure);
     let [_, context, _] = [1, 2, 3].map(|number| start_read(&mut leader, number));
-    let released = [2, 3, 3].map(|from| ready(leader.receive(from, 1, Body::HeartbeatAck { context: context.clone() })));
+    let released = [2, 3, 3].map(|from| {
+        ready(leader.receive(from, 1, Body::HeartbeatAck { context: context.clone() }))
+    });
     includes_third_read(&released.concat())
 }
 
@@ -187,7 +201,8 @@ pub(crate) fn poll_across_snapshot(configure: Configure<'_>) -> bool {
     let context = start_read(&mut follower, 1);
     follower.receive(2, 1, poll_response(&context, 5));
 
-    // Members 1 and 2 are a quorum of the new voters only, and the snapshot does not identify the old voters.
+    // Members 1 and 2 are a quorum of the new voters only, and the snapshot does not identify the
+    // old voters.
     let joint = Joint::new((1..=5).map(id), Configuration::of((1..=3).map(id)));
     let snapshot = Snapshot { position: at(1, 5), configuration: joint.members().clone() };
     let message = Message { term: 1, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
@@ -198,7 +213,8 @@ pub(crate) fn poll_across_snapshot(configure: Configure<'_>) -> bool {
     is_released
 }
 
-/// Returns a cluster whose leader, member 1, does not step down when partitioned. Lower ids campaign first.
+/// Returns a cluster whose leader, member 1, does not step down when partitioned. Lower ids
+/// campaign first.
 fn led_by_first(voters: u64, configure: Configure<'_>) -> Cluster {
     let mut cluster = Cluster::with(voters, |config| {
         config.check_quorum = false;
@@ -212,7 +228,8 @@ fn led_by_first(voters: u64, configure: Configure<'_>) -> Cluster {
     cluster
 }
 
-/// Returns a cluster whose first `minority` members remain in term 1, while the others have committed a write in term 2.
+/// Returns a cluster whose first `minority` members remain in term 1, while the others have
+/// committed a write in term 2.
 fn partitioned(voters: u64, minority: u64, configure: Configure<'_>) -> Cluster {
     let mut cluster = led_by_first(voters, configure);
     for inside in 1..=minority {
@@ -252,7 +269,12 @@ fn serves_stale_read(cluster: &mut Cluster, number: u64) -> bool {
     cluster.step(number, Input::Read { id: ReadId(1) });
     assert!(!cluster.wire.is_empty(), "no request was sent");
     cluster.settle();
-    assert!(cluster.members.keys().any(|other| cluster.data(other.0).len() > cluster.data(number).len()));
+    assert!(
+        cluster
+            .members
+            .keys()
+            .any(|other| cluster.data(other.0).len() > cluster.data(number).len())
+    );
     !cluster.member(number).ready.is_empty()
 }
 
@@ -264,6 +286,9 @@ fn start_read(member: &mut SingleMember, number: u64) -> Bytes {
 }
 
 fn includes_third_read(released: &[u64]) -> bool {
-    assert!(released.starts_with(&[1, 2]), "the confirmation of read 2 also covers read 1: {released:?}");
+    assert!(
+        released.starts_with(&[1, 2]),
+        "the confirmation of read 2 also covers read 1: {released:?}"
+    );
     released.contains(&3)
 }

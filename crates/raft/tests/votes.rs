@@ -15,7 +15,10 @@ fn heartbeat() -> Body {
 fn member_with(configure: impl Fn(&mut Config), terms: &[u64]) -> SingleMember {
     let mut config = Config::new(id(1));
     configure(&mut config);
-    SingleMember::new(config, Disk::with_terms(terms).recovered(Configuration::of((1..=3).map(NodeId))))
+    SingleMember::new(
+        config,
+        Disk::with_terms(terms).recovered(Configuration::of((1..=3).map(NodeId))),
+    )
 }
 
 fn refused_link(peer: u64) -> Input<raft::Message> {
@@ -40,17 +43,23 @@ fn outdated_rival_does_not_reset_the_timer_of_a_candidate() {
         candidate.time_out();
         candidate.sync();
 
-        candidate.now = candidate.now + (candidate.raft.deadline().since(candidate.now) - millis(left_ms));
+        candidate.now =
+            candidate.now + (candidate.raft.deadline().since(candidate.now) - millis(left_ms));
         candidate.receive(2, 3, Body::RequestVote { last: at(1, 1), transfer: false });
         candidate.sync();
-        assert_eq!((candidate.raft.role(), candidate.raft.vote()), (Role::Follower { leader: None }, None));
+        assert_eq!(
+            (candidate.raft.role(), candidate.raft.vote()),
+            (Role::Follower { leader: None }, None)
+        );
         assert_eq!(candidate.raft.deadline(), candidate.now + millis(expected_ms));
     }
 }
 
 #[test]
 fn pre_vote_requires_up_to_date_log() {
-    for (last, granted) in [(at(1, 2), true), (at(1, 3), true), (at(2, 1), true), (at(1, 1), false), (at(0, 0), false)] {
+    for (last, granted) in
+        [(at(1, 2), true), (at(1, 3), true), (at(2, 1), true), (at(1, 1), false), (at(0, 0), false)]
+    {
         let mut voter = SingleMember::of_three(&[1, 1]);
         voter.receive(2, 2, Body::RequestPreVote { last });
         // A rejection carries the voter's term.
@@ -63,7 +72,10 @@ fn pre_vote_requires_up_to_date_log() {
 fn a_pre_candidate_raises_its_term_only_when_it_can_win() {
     let mut candidate = SingleMember::of(5, &[1]);
     candidate.time_out();
-    assert_eq!((candidate.raft.role(), candidate.raft.term(), candidate.raft.leader()), (Role::PreCandidate, 1, None));
+    assert_eq!(
+        (candidate.raft.role(), candidate.raft.term(), candidate.raft.leader()),
+        (Role::PreCandidate, 1, None)
+    );
     assert_eq!(candidate.sent().len(), 4);
     assert!(candidate.sent().iter().all(|(_, term, _)| *term == 2));
     candidate.receive(2, 2, Body::PreVote { granted: true });
@@ -73,7 +85,11 @@ fn a_pre_candidate_raises_its_term_only_when_it_can_win() {
     assert_eq!((candidate.raft.role(), candidate.raft.term()), (Role::Candidate, 2));
     assert_eq!(candidate.sent(), []);
     candidate.sync();
-    assert_eq!(candidate.sent().len(), 4, "vote requests are sent once the candidate's vote is durable");
+    assert_eq!(
+        candidate.sent().len(),
+        4,
+        "vote requests are sent once the candidate's vote is durable"
+    );
 }
 
 #[test]
@@ -81,7 +97,10 @@ fn pre_candidate_adopts_higher_term() {
     let mut candidate = SingleMember::of_three(&[1]);
     candidate.time_out();
     candidate.receive(2, 5, Body::PreVote { granted: false });
-    assert_eq!((candidate.raft.role(), candidate.raft.term()), (Role::Follower { leader: None }, 5));
+    assert_eq!(
+        (candidate.raft.role(), candidate.raft.term()),
+        (Role::Follower { leader: None }, 5)
+    );
 }
 
 #[test]
@@ -94,7 +113,10 @@ fn stale_sender_receives_current_term() {
     // A stale leader gets an empty append response, which unblocks a stuck candidate.
     voter.receive(2, 3, heartbeat());
     assert_eq!(voter.sent(), [(2, 4, Body::Appended { upto: 0 })]);
-    let mut plain = member_with(|config| (config.pre_vote, config.check_quorum, config.vote_lease) = (false, false, false), &[4]);
+    let mut plain = member_with(
+        |config| (config.pre_vote, config.check_quorum, config.vote_lease) = (false, false, false),
+        &[4],
+    );
     plain.receive(2, 3, heartbeat());
     assert_eq!(plain.sent(), []);
 }
@@ -107,7 +129,10 @@ fn voter_ignores_requests_during_lease() {
     voter.receive(2, 9, VOTE_REQUEST);
     assert_eq!(voter.sent(), []);
     assert_eq!(voter.raft.term(), 1);
-    assert_eq!(voter.decisions(), ["rejected the vote request of 2 for term 9: lease of 3 has 740 ms left"]);
+    assert_eq!(
+        voter.decisions(),
+        ["rejected the vote request of 2 for term 9: lease of 3 has 740 ms left"]
+    );
     // A leadership transfer bypasses the lease.
     voter.receive(2, 9, Body::RequestVote { last: at(9, 9), transfer: true });
     voter.sync();
@@ -153,9 +178,17 @@ fn refused_connection_starts_election_immediately() {
     let mut follower = SingleMember::of_three(&[1]);
     follower.receive(3, 1, heartbeat());
     follower.step(Input::Disconnected { peer: id(3), link: LinkKind::Peer, cause: LinkLoss::Lost });
-    assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) }, "a lost link does not prove that the leader exited");
+    assert_eq!(
+        follower.raft.role(),
+        Role::Follower { leader: Some(id(3)) },
+        "a lost link does not prove that the leader exited"
+    );
     follower.step(refused_link(2));
-    assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) }, "member 2 is not the leader");
+    assert_eq!(
+        follower.raft.role(),
+        Role::Follower { leader: Some(id(3)) },
+        "member 2 is not the leader"
+    );
     follower.step(refused_link(3));
     assert_eq!((follower.raft.role(), follower.raft.term()), (Role::PreCandidate, 1));
     assert_eq!(follower.decisions(), ["started a pre-vote for term 2: connection to 3 refused"]);
@@ -197,7 +230,11 @@ fn higher_ranked_concurrent_pre_candidate_proceeds() {
         follower.step(refused_link(3));
         assert_eq!(follower.raft.role(), Role::PreCandidate);
         follower.receive(2, 2, Body::RequestPreVote { last });
-        assert_eq!(follower.raft.role() == Role::Follower { leader: None }, withdraws, "{terms:?} and {last}");
+        assert_eq!(
+            follower.raft.role() == Role::Follower { leader: None },
+            withdraws,
+            "{terms:?} and {last}"
+        );
         let responses = if withdraws {
             vec![(2, 2, Body::PreVote { granted: true })]
         } else {
@@ -207,7 +244,8 @@ fn higher_ranked_concurrent_pre_candidate_proceeds() {
     }
     // With equal logs, the higher id wins.
     let configuration = Configuration::of((1..=3).map(NodeId));
-    let mut follower = SingleMember::new(Config::new(id(2)), Disk::with_terms(&[1]).recovered(configuration));
+    let mut follower =
+        SingleMember::new(Config::new(id(2)), Disk::with_terms(&[1]).recovered(configuration));
     follower.receive(3, 1, heartbeat());
     follower.step(refused_link(3));
     follower.receive(1, 2, Body::RequestPreVote { last: at(1, 1) });
@@ -215,7 +253,8 @@ fn higher_ranked_concurrent_pre_candidate_proceeds() {
     assert_eq!(follower.sent(), [(1, 1, Body::PreVote { granted: false })]);
     assert_eq!(
         follower.decisions(),
-        ["rejected the pre-vote request of 1 for term 2: this member is also campaigning, with an equal log and a higher id"]
+        ["rejected the pre-vote request of 1 for term 2: this member is also campaigning, with \
+             an equal log and a higher id"]
     );
 }
 
@@ -223,7 +262,8 @@ fn higher_ranked_concurrent_pre_candidate_proceeds() {
 fn learner_grants_votes_but_never_campaigns() {
     let mut configuration = Configuration::of([2, 3].map(NodeId));
     configuration.learners.insert(id(1));
-    let mut learner = SingleMember::new(Config::new(id(1)), Disk::with_terms(&[1]).recovered(configuration));
+    let mut learner =
+        SingleMember::new(Config::new(id(1)), Disk::with_terms(&[1]).recovered(configuration));
     assert_eq!(learner.raft.role(), Role::Learner { leader: None });
     learner.receive(2, 2, VOTE_REQUEST);
     learner.sync();
@@ -242,7 +282,15 @@ fn a_joining_member_without_a_configuration_follows() {
     joining.now = joining.now + millis(100_000);
     joining.step(Input::Timeout);
     assert_eq!(joining.raft.role(), Role::Follower { leader: None });
-    joining.receive(2, 3, Body::Append { previous: Position::ZERO, entries: vec![crate::support::entry(1, 1, "a")], commit: 1 });
+    joining.receive(
+        2,
+        3,
+        Body::Append {
+            previous: Position::ZERO,
+            entries: vec![crate::support::entry(1, 1, "a")],
+            commit: 1,
+        },
+    );
     joining.sync();
     assert!(joining.sent().contains(&(2, 3, Body::Appended { upto: 1 })));
 }
@@ -261,7 +309,10 @@ fn leader_steps_down_without_quorum_contact() {
     leader.now = start + millis(1_001);
     leader.receive(3, 1, Body::HeartbeatAck { context: Bytes::new() });
     assert_eq!((leader.raft.role(), leader.raft.term()), (Role::Follower { leader: None }, 1));
-    assert_eq!(leader.decisions(), ["stepped down in term 1: only 2 of 5 voters active in the last 1.0 s"]);
+    assert_eq!(
+        leader.decisions(),
+        ["stepped down in term 1: only 2 of 5 voters active in the last 1.0 s"]
+    );
     let mut unchecked = member_with(|config| config.check_quorum = false, &[]);
     unchecked.elect();
     unchecked.sync();
@@ -309,7 +360,11 @@ fn cluster_wide_pause_keeps_leader() {
         }
         cluster.settle();
         cluster.run(millis(3_000));
-        assert_eq!((cluster.leader(), cluster.raft(leader).term()), (Some(leader), term), "{pause} ms");
+        assert_eq!(
+            (cluster.leader(), cluster.raft(leader).term()),
+            (Some(leader), term),
+            "{pause} ms"
+        );
     }
 }
 
@@ -325,15 +380,19 @@ fn repeatedly_paused_follower_still_campaigns() {
     assert_eq!(follower.raft.role(), Role::PreCandidate);
 }
 
-/// Runs a leader whose first entry never syncs for `heartbeats` intervals. The followers acknowledge the entry starting at
-/// interval `from`, and send receipts before.
+/// Runs a leader whose first entry never syncs for `heartbeats` intervals. The followers
+/// acknowledge the entry starting at interval `from`, and send receipts before.
 fn leader_with_stalled_disk(heartbeats: u64, from: u64) -> SingleMember {
     let mut leader = SingleMember::of_three(&[]);
     leader.elect();
     for beat in 1..=heartbeats {
         leader.now = leader.now + millis(100);
         for peer in [2, 3] {
-            let body = if beat >= from { Body::Appended { upto: 1 } } else { Body::Refused { previous: 0, hint: at(0, 0) } };
+            let body = if beat >= from {
+                Body::Appended { upto: 1 }
+            } else {
+                Body::Refused { previous: 0, hint: at(0, 0) }
+            };
             leader.receive(peer, 1, body);
             leader.receive(peer, 1, Body::HeartbeatAck { context: Bytes::new() });
         }
@@ -346,14 +405,20 @@ fn leader_with_stalled_disk_tries_transfer_then_steps_down() {
     let mut leader = leader_with_stalled_disk(10, 1);
     assert!(leader.raft.role() == Role::Leader && leader.raft.next().is_some());
     leader.time_out();
-    assert!(leader.decisions().contains(&"transferring leadership: WAL write pending for 1.0 s".into()));
+    assert!(
+        leader.decisions().contains(&"transferring leadership: WAL write pending for 1.0 s".into())
+    );
     assert!(leader.sent().contains(&(2, 1, Body::TimeoutNow)));
     for _ in 0..11 {
         leader.now = leader.now + millis(100);
         leader.receive(2, 1, Body::HeartbeatAck { context: Bytes::new() });
         leader.receive(3, 1, Body::HeartbeatAck { context: Bytes::new() });
     }
-    assert_eq!(leader.raft.role(), Role::Follower { leader: None }, "steps down after the transfer fails");
+    assert_eq!(
+        leader.raft.role(),
+        Role::Follower { leader: None },
+        "steps down after the transfer fails"
+    );
     // The member does not campaign again, because it could not persist its vote.
     leader.time_out();
     assert_eq!((leader.raft.role(), leader.raft.term()), (Role::Follower { leader: None }, 1));
@@ -367,7 +432,10 @@ fn pauses_do_not_count_toward_a_stalled_write_and_do_not_restart_its_timer() {
     for running_ms in [700, 800, 900, 1_000, 1_100] {
         leader.now = leader.now + millis(100 + 2_000);
         leader.step(Input::Timeout);
-        let is_transferring = leader.decisions().iter().any(|decision| decision.starts_with("transferring leadership"));
+        let is_transferring = leader
+            .decisions()
+            .iter()
+            .any(|decision| decision.starts_with("transferring leadership"));
         assert_eq!(is_transferring, running_ms > 1_000, "after running for {running_ms} ms");
         leader.receive(2, 1, Body::HeartbeatAck { context: Bytes::new() });
     }
@@ -375,7 +443,11 @@ fn pauses_do_not_count_toward_a_stalled_write_and_do_not_restart_its_timer() {
 
 #[test]
 fn leader_stays_when_all_disks_are_slow() {
-    assert_eq!(leader_with_stalled_disk(50, 51).raft.role(), Role::Leader, "no follower has a faster disk");
+    assert_eq!(
+        leader_with_stalled_disk(50, 51).raft.role(),
+        Role::Leader,
+        "no follower has a faster disk"
+    );
     // The followers took 600 ms, which extends the leader's deadline.
     let mut leader = leader_with_stalled_disk(18, 6);
     assert_eq!(leader.raft.role(), Role::Leader);
@@ -396,7 +468,11 @@ fn restarted_voter_waits_only_with_lease_reads() {
     assert_eq!(voter.sent().len(), 1);
     let mut voter = member_with(|config| config.lease_reads = true, &[1]);
     voter.receive(2, 2, VOTE_REQUEST);
-    assert_eq!(voter.decisions(), ["rejected the vote request of 2 for term 2: a previously granted lease may have 1.0 s left"]);
+    assert_eq!(
+        voter.decisions(),
+        ["rejected the vote request of 2 for term 2: a previously granted lease may have 1.0 s \
+             left"]
+    );
     voter.now = voter.now + millis(1_000);
     voter.receive(2, 2, VOTE_REQUEST);
     voter.sync();
@@ -411,15 +487,21 @@ fn wiped_member_abstains_until_caught_up() {
     wiped.now = wiped.now + millis(100_000);
     wiped.step(Input::Timeout);
     assert_eq!(wiped.raft.role(), Role::Follower { leader: None });
-    // The member follows the leader and requests a read index, but acknowledges only committed entries.
+    // The member follows the leader and requests a read index, but acknowledges only committed
+    // entries.
     let entries = vec![crate::support::entry(3, 1, ""), crate::support::entry(5, 2, "")];
     wiped.receive(2, 5, Body::Append { previous: Position::ZERO, entries, commit: 1 });
     wiped.sync();
     let sent = wiped.sent();
     assert!(sent.contains(&(2, 5, Body::Appended { upto: 1 })));
-    let context =
-        sent.iter().find_map(|(_, _, body)| if let Body::ReadIndex { context } = body { Some(context.clone()) } else { None });
-    wiped.receive(2, 5, Body::Heartbeat { commit: 1, context: Bytes::from_static(b"who follows me?") });
+    let context = sent.iter().find_map(|(_, _, body)| {
+        if let Body::ReadIndex { context } = body { Some(context.clone()) } else { None }
+    });
+    wiped.receive(
+        2,
+        5,
+        Body::Heartbeat { commit: 1, context: Bytes::from_static(b"who follows me?") },
+    );
     assert_eq!(wiped.sent(), [(2, 5, Body::HeartbeatAck { context: Bytes::new() })]);
     // The read index is confirmed, but not yet committed locally.
     wiped.receive(2, 5, Body::ReadIndexReady { context: context.unwrap(), index: 2 });
@@ -449,7 +531,11 @@ fn message_from_self_or_with_invalid_term_is_ignored() {
     let mut member = SingleMember::of_three(&[1]);
     for (from, term) in [(1, 9), (2, 0), (2, u64::MAX)] {
         member.receive(from, term, heartbeat());
-        assert_eq!((member.raft.term(), member.raft.leader()), (1, None), "term {term} from {from}");
+        assert_eq!(
+            (member.raft.term(), member.raft.leader()),
+            (1, None),
+            "term {term} from {from}"
+        );
     }
 }
 
@@ -457,13 +543,20 @@ fn message_from_self_or_with_invalid_term_is_ignored() {
 fn unsolicited_votes_are_ignored() {
     let mut config = Config::new(id(1));
     config.pre_vote = false;
-    let mut candidate = SingleMember::new(config, Disk::default().recovered(Configuration::of((1..=3).map(NodeId))));
+    let mut candidate = SingleMember::new(
+        config,
+        Disk::default().recovered(Configuration::of((1..=3).map(NodeId))),
+    );
     candidate.time_out();
     let campaign_outputs = candidate.out.clone();
     for peer in [2, 3] {
         candidate.receive(peer, 1, Body::Vote { granted: true });
     }
-    assert_eq!(candidate.raft.role(), Role::Candidate, "no requests are sent before the candidate's vote is durable");
+    assert_eq!(
+        candidate.raft.role(),
+        Role::Candidate,
+        "no requests are sent before the candidate's vote is durable"
+    );
     candidate.out = campaign_outputs;
     candidate.sync();
     candidate.receive(2, 1, Body::Vote { granted: true });
@@ -473,7 +566,8 @@ fn unsolicited_votes_are_ignored() {
 #[test]
 fn read_lease_outlasts_its_term() {
     let config = Config { lease_reads: true, ..Config::new(id(1)) };
-    let mut voter = SingleMember::new(config, Disk::default().recovered(Configuration::of([1, 2, 3].map(id))));
+    let mut voter =
+        SingleMember::new(config, Disk::default().recovered(Configuration::of([1, 2, 3].map(id))));
     voter.receive(2, 1, Body::Heartbeat { commit: 0, context: Bytes::from("lease") });
     voter.receive(3, 2, Body::PreVote { granted: false });
     voter.sync();

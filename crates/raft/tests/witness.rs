@@ -8,7 +8,8 @@ use raft::{Body, Config, Recovered};
 /// Returns a witness whose log has the entries 3 and 4 of term 1.
 fn witness() -> SingleMember {
     let recovered = Disk::with_terms(&[1; 4]).recovered(Configuration::of((1..=3).map(id)));
-    let recovered = Recovered { base: at(1, 2), applied: at(1, 2), terms: vec![(3, 1)], ..recovered };
+    let recovered =
+        Recovered { base: at(1, 2), applied: at(1, 2), terms: vec![(3, 1)], ..recovered };
     let mut member = SingleMember::new(Config::new(id(1)), recovered);
     member.raft.become_witness();
     member
@@ -24,10 +25,15 @@ fn witness_acknowledges_but_neither_applies_nor_campaigns() {
     let mut outputs = member.receive(2, 1, append()).to_vec();
     outputs.extend_from_slice(member.sync());
     assert_eq!(member.sent(), [(2, 1, Body::Appended { upto: 5 })]);
-    assert!(!outputs.iter().any(|output| matches!(output, Output::Apply { .. } | Output::Fetch(_))));
+    assert!(
+        !outputs.iter().any(|output| matches!(output, Output::Apply { .. } | Output::Fetch(_)))
+    );
     member.receive(2, 1, Body::TimeoutNow);
     member.time_out();
-    assert_eq!((member.raft.term(), member.raft.role()), (1, Role::Follower { leader: Some(id(2)) }));
+    assert_eq!(
+        (member.raft.term(), member.raft.role()),
+        (1, Role::Follower { leader: Some(id(2)) })
+    );
 }
 
 #[test]
@@ -36,7 +42,13 @@ fn witness_votes_by_its_whole_log_and_reports_its_base_as_committed() {
         let mut member = witness();
         member.raft.solicit_snapshot(true);
         member.receive(2, 2, Body::RequestPreVote { last });
-        assert_eq!(member.sent(), [(2, 0, Body::Refused { previous: 0, hint: at(1, 2) }), (2, term, Body::PreVote { granted })]);
+        assert_eq!(
+            member.sent(),
+            [
+                (2, 0, Body::Refused { previous: 0, hint: at(1, 2) }),
+                (2, term, Body::PreVote { granted })
+            ]
+        );
     }
 }
 

@@ -1,4 +1,5 @@
-//! Three servers in one process elect a leader, replicate transactions, survive the leader's crash and let it rejoin.
+//! Three servers in one process elect a leader, replicate transactions, survive the leader's crash
+//! and let it rejoin.
 //!
 //!     cargo run -p zab --example three_servers
 //!
@@ -6,7 +7,8 @@
 
 use bytes::Bytes;
 use consensus::{
-    Append, Configuration, Consensus, Entry, HardState, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Position,
+    Append, Configuration, Consensus, Entry, HardState, Input, Instant, LinkKind, LinkLoss, NodeId,
+    Output, Persist, Position,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -77,7 +79,8 @@ impl Ensemble {
 
     fn execute(&mut self, id: NodeId, output: Output<Message, zab::Decision>) {
         match output {
-            // Report `Persisted` only after the fsync: it releases the acknowledgements that depend on this write.
+            // Report `Persisted` only after the fsync: it releases the acknowledgements that depend
+            // on this write.
             Output::Persist(persist) => {
                 let ticket = persist.ticket;
                 self.disks.entry(id).or_default().write(persist);
@@ -86,7 +89,8 @@ impl Ensemble {
             Output::Send { to, message } => self.send(id, to, message),
             Output::Apply { entries } => {
                 let position = entries.last().expect("Apply is never empty").position;
-                let commands = entries.iter().map(|entry| String::from_utf8_lossy(&entry.data).into_owned());
+                let commands =
+                    entries.iter().map(|entry| String::from_utf8_lossy(&entry.data).into_owned());
                 self.running.get_mut(&id).expect("server is running").machine.extend(commands);
                 self.events.push_back((id, Input::Applied { position }));
             }
@@ -100,8 +104,8 @@ impl Ensemble {
             Output::Disconnect { peer, why, .. } => self.close(id, peer, why),
             Output::Explain(decision) => self.log(id, &decision.to_string()),
             Output::ChangeRole { .. } => {}
-            // The log is too short to need `Fetch` or snapshots, and no input in this example results in `ReadReady`, `Drop` or
-            // `SideMessageReceived`.
+            // The log is too short to need `Fetch` or snapshots, and no input in this example
+            // results in `ReadReady`, `Drop` or `SideMessageReceived`.
             other => unreachable!("unexpected output {other:?}"),
         }
     }
@@ -117,13 +121,14 @@ impl Ensemble {
         }
     }
 
-    /// Closes the quorum link from `id` to `peer`. `id` discards unread packets; `peer` receives those already sent, then the
-    /// disconnect.
+    /// Closes the quorum link from `id` to `peer`. `id` discards unread packets; `peer` receives
+    /// those already sent, then the disconnect.
     fn close(&mut self, id: NodeId, peer: NodeId, cause: LinkLoss) {
         if self.links.remove(&(id, peer)) && self.links.remove(&(peer, id)) {
             let unread = |input: &_| matches!(input, Input::Receive { from, message: Message::Packet(_) } if *from == peer);
             self.events.retain(|(to, input)| *to != id || !unread(input));
-            self.events.push_back((peer, Input::Disconnected { peer: id, link: LinkKind::Quorum, cause }));
+            self.events
+                .push_back((peer, Input::Disconnected { peer: id, link: LinkKind::Quorum, cause }));
         }
     }
 
@@ -145,7 +150,8 @@ impl Ensemble {
         }
     }
 
-    /// Waits for a leader and proposes `commands`. `next()` is `Some` on a leader that accepts proposals.
+    /// Waits for a leader and proposes `commands`. `next()` is `Some` on a leader that accepts
+    /// proposals.
     fn propose(&mut self, commands: &[&'static str]) -> NodeId {
         let leader = loop {
             match self.running.values().find(|server| server.zab.next().is_some()) {
@@ -194,7 +200,12 @@ impl Disk {
 
     fn recovered(&self) -> Recovered {
         let last = self.log.last().map_or(Position::ZERO, |entry| entry.position);
-        Recovered { hard_state: self.hard_state, last, tail: self.log.clone(), ..Recovered::default() }
+        Recovered {
+            hard_state: self.hard_state,
+            last,
+            tail: self.log.clone(),
+            ..Recovered::default()
+        }
     }
 }
 

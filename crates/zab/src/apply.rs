@@ -1,11 +1,13 @@
 //! Passes entries to the state machine.
 //!
-//! An entry is applied only when it is committed, so applied entries are never truncated. After a restart, entries past the
-//! snapshot stay unapplied until the next leader commits or truncates them (DESIGN: committed entries). Java replays the whole
-//! log instead, and reloads on truncation. See `read_only` for the exception.
+//! An entry is applied only when it is committed, so applied entries are never truncated. After a
+//! restart, entries past the snapshot stay unapplied until the next leader commits or truncates
+//! them (DESIGN: committed entries). Java replays the whole log instead, and reloads on truncation.
+//! See `read_only` for the exception.
 //!
-//! An entry must also be locally durable, so that no snapshot is ahead of the log. A driver that delays its snapshots instead can
-//! enable *early apply*. A serving server then does not wait for its own disk, as in Java (`CommitProcessor`).
+//! An entry must also be locally durable, so that no snapshot is ahead of the log. A driver that
+//! delays its snapshots instead can enable *early apply*. A serving server then does not wait for
+//! its own disk, as in Java (`CommitProcessor`).
 
 use crate::Config;
 use crate::ensemble::Ensemble;
@@ -43,7 +45,13 @@ pub(crate) struct Applier {
 
 impl Applier {
     pub(crate) fn new(applied: Position) -> Applier {
-        Applier { applied, applying: None, waiting_since: None, apply_fetch: None, early_bytes_max: None }
+        Applier {
+            applied,
+            applying: None,
+            waiting_since: None,
+            apply_fetch: None,
+            early_bytes_max: None,
+        }
     }
 
     pub(crate) fn applied(&self) -> Position {
@@ -72,17 +80,26 @@ impl Applier {
 
     /// Read-only mode may apply uncommitted entries up to `recovered`.
     pub(crate) fn check(&self, log: &Log, recovered: Position) {
-        assert!(self.applied <= log.last(), "applied {} beyond the log's end {}", self.applied, log.last());
+        assert!(
+            self.applied <= log.last(),
+            "applied {} beyond the log's end {}",
+            self.applied,
+            log.last()
+        );
         let written = if self.early_bytes_max.is_some() { log.last() } else { log.disk.synced() };
         let applicable = log.committed().max(recovered).min(written);
-        assert!(self.applying.is_none_or(|upto| upto <= applicable), "applying an uncommitted or unsynced entry");
+        assert!(
+            self.applying.is_none_or(|upto| upto <= applicable),
+            "applying an uncommitted or unsynced entry"
+        );
     }
 
-    /// Whether a serving server may apply committed entries that it has not synced. A reconfig waits for the sync, because the
-    /// driver stores its membership.
+    /// Whether a serving server may apply committed entries that it has not synced. A reconfig
+    /// waits for the sync, because the driver stores its membership.
     pub(crate) fn may_apply_early(&self, ensemble: &Ensemble, log: &Log) -> bool {
         let is_unsynced = |version: Position| version.index > 0 && version > log.disk.synced();
-        self.early_bytes_max.is_some_and(|bytes_max| log.unsynced_bytes_upto(log.last()) <= bytes_max as u64)
+        self.early_bytes_max
+            .is_some_and(|bytes_max| log.unsynced_bytes_upto(log.last()) <= bytes_max as u64)
             && !ensemble.memberships().any(|membership| is_unsynced(membership.version))
     }
 
@@ -92,14 +109,28 @@ impl Applier {
     }
 
     /// Passes the next batch of entries, no further than `upto`, to the state machine.
-    pub(crate) fn advance(&mut self, config: &Config, log: &Log, out: &mut Outputs, upto: Position) {
-        if self.applying.is_some() || self.applied >= upto || log.installing().is_some() || self.apply_fetch.is_some() {
+    pub(crate) fn advance(
+        &mut self,
+        config: &Config,
+        log: &Log,
+        out: &mut Outputs,
+        upto: Position,
+    ) {
+        if self.applying.is_some()
+            || self.applied >= upto
+            || log.installing().is_some()
+            || self.apply_fetch.is_some()
+        {
             return;
         }
 
         // The next entries are no longer in memory.
         if self.applied < log.history().before() {
-            return self.fetch_for_apply(out, log.history().before().min(upto), config.apply_bytes_max);
+            return self.fetch_for_apply(
+                out,
+                log.history().before().min(upto),
+                config.apply_bytes_max,
+            );
         }
 
         let mut bytes = 0;
@@ -133,7 +164,10 @@ impl Applier {
     }
 
     pub(crate) fn on_fetched(&mut self, log: &Log, out: &mut Outputs, mut entries: Vec<Entry>) {
-        let Some(PendingReadForApply { last, budget, stale: false }) = self.apply_fetch.take() else { return };
+        let Some(PendingReadForApply { last, budget, stale: false }) = self.apply_fetch.take()
+        else {
+            return;
+        };
         // The entries could reach the state machine after the snapshot has replaced it.
         if log.installing().is_some() {
             return;
@@ -148,15 +182,20 @@ impl Applier {
         }
 
         // Skipping a gap in the local log would make this server diverge.
-        let is_contiguous =
-            entries.first().map_or(overlaps || last.index == 0, |entry| overlaps || applied.precedes_zxid(entry.position));
+        let is_contiguous = entries.first().map_or(overlaps || last.index == 0, |entry| {
+            overlaps || applied.precedes_zxid(entry.position)
+        });
         assert!(is_contiguous, "log has a gap after {applied}");
         self.apply(out, entries, last);
     }
 
     pub(crate) fn on_applied(&mut self, position: Position) {
         // Ignore a report from a state machine that has since been replaced.
-        let Some(applying) = self.applying.filter(|&applying| position <= applying && position > self.applied) else { return };
+        let Some(applying) =
+            self.applying.filter(|&applying| position <= applying && position > self.applied)
+        else {
+            return;
+        };
         self.applied = position;
         self.waiting_since = None;
         if position == applying {

@@ -1,5 +1,5 @@
-//! The leader's side of broadcast: proposals out, acknowledgements in, commits out (`Leader.propose`, `Leader.processAck`,
-//! `Leader.tryToCommit`; Zab paper, phase 3).
+//! The leader's side of broadcast: proposals out, acknowledgements in, commits out
+//! (`Leader.propose`, `Leader.processAck`, `Leader.tryToCommit`; Zab paper, phase 3).
 
 use crate::lead::{Leader, Leading};
 use crate::learner::Stage;
@@ -7,20 +7,28 @@ use crate::log::Log;
 use crate::{Config, DropLearnerReason, Packet, pacing};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{DropReason, Dropped, Entry, EntryKind, Instant, NodeId, Output, Position, SessionMessage, SideMessage};
+use consensus::{
+    DropReason, Dropped, Entry, EntryKind, Instant, NodeId, Output, Position, SessionMessage,
+    SideMessage,
+};
 
-/// Minimum number of pings per `inflight_bytes_max` of commits. An observer reports its progress only in response to a ping: with timed pings alone, a
-/// burst of writes would disconnect an observer that keeps up.
+/// Minimum number of pings per `inflight_bytes_max` of commits. An observer reports its progress
+/// only in response to a ping: with timed pings alone, a burst of writes would disconnect an
+/// observer that keeps up.
 const PINGS_PER_INFLIGHT_LIMIT: usize = 8;
 
 impl Leader<'_> {
-    /// Sends proposals to all synchronized followers, in parallel with the local write (Zab paper, step l.3.1).
+    /// Sends proposals to all synchronized followers, in parallel with the local write (Zab paper,
+    /// step l.3.1).
     pub(crate) fn on_propose(&mut self, commands: Vec<Bytes>) {
         // The whole batch must fit in the 32-bit counter of a zxid.
-        let next = next_position(self.leading, &self.ensemble.config, self.log, self.applied, self.now)
-            .filter(|next| next.index + commands.len() as u64 <= u64::from(u32::MAX));
+        let next =
+            next_position(self.leading, &self.ensemble.config, self.log, self.applied, self.now)
+                .filter(|next| next.index + commands.len() as u64 <= u64::from(u32::MAX));
         let Some(mut position) = next else {
-            return self.out.push(Output::Drop { what: Dropped::Proposal, reason: DropReason::NotLeader });
+            return self
+                .out
+                .push(Output::Drop { what: Dropped::Proposal, reason: DropReason::NotLeader });
         };
         if commands.is_empty() {
             return;
@@ -53,15 +61,17 @@ impl Leader<'_> {
                 learner.stage = Stage::Acked;
                 learner.acked = position.max(learner.acked);
                 learner.acked_at = self.now;
-                learner.acked_bytes = self.log.history().bytes_upto(self.log.committed().max(self.leading.initial));
+                learner.acked_bytes =
+                    self.log.history().bytes_upto(self.log.committed().max(self.leading.initial));
                 self.establish();
                 self.send_up_to_date();
             }
             // Ignore the redundant ACK of UPTODATE, and ACKs from observers.
             Stage::Acked | Stage::Serving if position.index == 0 || !learner.is_participant => {}
-            // Java followers up to 3.8.4 acknowledge every transaction received during synchronization, including those of
-            // earlier epochs, and sometimes before NEWLEADER (ZOOKEEPER-4646). These transactions are durable, but their ACKs do
-            // not affect the commit position.
+            // Java followers up to 3.8.4 acknowledge every transaction received during
+            // synchronization, including those of earlier epochs, and sometimes before NEWLEADER
+            // (ZOOKEEPER-4646). These transactions are durable, but their ACKs do not affect the
+            // commit position.
             Stage::Synchronized | Stage::Acked | Stage::Serving
                 if position.index > 0 && learner.is_participant && position <= last =>
             {
@@ -71,23 +81,32 @@ impl Leader<'_> {
                     learner.acked_bytes = self.log.history().bytes_upto(position);
                 }
             }
-            _ => return self.host().drop_learner(from, DropLearnerReason::ProtocolViolation { what: "unexpected ACK" }),
+            _ => {
+                return self.host().drop_learner(
+                    from,
+                    DropLearnerReason::ProtocolViolation { what: "unexpected ACK" },
+                );
+            }
         }
 
         self.advance_commit();
     }
 
-    /// Commits the entries that are durable on a quorum; the leader counts after its own fsync (Zab paper, step l.3.2). Sends one
-    /// COMMIT per transaction, in order, to followers, and an INFORM to observers.
+    /// Commits the entries that are durable on a quorum; the leader counts after its own fsync (Zab
+    /// paper, step l.3.2). Sends one COMMIT per transaction, in order, to followers, and an INFORM
+    /// to observers.
     pub(crate) fn advance_commit(&mut self) {
-        // Entries after a reconfig need a quorum of the new membership only, and are committed by the designated leader.
+        // Entries after a reconfig need a quorum of the new membership only, and are committed by
+        // the designated leader.
         while let Some(committable) = self.committable() {
             let change = self.ensemble.next_change().filter(|&change| change <= committable);
             if let Some(change) = change {
                 self.ensemble.designate_leader(self.leading, self.now, change);
             }
             self.commit(change.unwrap_or(committable), change);
-            if change.is_none_or(|change| !self.ensemble.activate_committed(self.log, self.out, change)) {
+            if change
+                .is_none_or(|change| !self.ensemble.activate_committed(self.log, self.out, change))
+            {
                 return;
             }
         }
@@ -103,21 +122,28 @@ impl Leader<'_> {
         let local = self.log.disk.synced();
         let acked = |id| if id == me { local } else { self.leading.acked(id) };
         let committable = self.ensemble.lists.quorum_value(acked);
-        Some(committable.min(self.log.last())).filter(|&committable| committable > self.log.committed())
+        Some(committable.min(self.log.last()))
+            .filter(|&committable| committable > self.log.committed())
     }
 
     fn commit(&mut self, upto: Position, change: Option<Position>) {
         for entry in self.log.history().between(self.log.committed(), upto) {
             let position = entry.position;
-            for (&to, learner) in self.leading.learners.iter_mut().filter(|(_, learner)| learner.stage.is_forwarding()) {
+            for (&to, learner) in self
+                .leading
+                .learners
+                .iter_mut()
+                .filter(|(_, learner)| learner.stage.is_forwarding())
+            {
                 let packet = match learner.is_participant {
                     true if change == Some(position) => Packet::Activate { position },
                     true => Packet::Commit { position },
                     false => Packet::Inform { entry: entry.clone() },
                 };
 
-                // This commit confirms the syncs that arrived before its proposal. SYNC must precede the COMMIT
-                // (`Leader.tryToCommit`): a Java learner replies to its clients in this order.
+                // This commit confirms the syncs that arrived before its proposal. SYNC must
+                // precede the COMMIT (`Leader.tryToCommit`): a Java learner replies to its clients
+                // in this order.
                 while learner.syncs.front().is_some_and(|sync| sync.last < position) {
                     learner.syncs.pop_front();
                     self.out.send(to, Packet::Sync);
@@ -128,7 +154,9 @@ impl Leader<'_> {
         }
 
         self.log.commit(upto);
-        if self.leading.bytes_since_ping > self.ensemble.config.inflight_bytes_max / PINGS_PER_INFLIGHT_LIMIT {
+        if self.leading.bytes_since_ping
+            > self.ensemble.config.inflight_bytes_max / PINGS_PER_INFLIGHT_LIMIT
+        {
             self.ping();
         }
     }
@@ -138,7 +166,9 @@ impl Leader<'_> {
         if !self.leading.is_serving(self.applied) {
             return;
         }
-        for (&to, learner) in self.leading.learners.iter_mut().filter(|(_, learner)| learner.stage == Stage::Acked) {
+        for (&to, learner) in
+            self.leading.learners.iter_mut().filter(|(_, learner)| learner.stage == Stage::Acked)
+        {
             learner.stage = Stage::Serving;
             learner.last_contact = self.now;
             self.out.send(to, Packet::UpToDate);
@@ -146,19 +176,33 @@ impl Leader<'_> {
             if self.has_detector {
                 // The learner monitors this leader from the first heartbeat on.
                 self.out.send(to, Packet::HEARTBEAT);
-                self.leading.heartbeat_at = self.leading.heartbeat_at.min(self.now + self.ensemble.config.heartbeat_interval());
+                self.leading.heartbeat_at = self
+                    .leading
+                    .heartbeat_at
+                    .min(self.now + self.ensemble.config.heartbeat_interval());
             }
         }
     }
 
     /// Handles a ping reply and the sessions that it touches (`LearnerHandler.run`).
     pub(crate) fn on_ping_reply(&mut self, from: NodeId, last: Position, touched: Vec<(i64, i32)>) {
-        if self.unleased.on_lease_report(&self.ensemble.config, self.now, self.leading.learners.get_mut(&from), last, &touched) {
+        if self.unleased.on_lease_report(
+            &self.ensemble.config,
+            self.now,
+            self.leading.learners.get_mut(&from),
+            last,
+            &touched,
+        ) {
             return;
         }
 
-        let Some(learner) = self.leading.learners.get_mut(&from).filter(|learner| learner.stage.has_acked()) else {
-            return self.host().drop_learner(from, DropLearnerReason::ProtocolViolation { what: "unexpected PING" });
+        let Some(learner) =
+            self.leading.learners.get_mut(&from).filter(|learner| learner.stage.has_acked())
+        else {
+            return self.host().drop_learner(
+                from,
+                DropLearnerReason::ProtocolViolation { what: "unexpected PING" },
+            );
         };
         learner.probe.on_ping(last);
         learner.transfer.on_ping(last);
@@ -171,7 +215,10 @@ impl Leader<'_> {
         }
 
         if !touched.is_empty() {
-            self.out.push(Output::SideMessageReceived { from, note: SideMessage::Sessions(SessionMessage::Touched(touched)) });
+            self.out.push(Output::SideMessageReceived {
+                from,
+                note: SideMessage::Sessions(SessionMessage::Touched(touched)),
+            });
         }
     }
 
@@ -183,11 +230,17 @@ impl Leader<'_> {
     }
 
     pub(crate) fn serving(&mut self, learner: NodeId) -> bool {
-        let serving = self.leading.learners.get(&learner).is_some_and(|learner| learner.stage == Stage::Serving);
+        let serving = self
+            .leading
+            .learners
+            .get(&learner)
+            .is_some_and(|learner| learner.stage == Stage::Serving);
         if !serving {
             self.host().drop_learner(
                 learner,
-                DropLearnerReason::ProtocolViolation { what: "received a client request before UPTODATE" },
+                DropLearnerReason::ProtocolViolation {
+                    what: "received a client request before UPTODATE",
+                },
             );
         }
         serving
@@ -213,7 +266,13 @@ impl Leader<'_> {
 }
 
 /// The position of the next proposal.
-pub(crate) fn next_position(leading: &Leading, config: &Config, log: &Log, applied: Position, now: Instant) -> Option<Position> {
+pub(crate) fn next_position(
+    leading: &Leading,
+    config: &Config,
+    log: &Log,
+    applied: Position,
+    now: Instant,
+) -> Option<Position> {
     // Entries from earlier epochs must be applied before new transactions can be prepared.
     if !leading.is_serving(applied) || leading.successor.is_some() {
         return None;
@@ -222,7 +281,10 @@ pub(crate) fn next_position(leading: &Leading, config: &Config, log: &Log, appli
     let epoch_start = leading.epoch_start();
     let next = Position::new(epoch_start.epoch, log.last().max(epoch_start).index + 1);
     let uncommitted = log.history().bytes() - log.history().bytes_upto(log.committed());
-    let has_capacity = uncommitted < config.uncommitted_bytes_max as u64 && next.index <= config.epoch_entries_max;
-    (has_capacity && !leading.transfer_stops_proposals() && !pacing::waits_for_forwarder(leading, config, log, now))
-        .then_some(next)
+    let has_capacity =
+        uncommitted < config.uncommitted_bytes_max as u64 && next.index <= config.epoch_entries_max;
+    (has_capacity
+        && !leading.transfer_stops_proposals()
+        && !pacing::waits_for_forwarder(leading, config, log, now))
+    .then_some(next)
 }

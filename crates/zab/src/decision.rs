@@ -1,8 +1,10 @@
-//! The decisions of a server, with their reasons. They are structured data; `Display` formats them as sentences.
+//! The decisions of a server, with their reasons. They are structured data; `Display` formats them
+//! as sentences.
 
 use crate::Vote;
 use crate::reason::{
-    DropLearnerReason, DurationDisplay, FinalizeWaitEndReason, LeaveReason, StepDownReason, SyncMode, ZxidDisplay,
+    DropLearnerReason, DurationDisplay, FinalizeWaitEndReason, LeaveReason, StepDownReason,
+    SyncMode, ZxidDisplay,
 };
 use consensus::{NodeId, Position};
 use core::fmt;
@@ -17,7 +19,8 @@ pub enum Decision {
     ElectionStarted {
         /// The election's round (logical clock).
         round: i64,
-        /// The initial vote: for itself, or [`Vote::NONE`] for an observer and for a voter that reaches no quorum or has a slow disk.
+        /// The initial vote: for itself, or [`Vote::NONE`] for an observer and for a voter that
+        /// reaches no quorum or has a slow disk.
         vote: Vote,
     },
     /// This server started an election without voting, because its empty database is untrusted.
@@ -32,12 +35,14 @@ pub enum Decision {
         /// Its last transaction now.
         last: Position,
     },
-    /// This server votes again without having caught up: no voter has a later history, or an operator has accepted the loss.
+    /// This server votes again without having caught up: no voter has a later history, or an
+    /// operator has accepted the loss.
     VotesAgain {
         /// Its last transaction.
         last: Position,
     },
-    /// This server detected a process pause from an overdue timer, and granted its peers another half timeout.
+    /// This server detected a process pause from an overdue timer, and granted its peers another
+    /// half timeout.
     Paused {
         /// Time since the timer expired.
         lasted: Duration,
@@ -132,8 +137,8 @@ pub enum Decision {
         /// The synchronization mode.
         sync: SyncMode,
     },
-    /// This server requested a snapshot, because TRUNC would remove applied transactions, because DIFF or TRUNC is
-    /// incomplete or invalid, or because its history is corrupt.
+    /// This server requested a snapshot, because TRUNC would remove applied transactions, because
+    /// DIFF or TRUNC is incomplete or invalid, or because its history is corrupt.
     WantsSnapshot {
         /// The leader.
         leader: NodeId,
@@ -182,47 +187,76 @@ pub enum Decision {
 impl fmt::Display for Decision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Decision::ElectionStarted { round, vote } if vote.leader < 0 => write!(f, "started election round {round}"),
+            Decision::ElectionStarted { round, vote } if vote.leader < 0 => {
+                write!(f, "started election round {round}")
+            }
             Decision::ElectionStarted { round, vote } => {
                 write!(f, "started election round {round}: voting for {}", VoteDisplay(*vote))
             }
             Decision::UntrustedElectionStarted { round } => {
-                write!(f, "started election round {round} without voting: the empty database is untrusted")
+                write!(
+                    f,
+                    "started election round {round} without voting: the empty database is \
+                     untrusted"
+                )
             }
             Decision::Forgot { recorded: Position::ZERO, .. } => f.write_str(
-                "the data directory is empty, but the ensemble has a history. Not voting until a leader has sent the data, or all \
-                 other voters have responded",
+                "the data directory is empty, but the ensemble has a history. Not voting until a \
+                 leader has sent the data, or all other voters have responded",
             ),
             Decision::Forgot { recorded, last } => write!(
                 f,
-                "the data directory was emptied or put back to a copy: it ends at {}, but had reached {}. Not voting until a \
-                 leader has sent the data, or all other voters have responded",
+                "the data directory was emptied or put back to a copy: it ends at {}, but had \
+                 reached {}. Not voting until a leader has sent the data, or all other voters have \
+                 responded",
                 ZxidDisplay(*last),
                 ZxidDisplay(*recorded)
             ),
             Decision::VotesAgain { last } => {
-                write!(f, "voting again at {}: no voter has later data, or the loss was accepted", ZxidDisplay(*last))
+                write!(
+                    f,
+                    "voting again at {}: no voter has later data, or the loss was accepted",
+                    ZxidDisplay(*last)
+                )
             }
             Decision::Paused { lasted } => {
-                write!(f, "paused for at least {}: waiting for the next heartbeat", DurationDisplay(*lasted))
+                write!(
+                    f,
+                    "paused for at least {}: waiting for the next heartbeat",
+                    DurationDisplay(*lasted)
+                )
             }
             Decision::JoinedRound { round, left, from: NodeId(from) } => {
                 write!(f, "advanced from round {left} to round {round} of server {from}")
             }
             Decision::Prefers { vote, over } => fmt_vote_change(f, *vote, *over),
-            Decision::NoQuorum { agree, of } => write!(f, "no quorum: {agree} of {of} voters agree"),
+            Decision::NoQuorum { agree, of } => {
+                write!(f, "no quorum: {agree} of {of} voters agree")
+            }
             Decision::Elected { leader: NodeId(leader), round, agree, of, because } => {
-                write!(f, "{leader} is elected in round {round}: {agree} of {of} voters agree, and {because}")
+                write!(
+                    f,
+                    "{leader} is elected in round {round}: {agree} of {of} voters agree, and \
+                     {because}"
+                )
             }
             Decision::Joins { leader: NodeId(leader), round } => {
                 write!(f, "joining {leader}: leader since round {round}")
             }
             Decision::Backoff { leader: NodeId(leader), times, pause } => {
-                write!(f, "rejected by leader {leader} {times} times in a row: retrying in {}", DurationDisplay(*pause))
+                write!(
+                    f,
+                    "rejected by leader {leader} {times} times in a row: retrying in {}",
+                    DurationDisplay(*pause)
+                )
             }
             Decision::Split(decision) => decision.fmt(f),
             Decision::Leads { epoch, last, have, of } => {
-                write!(f, "leading epoch {epoch}: {have} of {of} voters are synced up to {}", ZxidDisplay(*last))
+                write!(
+                    f,
+                    "leading epoch {epoch}: {have} of {of} voters are synced up to {}",
+                    ZxidDisplay(*last)
+                )
             }
             Decision::Serves { leader: NodeId(leader), epoch } => {
                 write!(f, "following {leader} in epoch {epoch} and serving clients")
@@ -242,7 +276,11 @@ impl fmt::Display for Decision {
             Decision::WantsSnapshot { leader: NodeId(leader), cut, applied } => {
                 let cut = ZxidDisplay(*cut);
                 let applied = ZxidDisplay(*applied);
-                write!(f, "requesting a snapshot from leader {leader}: cannot continue from {cut}, applied up to {applied}")
+                write!(
+                    f,
+                    "requesting a snapshot from leader {leader}: cannot continue from {cut}, \
+                     applied up to {applied}"
+                )
             }
             Decision::Reconfigured { version, voters: 1 } => {
                 write!(f, "activated configuration {} with 1 voter", ZxidDisplay(*version))
@@ -250,11 +288,21 @@ impl fmt::Display for Decision {
             Decision::Reconfigured { version, voters } => {
                 write!(f, "activated configuration {} with {voters} voters", ZxidDisplay(*version))
             }
-            Decision::Left { leader: NodeId(leader), because } => write!(f, "stopped following {leader}: {because}"),
-            Decision::StoppedLeading { epoch: Some(epoch), because } => write!(f, "stopped leading epoch {epoch}: {because}"),
-            Decision::StoppedLeading { epoch: None, because } => write!(f, "stopped leading: {because}"),
-            Decision::LearnerDropped { learner: NodeId(learner), because } => write!(f, "disconnected learner {learner}: {because}"),
-            Decision::ProtocolViolation { from: NodeId(from), what } => write!(f, "ignored a message from server {from}: {what}"),
+            Decision::Left { leader: NodeId(leader), because } => {
+                write!(f, "stopped following {leader}: {because}")
+            }
+            Decision::StoppedLeading { epoch: Some(epoch), because } => {
+                write!(f, "stopped leading epoch {epoch}: {because}")
+            }
+            Decision::StoppedLeading { epoch: None, because } => {
+                write!(f, "stopped leading: {because}")
+            }
+            Decision::LearnerDropped { learner: NodeId(learner), because } => {
+                write!(f, "disconnected learner {learner}: {because}")
+            }
+            Decision::ProtocolViolation { from: NodeId(from), what } => {
+                write!(f, "ignored a message from server {from}: {what}")
+            }
         }
     }
 }
@@ -292,13 +340,24 @@ mod tests {
     #[test]
     fn display_formats_decisions() {
         let vote = |leader, zxid| Vote { epoch: 2, zxid, leader };
-        let prefers = Decision::Prefers { vote: vote(2, 0x2_0000_0005), over: vote(3, 0x2_0000_0003) };
-        assert_eq!(prefers.to_string(), "changed vote to 2 from 3: newer data, zxid 0x200000005 > 0x200000003");
-        assert_eq!(Decision::NoQuorum { agree: 2, of: 5 }.to_string(), "no quorum: 2 of 5 voters agree");
+        let prefers =
+            Decision::Prefers { vote: vote(2, 0x2_0000_0005), over: vote(3, 0x2_0000_0003) };
+        assert_eq!(
+            prefers.to_string(),
+            "changed vote to 2 from 3: newer data, zxid 0x200000005 > 0x200000003"
+        );
+        assert_eq!(
+            Decision::NoQuorum { agree: 2, of: 5 }.to_string(),
+            "no quorum: 2 of 5 voters agree"
+        );
         let left = Decision::Left { leader: NodeId(3), because: LeaveReason::LinkLost };
         assert_eq!(left.to_string(), "stopped following 3: quorum connection lost");
-        let because = StepDownReason::QuorumLost { active: 1, of: 3, lasted: Duration::from_millis(4_000) };
+        let because =
+            StepDownReason::QuorumLost { active: 1, of: 3, lasted: Duration::from_millis(4_000) };
         let stopped = Decision::StoppedLeading { epoch: Some(7), because };
-        assert_eq!(stopped.to_string(), "stopped leading epoch 7: only 1 of 3 voters active in the last 4.0 s");
+        assert_eq!(
+            stopped.to_string(),
+            "stopped leading epoch 7: only 1 of 3 voters active in the last 4.0 s"
+        );
     }
 }

@@ -1,8 +1,9 @@
 //! Tracks pending disk writes and the messages that wait for them.
 //!
-//! LEADERINFO, ACKEPOCH and ACK are withheld until the state that they depend on is durable, so the driver may execute every
-//! output immediately. Java blocks on the fsync instead (`QuorumPeer.setAcceptedEpoch`, ZOOKEEPER-3911, ZOOKEEPER-4646). Writes
-//! complete in order; within a write, log entries precede the hard state.
+//! LEADERINFO, ACKEPOCH and ACK are withheld until the state that they depend on is durable, so the
+//! driver may execute every output immediately. Java blocks on the fsync instead
+//! (`QuorumPeer.setAcceptedEpoch`, ZOOKEEPER-3911, ZOOKEEPER-4646). Writes complete in order;
+//! within a write, log entries precede the hard state.
 
 use crate::Packet;
 use alloc::collections::VecDeque;
@@ -25,7 +26,8 @@ pub(crate) struct PersistTracker {
     completed_at: Instant,
     /// The durations of the last two syncs.
     sync_durations: [Duration; 2],
-    /// A committed position that was not durable here, and when. One is timed at once, as in `LearnerHandler.SyncLimitCheck`.
+    /// A committed position that was not durable here, and when. One is timed at once, as in
+    /// `LearnerHandler.SyncLimitCheck`.
     behind: Option<(Position, Instant)>,
     /// Whether the current step must persist the hard state.
     hard_state_changed: bool,
@@ -77,12 +79,14 @@ impl PersistTracker {
         self.pending_since().map_or(Duration::ZERO, |since| now.since(since))
     }
 
-    /// Since when writes have been pending without any completing. A slow disk with a long queue is not stalled.
+    /// Since when writes have been pending without any completing. A slow disk with a long queue is
+    /// not stalled.
     pub(crate) fn stalled_since(&self) -> Option<Instant> {
         self.pending_since().map(|since| since.max(self.completed_at))
     }
 
-    /// The time that a sync has recently taken. A single slow one, or a process pause, does not count.
+    /// The time that a sync has recently taken. A single slow one, or a process pause, does not
+    /// count.
     pub(crate) fn sync_latency(&self) -> Duration {
         self.sync_durations[0].min(self.sync_durations[1])
     }
@@ -94,10 +98,12 @@ impl PersistTracker {
         Some(since.max(self.pending_since()?))
     }
 
-    /// Starts to time `committed` unless an earlier position is still being timed. `None` stops the timer.
+    /// Starts to time `committed` unless an earlier position is still being timed. `None` stops the
+    /// timer.
     pub(crate) fn track_commit(&mut self, committed: Option<Position>, now: Instant) {
         let is_waiting = |&(position, _): &(Position, Instant)| position > self.synced;
-        self.behind = committed.and_then(|committed| self.behind.filter(is_waiting).or(Some((committed, now))));
+        self.behind = committed
+            .and_then(|committed| self.behind.filter(is_waiting).or(Some((committed, now))));
     }
 
     /// Makes the oldest pending write at least `age` old, with no completion since.
@@ -108,7 +114,8 @@ impl PersistTracker {
         }
     }
 
-    /// Caps the age of pending writes after a process pause, during which completions could not be received.
+    /// Caps the age of pending writes after a process pause, during which completions could not be
+    /// received.
     pub(crate) fn clamp_write_ages(&mut self, age_max: Duration, now: Instant) {
         for pending in &mut self.pending {
             if now.since(pending.since) > age_max {
@@ -182,7 +189,9 @@ impl PersistTracker {
         self.next = Ticket(ticket.0 + 1);
 
         let append = self.append.take();
-        let upto = append.as_ref().map(|append| append.entries.last().map_or(append.after, |entry| entry.position));
+        let upto = append
+            .as_ref()
+            .map(|append| append.entries.last().map_or(append.after, |entry| entry.position));
         self.pending.push_back(PendingWrite { ticket, since: now, upto });
         Some(Persist { ticket, hard_state, append })
     }
@@ -206,8 +215,9 @@ impl PersistTracker {
             self.completed_at = now;
         }
 
-        let (released, kept) =
-            mem::take(&mut self.withheld).into_iter().partition::<Vec<_>, _>(|withheld| withheld.until <= ticket);
+        let (released, kept) = mem::take(&mut self.withheld)
+            .into_iter()
+            .partition::<Vec<_>, _>(|withheld| withheld.until <= ticket);
         self.withheld = kept;
         released.into_iter().map(|withheld| (withheld.to, withheld.packet)).collect()
     }
@@ -215,7 +225,10 @@ impl PersistTracker {
     /// Whether every withheld packet depends on a pending write.
     pub(crate) fn is_consistent(&self) -> bool {
         self.confirmed < self.next
-            && self.withheld.iter().all(|withheld| withheld.until > self.confirmed && withheld.until < self.next)
+            && self
+                .withheld
+                .iter()
+                .all(|withheld| withheld.until > self.confirmed && withheld.until < self.next)
     }
 }
 
@@ -253,10 +266,14 @@ mod tests {
         let until = disk.on_hard_state_changed();
         disk.withhold(until, NodeId(2), Packet::LeaderInfo { epoch: 3 });
         assert_eq!(disk.latest_ticket(), until);
-        let persist = disk.flush(Instant::ZERO, HardState { epoch: 3, ..HardState::default() }).unwrap();
+        let persist =
+            disk.flush(Instant::ZERO, HardState { epoch: 3, ..HardState::default() }).unwrap();
         assert_eq!((persist.ticket, persist.hard_state.unwrap().epoch), (until, 3));
         assert!(disk.flush(Instant::ZERO, HardState::default()).is_none());
-        assert_eq!(disk.on_persisted(Instant::ZERO, until), [(NodeId(2), Packet::LeaderInfo { epoch: 3 })]);
+        assert_eq!(
+            disk.on_persisted(Instant::ZERO, until),
+            [(NodeId(2), Packet::LeaderInfo { epoch: 3 })]
+        );
         assert!(disk.is_synced(until));
     }
 }

@@ -5,13 +5,13 @@ use crate::follow::Following;
 use crate::heartbeat::HEARTBEAT_ZXID;
 use crate::role::RoleState;
 use crate::{
-    Decision, DropLearnerReason, EPOCH_JUMP_MAX, EPOCH_MAX, Message, Notification, Packet, State, Zab, catch_up, election,
-    follow, heartbeat, leader_timers, read,
+    Decision, DropLearnerReason, EPOCH_JUMP_MAX, EPOCH_MAX, Message, Notification, Packet, State,
+    Zab, catch_up, election, follow, heartbeat, leader_timers, read,
 };
 use alloc::vec::Vec;
 use consensus::{
-    Consensus as _, DropReason, Dropped, FetchRecipient, Input, LinkKind, LinkLoss, NodeId, Output, Position, SessionMessage,
-    SideMessage, Snapshot, Ticket,
+    Consensus as _, DropReason, Dropped, FetchRecipient, Input, LinkKind, LinkLoss, NodeId, Output,
+    Position, SessionMessage, SideMessage, Snapshot, Ticket,
 };
 
 /// Maximum number of timer passes per step. Zero timeouts would otherwise cause an infinite loop.
@@ -29,27 +29,43 @@ impl Zab {
             Input::Disconnected { peer, link, cause } => self.on_disconnected(peer, link, cause),
             Input::Propose { commands } => {
                 if self.lead(|leader| leader.on_propose(commands)).is_none() {
-                    self.out.push(Output::Drop { what: Dropped::Proposal, reason: DropReason::NotLeader });
+                    self.out.push(Output::Drop {
+                        what: Dropped::Proposal,
+                        reason: DropReason::NotLeader,
+                    });
                 }
             }
-            Input::Read { id } => read::on_read(&mut self.role, &self.log, &mut self.out, self.applier.applied(), id),
+            Input::Read { id } => {
+                read::on_read(&mut self.role, &self.log, &mut self.out, self.applier.applied(), id)
+            }
             Input::Persisted { ticket } => self.on_persisted(ticket),
             Input::Applied { position } => self.applier.on_applied(position),
             Input::Fetched { reader: FetchRecipient::Machine, entries } => {
                 self.applier.on_fetched(&self.log, &mut self.out, entries)
             }
-            Input::Fetched { reader: FetchRecipient::Peer(peer), entries } => self.host(|host| host.on_fetched(peer, entries)),
+            Input::Fetched { reader: FetchRecipient::Peer(peer), entries } => {
+                self.host(|host| host.on_fetched(peer, entries))
+            }
             Input::SnapshotTaken { snapshot, .. } => self.on_snapshot_taken(&snapshot),
-            Input::SnapshotSent { to, delivered } => self.host(|host| host.on_snapshot_sent(to, delivered)),
+            Input::SnapshotSent { to, delivered } => {
+                self.host(|host| host.on_snapshot_sent(to, delivered))
+            }
             Input::SnapshotArrived { from, message } => self.receive_snapshot(from, message),
             Input::Installed { snapshot } => self.on_snapshot_installed(snapshot.position),
             Input::SendSideMessage { to, note } => self.on_tell(to, note),
             Input::Reconfigure { .. } => {
-                self.out.push(Output::Drop { what: Dropped::Reconfiguration, reason: DropReason::Unsupported });
+                self.out.push(Output::Drop {
+                    what: Dropped::Reconfiguration,
+                    reason: DropReason::Unsupported,
+                });
             }
-            Input::TransferLeadership { to } => {
-                self.handover.on_transfer_request(&mut self.role, &self.ensemble, &mut self.out, self.now, to)
-            }
+            Input::TransferLeadership { to } => self.handover.on_transfer_request(
+                &mut self.role,
+                &self.ensemble,
+                &mut self.out,
+                self.now,
+                to,
+            ),
         }
     }
 
@@ -63,12 +79,23 @@ impl Zab {
 
     fn check_leader_timers(&mut self) {
         if self.try_lead(|leader| leader.check_timeouts()) == Some(true) {
-            self.handover.on_transfer_request(&mut self.role, &self.ensemble, &mut self.out, self.now, None);
+            self.handover.on_transfer_request(
+                &mut self.role,
+                &self.ensemble,
+                &mut self.out,
+                self.now,
+                None,
+            );
         }
 
         if let RoleState::Leading(leading) = &mut self.role
-            && let Err(reason) =
-                heartbeat::check_heartbeat_timer(leading, &self.ensemble, &mut self.polls, &mut self.out, self.now)
+            && let Err(reason) = heartbeat::check_heartbeat_timer(
+                leading,
+                &self.ensemble,
+                &mut self.polls,
+                &mut self.out,
+                self.now,
+            )
         {
             self.stop_leading(reason);
         }
@@ -93,7 +120,11 @@ impl Zab {
                 let polls = &self.polls;
                 let now = self.now;
                 if let Err(reason) = heartbeat::check_electors(leading, ensemble, polls, now)
-                    .and_then(|()| self.election_state.reachability.check_connections(leading, ensemble, polls, now))
+                    .and_then(|()| {
+                        self.election_state
+                            .reachability
+                            .check_connections(leading, ensemble, polls, now)
+                    })
                 {
                     self.stop_leading(reason);
                 }
@@ -117,11 +148,14 @@ impl Zab {
                 }
                 RoleState::Following(following) if following.leader == from => {
                     self.monitor(|monitor| monitor.on_leader_contact());
-                    if !matches!(&packet, Packet::Ping { last, touched } if self.on_reserved_ping(*last, touched)) {
+                    if !matches!(&packet, Packet::Ping { last, touched } if self.on_reserved_ping(*last, touched))
+                    {
                         self.try_follow(|follower| follower.on_leader_packet(from, packet));
                     }
                 }
-                RoleState::Following(following) if following.hosted.observers.contains_key(&from) => {
+                RoleState::Following(following)
+                    if following.hosted.observers.contains_key(&from) =>
+                {
                     self.follow(|follower| follower.on_observer_packet(from, packet));
                 }
                 _ => self.on_first_packet(from, packet),
@@ -137,12 +171,16 @@ impl Zab {
             return;
         }
 
-        // A Java server whose leader was designated by a reconfig reports no round (`QuorumPeer.processReconfig`).
+        // A Java server whose leader was designated by a reconfig reports no round
+        // (`QuorumPeer.processReconfig`).
         if notification.round == -1 && notification.state != State::Looking {
             notification.round = 0;
         }
         if notification.round < 0 || notification.round > election::ROUND_MAX {
-            return self.out.explain(Decision::ProtocolViolation { from, what: "election round is out of range" });
+            return self.out.explain(Decision::ProtocolViolation {
+                from,
+                what: "election round is out of range",
+            });
         }
 
         self.on_report(from, notification);
@@ -162,8 +200,9 @@ impl Zab {
             self.ensemble.lists.resume_previous_list(from);
         }
         if !self.ensemble.lists.is_voter(from) && !self.ensemble.may_lead(from) {
-            // Reply, but do not count the vote (`WorkerReceiver`: not a valid voter). If both servers are LOOKING and the sender
-            // is in a later round, replies would loop forever, so defer the reply until our state changes.
+            // Reply, but do not count the vote (`WorkerReceiver`: not a valid voter). If both
+            // servers are LOOKING and the sender is in a later round, replies would loop forever,
+            // so defer the reply until our state changes.
             let in_later_round = is_looking && notification.round > self.election_state.round;
             // Two LOOKING non-voters would also loop.
             let may_reply = self.ensemble.is_voter() || !is_looking;
@@ -189,7 +228,13 @@ impl Zab {
         } else if sender_is_looking {
             self.send_vote(from);
             if let RoleState::Leading(leading) = &mut self.role {
-                leader_timers::on_voter_looking(leading, &self.ensemble, &self.election_state, from, notification);
+                leader_timers::on_voter_looking(
+                    leading,
+                    &self.ensemble,
+                    &self.election_state,
+                    from,
+                    notification,
+                );
             }
         } else if let RoleState::Leading(leading) = &mut self.role {
             leader_timers::on_voter_decided(leading, &self.election_state, from, notification);
@@ -205,7 +250,9 @@ impl Zab {
 
     /// Handles a serving learner's PING with a reserved zxid. Returns false for an ordinary one.
     fn on_reserved_ping(&mut self, last: Position, payload: &[(i64, i32)]) -> bool {
-        let RoleState::Following(following @ Following { stage: follow::Stage::Serving, .. }) = &mut self.role else {
+        let RoleState::Following(following @ Following { stage: follow::Stage::Serving, .. }) =
+            &mut self.role
+        else {
             return false;
         };
         if last == HEARTBEAT_ZXID && self.has_detector {
@@ -214,8 +261,14 @@ impl Zab {
         } else if last.epoch <= following.epoch {
             // Reserved zxids lie above the epochs of transactions.
             return false;
-        } else if !self.unleased.on_announcement(following, &self.ensemble, &mut self.out, self.now, last, payload)
-            && self.handover.on_transfer_ping(&self.ensemble, &self.log, last, payload)
+        } else if !self.unleased.on_announcement(
+            following,
+            &self.ensemble,
+            &mut self.out,
+            self.now,
+            last,
+            payload,
+        ) && self.handover.on_transfer_ping(&self.ensemble, &self.log, last, payload)
         {
             // A probe for a sync (see `read`) needs only the echo.
             self.out.send(following.leader, Packet::Ping { last, touched: Vec::new() });
@@ -227,9 +280,10 @@ impl Zab {
     fn on_first_packet(&mut self, from: NodeId, packet: Packet) {
         let Packet::LearnerInfo { accepted, observer, config_version } = packet else {
             // A late packet from a closed connection.
-            return self
-                .out
-                .explain(Decision::ProtocolViolation { from, what: "sender is neither the leader nor a connected learner" });
+            return self.out.explain(Decision::ProtocolViolation {
+                from,
+                what: "sender is neither the leader nor a connected learner",
+            });
         };
 
         match &self.role {
@@ -237,8 +291,8 @@ impl Zab {
             RoleState::Following(_) if observer && self.is_observer_master() => {
                 self.follow(|follower| follower.on_observer_info(from, accepted, config_version));
             }
-            // Our election may finish slightly after the learner's, or the learner may be first to see a reconfig that makes us
-            // the leader.
+            // Our election may finish slightly after the learner's, or the learner may be first to
+            // see a reconfig that makes us the leader.
             RoleState::Looking(_) | RoleState::Following(_) if self.may_lead_soon() => {
                 self.links.defer_info(self.now, from, packet);
             }
@@ -252,16 +306,24 @@ impl Zab {
         self.links.remove_early(from);
 
         // A single bogus value must not exhaust the epoch range.
-        if accepted >= EPOCH_MAX || accepted > self.log.accepted().max(crate::EPOCH_FLOOR_MAX) + EPOCH_JUMP_MAX {
+        if accepted >= EPOCH_MAX
+            || accepted > self.log.accepted().max(crate::EPOCH_FLOOR_MAX) + EPOCH_JUMP_MAX
+        {
             return self.host(|host| {
-                host.drop_learner(from, DropLearnerReason::ProtocolViolation { what: "learner's epoch is out of range" })
+                host.drop_learner(
+                    from,
+                    DropLearnerReason::ProtocolViolation {
+                        what: "learner's epoch is out of range",
+                    },
+                )
             });
         }
 
         self.try_lead(|leader| leader.admit_learner(from, accepted, observer, config_version));
     }
 
-    /// Whether this server may soon lead: a peer that treats it as leader may have newer information.
+    /// Whether this server may soon lead: a peer that treats it as leader may have newer
+    /// information.
     fn may_lead_soon(&self) -> bool {
         self.ensemble.is_voter()
             && !self.log.is_repairing()
@@ -272,13 +334,19 @@ impl Zab {
         match (link, &self.role) {
             (LinkKind::Election, _) => self.on_election_link(peer),
             (LinkKind::Quorum, RoleState::Following(following)) if following.leader == peer => {
-                // In Discovery, a retry has replaced the connection before the first packet was sent on it.
-                if matches!(following.stage, follow::Stage::Connecting { .. } | follow::Stage::Discovery) {
+                // In Discovery, a retry has replaced the connection before the first packet was
+                // sent on it.
+                if matches!(
+                    following.stage,
+                    follow::Stage::Connecting { .. } | follow::Stage::Discovery
+                ) {
                     self.monitor(|monitor| monitor.on_leader_contact());
                     self.follow(|follower| follower.on_leader_connected());
                 }
             }
-            (LinkKind::Quorum, RoleState::Following(_)) if !self.may_lead_soon() && !self.is_observer_master() => {
+            (LinkKind::Quorum, RoleState::Following(_))
+                if !self.may_lead_soon() && !self.is_observer_master() =>
+            {
                 self.links.reject_learner(&mut self.out, peer, DropLearnerReason::DoesNotLead)
             }
             (LinkKind::Quorum, _) => {
@@ -309,7 +377,8 @@ impl Zab {
         }
     }
 
-    /// Handles a new link to a peer's election port. Notifications sent while the link was down may be lost.
+    /// Handles a new link to a peer's election port. Notifications sent while the link was down may
+    /// be lost.
     fn on_election_link(&mut self, peer: NodeId) {
         self.polls.set_refused(peer, false);
         self.polls.on_link_changed(peer, false);
@@ -319,7 +388,8 @@ impl Zab {
         }
     }
 
-    /// Handles a closed link or a failed connection attempt. After a refusal, no process listens at the peer's election port.
+    /// Handles a closed link or a failed connection attempt. After a refusal, no process listens at
+    /// the peer's election port.
     fn on_election_link_lost(&mut self, peer: NodeId, loss: LinkLoss) {
         self.polls.on_link_changed(peer, true);
         self.on_reporter_changed(peer);
@@ -338,17 +408,26 @@ impl Zab {
     fn on_tell(&mut self, to: NodeId, message: SideMessage) {
         let is_to_self = to == self.id() && self.role.is_serving(self.applier.applied());
         match (&mut self.role, message) {
-            (RoleState::Following(following), message) if following.leader == to && following.stage == follow::Stage::Serving => {
+            (RoleState::Following(following), message)
+                if following.leader == to && following.stage == follow::Stage::Serving =>
+            {
                 self.follow(|follower| follower.forward_to_leader(to, message));
             }
-            (RoleState::Leading(leading), SideMessage::Sessions(SessionMessage::Revalidated { session, valid })) => {
+            (
+                RoleState::Leading(leading),
+                SideMessage::Sessions(SessionMessage::Revalidated { session, valid }),
+            ) => {
                 if let Some(learner) = leading.learners.get_mut(&to) {
                     learner.revalidations.complete(session, valid);
                 }
             }
-            (RoleState::Leading(_), SideMessage::Sessions(SessionMessage::Revalidate { session, timeout: timeout @ ..0 }))
-                if is_to_self =>
-            {
+            (
+                RoleState::Leading(_),
+                SideMessage::Sessions(SessionMessage::Revalidate {
+                    session,
+                    timeout: timeout @ ..0,
+                }),
+            ) if is_to_self => {
                 self.lead(|leader| leader.queue_revalidation(to, session, timeout));
             }
             (_, SideMessage::Request(_)) => {
@@ -377,7 +456,9 @@ impl Zab {
 
     fn receive_snapshot(&mut self, from: NodeId, message: Message) {
         match (&self.role, message) {
-            (RoleState::Following(following), Message::Packet(Packet::Snapshot { position })) if following.leader == from => {
+            (RoleState::Following(following), Message::Packet(Packet::Snapshot { position }))
+                if following.leader == from =>
+            {
                 self.try_follow(|follower| follower.on_snapshot_arrived(position));
             }
             _ => catch_up::reject_snapshot(&mut self.out),
@@ -386,8 +467,13 @@ impl Zab {
 
     fn on_snapshot_installed(&mut self, position: Position) {
         if self.log.finish_install(position) {
-            self.ensemble.discard_replaced_reconfigs(&self.log, self.log.accepted(), Position::ZERO);
-            self.ensemble.on_snapshot_installed(&self.log, matches!(self.role, RoleState::Following(_)));
+            self.ensemble.discard_replaced_reconfigs(
+                &self.log,
+                self.log.accepted(),
+                Position::ZERO,
+            );
+            self.ensemble
+                .on_snapshot_installed(&self.log, matches!(self.role, RoleState::Following(_)));
             self.applier.on_installed(position);
             self.follow(|follower| follower.on_installed());
         }
@@ -399,11 +485,18 @@ impl Zab {
         self.prune_lists();
         self.advance_separation();
         self.step_down_if_replaced();
-        if let Err(reason) = self.handover.advance(&mut self.role, &self.ensemble, &self.log, &mut self.out, self.now) {
+        if let Err(reason) = self.handover.advance(
+            &mut self.role,
+            &self.ensemble,
+            &self.log,
+            &mut self.out,
+            self.now,
+        ) {
             self.stop_leading(reason);
         }
 
-        // A deadline of the new role may already have expired: a server elected during a disk stall must step down.
+        // A deadline of the new role may already have expired: a server elected during a disk stall
+        // must step down.
         self.try_lead(|leader| leader.check_looking_voters());
         self.try_lead(|leader| leader.advance_waiting_learners());
         self.yield_to_shown_history();
@@ -418,14 +511,21 @@ impl Zab {
         }
 
         self.read_only.on_step(self.role.is_serving(self.applier.applied()), self.now);
-        let is_early = self.role.is_serving(self.applier.applied()) && self.applier.may_apply_early(&self.ensemble, &self.log);
-        let upto = if is_early { self.log.committed() } else { self.read_only.apply_limit(&self.role, &self.log, self.now) };
+        let is_early = self.role.is_serving(self.applier.applied())
+            && self.applier.may_apply_early(&self.ensemble, &self.log);
+        let upto = if is_early {
+            self.log.committed()
+        } else {
+            self.read_only.apply_limit(&self.role, &self.log, self.now)
+        };
         self.applier.advance(&self.ensemble.config, &self.log, &mut self.out, upto);
         self.applier.measure_wait(self.now);
         self.lead(|leader| leader.send_up_to_date());
-        self.log.measure_staleness(self.now, !is_early && self.role.is_serving(self.applier.applied()));
+        self.log
+            .measure_staleness(self.now, !is_early && self.role.is_serving(self.applier.applied()));
 
-        // Failures from before this period of service must not affect the next election or synchronization.
+        // Failures from before this period of service must not affect the next election or
+        // synchronization.
         if self.role.is_serving(self.applier.applied()) {
             self.election_state.reachability = Reachability::default();
             self.election_state.is_first_election = true;
@@ -451,8 +551,8 @@ impl Zab {
         self.shrink_history();
     }
 
-    /// Prunes obsolete server lists once this server is serving. An observer connected to a master cannot be sure of the leader,
-    /// so it relies on the lists that its peers report.
+    /// Prunes obsolete server lists once this server is serving. An observer connected to a master
+    /// cannot be sure of the leader, so it relies on the lists that its peers report.
     fn prune_lists(&mut self) {
         if !self.ensemble.is_reconfigurable()
             && self.role.is_serving(self.applier.applied())
@@ -463,11 +563,14 @@ impl Zab {
         }
     }
 
-    /// Evicts old entries from memory. Keeps uncommitted ones, which are later sent to observers from memory.
+    /// Evicts old entries from memory. Keeps uncommitted ones, which are later sent to observers
+    /// from memory.
     fn shrink_history(&mut self) {
         let upto = match &self.role {
             RoleState::Leading(leading) if leading.is_established() => self.log.committed(),
-            RoleState::Following(following) if self.ensemble.observer_config.masters && !following.uncommitted.is_empty() => {
+            RoleState::Following(following)
+                if self.ensemble.observer_config.masters && !following.uncommitted.is_empty() =>
+            {
                 following.leader_committed
             }
             _ => self.log.last(),

@@ -1,6 +1,7 @@
 //! The servers of the ensemble, their quorums, and this server's place among them.
 //!
-//! The quorums come from `lists` during a rolling restart, or from `memberships` under dynamic reconfiguration.
+//! The quorums come from `lists` during a rolling restart, or from `memberships` under dynamic
+//! reconfiguration.
 
 pub(crate) mod memberships;
 
@@ -12,7 +13,8 @@ use alloc::vec::Vec;
 use consensus::{Configuration, NodeId};
 use memberships::Memberships;
 
-/// This server's settings and its view of the ensemble. `config.configuration` and `lists` follow `memberships`.
+/// This server's settings and its view of the ensemble. `config.configuration` and `lists` follow
+/// `memberships`.
 #[derive(Clone, Debug)]
 pub(crate) struct Ensemble {
     pub(crate) config: Config,
@@ -24,8 +26,8 @@ pub(crate) struct Ensemble {
     is_voter: bool,
     /// Cached result of `joins_as_participant()`, updated together with `is_voter`.
     is_participant: bool,
-    /// The next epoch that this server proposes must exceed this value. Raised when a peer cannot follow because it accepted a
-    /// later epoch.
+    /// The next epoch that this server proposes must exceed this value. Raised when a peer cannot
+    /// follow because it accepted a later epoch.
     epoch_floor: u64,
     /// The same for a restored history, until a leader has confirmed or replaced it.
     pub(crate) restore_floor: u64,
@@ -33,7 +35,11 @@ pub(crate) struct Ensemble {
 
 impl Ensemble {
     pub(crate) fn new(config: Config, memberships: Option<Memberships>, log: &Log) -> Ensemble {
-        let lists = ServerLists::new(config.id, config.configuration.clone(), config.previous_configurations.clone());
+        let lists = ServerLists::new(
+            config.id,
+            config.configuration.clone(),
+            config.previous_configurations.clone(),
+        );
         let mut ensemble = Ensemble {
             config,
             observer_config: ObserverConfig::default(),
@@ -97,20 +103,33 @@ impl Ensemble {
         self.is_participant = self.joins_as_participant();
     }
 
-    /// `totalOrderPredicate`: compares epoch, then zxid, then id. A candidate with zero weight never wins.
+    /// `totalOrderPredicate`: compares epoch, then zxid, then id. A candidate with zero weight
+    /// never wins.
     pub(crate) fn is_better(&self, new: Vote, current: Vote) -> bool {
-        u64::try_from(new.leader).is_ok_and(|id| self.may_lead(NodeId(id))) && self.outranks(new, current)
+        u64::try_from(new.leader).is_ok_and(|id| self.may_lead(NodeId(id)))
+            && self.outranks(new, current)
     }
 
-    pub(crate) fn record_peer_configurations(&mut self, log: &Log, server: NodeId, lists: &[Configuration]) {
+    pub(crate) fn record_peer_configurations(
+        &mut self,
+        log: &Log,
+        server: NodeId,
+        lists: &[Configuration],
+    ) {
         if self.memberships.is_none() && server != self.id() {
             self.lists.record(server, lists, log.is_fresh());
         }
     }
 
-    /// Pins the server lists in a connected follower's notification (see `lists`). Ignores peers that name this server as leader
-    /// but are not connected.
-    pub(crate) fn pin_follower_lists(&mut self, role: &RoleState, log: &Log, from: NodeId, notification: &Notification) {
+    /// Pins the server lists in a connected follower's notification (see `lists`). Ignores peers
+    /// that name this server as leader but are not connected.
+    pub(crate) fn pin_follower_lists(
+        &mut self,
+        role: &RoleState,
+        log: &Log,
+        from: NodeId,
+        notification: &Notification,
+    ) {
         let follows = matches!(notification.state, State::Following | State::Observing);
         if follows && notification.vote.leader == self.id().0 as i64 && role.leads(from) {
             self.lists.pin(from, log.is_fresh());

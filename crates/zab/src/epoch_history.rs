@@ -1,12 +1,13 @@
-//! The latest established epochs of a history. They show a `divergence` that the zxids of a synchronization hide:
+//! The latest established epochs of a history. They show a `divergence` that the zxids of a
+//! synchronization hide:
 //!
-//! - A snapshot beyond a transaction looks like its continuation. But no transaction lies between an epoch's initial history and
-//!   its start.
-//! - A reverted voter can elect a second leader in one epoch, so that two histories have equal zxids. A process leads an epoch at
-//!   most once, so its random id tells them apart.
+//! - A snapshot beyond a transaction looks like its continuation. But no transaction lies between
+//!   an epoch's initial history and its start.
+//! - A reverted voter can elect a second leader in one epoch, so that two histories have equal
+//!   zxids. A process leads an epoch at most once, so its random id tells them apart.
 //!
-//! A leader records its epoch, and its followers copy its [report](crate::PeerReport). Every record is a fact about committed
-//! transactions, so one that is late or lost causes no false alarm.
+//! A leader records its epoch, and its followers copy its [report](crate::PeerReport). Every record
+//! is a fact about committed transactions, so one that is late or lost causes no false alarm.
 
 use crate::log::Log;
 use alloc::vec::Vec;
@@ -16,9 +17,11 @@ use core::fmt;
 /// Maximum number of epochs in a history.
 const EPOCHS_MAX: usize = 16;
 
-/// The latest established epochs of a server's history, and whether that history has [diverged](crate::Zab::has_diverged).
+/// The latest established epochs of a server's history, and whether that history has
+/// [diverged](crate::Zab::has_diverged).
 ///
-/// The text format is `EPOCH.ZXID.PROCESS,…` with hexadecimal numbers. After a divergence, `!` and the currentEpoch follow.
+/// The text format is `EPOCH.ZXID.PROCESS,…` with hexadecimal numbers. After a divergence, `!` and
+/// the currentEpoch follow.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct EpochHistory {
     /// In ascending order.
@@ -48,7 +51,11 @@ impl EpochHistory {
         let mut history = EpochHistory { epochs: Vec::new(), diverged_in };
         for epoch in text.split_terminator(',') {
             let mut numbers = epoch.split('.').map(hex);
-            history.record(numbers.next()??, Position::from_zxid(numbers.next()??), numbers.next()??.try_into().ok()?);
+            history.record(
+                numbers.next()??,
+                Position::from_zxid(numbers.next()??),
+                numbers.next()??.try_into().ok()?,
+            );
         }
         Some(history)
     }
@@ -77,9 +84,11 @@ impl EpochHistory {
         self.epochs.clear();
     }
 
-    /// Whether the records reach the end of `log`. Otherwise a leader or a tool that keeps none may have replaced their history.
+    /// Whether the records reach the end of `log`. Otherwise a leader or a tool that keeps none may
+    /// have replaced their history.
     pub(crate) fn describes(&self, log: &Log) -> bool {
-        let is_end = |epoch: &Epoch| log.last().epoch == epoch.number || log.last() == epoch.initial;
+        let is_end =
+            |epoch: &Epoch| log.last().epoch == epoch.number || log.last() == epoch.initial;
         self.epochs.last().is_some_and(|last| last.number <= log.current() && is_end(last))
     }
 
@@ -90,7 +99,9 @@ impl EpochHistory {
 
     /// Whether different processes have led the epoch `number` in the two histories.
     pub(crate) fn has_other_leader(&self, other: &EpochHistory, number: u64) -> bool {
-        let process = |history: &EpochHistory| history.epochs.iter().find(|it| it.number == number).map(|it| it.process);
+        let process = |history: &EpochHistory| {
+            history.epochs.iter().find(|it| it.number == number).map(|it| it.process)
+        };
         process(self).zip(process(other)).is_some_and(|(own, theirs)| own != theirs)
     }
 }
@@ -98,7 +109,12 @@ impl EpochHistory {
 impl fmt::Display for EpochHistory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, Epoch { number, initial, process }) in self.epochs.iter().enumerate() {
-            write!(f, "{}{number:x}.{:x}.{process:x}", if index == 0 { "" } else { "," }, initial.zxid())?;
+            write!(
+                f,
+                "{}{number:x}.{:x}.{process:x}",
+                if index == 0 { "" } else { "," },
+                initial.zxid()
+            )?;
         }
         if let Some(epoch) = self.diverged_in {
             write!(f, "!{epoch:x}")?;

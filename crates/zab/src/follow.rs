@@ -1,4 +1,5 @@
-//! The learner's side of connecting and discovery (`Learner.connectToLeader`, `Learner.registerWithLeader`; Zab paper, steps f.1.1 and f.1.2).
+//! The learner's side of connecting and discovery (`Learner.connectToLeader`,
+//! `Learner.registerWithLeader`; Zab paper, steps f.1.1 and f.1.2).
 
 use crate::apply::Applier;
 use crate::election::ElectionState;
@@ -11,7 +12,9 @@ use crate::suspicion::LeaderHealth;
 use crate::unleased::UnleasedServers;
 use crate::{Config, EPOCH_JUMP_MAX, EPOCH_MAX, LeaveReason, Packet};
 use alloc::collections::{BTreeMap, VecDeque};
-use consensus::{Entry, Instant, LinkKind, LinkLoss, NodeId, Output, Position, ReadId, Role, Ticket};
+use consensus::{
+    Entry, Instant, LinkKind, LinkLoss, NodeId, Output, Position, ReadId, Role, Ticket,
+};
 use core::time::Duration;
 
 /// The state of a server that follows an elected leader.
@@ -59,8 +62,8 @@ pub(crate) struct Following {
     pub(crate) hosted: ObserverMaster,
 }
 
-/// A follower or observer, with the parts that synchronization and broadcast change. A handler that returns an error leaves the
-/// leader.
+/// A follower or observer, with the parts that synchronization and broadcast change. A handler that
+/// returns an error leaves the leader.
 pub(crate) struct Follower<'a> {
     pub(crate) following: &'a mut Following,
     pub(crate) ensemble: &'a mut Ensemble,
@@ -100,7 +103,13 @@ pub(crate) enum Stage {
 
 impl Following {
     /// Connects to `leader`, the elected leader or an observer master, after `delay`.
-    pub(crate) fn start(out: &mut Outputs, now: Instant, leader: NodeId, elected: NodeId, delay: Duration) -> Following {
+    pub(crate) fn start(
+        out: &mut Outputs,
+        now: Instant,
+        leader: NodeId,
+        elected: NodeId,
+        delay: Duration,
+    ) -> Following {
         let retry_at = (!delay.is_zero()).then(|| now + delay);
         if retry_at.is_none() {
             connect(out, leader);
@@ -140,7 +149,8 @@ impl Following {
 
     pub(crate) fn take_reads(&mut self) -> impl Iterator<Item = ReadId> + use<> {
         let ready = core::mem::take(&mut self.ready).into_iter().map(|(id, _)| id);
-        let local_read = |requester| if let SyncRequester::Client(id) = requester { Some(id) } else { None };
+        let local_read =
+            |requester| if let SyncRequester::Client(id) = requester { Some(id) } else { None };
         core::mem::take(&mut self.reads).into_iter().filter_map(local_read).chain(ready)
     }
 
@@ -157,20 +167,34 @@ impl Following {
 
     pub(crate) fn deadline(&self, config: &Config, log: &Log, now: Instant) -> Instant {
         match self.stage {
-            Stage::Connecting { retry_at } => retry_at.unwrap_or(Instant::NEVER).min(self.since + self.leader_timeout(config)),
+            Stage::Connecting { retry_at } => {
+                retry_at.unwrap_or(Instant::NEVER).min(self.since + self.leader_timeout(config))
+            }
             // The leader waits for this server.
             Stage::Installing | Stage::Persisting { .. } => Instant::NEVER,
-            Stage::Serving => log.learner_disk_deadline(config, now).min(self.last_contact + self.leader_timeout(config)),
+            Stage::Serving => log
+                .learner_disk_deadline(config, now)
+                .min(self.last_contact + self.leader_timeout(config)),
             _ => self.last_contact + self.leader_timeout(config),
         }
     }
 
-    /// initLimit before UPTODATE, syncLimit afterwards, and two ping intervals for a leader that seems gone.
+    /// initLimit before UPTODATE, syncLimit afterwards, and two ping intervals for a leader that
+    /// seems gone.
     fn leader_timeout(&self, config: &Config) -> core::time::Duration {
-        let limit = if self.stage == Stage::Serving { config.sync_timeout() } else { config.init_timeout() };
+        let limit = if self.stage == Stage::Serving {
+            config.sync_timeout()
+        } else {
+            config.init_timeout()
+        };
         // A healthy leader can be silent for long during synchronization.
-        let is_syncing = !matches!(self.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Serving);
-        if self.leader_seems_gone && !is_syncing { limit.min(config.tick.max(config.connect_timeout())) } else { limit }
+        let is_syncing =
+            !matches!(self.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Serving);
+        if self.leader_seems_gone && !is_syncing {
+            limit.min(config.tick.max(config.connect_timeout()))
+        } else {
+            limit
+        }
     }
 
     /// Cancels the connection attempt.
@@ -182,13 +206,20 @@ impl Following {
 }
 
 impl Follower<'_> {
-    pub(crate) fn on_leader_packet(&mut self, from: NodeId, packet: Packet) -> Result<(), LeaveReason> {
+    pub(crate) fn on_leader_packet(
+        &mut self,
+        from: NodeId,
+        packet: Packet,
+    ) -> Result<(), LeaveReason> {
         if matches!(self.following.stage, Stage::Connecting { .. }) {
             return Ok(());
         }
 
-        // An observer whose master is behind tries another master. A snapshot would undo writes that its clients have seen.
-        if matches!(packet, Packet::Truncate { .. }) && self.following.leader != self.following.elected {
+        // An observer whose master is behind tries another master. A snapshot would undo writes
+        // that its clients have seen.
+        if matches!(packet, Packet::Truncate { .. })
+            && self.following.leader != self.following.elected
+        {
             return self.handle_leader_packet(from, packet);
         }
         self.handle_leader_packet(from, packet).or_else(|reason| self.fall_back_or_leave(reason))
@@ -209,14 +240,18 @@ impl Follower<'_> {
             Packet::Sync => self.on_sync(from),
             Packet::Activate { position } => self.on_activate(position)?,
             Packet::Snapshot { .. } => {
-                return Err(LeaveReason::ProtocolViolation { what: "received SNAP without snapshot data" });
+                return Err(LeaveReason::ProtocolViolation {
+                    what: "received SNAP without snapshot data",
+                });
             }
             Packet::LearnerInfo { .. }
             | Packet::AckEpoch { .. }
             | Packet::Ack { .. }
             | Packet::Request(_)
             | Packet::SyncRequest => {
-                return Err(LeaveReason::ProtocolViolation { what: "received a learner-only packet from the leader" });
+                return Err(LeaveReason::ProtocolViolation {
+                    what: "received a learner-only packet from the leader",
+                });
             }
         }
         Ok(())
@@ -242,7 +277,9 @@ impl Follower<'_> {
                 let write_age = self.log.disk.oldest_write_age(self.now);
                 if idle >= timeout {
                     return Err(LeaveReason::Silence { lasted: idle });
-                } else if stage == Stage::Serving && self.log.learner_disk_deadline(&self.ensemble.config, self.now) <= self.now {
+                } else if stage == Stage::Serving
+                    && self.log.learner_disk_deadline(&self.ensemble.config, self.now) <= self.now
+                {
                     return Err(LeaveReason::DiskStuck { lasted: write_age });
                 }
             }
@@ -261,37 +298,60 @@ impl Follower<'_> {
     }
 
     /// Handles a lost connection or a failed connection attempt.
-    pub(crate) fn on_leader_disconnected(&mut self, loss: LinkLoss, is_down: bool, is_java: bool) -> Result<(), LeaveReason> {
+    pub(crate) fn on_leader_disconnected(
+        &mut self,
+        loss: LinkLoss,
+        is_down: bool,
+        is_java: bool,
+    ) -> Result<(), LeaveReason> {
         match self.following.stage {
             // This server closed the connection deliberately.
             Stage::Connecting { retry_at: Some(_) } => {}
-            // The leader may still be finishing its election (`Learner.connectToLeader`). Retry unless its process is down.
+            // The leader may still be finishing its election (`Learner.connectToLeader`). Retry
+            // unless its process is down.
             Stage::Connecting { retry_at: None } => {
                 self.following.attempts += 1;
                 let attempts = self.following.attempts;
-                let may_listen_soon = is_java && loss == LinkLoss::Refused && self.waits_for_java_winner();
-                if is_down || attempts >= self.ensemble.config.connect_attempts && !may_listen_soon {
+                let may_listen_soon =
+                    is_java && loss == LinkLoss::Refused && self.waits_for_java_winner();
+                if is_down || attempts >= self.ensemble.config.connect_attempts && !may_listen_soon
+                {
                     return Err(LeaveReason::Unreachable { attempts });
                 }
 
-                // A refusal shows that the host is up, so postpone the polls. They would restart a Java winner's finalize wait.
+                // A refusal shows that the host is up, so postpone the polls. They would restart a
+                // Java winner's finalize wait.
                 if loss == LinkLoss::Refused {
                     self.following.last_contact = self.now;
                 }
-                self.following.stage = Stage::Connecting { retry_at: Some(self.now + self.ensemble.config.connect_retry) };
+                self.following.stage = Stage::Connecting {
+                    retry_at: Some(self.now + self.ensemble.config.connect_retry),
+                };
             }
-            _ if loss == LinkLoss::Lost && !is_down && self.is_sync_stuck() => return self.request_snapshot(self.log.last()),
-            _ => return Err(if loss == LinkLoss::Refused { LeaveReason::LinkRefused } else { LeaveReason::LinkLost }),
+            _ if loss == LinkLoss::Lost && !is_down && self.is_sync_stuck() => {
+                return self.request_snapshot(self.log.last());
+            }
+            _ => {
+                return Err(if loss == LinkLoss::Refused {
+                    LeaveReason::LinkRefused
+                } else {
+                    LeaveReason::LinkLost
+                });
+            }
         }
         Ok(())
     }
 
-    /// Whether a Java winner still has time to open its quorum port. If its voters leave, it waits for them until initLimit.
+    /// Whether a Java winner still has time to open its quorum port. If its voters leave, it waits
+    /// for them until initLimit.
     fn waits_for_java_winner(&self) -> bool {
-        // This server may have skipped the finalize wait, which the winner never does. A longer timeout would block a healthy
-        // quorum for longer than Java does, if the winner is paused or a firewall rejects its connections.
+        // This server may have skipped the finalize wait, which the winner never does. A longer
+        // timeout would block a healthy quorum for longer than Java does, if the winner is paused
+        // or a firewall rejects its connections.
         let timeout = self.ensemble.config.finalize_wait + self.ensemble.config.connect_timeout();
-        self.ensemble.is_voter() && !self.following.leader_seems_gone && self.now.since(self.following.since) < timeout
+        self.ensemble.is_voter()
+            && !self.following.leader_seems_gone
+            && self.now.since(self.following.since) < timeout
     }
 
     /// Accepts and persists the leader's epoch, then acknowledges it (Zab paper, step f.1.1).
@@ -311,16 +371,19 @@ impl Follower<'_> {
 
         self.following.epoch = epoch;
         self.following.stage = Stage::Sync;
-        // The leader sends a snapshot to a learner without history. But a new epoch may need this server's history for its quorum.
+        // The leader sends a snapshot to a learner without history. But a new epoch may need this
+        // server's history for its quorum.
         self.following.wants_snapshot &= epoch == accepted;
         let last = if self.following.wants_snapshot { None } else { last };
         let leader = self.following.leader;
 
-        // Refresh the leader's view of our server lists, which may stem from a delayed notification or from a clone of this
-        // server. Only the process that the leader accepted reaches this point.
+        // Refresh the leader's view of our server lists, which may stem from a delayed notification
+        // or from a clone of this server. Only the process that the leader accepted reaches this
+        // point.
         self.out.notify(leader, self.following.notification(self.ensemble, self.election_state));
 
-        // Accepting an epoch counts only once: an earlier acceptance may have gone to another leader.
+        // Accepting an epoch counts only once: an earlier acceptance may have gone to another
+        // leader.
         let current = (epoch > accepted).then_some(current);
         if epoch > accepted {
             self.log.accept_epoch(epoch);

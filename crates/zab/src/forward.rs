@@ -3,9 +3,12 @@
 use crate::follow::{Follower, Stage};
 use crate::{Decision, Packet};
 use alloc::vec::Vec;
-use consensus::{DropReason, Dropped, EntryKind, NodeId, Output, Position, SessionMessage, SideMessage};
+use consensus::{
+    DropReason, Dropped, EntryKind, NodeId, Output, Position, SessionMessage, SideMessage,
+};
 
-/// Maximum number of sessions in one PING. A leader closes the link after a packet that exceeds `jute.maxbuffer`.
+/// Maximum number of sessions in one PING. A leader closes the link after a packet that exceeds
+/// `jute.maxbuffer`.
 const TOUCHES_PER_PING_MAX: usize = 4096;
 
 impl Follower<'_> {
@@ -13,23 +16,30 @@ impl Follower<'_> {
         match message {
             SideMessage::Request(requests) => {
                 if requests.iter().any(|(kind, _)| *kind != EntryKind::Command) {
-                    return self.out.push(Output::Drop { what: Dropped::Note, reason: DropReason::Unsupported });
+                    return self.out.push(Output::Drop {
+                        what: Dropped::Note,
+                        reason: DropReason::Unsupported,
+                    });
                 }
                 for (_, request) in requests {
                     self.out.send(leader, Packet::Request(request));
                 }
             }
-            // Touched sessions normally go in the next ping reply (`LearnerSessionTracker.snapshot`). A driver that tracks
-            // sessions on another thread collects them only after the reply, so send the first batch in a second reply. A leader
-            // accepts any number of replies (`LearnerHandler.run`).
-            SideMessage::Sessions(SessionMessage::Touched(touched)) => match self.following.pinged.take() {
-                Some(last) => self.send_touches(leader, last, touched),
-                None => self.following.touched.extend(touched),
-            },
+            // Touched sessions normally go in the next ping reply
+            // (`LearnerSessionTracker.snapshot`). A driver that tracks sessions on another thread
+            // collects them only after the reply, so send the first batch in a second reply. A
+            // leader accepts any number of replies (`LearnerHandler.run`).
+            SideMessage::Sessions(SessionMessage::Touched(touched)) => {
+                match self.following.pinged.take() {
+                    Some(last) => self.send_touches(leader, last, touched),
+                    None => self.following.touched.extend(touched),
+                }
+            }
             SideMessage::Sessions(message @ SessionMessage::Revalidate { session, timeout }) => {
                 // A confirmation must follow the earlier touches; see `confirm`.
                 if timeout < 0 && !self.following.touched.is_empty() {
-                    let touched = core::mem::take(&mut self.following.touched).into_iter().collect();
+                    let touched =
+                        core::mem::take(&mut self.following.touched).into_iter().collect();
                     self.send_touches(leader, self.log.last(), touched);
                 }
                 self.following.hosted.track_revalidation(session, None);
@@ -40,9 +50,20 @@ impl Follower<'_> {
     }
 
     /// Sends at least one ping reply.
-    pub(crate) fn send_touches(&mut self, leader: NodeId, last: Position, mut touched: Vec<(i64, i32)>) {
+    pub(crate) fn send_touches(
+        &mut self,
+        leader: NodeId,
+        last: Position,
+        mut touched: Vec<(i64, i32)>,
+    ) {
         while touched.len() > TOUCHES_PER_PING_MAX {
-            self.out.send(leader, Packet::Ping { last, touched: touched.split_off(touched.len() - TOUCHES_PER_PING_MAX) });
+            self.out.send(
+                leader,
+                Packet::Ping {
+                    last,
+                    touched: touched.split_off(touched.len() - TOUCHES_PER_PING_MAX),
+                },
+            );
         }
         self.out.send(leader, Packet::Ping { last, touched });
     }
@@ -50,13 +71,20 @@ impl Follower<'_> {
     /// Handles the leader's reply to a REVALIDATE.
     pub(crate) fn on_revalidate(&mut self, from: NodeId, message: SessionMessage) {
         match message {
-            SessionMessage::Revalidated { session, .. } if self.following.stage == Stage::Serving => {
+            SessionMessage::Revalidated { session, .. }
+                if self.following.stage == Stage::Serving =>
+            {
                 match self.following.hosted.complete_revalidation(session) {
                     Some(observer) => self.reply_to_observer(observer, Packet::Revalidate(message)),
-                    None => self.out.push(Output::SideMessageReceived { from, note: SideMessage::Sessions(message) }),
+                    None => self.out.push(Output::SideMessageReceived {
+                        from,
+                        note: SideMessage::Sessions(message),
+                    }),
                 }
             }
-            _ => self.out.explain(Decision::ProtocolViolation { from, what: "unexpected REVALIDATE" }),
+            _ => self
+                .out
+                .explain(Decision::ProtocolViolation { from, what: "unexpected REVALIDATE" }),
         }
     }
 }

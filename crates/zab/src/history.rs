@@ -6,8 +6,8 @@
 //!                          before    window         last
 //! ```
 //!
-//! Zxids are not contiguous: each epoch counts from 1, and an empty epoch has no entries. Use [`Position::precedes_zxid`] to test
-//! adjacency.
+//! Zxids are not contiguous: each epoch counts from 1, and an empty epoch has no entries. Use
+//! [`Position::precedes_zxid`] to test adjacency.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -27,8 +27,8 @@ pub(crate) struct LogTail {
 }
 
 impl LogTail {
-    /// Builds the initial window. If the log starts mid-epoch, or has a gap that only a snapshot covers, the window starts after
-    /// the gap.
+    /// Builds the initial window. If the log starts mid-epoch, or has a gap that only a snapshot
+    /// covers, the window starts after the gap.
     pub(crate) fn new(before: Position, tail: Vec<Entry>) -> LogTail {
         let mut history = LogTail { before, window: VecDeque::new(), bytes_before: 0 };
         for entry in tail {
@@ -57,11 +57,18 @@ impl LogTail {
 
     /// Cumulative size up to and including `position`, clamped to the window.
     pub(crate) fn bytes_upto(&self, position: Position) -> u64 {
-        self.index_after(position).checked_sub(1).map_or(self.bytes_before, |index| self.window[index].0)
+        self.index_after(position)
+            .checked_sub(1)
+            .map_or(self.bytes_before, |index| self.window[index].0)
     }
 
     pub(crate) fn push(&mut self, entry: Entry) {
-        assert!(self.last().precedes_zxid(entry.position), "{} does not follow {}", entry.position, self.last());
+        assert!(
+            self.last().precedes_zxid(entry.position),
+            "{} does not follow {}",
+            entry.position,
+            self.last()
+        );
         let bytes = self.bytes() + entry.data.len() as u64;
         self.window.push_back((bytes, entry));
     }
@@ -80,7 +87,11 @@ impl LogTail {
     }
 
     /// The entries in the window after `position`, up to and including `upto`.
-    pub(crate) fn between(&self, position: Position, upto: Position) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn between(
+        &self,
+        position: Position,
+        upto: Position,
+    ) -> impl Iterator<Item = &Entry> {
         let first = self.index_after(position);
         let end = self.index_after(upto);
         self.window.range(first..end.max(first)).map(|(_, entry)| entry)
@@ -102,7 +113,8 @@ impl LogTail {
     /// Evicts the oldest entries, no further than `upto`, until memory use is at most `bytes`.
     pub(crate) fn shrink(&mut self, bytes: usize, upto: Position) {
         while let Some((bytes_upto, first)) = self.window.front() {
-            let used = self.bytes() - self.bytes_before + (self.window.len() * ENTRY_OVERHEAD_BYTES) as u64;
+            let used = self.bytes() - self.bytes_before
+                + (self.window.len() * ENTRY_OVERHEAD_BYTES) as u64;
             if used <= bytes as u64 || first.position > upto {
                 return;
             }
@@ -113,10 +125,14 @@ impl LogTail {
     }
 
     fn index_after(&self, position: Position) -> usize {
-        // Fast path: most lookups are in the newest epoch, whose indexes are contiguous. The window is too large for the CPU
-        // cache.
-        let behind = self.window.back().and_then(|(_, last)| last.position.index.checked_sub(position.index));
-        let guess = behind.and_then(|behind| (self.window.len() - 1).checked_sub(usize::try_from(behind).ok()?));
+        // Fast path: most lookups are in the newest epoch, whose indexes are contiguous. The window
+        // is too large for the CPU cache.
+        let behind = self
+            .window
+            .back()
+            .and_then(|(_, last)| last.position.index.checked_sub(position.index));
+        let guess = behind
+            .and_then(|behind| (self.window.len() - 1).checked_sub(usize::try_from(behind).ok()?));
         match guess.filter(|&index| self.window[index].1.position == position) {
             Some(index) => index + 1,
             None => self.window.partition_point(|(_, entry)| entry.position <= position),
@@ -132,7 +148,11 @@ mod tests {
     use consensus::EntryKind;
 
     fn entry(epoch: u64, index: u64) -> Entry {
-        Entry { position: Position::new(epoch, index), kind: EntryKind::Command, data: Bytes::from_static(b"12345") }
+        Entry {
+            position: Position::new(epoch, index),
+            kind: EntryKind::Command,
+            data: Bytes::from_static(b"12345"),
+        }
     }
 
     #[test]
@@ -145,7 +165,10 @@ mod tests {
 
     #[test]
     fn window_evicts_prefix_and_truncates_suffix() {
-        let mut history = LogTail::new(Position::new(1, 3), vec![entry(1, 4), entry(2, 1), entry(2, 2), entry(5, 1)]);
+        let mut history = LogTail::new(
+            Position::new(1, 3),
+            vec![entry(1, 4), entry(2, 1), entry(2, 2), entry(5, 1)],
+        );
         assert_eq!(history.last(), Position::new(5, 1));
         assert_eq!(history.floor(Position::new(3, 9)), Some(Position::new(2, 2)));
         assert_eq!(history.floor(Position::new(1, 2)), None);

@@ -1,4 +1,5 @@
-//! Becoming a leader: discovery and the establishment of an epoch (`Leader.lead`; Zab paper, phases 1 and 2).
+//! Becoming a leader: discovery and the establishment of an epoch (`Leader.lead`; Zab paper, phases
+//! 1 and 2).
 //!
 //! ```text
 //!   learner                                leader
@@ -56,7 +57,8 @@ pub(crate) struct Leading {
     pub(crate) quorum_at: Instant,
     /// Nothing expires before this time, because a quorum has not replied to the pings.
     pub(crate) timers_resume_at: Instant,
-    /// Time of the next half tick. Pings are sent every half tick, and the quorum is checked every full tick.
+    /// Time of the next half tick. Pings are sent every half tick, and the quorum is checked every
+    /// full tick.
     pub(crate) half_tick_at: Instant,
     pub(crate) full_tick: bool,
     /// Time of the next heartbeat.
@@ -64,8 +66,8 @@ pub(crate) struct Leading {
     pub(crate) heartbeats_without_quorum: u32,
     /// Send times of proposals, for detecting ACK timeouts.
     pub(crate) proposed: VecDeque<(Position, Instant)>,
-    /// The designated leader, after a committed reconfig removed this server from the voters. Once set, proposals and commits
-    /// stop.
+    /// The designated leader, after a committed reconfig removed this server from the voters. Once
+    /// set, proposals and commits stop.
     pub(crate) successor: Option<NodeId>,
     /// Deadline for followers to move to the successor.
     pub(crate) step_down_at: Instant,
@@ -84,7 +86,8 @@ pub(crate) struct Leading {
     pub(crate) bytes_since_ping: usize,
 }
 
-/// A leader, with the parts that discovery and broadcast change. A handler that returns an error ends the leadership.
+/// A leader, with the parts that discovery and broadcast change. A handler that returns an error
+/// ends the leadership.
 pub(crate) struct Leader<'a> {
     pub(crate) leading: &'a mut Leading,
     pub(crate) ensemble: &'a mut Ensemble,
@@ -142,7 +145,10 @@ impl Leading {
 
     /// The last position that a voter has acknowledged.
     pub(crate) fn acked(&self, id: NodeId) -> Position {
-        self.learners.get(&id).filter(|learner| learner.is_participant).map_or(Position::ZERO, |learner| learner.acked)
+        self.learners
+            .get(&id)
+            .filter(|learner| learner.is_participant)
+            .map_or(Position::ZERO, |learner| learner.acked)
     }
 
     /// Whether the entries from earlier epochs are committed and applied.
@@ -162,7 +168,8 @@ impl Leading {
         core::mem::take(&mut self.reads).into_iter().map(|(id, _)| id)
     }
 
-    /// The last position to send as committed. Until the epoch is established, the ACKs of NEWLEADER commit the whole history.
+    /// The last position to send as committed. Until the epoch is established, the ACKs of
+    /// NEWLEADER commit the whole history.
     pub(crate) fn committed_end(&self, log: &Log) -> Position {
         if self.is_established() { log.committed() } else { log.last() }
     }
@@ -177,10 +184,23 @@ impl Leader<'_> {
     pub(crate) fn host(&mut self) -> Host<'_> {
         let committed_end = self.leading.committed_end(self.log);
         let Leader { ensemble, log, links, unleased, out, .. } = self;
-        Host { ensemble, log, links, unleased, out, now: self.now, learners: &mut self.leading.learners, committed_end }
+        Host {
+            ensemble,
+            log,
+            links,
+            unleased,
+            out,
+            now: self.now,
+            learners: &mut self.leading.learners,
+            committed_end,
+        }
     }
 
-    pub(crate) fn on_learner_packet(&mut self, from: NodeId, packet: Packet) -> Result<(), StepDownReason> {
+    pub(crate) fn on_learner_packet(
+        &mut self,
+        from: NodeId,
+        packet: Packet,
+    ) -> Result<(), StepDownReason> {
         if let Some(learner) = self.leading.learners.get_mut(&from) {
             learner.last_contact = self.now;
             learner.heartbeats.unanswered = 0;
@@ -193,14 +213,24 @@ impl Leader<'_> {
             Packet::Revalidate(note) => self.on_revalidate_request(from, &note),
             Packet::Request(request) => {
                 if let Some(learner) = self.leading.learners.get_mut(&from) {
-                    pacing::credit_forwarded(&self.ensemble.config, self.log, learner, request.len());
+                    pacing::credit_forwarded(
+                        &self.ensemble.config,
+                        self.log,
+                        learner,
+                        request.len(),
+                    );
                 }
-                self.on_side_message(from, SideMessage::Request(Vec::from([(consensus::EntryKind::Command, request)])));
+                self.on_side_message(
+                    from,
+                    SideMessage::Request(Vec::from([(consensus::EntryKind::Command, request)])),
+                );
             }
             Packet::SyncRequest => self.on_sync_request(from),
             _ => self.host().drop_learner(
                 from,
-                DropLearnerReason::ProtocolViolation { what: "received a leader-only packet from a learner" },
+                DropLearnerReason::ProtocolViolation {
+                    what: "received a leader-only packet from a learner",
+                },
             ),
         }
         Ok(())
@@ -214,21 +244,24 @@ impl Leader<'_> {
         observer: bool,
         config_version: u64,
     ) -> Result<(), StepDownReason> {
-        // Java rejects a learner with a later configuration. Here the lists ensure that a leader with an old one cannot overrule other servers.
-        // Unlisted peers can be participants too: they may have started with a newer list (`LearnerHandler.run`: "not in the
-        // current config"). The server lists determine which quorums they count toward.
+        // Java rejects a learner with a later configuration. Here the lists ensure that a leader
+        // with an old one cannot overrule other servers. Unlisted peers can be participants too:
+        // they may have started with a newer list (`LearnerHandler.run`: "not in the current
+        // config"). The server lists determine which quorums they count toward.
         let is_participant = !observer;
 
-        // A learner that has accepted a later epoch would reject ours on every connection. In Java it stays disconnected until
-        // the next election; we step down to start a higher epoch.
+        // A learner that has accepted a later epoch would reject ours on every connection. In Java
+        // it stays disconnected until the next election; we step down to start a higher epoch.
         if self.leading.epoch.is_some_and(|epoch| accepted > epoch) {
             self.ensemble.raise_epoch_floor(accepted);
             return Err(StepDownReason::HigherEpoch { peer: from, accepted });
         }
 
-        // `LearnerHandler.run`: "Follower is ahead of the leader". This server learns the newer configuration in the next
-        // election.
-        if self.ensemble.is_reconfigurable() && config_version > self.ensemble.config.configuration_version {
+        // `LearnerHandler.run`: "Follower is ahead of the leader". This server learns the newer
+        // configuration in the next election.
+        if self.ensemble.is_reconfigurable()
+            && config_version > self.ensemble.config.configuration_version
+        {
             let version = Position::from_zxid(config_version);
             if self.leading.is_established() || self.ensemble.lists.weight(from) == 0 {
                 self.host().drop_learner(from, DropLearnerReason::NewerConfiguration { version });
@@ -238,11 +271,14 @@ impl Leader<'_> {
         }
 
         self.leading.looking.remove(&from);
-        self.leading.learners.insert(from, Learner::new(self.now, self.links.next_connection_id(), is_participant));
+        self.leading
+            .learners
+            .insert(from, Learner::new(self.now, self.links.next_connection_id(), is_participant));
         match self.leading.epoch {
             None => {
                 self.leading.highest_accepted = self.leading.highest_accepted.max(accepted);
-                // Include observers: they accept epochs too, and may be voters under a previous list.
+                // Include observers: they accept epochs too, and may be voters under a previous
+                // list.
                 self.leading.connecting.insert(from);
                 self.choose_epoch();
             }
@@ -251,15 +287,19 @@ impl Leader<'_> {
         Ok(())
     }
 
-    /// Once a quorum has connected, picks an epoch that none of its members has accepted (`getEpochToPropose`; Zab paper, step
-    /// l.1.1). Any later leader's quorum intersects this quorum.
+    /// Once a quorum has connected, picks an epoch that none of its members has accepted
+    /// (`getEpochToPropose`; Zab paper, step l.1.1). Any later leader's quorum intersects this
+    /// quorum.
     pub(crate) fn choose_epoch(&mut self) {
-        if self.leading.epoch.is_some() || !self.ensemble.lists.is_quorum(|id| self.leading.connecting.contains(&id)) {
+        if self.leading.epoch.is_some()
+            || !self.ensemble.lists.is_quorum(|id| self.leading.connecting.contains(&id))
+        {
             return;
         }
 
         let has_room = self.log.last().index < self.ensemble.config.epoch_entries_max;
-        // Any epoch above those of the quorum will do, so it can also skip those that a restore has lost.
+        // Any epoch above those of the quorum will do, so it can also skip those that a restore has
+        // lost.
         let floor = self.ensemble.restore_floor;
         let epoch = if self.ensemble.config.standalone && has_room && floor == 0 {
             self.leading.highest_accepted
@@ -284,7 +324,9 @@ impl Leader<'_> {
     }
 
     fn send_leader_info(&mut self, to: NodeId, epoch: u64) {
-        let (Some(learner), Some(until)) = (self.leading.learners.get_mut(&to), self.leading.accepted_epoch_write) else {
+        let (Some(learner), Some(until)) =
+            (self.leading.learners.get_mut(&to), self.leading.accepted_epoch_write)
+        else {
             return;
         };
         learner.stage = Stage::AckEpoch;
@@ -292,28 +334,44 @@ impl Leader<'_> {
         self.log.send_after(self.out, until, to, Packet::LeaderInfo { epoch });
     }
 
-    /// Handles ACKEPOCH, which reports the learner's currentEpoch and last transaction (`Leader.waitForEpochAck`).
-    fn on_ack_epoch(&mut self, from: NodeId, current: Option<u64>, last: Option<Position>) -> Result<(), StepDownReason> {
+    /// Handles ACKEPOCH, which reports the learner's currentEpoch and last transaction
+    /// (`Leader.waitForEpochAck`).
+    fn on_ack_epoch(
+        &mut self,
+        from: NodeId,
+        current: Option<u64>,
+        last: Option<Position>,
+    ) -> Result<(), StepDownReason> {
         let voter = self.ensemble.lists.weight(from) > 0;
         let mine = self.leading.summary;
         let stage = self.stage_after_ack_epoch(from, last);
         let Some(epoch) = self.leading.epoch else { return Ok(()) };
 
-        let Some(learner) = self.leading.learners.get_mut(&from).filter(|learner| learner.stage == Stage::AckEpoch) else {
-            self.host().drop_learner(from, DropLearnerReason::ProtocolViolation { what: "unexpected ACKEPOCH" });
-            return Ok(());
-        };
-        if current.is_some_and(|current| current > epoch) || last.is_some_and(|last| last.epoch > epoch) {
+        let Some(learner) =
+            self.leading.learners.get_mut(&from).filter(|learner| learner.stage == Stage::AckEpoch)
+        else {
             self.host().drop_learner(
                 from,
-                DropLearnerReason::ProtocolViolation { what: "learner has data from an epoch after its acceptedEpoch" },
+                DropLearnerReason::ProtocolViolation { what: "unexpected ACKEPOCH" },
+            );
+            return Ok(());
+        };
+        if current.is_some_and(|current| current > epoch)
+            || last.is_some_and(|last| last.epoch > epoch)
+        {
+            self.host().drop_learner(
+                from,
+                DropLearnerReason::ProtocolViolation {
+                    what: "learner has data from an epoch after its acceptedEpoch",
+                },
             );
             return Ok(());
         }
 
         learner.stage = stage;
         learner.may_be_java = self.polls.may_be_java(from);
-        // Beyond three voters, a member of the quorum may have forgotten its promise, and helped an earlier leader to commit; see `forgotten`.
+        // Beyond three voters, a member of the quorum may have forgotten its promise, and helped an
+        // earlier leader to commit; see `forgotten`.
         if self.leading.phase == Some(EpochPhase::NewLeader)
             && voter
             && self.ensemble.voter_count() > 3
@@ -322,18 +380,22 @@ impl Leader<'_> {
         {
             return Err(StepDownReason::FollowerAhead { follower: from, theirs, mine });
         }
-        // A quorum has already fixed the epoch's initial history, so a late learner's history is not compared with it.
+        // A quorum has already fixed the epoch's initial history, so a late learner's history is
+        // not compared with it.
         if self.leading.phase != Some(EpochPhase::AckEpoch) {
             self.host().begin_sync(from);
             return Ok(());
         }
 
-        // `None` (-1 on the wire) means that the epoch was already accepted, which does not count toward the quorum.
+        // `None` (-1 on the wire) means that the epoch was already accepted, which does not count
+        // toward the quorum.
         if let Some(current) = current {
             let theirs = (current, last.unwrap_or(Position::ZERO));
-            if is_ahead(theirs, mine) && !last.is_some_and(|last| self.ensemble.votes_only_after(self.log, from, last)) {
-                // A follower with newer data should lead. Java only disconnects it and waits for others, which times out if the
-                // quorum needs that follower.
+            if is_ahead(theirs, mine)
+                && !last.is_some_and(|last| self.ensemble.votes_only_after(self.log, from, last))
+            {
+                // A follower with newer data should lead. Java only disconnects it and waits for
+                // others, which times out if the quorum needs that follower.
                 if voter {
                     return Err(StepDownReason::FollowerAhead { follower: from, theirs, mine });
                 }
@@ -350,7 +412,8 @@ impl Leader<'_> {
         Ok(())
     }
 
-    /// Once a quorum has accepted the epoch, makes the leader's history the epoch's initial history (Zab paper, step l.1.2).
+    /// Once a quorum has accepted the epoch, makes the leader's history the epoch's initial history
+    /// (Zab paper, step l.1.2).
     fn count_epoch_acks(&mut self) {
         let me = self.ensemble.id();
         if self.leading.phase != Some(EpochPhase::AckEpoch) {
@@ -381,7 +444,8 @@ impl Leader<'_> {
         self.advance_commit();
     }
 
-    /// The leader's implicit ACK: zero until currentEpoch is durable, then the durable log position.
+    /// The leader's implicit ACK: zero until currentEpoch is durable, then the durable log
+    /// position.
     fn local_ack(&self) -> Position {
         if self.leading.current_epoch_write.is_some_and(|ticket| self.log.disk.is_synced(ticket)) {
             self.leading.epoch_start().max(self.log.disk.synced())
@@ -390,8 +454,8 @@ impl Leader<'_> {
         }
     }
 
-    /// Establishes the epoch and commits its initial history once a quorum has acknowledged NEWLEADER (`waitForNewLeaderAck`; Zab
-    /// paper, step l.2.2).
+    /// Establishes the epoch and commits its initial history once a quorum has acknowledged
+    /// NEWLEADER (`waitForNewLeaderAck`; Zab paper, step l.2.2).
     pub(crate) fn establish(&mut self) {
         let me = self.ensemble.id();
         let of = self.ensemble.voter_count();
@@ -401,12 +465,14 @@ impl Leader<'_> {
 
         let epoch_start = self.leading.epoch_start();
         let local = self.local_ack();
-        let is_synced = |id: NodeId| if id == me { local >= epoch_start } else { self.leading.has_history(id) };
+        let is_synced =
+            |id: NodeId| if id == me { local >= epoch_start } else { self.leading.has_history(id) };
         if local < epoch_start || !self.ensemble.lists.is_quorum(is_synced) {
             return;
         }
 
-        let have = self.ensemble.config.configuration.voters.iter().filter(|&&id| is_synced(id)).count();
+        let have =
+            self.ensemble.config.configuration.voters.iter().filter(|&&id| is_synced(id)).count();
         let epoch = epoch_start.epoch;
         let last = self.leading.initial;
         self.out.explain(Decision::Leads { epoch, last, have, of });
@@ -423,8 +489,9 @@ impl Leader<'_> {
     }
 }
 
-/// Whether a follower is ahead of the leader, by currentEpoch and then by zxid (`StateSummary.isMoreRecentThan`). Java reports
-/// (epoch, 0) after leading or joining an empty epoch, which does not count as newer data.
+/// Whether a follower is ahead of the leader, by currentEpoch and then by zxid
+/// (`StateSummary.isMoreRecentThan`). Java reports (epoch, 0) after leading or joining an empty
+/// epoch, which does not count as newer data.
 fn is_ahead(follower: (u64, Position), leader: (u64, Position)) -> bool {
     let no_data = follower.1.index == 0 && follower.1.epoch == leader.0;
     follower.0 > leader.0 || follower.0 == leader.0 && follower.1 > leader.1 && !no_data

@@ -18,8 +18,8 @@ use core::time::Duration;
 /// A connected learner that has sent FOLLOWERINFO or OBSERVERINFO.
 #[derive(Clone, Debug)]
 pub(crate) struct Learner {
-    /// Whether the learner registered as a follower. If so, it receives proposals, and its ACKs count in every server list that
-    /// includes it.
+    /// Whether the learner registered as a follower. If so, it receives proposals, and its ACKs
+    /// count in every server list that includes it.
     pub(crate) is_participant: bool,
     /// False only if the leader knew at ACKEPOCH that the learner is not a Java server.
     pub(crate) may_be_java: bool,
@@ -28,8 +28,8 @@ pub(crate) struct Learner {
     pub(crate) stage: Stage,
     /// Time of the last packet, or when the wait for a reply began.
     pub(crate) last_contact: Instant,
-    /// The last position acknowledged on this connection; for an observer, the last one known to be received. Entries
-    /// acknowledged on an earlier connection may have been truncated since.
+    /// The last position acknowledged on this connection; for an observer, the last one known to be
+    /// received. Entries acknowledged on an earlier connection may have been truncated since.
     pub(crate) acked: Position,
     /// When the learner last acknowledged NEWLEADER or a new proposal.
     pub(crate) acked_at: Instant,
@@ -104,7 +104,8 @@ impl Stage {
         !matches!(self, Stage::Epoch | Stage::AckEpoch)
     }
 
-    /// syncLimit for a learner that was sent UPTODATE and thus replies to pings; initLimit otherwise.
+    /// syncLimit for a learner that was sent UPTODATE and thus replies to pings; initLimit
+    /// otherwise.
     pub(crate) fn timeout(self, config: &Config) -> Duration {
         if self == Stage::Serving { config.sync_timeout() } else { config.init_timeout() }
     }
@@ -139,7 +140,12 @@ impl Learner {
     pub(crate) fn status(&self) -> crate::LearnerStatus {
         let synced = self.stage.has_acked();
         let pending_syncs = self.syncs.len();
-        crate::LearnerStatus { observer: !self.is_participant, synced, acked: self.acked, pending_syncs }
+        crate::LearnerStatus {
+            observer: !self.is_participant,
+            synced,
+            acked: self.acked,
+            pending_syncs,
+        }
     }
 }
 
@@ -166,7 +172,8 @@ impl RoleState {
     }
 }
 
-/// The learners of a leader or the observers of a follower, with the parts that synchronize and disconnect them.
+/// The learners of a leader or the observers of a follower, with the parts that synchronize and
+/// disconnect them.
 pub(crate) struct Host<'a> {
     pub(crate) ensemble: &'a Ensemble,
     pub(crate) log: &'a mut Log,
@@ -188,7 +195,8 @@ impl Host<'_> {
         self.links.reject_learner(self.out, learner, reason);
     }
 
-    /// Removes a disconnected learner. Its ACKs no longer count, because it may later have to truncate those entries.
+    /// Removes a disconnected learner. Its ACKs no longer count, because it may later have to
+    /// truncate those entries.
     pub(crate) fn remove_learner(&mut self, peer: NodeId) {
         self.out.discard_packets(peer);
         self.log.disk.remove_peer(peer);

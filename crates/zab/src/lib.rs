@@ -1,15 +1,16 @@
 //! ZooKeeper's Fast Leader Election and Zab, as a pure function of messages and time.
 //!
-//! For a replicated service that does not need ZooKeeper's protocol, use the `raft-node` crate (`docs/raft-node.md`), which
-//! includes storage and networking.
+//! For a replicated service that does not need ZooKeeper's protocol, use the `raft-node` crate
+//! (`docs/raft-node.md`), which includes storage and networking.
 //!
 //! # Drive a server
 //!
-//! [`Zab`] is one server of an ensemble. It performs no I/O and reads no clock: a driver feeds it events ([`Input`]) and executes
-//! the resulting actions ([`Output`]):
+//! [`Zab`] is one server of an ensemble. It performs no I/O and reads no clock: a driver feeds it
+//! events ([`Input`]) and executes the resulting actions ([`Output`]):
 //!
 //! 1. Create the server with [`Zab::new`].
-//! 2. Call [`step`](Consensus::step) for each event, and with [`Input::Timeout`] at the [`deadline`](Consensus::deadline).
+//! 2. Call [`step`](Consensus::step) for each event, and with [`Input::Timeout`] at the
+//!    [`deadline`](Consensus::deadline).
 //! 3. Submit commands with [`Input::Propose`] while [`next`](Consensus::next) is `Some`.
 //!
 //! [`Consensus`] groups its other methods by feature. This driver runs three servers in memory:
@@ -78,17 +79,19 @@
 //!
 //! - Open election links on demand, and quorum links only on `Output::Connect`.
 //! - Report a failed connection attempt as `Input::Disconnected`.
-//! - Close the link on `Output::Disconnect` and deliver no further messages from it. Reporting this disconnect is optional.
+//! - Close the link on `Output::Disconnect` and deliver no further messages from it. Reporting this
+//!   disconnect is optional.
 //! - Write the log entries of a `Persist` before its hard state, or both atomically.
-//! - Complete a `Fetch` for a peer only after the link has accepted all earlier data. Otherwise a slow learner would exhaust
-//!   memory.
+//! - Complete a `Fetch` for a peer only after the link has accepted all earlier data. Otherwise a
+//!   slow learner would exhaust memory.
 //! - Stop reading from peers while [`Zab::needs_backpressure`] is true, for the same reason.
 //!
 //! # Design
 //!
-//! The crate implements Flavio Junqueira, Benjamin Reed and Marco Serafini, "Zab: High-performance broadcast for primary-backup
-//! systems" (2011; cited as Zab paper) in the variant that ZooKeeper has used since 3.4 ("Zab 1.0", cited by class and method),
-//! so it interoperates with Java servers.
+//! The crate implements Flavio Junqueira, Benjamin Reed and Marco Serafini, "Zab: High-performance
+//! broadcast for primary-backup systems" (2011; cited as Zab paper) in the variant that ZooKeeper
+//! has used since 3.4 ("Zab 1.0", cited by class and method), so it interoperates with Java
+//! servers.
 //!
 //! ```text
 //!   phase 0   election          find the most recent history          3888, notifications
@@ -97,9 +100,10 @@
 //!   phase 3   broadcast         PROPOSAL, ACK, COMMIT                 2888
 //! ```
 //!
-//! The entry point is [`Consensus::step`]. A step handles expired timers, then its input. It emits entries to apply, completed
-//! reads, at most one write, and the messages that do not depend on a pending write. Other messages are withheld in `disk` until
-//! their write is durable, so the driver can execute every output immediately.
+//! The entry point is [`Consensus::step`]. A step handles expired timers, then its input. It emits
+//! entries to apply, completed reads, at most one write, and the messages that do not depend on a
+//! pending write. Other messages are withheld in `disk` until their write is durable, so the driver
+//! can execute every output immediately.
 //!
 //! # Source layout
 //!
@@ -194,14 +198,19 @@ pub use forgotten::PeerReport;
 pub use lists::KeptVoters;
 pub use message::{Message, Notification, Packet, State};
 pub use observe::ObserverConfig;
-pub use reason::{DropLearnerReason, EpochPhase, FinalizeWaitEndReason, LeaveReason, StepDownReason, SyncMode};
+pub use reason::{
+    DropLearnerReason, EpochPhase, FinalizeWaitEndReason, LeaveReason, StepDownReason, SyncMode,
+};
 pub use separation::SplitDecision;
 pub use status::LearnerStatus;
 pub use vote::Vote;
 
 use alloc::vec::Vec;
 use apply::Applier;
-use consensus::{Configuration, Consensus, HardState, Input, Instant, MonitoredLeader, NodeId, Output, Position, Rng};
+use consensus::{
+    Configuration, Consensus, HardState, Input, Instant, MonitoredLeader, NodeId, Output, Position,
+    Rng,
+};
 use core::time::Duration;
 use election::{ElectionState, Looking, Reachability};
 use ensemble::Ensemble;
@@ -260,30 +269,57 @@ impl Zab {
     ///
     /// # Panics
     ///
-    /// Panics if `recovered` is inconsistent: `tail` must end at `last`, and `snapshot` must not exceed `last`.
+    /// Panics if `recovered` is inconsistent: `tail` must end at `last`, and `snapshot` must not
+    /// exceed `last`.
     pub fn new(config: Config, recovered: Recovered, seed: u64, now: Instant) -> Zab {
         Zab::start(config, recovered, None, seed, now)
     }
 
-    /// Creates a server whose history is corrupt. It starts with an empty state machine, and gets a snapshot from a leader.
+    /// Creates a server whose history is corrupt. It starts with an empty state machine, and gets a
+    /// snapshot from a leader.
     ///
-    /// `hard_state.epoch` must be intact. `hard_state.current` and `bound` must be at or beyond the lost currentEpoch and last
-    /// transaction. If that transaction is unknown, pass the last possible zxid of the epoch.
+    /// `hard_state.epoch` must be intact. `hard_state.current` and `bound` must be at or beyond the
+    /// lost currentEpoch and last transaction. If that transaction is unknown, pass the last
+    /// possible zxid of the epoch.
     ///
-    /// The repair ends with the first `Persist` after `Input::Installed` whose hard state has two equal epochs. Until that write is
-    /// durable, the driver must use this constructor at every restart.
-    pub fn repairing(config: Config, hard_state: HardState, bound: Position, seed: u64, now: Instant) -> Zab {
+    /// The repair ends with the first `Persist` after `Input::Installed` whose hard state has two
+    /// equal epochs. Until that write is durable, the driver must use this constructor at every
+    /// restart.
+    pub fn repairing(
+        config: Config,
+        hard_state: HardState,
+        bound: Position,
+        seed: u64,
+        now: Instant,
+    ) -> Zab {
         let recovered = Recovered { hard_state, trusted: false, ..Recovered::default() };
-        // Java names a snapshot after the start of an epoch, which every server of that currentEpoch has reached.
+        // Java names a snapshot after the start of an epoch, which every server of that
+        // currentEpoch has reached.
         let is_implied = bound == Position::new(hard_state.current, 0);
-        Zab::start(config, recovered, Some(if is_implied { Position::ZERO } else { bound }), seed, now)
+        Zab::start(
+            config,
+            recovered,
+            Some(if is_implied { Position::ZERO } else { bound }),
+            seed,
+            now,
+        )
     }
 
-    fn start(config: Config, recovered: Recovered, repair_bound: Option<Position>, seed: u64, now: Instant) -> Zab {
-        let memberships = config
-            .reconfiguration
-            .as_ref()
-            .map(|setup| Memberships::new(setup, recovered.hard_state, repair_bound.unwrap_or(recovered.last), &recovered.tail));
+    fn start(
+        config: Config,
+        recovered: Recovered,
+        repair_bound: Option<Position>,
+        seed: u64,
+        now: Instant,
+    ) -> Zab {
+        let memberships = config.reconfiguration.as_ref().map(|setup| {
+            Memberships::new(
+                setup,
+                recovered.hard_state,
+                repair_bound.unwrap_or(recovered.last),
+                &recovered.tail,
+            )
+        });
         let log = Log::new(recovered, repair_bound);
 
         Zab {
@@ -323,29 +359,34 @@ impl Zab {
         self
     }
 
-    /// Enables read-only mode after `delay` without a leader; `None`, the default, disables it. To be called before the first step.
+    /// Enables read-only mode after `delay` without a leader; `None`, the default, disables it. To
+    /// be called before the first step.
     ///
-    /// In that mode `Output::Apply` delivers the log that was recovered at startup, including uncommitted transactions. If a leader discards them,
-    /// `Output::InstallSnapshot` replaces the state machine before the server is `serving()` again.
+    /// In that mode `Output::Apply` delivers the log that was recovered at startup, including
+    /// uncommitted transactions. If a leader discards them, `Output::InstallSnapshot` replaces the
+    /// state machine before the server is `serving()` again.
     #[must_use]
     pub fn with_read_only_after(mut self, delay: Option<Duration>) -> Zab {
         self.read_only.set_delay(delay);
         self
     }
 
-    /// Enables [`keeps_sessions_alive`](consensus::Consensus::keeps_sessions_alive). Call before the first step.
+    /// Enables [`keeps_sessions_alive`](consensus::Consensus::keeps_sessions_alive). Call before
+    /// the first step.
     ///
-    /// `has_leases` promises that this server stops responding to a session in time unless the leader confirms its quorum. Without
-    /// this call, peers assume that it does not. `timeout_max` is the maximum session timeout.
+    /// `has_leases` promises that this server stops responding to a session in time unless the
+    /// leader confirms its quorum. Without this call, peers assume that it does not. `timeout_max`
+    /// is the maximum session timeout.
     #[must_use]
     pub fn with_sessions(mut self, has_leases: bool, timeout_max: Duration) -> Zab {
         self.unleased.enable(self.now, has_leases, timeout_max);
         self
     }
 
-    /// Sets the floor of a restored history, which may lack epochs that clients have seen. If this server leads before it has
-    /// synchronized with another leader, it proposes an epoch above `floor`. Peers need not agree on the floor, because only the
-    /// leader's applies. Zero, the default, removes it. Peers may reject a floor above [`EPOCH_FLOOR_MAX`].
+    /// Sets the floor of a restored history, which may lack epochs that clients have seen. If this
+    /// server leads before it has synchronized with another leader, it proposes an epoch above
+    /// `floor`. Peers need not agree on the floor, because only the leader's applies. Zero, the
+    /// default, removes it. Peers may reject a floor above [`EPOCH_FLOOR_MAX`].
     pub fn set_epoch_floor(&mut self, floor: u64) {
         self.ensemble.restore_floor = floor;
     }
@@ -358,53 +399,61 @@ impl Zab {
         self
     }
 
-    /// Sets a forwarded request that becomes a transaction without effect. Call before the first step.
+    /// Sets a forwarded request that becomes a transaction without effect. Call before the first
+    /// step.
     ///
-    /// A leader outputs it as if a learner had sent it, when a [Java server](Zab::set_peer_is_java) with uncommitted transactions
-    /// joins an epoch that has none yet. Without this call, that server gets TRUNC, and may keep those transactions in its tree.
+    /// A leader outputs it as if a learner had sent it, when a [Java server](Zab::set_peer_is_java)
+    /// with uncommitted transactions joins an epoch that has none yet. Without this call, that
+    /// server gets TRUNC, and may keep those transactions in its tree.
     #[must_use]
     pub fn with_empty_write(mut self, request: bytes::Bytes) -> Zab {
         self.links.empty_write = Some(request);
         self
     }
 
-    /// Records the server lists that a peer uses, starting with its current list. While lists differ, a quorum must satisfy every
-    /// list that its members use. Takes effect at the next step.
+    /// Records the server lists that a peer uses, starting with its current list. While lists
+    /// differ, a quorum must satisfy every list that its members use. Takes effect at the next
+    /// step.
     ///
-    /// Needed only for membership changes by rolling restart: the driver sends [`configuration`](Zab::configuration) and
-    /// [`previous_configurations`](Zab::previous_configurations) with each notification. Ignored if dynamic reconfiguration
-    /// is enabled.
+    /// Needed only for membership changes by rolling restart: the driver sends
+    /// [`configuration`](Zab::configuration) and
+    /// [`previous_configurations`](Zab::previous_configurations) with each notification. Ignored if
+    /// dynamic reconfiguration is enabled.
     pub fn record_peer_configurations(&mut self, server: NodeId, lists: &[Configuration]) {
         self.ensemble.record_peer_configurations(&self.log, server, lists);
     }
 
-    /// Records whether a peer is a Java server, which opens its quorum port only after it has won an election. Its voters then retry
-    /// refused connections for an additional [`Config::finalize_wait`]. Applies until the election link to the peer changes.
+    /// Records whether a peer is a Java server, which opens its quorum port only after it has won
+    /// an election. Its voters then retry refused connections for an additional
+    /// [`Config::finalize_wait`]. Applies until the election link to the peer changes.
     ///
-    /// A learner with uncommitted transactions of an earlier epoch gets SNAP instead of TRUNC, unless it is known not to be Java.
+    /// A learner with uncommitted transactions of an earlier epoch gets SNAP instead of TRUNC,
+    /// unless it is known not to be Java.
     pub fn set_peer_is_java(&mut self, server: NodeId, is_java: bool) {
         self.polls.set_java(server, is_java);
     }
 
-    /// Reports whether the driver has stopped reading from its peers. Meanwhile, failure detection ignores their silence;
-    /// syncLimit and initLimit still apply.
+    /// Reports whether the driver has stopped reading from its peers. Meanwhile, failure detection
+    /// ignores their silence; syncLimit and initLimit still apply.
     pub fn set_backpressure(&mut self, has_backpressure: bool) {
         self.polls.has_backpressure = has_backpressure;
     }
 
-    /// Reports that the pending writes cannot complete for now, as on a full disk. The next step acts as if they had been stalled for
-    /// syncLimit, so that this server's clients move at once.
+    /// Reports that the pending writes cannot complete for now, as on a full disk. The next step
+    /// acts as if they had been stalled for syncLimit, so that this server's clients move at once.
     pub fn report_blocked_disk(&mut self) {
         self.log.disk.backdate(self.ensemble.config.sync_timeout(), self.now);
     }
 
-    /// Supplies the metadata of an incoming message. Call it just before the step that delivers the message.
+    /// Supplies the metadata of an incoming message. Call it just before the step that delivers the
+    /// message.
     pub fn receive_reconfig_info(&mut self, info: ReconfigInfo) {
         self.ensemble.receive_reconfig_info(info);
     }
 
-    /// Returns `true` once per leadership transfer. The driver then admits no more writes until this server has stopped serving,
-    /// and calls [`on_clients_drained`](Zab::on_clients_drained) when the pending ones have completed.
+    /// Returns `true` once per leadership transfer. The driver then admits no more writes until
+    /// this server has stopped serving, and calls [`on_clients_drained`](Zab::on_clients_drained)
+    /// when the pending ones have completed.
     pub fn take_drain_request(&mut self) -> bool {
         self.role.is_serving(self.applied()) && self.handover.take_drain_request()
     }
@@ -423,7 +472,14 @@ impl Consensus for Zab {
         self.out.begin_step(out);
         self.now = self.now.max(now);
         // Detect a pause before the timers run, or every peer would appear to have timed out.
-        if pause::detect_pause(&mut self.role, &self.ensemble, &mut self.log.disk, &mut self.out, self.now, self.resumed_at) {
+        if pause::detect_pause(
+            &mut self.role,
+            &self.ensemble,
+            &mut self.log.disk,
+            &mut self.out,
+            self.now,
+            self.resumed_at,
+        ) {
             self.resumed_at = self.now;
         }
 
@@ -470,13 +526,17 @@ impl Consensus for Zab {
         let log = &self.log;
         let now = self.now;
         let role = match &self.role {
-            RoleState::Looking(looking) => {
-                election::looking_deadline(looking, config, log, now).min(self.read_only.deadline(now))
-            }
+            RoleState::Looking(looking) => election::looking_deadline(looking, config, log, now)
+                .min(self.read_only.deadline(now)),
             // A peer's server lists can change between steps.
-            RoleState::Leading(leading) if leader_timers::blocked_voter(leading, &self.ensemble, now).is_some() => now,
+            RoleState::Leading(leading)
+                if leader_timers::blocked_voter(leading, &self.ensemble, now).is_some() =>
+            {
+                now
+            }
             RoleState::Leading(leading) => {
-                leader_timers::leading_deadline(leading, config, log, now).min(leading.transfer_deadline())
+                leader_timers::leading_deadline(leading, config, log, now)
+                    .min(leading.transfer_deadline())
             }
             RoleState::Following(following) => following.deadline(config, log, now),
         };
@@ -492,7 +552,8 @@ impl Consensus for Zab {
 
     fn is_role_confirmed(&self) -> bool {
         // After a pause, wait for ping replies, which carry the followers' session keep-alives.
-        let has_resumed = self.resumed_at == Instant::ZERO || self.now.since(self.resumed_at) >= self.config().tick / 2;
+        let has_resumed = self.resumed_at == Instant::ZERO
+            || self.now.since(self.resumed_at) >= self.config().tick / 2;
         let is_cut_off = matches!(&self.role, RoleState::Leading(leading) if self.now < leading.timers_resume_at);
         has_resumed && !is_cut_off && !self.unleased.awaits_lease_reports(&self.role)
     }

@@ -38,7 +38,8 @@ impl LearnerLinks {
 
     /// Keeps a learner's first packet until this server leads.
     pub(crate) fn defer_info(&mut self, now: Instant, peer: NodeId, info: Packet) {
-        self.early.get_or_insert_with(peer, || EarlyLearner { since: now, info: None }).info = Some(info);
+        self.early.get_or_insert_with(peer, || EarlyLearner { since: now, info: None }).info =
+            Some(info);
     }
 
     pub(crate) fn deferred_infos(&self) -> Vec<(NodeId, Packet)> {
@@ -54,11 +55,21 @@ impl LearnerLinks {
     }
 
     pub(crate) fn deadline(&self, config: &Config) -> Instant {
-        self.early.values().map(|early| early.since + config.connect_timeout()).min().unwrap_or(Instant::NEVER)
+        self.early
+            .values()
+            .map(|early| early.since + config.connect_timeout())
+            .min()
+            .unwrap_or(Instant::NEVER)
     }
 
-    /// Disconnects early learners that have waited for as long as a Java learner retries its connection.
-    pub(crate) fn expire_early_learners(&mut self, config: &Config, out: &mut Outputs, now: Instant) {
+    /// Disconnects early learners that have waited for as long as a Java learner retries its
+    /// connection.
+    pub(crate) fn expire_early_learners(
+        &mut self,
+        config: &Config,
+        out: &mut Outputs,
+        now: Instant,
+    ) {
         let waited = config.connect_timeout();
         let expired = self.early.iter().filter(|(_, early)| now.since(early.since) >= waited);
         for peer in expired.map(|(&peer, _)| peer).collect::<Vec<_>>() {
@@ -67,7 +78,12 @@ impl LearnerLinks {
     }
 
     /// Disconnects a peer that treats this server as its leader.
-    pub(crate) fn reject_learner(&mut self, out: &mut Outputs, peer: NodeId, reason: DropLearnerReason) {
+    pub(crate) fn reject_learner(
+        &mut self,
+        out: &mut Outputs,
+        peer: NodeId,
+        reason: DropLearnerReason,
+    ) {
         self.early.remove(&peer);
         out.explain(Decision::LearnerDropped { learner: peer, because: reason });
         out.disconnect(peer);

@@ -1,8 +1,9 @@
 //! Quorums during a membership change by rolling restart.
 //!
-//! While operators roll out new `server.N` lines, some servers use the old server list and some the new one. Their quorums need
-//! not intersect, so Java can establish two leaders at once (the motivation for dynamic reconfiguration, ZOOKEEPER-107). This
-//! module ensures intersection by applying joint consensus (Raft §6) to all lists that a server knows:
+//! While operators roll out new `server.N` lines, some servers use the old server list and some the
+//! new one. Their quorums need not intersect, so Java can establish two leaders at once (the
+//! motivation for dynamic reconfiguration, ZOOKEEPER-107). This module ensures intersection by
+//! applying joint consensus (Raft §6) to all lists that a server knows:
 //!
 //! ```text
 //!   current list     the list that this server was started with
@@ -15,12 +16,14 @@
 //!   to join a leader:          a quorum of any one of these lists already follows it
 //! ```
 //!
-//! A voter in a previous list still votes and may lead, even if the current list makes it an observer, because it may have data
-//! that the new voters lack. A Java leader uses only its own list.
+//! A voter in a previous list still votes and may lead, even if the current list makes it an
+//! observer, because it may have data that the new voters lack. A Java leader uses only its own
+//! list.
 //!
-//! No command starts or ends the change. A previous list is dropped once a quorum of the new list has everything that was
-//! committed under it. Lists are pinned because a process on a copied data directory may send others under the follower's id.
-//! `split` covers lists that keep no quorum of the previous voters.
+//! No command starts or ends the change. A previous list is dropped once a quorum of the new list
+//! has everything that was committed under it. Lists are pinned because a process on a copied data
+//! directory may send others under the follower's id. `split` covers lists that keep no quorum of
+//! the previous voters.
 
 mod split;
 
@@ -38,9 +41,11 @@ pub(crate) struct ServerLists {
     previous: Vec<Configuration>,
     /// The lists that each peer uses, starting with its current list.
     peers: SmallMap<NodeId, Vec<Configuration>>,
-    /// Each peer's latest report. Unlike `peers`, it keeps the lists that only this server knows to be obsolete.
+    /// Each peer's latest report. Unlike `peers`, it keeps the lists that only this server knows to
+    /// be obsolete.
     reports: SmallMap<NodeId, Vec<Configuration>>,
-    /// Followers whose lists are pinned, each with the latest deferred report received under its id.
+    /// Followers whose lists are pinned, each with the latest deferred report received under its
+    /// id.
     pinned: SmallMap<NodeId, Vec<Configuration>>,
     /// Whether all known lists are equivalent to the current list.
     is_uniform: bool,
@@ -50,28 +55,49 @@ pub(crate) struct ServerLists {
 }
 
 fn same_quorums(first: &Configuration, second: &Configuration) -> bool {
-    let group = |list: &Configuration, id: &NodeId| list.hierarchy.as_ref().map(|hierarchy| hierarchy.groups.get(id).copied());
-    let same_group_and_weight = |id: &NodeId| group(first, id) == group(second, id) && first.weight(*id) == second.weight(*id);
+    let group = |list: &Configuration, id: &NodeId| {
+        list.hierarchy.as_ref().map(|hierarchy| hierarchy.groups.get(id).copied())
+    };
+    let same_group_and_weight = |id: &NodeId| {
+        group(first, id) == group(second, id) && first.weight(*id) == second.weight(*id)
+    };
     first.voters == second.voters && first.voters.iter().all(same_group_and_weight)
 }
 
 impl ServerLists {
-    pub(crate) fn new(me: NodeId, current: Configuration, previous: Vec<Configuration>) -> ServerLists {
-        let applies = |list: &Configuration| !same_quorums(list, &current) && KeptVoters::of(list, &current) != KeptVoters::None;
+    pub(crate) fn new(
+        me: NodeId,
+        current: Configuration,
+        previous: Vec<Configuration>,
+    ) -> ServerLists {
+        let applies = |list: &Configuration| {
+            !same_quorums(list, &current) && KeptVoters::of(list, &current) != KeptVoters::None
+        };
         let previous = previous.into_iter().filter(applies).collect();
         let peers = SmallMap::new();
         let reports = SmallMap::new();
         let pinned = SmallMap::new();
         let evidence = SplitEvidence::default();
         let ignored = SmallSet::new();
-        let mut lists = ServerLists { me, current, previous, peers, reports, pinned, is_uniform: false, evidence, ignored };
+        let mut lists = ServerLists {
+            me,
+            current,
+            previous,
+            peers,
+            reports,
+            pinned,
+            is_uniform: false,
+            evidence,
+            ignored,
+        };
         lists.update_uniform();
         lists
     }
 
     /// Replaces the local lists with those from dynamic reconfiguration.
     pub(crate) fn replace(&mut self, current: Configuration, pending: Vec<Configuration>) {
-        self.previous = pending.into_iter().filter(|pending| !same_quorums(pending, &current)).collect();
+        self.previous =
+            pending.into_iter().filter(|pending| !same_quorums(pending, &current)).collect();
         self.current = current;
         self.update_uniform();
     }
@@ -83,7 +109,8 @@ impl ServerLists {
 
     /// Records the lists that a peer uses. A server without history (`is_fresh`) also adopts them.
     pub(crate) fn record(&mut self, server: NodeId, lists: &[Configuration], is_fresh: bool) {
-        let lists: Vec<Configuration> = lists.iter().filter(|list| !list.voters.is_empty()).cloned().collect();
+        let lists: Vec<Configuration> =
+            lists.iter().filter(|list| !list.voters.is_empty()).cloned().collect();
         if lists.is_empty() {
             return;
         }
@@ -109,16 +136,25 @@ impl ServerLists {
         self.update_uniform();
     }
 
-    /// Makes this server a voter again if `voter` still needs its vote under a previous list. Returns whether it did.
+    /// Makes this server a voter again if `voter` still needs its vote under a previous list.
+    /// Returns whether it did.
     ///
-    /// Servers drop a list at different times. If the leader fails in between, those that kept it can elect nobody without the
-    /// voters that have dropped it and become observers. One more local list is safe, because it only restricts the quorums.
+    /// Servers drop a list at different times. If the leader fails in between, those that kept it
+    /// can elect nobody without the voters that have dropped it and become observers. One more
+    /// local list is safe, because it only restricts the quorums.
     pub(crate) fn resume_voting_for(&mut self, voter: NodeId) -> bool {
-        let Some([current, previous @ ..]) = self.reports.get(&voter).map(Vec::as_slice) else { return false };
-        if self.is_voter(self.me) || !self.current.voters.contains(&voter) || !same_quorums(current, &self.current) {
+        let Some([current, previous @ ..]) = self.reports.get(&voter).map(Vec::as_slice) else {
+            return false;
+        };
+        if self.is_voter(self.me)
+            || !self.current.voters.contains(&voter)
+            || !same_quorums(current, &self.current)
+        {
             return false;
         }
-        let Some(needed) = previous.iter().find(|list| list.voters.contains(&self.me)) else { return false };
+        let Some(needed) = previous.iter().find(|list| list.voters.contains(&self.me)) else {
+            return false;
+        };
 
         self.previous.push(needed.clone());
         self.peers = self.reports.clone();
@@ -126,17 +162,23 @@ impl ServerLists {
         true
     }
 
-    /// Pins the lists that a connected follower has just reported. A server reads its list only at startup, so they are valid for
-    /// the whole connection. A conflicting report is delayed, comes from a clone, or comes from a restarted process whose old
-    /// connection is about to close.
+    /// Pins the lists that a connected follower has just reported. A server reads its list only at
+    /// startup, so they are valid for the whole connection. A conflicting report is delayed, comes
+    /// from a clone, or comes from a restarted process whose old connection is about to close.
     pub(crate) fn pin(&mut self, follower: NodeId, is_fresh: bool) {
         self.unpin(follower, is_fresh);
         self.pinned.insert(follower, Vec::new());
     }
 
-    /// Applies the deferred reports of disconnected followers, which may have restarted with a different list.
-    pub(crate) fn unpin_disconnected(&mut self, is_connected: impl Fn(NodeId) -> bool, is_fresh: bool) {
-        let disconnected: Vec<NodeId> = self.pinned.keys().copied().filter(|&id| !is_connected(id)).collect();
+    /// Applies the deferred reports of disconnected followers, which may have restarted with a
+    /// different list.
+    pub(crate) fn unpin_disconnected(
+        &mut self,
+        is_connected: impl Fn(NodeId) -> bool,
+        is_fresh: bool,
+    ) {
+        let disconnected: Vec<NodeId> =
+            self.pinned.keys().copied().filter(|&id| !is_connected(id)).collect();
         for disconnected in disconnected {
             self.unpin(disconnected, is_fresh);
         }
@@ -148,20 +190,24 @@ impl ServerLists {
         }
     }
 
-    /// Drops a previous list if a quorum of its voters has already found it safe to drop. Also adopts the lists of that quorum,
-    /// because data committed under the dropped list may exist only on a quorum of an intermediate list.
+    /// Drops a previous list if a quorum of its voters has already found it safe to drop. Also
+    /// adopts the lists of that quorum, because data committed under the dropped list may exist
+    /// only on a quorum of an intermediate list.
     fn prune_dropped_by_peers(&mut self) {
         for index in (0..self.previous.len()).rev() {
             let list = &self.previous[index];
             let dropped_by = |id: &NodeId| {
                 self.uses_current(*id)
-                    && !self.peers.get(id).is_none_or(|lists| lists.iter().any(|reported| same_quorums(reported, list)))
+                    && !self.peers.get(id).is_none_or(|lists| {
+                        lists.iter().any(|reported| same_quorums(reported, list))
+                    })
             };
             let dropped_by: Vec<NodeId> = list.voters.iter().copied().filter(dropped_by).collect();
 
             if list.is_quorum(|id| dropped_by.contains(&id)) {
                 self.previous.remove(index);
-                let peer_lists: Vec<Configuration> = dropped_by.iter().flat_map(|id| self.foreign(*id)).cloned().collect();
+                let peer_lists: Vec<Configuration> =
+                    dropped_by.iter().flat_map(|id| self.foreign(*id)).cloned().collect();
                 for list in peer_lists {
                     if !self.local().any(|local| same_quorums(local, &list)) {
                         self.previous.push(list);
@@ -173,15 +219,22 @@ impl ServerLists {
 
     /// Drops obsolete lists while serving under `leader`.
     ///
-    /// If the leader uses the current list, all data committed under previous lists is on a quorum of the current one. If a
-    /// quorum of a previous list also uses the current list, each of its quorums contains a server that requires a current quorum
-    /// for further commits. That previous list is then obsolete for all servers.
+    /// If the leader uses the current list, all data committed under previous lists is on a quorum
+    /// of the current one. If a quorum of a previous list also uses the current list, each of its
+    /// quorums contains a server that requires a current quorum for further commits. That previous
+    /// list is then obsolete for all servers.
     pub(crate) fn prune(&mut self, leader: NodeId) {
         if self.is_uniform || !self.uses_current(leader) {
             return;
         }
 
-        let updated: Vec<NodeId> = self.peers.keys().copied().chain([self.me]).filter(|&id| self.uses_current(id)).collect();
+        let updated: Vec<NodeId> = self
+            .peers
+            .keys()
+            .copied()
+            .chain([self.me])
+            .filter(|&id| self.uses_current(id))
+            .collect();
         let still_applies = |list: &Configuration| !list.is_quorum(|id| updated.contains(&id));
         self.previous.retain(still_applies);
         for (_, lists) in self.peers.iter_mut().filter(|(id, _)| updated.contains(id)) {
@@ -200,13 +253,15 @@ impl ServerLists {
 
     fn update_uniform(&mut self) {
         let mut peers = self.peers.values().flatten();
-        self.is_uniform = self.previous.is_empty() && peers.all(|list| same_quorums(list, &self.current));
+        self.is_uniform =
+            self.previous.is_empty() && peers.all(|list| same_quorums(list, &self.current));
     }
 
     /// Whether a server is known to use the current list.
     fn uses_current(&self, id: NodeId) -> bool {
-        let starts_with_current =
-            |lists: &Vec<Configuration>| lists.first().is_some_and(|list| same_quorums(list, &self.current));
+        let starts_with_current = |lists: &Vec<Configuration>| {
+            lists.first().is_some_and(|list| same_quorums(list, &self.current))
+        };
         id == self.me || self.peers.get(&id).is_some_and(starts_with_current)
     }
 
@@ -227,7 +282,8 @@ impl ServerLists {
 
     /// Whether every voter in the lists of `peer` is also a voter in a local list.
     pub(crate) fn knows_voters_of(&self, peer: NodeId) -> bool {
-        self.is_uniform || self.foreign(peer).flat_map(|list| &list.voters).all(|&id| self.is_voter(id))
+        self.is_uniform
+            || self.foreign(peer).flat_map(|list| &list.voters).all(|&id| self.is_voter(id))
     }
 
     /// A server's maximum weight across the local lists.
@@ -235,38 +291,47 @@ impl ServerLists {
         self.local().map(|list| list.weight(id)).max().unwrap_or(0)
     }
 
-    /// Whether a server is eligible as leader. A voter that has not yet dropped a list may need a leader from it, and all votes
-    /// must converge, so every list in use by a voter applies.
+    /// Whether a server is eligible as leader. A voter that has not yet dropped a list may need a
+    /// leader from it, and all votes must converge, so every list in use by a voter applies.
     pub(crate) fn may_lead(&self, id: NodeId) -> bool {
         self.may_lead_for(id, |_| true)
     }
 
     /// Like `may_lead`, but ignores the lists of voters that do not satisfy `predicate`.
     pub(crate) fn may_lead_for(&self, id: NodeId, predicate: impl Fn(NodeId) -> bool) -> bool {
-        let voters = self.peers.iter().filter(|&(&other, _)| self.is_voter(other) && predicate(other));
+        let voters =
+            self.peers.iter().filter(|&(&other, _)| self.is_voter(other) && predicate(other));
         self.local().chain(voters.flat_map(|(_, lists)| lists)).any(|list| list.weight(id) > 0)
     }
 
-    /// Whether the current list of `peer` omits the voter `id`, and otherwise equals each local list. The majorities of these
-    /// lists intersect, so a quorum of the peer's list has all committed data.
+    /// Whether the current list of `peer` omits the voter `id`, and otherwise equals each local
+    /// list. The majorities of these lists intersect, so a quorum of the peer's list has all
+    /// committed data.
     pub(crate) fn omits_only(&self, peer: NodeId, id: NodeId) -> bool {
-        let Some(theirs) = self.peers.get(&peer).and_then(|lists| lists.first()) else { return false };
-        let has_same_others = |list: &Configuration| list.voters.iter().filter(|&&voter| voter != id).eq(theirs.voters.iter());
-        theirs.hierarchy.is_none() && self.local().all(|list| list.hierarchy.is_none() && has_same_others(list))
+        let Some(theirs) = self.peers.get(&peer).and_then(|lists| lists.first()) else {
+            return false;
+        };
+        let has_same_others = |list: &Configuration| {
+            list.voters.iter().filter(|&&voter| voter != id).eq(theirs.voters.iter())
+        };
+        theirs.hierarchy.is_none()
+            && self.local().all(|list| list.hierarchy.is_none() && has_same_others(list))
     }
 
     /// The voters of all local lists.
     pub(crate) fn voters(&self) -> impl Iterator<Item = NodeId> {
         let previous = self.previous.iter().enumerate().flat_map(move |(index, list)| {
             let known = move |id: &NodeId| {
-                self.current.voters.contains(id) || self.previous[..index].iter().any(|list| list.voters.contains(id))
+                self.current.voters.contains(id)
+                    || self.previous[..index].iter().any(|list| list.voters.contains(id))
             };
             list.voters.iter().filter(move |id| !known(id))
         });
         self.current.voters.iter().chain(previous).copied()
     }
 
-    /// Whether some peer does not list this server as a voter. Such a peer replies, but sends no unsolicited notifications.
+    /// Whether some peer does not list this server as a voter. Such a peer replies, but sends no
+    /// unsolicited notifications.
     pub(crate) fn is_unknown_to_any_peer(&self) -> bool {
         self.peers.values().any(|lists| !lists.iter().any(|list| list.voters.contains(&self.me)))
     }
@@ -277,11 +342,15 @@ impl ServerLists {
             return false;
         }
 
-        // Either they form a quorum of all their lists, or the subset that uses only local lists forms a quorum alone.
-        let mut foreign = self.peers.keys().filter(|&&id| predicate(id)).flat_map(|&id| self.foreign(id));
+        // Either they form a quorum of all their lists, or the subset that uses only local lists
+        // forms a quorum alone.
+        let mut foreign =
+            self.peers.keys().filter(|&&id| predicate(id)).flat_map(|&id| self.foreign(id));
         self.is_uniform
             || foreign.all(|list| list.is_quorum(&predicate))
-            || self.local().all(|list| list.is_quorum(|id| predicate(id) && self.foreign(id).next().is_none()))
+            || self
+                .local()
+                .all(|list| list.is_quorum(|id| predicate(id) && self.foreign(id).next().is_none()))
     }
 
     /// Like `is_quorum`, but ignores the lists of peers.
@@ -289,13 +358,16 @@ impl ServerLists {
         self.local().all(|list| list.is_quorum(&predicate))
     }
 
-    /// Whether the servers that satisfy `predicate` form a quorum of all lists of one of them, and so need no other server.
+    /// Whether the servers that satisfy `predicate` form a quorum of all lists of one of them, and
+    /// so need no other server.
     pub(crate) fn is_quorum_for_peer(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
-        self.peers.iter().any(|(&id, lists)| predicate(id) && lists.iter().all(|list| list.is_quorum(&predicate)))
+        self.peers.iter().any(|(&id, lists)| {
+            predicate(id) && lists.iter().all(|list| list.is_quorum(&predicate))
+        })
     }
 
-    /// Whether the servers that satisfy `predicate` suffice for this server to join their leader. Joining can only enlarge a
-    /// quorum.
+    /// Whether the servers that satisfy `predicate` suffice for this server to join their leader.
+    /// Joining can only enlarge a quorum.
     pub(crate) fn may_join(&self, leader: NodeId, predicate: impl Fn(NodeId) -> bool) -> bool {
         let leader_lists = self.peers.get(&leader).into_iter().flatten();
         self.local().chain(leader_lists).any(|list| list.is_quorum(&predicate))
@@ -308,10 +380,15 @@ impl ServerLists {
         }
 
         let lists = self.local().chain(self.peers.values().flatten());
-        let mut values: Vec<Position> = lists.flat_map(|list| &list.voters).map(|&id| value(id)).collect();
+        let mut values: Vec<Position> =
+            lists.flat_map(|list| &list.voters).map(|&id| value(id)).collect();
         values.sort_unstable();
         values.dedup();
-        values.into_iter().rev().find(|&reached| self.is_quorum(|id| value(id) >= reached)).unwrap_or(Position::ZERO)
+        values
+            .into_iter()
+            .rev()
+            .find(|&reached| self.is_quorum(|id| value(id) >= reached))
+            .unwrap_or(Position::ZERO)
     }
 }
 
@@ -324,12 +401,20 @@ mod tests {
     }
 
     fn lists(me: u64, current: &[u64], previous: &[&[u64]]) -> ServerLists {
-        ServerLists::new(NodeId(me), config(current), previous.iter().map(|ids| config(ids)).collect())
+        ServerLists::new(
+            NodeId(me),
+            config(current),
+            previous.iter().map(|ids| config(ids)).collect(),
+        )
     }
 
     /// Records a peer's lists on a server that has history.
     fn record(lists: &mut ServerLists, server: u64, reported: &[&[u64]]) {
-        lists.record(NodeId(server), &reported.iter().map(|ids| config(ids)).collect::<Vec<_>>(), false);
+        lists.record(
+            NodeId(server),
+            &reported.iter().map(|ids| config(ids)).collect::<Vec<_>>(),
+            false,
+        );
     }
 
     fn quorum(lists: &ServerLists, ids: &[u64]) -> bool {
@@ -357,7 +442,11 @@ mod tests {
         one.prune(NodeId(4));
         record(&mut one, 2, &[&[1, 2, 3, 4, 5], &[1, 2, 3]]);
         one.prune(NodeId(3));
-        assert_eq!(one.previous().len(), 1, "leader 3 uses the old list, so its commits may lack a quorum of the new list");
+        assert_eq!(
+            one.previous().len(),
+            1,
+            "leader 3 uses the old list, so its commits may lack a quorum of the new list"
+        );
         one.prune(NodeId(4));
         assert!(one.previous().is_empty());
         assert!(quorum(&one, &[1, 4, 5]));
@@ -375,7 +464,8 @@ mod tests {
 
     #[test]
     fn lagging_server_adopts_intermediate_lists() {
-        // Servers 2 and 3 moved to {2, 5} and then to {1, 2, 4}. Data committed in between may exist nowhere else.
+        // Servers 2 and 3 moved to {2, 5} and then to {1, 2, 4}. Data committed in between may
+        // exist nowhere else.
         let mut one = lists(1, &[1, 2, 4], &[&[2, 3]]);
         record(&mut one, 2, &[&[1, 2, 4], &[2, 5]]);
         assert!(!quorum(&one, &[1, 2, 4]), "2 alone is not enough to drop the list");
@@ -401,7 +491,8 @@ mod tests {
         assert!(!quorum(&three, &[1, 3]), "2, 4 and 5 could elect another leader");
         assert!(quorum(&three, &[2, 3]));
         assert!(quorum(&three, &[1, 3, 4]));
-        let reached = |acked: [u64; 6]| three.quorum_value(|id| Position::new(1, acked[id.0 as usize]));
+        let reached =
+            |acked: [u64; 6]| three.quorum_value(|id| Position::new(1, acked[id.0 as usize]));
         assert_eq!(reached([0, 9, 0, 9, 0, 0]), Position::new(1, 0));
         assert_eq!(reached([0, 9, 0, 9, 0, 7]), Position::new(1, 7));
         assert_eq!(reached([0, 9, 8, 9, 0, 7]), Position::new(1, 8));
@@ -417,7 +508,8 @@ mod tests {
     #[test]
     fn follower_lists_are_pinned_while_connected() {
         let mut one = lists(1, &[1, 3, 5], &[]);
-        // A report from before the restart of 5, or from a clone: 2, 3 and 5 could elect another leader.
+        // A report from before the restart of 5, or from a clone: 2, 3 and 5 could elect another
+        // leader.
         record(&mut one, 5, &[&[1, 2, 3, 5]]);
         assert!(!quorum(&one, &[1, 5]));
         record(&mut one, 5, &[&[1, 3, 5]]);
@@ -439,7 +531,11 @@ mod tests {
     fn equivalent_lists_are_deduplicated() {
         let mut one = lists(1, &[1, 2, 3], &[&[1, 2, 3]]);
         assert!(one.previous().is_empty() && one.is_uniform);
-        one.record(NodeId(2), &[Configuration { learners: [NodeId(9)].into(), ..config(&[1, 2, 3]) }], false);
+        one.record(
+            NodeId(2),
+            &[Configuration { learners: [NodeId(9)].into(), ..config(&[1, 2, 3]) }],
+            false,
+        );
         assert!(one.is_uniform);
         assert_eq!(one.voters().count(), 3);
         assert_eq!(lists(1, &[1, 2, 4], &[&[1, 2, 3], &[1, 3, 5]]).voters().count(), 5);
@@ -447,14 +543,17 @@ mod tests {
 
     #[test]
     fn new_server_requires_quorum_of_old_list() {
-        // Server 4 replaces 3 and knows only the new list. Server 1 has switched too, but 2 and 3 can still commit without them.
+        // Server 4 replaces 3 and knows only the new list. Server 1 has switched too, but 2 and 3
+        // can still commit without them.
         let mut four = lists(4, &[1, 2, 4], &[]);
         record(&mut four, 1, &[&[1, 2, 4], &[1, 2, 3]]);
         assert!(!quorum(&four, &[1, 4]) && quorum(&four, &[1, 2, 4]));
         // A server without history adopts the old list, so it can follow 3.
         let mut fresh = lists(4, &[1, 2, 4], &[]);
         fresh.record(NodeId(1), &[config(&[1, 2, 4]), config(&[1, 2, 3])], true);
-        assert!(fresh.is_voter(NodeId(3)) && fresh.may_join(NodeId(3), |id| [1, 3].contains(&id.0)));
+        assert!(
+            fresh.is_voter(NodeId(3)) && fresh.may_join(NodeId(3), |id| [1, 3].contains(&id.0))
+        );
         // Lists from an unknown server are not adopted.
         fresh.record(NodeId(9), &[config(&[8, 9])], true);
         assert_eq!(fresh.previous().len(), 1);

@@ -1,6 +1,7 @@
 //! The persistent state of a server: its epochs and its history.
 //!
-//! Every change goes through [`Log`], which updates the memory and requests the write together; see `history` and `disk`.
+//! Every change goes through [`Log`], which updates the memory and requests the write together; see
+//! `history` and `disk`.
 
 use crate::disk::PersistTracker;
 use crate::history::LogTail;
@@ -22,9 +23,11 @@ pub(crate) struct Log {
     trusted: bool,
     /// An upper bound of the lost history; see `repair`.
     repair_bound: Option<Position>,
-    /// The currentEpoch and last transaction that a candidate needs because this server has `forgotten`.
+    /// The currentEpoch and last transaction that a candidate needs because this server has
+    /// `forgotten`.
     pub(crate) forgotten: Option<(u64, Position)>,
-    /// The position in this server's own record, and whether a leader has contradicted it; see `divergence`.
+    /// The position in this server's own record, and whether a leader has contradicted it; see
+    /// `divergence`.
     pub(crate) served: Position,
     pub(crate) has_diverged: bool,
     /// A transaction that the epochs of the leader that synchronizes this server contradict.
@@ -44,8 +47,9 @@ impl Log {
         assert_eq!(history.last(), last, "recovered tail must end at the last log position");
         assert!(snapshot <= last, "snapshot {snapshot} is past the last position {last}");
 
-        // The epoch files may be missing (Java recreates them from the last zxid). currentEpoch may also lag the log after a
-        // crash between the two fsyncs; the stored currentEpoch remains authoritative in that case.
+        // The epoch files may be missing (Java recreates them from the last zxid). currentEpoch may
+        // also lag the log after a crash between the two fsyncs; the stored currentEpoch remains
+        // authoritative in that case.
         let accepted = hard_state.epoch.max(hard_state.current).max(last.epoch);
         Log {
             accepted,
@@ -89,7 +93,8 @@ impl Log {
         self.trusted && self.forgotten.is_none()
     }
 
-    /// Whether this server started with an untrusted empty database, and has not received a leader's yet.
+    /// Whether this server started with an untrusted empty database, and has not received a
+    /// leader's yet.
     pub(crate) fn lacks_database(&self) -> bool {
         !self.trusted && self.repair_bound.is_none()
     }
@@ -116,7 +121,8 @@ impl Log {
         self.disk.on_hard_state_changed()
     }
 
-    /// Sets currentEpoch. Returns the write that persists it, after the pending log writes (ZOOKEEPER-4643).
+    /// Sets currentEpoch. Returns the write that persists it, after the pending log writes
+    /// (ZOOKEEPER-4643).
     pub(crate) fn adopt_epoch(&mut self, epoch: u64) -> Ticket {
         self.current = epoch;
         self.disk.on_hard_state_changed()
@@ -147,7 +153,8 @@ impl Log {
         self.recovered = self.recovered.min(to);
     }
 
-    /// Evicts entries from memory, no further than `upto`. Keeps unsynced entries, which cannot be read back.
+    /// Evicts entries from memory, no further than `upto`. Keeps unsynced entries, which cannot be
+    /// read back.
     pub(crate) fn shrink(&mut self, bytes_max: usize, upto: Position) {
         self.history.shrink(bytes_max, upto.min(self.disk.synced()));
     }
@@ -160,7 +167,8 @@ impl Log {
         self.installing = Some(position);
     }
 
-    /// Replaces the history with the snapshot at `position`. Returns false if no install was pending.
+    /// Replaces the history with the snapshot at `position`. Returns false if no install was
+    /// pending.
     pub(crate) fn finish_install(&mut self, position: Position) -> bool {
         let Some(requested) = self.installing.take() else { return false };
         assert_eq!(position, requested, "installed snapshot differs from the requested one");
@@ -169,7 +177,8 @@ impl Log {
         self.disk.on_installed(position);
         self.recovered = self.recovered.min(position);
         self.snapshot = position;
-        // Decreases only if the old snapshot was ahead of the leader's; the excess was never committed.
+        // Decreases only if the old snapshot was ahead of the leader's; the excess was never
+        // committed.
         self.committed = self.committed.min(position);
         self.trusted = self.repair_bound.is_none();
         true
@@ -177,14 +186,26 @@ impl Log {
 
     /// Combines this step's changes into one write.
     pub(crate) fn flush(&mut self, now: Instant) -> Option<Persist> {
-        self.disk.flush(now, HardState { epoch: self.accepted, current: self.current, vote: None, committed: 0 })
+        self.disk.flush(
+            now,
+            HardState { epoch: self.accepted, current: self.current, vote: None, committed: 0 },
+        )
     }
 
     pub(crate) fn check(&self) {
         let last = self.history.last();
-        assert!(self.current <= self.accepted, "currentEpoch {} beyond acceptedEpoch {}", self.current, self.accepted);
+        assert!(
+            self.current <= self.accepted,
+            "currentEpoch {} beyond acceptedEpoch {}",
+            self.current,
+            self.accepted
+        );
         assert!(self.accepted <= EPOCH_MAX, "epoch does not fit in a zxid");
-        assert!(self.disk.synced() <= last, "synced {} beyond the log's end {last}", self.disk.synced());
+        assert!(
+            self.disk.synced() <= last,
+            "synced {} beyond the log's end {last}",
+            self.disk.synced()
+        );
         assert!(self.history.before() <= self.disk.synced(), "unsynced entry was evicted");
         assert!(self.committed <= last, "committed {} beyond the log's end {last}", self.committed);
         assert!(self.disk.is_consistent(), "withheld packet has no pending write");
@@ -196,7 +217,13 @@ impl Log {
     }
 
     /// Sends a packet once `until` is on disk.
-    pub(crate) fn send_after(&mut self, out: &mut Outputs, until: Ticket, to: NodeId, packet: Packet) {
+    pub(crate) fn send_after(
+        &mut self,
+        out: &mut Outputs,
+        until: Ticket,
+        to: NodeId,
+        packet: Packet,
+    ) {
         if self.disk.is_synced(until) {
             out.send(to, packet);
         } else {

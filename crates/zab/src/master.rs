@@ -10,8 +10,9 @@
 //!      │ ── PING(sessions) ─────────────▶ │ ── PING(sessions) ───────────▶ │
 //! ```
 //!
-//! These observers are invisible to the leader and never count toward a quorum. Their state is part of [`Following`], so they are
-//! dropped when the follower leaves its leader. Pings are relayed from the leader, so this module needs no timer.
+//! These observers are invisible to the leader and never count toward a quorum. Their state is part
+//! of [`Following`], so they are dropped when the follower leaves its leader. Pings are relayed
+//! from the leader, so this module needs no timer.
 
 use crate::follow::{Follower, Following};
 use crate::learner::{Host, Learner, Stage};
@@ -25,11 +26,13 @@ use consensus::{NodeId, Position, SessionMessage, SmallMap};
 #[derive(Clone, Default, Debug)]
 pub(crate) struct ObserverMaster {
     pub(crate) observers: SmallMap<NodeId, Learner>,
-    /// Pending REVALIDATE requests in send order: the session, and the requesting observer or `None` for a local client.
+    /// Pending REVALIDATE requests in send order: the session, and the requesting observer or
+    /// `None` for a local client.
     revalidations: VecDeque<(i64, Option<ObserverConnectionId>)>,
 }
 
-/// Identifies one connection of an observer, so that replies for an earlier connection can be discarded.
+/// Identifies one connection of an observer, so that replies for an earlier connection can be
+/// discarded.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ObserverConnectionId {
     id: NodeId,
@@ -45,12 +48,17 @@ pub(crate) enum SyncRequester {
 
 impl ObserverMaster {
     /// Records a REVALIDATE request sent to the leader.
-    pub(crate) fn track_revalidation(&mut self, session: i64, requester: Option<ObserverConnectionId>) {
+    pub(crate) fn track_revalidation(
+        &mut self,
+        session: i64,
+        requester: Option<ObserverConnectionId>,
+    ) {
         self.revalidations.push_back((session, requester));
     }
 
-    /// Returns the observer, if any, that awaits the reply for `session` (`ObserverMaster.revalidateLearnerSession`). The leader
-    /// replies in order, so older pending requests are discarded.
+    /// Returns the observer, if any, that awaits the reply for `session`
+    /// (`ObserverMaster.revalidateLearnerSession`). The leader replies in order, so older pending
+    /// requests are discarded.
     pub(crate) fn complete_revalidation(&mut self, session: i64) -> Option<ObserverConnectionId> {
         let index = self.revalidations.iter().position(|&(pending, _)| pending == session)?;
         self.revalidations.drain(..=index).next_back()?.1
@@ -78,20 +86,30 @@ impl Follower<'_> {
         self.links.remove_early(from);
 
         // `LearnerHandler.run`: "Follower is ahead of the leader".
-        if self.ensemble.is_reconfigurable() && config_version > self.ensemble.config.configuration_version {
-            return self
-                .host()
-                .drop_learner(from, DropLearnerReason::NewerConfiguration { version: Position::from_zxid(config_version) });
+        if self.ensemble.is_reconfigurable()
+            && config_version > self.ensemble.config.configuration_version
+        {
+            return self.host().drop_learner(
+                from,
+                DropLearnerReason::NewerConfiguration {
+                    version: Position::from_zxid(config_version),
+                },
+            );
         }
         let epoch = self.following.epoch;
         if accepted > epoch {
             return self.host().drop_learner(
                 from,
-                DropLearnerReason::ProtocolViolation { what: "observer has accepted a later epoch than this server" },
+                DropLearnerReason::ProtocolViolation {
+                    what: "observer has accepted a later epoch than this server",
+                },
             );
         }
 
-        let observer = Learner { stage: Stage::AckEpoch, ..Learner::new(self.now, self.links.next_connection_id(), false) };
+        let observer = Learner {
+            stage: Stage::AckEpoch,
+            ..Learner::new(self.now, self.links.next_connection_id(), false)
+        };
         self.following.hosted.observers.insert(from, observer);
         self.out.send(from, Packet::LeaderInfo { epoch });
     }
@@ -105,11 +123,15 @@ impl Follower<'_> {
         let requester = ObserverConnectionId { id: from, connection: observer.connection };
 
         match (observer.stage, packet) {
-            (Stage::AckEpoch, Packet::AckEpoch { last, .. }) if last.is_none_or(|last| last.epoch <= epoch) => {
+            (Stage::AckEpoch, Packet::AckEpoch { last, .. })
+                if last.is_none_or(|last| last.epoch <= epoch) =>
+            {
                 observer.stage = Stage::Elected { last };
                 self.sync_observers();
             }
-            (Stage::Synchronized, Packet::Ack { position }) if position == Position::new(epoch, 0) => {
+            (Stage::Synchronized, Packet::Ack { position })
+                if position == Position::new(epoch, 0) =>
+            {
                 observer.stage = Stage::Serving;
                 observer.acked_bytes = self.log.history().bytes_upto(self.log.committed());
                 self.out.send(from, Packet::UpToDate);
@@ -124,41 +146,57 @@ impl Follower<'_> {
                     observer.acked_bytes = self.log.history().bytes_upto(last);
                 }
 
-                // Forward immediately: after a pause, the leader waits for keep-alives only until its second ping (`is_role_confirmed`).
-                // Java buffers them until that ping.
-                if !self.unleased.on_lease_report(&self.ensemble.config, self.now, Some(observer), last, &touched)
-                    && !touched.is_empty()
+                // Forward immediately: after a pause, the leader waits for keep-alives only until
+                // its second ping (`is_role_confirmed`). Java buffers them until that ping.
+                if !self.unleased.on_lease_report(
+                    &self.ensemble.config,
+                    self.now,
+                    Some(observer),
+                    last,
+                    &touched,
+                ) && !touched.is_empty()
                 {
                     self.out.send(leader, Packet::Ping { last: self.log.last(), touched });
                 }
             }
-            (Stage::Serving, Packet::Request(request)) => self.out.send(leader, Packet::Request(request)),
+            (Stage::Serving, Packet::Request(request)) => {
+                self.out.send(leader, Packet::Request(request))
+            }
             (Stage::Serving, Packet::SyncRequest) => {
                 self.following.reads.push_back(SyncRequester::Observer(requester));
                 self.out.send(leader, Packet::SyncRequest);
             }
-            (Stage::Serving, Packet::Revalidate(note @ SessionMessage::Revalidate { session, .. })) => {
+            (
+                Stage::Serving,
+                Packet::Revalidate(note @ SessionMessage::Revalidate { session, .. }),
+            ) => {
                 self.following.hosted.track_revalidation(session, Some(requester));
                 self.out.send(leader, Packet::Revalidate(note));
             }
-            _ => self
-                .host()
-                .drop_learner(from, DropLearnerReason::ProtocolViolation { what: "unexpected packet from an observer" }),
+            _ => self.host().drop_learner(
+                from,
+                DropLearnerReason::ProtocolViolation { what: "unexpected packet from an observer" },
+            ),
         }
     }
 
-    /// Starts to synchronize waiting observers. An observer that switched from a faster master waits until the local commit
-    /// position catches up. (Java sends TRUNC, which rolls back data that clients have seen.)
+    /// Starts to synchronize waiting observers. An observer that switched from a faster master
+    /// waits until the local commit position catches up. (Java sends TRUNC, which rolls back data
+    /// that clients have seen.)
     fn sync_observers(&mut self) {
-        let is_ahead = |last: Position| last.epoch == self.following.epoch && last.index > 0 && last > self.log.committed();
+        let is_ahead = |last: Position| {
+            last.epoch == self.following.epoch && last.index > 0 && last > self.log.committed()
+        };
         let may_begin = |observer: &Learner| matches!(observer.stage, Stage::Elected { last } if !last.is_some_and(is_ahead));
-        let due = self.following.hosted.observers.iter().filter(|(_, observer)| may_begin(observer));
+        let due =
+            self.following.hosted.observers.iter().filter(|(_, observer)| may_begin(observer));
         for id in due.map(|(&id, _)| id).collect::<Vec<_>>() {
             self.host().begin_sync(id);
         }
     }
 
-    /// Sends observers the newly committed entries that follow `after` (`ObserverMaster.proposalCommitted`).
+    /// Sends observers the newly committed entries that follow `after`
+    /// (`ObserverMaster.proposalCommitted`).
     pub(crate) fn inform_observers(&mut self, after: Position) {
         let observers = &self.following.hosted.observers;
         if observers.is_empty() {
@@ -166,7 +204,8 @@ impl Follower<'_> {
         }
 
         for entry in self.log.history().between(after, self.log.committed()) {
-            for (&to, _) in observers.iter().filter(|(_, observer)| observer.stage.is_forwarding()) {
+            for (&to, _) in observers.iter().filter(|(_, observer)| observer.stage.is_forwarding())
+            {
                 self.out.send(to, Packet::Inform { entry: entry.clone() });
             }
         }
@@ -179,7 +218,12 @@ impl Follower<'_> {
 
     /// Forwards the leader's reply, unless the requesting connection has closed.
     pub(crate) fn reply_to_observer(&mut self, requester: ObserverConnectionId, packet: Packet) {
-        if self.following.hosted.observers.get(&requester.id).is_some_and(|observer| observer.connection == requester.connection)
+        if self
+            .following
+            .hosted
+            .observers
+            .get(&requester.id)
+            .is_some_and(|observer| observer.connection == requester.connection)
         {
             self.out.send(requester.id, packet);
         }
@@ -188,7 +232,13 @@ impl Follower<'_> {
     /// Relays the leader's ping.
     pub(crate) fn ping_observers(&mut self) {
         self.drop_unhealthy_observers();
-        for (&to, _) in self.following.hosted.observers.iter().filter(|(_, observer)| observer.stage.is_forwarding()) {
+        for (&to, _) in self
+            .following
+            .hosted
+            .observers
+            .iter()
+            .filter(|(_, observer)| observer.stage.is_forwarding())
+        {
             self.out.send(to, Packet::Ping { last: self.log.committed(), touched: Vec::new() });
         }
     }
@@ -200,8 +250,12 @@ impl Follower<'_> {
             let idle = self.now.since(observer.last_contact);
             let bytes = sent.saturating_sub(observer.acked_bytes) as usize;
             match observer.stage {
-                Stage::Serving if bytes > self.ensemble.config.inflight_bytes_max => Some(DropLearnerReason::Lags { bytes }),
-                Stage::Elected { last: Some(last) } if idle >= self.ensemble.config.sync_timeout() => {
+                Stage::Serving if bytes > self.ensemble.config.inflight_bytes_max => {
+                    Some(DropLearnerReason::Lags { bytes })
+                }
+                Stage::Elected { last: Some(last) }
+                    if idle >= self.ensemble.config.sync_timeout() =>
+                {
                     Some(DropLearnerReason::Ahead { theirs: (last.epoch, last) })
                 }
                 stage if stage.expects_reply() && idle >= stage.timeout(&self.ensemble.config) => {
@@ -211,7 +265,12 @@ impl Follower<'_> {
             }
         };
 
-        let unhealthy = self.following.hosted.observers.iter().filter_map(|(&id, observer)| Some((id, drop_reason(observer)?)));
+        let unhealthy = self
+            .following
+            .hosted
+            .observers
+            .iter()
+            .filter_map(|(&id, observer)| Some((id, drop_reason(observer)?)));
         for (id, reason) in unhealthy.collect::<Vec<_>>() {
             self.host().drop_learner(id, reason);
         }

@@ -1,4 +1,5 @@
-//! The messages between ZooKeeper's servers. Field names follow the wire (`crates/zookeeper/wire` encodes them).
+//! The messages between ZooKeeper's servers. Field names follow the wire (`crates/zookeeper/wire`
+//! encodes them).
 
 use crate::Vote;
 use alloc::vec::Vec;
@@ -69,9 +70,11 @@ pub enum Packet {
     },
     /// The learner has accepted the epoch: ACKEPOCH.
     AckEpoch {
-        /// The learner's currentEpoch; `None` (−1 on the wire) if it had accepted this epoch before.
+        /// The learner's currentEpoch; `None` (−1 on the wire) if it had accepted this epoch
+        /// before.
         current: Option<u64>,
-        /// The last transaction in the learner's log; `None` (−1) if it does not trust its database.
+        /// The last transaction in the learner's log; `None` (−1) if it does not trust its
+        /// database.
         last: Option<Position>,
     },
     /// The next proposals continue the learner's log: DIFF.
@@ -84,9 +87,9 @@ pub enum Packet {
         /// The last transaction to keep.
         to: Position,
     },
-    /// A snapshot replaces the learner's data, and the next proposals follow it: SNAP. Emitted with `Output::SendSnapshot`; the
-    /// driver sends the snapshot data after the packet. The receiving driver reports `Input::SnapshotArrived` when the transfer
-    /// is complete.
+    /// A snapshot replaces the learner's data, and the next proposals follow it: SNAP. Emitted with
+    /// `Output::SendSnapshot`; the driver sends the snapshot data after the packet. The receiving
+    /// driver reports `Input::SnapshotArrived` when the transfer is complete.
     Snapshot {
         /// The last transaction that the snapshot covers.
         position: Position,
@@ -98,13 +101,14 @@ pub enum Packet {
     },
     /// A quorum holds the leader's history, so the learner may serve clients: UPTODATE.
     UpToDate,
-    /// The learner's log is durable up to a transaction: ACK. The position (epoch, 0) acknowledges NEWLEADER and UPTODATE.
+    /// The learner's log is durable up to a transaction: ACK. The position (epoch, 0) acknowledges
+    /// NEWLEADER and UPTODATE.
     Ack {
         /// The last transaction that is synced.
         position: Position,
     },
-    /// The leader proposes a transaction, for the learner's log: PROPOSAL. `entry.data` is the transaction with its header, byte for byte as in
-    /// the log.
+    /// The leader proposes a transaction, for the learner's log: PROPOSAL. `entry.data` is the
+    /// transaction with its header, byte for byte as in the log.
     Proposal {
         /// The transaction.
         entry: Entry,
@@ -121,22 +125,26 @@ pub enum Packet {
     },
     /// The leader's heartbeat, or the learner's reply: PING.
     Ping {
-        /// The leader's last proposal, or a value above its epoch in a leadership probe for a sync. The reply echoes it,
-        /// except that a learner with a failure detector replies to [`Packet::HEARTBEAT`] with another reserved value.
+        /// The leader's last proposal, or a value above its epoch in a leadership probe for a sync.
+        /// The reply echoes it, except that a learner with a failure detector replies to
+        /// [`Packet::HEARTBEAT`] with another reserved value.
         last: Position,
-        /// In a reply, the sessions touched since the previous reply, with their timeouts in milliseconds.
+        /// In a reply, the sessions touched since the previous reply, with their timeouts in
+        /// milliseconds.
         touched: Vec<(i64, i32)>,
     },
-    /// A session validation request or its reply: REVALIDATE. Never carries `SessionMessage::Touched`.
+    /// A session validation request or its reply: REVALIDATE. Never carries
+    /// `SessionMessage::Touched`.
     Revalidate(SessionMessage),
-    /// A client's write, for the leader to propose: REQUEST. The bytes are those of `Input::SendSideMessage`.
+    /// A client's write, for the leader to propose: REQUEST. The bytes are those of
+    /// `Input::SendSideMessage`.
     Request(Bytes),
     /// Requests a SYNC once all current proposals are committed: REQUEST of type sync.
     SyncRequest,
     /// The reply to `SyncRequest`, in request order: SYNC.
     Sync,
-    /// Commits a reconfig: COMMITANDACTIVATE. A server without [`Config::reconfiguration`](crate::Config) disconnects on
-    /// receiving it.
+    /// Commits a reconfig: COMMITANDACTIVATE. A server without
+    /// [`Config::reconfiguration`](crate::Config) disconnects on receiving it.
     Activate {
         /// The reconfig transaction.
         position: Position,

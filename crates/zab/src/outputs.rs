@@ -1,4 +1,5 @@
-//! Collects the outputs of a step in the order that the driver must execute them: local outputs first, then network outputs.
+//! Collects the outputs of a step in the order that the driver must execute them: local outputs
+//! first, then network outputs.
 
 use crate::{Decision, Message, Notification, Packet, ZabOutput};
 use alloc::vec::Vec;
@@ -16,7 +17,11 @@ pub(crate) struct Outputs {
 impl Outputs {
     pub(crate) fn new(epoch: u64) -> Outputs {
         // A replica assumes this role before the first `ChangeRole`.
-        Outputs { local: Vec::new(), network: Vec::new(), reported_role: (epoch, Role::Follower { leader: None }) }
+        Outputs {
+            local: Vec::new(),
+            network: Vec::new(),
+            reported_role: (epoch, Role::Follower { leader: None }),
+        }
     }
 
     /// Borrows the driver's buffer for a step.

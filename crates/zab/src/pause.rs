@@ -1,9 +1,10 @@
 //! Handles a process pause, for example from VM migration, suspension or CPU starvation.
 //!
-//! After a pause the clock has jumped, so all peers appear to have timed out. Java counts ticks, which do not advance during a
-//! pause (the loop in `Leader.lead`). Here, a server whose timer is long overdue grants its peers another half timeout, enough to
-//! process queued messages and receive the next ping replies. The extension is not repeated until the peers have responded, so a
-//! persistently slow host still detects failures.
+//! After a pause the clock has jumped, so all peers appear to have timed out. Java counts ticks,
+//! which do not advance during a pause (the loop in `Leader.lead`). Here, a server whose timer is
+//! long overdue grants its peers another half timeout, enough to process queued messages and
+//! receive the next ping replies. The extension is not repeated until the peers have responded, so
+//! a persistently slow host still detects failures.
 
 use crate::disk::PersistTracker;
 use crate::ensemble::Ensemble;
@@ -19,8 +20,8 @@ fn clamp_age(age_max: Duration, time: Instant, now: Instant) -> Instant {
     if now.since(time) > age_max { now - age_max } else { time }
 }
 
-/// Extends peer and disk timeouts if a timer is so overdue that the process must have been paused. Returns whether it
-/// was. The previous pause ended at `resumed_at`.
+/// Extends peer and disk timeouts if a timer is so overdue that the process must have been paused.
+/// Returns whether it was. The previous pause ended at `resumed_at`.
 pub(crate) fn detect_pause(
     role: &mut RoleState,
     ensemble: &Ensemble,
@@ -37,7 +38,13 @@ pub(crate) fn detect_pause(
         RoleState::Leading(leading) if leading.is_established() => {
             let overdue = now.since(leading.half_tick_at);
             let me = ensemble.config.id;
-            let responded = |id| id == me || leading.learners.get(&id).is_some_and(|learner| learner.last_contact >= resumed_at);
+            let responded = |id| {
+                id == me
+                    || leading
+                        .learners
+                        .get(&id)
+                        .is_some_and(|learner| learner.last_contact >= resumed_at)
+            };
             if overdue <= half_tick || !ensemble.lists.is_quorum(responded) {
                 return false;
             }

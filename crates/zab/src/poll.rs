@@ -1,17 +1,22 @@
-//! Polls peers over the election port, to learn which of them are reachable and which leader they follow.
+//! Polls peers over the election port, to learn which of them are reachable and which leader they
+//! follow.
 //!
-//! A *poll* is a LOOKING notification of round 0. Every server, including Java, replies with its current vote and otherwise
-//! ignores it, because elections start at round 1 (`FastLeaderElection.WorkerReceiver`). Three kinds of server poll:
+//! A *poll* is a LOOKING notification of round 0. Every server, including Java, replies with its
+//! current vote and otherwise ignores it, because elections start at round 1
+//! (`FastLeaderElection.WorkerReceiver`). Three kinds of server poll:
 //!
-//! - A LOOKING server. Peers do not announce an existing leader, and the resends of a vote back off to a minute.
+//! - A LOOKING server. Peers do not announce an existing leader, and the resends of a vote back off
+//!   to a minute.
 //! - A learner whose leader is silent; see `suspicion`.
 //! - A leader that is slow to establish its epoch; see `heartbeat`.
 //!
-//! A LOOKING Java server resends its vote, redials its peers and ends its finalize wait only after a period without notifications
-//! (`FastLeaderElection.lookForLeader`). Regular polls would starve it. So a peer that stays LOOKING is exempt from polls unless
-//! it sends polls itself, until the next round.
+//! A LOOKING Java server resends its vote, redials its peers and ends its finalize wait only after
+//! a period without notifications (`FastLeaderElection.lookForLeader`). Regular polls would starve
+//! it. So a peer that stays LOOKING is exempt from polls unless it sends polls itself, until the
+//! next round.
 //!
-//! Silence is measured in unanswered polls, not in time, so a server that was paused draws no conclusion from its clock.
+//! Silence is measured in unanswered polls, not in time, so a server that was paused draws no
+//! conclusion from its clock.
 
 use crate::ensemble::Ensemble;
 use crate::outputs::Outputs;
@@ -56,7 +61,11 @@ struct PolledPeer {
 impl Notification {
     /// The vote is worse than any other, so it does not interrupt Java's finalize wait.
     pub(crate) fn poll(sender: NodeId) -> Notification {
-        Notification { state: State::Looking, vote: Vote { epoch: -1, zxid: -1, leader: sender.0 as i64 }, round: 0 }
+        Notification {
+            state: State::Looking,
+            vote: Vote { epoch: -1, zxid: -1, leader: sender.0 as i64 },
+            round: 0,
+        }
     }
 
     /// Whether this notification is not a vote, and only requests the receiver's.
@@ -91,9 +100,12 @@ impl Polls {
             peer.is_exempt = false;
         } else {
             let previous = peer.latest.replace(notification);
-            let stays_looking = notification.state == State::Looking && previous.is_some_and(|it| it.state == State::Looking);
-            // The peer must have received a poll, or two servers that both poll could exempt each other.
-            peer.is_exempt = stays_looking && !peer.sends_polls && (peer.is_exempt || peer.unanswered > 0);
+            let stays_looking = notification.state == State::Looking
+                && previous.is_some_and(|it| it.state == State::Looking);
+            // The peer must have received a poll, or two servers that both poll could exempt each
+            // other.
+            peer.is_exempt =
+                stays_looking && !peer.sends_polls && (peer.is_exempt || peer.unanswered > 0);
         }
         peer.unanswered = 0;
         peer.has_closed = false;
@@ -102,7 +114,11 @@ impl Polls {
     /// Handles a new or closed election link. The peer may be another process now.
     pub(crate) fn on_link_changed(&mut self, id: NodeId, has_closed: bool) {
         if let Some(peer) = self.peers.get_mut(&id) {
-            *peer = PolledPeer { unanswered: peer.unanswered, has_closed: peer.has_closed || has_closed, ..Default::default() };
+            *peer = PolledPeer {
+                unanswered: peer.unanswered,
+                has_closed: peer.has_closed || has_closed,
+                ..Default::default()
+            };
         }
     }
 
@@ -165,11 +181,20 @@ impl Polls {
         if self.is_silent(id) { None } else { Some(latest) }
     }
 
-    pub(crate) fn deadline(&self, role: &RoleState, config: &Config, has_detector: bool) -> Instant {
+    pub(crate) fn deadline(
+        &self,
+        role: &RoleState,
+        config: &Config,
+        has_detector: bool,
+    ) -> Instant {
         match role {
             RoleState::Looking(looking) if looking.has_voted() => self.next_at,
-            RoleState::Leading(leading) if has_detector && !leading.is_established() => self.next_at,
-            RoleState::Following(following) => following.leader_poll_deadline(config, self, has_detector),
+            RoleState::Leading(leading) if has_detector && !leading.is_established() => {
+                self.next_at
+            }
+            RoleState::Following(following) => {
+                following.leader_poll_deadline(config, self, has_detector)
+            }
             _ => Instant::NEVER,
         }
     }
@@ -179,7 +204,13 @@ impl Polls {
     }
 
     /// Polls `peers` and schedules the next poll.
-    pub(crate) fn poll(&mut self, ensemble: &Ensemble, out: &mut Outputs, now: Instant, peers: &[NodeId]) {
+    pub(crate) fn poll(
+        &mut self,
+        ensemble: &Ensemble,
+        out: &mut Outputs,
+        now: Instant,
+        peers: &[NodeId],
+    ) {
         let factor = if self.count < FAST_POLLS { 1 } else { SLOW_POLL_FACTOR };
         self.next_at = now + ensemble.config.poll_interval() * factor;
         if self.has_backpressure {

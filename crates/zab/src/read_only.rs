@@ -1,8 +1,11 @@
-//! Read-only mode: a server that finds no leader serves reads from its own data (`QuorumPeer.run`, `ReadOnlyZooKeeperServer`).
+//! Read-only mode: a server that finds no leader serves reads from its own data (`QuorumPeer.run`,
+//! `ReadOnlyZooKeeperServer`).
 //!
-//! The log does not record commits, so after a restart any transaction in it may have been acknowledged. Before it serves, the server applies the
-//! whole recovered log, as Java does (`ZKDatabase.loadDataBase`). If the next leader truncates some of that, the server requests a snapshot (see
-//! `on_truncate`). A server that finds a leader within the delay applies only committed transactions.
+//! The log does not record commits, so after a restart any transaction in it may have been
+//! acknowledged. Before it serves, the server applies the whole recovered log, as Java does
+//! (`ZKDatabase.loadDataBase`). If the next leader truncates some of that, the server requests a
+//! snapshot (see `on_truncate`). A server that finds a leader within the delay applies only
+//! committed transactions.
 
 use crate::log::Log;
 use crate::role::RoleState;
@@ -47,12 +50,15 @@ impl ReadOnlyMode {
 
     /// The last transaction that may be applied now.
     pub(crate) fn apply_limit(&self, role: &RoleState, log: &Log, now: Instant) -> Position {
-        let recovered = if self.wants_read_only(role, log, now) { log.recovered() } else { Position::ZERO };
+        let recovered =
+            if self.wants_read_only(role, log, now) { log.recovered() } else { Position::ZERO };
         log.committed().max(recovered).min(log.disk.synced())
     }
 
     /// A server that may have lost its data has nothing to serve.
     pub(crate) fn wants_read_only(&self, role: &RoleState, log: &Log, now: Instant) -> bool {
-        matches!(role, RoleState::Looking(_)) && log.is_trusted() && self.begins_at().is_some_and(|at| at <= now)
+        matches!(role, RoleState::Looking(_))
+            && log.is_trusted()
+            && self.begins_at().is_some_and(|at| at <= now)
     }
 }

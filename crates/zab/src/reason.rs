@@ -12,8 +12,8 @@ pub enum FinalizeWaitEndReason {
         /// The time waited.
         lasted: Duration,
     },
-    /// No better vote is possible: every voter has voted in this round, refuses connections on its election port, or is the
-    /// leader that has just failed.
+    /// No better vote is possible: every voter has voted in this round, refuses connections on its
+    /// election port, or is the leader that has just failed.
     AllVoted {
         /// The number of voters that have voted.
         voted: usize,
@@ -71,9 +71,11 @@ pub enum LeaveReason {
         /// The next leader.
         to: NodeId,
     },
-    /// A reconfig changed the server from observer to participant or vice versa. The server reconnects in its new role.
+    /// A reconfig changed the server from observer to participant or vice versa. The server
+    /// reconnects in its new role.
     LearnerTypeChanged,
-    /// The server no longer requires the voters that its list omits, or its leader belongs to a separate ensemble.
+    /// The server no longer requires the voters that its list omits, or its leader belongs to a
+    /// separate ensemble.
     Separated,
     /// The local disk is stalled.
     DiskStuck {
@@ -138,7 +140,8 @@ pub enum StepDownReason {
         /// The leader's currentEpoch and last transaction.
         mine: (u64, Position),
     },
-    /// A peer has accepted a later epoch than the leader's, so it cannot follow until an election starts a higher one.
+    /// A peer has accepted a later epoch than the leader's, so it cannot follow until an election
+    /// starts a higher one.
     HigherEpoch {
         /// The server.
         peer: NodeId,
@@ -241,8 +244,12 @@ pub enum DropLearnerReason {
 impl fmt::Display for FinalizeWaitEndReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FinalizeWaitEndReason::Silence { lasted } => write!(f, "no better vote arrived within {}", DurationDisplay(*lasted)),
-            FinalizeWaitEndReason::AllVoted { voted, absent: 0 } => write!(f, "all {voted} have voted"),
+            FinalizeWaitEndReason::Silence { lasted } => {
+                write!(f, "no better vote arrived within {}", DurationDisplay(*lasted))
+            }
+            FinalizeWaitEndReason::AllVoted { voted, absent: 0 } => {
+                write!(f, "all {voted} have voted")
+            }
             FinalizeWaitEndReason::AllVoted { voted, absent } => {
                 write!(f, "no better vote is possible: {voted} voted, {absent} unreachable")
             }
@@ -265,19 +272,33 @@ impl fmt::Display for LeaveReason {
         match self {
             LeaveReason::LinkLost => f.write_str("quorum connection lost"),
             LeaveReason::LinkRefused => f.write_str("connection refused"),
-            LeaveReason::Unreachable { attempts } => write!(f, "could not connect in {attempts} attempts"),
-            LeaveReason::Silence { lasted } => write!(f, "no message for {}", DurationDisplay(*lasted)),
+            LeaveReason::Unreachable { attempts } => {
+                write!(f, "could not connect in {attempts} attempts")
+            }
+            LeaveReason::Silence { lasted } => {
+                write!(f, "no message for {}", DurationDisplay(*lasted))
+            }
             LeaveReason::DiskStuck { lasted } => {
                 write!(f, "local transaction log write pending for {}", DurationDisplay(*lasted))
             }
-            LeaveReason::LeadershipTransfer { to: NodeId(to) } => write!(f, "reconfig designated server {to} as leader"),
-            &LeaveReason::ROLE_CHANGED => f.write_str("reconfig changed this server's role, reconnecting"),
-            LeaveReason::Separated => f.write_str("the ensemble has separated from the omitted servers"),
+            LeaveReason::LeadershipTransfer { to: NodeId(to) } => {
+                write!(f, "reconfig designated server {to} as leader")
+            }
+            &LeaveReason::ROLE_CHANGED => {
+                f.write_str("reconfig changed this server's role, reconnecting")
+            }
+            LeaveReason::Separated => {
+                f.write_str("the ensemble has separated from the omitted servers")
+            }
             LeaveReason::OldEpoch { theirs, accepted } => {
                 write!(f, "leader's epoch {theirs} is below the accepted epoch {accepted}")
             }
             LeaveReason::Diverged { committed } => {
-                write!(f, "the leader's history lacks the committed transaction {}", ZxidDisplay(*committed))
+                write!(
+                    f,
+                    "the leader's history lacks the committed transaction {}",
+                    ZxidDisplay(*committed)
+                )
             }
             LeaveReason::ProtocolViolation { what } => f.write_str(what),
         }
@@ -288,30 +309,58 @@ impl fmt::Display for StepDownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             StepDownReason::QuorumLost { active, of, lasted } => {
-                write!(f, "only {active} of {of} voters active in the last {}", DurationDisplay(*lasted))
+                write!(
+                    f,
+                    "only {active} of {of} voters active in the last {}",
+                    DurationDisplay(*lasted)
+                )
             }
             StepDownReason::QuorumTimeout { step, came, of, waited } => {
                 write!(f, "only {came} of {of} voters {step} within {}", DurationDisplay(*waited))
             }
             StepDownReason::VoterLooksElsewhere { voter: NodeId(voter), connected, of } => {
-                write!(f, "server {voter} is looking for another leader, and only {connected} of {of} voters are connected")
+                write!(
+                    f,
+                    "server {voter} is looking for another leader, and only {connected} of {of} \
+                     voters are connected"
+                )
             }
             StepDownReason::FollowerAhead { follower: NodeId(follower), theirs, mine } => {
-                write!(f, "follower {follower} is ahead, at epoch {} zxid {}", theirs.0, ZxidDisplay(theirs.1))?;
+                write!(
+                    f,
+                    "follower {follower} is ahead, at epoch {} zxid {}",
+                    theirs.0,
+                    ZxidDisplay(theirs.1)
+                )?;
                 write!(f, " (local: epoch {} zxid {})", mine.0, ZxidDisplay(mine.1))
             }
             StepDownReason::HigherEpoch { peer: NodeId(peer), accepted } => {
-                write!(f, "server {peer} has accepted epoch {accepted}, so a higher epoch is required")
+                write!(
+                    f,
+                    "server {peer} has accepted epoch {accepted}, so a higher epoch is required"
+                )
             }
-            StepDownReason::DiskStuck { lasted } => write!(f, "transaction log write pending for {}", DurationDisplay(*lasted)),
-            StepDownReason::EpochFull { last } => write!(f, "zxid counter exhausted at {}", ZxidDisplay(*last)),
-            StepDownReason::Separated => f.write_str("the ensemble has separated from the omitted servers"),
-            StepDownReason::Replaced { by: NodeId(by) } => write!(f, "reconfig designated server {by} as leader"),
+            StepDownReason::DiskStuck { lasted } => {
+                write!(f, "transaction log write pending for {}", DurationDisplay(*lasted))
+            }
+            StepDownReason::EpochFull { last } => {
+                write!(f, "zxid counter exhausted at {}", ZxidDisplay(*last))
+            }
+            StepDownReason::Separated => {
+                f.write_str("the ensemble has separated from the omitted servers")
+            }
+            StepDownReason::Replaced { by: NodeId(by) } => {
+                write!(f, "reconfig designated server {by} as leader")
+            }
             StepDownReason::StaleConfiguration { peer: NodeId(peer), version } => {
                 write!(f, "server {peer} has the newer configuration {}", ZxidDisplay(*version))
             }
-            StepDownReason::LeadershipTransfer { to: Some(NodeId(to)) } => write!(f, "transferring leadership to {to}"),
-            StepDownReason::LeadershipTransfer { to: None } => f.write_str("transferring leadership"),
+            StepDownReason::LeadershipTransfer { to: Some(NodeId(to)) } => {
+                write!(f, "transferring leadership to {to}")
+            }
+            StepDownReason::LeadershipTransfer { to: None } => {
+                f.write_str("transferring leadership")
+            }
         }
     }
 }
@@ -334,16 +383,30 @@ impl fmt::Display for DropLearnerReason {
                 write!(f, "this server was not elected within {}", DurationDisplay(*waited))
             }
             DropLearnerReason::Ahead { theirs } => {
-                write!(f, "learner is ahead, at epoch {} zxid {}, but not eligible to lead", theirs.0, ZxidDisplay(theirs.1))
+                write!(
+                    f,
+                    "learner is ahead, at epoch {} zxid {}, but not eligible to lead",
+                    theirs.0,
+                    ZxidDisplay(theirs.1)
+                )
             }
             DropLearnerReason::NewerConfiguration { version } => {
                 write!(f, "learner has the newer configuration {}", ZxidDisplay(*version))
             }
-            DropLearnerReason::Silence { lasted } => write!(f, "no message for {}", DurationDisplay(*lasted)),
-            DropLearnerReason::NoAck { oldest, lasted } => {
-                write!(f, "proposal {} unacknowledged for {}", ZxidDisplay(*oldest), DurationDisplay(*lasted))
+            DropLearnerReason::Silence { lasted } => {
+                write!(f, "no message for {}", DurationDisplay(*lasted))
             }
-            DropLearnerReason::Lags { bytes } => write!(f, "too far behind, {bytes} bytes unacknowledged"),
+            DropLearnerReason::NoAck { oldest, lasted } => {
+                write!(
+                    f,
+                    "proposal {} unacknowledged for {}",
+                    ZxidDisplay(*oldest),
+                    DurationDisplay(*lasted)
+                )
+            }
+            DropLearnerReason::Lags { bytes } => {
+                write!(f, "too far behind, {bytes} bytes unacknowledged")
+            }
             DropLearnerReason::LogTooShort { after } => {
                 write!(f, "transactions after {} are no longer in the log", ZxidDisplay(*after))
             }

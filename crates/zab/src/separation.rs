@@ -13,10 +13,12 @@ pub enum SplitDecision {
     IgnoresPeer {
         /// The peer.
         peer: NodeId,
-        /// Whether this server has no history. It adopts the peer's list if the other new voters turn out to have none either.
+        /// Whether this server has no history. It adopts the peer's list if the other new voters
+        /// turn out to have none either.
         is_empty: bool,
     },
-    /// This server forms no quorum, because some of its voters have taken the data into a separate ensemble.
+    /// This server forms no quorum, because some of its voters have taken the data into a separate
+    /// ensemble.
     Superseded {
         /// One of these voters.
         peer: NodeId,
@@ -30,20 +32,30 @@ pub enum SplitDecision {
     Separated {
         /// The number of voters in its list.
         voters: usize,
-        /// False if they are merely unreachable, and may have writes that the remaining voters lack.
+        /// False if they are merely unreachable, and may have writes that the remaining voters
+        /// lack.
         is_confirmed: bool,
     },
 }
 
 impl Zab {
     /// Whether a notification comes from another ensemble, and must be ignored.
-    pub(crate) fn is_from_other_ensemble(&mut self, from: NodeId, notification: &Notification) -> bool {
+    pub(crate) fn is_from_other_ensemble(
+        &mut self,
+        from: NodeId,
+        notification: &Notification,
+    ) -> bool {
         let is_empty = self.log.is_fresh();
         let was_superseded = self.ensemble.lists.is_superseded();
         let has_split_off = if self.ensemble.is_reconfigurable() {
             self.ensemble.has_sender_split_off()
         } else {
-            self.ensemble.lists.note_vote(from, notification, is_empty, self.polls.may_be_java(from));
+            self.ensemble.lists.note_vote(
+                from,
+                notification,
+                is_empty,
+                self.polls.may_be_java(from),
+            );
             self.ensemble.lists.has_split_off(from)
         };
 
@@ -61,8 +73,8 @@ impl Zab {
         true
     }
 
-    /// Whether the vote is for a leader that was elected without the data that this server wrote as a standalone server. That
-    /// leader has a later epoch, and would overwrite the data.
+    /// Whether the vote is for a leader that was elected without the data that this server wrote as
+    /// a standalone server. That leader has a later epoch, and would overwrite the data.
     fn lacks_standalone_history(&self, notification: &Notification) -> bool {
         let was_elected = notification.state != State::Looking || notification.vote.epoch > 0;
         let is_behind = (0..self.log.last().zxid() as i64).contains(&notification.vote.zxid);
@@ -87,11 +99,17 @@ impl Zab {
         }
 
         let is_absent = |id| self.polls.has_refused(id) || self.polls.is_silent(id);
-        // Only a peer that has identified itself counts, because a proxy also accepts connections for a stopped server.
+        // Only a peer that has identified itself counts, because a proxy also accepts connections
+        // for a stopped server.
         let is_connected = |id| !self.polls.may_be_java(id);
         let timeout = self.ensemble.config.sync_timeout();
-        if let Some(is_confirmed) = self.ensemble.lists.separate(self.now, timeout, is_absent, is_connected) {
-            self.out.explain(Decision::Split(SplitDecision::Separated { voters: self.ensemble.voter_count(), is_confirmed }));
+        if let Some(is_confirmed) =
+            self.ensemble.lists.separate(self.now, timeout, is_absent, is_connected)
+        {
+            self.out.explain(Decision::Split(SplitDecision::Separated {
+                voters: self.ensemble.voter_count(),
+                is_confirmed,
+            }));
             // The current epoch is shared with the omitted servers.
             match self.role {
                 RoleState::Looking(_) => self.become_looking(self.now),
@@ -111,7 +129,12 @@ impl Zab {
                 self.try_follow(|_| Err(LeaveReason::Separated))
             }
             RoleState::Leading(leading) => {
-                let strays: Vec<NodeId> = leading.learners.keys().copied().filter(|&id| lists.is_stray_learner(id)).collect();
+                let strays: Vec<NodeId> = leading
+                    .learners
+                    .keys()
+                    .copied()
+                    .filter(|&id| lists.is_stray_learner(id))
+                    .collect();
                 for learner in strays {
                     self.host(|host| host.drop_learner(learner, DropLearnerReason::DoesNotLead));
                 }
@@ -126,26 +149,38 @@ impl fmt::Display for SplitDecision {
         match *self {
             SplitDecision::IgnoresPeer { peer: NodeId(peer), is_empty: true } => write!(
                 f,
-                "not following server {peer}, whose membership omits this empty server. If the ensemble grows, start the other \
-                 new servers, or restart server {peer} with the new lines. If it has split off, delete its line"
+                "not following server {peer}, whose membership omits this empty server. If the \
+                 ensemble grows, start the other new servers, or restart server {peer} with the \
+                 new lines. If it has split off, delete its line"
             ),
             SplitDecision::IgnoresPeer { peer: NodeId(peer), is_empty: false } => {
-                write!(f, "ignoring the votes of server {peer}, which belongs to a separate ensemble: compare the server lines")
+                write!(
+                    f,
+                    "ignoring the votes of server {peer}, which belongs to a separate ensemble: \
+                     compare the server lines"
+                )
             }
             SplitDecision::Superseded { peer: NodeId(peer) } => write!(
                 f,
-                "electing no leader, because server {peer} continues this ensemble under a membership that omits this server. \
-                 Stop this server, or delete the lines of that membership's servers here to run a separate ensemble"
+                "electing no leader, because server {peer} continues this ensemble under a \
+                 membership that omits this server. Stop this server, or delete the lines of that \
+                 membership's servers here to run a separate ensemble"
             ),
             SplitDecision::Fenced { voters } => {
-                write!(f, "the ensemble is changing to a membership of {voters} voters: writes now also need a quorum of them")
+                write!(
+                    f,
+                    "the ensemble is changing to a membership of {voters} voters: writes now also \
+                     need a quorum of them"
+                )
             }
-            SplitDecision::Separated { is_confirmed: true, .. } => {
-                f.write_str("continuing without the omitted voters, which have stopped or no longer list this server")
-            }
+            SplitDecision::Separated { is_confirmed: true, .. } => f.write_str(
+                "continuing without the omitted voters, which have stopped or no longer list \
+                     this server",
+            ),
             SplitDecision::Separated { is_confirmed: false, .. } => f.write_str(
-                "continuing without the omitted voters, which do not respond. They were a quorum, and may have writes that the \
-                 remaining servers lack: keep their data until you have checked",
+                "continuing without the omitted voters, which do not respond. They were a quorum, \
+                 and may have writes that the remaining servers lack: keep their data until you \
+                 have checked",
             ),
         }
     }

@@ -1,7 +1,8 @@
 //! Limits how far the local disk may lag. Entries stay in memory until they are durable.
 //!
-//! Beyond the limit of early apply (see `apply`), a slow disk makes this server's clients wait, and the driver limits their pending writes. Java never leaves because of its own
-//! disk. This server does so only if its clients are better served by a peer:
+//! Beyond the limit of early apply (see `apply`), a slow disk makes this server's clients wait, and
+//! the driver limits their pending writes. Java never leaves because of its own disk. This server
+//! does so only if its clients are better served by a peer:
 //!
 //! | Server | Condition | Action |
 //! |---|---|---|
@@ -36,9 +37,13 @@ impl Log {
         if config.configuration.voters.len() == 1 {
             return Instant::NEVER;
         }
-        let is_outrun = self.unsynced_bytes_upto(self.committed()) > config.uncommitted_bytes_max as u64;
-        timeout_after(config, if is_outrun { self.disk.pending_since() } else { self.disk.stalled_since() })
-            .min(self.staleness_deadline(config))
+        let is_outrun =
+            self.unsynced_bytes_upto(self.committed()) > config.uncommitted_bytes_max as u64;
+        timeout_after(
+            config,
+            if is_outrun { self.disk.pending_since() } else { self.disk.stalled_since() },
+        )
+        .min(self.staleness_deadline(config))
     }
 
     fn staleness_deadline(&self, config: &Config) -> Instant {
@@ -53,7 +58,11 @@ impl Log {
 
     pub(crate) fn unsynced_bytes_upto(&self, position: Position) -> u64 {
         let synced = self.disk.synced();
-        if position <= synced { 0 } else { self.history().bytes_upto(position) - self.history().bytes_upto(synced) }
+        if position <= synced {
+            0
+        } else {
+            self.history().bytes_upto(position) - self.history().bytes_upto(synced)
+        }
     }
 }
 

@@ -6,24 +6,29 @@
 //!      └───────────── the failure detector's probes fail ───────────▶ Unreachable ───┘
 //! ```
 //!
-//! Any packet from the leader restores `Trusted`. After UPTODATE, only a leader that sends heartbeats is monitored, so a Java
-//! leader keeps syncLimit. Before, a leader may wait for a slow disk or a large snapshot, but it still replies to polls.
+//! Any packet from the leader restores `Trusted`. After UPTODATE, only a leader that sends
+//! heartbeats is monitored, so a Java leader keeps syncLimit. Before, a leader may wait for a slow
+//! disk or a large snapshot, but it still replies to polls.
 //!
-//! A learner that suspects its leader keeps following and serving, and polls the voters. Its notifications carry a reserved zxid,
-//! which other implementations ignore in a FOLLOWING notification (`Vote.equals`). A voter *agrees* if it suspects the same leader
-//! or does not follow it. Only notifications that arrive during the suspicion count, and only while their sender replies to polls.
-//! Another implementation can inherit the reserved zxid when it joins a leader, and then reports it for the whole epoch. So a voter
-//! counts a suspicion only from a peer that has polled it, as a suspecting peer does at once. Observers receive no polls.
+//! A learner that suspects its leader keeps following and serving, and polls the voters. Its
+//! notifications carry a reserved zxid, which other implementations ignore in a FOLLOWING
+//! notification (`Vote.equals`). A voter *agrees* if it suspects the same leader or does not follow
+//! it. Only notifications that arrive during the suspicion count, and only while their sender
+//! replies to polls. Another implementation can inherit the reserved zxid when it joins a leader,
+//! and then reports it for the whole epoch. So a voter counts a suspicion only from a peer that has
+//! polled it, as a suspecting peer does at once. Observers receive no polls.
 //!
 //! A learner leaves without a quorum's agreement in three cases:
 //!
-//! - The suspicion has lasted, a voter has left the leader, and no reachable voter trusts the leader. In a partial partition, that
-//!   voter may need this server's vote.
-//! - The learner is still connecting, and the leader does not reply to polls, or seems unreachable (`election::reachability`).
-//! - The leader's election port shows that it no longer leads. That evidence may be stale or come from a clone, so the leader must
-//!   also be silent for a tick.
+//! - The suspicion has lasted, a voter has left the leader, and no reachable voter trusts the
+//!   leader. In a partial partition, that voter may need this server's vote.
+//! - The learner is still connecting, and the leader does not reply to polls, or seems unreachable
+//!   (`election::reachability`).
+//! - The leader's election port shows that it no longer leads. That evidence may be stale or come
+//!   from a clone, so the leader must also be silent for a tick.
 //!
-//! Leaving is safe at any time: it has the same effect as a lost connection, and no leader holds a lease.
+//! Leaving is safe at any time: it has the same effect as a lost connection, and no leader holds a
+//! lease.
 
 use crate::election::ElectionState;
 use crate::ensemble::Ensemble;
@@ -33,7 +38,8 @@ use crate::poll::Polls;
 use crate::{Config, LeaveReason, Notification, Packet, State, Vote};
 use consensus::{Instant, MonitoredLeader, NodeId};
 
-/// The zxid in the notifications of a learner that suspects its leader. -1 stands for an untrusted database.
+/// The zxid in the notifications of a learner that suspects its leader. -1 stands for an untrusted
+/// database.
 const SUSPICION_ZXID: i64 = -2;
 /// Silence, in poll intervals, after which a connected learner polls its leader.
 const SILENT_INTERVALS: u32 = 4;
@@ -58,13 +64,15 @@ impl LeaderHealth {
 }
 
 impl Notification {
-    /// Whether the sender still follows the leader in this notification, but suspects that it has failed.
+    /// Whether the sender still follows the leader in this notification, but suspects that it has
+    /// failed.
     pub fn is_suspicion(&self) -> bool {
         self.state == State::Following && self.vote.zxid == SUSPICION_ZXID
     }
 }
 
-/// A learner, with the parts that failure detection changes. A handler that returns an error leaves the leader.
+/// A learner, with the parts that failure detection changes. A handler that returns an error leaves
+/// the leader.
 pub(crate) struct Monitor<'a> {
     pub(crate) following: &'a mut Following,
     pub(crate) polls: &'a mut Polls,
@@ -83,7 +91,11 @@ impl Monitor<'_> {
         }
 
         let is_connecting = matches!(stage, Stage::Connecting { .. });
-        let unanswered_max = if is_connecting { HUNG_POLLS } else { self.ensemble.config.scale_for_sync_limit(HUNG_POLLS) };
+        let unanswered_max = if is_connecting {
+            HUNG_POLLS
+        } else {
+            self.ensemble.config.scale_for_sync_limit(HUNG_POLLS)
+        };
         match health {
             LeaderHealth::Trusted => {
                 self.set_leader_health(LeaderHealth::Silent);
@@ -99,7 +111,9 @@ impl Monitor<'_> {
             LeaderHealth::Silent if self.polls.unanswered(leader) < unanswered_max => {
                 self.polls.poll(self.ensemble, self.out, self.now, &[leader])
             }
-            LeaderHealth::Silent if is_connecting => return Err(self.following.stop_connecting(self.out)),
+            LeaderHealth::Silent if is_connecting => {
+                return Err(self.following.stop_connecting(self.out));
+            }
             LeaderHealth::Silent => self.set_leader_health(LeaderHealth::Hung),
             LeaderHealth::Hung | LeaderHealth::Unreachable => {
                 self.polls.poll_voters(self.ensemble, self.out, self.now);
@@ -128,7 +142,10 @@ impl Monitor<'_> {
         self.polls.reset(self.now);
         if self.ensemble.is_voter() && was_suspected != health.is_suspected() {
             let notification = self.following.notification(self.ensemble, self.election_state);
-            self.ensemble.other_voters().into_iter().for_each(|voter| self.out.notify(voter, notification));
+            self.ensemble
+                .other_voters()
+                .into_iter()
+                .for_each(|voter| self.out.notify(voter, notification));
         }
     }
 
@@ -141,17 +158,22 @@ impl Monitor<'_> {
         let Following { elected, stage, epoch, health, has_heartbeats, .. } = *self.following;
 
         if from == elected && state != State::Leading {
-            // A new connection repeats the last notification, which may predate the election. Rounds restart with the process.
+            // A new connection repeats the last notification, which may predate the election.
+            // Rounds restart with the process.
             let is_recent = match stage {
                 Stage::Serving => vote.epoch >= epoch as i64,
-                _ => round == self.election_state.vote_round && self.ensemble.is_better(vote, self.election_state.vote),
+                _ => {
+                    round == self.election_state.vote_round
+                        && self.ensemble.is_better(vote, self.election_state.vote)
+                }
             };
             if is_recent || round > self.election_state.vote_round {
                 self.following.on_peer_seems_gone(from);
             }
         } else if from == elected && health != LeaderHealth::Trusted {
             if has_heartbeats {
-                // The leader runs and reaches this server, so its heartbeats may be queued behind a large proposal.
+                // The leader runs and reaches this server, so its heartbeats may be queued behind a
+                // large proposal.
                 self.out.send(elected, Packet::HEARTBEAT_REPLY);
             }
             if health == LeaderHealth::Hung {
@@ -168,15 +190,27 @@ impl Monitor<'_> {
             return Ok(());
         }
 
-        let has_left = |reply: Notification| reply.state == State::Looking || reply.vote.leader != leader.0 as i64;
+        let has_left = |reply: Notification| {
+            reply.state == State::Looking || reply.vote.leader != leader.0 as i64
+        };
         let can_suspect = |id| !self.ensemble.is_voter() || self.polls.sends_polls(id);
-        let agrees = |id| self.polls.latest(id).map(|reply| has_left(reply) || reply.is_suspicion() && can_suspect(id));
+        let agrees = |id| {
+            self.polls
+                .latest(id)
+                .map(|reply| has_left(reply) || reply.is_suspicion() && can_suspect(id))
+        };
         let is_unopposed = self.polls.count >= LASTING_POLLS
             && self.ensemble.lists.voters().all(|id| agrees(id) != Some(false))
             && self.ensemble.lists.voters().filter_map(|id| self.polls.latest(id)).any(has_left);
 
-        if is_unopposed || self.ensemble.lists.is_quorum(|id| id == self.ensemble.id() || agrees(id) == Some(true)) {
-            // The next election does not wait for the vote of a silent leader; see `Election::is_absent`.
+        if is_unopposed
+            || self
+                .ensemble
+                .lists
+                .is_quorum(|id| id == self.ensemble.id() || agrees(id) == Some(true))
+        {
+            // The next election does not wait for the vote of a silent leader; see
+            // `Election::is_absent`.
             if self.polls.latest(leader).is_none() {
                 self.polls.mark_silent(leader);
             }
@@ -189,17 +223,35 @@ impl Monitor<'_> {
 impl Following {
     pub(crate) fn leader_with_heartbeats(&self, config: &Config) -> Option<MonitoredLeader> {
         let Following { leader, last_contact, has_heartbeats, .. } = *self;
-        has_heartbeats.then(|| MonitoredLeader { id: leader, last_contact, interval: config.heartbeat_interval() })
+        has_heartbeats.then(|| MonitoredLeader {
+            id: leader,
+            last_contact,
+            interval: config.heartbeat_interval(),
+        })
     }
 
     /// The result of the last election, as a learner reports it.
-    pub(crate) fn notification(&self, ensemble: &Ensemble, election_state: &ElectionState) -> Notification {
+    pub(crate) fn notification(
+        &self,
+        ensemble: &Ensemble,
+        election_state: &ElectionState,
+    ) -> Notification {
         let state = if ensemble.is_participant() { State::Following } else { State::Observing };
-        let zxid = if self.health.is_suspected() { SUSPICION_ZXID } else { election_state.vote.zxid };
-        Notification { state, vote: Vote { zxid, ..election_state.vote }, round: election_state.vote_round }
+        let zxid =
+            if self.health.is_suspected() { SUSPICION_ZXID } else { election_state.vote.zxid };
+        Notification {
+            state,
+            vote: Vote { zxid, ..election_state.vote },
+            round: election_state.vote_round,
+        }
     }
 
-    pub(crate) fn leader_poll_deadline(&self, config: &Config, polls: &Polls, has_detector: bool) -> Instant {
+    pub(crate) fn leader_poll_deadline(
+        &self,
+        config: &Config,
+        polls: &Polls,
+        has_detector: bool,
+    ) -> Instant {
         let intervals = match self.stage {
             Stage::Connecting { .. } => 1,
             // The leader waits for this server.
@@ -210,7 +262,9 @@ impl Following {
         };
 
         match self.health {
-            LeaderHealth::Trusted => self.last_contact.max(self.since) + config.poll_interval() * intervals,
+            LeaderHealth::Trusted => {
+                self.last_contact.max(self.since) + config.poll_interval() * intervals
+            }
             _ => polls.next_at,
         }
     }

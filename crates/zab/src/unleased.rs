@@ -1,9 +1,11 @@
 //! Keeps sessions alive while a server that is cut off from the leader may still be serving them.
 //!
-//! A server with session leases stops responding to its clients unless a quorum confirms its leader (see `confirm`). An *unleased*
-//! server (Java, an older release, or one with leases disabled) responds until its leader has been silent for syncLimit. Java's
-//! voters wait equally long before they elect, so the new leader restarts the session timeouts only after that server has stopped.
-//! An earlier election must not restart them earlier, or a lock has two holders. So every server keeps a list:
+//! A server with session leases stops responding to its clients unless a quorum confirms its leader
+//! (see `confirm`). An *unleased* server (Java, an older release, or one with leases disabled)
+//! responds until its leader has been silent for syncLimit. Java's voters wait equally long before
+//! they elect, so the new leader restarts the session timeouts only after that server has stopped.
+//! An earlier election must not restart them earlier, or a lock has two holders. So every server
+//! keeps a list:
 //!
 //! ```text
 //!   connected ── its link closes, or this server leaves the epoch ──▶ lost ── a new epoch begins ──▶ detached
@@ -11,20 +13,24 @@
 //!       └────────────────────── it synchronizes again ─────────────────┴────────────────────────────────┘
 //! ```
 //!
-//! A lost or detached server leaves the list syncLimit after it was last connected. While any is detached,
-//! [`keeps_sessions_alive`](consensus::Consensus::keeps_sessions_alive) makes the driver touch all sessions. Writes do not wait.
+//! A lost or detached server leaves the list syncLimit after it was last connected. While any is
+//! detached, [`keeps_sessions_alive`](consensus::Consensus::keeps_sessions_alive) makes the driver
+//! touch all sessions. Writes do not wait.
 //!
-//! The lists travel in PINGs with reserved zxids. A leader *announces* its list after UPTODATE and after each change. A learner
-//! replies to the first announcement with a *report* of its own list. Other implementations echo the announcement (`Learner.ping`),
-//! and are listed. An observer master asks its observers in the same way, and reports every change. Java's master reports nothing,
-//! so it is listed with a placeholder for its observers, which only time removes.
+//! The lists travel in PINGs with reserved zxids. A leader *announces* its list after UPTODATE and
+//! after each change. A learner replies to the first announcement with a *report* of its own list.
+//! Other implementations echo the announcement (`Learner.ping`), and are listed. An observer master
+//! asks its observers in the same way, and reports every change. Java's master reports nothing, so
+//! it is listed with a placeholder for its observers, which only time removes.
 //!
 //! # Safety
 //!
-//! A quorum has the list before an unleased server gets a session: the announcement precedes the proposal that creates the session,
-//! and a revalidation waits for a probe. A new leader expires nothing until a quorum has replied, and the two quorums intersect. Their
-//! common member left the old leader no earlier than that leader lost its quorum, and lists the server for syncLimit from then. If
-//! that member runs Java or has restarted, it did not leave earlier than Java does. The remaining cases:
+//! A quorum has the list before an unleased server gets a session: the announcement precedes the
+//! proposal that creates the session, and a revalidation waits for a probe. A new leader expires
+//! nothing until a quorum has replied, and the two quorums intersect. Their common member left the
+//! old leader no earlier than that leader lost its quorum, and lists the server for syncLimit from
+//! then. If that member runs Java or has restarted, it did not leave earlier than Java does. The
+//! remaining cases:
 //!
 //! | Case | Rule |
 //! |---|---|
@@ -55,7 +61,8 @@ const FIRST_REPORT: Position = Position { epoch: 0x7d00_0000, index: 5 };
 
 /// The placeholder for servers whose ids are unknown.
 const UNKNOWN_SERVERS: NodeId = NodeId(1 << 63);
-/// The encoding of a connected server. Otherwise the value is the remaining time in milliseconds, negated for a lost server.
+/// The encoding of a connected server. Otherwise the value is the remaining time in milliseconds,
+/// negated for a lost server.
 const CONNECTED: i32 = i32::MIN;
 /// Maximum number of servers in a peer's list.
 const SERVERS_MAX: usize = 4096;
@@ -70,7 +77,8 @@ pub(crate) struct UnleasedServers {
     served_epoch: Option<u64>,
     /// Whether the list covers earlier epochs.
     is_informed: bool,
-    /// On a leader, whether a quorum has replied. On a learner, whether its leader has announced a list.
+    /// On a leader, whether a quorum has replied. On a learner, whether its leader has announced a
+    /// list.
     has_exchanged: bool,
     /// Whether the list must be recomputed and sent.
     has_changed: bool,
@@ -124,13 +132,19 @@ impl UnleasedServers {
     }
 
     /// Whether a session that `id` revalidates may be served without a lease.
-    pub(crate) fn serves_without_lease(&self, ensemble: &Ensemble, learners: &SmallMap<NodeId, Learner>, id: NodeId) -> bool {
+    pub(crate) fn serves_without_lease(
+        &self,
+        ensemble: &Ensemble,
+        learners: &SmallMap<NodeId, Learner>,
+        id: NodeId,
+    ) -> bool {
         learners.get(&id).is_some_and(|learner| !self.unleased_at(ensemble, id, learner).is_empty())
     }
 
     /// Called when this server has established `epoch`, or has received its UPTODATE.
     pub(crate) fn begin_epoch(&mut self, leader: NodeId, epoch: u64) {
-        let UnleasedServers { list, served_epoch, is_informed, has_exchanged, has_changed, .. } = self;
+        let UnleasedServers { list, served_epoch, is_informed, has_exchanged, has_changed, .. } =
+            self;
         *is_informed = served_epoch.is_some();
         *has_exchanged = false;
         *has_changed = true;
@@ -143,7 +157,13 @@ impl UnleasedServers {
     }
 
     /// Called before this server stops leading, or leaves its leader for `reason`.
-    pub(crate) fn end_epoch(&mut self, role: &RoleState, ensemble: &Ensemble, now: Instant, reason: Option<LeaveReason>) {
+    pub(crate) fn end_epoch(
+        &mut self,
+        role: &RoleState,
+        ensemble: &Ensemble,
+        now: Instant,
+        reason: Option<LeaveReason>,
+    ) {
         let attached = self.attached_unleased(ensemble, role.learners());
         let timeout = ensemble.config.sync_timeout();
         let UnleasedServers { settings: Some(_), list, has_exchanged, .. } = self else { return };
@@ -151,7 +171,8 @@ impl UnleasedServers {
             extend(&mut list.lost, id, now + timeout);
         }
 
-        // Java leaves a silent leader only after syncLimit (the socket timeout in `Learner.syncWithLeader`).
+        // Java leaves a silent leader only after syncLimit (the socket timeout in
+        // `Learner.syncWithLeader`).
         if let (RoleState::Following(following), Some(LeaveReason::Silence { .. })) = (role, reason)
             && following.stage == follow::Stage::Serving
             && ensemble.is_participant()
@@ -186,17 +207,24 @@ impl UnleasedServers {
         }
 
         let until = now + ensemble.config.sync_timeout();
-        // Java would still be connected, and would receive the learner's touches (`LearnerHandler.synced`). A learner that replied
-        // until its link closed has closed that link itself.
-        let is_early = silence < ensemble.config.sync_timeout() && (is_dropped || silence >= ensemble.config.tick);
+        // Java would still be connected, and would receive the learner's touches
+        // (`LearnerHandler.synced`). A learner that replied until its link closed has closed that
+        // link itself.
+        let is_early = silence < ensemble.config.sync_timeout()
+            && (is_dropped || silence >= ensemble.config.tick);
         // Each observer master has its own limit, and an observer may try them in turn.
-        let limits = if ensemble.observer_config.masters { ensemble.voter_count() as u32 } else { 1 };
+        let limits =
+            if ensemble.observer_config.masters { ensemble.voter_count() as u32 } else { 1 };
 
         let UnleasedServers { list, has_changed, next_detach_at, .. } = self;
         let detaches = is_early && *next_detach_at <= now;
         if detaches {
             // Every abandoned session can expire in between, however often a learner is lost.
-            *next_detach_at = now + (ensemble.config.sync_timeout() + settings.timeout_max + ensemble.config.tick * 2) * limits;
+            *next_detach_at = now
+                + (ensemble.config.sync_timeout()
+                    + settings.timeout_max
+                    + ensemble.config.tick * 2)
+                    * limits;
         }
 
         for server in servers {
@@ -230,7 +258,8 @@ impl UnleasedServers {
         true
     }
 
-    /// Handles a PING from a learner or from a hosted observer. Returns whether it was a report, whose payload names no sessions.
+    /// Handles a PING from a learner or from a hosted observer. Returns whether it was a report,
+    /// whose payload names no sessions.
     pub(crate) fn on_lease_report(
         &mut self,
         config: &Config,
@@ -242,16 +271,20 @@ impl UnleasedServers {
         if zxid.epoch != ANNOUNCEMENT.epoch || self.settings.is_none() {
             return false;
         }
-        let Some(learner) = learner.filter(|learner| learner.stage == Stage::Serving) else { return false };
+        let Some(learner) = learner.filter(|learner| learner.stage == Stage::Serving) else {
+            return false;
+        };
 
         if zxid == ANNOUNCEMENT {
-            self.has_changed |= core::mem::replace(&mut learner.lease_report, LeaseReport::Echoed) != LeaseReport::Echoed;
+            self.has_changed |= core::mem::replace(&mut learner.lease_report, LeaseReport::Echoed)
+                != LeaseReport::Echoed;
         }
         if zxid != REPORT && zxid != FIRST_REPORT {
             return false;
         }
 
-        learner.lease_report = LeaseReport::Received(self.list.merge(payload, now, config.sync_timeout()));
+        learner.lease_report =
+            LeaseReport::Received(self.list.merge(payload, now, config.sync_timeout()));
         // Only a leader has learners that are participants.
         self.is_informed |= zxid == REPORT && learner.is_participant;
         self.has_changed = true;
@@ -259,7 +292,14 @@ impl UnleasedServers {
     }
 
     /// Called at the end of each step, before probes are sent.
-    pub(crate) fn update(&mut self, role: &RoleState, ensemble: &Ensemble, polls: &Polls, out: &mut Outputs, now: Instant) {
+    pub(crate) fn update(
+        &mut self,
+        role: &RoleState,
+        ensemble: &Ensemble,
+        polls: &Polls,
+        out: &mut Outputs,
+        now: Instant,
+    ) {
         let Some(settings) = self.settings else { return };
         self.list.lost.retain(|_, until| *until > now);
         self.list.detached.retain(|_, until| *until > now);
@@ -274,28 +314,47 @@ impl UnleasedServers {
             return;
         }
         let attached = self.attached_unleased(ensemble, role.learners());
-        let serving = role.learners().filter(|(_, learner)| learner.stage == Stage::Serving).map(|(&id, _)| id);
+        let serving = role
+            .learners()
+            .filter(|(_, learner)| learner.stage == Stage::Serving)
+            .map(|(&id, _)| id);
         self.list.forget(serving.chain(attached.iter().copied()).chain([ensemble.config.id]));
 
         match role {
             RoleState::Leading(leading) if leading.is_established() => {
                 let touched = self.list.encode(&attached, now);
                 for (&to, learner) in &leading.learners {
-                    if learner.stage == Stage::Serving && learner.lease_report != LeaseReport::Echoed {
+                    if learner.stage == Stage::Serving
+                        && learner.lease_report != LeaseReport::Echoed
+                    {
                         out.send(to, Packet::Ping { last: ANNOUNCEMENT, touched: touched.clone() });
                     }
                 }
             }
-            RoleState::Following(following) if following.stage == follow::Stage::Serving && self.has_exchanged => {
+            RoleState::Following(following)
+                if following.stage == follow::Stage::Serving && self.has_exchanged =>
+            {
                 self.send_report(following, ensemble, out, now);
             }
             _ => {}
         }
     }
 
-    fn count_lease_reports(&mut self, leading: &Leading, ensemble: &Ensemble, polls: &Polls, now: Instant, started_at: Instant) {
+    fn count_lease_reports(
+        &mut self,
+        leading: &Leading,
+        ensemble: &Ensemble,
+        polls: &Polls,
+        now: Instant,
+        started_at: Instant,
+    ) {
         let me = ensemble.id();
-        let has_replied = |id| leading.learners.get(&id).is_some_and(|learner| learner.lease_report != LeaseReport::Awaited);
+        let has_replied = |id| {
+            leading
+                .learners
+                .get(&id)
+                .is_some_and(|learner| learner.lease_report != LeaseReport::Awaited)
+        };
         if !ensemble.lists.is_quorum(|id| id == me || has_replied(id)) {
             return;
         }
@@ -303,10 +362,11 @@ impl UnleasedServers {
 
         let has_earlier_epoch = leading.summary.0 > 0;
         if has_earlier_epoch && !self.is_informed {
-            // An absent voter may be the old leader. If its process has exited, the links of its learners have closed.
-            for id in
-                ensemble.lists.voters().filter(|id| *id != me && !leading.learners.contains_key(id) && !polls.has_refused(*id))
-            {
+            // An absent voter may be the old leader. If its process has exited, the links of its
+            // learners have closed.
+            for id in ensemble.lists.voters().filter(|id| {
+                *id != me && !leading.learners.contains_key(id) && !polls.has_refused(*id)
+            }) {
                 extend(&mut self.list.detached, id, started_at + ensemble.config.sync_timeout());
             }
             self.list.detached.retain(|_, until| *until > now);
@@ -314,9 +374,20 @@ impl UnleasedServers {
         }
     }
 
-    fn send_report(&mut self, following: &Following, ensemble: &Ensemble, out: &mut Outputs, now: Instant) {
-        let touched = self.list.encode(&self.attached_unleased(ensemble, following.hosted.observers.iter()), now);
-        out.send(following.leader, Packet::Ping { last: if self.is_informed { REPORT } else { FIRST_REPORT }, touched });
+    fn send_report(
+        &mut self,
+        following: &Following,
+        ensemble: &Ensemble,
+        out: &mut Outputs,
+        now: Instant,
+    ) {
+        let touched = self
+            .list
+            .encode(&self.attached_unleased(ensemble, following.hosted.observers.iter()), now);
+        out.send(
+            following.leader,
+            Packet::Ping { last: if self.is_informed { REPORT } else { FIRST_REPORT }, touched },
+        );
     }
 
     /// The unleased servers among this one and those that it serves.
@@ -325,8 +396,12 @@ impl UnleasedServers {
         ensemble: &Ensemble,
         learners: impl Iterator<Item = (&'a NodeId, &'a Learner)>,
     ) -> SmallSet<NodeId> {
-        let me = self.settings.filter(|settings| !settings.has_leases && self.served_epoch.is_some());
-        learners.flat_map(|(&id, learner)| self.unleased_at(ensemble, id, learner)).chain(me.map(|_| ensemble.id())).collect()
+        let me =
+            self.settings.filter(|settings| !settings.has_leases && self.served_epoch.is_some());
+        learners
+            .flat_map(|(&id, learner)| self.unleased_at(ensemble, id, learner))
+            .chain(me.map(|_| ensemble.id()))
+            .collect()
     }
 
     /// The unleased servers among a learner and its observers.
@@ -334,7 +409,9 @@ impl UnleasedServers {
         match &learner.lease_report {
             _ if learner.stage != Stage::Serving || self.settings.is_none() => Vec::new(),
             LeaseReport::Received(servers) => servers.clone(),
-            _ if learner.is_participant && ensemble.observer_config.masters => Vec::from([id, UNKNOWN_SERVERS]),
+            _ if learner.is_participant && ensemble.observer_config.masters => {
+                Vec::from([id, UNKNOWN_SERVERS])
+            }
             _ => Vec::from([id]),
         }
     }
@@ -342,14 +419,23 @@ impl UnleasedServers {
 
 impl UnleasedList {
     fn encode(&self, connected: &SmallSet<NodeId>, now: Instant) -> Vec<(i64, i32)> {
-        let remaining_ms = |until: &Instant| i32::try_from(until.since(now).as_millis() + 1).unwrap_or(i32::MAX);
+        let remaining_ms =
+            |until: &Instant| i32::try_from(until.since(now).as_millis() + 1).unwrap_or(i32::MAX);
         let connected = connected.iter().map(|id| (id.0 as i64, CONNECTED));
         let lost = self.lost.iter().map(|(id, until)| (id.0 as i64, -remaining_ms(until)));
-        connected.chain(lost).chain(self.detached.iter().map(|(id, until)| (id.0 as i64, remaining_ms(until)))).collect()
+        connected
+            .chain(lost)
+            .chain(self.detached.iter().map(|(id, until)| (id.0 as i64, remaining_ms(until))))
+            .collect()
     }
 
     /// Adds a peer's lost and detached servers, and returns its connected ones.
-    fn merge(&mut self, payload: &[(i64, i32)], now: Instant, remaining_max: Duration) -> Vec<NodeId> {
+    fn merge(
+        &mut self,
+        payload: &[(i64, i32)],
+        now: Instant,
+        remaining_max: Duration,
+    ) -> Vec<NodeId> {
         let mut connected = Vec::new();
         for &(id, value) in payload.iter().take(SERVERS_MAX) {
             let id = NodeId(id as u64);
@@ -363,7 +449,8 @@ impl UnleasedList {
         connected
     }
 
-    /// Removes servers that have joined the current epoch. They have disconnected their earlier clients (`Learner.shutdown`).
+    /// Removes servers that have joined the current epoch. They have disconnected their earlier
+    /// clients (`Learner.shutdown`).
     fn forget(&mut self, servers: impl IntoIterator<Item = NodeId>) {
         for id in servers.into_iter().filter(|&id| id != UNKNOWN_SERVERS) {
             self.lost.remove(&id);
@@ -374,7 +461,11 @@ impl UnleasedList {
 
 /// Lists `id` until at least `until`. Servers beyond the limit share the placeholder.
 fn extend(servers: &mut SmallMap<NodeId, Instant>, id: NodeId, until: Instant) {
-    let id = if servers.len() < SERVERS_MAX / 4 || servers.contains_key(&id) { id } else { UNKNOWN_SERVERS };
+    let id = if servers.len() < SERVERS_MAX / 4 || servers.contains_key(&id) {
+        id
+    } else {
+        UNKNOWN_SERVERS
+    };
     let listed = servers.get_or_insert_with(id, || until);
     *listed = until.max(*listed);
 }

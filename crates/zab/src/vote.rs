@@ -2,10 +2,12 @@
 
 /// A vote for a leader.
 ///
-/// The derived ordering implements ZooKeeper's `totalOrderPredicate`: epoch, then zxid, then id. The rule that a server with
-/// weight 0 is never elected needs the configuration, and is in `ensemble.rs`.
+/// The derived ordering implements ZooKeeper's `totalOrderPredicate`: epoch, then zxid, then id.
+/// The rule that a server with weight 0 is never elected needs the configuration, and is in
+/// `ensemble.rs`.
 ///
-/// Fields are signed, as on the wire. They are negative in [`Vote::NONE`], and `zxid` is -1 for an untrusted empty database.
+/// Fields are signed, as on the wire. They are negative in [`Vote::NONE`], and `zxid` is -1 for an
+/// untrusted empty database.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Vote {
     /// The currentEpoch of the proposed leader ("peerEpoch" on the wire).

@@ -26,7 +26,9 @@ fn block_leader(voters: u64, cause: LinkLoss) -> Simulation {
 
 #[test]
 fn others_replace_a_leader_whose_port_is_blocked() {
-    for (voters, cause) in [(3, LinkLoss::Lost), (3, LinkLoss::Refused), (5, LinkLoss::Lost), (5, LinkLoss::Refused)] {
+    for (voters, cause) in
+        [(3, LinkLoss::Lost), (3, LinkLoss::Refused), (5, LinkLoss::Lost), (5, LinkLoss::Refused)]
+    {
         let mut sim = block_leader(voters, cause);
         sim.run_until_all_serve(millis(5_000));
         assert_eq!(sim.leader(), Some(id(voters - 1)));
@@ -62,8 +64,11 @@ fn second_leader_waits_for_init_limit_if_all_connections_are_slow() {
     sim.blocked_ports.extend((1..=3).map(|server| (id(server), LinkLoss::Lost)));
     sim.start_all();
     sim.run_for(millis(20_000));
-    let timed_out = |it: &&Decision| matches!(it, Decision::StoppedLeading { because: StepDownReason::QuorumTimeout { .. }, .. });
-    let timeouts: usize = sim.nodes.values().map(|node| node.decisions.iter().filter(timed_out).count()).sum();
+    let timed_out = |it: &&Decision| {
+        matches!(it, Decision::StoppedLeading { because: StepDownReason::QuorumTimeout { .. }, .. })
+    };
+    let timeouts: usize =
+        sim.nodes.values().map(|node| node.decisions.iter().filter(timed_out).count()).sum();
     assert_eq!(timeouts, 1);
     assert_eq!(sim.node(id(2)).zab.state(), State::Leading);
 }
@@ -95,18 +100,25 @@ fn winner_that_refuses_connections_is_not_polled() {
     [2, 3].into_iter().for_each(|peer| server.notify(peer, State::Looking, vote, 1));
     server.out.clear();
     for _ in 0..24 {
-        server.step(Input::Disconnected { peer: id(3), link: LinkKind::Quorum, cause: LinkLoss::Refused });
+        server.step(Input::Disconnected {
+            peer: id(3),
+            link: LinkKind::Quorum,
+            cause: LinkLoss::Refused,
+        });
         server.wait(millis(20));
     }
     assert_eq!(server.zab.state(), State::Following);
     assert_eq!(server.notifications(3), []);
 }
 
-/// Elects the Java server 3 and applies `event`. Returns the number of attempts, 100 ms apart, after which server 1 gives up.
+/// Elects the Java server 3 and applies `event`. Returns the number of attempts, 100 ms apart,
+/// after which server 1 gives up.
 fn attempts_on_java_winner(cause: LinkLoss, event: impl FnOnce(&mut TestServer)) -> Option<u32> {
     let mut server = server_with_detector(1);
     server.zab.set_peer_is_java(id(3), true);
-    [2, 3].into_iter().for_each(|peer| server.notify(peer, State::Looking, Vote { epoch: 0, zxid: 0, leader: 3 }, 1));
+    [2, 3].into_iter().for_each(|peer| {
+        server.notify(peer, State::Looking, Vote { epoch: 0, zxid: 0, leader: 3 }, 1)
+    });
     event(&mut server);
     (1..100).find(|_| {
         server.step(Input::Disconnected { peer: id(3), link: LinkKind::Quorum, cause });
@@ -121,10 +133,16 @@ fn only_a_running_java_winner_gets_more_time_to_listen() {
     // A Java voter makes its last attempt at the time of the seventh.
     assert_eq!(attempts_on_java_winner(Refused, |_| {}), Some(8));
     assert_eq!(attempts_on_java_winner(Lost, |_| {}), Some(5));
-    assert_eq!(attempts_on_java_winner(Refused, |server| server.zab.set_peer_is_java(id(3), false)), Some(5));
+    assert_eq!(
+        attempts_on_java_winner(Refused, |server| server.zab.set_peer_is_java(id(3), false)),
+        Some(5)
+    );
 
     let vote = Vote { epoch: 0, zxid: 0, leader: 3 };
-    assert_eq!(attempts_on_java_winner(Refused, |server| server.notify(3, State::Looking, vote, 2)), Some(5));
+    assert_eq!(
+        attempts_on_java_winner(Refused, |server| server.notify(3, State::Looking, vote, 2)),
+        Some(5)
+    );
 
     for (cause, attempts) in [(Lost, 5), (Refused, 1)] {
         let exit = Input::Disconnected { peer: id(3), link: LinkKind::Election, cause };
@@ -160,7 +178,8 @@ fn leader_withdraws_if_its_voters_give_up_just_before_it_does() {
             server.wait(millis(250));
         }
         assert_eq!(server.zab.state(), State::Looking);
-        let campaigns = server.decided(|it| matches!(it, Decision::ElectionStarted { vote, .. } if vote.leader == 3));
+        let campaigns = server
+            .decided(|it| matches!(it, Decision::ElectionStarted { vote, .. } if vote.leader == 3));
         assert_eq!(campaigns, !withdraws, "server {voter}, after {polls} polls");
     }
 }
@@ -212,5 +231,8 @@ fn failed_join_does_not_repeat_a_round() {
     assert_eq!(server.zab.leader(), Some(id(2)));
     server.out.clear();
     (0..10).for_each(|_| server.wait(millis(250)));
-    assert_eq!(server.notifications(3).first().map(|it| (it.state, it.round)), Some((State::Looking, 6)));
+    assert_eq!(
+        server.notifications(3).first().map(|it| (it.state, it.round)),
+        Some((State::Looking, 6))
+    );
 }

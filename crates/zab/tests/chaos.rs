@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 #[test]
 fn committed_entries_survive_random_faults() {
-    let env_or = |name: &str, default: u64| std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default);
+    let env_or = |name: &str, default: u64| {
+        std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
+    };
     let first = env_or("FIRST", 0);
     let count = env_or("SEEDS", 300);
     let mut syncs = BTreeMap::new();
@@ -21,5 +23,9 @@ fn committed_entries_survive_random_faults() {
     }
     println!("{committed} committed in {epochs} epochs, {syncs:?}");
     // The search must cover every sync mode.
-    assert!(["diff", "trunc", "snap", "snap-request"].iter().all(|mode| syncs.contains_key(mode)) || count < 300, "{syncs:?}");
+    assert!(
+        ["diff", "trunc", "snap", "snap-request"].iter().all(|mode| syncs.contains_key(mode))
+            || count < 300,
+        "{syncs:?}"
+    );
 }

@@ -1,4 +1,5 @@
-//! Failure detection beside Java servers, under backpressure and across pauses. The golden scripts cover whole ensembles.
+//! Failure detection beside Java servers, under backpressure and across pauses. The golden scripts
+//! cover whole ensembles.
 
 use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, id, millis};
@@ -82,7 +83,10 @@ fn follower_stays_active_while_a_large_proposal_delays_the_heartbeats() {
     run(&mut server, 1_000);
     for _ in 0..12 {
         assert!(server.notifications(3).iter().any(Notification::is_poll));
-        assert!(!server.packets(3).contains(&reply), "a leader that cannot send must lose its quorum");
+        assert!(
+            !server.packets(3).contains(&reply),
+            "a leader that cannot send must lose its quorum"
+        );
         server.notify(3, State::Leading, Vote { epoch: 1, zxid: 0, leader: 3 }, 1);
         assert!(server.packets(3).contains(&reply));
         run(&mut server, 250);
@@ -93,7 +97,9 @@ fn follower_stays_active_while_a_large_proposal_delays_the_heartbeats() {
 fn suspicion_counts_only_from_a_peer_that_polls() {
     let (mut server, _) = follower();
     server.zab.suspect_leader(server.now, &mut server.out);
-    let [suspicion, poll] = server.notifications(2)[..] else { panic!("expected a suspicion and a poll") };
+    let [suspicion, poll] = server.notifications(2)[..] else {
+        panic!("expected a suspicion and a poll")
+    };
     server.notify(2, suspicion.state, suspicion.vote, suspicion.round);
     assert_eq!(server.zab.state(), State::Following);
     server.notify(2, poll.state, Vote { leader: 2, ..poll.vote }, poll.round);
@@ -103,10 +109,21 @@ fn suspicion_counts_only_from_a_peer_that_polls() {
 #[test]
 fn withdrawn_voter_rejoins_its_own_leader_but_no_candidate_that_is_behind() {
     for (elected_at, joins) in [(at(3, 9), true), (at(4, 1), false)] {
-        let mut server = TestServer::new(1, 5, 0, &Durable::with(4, vec![entry(4, 1, "a"), entry(4, 2, "b")]), 9);
+        let mut server = TestServer::new(
+            1,
+            5,
+            0,
+            &Durable::with(4, vec![entry(4, 1, "a"), entry(4, 2, "b")]),
+            9,
+        );
         for _ in 0..4 {
             run(&mut server, 250);
-            server.notify(5, State::Leading, Vote { epoch: 4, zxid: elected_at.zxid() as i64, leader: 5 }, 1);
+            server.notify(
+                5,
+                State::Leading,
+                Vote { epoch: 4, zxid: elected_at.zxid() as i64, leader: 5 },
+                1,
+            );
         }
         assert_eq!(server.zab.leader(), joins.then_some(id(5)));
     }
@@ -131,7 +148,11 @@ fn looking_peer_is_polled_regularly_only_if_it_polls_too() {
     let following = 4;
     let vote = Vote { epoch: 0, zxid: 0, leader: 7 };
     server.notify(quorate, State::Looking, Vote { epoch: -1, zxid: -1, leader: 3 }, 0);
-    let mut peers = [(java, State::Looking, 2, 0), (quorate, State::Looking, 2, 0), (following, State::Following, 1, 0)];
+    let mut peers = [
+        (java, State::Looking, 2, 0),
+        (quorate, State::Looking, 2, 0),
+        (following, State::Following, 1, 0),
+    ];
     for _ in 0..10 {
         run(&mut server, 250);
         for (peer, state, round, polls) in &mut peers {

@@ -2,7 +2,9 @@
 
 use crate::support::single::TestServer;
 use crate::support::{Durable, Simulation, at, entry, id, millis};
-use consensus::{Configuration, Consensus as _, Hierarchy, Input, LinkKind, LinkLoss, NodeId, Output};
+use consensus::{
+    Configuration, Consensus as _, Hierarchy, Input, LinkKind, LinkLoss, NodeId, Output,
+};
 use std::collections::BTreeMap;
 use zab::{Config, Decision, Notification, State, Vote};
 
@@ -73,7 +75,10 @@ fn joins_java_leader_that_a_reconfig_designated() {
 #[test]
 fn joins_round_of_observer_that_votes_in_previous_list() {
     let list = |ids: &[u64]| Configuration::of(ids.iter().map(|&id| NodeId(id)));
-    let config = Config { previous_configurations: vec![list(&[1, 3, 4])], ..Config::new(id(1), list(&[1, 2, 3])) };
+    let config = Config {
+        previous_configurations: vec![list(&[1, 3, 4])],
+        ..Config::new(id(1), list(&[1, 2, 3]))
+    };
     let mut voter = TestServer::with_config(config, &Durable::with(1, vec![entry(1, 1, "a")]), 9);
     voter.out.clear();
     // Server 5 is not a voter in any list.
@@ -81,7 +86,10 @@ fn joins_round_of_observer_that_votes_in_previous_list() {
     assert_eq!(voter.notifications(2), []);
     voter.notify(4, State::Looking, Vote::NONE, 7);
     let self_vote = Notification { state: State::Looking, vote: vote(1, 1, LAST_ZXID), round: 7 };
-    assert_eq!([2, 3, 4].map(|peer| voter.notifications(peer)), [[self_vote], [self_vote], [self_vote]]);
+    assert_eq!(
+        [2, 3, 4].map(|peer| voter.notifications(peer)),
+        [[self_vote], [self_vote], [self_vote]]
+    );
     assert_eq!(voter.decisions(), ["advanced from round 1 to round 7 of server 4"]);
 }
 
@@ -92,14 +100,20 @@ fn repeated_stale_vote_gets_a_reply() {
     server.wait(millis(200));
     server.out.clear();
     server.notify(2, State::Looking, vote(2, 1, LAST_ZXID), 1);
-    assert_eq!(server.notifications(2), [Notification { state: State::Looking, vote: vote(3, 1, LAST_ZXID), round: 1 }]);
+    assert_eq!(
+        server.notifications(2),
+        [Notification { state: State::Looking, vote: vote(3, 1, LAST_ZXID), round: 1 }]
+    );
     assert_eq!(server.notifications(1), []);
 }
 
 #[test]
 fn vote_for_removed_server_is_withdrawn() {
     let list = |ids: &[u64]| Configuration::of(ids.iter().map(|&id| NodeId(id)));
-    let config = Config { previous_configurations: vec![list(&[1, 2, 3, 4, 5])], ..Config::new(id(2), list(&[2, 3, 4])) };
+    let config = Config {
+        previous_configurations: vec![list(&[1, 2, 3, 4, 5])],
+        ..Config::new(id(2), list(&[2, 3, 4]))
+    };
     let mut server = TestServer::with_config(config, &Durable::with(1, vec![entry(1, 1, "a")]), 9);
     server.notify(5, State::Looking, vote(5, 1, LAST_ZXID), 1);
     server.out.clear();
@@ -108,22 +122,35 @@ fn vote_for_removed_server_is_withdrawn() {
         server.zab.record_peer_configurations(id(peer), &[list(&[2, 3, 4])]);
     }
     server.wait(millis(400));
-    assert_eq!(server.notifications(3).last().map(|sent| (sent.vote, sent.round)), Some((vote(2, 1, LAST_ZXID), 2)));
+    assert_eq!(
+        server.notifications(3).last().map(|sent| (sent.vote, sent.round)),
+        Some((vote(2, 1, LAST_ZXID), 2))
+    );
 }
 
 #[test]
 fn candidate_that_a_needed_java_voter_omits_gets_no_vote() {
     let list = |size: u64| Configuration::of((1..=size).map(NodeId));
-    // The candidate and the round of server 1, after the highest id has campaigned and server 2 has reported its list.
+    // The candidate and the round of server 1, after the highest id has campaigned and server 2 has
+    // reported its list.
     let outcome = |current: u64, previous: u64, peer: u64, is_java: bool| {
-        let config = Config { previous_configurations: vec![list(previous)], ..Config::new(id(1), list(current)) };
-        let mut server = TestServer::with_config(config, &Durable::with(1, vec![entry(1, 1, "a")]), 9);
+        let config = Config {
+            previous_configurations: vec![list(previous)],
+            ..Config::new(id(1), list(current))
+        };
+        let mut server =
+            TestServer::with_config(config, &Durable::with(1, vec![entry(1, 1, "a")]), 9);
         let highest = current.max(previous);
         server.notify(highest, State::Looking, vote(highest as i64, 1, LAST_ZXID), 1);
         server.zab.record_peer_configurations(id(2), &[list(peer)]);
         server.zab.set_peer_is_java(id(2), is_java);
         server.wait(millis(1));
-        server.notify(highest, State::Looking, vote(highest as i64, 1, LAST_ZXID), server.zab.round());
+        server.notify(
+            highest,
+            State::Looking,
+            vote(highest as i64, 1, LAST_ZXID),
+            server.zab.round(),
+        );
         server.notifications(2).last().map(|sent| (sent.vote.leader, sent.round))
     };
     assert_eq!(outcome(2, 3, 2, true), Some((1, 2)), "shrink");
@@ -139,7 +166,11 @@ fn different_lists_cause_no_notification_loop() {
     // Server 5 is new and not yet in any peer's list.
     let durable = Durable::with(1, vec![entry(1, 1, "a")]);
     let start_server = |me: u64, voters: u64| {
-        TestServer::with_config(Config::new(id(me), Configuration::of((1..=voters).map(NodeId))), &durable, 9)
+        TestServer::with_config(
+            Config::new(id(me), Configuration::of((1..=voters).map(NodeId))),
+            &durable,
+            9,
+        )
     };
     let mut one = start_server(1, 4);
     let mut five = start_server(5, 5);
@@ -174,19 +205,28 @@ fn better_vote_cancels_finalize_wait() {
     server.notify(1, State::Looking, vote(4, 1, LAST_ZXID), 1);
     server.wait(millis(200));
     assert_eq!(server.zab.leader(), Some(id(4)));
-    let expected = "4 is elected in round 1: 3 of 5 voters agree, and no better vote arrived within 200 ms";
+    let expected =
+        "4 is elected in round 1: 3 of 5 voters agree, and no better vote arrived within 200 ms";
     assert!(server.decisions().contains(&expected.to_owned()));
 }
 
 #[test]
 fn finalize_wait_ends_when_no_better_vote_is_possible() {
-    let refused = |peer| Input::Disconnected { peer: id(peer), link: LinkKind::Election, cause: LinkLoss::Refused };
+    let refused = |peer| Input::Disconnected {
+        peer: id(peer),
+        link: LinkKind::Election,
+        cause: LinkLoss::Refused,
+    };
     let mut server = one_of_five(3);
     for voter in [1, 2] {
         server.notify(voter, State::Looking, vote(3, 1, LAST_ZXID), 1);
     }
     server.step(refused(4));
-    server.step(Input::Disconnected { peer: id(5), link: LinkKind::Election, cause: LinkLoss::Lost });
+    server.step(Input::Disconnected {
+        peer: id(5),
+        link: LinkKind::Election,
+        cause: LinkLoss::Lost,
+    });
     assert_eq!(server.zab.state(), State::Looking, "5 may still be running");
     // Server 4 starts after having refused the connection.
     server.step(Input::Connected { peer: id(4), link: LinkKind::Election, incarnation: 0 });
@@ -194,7 +234,8 @@ fn finalize_wait_ends_when_no_better_vote_is_possible() {
     assert_eq!(server.zab.state(), State::Looking, "4 is running");
     server.step(refused(4));
     assert_eq!(server.zab.state(), State::Leading);
-    let expected = "3 is elected in round 1: 3 of 5 voters agree, and no better vote is possible: 3 voted, 2 unreachable";
+    let expected = "3 is elected in round 1: 3 of 5 voters agree, and no better vote is possible: 3 voted, 2 \
+         unreachable";
     assert!(server.decisions().contains(&expected.to_owned()));
     // The wait also ends once all voters have voted.
     let mut server = one_of_five(5);
@@ -221,13 +262,22 @@ fn former_voter_votes_again_if_a_voter_still_needs_it() {
     let durable = Durable::with(1, vec![entry(1, 1, "a")]);
     let old = Configuration::of([id(1), id(3)]);
     let new = Configuration { learners: [id(3)].into(), ..Configuration::of([id(1), id(2)]) };
-    for (lists, votes) in [(vec![new.clone()], false), (vec![old.clone()], false), (vec![new.clone(), old.clone()], true)] {
+    for (lists, votes) in [
+        (vec![new.clone()], false),
+        (vec![old.clone()], false),
+        (vec![new.clone(), old.clone()], true),
+    ] {
         let mut server = TestServer::with_config(Config::new(id(3), new.clone()), &durable, 9);
         server.zab.record_peer_configurations(id(1), &lists);
         server.notify(1, State::Looking, vote(1, 1, 0), 1);
         server.wait(millis(10));
-        let has_voted = server.notifications(1).iter().any(|sent| sent.vote == vote(3, 1, LAST_ZXID));
-        assert_eq!((server.zab.previous_configurations().contains(&old), has_voted), (votes, votes), "{lists:?}");
+        let has_voted =
+            server.notifications(1).iter().any(|sent| sent.vote == vote(3, 1, LAST_ZXID));
+        assert_eq!(
+            (server.zab.previous_configurations().contains(&old), has_voted),
+            (votes, votes),
+            "{lists:?}"
+        );
     }
 }
 
@@ -287,7 +337,10 @@ fn leader_replies_only_to_looking_peers() {
     }
     server.out.clear();
     server.notify(2, State::Looking, vote(2, 1, LAST_ZXID), 3);
-    assert_eq!(server.notifications(2), [Notification { state: State::Leading, vote: vote(5, 1, LAST_ZXID), round: 1 }]);
+    assert_eq!(
+        server.notifications(2),
+        [Notification { state: State::Leading, vote: vote(5, 1, LAST_ZXID), round: 1 }]
+    );
     server.notify(2, State::Following, vote(5, 1, LAST_ZXID), 3);
     assert_eq!(server.notifications(2), []);
 }
@@ -297,7 +350,10 @@ fn observer_gets_replies_but_is_not_counted() {
     let mut server = TestServer::new(2, 3, 2, &Durable::default(), 9);
     server.out.clear();
     server.notify(4, State::Looking, Vote::NONE, 1);
-    assert_eq!(server.notifications(4), [Notification { state: State::Looking, vote: vote(2, 0, 0), round: 1 }]);
+    assert_eq!(
+        server.notifications(4),
+        [Notification { state: State::Looking, vote: vote(2, 0, 0), round: 1 }]
+    );
     for observer in [4, 5] {
         server.notify(observer, State::Looking, vote(2, 0, 0), 1);
     }
@@ -332,8 +388,10 @@ fn untrusted_server_finds_leader_without_voting() {
 #[test]
 fn election_respects_groups_and_weights() {
     let mut configuration = Configuration::of((1..=5).map(NodeId));
-    let groups = BTreeMap::from([1, 2, 3, 4, 5].map(|peer| (NodeId(peer), if peer < 4 { 1 } else { 2 })));
-    configuration.hierarchy = Some(Hierarchy { groups, weights: BTreeMap::from([(NodeId(5), 0), (NodeId(4), 0)]) });
+    let groups =
+        BTreeMap::from([1, 2, 3, 4, 5].map(|peer| (NodeId(peer), if peer < 4 { 1 } else { 2 })));
+    configuration.hierarchy =
+        Some(Hierarchy { groups, weights: BTreeMap::from([(NodeId(5), 0), (NodeId(4), 0)]) });
     let config = Config::new(id(3), configuration);
     let mut server = TestServer::with_config(config, &Durable::default(), 9);
     server.out.clear();
@@ -344,7 +402,11 @@ fn election_respects_groups_and_weights() {
     assert!(!server.decided(|decision| matches!(decision, Decision::Elected { .. })));
     server.notify(2, State::Looking, vote(3, 0, 0), 1);
     server.wait(millis(200));
-    assert_eq!(server.zab.state(), State::Leading, "two of the three weighted voters form a quorum");
+    assert_eq!(
+        server.zab.state(),
+        State::Leading,
+        "two of the three weighted voters form a quorum"
+    );
 }
 
 #[test]
@@ -355,7 +417,8 @@ fn leader_without_quorum_steps_down_for_looking_voter() {
     assert_eq!(server.zab.state(), State::Leading, "followers may still connect");
     server.wait(millis(500));
     assert_eq!(server.zab.state(), State::Looking);
-    let expected = "stopped leading: server 2 is looking for another leader, and only 1 of 3 voters are connected";
+    let expected = "stopped leading: server 2 is looking for another leader, and only 1 of 3 voters are \
+         connected";
     assert!(server.decisions().contains(&expected.to_owned()));
 }
 
@@ -377,7 +440,11 @@ fn cold_start_and_failover_need_no_timeout() {
     sim.start_all();
     let start = sim.now;
     sim.run_until_all_serve(millis(1_000));
-    assert_eq!((sim.leader(), sim.now), (Some(id(3)), start), "no finalize wait once all have voted");
+    assert_eq!(
+        (sim.leader(), sim.now),
+        (Some(id(3)), start),
+        "no finalize wait once all have voted"
+    );
     sim.propose(id(3));
     sim.run();
     sim.crash(id(3));

@@ -24,7 +24,12 @@ fn join(server: &mut TestServer, last: Position) {
 }
 
 fn take_requests(server: &mut TestServer) -> usize {
-    server.out.extract_if(.., |out| matches!(out, Output::SideMessageReceived { note: SideMessage::Request(_), .. })).count()
+    server
+        .out
+        .extract_if(.., |out| {
+            matches!(out, Output::SideMessageReceived { note: SideMessage::Request(_), .. })
+        })
+        .count()
 }
 
 fn sends_snapshot(server: &TestServer) -> bool {
@@ -71,7 +76,10 @@ fn leader_steps_down_if_a_voter_waits_for_a_proposal_without_a_quorum() {
 
 #[test]
 fn other_learners_do_not_wait_for_the_first_commit() {
-    let cases = [(false, at(4, 9), Packet::Truncate { to: at(4, 2) }), (true, at(4, 2), Packet::Diff { upto: at(4, 2) })];
+    let cases = [
+        (false, at(4, 9), Packet::Truncate { to: at(4, 2) }),
+        (true, at(4, 2), Packet::Diff { upto: at(4, 2) }),
+    ];
     for (is_java, last, first) in cases {
         let mut server = join_empty_epoch(is_java, last);
         assert_eq!(server.packets(1), [first, Packet::NewLeader { epoch: 5 }]);
@@ -85,6 +93,10 @@ fn uncommitted_first_proposal_follows_trunc() {
     let mut server = established();
     propose_one(&mut server);
     join(&mut server, at(4, 9));
-    let sent = [Packet::Truncate { to: at(4, 2) }, Packet::NewLeader { epoch: 5 }, Packet::Proposal { entry: entry(5, 1, "x") }];
+    let sent = [
+        Packet::Truncate { to: at(4, 2) },
+        Packet::NewLeader { epoch: 5 },
+        Packet::Proposal { entry: entry(5, 1, "x") },
+    ];
     assert_eq!(server.packets(1), sent);
 }

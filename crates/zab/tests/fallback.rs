@@ -11,9 +11,11 @@ const OBSERVER: u64 = 4;
 
 const SNAPSHOT_REQUEST: Packet = Packet::AckEpoch { current: None, last: None };
 
-/// A learner whose log ends at (4, 2), and that has accepted epoch 7 from a leader whose vote names `voted`.
+/// A learner whose log ends at (4, 2), and that has accepted epoch 7 from a leader whose vote names
+/// `voted`.
 fn learner(me: u64, voted: Position) -> TestServer {
-    let mut server = TestServer::new(me, 3, 1, &Durable::with(4, vec![entry(4, 1, "a"), entry(4, 2, "b")]), 9);
+    let mut server =
+        TestServer::new(me, 3, 1, &Durable::with(4, vec![entry(4, 1, "a"), entry(4, 2, "b")]), 9);
     join(&mut server, voted);
     server
 }
@@ -34,7 +36,10 @@ fn join(server: &mut TestServer, voted: Position) {
 fn diff(server: &mut TestServer, positions: &[Position]) {
     server.receive(LEADER, Packet::Diff { upto: at(7, 9) });
     for &position in positions {
-        server.receive(LEADER, Packet::Proposal { entry: entry(position.epoch, position.index, "x") });
+        server.receive(
+            LEADER,
+            Packet::Proposal { entry: entry(position.epoch, position.index, "x") },
+        );
         server.receive(LEADER, Packet::Commit { position });
     }
 }
@@ -43,7 +48,10 @@ fn diff(server: &mut TestServer, positions: &[Position]) {
 fn reconnect(server: &mut TestServer, epoch: u64) -> Packet {
     server.out.clear();
     server.wait(millis(100));
-    assert!(server.out.contains(&Output::Connect { peer: id(LEADER), link: LinkKind::Quorum }), "no reconnect");
+    assert!(
+        server.out.contains(&Output::Connect { peer: id(LEADER), link: LinkKind::Quorum }),
+        "no reconnect"
+    );
 
     server.connect(LEADER);
     server.receive(LEADER, Packet::LeaderInfo { epoch });
@@ -52,11 +60,18 @@ fn reconnect(server: &mut TestServer, epoch: u64) -> Packet {
 }
 
 fn send_snapshot(server: &mut TestServer, position: Position) {
-    server.step(Input::SnapshotArrived { from: id(LEADER), message: Message::Packet(Packet::Snapshot { position }) });
+    server.step(Input::SnapshotArrived {
+        from: id(LEADER),
+        message: Message::Packet(Packet::Snapshot { position }),
+    });
 }
 
 fn lose_connection(server: &mut TestServer) {
-    server.step(Input::Disconnected { peer: id(LEADER), link: LinkKind::Quorum, cause: LinkLoss::Lost });
+    server.step(Input::Disconnected {
+        peer: id(LEADER),
+        link: LinkKind::Quorum,
+        cause: LinkLoss::Lost,
+    });
 }
 
 /// ZOOKEEPER-4925.
@@ -68,7 +83,11 @@ fn learner_joins_by_snapshot_after_gap_in_diff() {
         assert_eq!(reconnect(&mut server, 7), SNAPSHOT_REQUEST);
 
         send_snapshot(&mut server, at(4, 6));
-        assert_eq!((server.zab.last(), server.zab.current_epoch()), (at(4, 3), 4), "the old history stays until NEWLEADER");
+        assert_eq!(
+            (server.zab.last(), server.zab.current_epoch()),
+            (at(4, 3), 4),
+            "the old history stays until NEWLEADER"
+        );
         server.receive(LEADER, Packet::NewLeader { epoch: 7 });
         server.install(at(4, 6));
         server.sync();
@@ -116,7 +135,11 @@ fn diff_that_may_omit_the_end_of_an_epoch_leads_to_a_snapshot() {
         let mut server = learner(FOLLOWER, voted);
         server.zab.set_peer_is_java(id(LEADER), is_java);
         diff(&mut server, &[next]);
-        assert_eq!(server.zab.last(), if needs_snapshot { at(4, 2) } else { next }, "{voted} {is_java}");
+        assert_eq!(
+            server.zab.last(),
+            if needs_snapshot { at(4, 2) } else { next },
+            "{voted} {is_java}"
+        );
         assert!(!needs_snapshot || reconnect(&mut server, 7) == SNAPSHOT_REQUEST);
     }
 }
@@ -124,7 +147,9 @@ fn diff_that_may_omit_the_end_of_an_epoch_leads_to_a_snapshot() {
 #[test]
 fn only_a_suspect_diff_is_accepted_after_the_snapshot_has_timed_out() {
     // The second case has a proven gap, and the third snapshot fails too early for initLimit.
-    for (next, lasted_ms, is_accepted) in [(at(5, 1), 15_000, true), (at(7, 1), 15_000, false), (at(5, 1), 1_000, false)] {
+    for (next, lasted_ms, is_accepted) in
+        [(at(5, 1), 15_000, true), (at(7, 1), 15_000, false), (at(5, 1), 1_000, false)]
+    {
         let mut server = learner(FOLLOWER, at(5, 1));
         server.zab.set_peer_is_java(id(LEADER), true);
         diff(&mut server, &[next]);
@@ -175,7 +200,10 @@ fn gap_after_the_requested_snapshot_keeps_the_history() {
 fn new_epoch_gets_the_real_history_despite_a_snapshot_request() {
     let mut server = learner(FOLLOWER, at(4, 6));
     diff(&mut server, &[at(4, 6)]);
-    assert_eq!(reconnect(&mut server, 8), Packet::AckEpoch { current: Some(4), last: Some(at(4, 2)) });
+    assert_eq!(
+        reconnect(&mut server, 8),
+        Packet::AckEpoch { current: Some(4), last: Some(at(4, 2)) }
+    );
 
     diff(&mut server, &[at(4, 6)]);
     assert_eq!(reconnect(&mut server, 8), SNAPSHOT_REQUEST);
@@ -195,7 +223,10 @@ fn leader_sends_snapshot_after_failing_to_read_its_log() {
     assert!(server.disconnected(FOLLOWER));
 
     server.connect(FOLLOWER);
-    server.receive(FOLLOWER, Packet::LearnerInfo { accepted: epoch, observer: false, config_version: 0 });
+    server.receive(
+        FOLLOWER,
+        Packet::LearnerInfo { accepted: epoch, observer: false, config_version: 0 },
+    );
     server.receive(FOLLOWER, Packet::AckEpoch { current: None, last: Some(at(4, 1)) });
     assert!(server.out.iter().any(|out| matches!(out, Output::SendSnapshot { .. })));
 }

@@ -42,7 +42,10 @@ fn only_an_uncommitted_transaction_is_truncated() {
 fn snapshot_must_reach_the_committed_transaction() {
     let diverges = |position: Position, next: Position| {
         let mut server = follower(|_| {});
-        server.step(Input::SnapshotArrived { from: id(LEADER), message: Message::Packet(Packet::Snapshot { position }) });
+        server.step(Input::SnapshotArrived {
+            from: id(LEADER),
+            message: Message::Packet(Packet::Snapshot { position }),
+        });
         server.receive(LEADER, Packet::Proposal { entry: entry(next.epoch, next.index, "x") });
         server.receive(LEADER, Packet::Commit { position: next });
         server.receive(LEADER, Packet::NewLeader { epoch: 7 });
@@ -61,7 +64,8 @@ fn leader_of_five_yields_to_a_late_voter_with_a_later_history() {
     server.win_election();
     for peer in [2, 3, 4] {
         server.connect(peer);
-        server.receive(peer, Packet::LearnerInfo { accepted: 4, observer: false, config_version: 0 });
+        server
+            .receive(peer, Packet::LearnerInfo { accepted: 4, observer: false, config_version: 0 });
     }
     server.sync();
 
@@ -98,14 +102,24 @@ fn empty_leader() -> TestServer {
 
 #[test]
 fn empty_server_elects_no_empty_leader_beside_a_history() {
-    let histories =
-        [(State::Leading, 1, 0), (State::Following, 1, 0), (State::Looking, 1, at(1, 9).zxid()), (State::Looking, 0, 9)];
-    for ((state, epoch, zxid), (me, other)) in histories.into_iter().flat_map(|it| [(it, (3, 2)), (it, (2, 3))]) {
+    let histories = [
+        (State::Leading, 1, 0),
+        (State::Following, 1, 0),
+        (State::Looking, 1, at(1, 9).zxid()),
+        (State::Looking, 0, 9),
+    ];
+    for ((state, epoch, zxid), (me, other)) in
+        histories.into_iter().flat_map(|it| [(it, (3, 2)), (it, (2, 3))])
+    {
         let mut server = empty_server(me);
         // The election itself ignores an earlier round.
         server.notify(1, state, Vote { epoch, zxid: zxid as i64, leader: 1 }, 0);
         elect_empty(&mut server, other, 3);
-        assert_eq!((server.zab.state(), server.zab.has_forgotten()), (State::Looking, true), "{me} beside {state:?}");
+        assert_eq!(
+            (server.zab.state(), server.zab.has_forgotten()),
+            (State::Looking, true),
+            "{me} beside {state:?}"
+        );
 
         server.zab.accept_loss();
         server.step(Input::Timeout);
@@ -141,12 +155,20 @@ fn empty_leader_yields_to_a_late_vote_with_a_history() {
 
 #[test]
 fn empty_leader_does_not_synchronize_a_voter_with_a_history() {
-    for (last, is_synchronized) in [(at(1, 9), false), (at(0, 9), false), (at(1, 0), true), (Position::ZERO, true)] {
+    for (last, is_synchronized) in
+        [(at(1, 9), false), (at(0, 9), false), (at(1, 0), true), (Position::ZERO, true)]
+    {
         let mut server = empty_leader();
         server.connect(1);
         server.receive(1, Packet::LearnerInfo { accepted: 1, observer: false, config_version: 0 });
         server.receive(1, Packet::AckEpoch { current: None, last: Some(last) });
-        let has_begun = server.decided(|it| matches!(it, zab::Decision::LearnerSyncStarted { learner: NodeId(1), .. }));
-        assert_eq!((has_begun, server.disconnected(1)), (is_synchronized, !is_synchronized), "{last}");
+        let has_begun = server.decided(|it| {
+            matches!(it, zab::Decision::LearnerSyncStarted { learner: NodeId(1), .. })
+        });
+        assert_eq!(
+            (has_begun, server.disconnected(1)),
+            (is_synchronized, !is_synchronized),
+            "{last}"
+        );
     }
 }

@@ -1,10 +1,11 @@
-//! Fuzzes one server with arbitrary peer messages. Its invariants must hold ([`zab::Zab::check`], after every step), its writes
-//! must be valid, and it must keep running. Cluster-wide properties are not checked.
+//! Fuzzes one server with arbitrary peer messages. Its invariants must hold ([`zab::Zab::check`],
+//! after every step), its writes must be valid, and it must keep running. Cluster-wide properties
+//! are not checked.
 
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus as _, Entry, EntryKind, HardState, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist,
-    Position, ReadId, Rng, SessionMessage, SideMessage, Snapshot,
+    Configuration, Consensus as _, Entry, EntryKind, HardState, Input, Instant, LinkKind, LinkLoss,
+    NodeId, Output, Persist, Position, ReadId, Rng, SessionMessage, SideMessage, Snapshot,
 };
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -45,10 +46,17 @@ impl Server {
         let voters = [1, 2, 3, 3, 5][rng.below(5) as usize];
         let first = if rng.one_in(1, 5) { 2 } else { 1 };
         let mut configuration = Configuration::of((first..=voters.max(first)).map(NodeId));
-        configuration.learners = [1, 6, 7].map(NodeId).into_iter().filter(|id| id.0 < first || id.0 > 5).collect();
-        let log: Vec<Entry> = (1..=rng.below(4)).map(|index| entry(Position::new(3, index))).collect();
+        configuration.learners =
+            [1, 6, 7].map(NodeId).into_iter().filter(|id| id.0 < first || id.0 > 5).collect();
+        let log: Vec<Entry> =
+            (1..=rng.below(4)).map(|index| entry(Position::new(3, index))).collect();
         let hard_state = HardState { epoch: 3, current: 3, ..HardState::default() };
-        let zab = Zab::new(config(&mut rng, configuration.clone()), Recovered::default(), 0, Instant::ZERO);
+        let zab = Zab::new(
+            config(&mut rng, configuration.clone()),
+            Recovered::default(),
+            0,
+            Instant::ZERO,
+        );
         let writes = VecDeque::new();
         let pending_inputs = VecDeque::new();
         let now = Instant::ZERO + Duration::from_millis(1);
@@ -98,7 +106,11 @@ impl Server {
         self.zab.step(self.now, input, &mut out);
         let after = (self.zab.accepted_epoch(), self.zab.current_epoch(), self.zab.round());
         assert!(before.0 <= after.0 && before.1 <= after.1, "seed {}: epoch decreased", self.seed);
-        assert!(self.zab.deadline() > self.now, "seed {}: deadline is not in the future", self.seed);
+        assert!(
+            self.zab.deadline() > self.now,
+            "seed {}: deadline is not in the future",
+            self.seed
+        );
         for output in out {
             self.execute(output);
         }
@@ -115,7 +127,10 @@ impl Server {
             Output::Fetch(fetch) => {
                 let first = Position::from_zxid(fetch.first);
                 let floor = self.log.iter().rposition(|entry| entry.position <= first).unwrap_or(0);
-                let entries = self.log[floor..].iter().filter(|entry| entry.position.zxid() <= fetch.last).take(3);
+                let entries = self.log[floor..]
+                    .iter()
+                    .filter(|entry| entry.position.zxid() <= fetch.last)
+                    .take(3);
                 let entries = entries.cloned().collect();
                 self.pending_inputs.push_back(Input::Fetched { reader: fetch.reader, entries });
             }
@@ -127,7 +142,8 @@ impl Server {
                 assert_eq!(self.received_snapshot, Some(snapshot.position), "seed {}", self.seed);
                 let position = entries.last().map_or(snapshot.position, |entry| entry.position);
                 let configuration = self.configuration.clone();
-                self.pending_inputs.push_back(Input::Installed { snapshot: Snapshot { position, configuration } });
+                self.pending_inputs
+                    .push_back(Input::Installed { snapshot: Snapshot { position, configuration } });
             }
             Output::Send { to, .. } => {
                 assert!(to != NodeId(1) && to.0 < 10, "seed {}: invalid recipient {to}", self.seed);
@@ -146,7 +162,9 @@ impl Server {
         let learners: Vec<NodeId> = self.zab.learners().map(|(id, _)| id).collect();
         match self.zab.leader() {
             Some(leader) if leader != NodeId(1) && self.rng.one_in(9, 10) => leader,
-            _ if !learners.is_empty() && self.rng.one_in(9, 10) => learners[self.rng.below(learners.len() as u64) as usize],
+            _ if !learners.is_empty() && self.rng.one_in(9, 10) => {
+                learners[self.rng.below(learners.len() as u64) as usize]
+            }
             _ => self.peer(),
         }
     }
@@ -196,14 +214,19 @@ impl Server {
             3 => rng.next_u64() as i64,
             _ => near + rng.below(3) as i64 - 1,
         };
-        let state = [State::Looking, State::Following, State::Leading, State::Observing][self.rng.below(4) as usize];
+        let state = [State::Looking, State::Following, State::Leading, State::Observing]
+            [self.rng.below(4) as usize];
         let round = perturb(&mut self.rng, self.zab.round());
         let vote = if self.rng.one_in(1, 2) {
             self.zab.vote()
         } else {
             let leader = if self.rng.one_in(1, 3) { 1 } else { perturb(&mut self.rng, 3) };
             let near = (self.zab.current_epoch() as i64, self.zab.last().zxid() as i64);
-            Vote { epoch: perturb(&mut self.rng, near.0), zxid: perturb(&mut self.rng, near.1), leader }
+            Vote {
+                epoch: perturb(&mut self.rng, near.0),
+                zxid: perturb(&mut self.rng, near.1),
+                leader,
+            }
         };
         Notification { state, vote, round }
     }
@@ -213,7 +236,11 @@ impl Server {
         match self.rng.below(24) {
             0 => {
                 let config_version = u64::from(self.rng.one_in(1, 20));
-                Packet::LearnerInfo { accepted: self.number(accepted), observer: self.rng.one_in(1, 4), config_version }
+                Packet::LearnerInfo {
+                    accepted: self.number(accepted),
+                    observer: self.rng.one_in(1, 4),
+                    config_version,
+                }
             }
             1..=2 => Packet::LeaderInfo { epoch: self.number(accepted + 1) },
             3..=4 => {
@@ -224,7 +251,9 @@ impl Server {
             5 => Packet::Diff { upto: self.position() },
             6 => Packet::Truncate { to: self.position() },
             7 => Packet::Snapshot { position: self.position() },
-            8..=9 => Packet::NewLeader { epoch: if self.rng.one_in(5, 6) { accepted } else { self.number(accepted) } },
+            8..=9 => Packet::NewLeader {
+                epoch: if self.rng.one_in(5, 6) { accepted } else { self.number(accepted) },
+            },
             10..=11 => Packet::UpToDate,
             12..=13 => Packet::Ack { position: self.position() },
             14..=16 => Packet::Proposal { entry: self.next_entry() },
@@ -260,12 +289,14 @@ impl Server {
             }
             22..=25 => {
                 let peer = self.likely_peer();
-                let link = if self.rng.one_in(2, 3) { LinkKind::Quorum } else { LinkKind::Election };
+                let link =
+                    if self.rng.one_in(2, 3) { LinkKind::Quorum } else { LinkKind::Election };
                 self.step(Input::Connected { peer, link, incarnation: 0 });
             }
             26..=27 => {
                 let peer = self.likely_peer();
-                let link = if self.rng.one_in(1, 2) { LinkKind::Quorum } else { LinkKind::Election };
+                let link =
+                    if self.rng.one_in(1, 2) { LinkKind::Quorum } else { LinkKind::Election };
                 let cause = if self.rng.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
                 self.step(Input::Disconnected { peer, link, cause });
             }
@@ -278,13 +309,21 @@ impl Server {
                 let note = match self.rng.below(4) {
                     0 => SideMessage::Request(vec![(EntryKind::Command, Bytes::from_static(b"r"))]),
                     1 => SideMessage::Sessions(SessionMessage::Touched(vec![(1, 2)])),
-                    2 => SideMessage::Sessions(SessionMessage::Revalidate { session: 1, timeout: 2 }),
-                    _ => SideMessage::Sessions(SessionMessage::Revalidated { session: 1, valid: false }),
+                    2 => {
+                        SideMessage::Sessions(SessionMessage::Revalidate { session: 1, timeout: 2 })
+                    }
+                    _ => SideMessage::Sessions(SessionMessage::Revalidated {
+                        session: 1,
+                        valid: false,
+                    }),
                 };
                 self.step(Input::SendSideMessage { to, note });
             }
             30 => {
-                let snapshot = Snapshot { position: self.zab.applied(), configuration: self.configuration.clone() };
+                let snapshot = Snapshot {
+                    position: self.zab.applied(),
+                    configuration: self.configuration.clone(),
+                };
                 if snapshot.position > self.snapshot {
                     self.snapshot = snapshot.position;
                     self.log.retain(|entry| entry.position > snapshot.position);
@@ -316,11 +355,17 @@ impl Server {
         let Some(persist) = self.writes.pop_front() else { return };
         if let Some(append) = &persist.append {
             self.log.retain(|entry| entry.position <= append.after);
-            assert_eq!(self.log.last().map_or(self.snapshot, |entry| entry.position.max(self.snapshot)), append.after);
+            assert_eq!(
+                self.log.last().map_or(self.snapshot, |entry| entry.position.max(self.snapshot)),
+                append.after
+            );
             self.log.extend(append.entries.iter().cloned());
         }
         if let Some(hard_state) = persist.hard_state {
-            assert!(hard_state.epoch >= self.hard_state.epoch && hard_state.current >= self.hard_state.current);
+            assert!(
+                hard_state.epoch >= self.hard_state.epoch
+                    && hard_state.current >= self.hard_state.current
+            );
             self.hard_state = hard_state;
         }
         self.step(Input::Persisted { ticket: persist.ticket });
@@ -355,8 +400,12 @@ impl Server {
                 let leader = if self.rng.one_in(1, 2) { 1 } else { 3 };
                 let vote = Vote { epoch: epoch as i64 + 1, zxid: 1 << 40, leader };
                 for peer in 2..=5 {
-                    let notification = Notification { state: State::Looking, vote, round: self.zab.round() };
-                    self.step(Input::Receive { from: NodeId(peer), message: Message::Notification(notification) });
+                    let notification =
+                        Notification { state: State::Looking, vote, round: self.zab.round() };
+                    self.step(Input::Receive {
+                        from: NodeId(peer),
+                        message: Message::Notification(notification),
+                    });
                 }
                 self.now = self.now + Duration::from_millis(200);
                 self.step(Input::Timeout);
@@ -365,18 +414,29 @@ impl Server {
                 for peer in 2..=7 {
                     let last = Some(self.zab.last());
                     let packets = [
-                        Packet::LearnerInfo { accepted: epoch - 1, observer: peer > 5, config_version: 0 },
+                        Packet::LearnerInfo {
+                            accepted: epoch - 1,
+                            observer: peer > 5,
+                            config_version: 0,
+                        },
                         Packet::AckEpoch { current: Some(0), last },
                         Packet::Ack { position: Position::new(epoch, 0) },
                         Packet::Ack { position: self.zab.last() },
                     ];
                     let packet = packets[self.rng.below(4) as usize].clone();
-                    self.step(Input::Receive { from: NodeId(peer), message: Message::Packet(packet) });
+                    self.step(Input::Receive {
+                        from: NodeId(peer),
+                        message: Message::Packet(packet),
+                    });
                 }
             }
             State::Following | State::Observing => {
                 let leader = self.zab.leader().expect("a learner has a leader");
-                self.step(Input::Connected { peer: leader, link: LinkKind::Quorum, incarnation: 0 });
+                self.step(Input::Connected {
+                    peer: leader,
+                    link: LinkKind::Quorum,
+                    incarnation: 0,
+                });
                 let epoch = epoch + 1;
                 let last = self.zab.last();
                 let packets = [
@@ -405,7 +465,9 @@ fn entry(position: Position) -> Entry {
 
 #[test]
 fn invariants_hold_under_arbitrary_input() {
-    let env_or = |name: &str, default: u64| std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default);
+    let env_or = |name: &str, default: u64| {
+        std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
+    };
     let first = env_or("FIRST", 0);
     let count = env_or("SEEDS", 300);
     let mut leader_steps = 0;

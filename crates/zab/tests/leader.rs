@@ -4,8 +4,8 @@ use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, id, millis};
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus as _, Fetch, FetchRecipient, Input, LinkKind, NodeId, Output, Position, ReadId, SessionMessage,
-    SideMessage,
+    Configuration, Consensus as _, Fetch, FetchRecipient, Input, LinkKind, NodeId, Output,
+    Position, ReadId, SessionMessage, SideMessage,
 };
 use zab::{Config, Decision, EPOCH_FLOOR_MAX, Packet, State, StepDownReason, Vote};
 
@@ -15,7 +15,10 @@ pub(crate) fn disk() -> Durable {
 }
 
 fn pair(epoch: u64, index: u64, data: &str) -> [Packet; 2] {
-    [Packet::Proposal { entry: entry(epoch, index, data) }, Packet::Commit { position: at(epoch, index) }]
+    [
+        Packet::Proposal { entry: entry(epoch, index, data) },
+        Packet::Commit { position: at(epoch, index) },
+    ]
 }
 
 fn packets(parts: &[&[Packet]]) -> Vec<Packet> {
@@ -48,9 +51,15 @@ fn complete_fetches(server: &mut TestServer, disk: &Durable) {
             return;
         }
         for Fetch { reader, first, last, .. } in fetches {
-            let floor = disk.log.iter().rposition(|entry| entry.position.zxid() <= first).unwrap_or(0);
+            let floor =
+                disk.log.iter().rposition(|entry| entry.position.zxid() <= first).unwrap_or(0);
             // Return small chunks.
-            let entries = disk.log[floor..].iter().filter(|entry| entry.position.zxid() <= last).take(2).cloned().collect();
+            let entries = disk.log[floor..]
+                .iter()
+                .filter(|entry| entry.position.zxid() <= last)
+                .take(2)
+                .cloned()
+                .collect();
             server.step(Input::Fetched { reader, entries });
         }
     }
@@ -101,7 +110,11 @@ fn better_vote_is_discarded_once_established() {
     server.notify(1, State::Looking, Vote { epoch: 5, zxid: 0, leader: 1 }, server.zab.round());
     server.receive(2, Packet::Ack { position: at(5, 0) });
     // The follower gets the normal timeout to reconnect.
-    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, cause: consensus::LinkLoss::Lost });
+    server.step(Input::Disconnected {
+        peer: id(2),
+        link: LinkKind::Quorum,
+        cause: consensus::LinkLoss::Lost,
+    });
     server.wait(millis(500));
     assert_eq!(server.zab.state(), State::Leading, "{:?}", server.decisions());
 }
@@ -111,12 +124,16 @@ fn leader_steps_down_if_follower_is_ahead() {
     let mut server = TestServer::new(3, 3, 0, &disk(), 9);
     server.lead_with(2, 4, Some(at(4, 3)));
     assert_eq!(server.zab.state(), State::Looking);
-    let message = "stopped leading epoch 5: follower 2 is ahead, at epoch 4 zxid 0x400000003 (local: epoch 4 zxid 0x400000002)";
+    let message = "stopped leading epoch 5: follower 2 is ahead, at epoch 4 zxid 0x400000003 (local: epoch 4 \
+         zxid 0x400000002)";
     assert!(server.decisions().contains(&message.to_owned()));
     // Java reports (epoch, 0) after an empty epoch, which does not count as newer data.
     let mut server = TestServer::new(3, 3, 0, &Durable::with(4, vec![entry(3, 1, "a")]), 9);
     server.lead_with(2, 4, Some(at(4, 0)));
-    assert_eq!(server.packets(2), [Packet::Diff { upto: at(3, 1) }, Packet::NewLeader { epoch: 5 }]);
+    assert_eq!(
+        server.packets(2),
+        [Packet::Diff { upto: at(3, 1) }, Packet::NewLeader { epoch: 5 }]
+    );
 }
 
 #[test]
@@ -127,10 +144,17 @@ fn learner_with_log_prefix_gets_diff() {
     let d = pair(4, 2, "d");
     // Cover both the in-memory tail and chunked disk reads.
     for tail in [0, 1, 9] {
-        assert_eq!(sync_packets(Some(at(4, 2)), tail), packets(&[&diff, &newleader]), "learner is up to date");
+        assert_eq!(
+            sync_packets(Some(at(4, 2)), tail),
+            packets(&[&diff, &newleader]),
+            "learner is up to date"
+        );
         assert_eq!(sync_packets(Some(at(4, 1)), tail), packets(&[&diff, &d, &newleader]));
         assert_eq!(sync_packets(Some(at(2, 2)), tail), packets(&[&diff, &c, &d, &newleader]));
-        assert_eq!(sync_packets(Some(at(2, 1)), tail), packets(&[&diff, &pair(2, 2, "b"), &c, &d, &newleader]));
+        assert_eq!(
+            sync_packets(Some(at(2, 1)), tail),
+            packets(&[&diff, &pair(2, 2, "b"), &c, &d, &newleader])
+        );
         assert_eq!(
             sync_packets(Some(at(3, 0)), tail),
             packets(&[&diff, &c, &d, &newleader]),
@@ -170,7 +194,10 @@ fn quorate_learner_with_extra_entries_before_a_committed_epoch_gets_trunc() {
         complete_fetches(&mut server, &disk());
         let trunc = [Packet::Truncate { to: at(2, 2) }];
         let newleader = [Packet::NewLeader { epoch: 5 }];
-        assert_eq!(server.packets(2), packets(&[&trunc, &pair(4, 1, "c"), &pair(4, 2, "d"), &newleader]));
+        assert_eq!(
+            server.packets(2),
+            packets(&[&trunc, &pair(4, 1, "c"), &pair(4, 2, "d"), &newleader])
+        );
     }
 }
 
@@ -178,12 +205,17 @@ fn quorate_learner_with_extra_entries_before_a_committed_epoch_gets_trunc() {
 #[test]
 fn learner_past_end_of_log_gets_trunc_across_epochs() {
     for tail in [0, 1, 9] {
-        let mut server = TestServer::new(3, 3, 0, &Durable { hard_state: hard_state(5), ..disk() }, tail);
+        let mut server =
+            TestServer::new(3, 3, 0, &Durable { hard_state: hard_state(5), ..disk() }, tail);
         server.lead_with(2, 5, Some(at(4, 2)));
         server.connect(1);
         server.receive(1, Packet::LearnerInfo { accepted: 5, observer: false, config_version: 0 });
         server.receive(1, Packet::AckEpoch { current: Some(5), last: Some(at(5, 1)) });
-        let sent = [Packet::LeaderInfo { epoch: 6 }, Packet::Truncate { to: at(4, 2) }, Packet::NewLeader { epoch: 6 }];
+        let sent = [
+            Packet::LeaderInfo { epoch: 6 },
+            Packet::Truncate { to: at(4, 2) },
+            Packet::NewLeader { epoch: 6 },
+        ];
         assert_eq!(server.packets(1), sent, "a SNAP would leave (5,1) in the log of a Java server");
     }
 }
@@ -206,7 +238,8 @@ fn follower_may_ack_entries_received_during_sync() {
     server.apply();
     server.receive(2, Packet::Ack { position: at(5, 0) });
     assert!(!server.disconnected(2));
-    // A rejoining follower may acknowledge an outstanding proposal before NEWLEADER, and does not repeat that ACK.
+    // A rejoining follower may acknowledge an outstanding proposal before NEWLEADER, and does not
+    // repeat that ACK.
     server.propose(&["x"]);
     server.sync();
     server.connect(1);
@@ -234,7 +267,8 @@ fn learner_gets_snap_if_diff_and_trunc_are_impossible() {
             durable.log.remove(0);
         }
         complete_fetches(&mut server, &durable);
-        let sent: Vec<_> = server.out.iter().filter(|out| matches!(out, Output::SendSnapshot { .. })).collect();
+        let sent: Vec<_> =
+            server.out.iter().filter(|out| matches!(out, Output::SendSnapshot { .. })).collect();
         let message = zab::Message::Packet(Packet::Snapshot { position: at(0, 0) });
         assert_eq!(sent, [&Output::SendSnapshot { to: id(2), message }], "{last:?}, {tail}");
         assert_eq!(server.packets(2), [], "entries wait for the snapshot transfer");
@@ -258,7 +292,11 @@ fn an_epoch_is_established_once_a_quorum_has_its_history() {
     server.lead_with(2, 4, Some(at(4, 2)));
     assert_eq!(server.zab.next(), None);
     server.receive(2, Packet::Ack { position: at(5, 0) });
-    assert!(server.decisions().contains(&"leading epoch 5: 2 of 3 voters are synced up to 0x400000002".to_owned()));
+    assert!(
+        server
+            .decisions()
+            .contains(&"leading epoch 5: 2 of 3 voters are synced up to 0x400000002".to_owned())
+    );
     assert_eq!(server.zab.next(), None, "the leader must apply its history first");
     assert_eq!(server.apply(), [at(2, 1), at(2, 2), at(4, 1), at(4, 2)]);
     assert_eq!(server.zab.next(), Some(at(5, 1)));
@@ -272,7 +310,10 @@ fn a_proposal_is_committed_once_a_quorum_has_it_on_disk() {
     let mut server = established();
     server.propose(&["x", "y"]);
     assert_eq!(server.writes.len(), 1, "the batch is one write");
-    let proposals = [Packet::Proposal { entry: entry(5, 1, "x") }, Packet::Proposal { entry: entry(5, 2, "y") }];
+    let proposals = [
+        Packet::Proposal { entry: entry(5, 1, "x") },
+        Packet::Proposal { entry: entry(5, 2, "y") },
+    ];
     assert_eq!(server.packets(2), proposals);
     server.receive(2, Packet::Ack { position: at(5, 1) });
     assert_eq!(server.zab.committed(), at(4, 2), "the leader has not synced yet");
@@ -312,7 +353,11 @@ fn ack_from_closed_connection_is_discarded() {
     let mut server = established();
     server.propose(&["x"]);
     server.receive(2, Packet::Ack { position: at(5, 1) });
-    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, cause: consensus::LinkLoss::Lost });
+    server.step(Input::Disconnected {
+        peer: id(2),
+        link: LinkKind::Quorum,
+        cause: consensus::LinkLoss::Lost,
+    });
     server.sync();
     assert_eq!(server.zab.committed(), at(4, 2));
     server.connect(2);
@@ -324,15 +369,21 @@ fn ack_from_closed_connection_is_discarded() {
 
 #[test]
 fn snapshot_is_resent_after_disconnect() {
-    // The first transfer gets no `SnapshotSent`: the driver reports nothing for a closed connection.
+    // The first transfer gets no `SnapshotSent`: the driver reports nothing for a closed
+    // connection.
     let mut server = established();
     for _ in 0..2 {
         server.connect(1);
         server.receive(1, Packet::LearnerInfo { accepted: 4, observer: false, config_version: 0 });
         server.receive(1, Packet::AckEpoch { current: Some(2), last: None });
-        let sent = server.out.extract_if(.., |out| matches!(out, Output::SendSnapshot { .. })).count();
+        let sent =
+            server.out.extract_if(.., |out| matches!(out, Output::SendSnapshot { .. })).count();
         assert_eq!(sent, 1);
-        server.step(Input::Disconnected { peer: id(1), link: LinkKind::Quorum, cause: consensus::LinkLoss::Lost });
+        server.step(Input::Disconnected {
+            peer: id(1),
+            link: LinkKind::Quorum,
+            cause: consensus::LinkLoss::Lost,
+        });
     }
 }
 
@@ -359,7 +410,9 @@ fn sync_waits_for_earlier_proposals() {
 #[test]
 fn status_counts_pending_syncs() {
     let mut server = established();
-    let waiting = |server: &TestServer| server.zab.learners().map(|(_, learner)| learner.pending_syncs).sum::<usize>();
+    let waiting = |server: &TestServer| {
+        server.zab.learners().map(|(_, learner)| learner.pending_syncs).sum::<usize>()
+    };
     server.propose(&["x"]);
     server.receive(2, Packet::SyncRequest);
     server.receive(2, Packet::SyncRequest);
@@ -378,7 +431,10 @@ fn forwarded_requests_reach_the_driver() {
     assert!(server.out.contains(&Output::SideMessageReceived { from: id(2), note: forwarded }));
     let revalidate = SessionMessage::Revalidate { session: 7, timeout: 4_000 };
     server.receive(2, Packet::Revalidate(revalidate.clone()));
-    assert!(server.out.contains(&Output::SideMessageReceived { from: id(2), note: SideMessage::Sessions(revalidate) }));
+    assert!(server.out.contains(&Output::SideMessageReceived {
+        from: id(2),
+        note: SideMessage::Sessions(revalidate)
+    }));
     let reply = SessionMessage::Revalidated { session: 7, valid: true };
     server.step(Input::SendSideMessage { to: id(2), note: SideMessage::Sessions(reply.clone()) });
     assert_eq!(server.packets(2), [Packet::Revalidate(reply)]);
@@ -400,9 +456,13 @@ fn leader_pings_every_half_tick_and_detects_quorum_loss() {
     }
     assert_eq!(server.zab.state(), State::Looking);
     let decisions = server.decisions();
-    assert!(decisions.contains(&"disconnected learner 2: no message for 10.0 s".to_owned()), "{decisions:?}");
     assert!(
-        decisions.iter().any(|message| message.starts_with("stopped leading epoch 5: only 1 of 3 voters active in the last ")),
+        decisions.contains(&"disconnected learner 2: no message for 10.0 s".to_owned()),
+        "{decisions:?}"
+    );
+    assert!(
+        decisions.iter().any(|message| message
+            .starts_with("stopped leading epoch 5: only 1 of 3 voters active in the last ")),
         "{decisions:?}"
     );
 }
@@ -413,7 +473,9 @@ fn paused_leader_extends_learner_timeouts() {
     for replies in [true, false] {
         server.wait(millis(60_000));
         assert_eq!(server.zab.state(), State::Leading);
-        assert!(server.decisions().iter().any(|message| message.starts_with("paused for at least")));
+        assert!(
+            server.decisions().iter().any(|message| message.starts_with("paused for at least"))
+        );
         assert!(!server.packets(2).is_empty());
         if replies {
             server.receive(2, Packet::Ping { last: at(5, 0), touched: vec![] });
@@ -435,7 +497,9 @@ fn follower_is_dropped_after_ack_timeout() {
         server.receive(2, Packet::Ping { last: at(5, 1), touched: vec![] });
     }
     assert!(server.disconnected(2));
-    assert!(server.decisions().contains(&"disconnected learner 2: proposal 0x500000001 unacknowledged for 10.0 s".to_owned()));
+    assert!(server.decisions().contains(
+        &"disconnected learner 2: proposal 0x500000001 unacknowledged for 10.0 s".to_owned()
+    ));
 }
 
 #[test]
@@ -460,9 +524,10 @@ fn leader_steps_down_and_abstains_during_disk_stall() {
         server.wait(millis(1_000));
         server.receive(2, Packet::Ping { last: at(5, 1), touched: vec![] });
     }
-    assert!(
-        server.decided(|decision| matches!(decision, Decision::StoppedLeading { because: StepDownReason::DiskStuck { .. }, .. }))
-    );
+    assert!(server.decided(|decision| matches!(
+        decision,
+        Decision::StoppedLeading { because: StepDownReason::DiskStuck { .. }, .. }
+    )));
     server.out.clear();
     server.wait(millis(1_000));
     assert_eq!(server.notifications(2), []);
@@ -496,7 +561,11 @@ fn zxid_rollover_forces_election() {
     server.receive(2, Packet::Ack { position: at(5, 2) });
     server.wait(millis(0));
     assert_eq!(server.zab.state(), State::Looking);
-    assert!(server.decisions().contains(&"stopped leading epoch 5: zxid counter exhausted at 0x500000002".to_owned()));
+    assert!(
+        server
+            .decisions()
+            .contains(&"stopped leading epoch 5: zxid counter exhausted at 0x500000002".to_owned())
+    );
 }
 
 #[test]
@@ -510,19 +579,29 @@ fn transferring_leader_votes_for_successor() {
     server.step(Input::TransferLeadership { to: Some(id(2)) });
     for _ in ["DRAIN", "SUCCESSOR"] {
         assert_eq!(server.zab.state(), State::Leading);
-        let Some(Packet::Ping { last, .. }) = server.packets(2).pop() else { panic!("expected a ping") };
+        let Some(Packet::Ping { last, .. }) = server.packets(2).pop() else {
+            panic!("expected a ping")
+        };
         server.receive(2, Packet::Ping { last, touched: Vec::new() });
     }
     assert!(server.disconnected(2));
     let vote = Vote { epoch: 5, zxid: 0x5_ffff_ffff, leader: 2 };
     assert_eq!(server.notifications(2)[0].vote, vote);
     server.notify(2, State::Looking, vote, server.zab.round());
-    assert_eq!(server.notifications(2).len(), 1, "2 may have discarded the first vote while it was still following");
+    assert_eq!(
+        server.notifications(2).len(),
+        1,
+        "2 may have discarded the first vote while it was still following"
+    );
     server.wait(millis(200));
     assert_eq!(server.zab.leader(), Some(id(2)));
     // If the transfer fails, the former leader votes for itself in the next election.
     server.connect(2);
-    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, cause: consensus::LinkLoss::Lost });
+    server.step(Input::Disconnected {
+        peer: id(2),
+        link: LinkKind::Quorum,
+        cause: consensus::LinkLoss::Lost,
+    });
     server.wait(millis(2_000));
     assert_eq!(server.notifications(1).last().expect("a new election started").vote.leader, 3);
 }
@@ -561,22 +640,31 @@ fn uncached_entries_are_fetched_for_apply() {
     let fetches = server.fetches();
     assert_eq!(fetches.len(), 1);
     assert_eq!((fetches[0].reader, fetches[0].last), (FetchRecipient::Machine, at(4, 1).zxid()));
-    server.step(Input::Fetched { reader: FetchRecipient::Machine, entries: disk().log[..3].to_vec() });
+    server.step(Input::Fetched {
+        reader: FetchRecipient::Machine,
+        entries: disk().log[..3].to_vec(),
+    });
     assert_eq!(server.apply(), [at(2, 1), at(2, 2), at(4, 1), at(4, 2)]);
     assert!(server.zab.serving());
 }
 
 #[test]
 fn fetch_budget_grows_without_progress() {
-    // A fetch starts at the last known entry. If that entry fills the budget, the result has nothing new although more entries
-    // exist.
+    // A fetch starts at the last known entry. If that entry fills the budget, the result has
+    // nothing new although more entries exist.
     let mut server = TestServer::new(3, 3, 0, &disk(), 0);
     server.lead_with(2, 4, Some(at(4, 2)));
     server.receive(2, Packet::Ack { position: at(5, 0) });
-    server.step(Input::Fetched { reader: FetchRecipient::Machine, entries: disk().log[..1].to_vec() });
+    server.step(Input::Fetched {
+        reader: FetchRecipient::Machine,
+        entries: disk().log[..1].to_vec(),
+    });
     server.apply();
     let budget = server.fetches().last().expect("another fetch is pending").budget;
-    server.step(Input::Fetched { reader: FetchRecipient::Machine, entries: disk().log[..1].to_vec() });
+    server.step(Input::Fetched {
+        reader: FetchRecipient::Machine,
+        entries: disk().log[..1].to_vec(),
+    });
     assert_eq!(server.apply(), []);
     let fetches = server.fetches();
     assert_eq!((fetches[0].first, fetches[0].budget), (at(2, 1).zxid(), budget * 16));

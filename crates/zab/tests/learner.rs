@@ -3,7 +3,8 @@
 use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, millis};
 use consensus::{
-    Consensus as _, DropReason, Dropped, HardState, Input, LinkKind, LinkLoss, Output, ReadId, SessionMessage, SideMessage,
+    Consensus as _, DropReason, Dropped, HardState, Input, LinkKind, LinkLoss, Output, ReadId,
+    SessionMessage, SideMessage,
 };
 use zab::{Message, Notification, Packet, State};
 
@@ -12,14 +13,21 @@ fn disk() -> Durable {
 }
 
 fn epochs(server: &TestServer) -> Vec<Option<(u64, u64)>> {
-    server.writes.iter().map(|persist| persist.hard_state.map(|HardState { epoch, current, .. }| (epoch, current))).collect()
+    server
+        .writes
+        .iter()
+        .map(|persist| persist.hard_state.map(|HardState { epoch, current, .. }| (epoch, current)))
+        .collect()
 }
 
 #[test]
 fn an_epoch_is_on_disk_before_it_is_acknowledged() {
     let mut server = TestServer::new(1, 3, 0, &disk(), 9);
     server.follow(3);
-    assert_eq!(server.packets(3), [Packet::LearnerInfo { accepted: 4, observer: false, config_version: 0 }]);
+    assert_eq!(
+        server.packets(3),
+        [Packet::LearnerInfo { accepted: 4, observer: false, config_version: 0 }]
+    );
     server.receive(3, Packet::LeaderInfo { epoch: 5 });
     assert_eq!(epochs(&server), [Some((5, 4))]);
     assert_eq!(server.packets(3), []);
@@ -27,7 +35,8 @@ fn an_epoch_is_on_disk_before_it_is_acknowledged() {
     assert_eq!(server.packets(3), [Packet::AckEpoch { current: Some(4), last: Some(at(4, 2)) }]);
 }
 
-/// A driver handles a batch of inputs before it executes their outputs. So a retry can close a connection that the batch reports.
+/// A driver handles a batch of inputs before it executes their outputs. So a retry can close a
+/// connection that the batch reports.
 #[test]
 fn connection_that_replaces_the_first_gets_learner_info() {
     let mut server = TestServer::new(1, 3, 0, &disk(), 9);
@@ -51,17 +60,24 @@ fn same_epoch_is_acked_with_minus_one_and_older_is_rejected() {
     server.follow(3);
     server.receive(3, Packet::LeaderInfo { epoch: 3 });
     assert_eq!(server.zab.state(), State::Looking);
-    assert!(server.decisions().contains(&"stopped following 3: leader's epoch 3 is below the accepted epoch 4".to_owned()));
+    assert!(server.decisions().contains(
+        &"stopped following 3: leader's epoch 3 is below the accepted epoch 4".to_owned()
+    ));
 }
 
-/// A clone may report a different list under this server's id at any time, even when all real servers agree.
+/// A clone may report a different list under this server's id at any time, even when all real
+/// servers agree.
 #[test]
 fn follower_reports_its_lists_after_leader_info() {
     let mut server = TestServer::new(1, 3, 0, &disk(), 9);
     server.follow(3);
     assert_eq!(server.notifications(3), [], "a clone could also reach this stage");
     server.receive(3, Packet::LeaderInfo { epoch: 5 });
-    let expected = Notification { state: State::Following, vote: server.zab.vote(), round: server.zab.round() };
+    let expected = Notification {
+        state: State::Following,
+        vote: server.zab.vote(),
+        round: server.zab.round(),
+    };
     assert_eq!(server.notifications(3), [expected]);
 }
 
@@ -75,7 +91,11 @@ fn diff_appends_and_newleader_ack_waits_for_fsync() {
     // An uncommitted proposal.
     server.receive(3, Packet::Proposal { entry: entry(5, 1, "e") });
     server.receive(3, Packet::NewLeader { epoch: 5 });
-    assert_eq!(epochs(&server), [None, None, Some((5, 5))], "the log is written before currentEpoch");
+    assert_eq!(
+        epochs(&server),
+        [None, None, Some((5, 5))],
+        "the log is written before currentEpoch"
+    );
     assert_eq!(server.packets(3), [], "the ACK waits for the fsync");
     server.sync();
     assert_eq!(server.packets(3), [Packet::Ack { position: at(5, 0) }]);
@@ -85,7 +105,11 @@ fn diff_appends_and_newleader_ack_waits_for_fsync() {
     server.receive(3, Packet::UpToDate);
     let up_to_date_ack = Packet::Ack { position: at(5, 0) };
     let proposal_ack = Packet::Ack { position: at(5, 1) };
-    assert_eq!(server.packets(3), [up_to_date_ack, proposal_ack], "ACK of UPTODATE, then of the outstanding proposal");
+    assert_eq!(
+        server.packets(3),
+        [up_to_date_ack, proposal_ack],
+        "ACK of UPTODATE, then of the outstanding proposal"
+    );
     assert_eq!(server.apply(), [at(3, 1), at(4, 1), at(4, 2), at(4, 3)]);
     assert!(server.zab.serving());
     assert_eq!(server.zab.vote().epoch, 5, "notifications report the new epoch (ZOOKEEPER-1732)");
@@ -119,19 +143,26 @@ fn snapshot_is_installed_with_committed_entries() {
     server.follow_in_epoch(3, 5);
     let message = Message::Packet(Packet::Snapshot { position: at(4, 7) });
     server.step(Input::SnapshotArrived { from: crate::support::id(3), message });
-    // Java starts forwarding before it serializes the snapshot, so entries in the snapshot arrive again.
+    // Java starts forwarding before it serializes the snapshot, so entries in the snapshot arrive
+    // again.
     server.receive(3, Packet::Proposal { entry: entry(4, 7, "g") });
     server.receive(3, Packet::Commit { position: at(4, 7) });
     server.receive(3, Packet::Proposal { entry: entry(4, 8, "h") });
     server.receive(3, Packet::Commit { position: at(4, 8) });
     server.receive(3, Packet::Proposal { entry: entry(5, 1, "i") });
     server.receive(3, Packet::NewLeader { epoch: 5 });
-    let installs: Vec<_> = server.out.iter().filter(|out| matches!(out, Output::InstallSnapshot { .. })).collect();
-    let [Output::InstallSnapshot { snapshot, entries }] = installs[..] else { panic!("{installs:?}") };
+    let installs: Vec<_> =
+        server.out.iter().filter(|out| matches!(out, Output::InstallSnapshot { .. })).collect();
+    let [Output::InstallSnapshot { snapshot, entries }] = installs[..] else {
+        panic!("{installs:?}")
+    };
     assert_eq!((snapshot.position, entries), (at(4, 7), &vec![entry(4, 8, "h")]));
     assert!(server.writes.is_empty());
     server.install(at(4, 8));
-    assert_eq!(server.writes[0].append.as_ref().expect("the uncommitted entry is appended").entries, [entry(5, 1, "i")]);
+    assert_eq!(
+        server.writes[0].append.as_ref().expect("the uncommitted entry is appended").entries,
+        [entry(5, 1, "i")]
+    );
     assert_eq!(server.packets(3), []);
     server.sync();
     assert_eq!(server.packets(3), [Packet::Ack { position: at(5, 0) }]);
@@ -155,7 +186,10 @@ fn proposals_are_buffered_during_snapshot_install() {
     server.sync();
     assert_eq!(server.packets(3), [Packet::Ack { position: at(5, 0) }]);
     server.receive(3, Packet::UpToDate);
-    assert_eq!(server.packets(3), [Packet::Ack { position: at(5, 0) }, Packet::Ack { position: at(5, 9) }]);
+    assert_eq!(
+        server.packets(3),
+        [Packet::Ack { position: at(5, 0) }, Packet::Ack { position: at(5, 9) }]
+    );
 }
 
 #[test]
@@ -169,7 +203,11 @@ fn trunc_of_applied_entries_triggers_snapshot_request() {
     assert_eq!(server.zab.leader(), Some(crate::support::id(3)), "the leader is unchanged");
     server.out.clear();
     server.wait(millis(100));
-    assert!(server.out.contains(&Output::Connect { peer: crate::support::id(3), link: LinkKind::Quorum }));
+    assert!(
+        server
+            .out
+            .contains(&Output::Connect { peer: crate::support::id(3), link: LinkKind::Quorum })
+    );
     server.connect(3);
     server.packets(3);
     server.receive(3, Packet::LeaderInfo { epoch: 5 });
@@ -181,7 +219,10 @@ fn observer_applies_inform_without_ack() {
     let mut server = TestServer::new(4, 3, 1, &disk(), 9);
     assert_eq!(server.notifications(2)[0].vote, zab::Vote::NONE);
     server.follow(3);
-    assert_eq!(server.packets(3), [Packet::LearnerInfo { accepted: 4, observer: true, config_version: 0 }]);
+    assert_eq!(
+        server.packets(3),
+        [Packet::LearnerInfo { accepted: 4, observer: true, config_version: 0 }]
+    );
     server.receive(3, Packet::LeaderInfo { epoch: 5 });
     server.receive(3, Packet::Diff { upto: at(4, 2) });
     server.receive(3, Packet::NewLeader { epoch: 5 });
@@ -199,7 +240,8 @@ fn observer_applies_inform_without_ack() {
 
 #[test]
 fn learner_stops_serving_during_disk_stall() {
-    // Server 1 is a voter. Server 4 is an observer, whose stall the leader cannot detect from missing ACKs.
+    // Server 1 is a voter. Server 4 is an observer, whose stall the leader cannot detect from
+    // missing ACKs.
     for (me, inform) in [(1, false), (4, true)] {
         let mut server = TestServer::new(me, 3, 1, &disk(), 9);
         server.follow_in_epoch(3, 5);
@@ -210,14 +252,17 @@ fn learner_stops_serving_during_disk_stall() {
         server.apply();
         assert!(server.zab.serving());
         let entry = entry(5, 1, "d");
-        server.receive(3, if inform { Packet::Inform { entry } } else { Packet::Proposal { entry } });
+        server
+            .receive(3, if inform { Packet::Inform { entry } } else { Packet::Proposal { entry } });
         server.wait(millis(9_000));
         server.receive(3, Packet::Ping { last: at(5, 1), touched: vec![] });
         assert!(server.zab.serving());
         server.wait(millis(1_000));
         assert!(!server.zab.serving());
         assert!(server.disconnected(3));
-        assert!(server.decisions().contains(&"stopped following 3: local transaction log write pending for 10.0 s".to_owned()));
+        assert!(server.decisions().contains(
+            &"stopped following 3: local transaction log write pending for 10.0 s".to_owned()
+        ));
         server.wait(millis(1_000));
         assert_eq!(server.notifications(2), [], "no election during a disk stall");
         server.sync();
@@ -272,7 +317,9 @@ fn duplicate_zxid_is_acked_but_not_applied() {
     server.packets(3);
     assert_eq!(server.apply(), [at(3, 1), at(4, 1), at(4, 2)]);
     // Before the epoch's first transaction, that zxid is (epoch, 0), which gets no COMMIT.
-    for (epoch, index, data) in [(5, 0, "unreadable"), (5, 1, "x"), (5, 1, "unreadable"), (5, 2, "y")] {
+    for (epoch, index, data) in
+        [(5, 0, "unreadable"), (5, 1, "x"), (5, 1, "unreadable"), (5, 2, "y")]
+    {
         server.receive(3, Packet::Proposal { entry: entry(epoch, index, data) });
         server.sync();
         assert_eq!(server.packets(3), [Packet::Ack { position: at(epoch, index) }], "{data}");
@@ -302,7 +349,11 @@ fn learner_leaves_on_timeout_or_refused_connection() {
     assert!(server.decisions().contains(&"stopped following 3: no message for 10.0 s".to_owned()));
 
     server.follow(2);
-    server.step(Input::Disconnected { peer: crate::support::id(2), link: LinkKind::Quorum, cause: LinkLoss::Refused });
+    server.step(Input::Disconnected {
+        peer: crate::support::id(2),
+        link: LinkKind::Quorum,
+        cause: LinkLoss::Refused,
+    });
     assert_eq!(server.zab.state(), State::Looking);
     assert!(server.decisions().contains(&"stopped following 2: connection refused".to_owned()));
 }
@@ -311,10 +362,18 @@ fn learner_leaves_on_timeout_or_refused_connection() {
 fn connect_is_attempted_five_times() {
     let mut server = TestServer::new(1, 3, 0, &disk(), 9);
     server.follow(3);
-    server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, cause: LinkLoss::Lost });
+    server.step(Input::Disconnected {
+        peer: crate::support::id(3),
+        link: LinkKind::Quorum,
+        cause: LinkLoss::Lost,
+    });
     let vote = server.zab.vote();
     let round = server.zab.round();
-    assert_eq!(server.zab.state(), State::Looking, "losing an established connection starts an election");
+    assert_eq!(
+        server.zab.state(),
+        State::Looking,
+        "losing an established connection starts an election"
+    );
     let vote = zab::Vote { epoch: 9, ..vote };
     for voter in [2, 3] {
         server.notify(voter, State::Looking, vote, round);
@@ -322,7 +381,11 @@ fn connect_is_attempted_five_times() {
     for attempt in 1..=5 {
         assert_eq!(server.zab.leader(), Some(crate::support::id(3)), "attempt {attempt}");
         server.out.clear();
-        server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, cause: LinkLoss::Refused });
+        server.step(Input::Disconnected {
+            peer: crate::support::id(3),
+            link: LinkKind::Quorum,
+            cause: LinkLoss::Refused,
+        });
         server.wait(millis(100));
     }
     assert_eq!(server.zab.state(), State::Looking);
@@ -345,7 +408,10 @@ fn ping_reply_carries_touched_sessions() {
     server.step(Input::SendSideMessage { to: leader, note: touched(vec![(7, 4_000), (9, 6_000)]) });
     server.step(Input::SendSideMessage { to: leader, note: touched(vec![(7, 4_000)]) });
     server.receive(3, Packet::Ping { last: at(5, 0), touched: vec![] });
-    assert_eq!(server.packets(3), [Packet::Ping { last: at(5, 0), touched: vec![(7, 4_000), (9, 6_000)] }]);
+    assert_eq!(
+        server.packets(3),
+        [Packet::Ping { last: at(5, 0), touched: vec![(7, 4_000), (9, 6_000)] }]
+    );
     server.receive(3, Packet::Ping { last: at(5, 0), touched: vec![] });
     assert_eq!(server.packets(3), [Packet::Ping { last: at(5, 0), touched: vec![] }]);
 
@@ -380,8 +446,15 @@ fn read_waits_for_sync_and_apply() {
     server.apply();
     assert!(server.out.contains(&ready));
     server.step(Input::Read { id: ReadId(3) });
-    server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, cause: LinkLoss::Lost });
-    assert!(server.out.contains(&Output::Drop { what: Dropped::Read(ReadId(3)), reason: DropReason::LeaderChanged }));
+    server.step(Input::Disconnected {
+        peer: crate::support::id(3),
+        link: LinkKind::Quorum,
+        cause: LinkLoss::Lost,
+    });
+    assert!(server.out.contains(&Output::Drop {
+        what: Dropped::Read(ReadId(3)),
+        reason: DropReason::LeaderChanged
+    }));
 }
 
 /// Replies to pending notifications as leader 3 and its follower 2.
@@ -406,7 +479,11 @@ fn rejoin_backoff_does_not_delay_elections() {
             server.out.clear();
             attempts.push(server.now.since(begin).as_millis());
             server.connect(3);
-            server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, cause: LinkLoss::Lost });
+            server.step(Input::Disconnected {
+                peer: crate::support::id(3),
+                link: LinkKind::Quorum,
+                cause: LinkLoss::Lost,
+            });
         } else {
             server.wait(millis(1));
         }
@@ -417,7 +494,11 @@ fn rejoin_backoff_does_not_delay_elections() {
 
     // Leader 3 crashes. The election with server 2 completes immediately, despite the backoff.
     server.out.clear();
-    server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Election, cause: LinkLoss::Refused });
+    server.step(Input::Disconnected {
+        peer: crate::support::id(3),
+        link: LinkKind::Election,
+        cause: LinkLoss::Refused,
+    });
     let vote = zab::Vote { epoch: 4, zxid: at(4, 2).zxid() as i64, leader: 2 };
     let round = server.zab.round() + 1;
     server.notify(2, State::Looking, vote, round);
@@ -434,10 +515,17 @@ fn log_read_that_completes_during_a_snapshot_install_is_not_applied() {
     server.receive(3, Packet::UpToDate);
     let [fetch] = server.fetches()[..] else { panic!("expected one read") };
     let leader = crate::support::id(3);
-    server.step(Input::Disconnected { peer: leader, link: LinkKind::Quorum, cause: LinkLoss::Lost });
+    server.step(Input::Disconnected {
+        peer: leader,
+        link: LinkKind::Quorum,
+        cause: LinkLoss::Lost,
+    });
     server.wait(millis(200));
     server.follow_in_epoch(3, 6);
-    server.step(Input::SnapshotArrived { from: leader, message: Message::Packet(Packet::Snapshot { position: at(5, 7) }) });
+    server.step(Input::SnapshotArrived {
+        from: leader,
+        message: Message::Packet(Packet::Snapshot { position: at(5, 7) }),
+    });
     server.receive(3, Packet::NewLeader { epoch: 6 });
     server.step(Input::Fetched { reader: fetch.reader, entries: disk().log });
     assert_eq!(server.apply(), []);

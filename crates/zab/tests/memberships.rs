@@ -10,12 +10,18 @@ use zab::{Config, Decision, Packet, State, StepDownReason, Vote};
 #[test]
 fn later_epoch_of_a_pending_voter_matters_only_if_it_has_the_reconfig() {
     fn membership(version: Position, voters: &[u64]) -> zab::Membership {
-        zab::Membership { version, configuration: Configuration::of(voters.iter().copied().map(id)), text: Bytes::new() }
+        zab::Membership {
+            version,
+            configuration: Configuration::of(voters.iter().copied().map(id)),
+            text: Bytes::new(),
+        }
     }
     let discover = |last| {
         let present = membership(at(2, 0), &[1, 2, 3]);
         let mut config = Config::new(id(3), present.configuration.clone());
-        let read = |entry: &consensus::Entry| (entry.position == at(4, 2)).then(|| membership(entry.position, &[3, 4]));
+        let read = |entry: &consensus::Entry| {
+            (entry.position == at(4, 2)).then(|| membership(entry.position, &[3, 4]))
+        };
         config.reconfiguration = Some(zab::ReconfigSetup { read, present, pending: Vec::new() });
         let mut server = TestServer::with_config(config, &disk(), 9);
         let vote = Vote { epoch: 4, zxid: at(4, 2).zxid() as i64, leader: 3 };
@@ -23,7 +29,10 @@ fn later_epoch_of_a_pending_voter_matters_only_if_it_has_the_reconfig() {
         server.win_election();
         for peer in [2, 4] {
             server.connect(peer);
-            server.receive(peer, Packet::LearnerInfo { accepted: 5, observer: false, config_version: 0 });
+            server.receive(
+                peer,
+                Packet::LearnerInfo { accepted: 5, observer: false, config_version: 0 },
+            );
         }
         server.sync();
         server.receive(2, Packet::AckEpoch { current: Some(4), last: Some(at(4, 1)) });
@@ -35,7 +44,8 @@ fn later_epoch_of_a_pending_voter_matters_only_if_it_has_the_reconfig() {
     assert_eq!(discover(at(4, 2)), (State::Looking, false));
 }
 
-/// A clone of server 2 starts with an old server list, and reaches the leader only on the election port.
+/// A clone of server 2 starts with an old server list, and reaches the leader only on the election
+/// port.
 #[test]
 fn clone_cannot_override_follower_lists() {
     let present = [1, 2, 3].map(NodeId);
@@ -53,8 +63,13 @@ fn clone_cannot_override_follower_lists() {
     server.zab.record_peer_configurations(id(2), &[Configuration::of(earlier)]);
     server.notify(2, State::Looking, Vote { leader: 2, ..server.zab.vote() }, server.zab.round());
     assert_eq!(run_two_ticks(&mut server), State::Leading);
-    // After a disconnect, server 2 itself may have restarted with that list, so 2, 4 and 5 could elect another leader.
-    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, cause: consensus::LinkLoss::Lost });
+    // After a disconnect, server 2 itself may have restarted with that list, so 2, 4 and 5 could
+    // elect another leader.
+    server.step(Input::Disconnected {
+        peer: id(2),
+        link: LinkKind::Quorum,
+        cause: consensus::LinkLoss::Lost,
+    });
     server.connect(2);
     server.receive(2, Packet::LearnerInfo { accepted: 5, observer: false, config_version: 0 });
     server.receive(2, Packet::AckEpoch { current: None, last: Some(at(4, 2)) });
@@ -62,7 +77,13 @@ fn clone_cannot_override_follower_lists() {
     assert_eq!(server.zab.state(), State::Leading);
     assert_eq!(run_two_ticks(&mut server), State::Looking);
     assert!(server.decided(|decision| {
-        matches!(decision, Decision::StoppedLeading { because: StepDownReason::QuorumLost { active: 2, of: 3, .. }, .. })
+        matches!(
+            decision,
+            Decision::StoppedLeading {
+                because: StepDownReason::QuorumLost { active: 2, of: 3, .. },
+                ..
+            }
+        )
     }));
 }
 
@@ -85,11 +106,17 @@ fn leader_steps_down_if_a_followers_list_needs_an_observer() {
     assert_eq!(server.zab.state(), State::Looking);
 }
 
-/// A driver proposes without firing the timer first if the deadline has not passed, and relies on `next()`.
+/// A driver proposes without firing the timer first if the deadline has not passed, and relies on
+/// `next()`.
 #[test]
 fn deadline_announces_a_step_down_after_a_change_of_follower_lists() {
     let mut server = established();
-    server.notify(1, State::Looking, Vote { leader: 1, ..server.zab.vote() }, server.zab.round() + 1);
+    server.notify(
+        1,
+        State::Looking,
+        Vote { leader: 1, ..server.zab.vote() },
+        server.zab.round() + 1,
+    );
     assert!(server.zab.next().is_some() && server.zab.deadline() > server.now);
 
     server.zab.record_peer_configurations(id(2), &[Configuration::of([1, 2, 3, 4, 5].map(NodeId))]);
@@ -109,14 +136,21 @@ fn reconfig_cannot_rely_on_a_follower_that_is_configured_as_an_observer() {
     server.receive(4, Packet::LearnerInfo { accepted: 4, observer: false, config_version: 0 });
     server.receive(4, Packet::AckEpoch { current: Some(4), last: Some(at(4, 2)) });
     server.receive(4, Packet::Ack { position: at(5, 0) });
-    assert!(server.zab.learners().any(|(learner, status)| learner == id(4) && status.synced && !status.observer));
+    assert!(
+        server
+            .zab
+            .learners()
+            .any(|(learner, status)| learner == id(4) && status.synced && !status.observer)
+    );
     assert_eq!(Vec::from_iter(server.zab.synced_followers()), [id(1), id(2)]);
 }
 
-/// Only server 3 still uses the previous list, in which 5 votes. Its own vote always arrives before the better one that it adopts.
+/// Only server 3 still uses the previous list, in which 5 votes. Its own vote always arrives before
+/// the better one that it adopts.
 #[test]
 fn election_awaits_the_vote_of_a_voter_that_only_a_peer_lists() {
-    let [current, previous] = [&[2, 3][..], &[2, 3, 5]].map(|voters| Configuration::of(voters.iter().copied().map(id)));
+    let [current, previous] =
+        [&[2, 3][..], &[2, 3, 5]].map(|voters| Configuration::of(voters.iter().copied().map(id)));
     let mut server = TestServer::with_config(Config::new(id(2), current.clone()), &disk(), 9);
     let vote_for = |leader| Vote { epoch: 4, zxid: at(4, 2).zxid() as i64, leader };
     server.zab.record_peer_configurations(id(3), &[current, previous]);

@@ -2,7 +2,10 @@
 
 use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, id, millis};
-use consensus::{Configuration, Consensus as _, Input, Instant, Output, Position, ReadId, SessionMessage, SideMessage};
+use consensus::{
+    Configuration, Consensus as _, Input, Instant, Output, Position, ReadId, SessionMessage,
+    SideMessage,
+};
 use zab::{Config, Packet, Recovered, Zab};
 
 fn disk() -> Durable {
@@ -11,7 +14,10 @@ fn disk() -> Durable {
 
 /// Server 5 of five leads epoch 5. 1 and 2 follow, and 6 observes.
 pub(crate) fn leader(configure: fn(&mut Config)) -> TestServer {
-    let mut config = Config::new(id(5), Configuration { learners: [id(6)].into(), ..Configuration::of((1..=5).map(id)) });
+    let mut config = Config::new(
+        id(5),
+        Configuration { learners: [id(6)].into(), ..Configuration::of((1..=5).map(id)) },
+    );
     configure(&mut config);
     let mut server = TestServer::with_config(config, &disk(), 9);
     server.win_election();
@@ -23,9 +29,15 @@ pub(crate) fn leader(configure: fn(&mut Config)) -> TestServer {
 fn join(server: &mut TestServer, learners: &[u64]) {
     for &learner in learners {
         server.connect(learner);
-        server.receive(learner, Packet::LearnerInfo { accepted: 4, observer: learner == 6, config_version: 0 });
+        server.receive(
+            learner,
+            Packet::LearnerInfo { accepted: 4, observer: learner == 6, config_version: 0 },
+        );
     }
-    for packet in [Packet::AckEpoch { current: Some(4), last: Some(at(4, 2)) }, Packet::Ack { position: at(5, 0) }] {
+    for packet in [
+        Packet::AckEpoch { current: Some(4), last: Some(at(4, 2)) },
+        Packet::Ack { position: at(5, 0) },
+    ] {
         server.sync();
         learners.iter().for_each(|&learner| server.receive(learner, packet.clone()));
     }
@@ -70,7 +82,10 @@ fn echo_of_an_unsent_probe_confirms_nothing() {
     let mut server = leader(|_| {});
     (1..=3).for_each(|read| server.step(Input::Read { id: ReadId(read) }));
     server.wait(millis(1));
-    let probe = |sequence| Packet::Ping { last: Position::from_zxid(i64::MAX as u64 - sequence), touched: Vec::new() };
+    let probe = |sequence| Packet::Ping {
+        last: Position::from_zxid(i64::MAX as u64 - sequence),
+        touched: Vec::new(),
+    };
     assert_eq!(echo(&mut server, 1), [probe(1), probe(3)]);
 
     for sequence in [0, 2, 4] {
@@ -103,7 +118,11 @@ fn silent_follower_gets_a_bounded_number_of_probes_and_delays_no_read() {
         echo(&mut server, 1);
         echo(&mut server, 2);
         assert_eq!(ready(&server), 1);
-        probes += server.packets(3).iter().filter(|packet| matches!(packet, Packet::Ping { last, .. } if last.epoch > 5)).count();
+        probes += server
+            .packets(3)
+            .iter()
+            .filter(|packet| matches!(packet, Packet::Ping { last, .. } if last.epoch > 5))
+            .count();
     }
     assert_eq!(probes, 64);
 }
@@ -174,7 +193,8 @@ fn only_the_commit_of_a_later_proposal_confirms_a_sync() {
 fn restarted(trusted: bool) -> TestServer {
     let mut server = TestServer::new(1, 3, 0, &disk(), 9);
     let recovered = Recovered { trusted, ..disk().recovered(9) };
-    server.zab = Zab::new(server.zab.config().clone(), recovered, 1, Instant::ZERO).with_read_only_after(Some(millis(2_000)));
+    server.zab = Zab::new(server.zab.config().clone(), recovered, 1, Instant::ZERO)
+        .with_read_only_after(Some(millis(2_000)));
     server.step(Input::Timeout);
     server
 }
@@ -217,7 +237,10 @@ fn confirmation_needs_a_quorum_but_no_commit() {
     for (follower, is_confirmed) in [(1, false), (2, true)] {
         echo(&mut server, follower);
         assert_eq!(
-            server.out.contains(&Output::SideMessageReceived { from: id(5), note: SideMessage::Sessions(CONFIRMED) }),
+            server.out.contains(&Output::SideMessageReceived {
+                from: id(5),
+                note: SideMessage::Sessions(CONFIRMED)
+            }),
             is_confirmed
         );
     }

@@ -8,7 +8,8 @@ use zab::{Config, Packet, State};
 
 /// Voter 1 or observer 4, which has received DIFF from 3.
 fn learner(me: u64) -> TestServer {
-    let configuration = Configuration { learners: [id(4)].into(), ..Configuration::of((1..=3).map(id)) };
+    let configuration =
+        Configuration { learners: [id(4)].into(), ..Configuration::of((1..=3).map(id)) };
     let config = Config { inflight_bytes_max: 100, ..Config::new(id(me), configuration) };
     let mut server = TestServer::with_config(config, &Durable::default(), 0);
     server.follow_in_epoch(3, 1);
@@ -29,7 +30,11 @@ fn receive_writes(server: &mut TestServer, indexes: std::ops::RangeInclusive<u64
         let entry = entry(1, index, "x");
         server.receive(
             3,
-            if server.zab.state() == State::Observing { Packet::Inform { entry } } else { Packet::Proposal { entry } },
+            if server.zab.state() == State::Observing {
+                Packet::Inform { entry }
+            } else {
+                Packet::Proposal { entry }
+            },
         );
     }
 }
@@ -104,7 +109,8 @@ fn leader_stays_and_keeps_its_followers_while_all_disks_make_progress() {
     for index in 1..=30 {
         server.wait(millis(1_000));
         sync_one(&mut server);
-        (1..=2).for_each(|follower| server.receive(follower, Packet::Ack { position: at(5, index) }));
+        (1..=2)
+            .for_each(|follower| server.receive(follower, Packet::Ack { position: at(5, index) }));
     }
     assert_eq!((server.zab.committed(), server.zab.state()), (at(5, 30), State::Leading));
 }
@@ -119,7 +125,8 @@ fn leader_steps_down_if_its_followers_outrun_its_disk() {
     server.receive(2, Packet::LearnerInfo { accepted: 0, observer: false, config_version: 0 });
     server.receive(2, Packet::AckEpoch { current: Some(0), last: Some(Position::ZERO) });
     for index in 0..=30 {
-        (1..=2).for_each(|follower| server.receive(follower, Packet::Ack { position: at(1, index) }));
+        (1..=2)
+            .for_each(|follower| server.receive(follower, Packet::Ack { position: at(1, index) }));
         server.propose(&["x"]);
     }
     for _ in 0..10 {

@@ -20,7 +20,9 @@ fn start(lists: &[&[u64]], durable: &Durable) -> TestServer {
 /// Delivers the lists of a Quorate peer with its vote.
 fn report(server: &mut TestServer, peer: u64, lists: &[&[u64]], state: State, vote: Vote) {
     server.zab.set_peer_is_java(id(peer), false);
-    server.zab.record_peer_configurations(id(peer), &lists.iter().copied().map(list).collect::<Vec<_>>());
+    server
+        .zab
+        .record_peer_configurations(id(peer), &lists.iter().copied().map(list).collect::<Vec<_>>());
     server.notify(peer, state, vote, server.zab.round());
 }
 
@@ -34,7 +36,11 @@ fn remaining_voter_follows_omitted_voters_until_they_stop() {
     report(&mut server, 2, &[&[1, 2]], State::Looking, vote(2, 4, at(4, 9)));
     assert_eq!(server.zab.leader(), Some(id(2)));
 
-    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Election, cause: LinkLoss::Refused });
+    server.step(Input::Disconnected {
+        peer: id(2),
+        link: LinkKind::Election,
+        cause: LinkLoss::Refused,
+    });
     assert_eq!(server.zab.leader(), Some(id(1)));
 }
 
@@ -76,7 +82,9 @@ fn former_standalone_server_follows_only_a_leader_that_was_elected_with_its_data
 
 #[test]
 fn leader_drops_a_learner_from_the_other_side_of_a_split() {
-    for (lists, is_dropped) in [(&[&[2, 3][..], &[1, 2, 3]][..], true), (&[&[1, 2, 3], &[1]], false)] {
+    for (lists, is_dropped) in
+        [(&[&[2, 3][..], &[1, 2, 3]][..], true), (&[&[1, 2, 3], &[1]], false)]
+    {
         let mut server = start(&[&[1]], &disk());
         server.sync();
         report(&mut server, 2, lists, State::Following, vote(1, 4, at(4, 2)));

@@ -12,7 +12,9 @@ fn ensemble(voters: u64, observers: u64, seed: u64) -> Simulation {
 
 #[test]
 fn every_target_wins_and_has_the_pending_proposal() {
-    for (voters, seed) in [3, 5].into_iter().flat_map(|voters| (1..=10).map(move |seed| (voters, seed))) {
+    for (voters, seed) in
+        [3, 5].into_iter().flat_map(|voters| (1..=10).map(move |seed| (voters, seed)))
+    {
         let mut sim = ensemble(voters, 1, seed);
         for target in (1..=voters).map(id) {
             let leader = sim.leader().expect("a leader serves");

@@ -1,8 +1,12 @@
-//! Sessions stay alive while a server without session leases may be serving. Server 4 is a Java observer.
+//! Sessions stay alive while a server without session leases may be serving. Server 4 is a Java
+//! observer.
 
 use crate::support::single::TestServer;
 use crate::support::{Durable, at, entry, id, millis};
-use consensus::{Configuration, Consensus as _, Input, Instant, LinkKind, LinkLoss, Position, SessionMessage, SideMessage};
+use consensus::{
+    Configuration, Consensus as _, Input, Instant, LinkKind, LinkLoss, Position, SessionMessage,
+    SideMessage,
+};
 use std::time::Duration;
 use zab::{Config, ObserverConfig, Packet, State, Vote, Zab};
 
@@ -29,7 +33,10 @@ fn first_report() -> Packet {
 
 /// Voter 1 of three, restarted after epoch 4.
 fn server_with(has_leases: bool, masters: bool) -> TestServer {
-    let config = Config::new(id(1), Configuration { learners: [id(JAVA)].into(), ..Configuration::of((1..=3).map(id)) });
+    let config = Config::new(
+        id(1),
+        Configuration { learners: [id(JAVA)].into(), ..Configuration::of((1..=3).map(id)) },
+    );
     let durable = Durable::with(4, vec![entry(4, 1, "a")]);
     let mut server = TestServer::with_config(config.clone(), &durable, 9);
     let mut observing = ObserverConfig::default();
@@ -64,14 +71,21 @@ fn lead(server: &mut TestServer) {
 
 fn join(server: &mut TestServer, learner: u64, reply: Packet) {
     server.connect(learner);
-    server.receive(learner, Packet::LearnerInfo { accepted: 4, observer: learner == JAVA, config_version: 0 });
+    server.receive(
+        learner,
+        Packet::LearnerInfo { accepted: 4, observer: learner == JAVA, config_version: 0 },
+    );
     server.receive(learner, Packet::AckEpoch { current: Some(4), last: Some(at(4, 1)) });
     server.receive(learner, Packet::Ack { position: at(server.zab.accepted_epoch(), 0) });
     server.receive(learner, reply);
 }
 
 fn lose(server: &mut TestServer, peer: u64) {
-    server.step(Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, cause: LinkLoss::Lost });
+    server.step(Input::Disconnected {
+        peer: id(peer),
+        link: LinkKind::Quorum,
+        cause: LinkLoss::Lost,
+    });
 }
 
 /// Passes time, while `peer` stays in contact.
@@ -138,7 +152,9 @@ fn later_election_inherits_the_remaining_time() {
 
 #[test]
 fn restarted_leader_expires_nothing_before_a_quorum_has_reported() {
-    for (reply, expected_ms) in [(report(&[(4, 7_000)]), 7_000), (report(&[]), 0), (first_report(), SYNC_LIMIT_MS)] {
+    for (reply, expected_ms) in
+        [(report(&[(4, 7_000)]), 7_000), (report(&[]), 0), (first_report(), SYNC_LIMIT_MS)]
+    {
         let mut server = server();
         lead(&mut server);
         assert!(!server.zab.is_role_confirmed());
@@ -150,7 +166,9 @@ fn restarted_leader_expires_nothing_before_a_quorum_has_reported() {
 
 #[test]
 fn leader_lists_a_learner_that_echoes_and_the_observers_of_such_a_master() {
-    for (masters, expected) in [(false, vec![(3, CONNECTED)]), (true, vec![(3, CONNECTED), (UNKNOWN_SERVERS, CONNECTED)])] {
+    for (masters, expected) in
+        [(false, vec![(3, CONNECTED)]), (true, vec![(3, CONNECTED), (UNKNOWN_SERVERS, CONNECTED)])]
+    {
         let mut server = server_with(true, masters);
         lead(&mut server);
         server.receive(2, report(&[]));
@@ -176,8 +194,12 @@ fn unleased_learner_gets_a_session_only_after_a_quorum_has_the_list() {
     join(&mut server, JAVA, announcement(&[]));
     server.out.clear();
     let valid = SessionMessage::Revalidated { session: 7, valid: true };
-    server.receive(JAVA, Packet::Revalidate(SessionMessage::Revalidate { session: 7, timeout: 4_000 }));
-    server.step(Input::SendSideMessage { to: id(JAVA), note: SideMessage::Sessions(valid.clone()) });
+    server.receive(
+        JAVA,
+        Packet::Revalidate(SessionMessage::Revalidate { session: 7, timeout: 4_000 }),
+    );
+    server
+        .step(Input::SendSideMessage { to: id(JAVA), note: SideMessage::Sessions(valid.clone()) });
     assert_eq!(server.packets(JAVA), []);
     crate::reads::echo(&mut server, 2);
     assert_eq!(server.packets(JAVA), [Packet::Revalidate(valid)]);
@@ -239,9 +261,15 @@ fn touches_are_split_into_packets_that_java_accepts() {
     let mut server = server();
     follow(&mut server, 3, 5);
     let touched = (0..100_000).map(|session| (session, 4_000)).collect();
-    server.step(Input::SendSideMessage { to: id(3), note: SideMessage::Sessions(SessionMessage::Touched(touched)) });
+    server.step(Input::SendSideMessage {
+        to: id(3),
+        note: SideMessage::Sessions(SessionMessage::Touched(touched)),
+    });
     server.receive(3, Packet::Ping { last: at(5, 0), touched: vec![] });
     let count = |packet| if let Packet::Ping { touched, .. } = packet { touched.len() } else { 0 };
     let counts: Vec<usize> = server.packets(3).into_iter().map(count).collect();
-    assert!(counts.iter().sum::<usize>() == 100_000 && counts.iter().all(|count| count * 12 < 1 << 19), "{counts:?}");
+    assert!(
+        counts.iter().sum::<usize>() == 100_000 && counts.iter().all(|count| count * 12 < 1 << 19),
+        "{counts:?}"
+    );
 }

@@ -1,6 +1,8 @@
-//! Runs every query of the Grafana dashboards on a real Prometheus that scrapes three members under a light load.
+//! Runs every query of the Grafana dashboards on a real Prometheus that scrapes three members under
+//! a light load.
 //!
-//! The targets have the labels of a ServiceMonitor. Prometheus scrapes them as three releases, and the dashboard must show one.
+//! The targets have the labels of a ServiceMonitor. Prometheus scrapes them as three releases, and
+//! the dashboard must show one.
 
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
 use crate::support::prometheus::{self, Prometheus, chart_file};
@@ -23,12 +25,22 @@ const DATA_TIMEOUT: Duration = Duration::from_secs(60);
 fn every_query_of_the_etcd_dashboard_returns_data() {
     let Some(program) = prometheus::program() else { return };
     let (pki, pem) = certificate();
-    let mut flags = ["cert", "key", "peer-cert", "peer-key"].map(|name| format!("--{name}-file={pem}")).to_vec();
+    let mut flags = ["cert", "key", "peer-cert", "peer-key"]
+        .map(|name| format!("--{name}-file={pem}"))
+        .to_vec();
     // A client certificate needs a port that uses it.
     flags.push("--listen-metrics-urls=https://127.0.0.1:0".to_owned());
-    flags.extend([format!("--backup-url={}", pki.path("archive").display()), "--quota-backend-bytes=1000000000".to_owned()]);
-    let mut cluster = Cluster::start_with(&[Kind::Quorate; 3], &flags.iter().map(String::as_str).collect::<Vec<_>>(), &[]);
-    let targets: Vec<String> = cluster.endpoints().iter().map(|url| url.replace("http://", "")).collect();
+    flags.extend([
+        format!("--backup-url={}", pki.path("archive").display()),
+        "--quota-backend-bytes=1000000000".to_owned(),
+    ]);
+    let mut cluster = Cluster::start_with(
+        &[Kind::Quorate; 3],
+        &flags.iter().map(String::as_str).collect::<Vec<_>>(),
+        &[],
+    );
+    let targets: Vec<String> =
+        cluster.endpoints().iter().map(|url| url.replace("http://", "")).collect();
     let dashboard = Dashboard::open(&program, "etcd", &targets);
 
     dashboard.check_queries(|| {
@@ -62,12 +74,21 @@ fn every_query_of_the_zookeeper_dashboard_returns_data() {
         &format!("ssl.quorum.trustStore.location={}", pki.path("ca.pem").display()),
         &format!("quorate.backup.url={}", pki.path("archive").display()),
     ];
-    let mut ensemble = Ensemble::prepare(&[zookeeper::Kind::Quorate; 3], &Setup { settings: &settings, ..Setup::default() });
+    let mut ensemble = Ensemble::prepare(
+        &[zookeeper::Kind::Quorate; 3],
+        &Setup { settings: &settings, ..Setup::default() },
+    );
     let mut targets = Vec::new();
     for (server, ports) in ensemble.servers.iter().zip(free_ports(6).chunks(2)) {
         let config = fs::read_to_string(&server.config).unwrap();
-        fs::write(&server.config, format!("{config}metricsProvider.httpPort={}\nsecureClientPort={}\n", ports[0], ports[1]))
-            .unwrap();
+        fs::write(
+            &server.config,
+            format!(
+                "{config}metricsProvider.httpPort={}\nsecureClientPort={}\n",
+                ports[0], ports[1]
+            ),
+        )
+        .unwrap();
         targets.push(format!("127.0.0.1:{}", ports[0]));
     }
     ensemble.respawn_all();
@@ -78,7 +99,10 @@ fn every_query_of_the_zookeeper_dashboard_returns_data() {
         clients[0].write(create(path, 10, PERSISTENT));
     }
     for (node, data) in [("limits", "count=10,bytes=1000"), ("stats", "count=0,bytes=0")] {
-        assert!(quorate(&format!("zk --servers {} create /zookeeper/quota/app/zookeeper_{node} {data}", ensemble.hosts())));
+        assert!(quorate(&format!(
+            "zk --servers {} create /zookeeper/quota/app/zookeeper_{node} {data}",
+            ensemble.hosts()
+        )));
     }
     dashboard.check_queries(|| {
         for client in &mut clients {
@@ -95,9 +119,13 @@ fn every_query_of_the_zookeeper_dashboard_returns_data() {
     dashboard.wait_for_value("Servers up", 1.0);
     dashboard.wait_for_value("Quorum", 0.0);
     let prometheus = &dashboard.prometheus;
-    wait("ZooKeeperNoLeader to fire", || prometheus.firing_alerts().contains(&"ZooKeeperNoLeader".to_owned()));
+    wait("ZooKeeperNoLeader to fire", || {
+        prometheus.firing_alerts().contains(&"ZooKeeperNoLeader".to_owned())
+    });
     // The rule depends on this if the other pods are no targets.
-    wait("the survivor to report that it looks for a leader", || prometheus.instance_count("looking_count > 0") == 1);
+    wait("the survivor to report that it looks for a leader", || {
+        prometheus.instance_count("looking_count > 0") == 1
+    });
     prometheus.rules().iter().for_each(|rule| assert_eq!(rule["health"], "ok", "{rule}"));
 }
 
@@ -122,7 +150,8 @@ impl Dashboard {
             json!({"job_name": format!("{namespace}/{release}"), "static_configs": pods.collect::<Value>()})
         });
         Dashboard {
-            model: serde_json::from_str(&chart_file(&format!("{product}-dashboard.json"))).expect("valid JSON"),
+            model: serde_json::from_str(&chart_file(&format!("{product}-dashboard.json")))
+                .expect("valid JSON"),
             prometheus: Prometheus::start(program, product, json!(jobs)),
             name: format!("{}-{product}", RELEASES[0].0),
         }
@@ -140,7 +169,10 @@ impl Dashboard {
                 pending.push((query, legend));
                 // An `or` would hide a misspelled metric.
                 for found in selector.find_iter(query).map(|found| found.as_str()) {
-                    assert!(found.contains(r#"{job="$cluster", namespace="$namespace""#), "{found} mixes clusters");
+                    assert!(
+                        found.contains(r#"{job="$cluster", namespace="$namespace""#),
+                        "{found} mixes clusters"
+                    );
                     pending.push((found, ""));
                 }
             }
@@ -148,36 +180,60 @@ impl Dashboard {
         assert!(!pending.is_empty());
         let start = Instant::now();
         while !pending.is_empty() {
-            let results = || pending.iter().map(|(query, _)| format!("{query}: {:?}\n", self.query(query))).collect::<String>();
-            assert!(start.elapsed() < DATA_TIMEOUT, "these queries have no usable result:\n{}", results());
+            let results = || {
+                pending
+                    .iter()
+                    .map(|(query, _)| format!("{query}: {:?}\n", self.query(query)))
+                    .collect::<String>()
+            };
+            assert!(
+                start.elapsed() < DATA_TIMEOUT,
+                "these queries have no usable result:\n{}",
+                results()
+            );
             load();
             pending.retain(|(query, legend)| !is_usable(&self.query(query), legend));
             std::thread::sleep(Duration::from_millis(200)); // rate limit, not synchronization
         }
-        self.check_variable("cluster", &[&format!("{}-headless", self.name), &format!("b{}-headless", &self.name[1..])]);
+        self.check_variable(
+            "cluster",
+            &[&format!("{}-headless", self.name), &format!("b{}-headless", &self.name[1..])],
+        );
         self.check_variable("namespace", &["one", "two"]);
     }
 
     /// Evaluates Grafana's `label_values(SELECTOR, LABEL)`.
     fn check_variable(&self, name: &str, expected: &[&str]) {
-        let variable = self.model["templating"]["list"].as_array().unwrap().iter().find(|variable| variable["name"] == name);
-        let arguments = variable.expect(name)["query"].as_str().unwrap().strip_prefix("label_values(").unwrap();
+        let variable = self.model["templating"]["list"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|variable| variable["name"] == name);
+        let arguments =
+            variable.expect(name)["query"].as_str().unwrap().strip_prefix("label_values(").unwrap();
         let (selector, label) = arguments.trim_end_matches(')').rsplit_once(", ").unwrap();
         wait(&format!("${name} to offer {expected:?}"), || {
             let series = self.query(&format!("group by ({label}) ({selector})"));
-            let mut values: Vec<&str> = series.iter().filter_map(|(labels, _)| labels[label].as_str()).collect();
+            let mut values: Vec<&str> =
+                series.iter().filter_map(|(labels, _)| labels[label].as_str()).collect();
             values.sort_unstable();
             values == expected
         });
     }
 
     fn wait_for_value(&self, title: &str, expected: f64) {
-        wait(&format!("{title:?} to show {expected}"), || matches!(self.stat(title)[..], [(_, value)] if value == expected));
+        wait(
+            &format!("{title:?} to show {expected}"),
+            || matches!(self.stat(title)[..], [(_, value)] if value == expected),
+        );
     }
 
     fn wait_for_leader(&self, leader: impl Fn() -> usize) {
         let is_leader = |labels: &Value| labels["pod"] == format!("{}-{}", self.name, leader());
-        wait("the dashboard to name the leader", || matches!(&self.stat("Leader")[..], [(labels, _)] if is_leader(labels)));
+        wait(
+            "the dashboard to name the leader",
+            || matches!(&self.stat("Leader")[..], [(labels, _)] if is_leader(labels)),
+        );
     }
 
     fn stat(&self, title: &str) -> Vec<(Value, f64)> {
@@ -188,13 +244,16 @@ impl Dashboard {
     fn panels(&self) -> impl Iterator<Item = &Value> {
         let top_level = self.model["panels"].as_array().expect("a dashboard has panels").iter();
         // A collapsed row contains its panels.
-        let all = top_level.flat_map(|panel| panel["panels"].as_array().into_iter().flatten().chain([panel]));
+        let all = top_level
+            .flat_map(|panel| panel["panels"].as_array().into_iter().flatten().chain([panel]));
         all.filter(|panel| panel["type"] != "row")
     }
 
     /// Substitutes the variables, as Grafana does.
     fn query(&self, query: &str) -> Vec<(Value, f64)> {
-        let query = query.replace("$cluster", &format!("{}-headless", self.name)).replace("$namespace", RELEASES[0].1);
+        let query = query
+            .replace("$cluster", &format!("{}-headless", self.name))
+            .replace("$namespace", RELEASES[0].1);
         self.prometheus.query(&query.replace("$__rate_interval", "1m"))
     }
 }
@@ -202,7 +261,10 @@ impl Dashboard {
 /// Whether there are series, and each has a finite value and the labels that the legend names.
 fn is_usable(series: &[(Value, f64)], legend: &str) -> bool {
     let names = || legend.split("{{").skip(1).filter_map(|rest| Some(rest.split_once("}}")?.0));
-    !series.is_empty() && series.iter().all(|(labels, value)| value.is_finite() && names().all(|name| labels[name].is_string()))
+    !series.is_empty()
+        && series.iter().all(|(labels, value)| {
+            value.is_finite() && names().all(|name| labels[name].is_string())
+        })
 }
 
 /// Returns a CA, and the path of a file with a member's key and certificate.
@@ -210,7 +272,11 @@ fn certificate() -> (Pki, String) {
     let pki = Pki::new("authority", ECDSA);
     pki.issue("member", "member", MEMBER, "90");
     let pem = pki.path("member.pem");
-    fs::write(&pem, ["member.key", "member.crt"].map(|name| fs::read(pki.path(name)).unwrap()).concat()).unwrap();
+    fs::write(
+        &pem,
+        ["member.key", "member.crt"].map(|name| fs::read(pki.path(name)).unwrap()).concat(),
+    )
+    .unwrap();
     fs::copy(pki.path("ca.crt"), pki.path("ca.pem")).unwrap();
     (pki, pem.display().to_string())
 }

@@ -1,6 +1,8 @@
-//! Runs etcd's runbooks for backups, membership and disaster recovery on a cluster that is hardened as SECURITY.md advises.
+//! Runs etcd's runbooks for backups, membership and disaster recovery on a cluster that is hardened
+//! as SECURITY.md advises.
 //!
-//! The commands change only as docs/etcd/backup.md says in "Use TLS and authentication". URLs in this file have the guide's ports.
+//! The commands change only as docs/etcd/backup.md says in "Use TLS and authentication". URLs in
+//! this file have the guide's ports.
 
 use super::manual::{Store, assert_store_eq, edge_case_data, etcd_config};
 use crate::support::certificates::write_with_separate_cas;
@@ -21,8 +23,8 @@ bcrypt-cost: 4
 
 /// The same TLS settings for members without a configuration file.
 const TLS_FLAGS: &str = "--cert-file server.crt --key-file server.key --trusted-ca-file ca.crt --client-cert-auth \
-    --peer-cert-file peer.crt --peer-key-file peer.key --peer-trusted-ca-file peer-ca.crt --peer-client-cert-auth \
-    --peer-cert-allowed-cn peer";
+     --peer-cert-file peer.crt --peer-key-file peer.key --peer-trusted-ca-file peer-ca.crt \
+     --peer-client-cert-auth --peer-cert-allowed-cn peer";
 
 const MEMBERS: [&str; 3] = ["m1", "m2", "m3"];
 
@@ -56,24 +58,38 @@ impl Operator {
         write_with_separate_cas(&shell.path(""), &["root", "alice"]);
         shell.write("restore.py", &file(&backup, "restore.py"));
         for member in 1..=3 {
-            shell.write(&format!("m{member}.yml"), &(shell.substituted(&etcd_config(member)) + HARDENING));
+            shell.write(
+                &format!("m{member}.yml"),
+                &(shell.substituted(&etcd_config(member)) + HARDENING),
+            );
             shell.run(&format!("quorate check --strict m{member}.yml"));
         }
-        for line in [commands(&setup), commands(&backup)].concat().iter().filter(|line| line.starts_with("export ")) {
+        for line in [commands(&setup), commands(&backup)]
+            .concat()
+            .iter()
+            .filter(|line| line.starts_with("export "))
+        {
             shell.run(line);
         }
         shell.run("export ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT=30s");
         // An import starts a process for each key.
-        let data = edge_case_data().into_iter().filter(|(key, _)| !key.starts_with(b"many/")).collect();
+        let data =
+            edge_case_data().into_iter().filter(|(key, _)| !key.starts_with(b"many/")).collect();
         let mut operator = Operator { shell, data };
         operator.start_members();
-        for line in commands(&page("etcd/security.md")).iter().take_while(|line| !line.ends_with("auth disable")) {
+        for line in commands(&page("etcd/security.md"))
+            .iter()
+            .take_while(|line| !line.ends_with("auth disable"))
+        {
             operator.shell.run(line);
         }
         operator.shell.run("etcdctl del '' --prefix");
         let encode = base64::encode_block;
-        let kvs: Vec<Value> =
-            operator.data.iter().map(|(key, value)| json!({"key": encode(key), "value": encode(value)})).collect();
+        let kvs: Vec<Value> = operator
+            .data
+            .iter()
+            .map(|(key, value)| json!({"key": encode(key), "value": encode(value)}))
+            .collect();
         operator.shell.write("data.json", &json!({ "kvs": kvs }).to_string());
         operator.shell.run("python3 restore.py data.json");
         operator.check(PORTS[0], "the import");
@@ -88,8 +104,14 @@ impl Operator {
             match line.as_str() {
                 line if line.starts_with("quorate snapshot restore") => {
                     self.shell.run(line);
-                    let start = lines.iter().find(|line| line.starts_with("quorate etcd --name m1")).expect("page starts m1");
-                    self.shell.spawn("saved", &format!("{} {TLS_FLAGS}", start.replace("new/m1", "saved/m1")));
+                    let start = lines
+                        .iter()
+                        .find(|line| line.starts_with("quorate etcd --name m1"))
+                        .expect("page starts m1");
+                    self.shell.spawn(
+                        "saved",
+                        &format!("{} {TLS_FLAGS}", start.replace("new/m1", "saved/m1")),
+                    );
                     self.check(RESTORED_PORTS[0], line);
                     self.shell.stop("saved");
                 }
@@ -102,7 +124,8 @@ impl Operator {
                 }
                 line if line.starts_with("quorate etcd --name") => {
                     restored += 1;
-                    self.shell.spawn(&format!("restored-{restored}"), &format!("{line} {TLS_FLAGS}"));
+                    self.shell
+                        .spawn(&format!("restored-{restored}"), &format!("{line} {TLS_FLAGS}"));
                     if restored == 3 {
                         self.check_restored_cluster();
                         checks += 1;
@@ -129,16 +152,22 @@ impl Operator {
         let revision = self.read(PORTS[0]).1;
         assert!(self.check(RESTORED_PORTS[1], "quorate restore") > revision);
         let command = format!("etcdctl endpoint hashkv --rev {revision}");
-        let hash = |port| self.json(port, &command)[0]["HashKV"]["hash"].as_u64().expect("response has a hash");
+        let hash = |port| {
+            self.json(port, &command)[0]["HashKV"]["hash"].as_u64().expect("response has a hash")
+        };
         let hashes: Vec<u64> = RESTORED_PORTS.into_iter().chain(PORTS).map(hash).collect();
         assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
         self.shell.run(&at(RESTORED_PORTS[2], "etcdctl del '' --prefix"));
         self.check(PORTS[0], "a write to the restored cluster");
     }
 
-    /// Imports two exports into the emptied restored cluster: its own, and that of the guide's cluster.
+    /// Imports two exports into the emptied restored cluster: its own, and that of the guide's
+    /// cluster.
     fn import(&mut self, lines: &[String], import: &str) {
-        let export = lines.iter().find(|line| line.ends_with("> backup.json")).expect("page exports the keys");
+        let export = lines
+            .iter()
+            .find(|line| line.ends_with("> backup.json"))
+            .expect("page exports the keys");
         for line in [export.as_str(), import] {
             self.shell.run(&at(RESTORED_PORTS[0], &line.replace("backup.json", "empty.json")));
         }
@@ -152,18 +181,28 @@ impl Operator {
         let port = RESTORED_PORTS[0];
         self.shell.run(&at(port, "etcdctl del '' --prefix"));
         let command = line.replace("backup.example:2379", &format!("127.0.0.1:{port}"));
-        self.shell.spawn("mirror", &format!("{command} --dest-cacert ca.crt --dest-cert root.crt --dest-key root.key"));
-        wait("the mirror to catch up", || self.json(port, "etcdctl get '' --prefix --keys-only")["count"] == self.data.len());
+        self.shell.spawn(
+            "mirror",
+            &format!("{command} --dest-cacert ca.crt --dest-cert root.crt --dest-key root.key"),
+        );
+        wait("the mirror to catch up", || {
+            self.json(port, "etcdctl get '' --prefix --keys-only")["count"] == self.data.len()
+        });
         self.check(port, line);
         self.shell.kill("mirror");
     }
 
     fn change_membership(&mut self) {
         let lines = commands(&page("etcd/membership.md"));
-        let replace = lines.iter().find(|line| line.starts_with("quorate etcd --name m3")).expect("page starts m3");
+        let replace = lines
+            .iter()
+            .find(|line| line.starts_with("quorate etcd --name m3"))
+            .expect("page starts m3");
         for line in &lines {
             match line.as_str() {
-                line if line.starts_with("quorate member add m4") => self.add_member(line, "m4", 2679),
+                line if line.starts_with("quorate member add m4") => {
+                    self.add_member(line, "m4", 2679)
+                }
                 "quorate member remove m4" => {
                     self.shell.run(line);
                     self.shell.stop("m4");
@@ -180,8 +219,10 @@ impl Operator {
                 line if line.starts_with("quorate member update m3") => {
                     self.shell.stop("m3");
                     self.shell.run(line);
-                    let moved =
-                        replace.replace("--listen-peer-urls http://127.0.0.1:2580", "--listen-peer-urls http://127.0.0.1:2680");
+                    let moved = replace.replace(
+                        "--listen-peer-urls http://127.0.0.1:2580",
+                        "--listen-peer-urls http://127.0.0.1:2680",
+                    );
                     self.shell.spawn("m3", &format!("{moved} {TLS_FLAGS}"));
                     self.check(PORTS[2], line);
                 }
@@ -204,15 +245,24 @@ impl Operator {
     fn recover_from_quorum_loss(&mut self) {
         let revision = self.check(PORTS[0], "the membership changes");
         ["m2", "m3"].into_iter().for_each(|name| self.shell.kill(name));
-        wait("m1 to lose its leader", || self.json(PORTS[0], "etcdctl endpoint status")[0]["Status"]["leader"].is_null());
+        wait("m1 to lose its leader", || {
+            self.json(PORTS[0], "etcdctl endpoint status")[0]["Status"]["leader"].is_null()
+        });
         let lines = commands(&page("etcd/disaster-recovery.md"));
         for line in &lines {
             match line.as_str() {
                 line if line.starts_with("quorate snapshot save") => {
-                    let with_password = self.shell.try_run(&format!("{line} --user root:secret --timeout 1"));
-                    assert!(with_password.is_err(), "the page says that a password login needs a quorum");
+                    let with_password =
+                        self.shell.try_run(&format!("{line} --user root:secret --timeout 1"));
+                    assert!(
+                        with_password.is_err(),
+                        "the page says that a password login needs a quorum"
+                    );
                     self.shell.run(line);
-                    assert_eq!(self.json(PORTS[0], "quorate snapshot status survivor.db")["revision"], revision);
+                    assert_eq!(
+                        self.json(PORTS[0], "quorate snapshot status survivor.db")["revision"],
+                        revision
+                    );
                     self.shell.stop("m1");
                 }
                 line if line.starts_with("quorate etcd ") => {
@@ -228,25 +278,37 @@ impl Operator {
     }
 
     fn start_members(&mut self) {
-        MEMBERS.into_iter().for_each(|name| self.shell.spawn(name, &format!("quorate etcd --config-file {name}.yml")));
+        MEMBERS.into_iter().for_each(|name| {
+            self.shell.spawn(name, &format!("quorate etcd --config-file {name}.yml"))
+        });
         PORTS.into_iter().for_each(|port| self.wait_voter(port));
     }
 
     /// Waits until a member serves linearizable reads, which a learner does not.
     fn wait_voter(&self, port: u16) {
         let read = at(port, "quorate get x --timeout 1");
-        wait(&format!("the member at the guide's port {port} to serve"), || self.shell.try_run(&read).is_ok());
+        wait(&format!("the member at the guide's port {port} to serve"), || {
+            self.shell.try_run(&read).is_ok()
+        });
     }
 
-    /// Checks that a member becomes a voter, has the data and enforces the roles. Returns its revision.
+    /// Checks that a member becomes a voter, has the data and enforces the roles. Returns its
+    /// revision.
     fn check(&self, port: u16, after: &str) -> i64 {
         self.wait_voter(port);
-        let as_alice =
-            |key: &str| self.shell.try_run(&at(port, &format!("ETCDCTL_CERT=alice.crt ETCDCTL_KEY=alice.key etcdctl get {key}")));
+        let as_alice = |key: &str| {
+            self.shell.try_run(&at(
+                port,
+                &format!("ETCDCTL_CERT=alice.crt ETCDCTL_KEY=alice.key etcdctl get {key}"),
+            ))
+        };
         let permitted = as_alice("shop/apples");
         let forbidden = as_alice("empty");
         assert!(permitted.is_ok(), "after {after}: {permitted:?}");
-        assert!(forbidden.as_ref().is_err_and(|error| error.contains("permission denied")), "after {after}: {forbidden:?}");
+        assert!(
+            forbidden.as_ref().is_err_and(|error| error.contains("permission denied")),
+            "after {after}: {forbidden:?}"
+        );
         let (actual, revision) = self.read(port);
         assert_store_eq(&actual, &self.data, after);
         revision
@@ -256,15 +318,23 @@ impl Operator {
     fn read(&self, port: u16) -> (Store, i64) {
         let response = self.json(port, "etcdctl get '' --prefix");
         // etcdctl omits empty values.
-        let decode = |part: &Value| part.as_str().map_or_else(Vec::new, |text| base64::decode_block(text).expect("valid base64"));
-        let store =
-            response["kvs"].as_array().into_iter().flatten().map(|kv| (decode(&kv["key"]), decode(&kv["value"]))).collect();
+        let decode = |part: &Value| {
+            part.as_str()
+                .map_or_else(Vec::new, |text| base64::decode_block(text).expect("valid base64"))
+        };
+        let store = response["kvs"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|kv| (decode(&kv["key"]), decode(&kv["value"])))
+            .collect();
         (store, response["header"]["revision"].as_i64().expect("response has a revision"))
     }
 
     fn json(&self, port: u16, line: &str) -> Value {
         let output = self.shell.try_run(&at(port, &format!("{line} -w json")));
-        serde_json::from_str(&output.unwrap_or_else(|error| panic!("{line}: {error}"))).expect("valid JSON")
+        serde_json::from_str(&output.unwrap_or_else(|error| panic!("{line}: {error}")))
+            .expect("valid JSON")
     }
 }
 

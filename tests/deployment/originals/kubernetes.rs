@@ -1,4 +1,5 @@
-//! A real Kubernetes control plane on Quorate, in both of kubeadm's topologies. Run with `cargo xtask prove kubernetes`.
+//! A real Kubernetes control plane on Quorate, in both of kubeadm's topologies. Run with
+//! `cargo xtask prove kubernetes`.
 
 mod namespace_recovery;
 mod workload;
@@ -45,7 +46,8 @@ fn kubernetes_runs_on_stacked_etcd() {
         last.kubeadm("reset phase remove-etcd-member");
         assert_eq!(voters(first), hosts[..2]);
         wait("the removed member to exit", || last.has_exited("etcd"));
-        let leftovers: Vec<_> = fs::read_dir(last.path("/var/lib/etcd")).expect("list data directory").collect();
+        let leftovers: Vec<_> =
+            fs::read_dir(last.path("/var/lib/etcd")).expect("list data directory").collect();
         assert!(leftovers.is_empty(), "the next join's preflight would reject {leftovers:?}");
         last.join_etcd();
         assert_eq!(voters(last), hosts);
@@ -68,18 +70,28 @@ fn kubernetes_runs_on_external_etcd() {
             member.copy_from(&members[0], &ETCD_CA);
         }
         for member in &mut members {
-            member.init(&["certs etcd-server", "certs etcd-peer", "certs etcd-healthcheck-client", "etcd local"]);
+            member.init(&[
+                "certs etcd-server",
+                "certs etcd-peer",
+                "certs etcd-healthcheck-client",
+                "etcd local",
+            ]);
         }
         start_etcd(&mut members);
 
-        let files = ["pki/etcd/ca.crt", "pki/apiserver-etcd-client.crt", "pki/apiserver-etcd-client.key"];
+        let files =
+            ["pki/etcd/ca.crt", "pki/apiserver-etcd-client.crt", "pki/apiserver-etcd-client.key"];
         control.copy_from(&members[0], &files);
         let [ca, cert, key] = files.map(|file| format!("/etc/kubernetes/{file}"));
         let endpoints = members.each_ref().map(|member| format!("https://{}:2379", member.address));
         let external = json!({"external": {"endpoints": endpoints, "caFile": ca, "certFile": cert, "keyFile": key}});
         control.configure(&control, &external);
         let preflight = control.preflight();
-        assert!(preflight.contains("validating the external etcd version") && !preflight.contains("ExternalEtcd"), "{preflight}");
+        assert!(
+            preflight.contains("validating the external etcd version")
+                && !preflight.contains("ExternalEtcd"),
+            "{preflight}"
+        );
         control.init(&CONTROL_PLANE_PHASES);
         start_control_plane(&mut control);
 
@@ -101,13 +113,23 @@ fn start_etcd(members: &mut [Node]) {
 }
 
 fn initial_cluster(members: &[Node]) -> String {
-    members.iter().map(|member| format!("{}={}", member.name, member.peer_url())).collect::<Vec<_>>().join(",")
+    members
+        .iter()
+        .map(|member| format!("{}={}", member.name, member.peer_url()))
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 fn voters(node: &Node) -> Vec<String> {
-    let list = node.etcd().send("POST", "/v3/cluster/member/list", &json!({"linearizable": true})).json();
-    let voters = list["members"].as_array().expect("member list").iter().filter(|member| member["isLearner"] != true);
-    let mut names: Vec<String> = voters.map(|member| member["name"].as_str().unwrap_or_default().to_owned()).collect();
+    let list =
+        node.etcd().send("POST", "/v3/cluster/member/list", &json!({"linearizable": true})).json();
+    let voters = list["members"]
+        .as_array()
+        .expect("member list")
+        .iter()
+        .filter(|member| member["isLearner"] != true);
+    let mut names: Vec<String> =
+        voters.map(|member| member["name"].as_str().unwrap_or_default().to_owned()).collect();
     names.sort();
     names
 }

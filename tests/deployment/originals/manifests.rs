@@ -9,9 +9,12 @@ use std::process::{Command, Output};
 fn files(for_compose: bool) -> Vec<PathBuf> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/deploy");
     let files = fs::read_dir(dir).expect("list docs/deploy").flatten().map(|entry| entry.path());
-    let files: Vec<PathBuf> = files.filter(|path| path.extension().is_some_and(|extension| extension == "yaml")).collect();
+    let files: Vec<PathBuf> = files
+        .filter(|path| path.extension().is_some_and(|extension| extension == "yaml"))
+        .collect();
     let is_compose = |path: &&PathBuf| path.to_string_lossy().ends_with("-compose.yaml");
-    let files: Vec<PathBuf> = files.iter().filter(|path| is_compose(path) == for_compose).cloned().collect();
+    let files: Vec<PathBuf> =
+        files.iter().filter(|path| is_compose(path) == for_compose).cloned().collect();
     assert!(!files.is_empty(), "docs/deploy has no such example");
     files
 }
@@ -19,7 +22,12 @@ fn files(for_compose: bool) -> Vec<PathBuf> {
 /// Runs a Python module installed in `library`.
 pub(super) fn run(library: &Path, module: &str, arguments: &[&str]) -> Output {
     let mut python = Command::new("python3");
-    python.args(["-B", "-m", module]).args(arguments).env("PYTHONPATH", library).output().expect("run python3")
+    python
+        .args(["-B", "-m", module])
+        .args(arguments)
+        .env("PYTHONPATH", library)
+        .output()
+        .expect("run python3")
 }
 
 /// Copies `file` into `dir` with `key` misspelled, and returns the copy's path.
@@ -40,7 +48,11 @@ fn docker_compose_reads_the_compose_files() {
         let output = read(file.to_str().expect("UTF-8 path"));
         assert!(output.status.success(), "{}: {}", file.display(), stderr_text(&output));
         let output = read(&copy_with_typo(&file, "restart:", root.path()));
-        assert!(!output.status.success() && stderr_text(&output).contains("misspelt"), "{}", stderr_text(&output));
+        assert!(
+            !output.status.success() && stderr_text(&output).contains("misspelt"),
+            "{}",
+            stderr_text(&output)
+        );
     }
 }
 

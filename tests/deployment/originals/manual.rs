@@ -1,4 +1,5 @@
-//! Runs the commands in docs/etcd and docs/zookeeper on unusual keys and values, and README.md's etcdctl and zkCli commands.
+//! Runs the commands in docs/etcd and docs/zookeeper on unusual keys and values, and README.md's
+//! etcdctl and zkCli commands.
 //!
 //! The runbooks are in `etcd_runbooks` and `zookeeper_runbooks`.
 
@@ -14,7 +15,8 @@ use std::path::Path;
 use std::process::Command;
 
 /// Prefixes of the commands to skip in both manuals, with reasons.
-const SKIPPED: [(&str, &str); 1] = [("cargo build --release", "would rebuild the binary under test")];
+const SKIPPED: [(&str, &str); 1] =
+    [("cargo build --release", "would rebuild the binary under test")];
 
 /// Key-value pairs, sorted by key.
 pub type Store = Vec<(Vec<u8>, Vec<u8>)>;
@@ -24,7 +26,9 @@ const PUT_OVERHEAD_BYTES: usize = 40;
 
 pub fn edge_case_data() -> Store {
     let large = |byte: u8| {
-        (0..1_572_864 - PUT_OVERHEAD_BYTES).map(|offset| if offset % 997 == 0 { 0 } else { byte }).collect::<Vec<u8>>()
+        (0..1_572_864 - PUT_OVERHEAD_BYTES)
+            .map(|offset| if offset % 997 == 0 { 0 } else { byte })
+            .collect::<Vec<u8>>()
     };
     let mut data: Store = vec![
         (b"empty".to_vec(), Vec::new()),
@@ -41,18 +45,27 @@ pub fn edge_case_data() -> Store {
         (b"what/is/not/needed/1".to_vec(), b"x".to_vec()),
         (b"zz, the last".to_vec(), b"it is here".to_vec()),
     ];
-    data.extend((0..300).map(|n| (format!("many/{n:03}").into_bytes(), format!("{n}").into_bytes())));
+    data.extend(
+        (0..300).map(|n| (format!("many/{n:03}").into_bytes(), format!("{n}").into_bytes())),
+    );
     data.sort();
     data
 }
 
 fn block_on<T>(future: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime").block_on(future)
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .expect("build runtime")
+        .block_on(future)
 }
 
 async fn kv(url: &str) -> KvClient<tonic::transport::Channel> {
-    let channel =
-        tonic::transport::Endpoint::from_shared(url.to_owned()).expect("valid URL").connect().await.expect("connect to member");
+    let channel = tonic::transport::Endpoint::from_shared(url.to_owned())
+        .expect("valid URL")
+        .connect()
+        .await
+        .expect("connect to member");
     KvClient::new(channel).max_decoding_message_size(usize::MAX)
 }
 
@@ -60,15 +73,25 @@ fn fill(url: &str, data: &Store) {
     block_on(async {
         let mut kv = kv(url).await;
         for (key, value) in data {
-            let request = PutRequest { key: key.clone().into(), value: value.clone().into(), ..PutRequest::default() };
-            kv.put(request).await.unwrap_or_else(|status| panic!("{status} for key {}", String::from_utf8_lossy(key)));
+            let request = PutRequest {
+                key: key.clone().into(),
+                value: value.clone().into(),
+                ..PutRequest::default()
+            };
+            kv.put(request).await.unwrap_or_else(|status| {
+                panic!("{status} for key {}", String::from_utf8_lossy(key))
+            });
         }
     });
 }
 
 fn read_store(url: &str) -> Store {
     block_on(async {
-        let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() };
+        let all = RangeRequest {
+            key: vec![0].into(),
+            range_end: vec![0].into(),
+            ..RangeRequest::default()
+        };
         let response = kv(url).await.range(all).await.expect("range succeeds").into_inner();
         response.kvs.into_iter().map(|kv| (kv.key.to_vec(), kv.value.to_vec())).collect()
     })
@@ -76,9 +99,16 @@ fn read_store(url: &str) -> Store {
 
 pub fn assert_store_eq(actual: &Store, expected: &Store, after: &str) {
     let summarize = |data: &Store| {
-        data.iter().map(|(key, value)| (String::from_utf8_lossy(key).into_owned(), value.len())).collect::<Vec<_>>()
+        data.iter()
+            .map(|(key, value)| (String::from_utf8_lossy(key).into_owned(), value.len()))
+            .collect::<Vec<_>>()
     };
-    assert!(actual == expected, "after {after}: got {:?}\nexpected {:?}", summarize(actual), summarize(expected));
+    assert!(
+        actual == expected,
+        "after {after}: got {:?}\nexpected {:?}",
+        summarize(actual),
+        summarize(expected)
+    );
 }
 
 fn wait_healthy(url: &str) {
@@ -118,7 +148,8 @@ impl EtcdOperator {
         shell.replace("/usr/local/bin", &shell.path("installed").display().to_string());
         shell.replace("target/release/quorate", &quorate_binary().display().to_string());
         std::fs::create_dir(shell.path("installed")).expect("create directory");
-        let members = ["2379", "2479", "2579"].map(|port| shell.substituted(&format!("http://127.0.0.1:{port}")));
+        let members = ["2379", "2479", "2579"]
+            .map(|port| shell.substituted(&format!("http://127.0.0.1:{port}")));
         EtcdOperator { page, shell, data: edge_case_data(), members }
     }
 
@@ -155,7 +186,8 @@ impl EtcdOperator {
                 }
                 line if line.contains("<the old cluster>") => {
                     let clusters = [Kind::Go, Kind::Quorate].map(|kind| Cluster::start(&[kind]));
-                    let [old, new] = clusters.each_ref().map(|cluster| cluster.members[0].client.as_str());
+                    let [old, new] =
+                        clusters.each_ref().map(|cluster| cluster.members[0].client.as_str());
                     fill(old, &self.data);
                     self.shell.replace("<the old cluster>", old);
                     self.shell.replace("<a member of the new one>", new);
@@ -170,7 +202,10 @@ impl EtcdOperator {
 
 #[test]
 fn etcd_guide_commands_work() {
-    let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
+    let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl"))
+    else {
+        return;
+    };
     EtcdOperator::new(&etcdctl).run_all();
 }
 
@@ -194,8 +229,10 @@ fn install_zk_cli(shell: &Shell) {
         .map(|arg| format!("'{}'", arg.to_string_lossy()))
         .collect();
     let script = shell.path("bin/zkCli.sh");
-    std::fs::write(&script, format!("#!/bin/sh\nexec {} \"$@\"\n", args.join(" "))).expect("write script");
-    std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).expect("set permissions");
+    std::fs::write(&script, format!("#!/bin/sh\nexec {} \"$@\"\n", args.join(" ")))
+        .expect("write script");
+    std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755))
+        .expect("set permissions");
 }
 
 /// Runs the commands in docs/zookeeper.
@@ -221,7 +258,9 @@ impl ZookeeperOperator {
     }
 
     fn wait_serving(&self) {
-        ["z1", "z2", "z3"].into_iter().for_each(|name| drop(self.shell.wait_for(name, "ready to serve client requests")));
+        ["z1", "z2", "z3"]
+            .into_iter()
+            .for_each(|name| drop(self.shell.wait_for(name, "ready to serve client requests")));
     }
 
     fn run_all(&mut self) {
@@ -236,13 +275,18 @@ impl ZookeeperOperator {
                 // Covered by `documented_migration_replaces_java_servers`.
                 line if line.starts_with("quorate zookeeper /etc/") => {}
                 line if line.starts_with("quorate zookeeper z1.cfg") => {
-                    (1..=3).for_each(|server| self.shell.write(&format!("z{server}.cfg"), &config(&self.shell, server)));
+                    (1..=3).for_each(|server| {
+                        self.shell.write(&format!("z{server}.cfg"), &config(&self.shell, server))
+                    });
                     (1..=3).for_each(|server| self.start(server));
                     self.wait_serving();
                 }
                 line => {
                     let output = self.shell.run(line);
-                    assert!(!line.contains("zk get /greeting") || output.contains("hello"), "{line}: {output}");
+                    assert!(
+                        !line.contains("zk get /greeting") || output.contains("hello"),
+                        "{line}: {output}"
+                    );
                 }
             }
         }
@@ -264,12 +308,19 @@ fn documented_migration_replaces_java_servers() {
     }
     let mut operator = ZookeeperOperator::new();
     let lines = commands(&operator.page);
-    let line = lines.iter().find(|line| line.starts_with("quorate zookeeper /etc/")).expect("guide has a migration command");
+    let line = lines
+        .iter()
+        .find(|line| line.starts_with("quorate zookeeper /etc/"))
+        .expect("guide has a migration command");
     let mut ensemble = Ensemble::start(&[Server::Java393; 3]);
     let hosts = ensemble.hosts();
     // Bypass the guide's shell, which remaps ports.
     let zk = |args: &[&str]| {
-        let output = Command::new(quorate_binary()).arg("zk").args(args).args(["--servers", &hosts]).output();
+        let output = Command::new(quorate_binary())
+            .arg("zk")
+            .args(args)
+            .args(["--servers", &hosts])
+            .output();
         succeeded("quorate zk", &output.expect("run quorate"))
     };
     zk(&["create", "/greeting", "hello"]);
@@ -278,7 +329,10 @@ fn documented_migration_replaces_java_servers() {
     for index in [(leader + 1) % 3, (leader + 2) % 3, leader] {
         let server = &mut ensemble.servers[index];
         server.terminate();
-        operator.shell.replace("/etc/zookeeper/conf/zoo.cfg", &server.dir.with_extension("cfg").display().to_string());
+        operator.shell.replace(
+            "/etc/zookeeper/conf/zoo.cfg",
+            &server.dir.with_extension("cfg").display().to_string(),
+        );
         operator.shell.spawn(&server.name, line);
         wait("the server to start serving", || server.mode().is_some());
     }

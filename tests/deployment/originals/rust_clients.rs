@@ -1,5 +1,5 @@
-//! Compatibility tests for the etcd-client and zookeeper-client crates. Building them takes longer than running the client tests
-//! of all other languages, so only `cargo xtask prove` runs them.
+//! Compatibility tests for the etcd-client and zookeeper-client crates. Building them takes longer
+//! than running the client tests of all other languages, so only `cargo xtask prove` runs them.
 
 use crate::etcd::originals::clients as etcd_clients;
 use crate::support::peer;

@@ -1,13 +1,16 @@
 //! Other projects' own tests, unmodified. Run with `cargo xtask prove suites`.
 //!
-//! Each suite has a network namespace, because several use fixed ports. With `QUORATE_SUITES_ON_ORIGINALS` set, the suites run on
-//! Go etcd and Java ZooKeeper instead, which shows whether a failure is Quorate's.
+//! Each suite has a network namespace, because several use fixed ports. With
+//! `QUORATE_SUITES_ON_ORIGINALS` set, the suites run on Go etcd and Java ZooKeeper instead, which
+//! shows whether a failure is Quorate's.
 
 mod runner;
 
 use crate::support::certificates::{MEMBER, Pki, RSA, secure_client_port};
 use crate::support::zookeeper::{self, Ensemble, Setup};
-use crate::support::{Addresses, Cluster, Kind, copy_dir, free_ports, network, peer, quorate_binary, wait};
+use crate::support::{
+    Addresses, Cluster, Kind, copy_dir, free_ports, network, peer, quorate_binary, wait,
+};
 use runner::Suite;
 use std::ffi::OsString;
 use std::os::unix::fs::symlink;
@@ -25,11 +28,25 @@ fn zuul_passes_over_tls() {
         let _ensemble = start_zookeeper(&[&tls, netty]);
 
         let mut command = pytest("zuul-14.3.0");
-        command.args(["test_zk", "test_event_queues", "test_treecache"].map(|name| format!("tests/unit/{name}.py")));
-        command.envs([("ZUUL_ZK_HOST", "127.0.0.1:2281"), ("OS_LOG_CAPTURE", "1"), ("OS_TEST_TIMEOUT", "120")]);
-        let files = [("ZUUL_ZK_CA", "ca.crt"), ("ZUUL_ZK_CERT", "client.crt"), ("ZUUL_ZK_KEY", "client.key")];
+        command.args(
+            ["test_zk", "test_event_queues", "test_treecache"]
+                .map(|name| format!("tests/unit/{name}.py")),
+        );
+        command.envs([
+            ("ZUUL_ZK_HOST", "127.0.0.1:2281"),
+            ("OS_LOG_CAPTURE", "1"),
+            ("OS_TEST_TIMEOUT", "120"),
+        ]);
+        let files = [
+            ("ZUUL_ZK_CA", "ca.crt"),
+            ("ZUUL_ZK_CERT", "client.crt"),
+            ("ZUUL_ZK_KEY", "client.key"),
+        ];
         command.envs(files.map(|(variable, file)| (variable, pki.path(file))));
-        suite.run(command.env("PATH", search_path(&[fetched("zuul-tests/usr/bin")])), &fetched("zuul-tests"));
+        suite.run(
+            command.env("PATH", search_path(&[fetched("zuul-tests/usr/bin")])),
+            &fetched("zuul-tests"),
+        );
     });
 }
 
@@ -58,7 +75,8 @@ fn tooz_passes_on_etcd() {
 fn npm_etcd3_passes() {
     let suite = Suite { parse: runner::tap, passes: 143, expected_failures: &[] };
     isolated(|dir| {
-        // The package has its tests one level deeper than they expect, and lacks their certificates.
+        // The package has its tests one level deeper than they expect, and lacks their
+        // certificates.
         let modules = fetched("node-etcd3-tests/node_modules");
         copy_dir(&modules.join("etcd3/lib/src"), &dir.join("lib"));
         copy_dir(&modules.join("etcd3/proto"), &dir.join("proto"));
@@ -75,19 +93,35 @@ fn npm_etcd3_passes() {
 
         let ports = free_ports(2);
         let address = format!("127.0.0.1:{}", ports[0]);
-        let addresses = Addresses::plain(format!("https://{address}"), format!("http://127.0.0.1:{}", ports[1]));
+        let addresses = Addresses::plain(
+            format!("https://{address}"),
+            format!("http://127.0.0.1:{}", ports[1]),
+        );
         let mut cluster = Cluster::assemble(&[etcd_kind()], &[addresses], &[], &[]);
         let member = &mut cluster.members[0];
         member.set_flag("--cert-file", Some(&pki.path("server.crt")));
         member.set_flag("--key-file", Some(&pki.path("server.key")));
         member.spawn();
         wait("etcd to be healthy", || {
-            pki.get(&address, "/health", "", None).is_ok_and(|response| response.contains(r#""true""#))
+            pki.get(&address, "/health", "", None)
+                .is_ok_and(|response| response.contains(r#""true""#))
         });
 
         let mut mocha = Command::new(modules.join(".bin/mocha"));
-        mocha.args(["--reporter=tap", "--timeout=20s", "--exit", "--require=lib/test/_setup.js", "lib/test/*.test.js"]);
-        suite.run(mocha.env("NODE_PATH", &modules).env("ETCD_ADDR", &address).env("ETCD_VERSION", "3.5.16"), dir);
+        mocha.args([
+            "--reporter=tap",
+            "--timeout=20s",
+            "--exit",
+            "--require=lib/test/_setup.js",
+            "lib/test/*.test.js",
+        ]);
+        suite.run(
+            mocha
+                .env("NODE_PATH", &modules)
+                .env("ETCD_ADDR", &address)
+                .env("ETCD_VERSION", "3.5.16"),
+            dir,
+        );
     });
 }
 
@@ -99,7 +133,8 @@ fn go_zookeeper_passes() {
         // The other tests use no server.
         let mut command = Command::new(fetched("go-zookeeper-tests/zk.test"));
         command.args(["-test.v", "-test.run=^TestIntegration_"]).env("ZK_VERSION", "3.9.3");
-        // With parallel goroutines, the client can discard a request of `SlowServer` together with the previous one.
+        // With parallel goroutines, the client can discard a request of `SlowServer` together with
+        // the previous one.
         command.env("GOMAXPROCS", "1");
 
         install_scripts(dir, &mut command);
@@ -115,7 +150,10 @@ fn zookeeper_c_client_passes() {
         // The tests overwrite fixed paths in /tmp, so `dir` takes its place.
         copy_dir(&fetched("zookeeper-c-tests"), dir);
         let mut command = Command::new("sh");
-        command.args(["-c", "mount --no-mtab --bind . /tmp && cd /tmp && { ./zktest >&2; cat tests.xml; }"]);
+        command.args([
+            "-c",
+            "mount --no-mtab --bind . /tmp && cd /tmp && { ./zktest >&2; cat tests.xml; }",
+        ]);
         command.envs([("ZKROOT", "/tmp"), ("TMPDIR", "/tmp")]);
         command.env("SASL_PATH", format!("/tmp/usr/lib/{}-linux-gnu/sasl2", env::consts::ARCH));
 
@@ -126,12 +164,17 @@ fn zookeeper_c_client_passes() {
 
 /// Runs `test` in a network namespace, with an empty directory.
 fn isolated(test: impl FnOnce(&Path)) {
-    network::run(&[], || network::on_loopback(|| test(tempfile::tempdir().expect("create temp dir").path())));
+    network::run(&[], || {
+        network::on_loopback(|| test(tempfile::tempdir().expect("create temp dir").path()))
+    });
 }
 
 fn run_tooz(suite: &Suite, url: &str) {
     let mut command = pytest("tooz-9.2.0");
-    command.args(["tooz/tests/test_coordination.py::TestAPI", "tooz/tests/test_partitioner.py::TestPartitioner"]);
+    command.args([
+        "tooz/tests/test_coordination.py::TestAPI",
+        "tooz/tests/test_partitioner.py::TestPartitioner",
+    ]);
     suite.run(command.env("TOOZ_TEST_URL", url), &fetched("tooz-9.2.0"));
 }
 
@@ -161,13 +204,21 @@ fn install_scripts(dir: &Path, command: &mut Command) {
         copy_dir(&fetched("zookeeper-c-3.9.3/source/bin"), &bin);
         let jars = fetched("zookeeper-3.9.3");
         let classpath = fs::read_to_string(jars.join("classpath")).expect("read classpath file");
-        command.env("CLASSPATH", env::join_paths(classpath.lines().map(|jar| jars.join(jar))).expect("valid classpath"));
-        command.env("JAVA_HOME", fetched("java")).env("JVMFLAGS", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC");
+        command.env(
+            "CLASSPATH",
+            env::join_paths(classpath.lines().map(|jar| jars.join(jar))).expect("valid classpath"),
+        );
+        command
+            .env("JAVA_HOME", fetched("java"))
+            .env("JVMFLAGS", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC");
         return;
     }
 
     install(&quorate_binary(), &bin.join("quorate"));
-    install(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/deployment/suites/java"), &bin.join("java"));
+    install(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/deployment/suites/java"),
+        &bin.join("java"),
+    );
     for name in ["zkServer.sh", "zkCli.sh"] {
         symlink("quorate", bin.join(name)).expect("create link");
     }

@@ -52,7 +52,9 @@ fn returning_volumes_acknowledge_no_write(product: Product) {
     let mut set = StatefulSet::ready(product, 3);
     set.snapshot_volume(0);
     set.snapshot_volume(1);
-    wait("the recovery", || set.command(2, &["recover", "--lost", "pod-0", "--lost", "pod-1", "--yes"]).status.success());
+    wait("the recovery", || {
+        set.command(2, &["recover", "--lost", "pod-0", "--lost", "pod-1", "--yes"]).status.success()
+    });
 
     // The recovered pod leads, so the former majority sets its data aside and joins.
     set.start(0);
@@ -61,7 +63,8 @@ fn returning_volumes_acknowledge_no_write(product: Product) {
     set.wait_ready(3);
     set.assert_has(&[&key]);
 
-    // Now the former majority is the only quorum. It starts unaware of the recovery, and must stop when pod 2 reports it.
+    // Now the former majority is the only quorum. It starts unaware of the recovery, and must stop
+    // when pod 2 reports it.
     set.kill(2);
     set.restore_volume(0);
     set.restore_volume(1);
@@ -97,7 +100,10 @@ fn first_acknowledged_key(set: &StatefulSet, ordinal: usize) -> String {
 fn assert_no_write_until(set: &StatefulSet, ordinal: usize, problem: &str) {
     wait(problem, || {
         let is_reported = set.status().contains(&format!("pod-{ordinal}  not ready: {problem}"));
-        assert!(!set.try_write(ordinal, "lost"), "pod {ordinal} acknowledged a write on its old volume");
+        assert!(
+            !set.try_write(ordinal, "lost"),
+            "pod {ordinal} acknowledged a write on its old volume"
+        );
         is_reported
     });
 }

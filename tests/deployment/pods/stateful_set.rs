@@ -34,7 +34,8 @@ impl StatefulSet {
     pub fn new(product: Product, is_secure: bool) -> StatefulSet {
         let pki = is_secure.then(|| Pki::new("pods", ECDSA));
         let names = HOSTS.map(|host| format!("DNS:{host}")).join(",");
-        let extensions = format!("extendedKeyUsage=serverAuth,clientAuth\nsubjectAltName={names}\n");
+        let extensions =
+            format!("extendedKeyUsage=serverAuth,clientAuth\nsubjectAltName={names}\n");
         pki.iter().for_each(|pki| pki.issue("pod", "pod", &extensions, "90"));
         StatefulSet {
             product,
@@ -73,24 +74,38 @@ impl StatefulSet {
         command.envs(self.restore.iter().map(|archive| ("QUORATE_POD_RESTORE_FROM", archive)));
         command.envs(self.variables.iter().copied());
         if self.product == Product::Etcd {
-            command.args(["etcd", "--", "--listen-client-urls=http://0.0.0.0:2379"]).env("ETCD_DATA_DIR", data);
+            command
+                .args(["etcd", "--", "--listen-client-urls=http://0.0.0.0:2379"])
+                .env("ETCD_DATA_DIR", data);
             command.arg(format!("--advertise-client-urls=http://{}:2379", HOSTS[ordinal]));
-            command.arg(format!("--listen-peer-urls={}://0.0.0.0:2380", if self.pki.is_some() { "https" } else { "http" }));
+            command.arg(format!(
+                "--listen-peer-urls={}://0.0.0.0:2380",
+                if self.pki.is_some() { "https" } else { "http" }
+            ));
             command.envs(self.backup.iter().map(|archive| ("ETCD_BACKUP_URL", archive)));
         } else {
-            let backup =
-                self.backup.as_ref().map(|archive| format!("quorate.backup.url={}", archive.display())).unwrap_or_default();
+            let backup = self
+                .backup
+                .as_ref()
+                .map(|archive| format!("quorate.backup.url={}", archive.display()))
+                .unwrap_or_default();
             let config = self.path(&format!("{ordinal}.cfg"));
             fs::write(
                 &config,
-                format!("dataDir={}\nclientPort=2181\ntickTime=500\ninitLimit=20\nsyncLimit=10\n{backup}", data.display()),
+                format!(
+                    "dataDir={}\nclientPort=2181\ntickTime=500\ninitLimit=20\nsyncLimit=10\n\
+                     {backup}",
+                    data.display()
+                ),
             )
             .unwrap();
             command.arg("zookeeper").arg(config);
         }
         if let Some(pki) = &self.pki {
             fs::write(self.path("password"), format!("{PASSWORD}\n")).unwrap();
-            command.env("QUORATE_POD_ROOT_PASSWORD_FILE", self.path("password")).env("ETCD_BCRYPT_COST", "4");
+            command
+                .env("QUORATE_POD_ROOT_PASSWORD_FILE", self.path("password"))
+                .env("ETCD_BCRYPT_COST", "4");
             for prefix in ["QUORATE_POD", "ETCD_PEER"] {
                 command
                     .env(format!("{prefix}_CERT_FILE"), pki.path("pod.crt"))
@@ -98,8 +113,13 @@ impl StatefulSet {
             }
             command.env("ETCD_PEER_TRUSTED_CA_FILE", pki.path("ca.crt"));
         }
-        let log = fs::File::options().create(true).append(true).open(self.path(&format!("{ordinal}.log"))).unwrap();
-        self.processes[ordinal] = Some(command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap());
+        let log = fs::File::options()
+            .create(true)
+            .append(true)
+            .open(self.path(&format!("{ordinal}.log")))
+            .unwrap();
+        self.processes[ordinal] =
+            Some(command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap());
     }
 
     pub fn stop(&mut self, ordinal: usize) {
@@ -107,9 +127,15 @@ impl StatefulSet {
         signal(process.id(), Signal::TERM);
         wait("the pod to exit", || process.try_wait().unwrap().is_some());
         let status = process.wait().unwrap();
-        // A removed member restarts in place, and then briefly has neither a server nor a signal handler.
-        let has_restarted = fs::read_to_string(self.path(&format!("{ordinal}.log"))).unwrap().contains("no longer a member");
-        assert!(status.success() || (has_restarted && status.signal() == Some(Signal::TERM.as_raw())), "{status}");
+        // A removed member restarts in place, and then briefly has neither a server nor a signal
+        // handler.
+        let has_restarted = fs::read_to_string(self.path(&format!("{ordinal}.log")))
+            .unwrap()
+            .contains("no longer a member");
+        assert!(
+            status.success() || (has_restarted && status.signal() == Some(Signal::TERM.as_raw())),
+            "{status}"
+        );
     }
 
     pub fn lose_volume(&mut self, ordinal: usize) {
@@ -145,7 +171,9 @@ impl StatefulSet {
     pub fn wait_ready(&self, voters: usize) {
         wait("all pods to be ready", || {
             let status = self.command(0, &["status"]);
-            status.status.success() && String::from_utf8_lossy(&status.stdout).contains(&format!("leader of {voters} voters"))
+            status.status.success()
+                && String::from_utf8_lossy(&status.stdout)
+                    .contains(&format!("leader of {voters} voters"))
         });
     }
 
@@ -158,14 +186,18 @@ impl StatefulSet {
     /// Whether the pod acknowledges a write within a second.
     pub fn try_write(&self, ordinal: usize, key: &str) -> bool {
         let verb = if self.product == Product::Etcd { "put" } else { "create" };
-        self.client(ordinal, true, &[verb, &format!("/{key}"), key, "--timeout=1s"]).status.success()
+        self.client(ordinal, true, &[verb, &format!("/{key}"), key, "--timeout=1s"])
+            .status
+            .success()
     }
 
     pub fn assert_has(&self, keys: &[&str]) {
         for ordinal in (0..HOSTS.len()).filter(|&ordinal| self.processes[ordinal].is_some()) {
             for key in keys {
                 let get = |as_root| self.client(ordinal, as_root, &["get", &format!("/{key}")]);
-                wait(key, || String::from_utf8_lossy(&get(true).stdout).lines().any(|line| line == *key));
+                wait(key, || {
+                    String::from_utf8_lossy(&get(true).stdout).lines().any(|line| line == *key)
+                });
                 assert_eq!(get(false).status.success(), self.pki.is_none());
             }
         }
@@ -174,16 +206,28 @@ impl StatefulSet {
     pub fn client(&self, ordinal: usize, as_root: bool, arguments: &[&str]) -> Output {
         let mut command = Command::new(quorate_binary());
         match self.product {
-            Product::Etcd => command.args(arguments).arg(format!("--endpoints={}:2379", HOSTS[ordinal])),
-            Product::ZooKeeper => command.args(["zk", "--servers", &format!("{}:2181", HOSTS[ordinal])]).args(arguments),
+            Product::Etcd => {
+                command.args(arguments).arg(format!("--endpoints={}:2379", HOSTS[ordinal]))
+            }
+            Product::ZooKeeper => command
+                .args(["zk", "--servers", &format!("{}:2181", HOSTS[ordinal])])
+                .args(arguments),
         };
-        command.args((as_root && self.pki.is_some()).then(|| format!("--user=root:{PASSWORD}"))).output().unwrap()
+        command
+            .args((as_root && self.pki.is_some()).then(|| format!("--user=root:{PASSWORD}")))
+            .output()
+            .unwrap()
     }
 
     fn pod(&self, ordinal: usize) -> Command {
         let mut command = network::command(HOSTS[ordinal], quorate_binary());
-        command.arg("pod").env("QUORATE_POD_NAME", format!("pod-{ordinal}")).env("QUORATE_POD_SERVICE", "members");
-        command.env("QUORATE_POD_SIZE_FILE", self.path("size")).env("QUORATE_POD_DIR", self.path(&format!("{ordinal}/pod")));
+        command
+            .arg("pod")
+            .env("QUORATE_POD_NAME", format!("pod-{ordinal}"))
+            .env("QUORATE_POD_SERVICE", "members");
+        command
+            .env("QUORATE_POD_SIZE_FILE", self.path("size"))
+            .env("QUORATE_POD_DIR", self.path(&format!("{ordinal}/pod")));
         command.envs(self.pki.iter().map(|pki| ("QUORATE_POD_CA_FILE", pki.path("ca.crt"))));
         command
     }
@@ -200,7 +244,10 @@ impl Drop for StatefulSet {
         for ordinal in 0..HOSTS.len() {
             self.kill(ordinal);
             if std::thread::panicking() {
-                println!("pod {ordinal}:\n{}", fs::read_to_string(self.path(&format!("{ordinal}.log"))).unwrap_or_default());
+                println!(
+                    "pod {ordinal}:\n{}",
+                    fs::read_to_string(self.path(&format!("{ordinal}.log"))).unwrap_or_default()
+                );
             }
         }
     }

@@ -1,8 +1,11 @@
-//! Archives of earlier releases restore completely, and continue through a rolling upgrade and a rollback.
+//! Archives of earlier releases restore completely, and continue through a rolling upgrade and a
+//! rollback.
 
 use super::unpack;
 use crate::harness::checkers::backup::{self, BackupChecker};
-use crate::harness::{ArchiveKind, Cluster, Fault, Load, Product, Route, Scenario, Spec, checkers, for_both_products};
+use crate::harness::{
+    ArchiveKind, Cluster, Fault, Load, Product, Route, Scenario, Spec, checkers, for_both_products,
+};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, thread};
@@ -36,29 +39,46 @@ fn archive_restores(product: Product, commit: &str, times: [&str; 2]) {
     let fixture = format!("backup-{}-{commit}.tar.gz", product.select("etcd", "zookeeper"));
     unpack(&fixture, Path::new(&cluster.archive.as_ref().unwrap().url));
 
-    let bounds: Vec<[u64; 2]> =
-        backup::ranges(&cluster).iter().map(|range| ["from", "to"].map(|end| backup::version_of(&range[end]))).collect();
+    let bounds: Vec<[u64; 2]> = backup::ranges(&cluster)
+        .iter()
+        .map(|range| ["from", "to"].map(|end| backup::version_of(&range[end])))
+        .collect();
     assert_eq!(bounds, [product.select([1, 4], [3, 9])]);
     let verified = backup::query(&cluster, "verify");
-    assert!(verified["intact"] == true && verified["ranges"][0]["hash_checked"] == true, "{verified}");
+    assert!(
+        verified["intact"] == true && verified["ranges"][0]["hash_checked"] == true,
+        "{verified}"
+    );
 
     let names = ["first", "second", "third"];
     let versions: [u64; 3] = product.select([2, 3, 4], [3, 6, 9]);
     let second_version = backup::to_version(product, versions[1]);
     let [after_first, after_second] = times.map(|time| format!("--to-time {time}"));
-    for (option, last) in [(after_first.as_str(), 0), (after_second.as_str(), 1), (second_version.as_str(), 1), ("--latest", 2)] {
+    for (option, last) in [
+        (after_first.as_str(), 0),
+        (after_second.as_str(), 1),
+        (second_version.as_str(), 1),
+        ("--latest", 2),
+    ] {
         let (version, contents) = backup::read(&cluster, option, false).unwrap();
-        let expected: Vec<_> =
-            names[..=last].iter().map(|name| (format!("/{name}"), (name.as_bytes().to_vec(), 1_usize))).collect();
+        let expected: Vec<_> = names[..=last]
+            .iter()
+            .map(|name| (format!("/{name}"), (name.as_bytes().to_vec(), 1_usize)))
+            .collect();
         assert_eq!(version, versions[last], "{option}");
         assert_eq!(contents.into_iter().collect::<Vec<_>>(), expected, "{option}");
     }
 }
 
 fn rolling_upgrade_and_rollback_leave_no_gap(product: Product) {
-    let old_build = PathBuf::from(env::var_os("QUORATE_OTHER_BINARY").expect("QUORATE_OTHER_BINARY names an earlier release"));
+    let old_build = PathBuf::from(
+        env::var_os("QUORATE_OTHER_BINARY").expect("QUORATE_OTHER_BINARY names an earlier release"),
+    );
     let mut cluster = prepare(product);
-    cluster.all().into_iter().for_each(|member| cluster.members.set_build(member, Some(old_build.clone())));
+    cluster
+        .all()
+        .into_iter()
+        .for_each(|member| cluster.members.set_build(member, Some(old_build.clone())));
     cluster.start_all();
     let mut checker = BackupChecker::start(&cluster);
     let first_version = backup::wait_until_archived(&cluster);

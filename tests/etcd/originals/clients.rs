@@ -1,5 +1,6 @@
-//! Compares Quorate with Go etcd through Python's etcd3 and aetcd and Node's etcd3. Each client exercises puts, reads, watches
-//! from current, past and future revisions, leases, lock contention and transactions.
+//! Compares Quorate with Go etcd through Python's etcd3 and aetcd and Node's etcd3. Each client
+//! exercises puts, reads, watches from current, past and future revisions, leases, lock contention
+//! and transactions.
 
 use crate::support::{Cluster, Kind, peer};
 use std::path::Path;
@@ -11,12 +12,17 @@ fn run_client(mut command: Command, kind: Kind) -> String {
     let leader = cluster.leader();
     command.args((0..3).map(|i| &cluster.members[(leader + i) % 3].client));
     let output = command.output().expect("run client");
-    let transcript = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let transcript = format!(
+        "{}{}",
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
+    );
     assert!(output.status.success(), "{kind:?}:\n{transcript}");
     transcript
 }
 
-/// Compares a client's output against both servers. `marker` is a line that proves the client ran to completion.
+/// Compares a client's output against both servers. `marker` is a line that proves the client ran
+/// to completion.
 pub fn assert_same_output(command: impl Fn() -> Command, marker: &str) {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
@@ -41,13 +47,19 @@ fn python(library: &Path, program: &str) -> Command {
 #[test]
 fn python_etcd3_output_matches_go_etcd() {
     let Some(library) = peer("python-etcd3") else { return };
-    assert_same_output(|| python(&library, "etcd/python/etcd3_check.py"), "third, after a death: [True]");
+    assert_same_output(
+        || python(&library, "etcd/python/etcd3_check.py"),
+        "third, after a death: [True]",
+    );
 }
 
 #[test]
 fn python_aetcd_output_matches_go_etcd() {
     let Some(library) = peer("python-aetcd") else { return };
-    assert_same_output(|| python(&library, "etcd/python/aetcd_check.py"), "third, after a death: True");
+    assert_same_output(
+        || python(&library, "etcd/python/aetcd_check.py"),
+        "third, after a death: True",
+    );
 }
 
 #[test]

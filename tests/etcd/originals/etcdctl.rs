@@ -8,7 +8,9 @@ pub mod raw;
 pub mod side;
 pub mod streams;
 
-use self::side::{Side, Step, compare_clusters, compare_clusters_with, grant, sorted, step, with_stdin};
+use self::side::{
+    Side, Step, compare_clusters, compare_clusters_with, grant, sorted, step, with_stdin,
+};
 use self::streams::{Stream, Watch};
 use crate::support::compare::{CommandOutput, etcdctl, mask};
 use crate::support::{Cluster, Kind, etcdctls, peer};
@@ -116,10 +118,19 @@ fn transactions() -> Vec<Step> {
     };
     vec![
         with_stdin("txn", "value(\"tk\") = \"x\"\n\nput tk success\n\nput tk failure\n\n"),
-        with_stdin("txn", "value(\"tk\") = \"failure\"\n\nput tk success\nget tk\n\nput tk failure\n\n"),
-        with_stdin("txn -w json", "version(\"tk\") = \"2\"\n\nget tk\nput other 1\nget other\n\nget tk\n\n"),
+        with_stdin(
+            "txn",
+            "value(\"tk\") = \"failure\"\n\nput tk success\nget tk\n\nput tk failure\n\n",
+        ),
+        with_stdin(
+            "txn -w json",
+            "version(\"tk\") = \"2\"\n\nget tk\nput other 1\nget other\n\nget tk\n\n",
+        ),
         with_stdin("txn -w json", "version(\"tk\") > \"2\"\n\nget tk\n\nget other\n\n"),
-        with_stdin("txn", "create(\"tk\") < \"9999\"\nmod(\"tk\") > \"0\"\n\ndel other\nget other\n\n\n"),
+        with_stdin(
+            "txn",
+            "create(\"tk\") < \"9999\"\nmod(\"tk\") > \"0\"\n\ndel other\nget other\n\n\n",
+        ),
         with_stdin("txn", "create(\"none\") = \"0\"\n\nput none 1\n\nput none 2\n\n"),
         with_stdin("txn", "create(\"none\") = \"0\"\n\nput none 1\n\nput none 2\n\n"),
         with_stdin("txn", "value(\"absent\") = \"\"\n\nput absent 1\n\nput absent 2\n\n"),
@@ -215,7 +226,10 @@ fn watches() -> Vec<Watch> {
         plain("watch '' --prefix", changes("elsewhere")),
         plain("watch w --prefix", vec![step("put wc c"), with_stdin("txn", multi_key_txn)]),
         json("watch w --prefix -w json", vec![with_stdin("txn", multi_key_txn)]),
-        plain("watch w --prefix --prev-kv", vec![step("put wc c"), with_stdin("txn", multi_key_txn)]),
+        plain(
+            "watch w --prefix --prev-kv",
+            vec![step("put wc c"), with_stdin("txn", multi_key_txn)],
+        ),
         plain("watch w1 --progress-notify", changes("w1")),
         plain("--endpoints={2} watch w1", changes("w1")),
         // Past, future and compacted start revisions.
@@ -229,13 +243,21 @@ fn watches() -> Vec<Watch> {
         // Interactive mode: multiple watches per stream, and progress requests.
         Watch::new(with_stdin("watch -i", "watch w1\n"), changes("w1"), "END"),
         // The output of two watchers interleaves in any order.
-        Watch::new(with_stdin("watch -i", "watch --prefix w\nwatch w5\n"), changes("w5"), "END").two_watchers().only(""),
+        Watch::new(with_stdin("watch -i", "watch --prefix w\nwatch w5\n"), changes("w5"), "END")
+            .two_watchers()
+            .only(""),
         Watch::new(with_stdin("watch -i", "watch w1\nprogress\n"), Vec::new(), "progress notify"),
         Watch::new(with_stdin("watch -i", "nonsense\nwatch w1\n"), changes("w1"), "END"),
         Watch::new(with_stdin("watch -i", "watch --rev=x w\nwatch w1\n"), changes("w1"), "END"),
         // Execute a command for each event.
-        Watch::new(step("watch w1 -- echo heard"), vec![step("put w1 a"), step("put w1 END")], "heard").twice(),
-        Watch::new(step("watch w1 --prefix -- env"), vec![step("put w1 END")], "ETCD_WATCH_VALUE").only("ETCD_WATCH_"),
+        Watch::new(
+            step("watch w1 -- echo heard"),
+            vec![step("put w1 a"), step("put w1 END")],
+            "heard",
+        )
+        .twice(),
+        Watch::new(step("watch w1 --prefix -- env"), vec![step("put w1 END")], "ETCD_WATCH_VALUE")
+            .only("ETCD_WATCH_"),
         // Rejected by etcdctl itself.
         plain("watch", Vec::new()),
         plain("watch --rev=x w", Vec::new()),
@@ -256,7 +278,11 @@ fn output_of_an_older_etcdctl_matches_go_etcd() {
 
 fn compare_output(version: &str) {
     compare_clusters_with(&[version], &[], |program, go, ours, diffs| {
-        for step in [puts_and_gets(), transactions(), compactions(), cluster(), maintenance::hashes()].iter().flatten() {
+        for step in
+            [puts_and_gets(), transactions(), compactions(), cluster(), maintenance::hashes()]
+                .iter()
+                .flatten()
+        {
             diffs.compare(&step.to_string(), &go.run(program, step), &ours.run(program, step));
         }
         for step in watch_history() {
@@ -268,7 +294,11 @@ fn compare_output(version: &str) {
                 side.run(program, &step("del w --prefix"));
                 side.run(program, &step("del elsewhere"));
             }
-            diffs.compare(&watch.step.to_string(), &watch.run(program, go), &watch.run(program, ours));
+            diffs.compare(
+                &watch.step.to_string(),
+                &watch.run(program, go),
+                &watch.run(program, ours),
+            );
         }
         for step in [leases::leases(), maintenance::steps()].iter().flatten() {
             diffs.compare(&step.to_string(), &go.run(program, step), &ours.run(program, step));
@@ -319,7 +349,8 @@ fn locks(program: &Path, side: &Side) -> CommandOutput {
     let acquired = first.wait_for("door/", 1);
     let waiter = Stream::start(program, side, &step("--endpoints={2} lock door echo held in time"));
     crate::support::wait("the second client to queue", || {
-        side.run(program, &step("get door/ --prefix --keys-only")).stdout.matches("door/").count() == 2
+        side.run(program, &step("get door/ --prefix --keys-only")).stdout.matches("door/").count()
+            == 2
     });
     let first = first.stop(side);
     let second = waiter.join(side);
@@ -341,14 +372,22 @@ fn elections(program: &Path, side: &Side) -> CommandOutput {
     assert!(observer.wait_for("\none\n", 1), "observer missed the first leader");
     let mut second = Stream::start(program, side, &step("--endpoints={2} elect throne two"));
     crate::support::wait("the second candidate to queue", || {
-        side.run(program, &step("get throne/ --prefix --keys-only")).stdout.matches("throne/").count() == 2
+        side.run(program, &step("get throne/ --prefix --keys-only"))
+            .stdout
+            .matches("throne/")
+            .count()
+            == 2
     });
     let first = first.stop(side);
     assert!(second.wait_for("two", 1), "second candidate was not elected");
     assert!(observer.wait_for("two", 1), "observer missed the second leader");
     let second = second.stop(side);
     let observer = observer.stop(side);
-    CommandOutput { code: None, stdout: format!("{first}\n{second}\n{observer}"), stderr: String::new() }
+    CommandOutput {
+        code: None,
+        stdout: format!("{first}\n{second}\n{observer}"),
+        stderr: String::new(),
+    }
 }
 
 #[test]
@@ -381,11 +420,23 @@ fn member_list_matches_in_every_format() {
                         ]
                     })
                     .collect();
-                sorted(&mask(&etcdctl(program, &cluster.members[0].client, &["member", "list", "-w", format], ""), &names))
+                sorted(&mask(
+                    &etcdctl(
+                        program,
+                        &cluster.members[0].client,
+                        &["member", "list", "-w", format],
+                        "",
+                    ),
+                    &names,
+                ))
             };
             let expected = list(&go);
             let got = list(&ours);
-            assert!(expected == got, "etcdctl {version} member list -w {format}\n=== Go etcd: {expected}\n=== Quorate: {got}");
+            assert!(
+                expected == got,
+                "etcdctl {version} member list -w {format}\n=== Go etcd: {expected}\n=== Quorate: \
+                 {got}"
+            );
         }
     }
 }
@@ -401,15 +452,23 @@ fn move_leader_transfers_leadership() {
         for (version, program) in &etcdctls {
             let leader = cluster.leader();
             let target = (leader + 1) % 3;
-            let id = format!("{:x}", cluster.members[target].status().expect("member reports status").id);
-            let moved = etcdctl(program, &cluster.members[leader].client, &["move-leader", &id], "");
+            let id = format!(
+                "{:x}",
+                cluster.members[target].status().expect("member reports status").id
+            );
+            let moved =
+                etcdctl(program, &cluster.members[leader].client, &["move-leader", &id], "");
             assert_eq!(moved.code, Some(0), "{kind:?}, etcdctl {version}: {moved}");
             assert!(moved.stdout.starts_with("Leadership transferred from "), "{kind:?}: {moved}");
             assert_eq!(cluster.leader(), target, "{kind:?}, etcdctl {version}");
             // On a follower, the command fails with the same error for both implementations.
-            let rejected = etcdctl(program, &cluster.members[leader].client, &["move-leader", &id], "");
+            let rejected =
+                etcdctl(program, &cluster.members[leader].client, &["move-leader", &id], "");
             assert_ne!(rejected.code, Some(0));
-            assert!(rejected.stderr.contains("no leader endpoint given at"), "{kind:?}: {rejected}");
+            assert!(
+                rejected.stderr.contains("no leader endpoint given at"),
+                "{kind:?}: {rejected}"
+            );
         }
     }
 }

@@ -48,16 +48,29 @@ const REQUESTS: [(&str, &str); 31] = [
 
 fn post(member: &Member, path: &str, body: &str) -> (String, Value) {
     let output = Command::new("curl")
-        .args(["-s", "-m", "20", "-w", "\n%{http_code}", "-d", body, &format!("{}{path}", member.client)])
+        .args([
+            "-s",
+            "-m",
+            "20",
+            "-w",
+            "\n%{http_code}",
+            "-d",
+            body,
+            &format!("{}{path}", member.client),
+        ])
         .output()
         .expect("run curl");
     let stdout = String::from_utf8(output.stdout).expect("UTF-8 output");
-    let (response, status) = stdout.trim_end().rsplit_once('\n').expect("output ends with the status code");
-    (status.to_owned(), serde_json::from_str(response.trim()).unwrap_or_else(|_| Value::from(response.trim())))
+    let (response, status) =
+        stdout.trim_end().rsplit_once('\n').expect("output ends with the status code");
+    (
+        status.to_owned(),
+        serde_json::from_str(response.trim()).unwrap_or_else(|_| Value::from(response.trim())),
+    )
 }
 
-/// Removes cluster-specific fields (ids, terms, sizes, URLs) and fields that only some gateway versions emit (default values, the
-/// duplicate error text).
+/// Removes cluster-specific fields (ids, terms, sizes, URLs) and fields that only some gateway
+/// versions emit (default values, the duplicate error text).
 fn normalize(response: Value) -> Value {
     const IGNORED_FIELDS: [&str; 15] = [
         "cluster_id",
@@ -77,12 +90,16 @@ fn normalize(response: Value) -> Value {
         "details",
     ];
     // Quorate responds as etcd 3.6 does.
-    const CHANGED_IN_3_6: [&str; 4] = ["dbSizeQuota", "storageVersion", "downgradeInfo", "hash_revision"];
+    const CHANGED_IN_3_6: [&str; 4] =
+        ["dbSizeQuota", "storageVersion", "downgradeInfo", "hash_revision"];
     match response {
         Value::Object(fields) => {
             let kept = fields
                 .into_iter()
-                .filter(|(name, _)| !IGNORED_FIELDS.contains(&name.as_str()) && !CHANGED_IN_3_6.contains(&name.as_str()))
+                .filter(|(name, _)| {
+                    !IGNORED_FIELDS.contains(&name.as_str())
+                        && !CHANGED_IN_3_6.contains(&name.as_str())
+                })
                 .map(|(name, value)| (name, normalize(value)));
             let is_default = |value: &Value| {
                 matches!(value, Value::Null | Value::Bool(false))
@@ -116,12 +133,16 @@ fn gateway_responses_match_go_etcd() {
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 
     let ours = &clusters[1].members[0];
-    for (path, body, expected) in
-        [("/v3/kv/put", "{\"key\":{}}", "map"), ("/v3/kv/put", "{\"key\"", "EOF"), ("/v3/kv/put", "{\"key\":\"?\"}", "base64")]
-    {
+    for (path, body, expected) in [
+        ("/v3/kv/put", "{\"key\":{}}", "map"),
+        ("/v3/kv/put", "{\"key\"", "EOF"),
+        ("/v3/kv/put", "{\"key\":\"?\"}", "base64"),
+    ] {
         let (status, response) = post(ours, path, body);
         assert!(
-            status == "400" && response["code"] == 3 && response["message"].to_string().contains(expected),
+            status == "400"
+                && response["code"] == 3
+                && response["message"].to_string().contains(expected),
             "{body}: {status} {response}"
         );
     }
@@ -138,7 +159,15 @@ fn gateway_responses_match_go_etcd() {
     let dir = tempfile::tempdir().expect("create temp dir");
     let output_path = dir.path().join("watch");
     let mut curl = Command::new("curl")
-        .args(["-s", "-N", "-o", output_path.to_str().expect("UTF-8 path"), "-d", request, &format!("{}/v3/watch", ours.client)])
+        .args([
+            "-s",
+            "-N",
+            "-o",
+            output_path.to_str().expect("UTF-8 path"),
+            "-d",
+            request,
+            &format!("{}/v3/watch", ours.client),
+        ])
         .stdout(Stdio::null())
         .spawn()
         .expect("spawn curl");
@@ -164,9 +193,23 @@ fn a_certificate_authenticates_a_user_only_over_grpc() {
     let ports = free_ports(2);
     let url = format!("https://127.0.0.1:{}", ports[0]);
     let peer = format!("http://127.0.0.1:{}", ports[1]);
-    let addresses = Addresses { listen_client: url.clone(), listen_peer: peer.clone(), client: url.clone(), peer };
-    let mut cluster = Cluster::assemble(&[Kind::Quorate], &[addresses], &["--client-cert-auth", "--host-whitelist=other"], &[]);
-    for (flag, file) in [("--cert-file", "member.crt"), ("--key-file", "member.key"), ("--trusted-ca-file", "ca.crt")] {
+    let addresses = Addresses {
+        listen_client: url.clone(),
+        listen_peer: peer.clone(),
+        client: url.clone(),
+        peer,
+    };
+    let mut cluster = Cluster::assemble(
+        &[Kind::Quorate],
+        &[addresses],
+        &["--client-cert-auth", "--host-whitelist=other"],
+        &[],
+    );
+    for (flag, file) in [
+        ("--cert-file", "member.crt"),
+        ("--key-file", "member.key"),
+        ("--trusted-ca-file", "ca.crt"),
+    ] {
         cluster.members[0].set_flag(flag, Some(&pki.path(file)));
     }
     cluster.members[0].spawn();
@@ -183,7 +226,11 @@ fn a_certificate_authenticates_a_user_only_over_grpc() {
             "--key",
             "root.key",
         ]);
-        let output = curl.args(options).args(["-d", body, &format!("{url}/{path}")]).output().expect("run curl");
+        let output = curl
+            .args(options)
+            .args(["-d", body, &format!("{url}/{path}")])
+            .output()
+            .expect("run curl");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     wait("the member to serve", || post("v3/auth/status", "", &[]).contains("header"));
@@ -191,10 +238,17 @@ fn a_certificate_authenticates_a_user_only_over_grpc() {
     for step in ["user/add", "role/add", "user/grant", "enable"] {
         assert!(post(&format!("v3/auth/{step}"), root, &[]).contains("header"), "{step}");
     }
-    for options in [&["--http1.1"][..], &["--http2"], &["--http1.1", "-Hconnection: upgrade", "-Hupgrade: websocket"]] {
+    for options in [
+        &["--http1.1"][..],
+        &["--http2"],
+        &["--http1.1", "-Hconnection: upgrade", "-Hupgrade: websocket"],
+    ] {
         assert!(post("v3/auth/user/list", "", options).contains("common name"), "{options:?}");
     }
-    assert!(post("etcdserverpb.Auth/UserList", "", &["--http1.1", "-Hcontent-type: application/grpc"]).contains("404"));
+    assert!(
+        post("etcdserverpb.Auth/UserList", "", &["--http1.1", "-Hcontent-type: application/grpc"])
+            .contains("404")
+    );
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! The gateway divides its output as Go etcd does, because some clients read one message per TLS record or WebSocket frame.
+//! The gateway divides its output as Go etcd does, because some clients read one message per TLS
+//! record or WebSocket frame.
 
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
 use crate::support::socket::TolerantSocket;
@@ -74,14 +75,17 @@ fn connect(pki: &Pki, port: u16) -> Socket {
 }
 
 fn post(socket: &mut Socket, path: &str, body: &str) {
-    let request = format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    let request = format!(
+        "POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
     socket.write_all(request.as_bytes()).unwrap();
 }
 
 fn upgrade(mut socket: Socket, path: &str) -> Socket {
     let request = format!(
-        "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
-         Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
+        "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+         Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
     );
     socket.write_all(request.as_bytes()).unwrap();
     assert!(read_record(&mut socket).starts_with(b"HTTP/1.1 101"));

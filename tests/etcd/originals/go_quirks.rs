@@ -1,4 +1,5 @@
-//! Entries, snapshots and files that only Go members produce must neither stall nor mislead a Quorate member.
+//! Entries, snapshots and files that only Go members produce must neither stall nor mislead a
+//! Quorate member.
 
 use crate::support::compare::etcdctl;
 use crate::support::watching::connect;
@@ -18,7 +19,10 @@ impl Client {
             skip("needs the v2 API and the bugs of Go etcd 3.5.16");
             return None;
         }
-        peer("etcd-3.5.16/etcd").and(peer("etcdctl-3.5.16/etcdctl")).filter(|_| has_curl()).map(Client)
+        peer("etcd-3.5.16/etcd")
+            .and(peer("etcdctl-3.5.16/etcdctl"))
+            .filter(|_| has_curl())
+            .map(Client)
     }
 
     /// Repeats the command until it succeeds, and returns its output.
@@ -35,7 +39,10 @@ impl Client {
     fn make_first_member_lead(&self, cluster: &Cluster) {
         let leader = cluster.leader();
         if leader != 0 {
-            self.run(&cluster.members[leader], &format!("move-leader {:x}", cluster.members[0].status().unwrap().id));
+            self.run(
+                &cluster.members[leader],
+                &format!("move-leader {:x}", cluster.members[0].status().unwrap().id),
+            );
         }
         wait("the first member to lead", || cluster.leader() == 0);
     }
@@ -45,15 +52,23 @@ impl Client {
         let index = cluster.joiner(Kind::Quorate);
         let first = &cluster.members[0];
         let learner = &cluster.members[index];
-        let added = self.run(first, &format!("member add {} --learner --peer-urls={} -w json", learner.name, learner.peer));
+        let added = self.run(
+            first,
+            &format!("member add {} --learner --peer-urls={} -w json", learner.name, learner.peer),
+        );
         let initial = format!("{}={},{}={}", first.name, first.peer, learner.name, learner.peer);
         cluster.members[index].set_flag("--initial-cluster", Some(Path::new(&initial)));
-        format!("{:x}", serde_json::from_str::<Value>(&added).unwrap()["member"]["ID"].as_u64().unwrap())
+        format!(
+            "{:x}",
+            serde_json::from_str::<Value>(&added).unwrap()["member"]["ID"].as_u64().unwrap()
+        )
     }
 
-    /// Starts a Go member that has a v2 key in a snapshot file, and whose log starts after that snapshot.
+    /// Starts a Go member that has a v2 key in a snapshot file, and whose log starts after that
+    /// snapshot.
     fn start_with_v2_snapshot(&self) -> Cluster {
-        let mut cluster = Cluster::start_with(&[Kind::Go], &["--enable-v2=true", "--snapshot-count=5"], &[]);
+        let mut cluster =
+            Cluster::start_with(&[Kind::Go], &["--enable-v2=true", "--snapshot-count=5"], &[]);
         write_v2(&cluster.members[0], "PUT", &"dir/".repeat(100));
         (0..12).for_each(|_| drop(self.run(&cluster.members[0], "put key value")));
         wait("a snapshot", || cluster.members[0].log_text().matches("saved snapshot").count() >= 2);
@@ -64,7 +79,10 @@ impl Client {
 
 fn write_v2(member: &Member, method: &str, key: &str) {
     let url = format!("{}/v2/keys/{key}", member.client);
-    let output = Command::new("curl").args(["-sSf", "-m", "20", "-X", method, "-d", "value=%ff", &url]).output().unwrap();
+    let output = Command::new("curl")
+        .args(["-sSf", "-m", "20", "-X", method, "-d", "value=%ff", &url])
+        .output()
+        .unwrap();
     assert!(output.status.success(), "{method} {key}: {output:?}");
 }
 
@@ -78,26 +96,37 @@ fn restart_as(cluster: &mut Cluster, kind: Kind) {
 #[test]
 fn v2_writes_at_go_leader_are_skipped_with_a_warning() {
     let Some(client) = Client::find() else { return };
-    let cluster = Cluster::start_with(&[Kind::Go, Kind::Quorate, Kind::Quorate], &["--enable-v2=true"], &[]);
+    let cluster =
+        Cluster::start_with(&[Kind::Go, Kind::Quorate, Kind::Quorate], &["--enable-v2=true"], &[]);
     client.make_first_member_lead(&cluster);
     for (method, key) in [("PUT", "key"), ("PUT", "%ff"), ("POST", "queue"), ("DELETE", "key")] {
         write_v2(&cluster.members[0], method, key);
     }
 
     cluster.members.iter().for_each(|member| drop(client.run(member, "put key value")));
-    assert!(cluster.members[1..].iter().all(|member| member.log_contains(&["v2 API write PUT /1/key"])));
+    assert!(
+        cluster.members[1..].iter().all(|member| member.log_contains(&["v2 API write PUT /1/key"]))
+    );
 }
 
 #[test]
 fn go_leader_is_replaced_if_no_quorum_can_apply_its_entry() {
     let Some(client) = Client::find() else { return };
-    let cluster = Cluster::start_with(&[Kind::Go, Kind::Quorate, Kind::Quorate], &["--max-txn-ops=1000"], &[]);
+    let cluster = Cluster::start_with(
+        &[Kind::Go, Kind::Quorate, Kind::Quorate],
+        &["--max-txn-ops=1000"],
+        &[],
+    );
     client.make_first_member_lead(&cluster);
-    let only = |request| TxnRequest { success: vec![RequestOp { request: Some(request) }], ..TxnRequest::default() };
+    let only = |request| TxnRequest {
+        success: vec![RequestOp { request: Some(request) }],
+        ..TxnRequest::default()
+    };
     let put = only(Request::RequestPut(PutRequest { key: "deep".into(), ..PutRequest::default() }));
     let too_deep = (0..520).fold(put, |txn, _| only(Request::RequestTxn(txn)));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let result = runtime.block_on(async { KvClient::new(connect(&cluster.members[0]).await).txn(too_deep).await });
+    let result = runtime
+        .block_on(async { KvClient::new(connect(&cluster.members[0]).await).txn(too_deep).await });
     assert!(result.is_err_and(|status| status.message().contains("timed out")));
 
     for member in &cluster.members {
@@ -106,17 +135,23 @@ fn go_leader_is_replaced_if_no_quorum_can_apply_its_entry() {
     }
 }
 
-/// etcd before 3.5.31 records a learner as a voter after `member update`, although Raft still treats it as a learner.
+/// etcd before 3.5.31 records a learner as a voter after `member update`, although Raft still
+/// treats it as a learner.
 #[test]
 fn snapshot_with_v2_keys_and_an_updated_learner_is_installed() {
     let Some(client) = Client::find() else { return };
     let mut cluster = client.start_with_v2_snapshot();
     let id = client.add_learner(&mut cluster);
-    client.run(&cluster.members[0], &format!("member update {id} --peer-urls={}", cluster.members[1].peer));
+    client.run(
+        &cluster.members[0],
+        &format!("member update {id} --peer-urls={}", cluster.members[1].peer),
+    );
 
     cluster.members[1].spawn();
     let learner = &cluster.members[1];
-    wait("the learner to have the key", || client.run(learner, "get key --consistency=s").contains("value"));
+    wait("the learner to have the key", || {
+        client.run(learner, "get key --consistency=s").contains("value")
+    });
     assert!(client.run(learner, "endpoint status -w json").contains(r#""isLearner":true"#));
     assert!(learner.log_contains(&["a snapshot has keys of the v2 API"]));
 }

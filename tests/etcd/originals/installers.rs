@@ -1,7 +1,9 @@
-//! Re-enacts what each installer does to etcd: install, restart, grow, replace a member, back up and restore.
+//! Re-enacts what each installer does to etcd: install, restart, grow, replace a member, back up
+//! and restore.
 //!
-//! The settings, the order of the steps, and the files and texts that are checked follow the installers' sources. Where an
-//! installer links Go etcd's libraries, Go's etcdctl stands in for them. docs/etcd/installers.md lists the versions.
+//! The settings, the order of the steps, and the files and texts that are checked follow the
+//! installers' sources. Where an installer links Go etcd's libraries, Go's etcdctl stands in for
+//! them. docs/etcd/installers.md lists the versions.
 
 mod bitnami;
 mod kubeadm;

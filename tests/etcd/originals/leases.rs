@@ -1,4 +1,5 @@
-//! Leases survive leader changes and keys expire with their lease, in Quorate, Go and mixed clusters.
+//! Leases survive leader changes and keys expire with their lease, in Quorate, Go and mixed
+//! clusters.
 
 use crate::support::compare::{etcdctl, mask};
 use crate::support::{Cluster, Kind, etcdctls, peer, quorate_binary, wait};
@@ -13,7 +14,10 @@ struct Fixture {
 
 impl Fixture {
     fn start(kinds: &[Kind]) -> Option<Fixture> {
-        let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return None };
+        let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl"))
+        else {
+            return None;
+        };
         Some(Fixture { cluster: Cluster::start(kinds), etcdctl })
     }
 
@@ -53,7 +57,10 @@ impl Fixture {
     fn move_leader(&self, target: usize) {
         let leader = self.cluster.leader();
         if leader != target {
-            let id = format!("{:x}", self.cluster.members[target].status().expect("member reports status").id);
+            let id = format!(
+                "{:x}",
+                self.cluster.members[target].status().expect("member reports status").id
+            );
             self.run(leader, &format!("move-leader {id}"));
         }
         assert_eq!(self.cluster.leader(), target);
@@ -70,7 +77,10 @@ impl Fixture {
     }
 
     fn signal(&self, member: usize, name: &str) {
-        let sent = Command::new("kill").arg(name).arg(self.cluster.members[member].pid().to_string()).status();
+        let sent = Command::new("kill")
+            .arg(name)
+            .arg(self.cluster.members[member].pid().to_string())
+            .status();
         assert!(sent.expect("run kill").success());
     }
 }
@@ -80,10 +90,14 @@ fn keep_alives_are_forwarded_in_mixed_cluster() {
     let Some(fixture) = Fixture::start(&[Kind::Go, Kind::Quorate, Kind::Quorate]) else { return };
     for (leader, follower) in [(0, 1), (1, 0), (1, 2)] {
         fixture.move_leader(leader);
-        // Concurrent keep-alives form batches. A Go leader's 404 for a batch must not be taken for an unknown lease.
+        // Concurrent keep-alives form batches. A Go leader's 404 for a batch must not be taken for
+        // an unknown lease.
         let mut bench = Command::new(quorate_binary());
-        bench.args("bench etcd lease --leases=8 --clients=8 --total=200 --json --endpoints".split(' '));
-        let output = bench.arg(&fixture.cluster.members[follower].client).output().expect("run quorate");
+        bench.args(
+            "bench etcd lease --leases=8 --clients=8 --total=200 --json --endpoints".split(' '),
+        );
+        let output =
+            bench.arg(&fixture.cluster.members[follower].client).output().expect("run quorate");
         let report: serde_json::Value = serde_json::from_slice(&output.stdout).expect("valid JSON");
         assert_eq!(report["keep_alives"]["requests"], 200, "{report}");
         let id = fixture.grant(follower, 4);
@@ -97,7 +111,10 @@ fn keep_alives_are_forwarded_in_mixed_cluster() {
             );
             std::thread::sleep(Duration::from_millis(700));
         }
-        assert!(fixture.has_key(follower, &id), "lease expired despite keep-alives via member {follower} under leader {leader}");
+        assert!(
+            fixture.has_key(follower, &id),
+            "lease expired despite keep-alives via member {follower} under leader {leader}"
+        );
         assert_eq!(fixture.remaining_ttl(follower, "12345"), -1, "TTL of an unknown lease");
         fixture.run(follower, &format!("lease revoke {id}"));
         fixture.wait_deleted(&id, started);
@@ -122,7 +139,8 @@ fn lease_expires_on_time_despite_leader_crash() {
     let elapsed = fixture.wait_deleted(&id, started);
     assert!(elapsed >= Duration::from_secs(3), "expired after {elapsed:?}");
 
-    // The new leader grants the full TTL, plus an election timeout for clients that could not renew during the election.
+    // The new leader grants the full TTL, plus an election timeout for clients that could not renew
+    // during the election.
     let leader = fixture.cluster.leader();
     let started = Instant::now();
     let id = fixture.grant(leader, 3);
@@ -141,17 +159,23 @@ fn remaining_ttl_survives_leader_changes() {
     let started = Instant::now();
     let id = fixture.grant(leader, 20);
     let renewed = fixture.grant(leader, 20);
-    let applied_index = || fixture.cluster.members[leader].status().expect("the leader responds").applied_index;
+    let applied_index =
+        || fixture.cluster.members[leader].status().expect("the leader responds").applied_index;
     wait("a quarter of the TTL to elapse", || fixture.remaining_ttl(leader, &id) < 15);
     let before_checkpoint = applied_index();
-    wait("the checkpoint at half of the TTL", || fixture.remaining_ttl(leader, &id) < 10 && applied_index() > before_checkpoint);
+    wait("the checkpoint at half of the TTL", || {
+        fixture.remaining_ttl(leader, &id) < 10 && applied_index() > before_checkpoint
+    });
     fixture.renew(leader, &renewed);
     fixture.cluster.members[leader].kill();
     let survivor = fixture.cluster.leader();
     let remaining_ttl = fixture.remaining_ttl(survivor, &id);
     assert!((8..=11).contains(&remaining_ttl), "remaining TTL is {remaining_ttl} s of 20 s");
     let remaining_ttl = fixture.remaining_ttl(survivor, &renewed);
-    assert!((18..=21).contains(&remaining_ttl), "remaining TTL of the renewed lease is {remaining_ttl} s");
+    assert!(
+        (18..=21).contains(&remaining_ttl),
+        "remaining TTL of the renewed lease is {remaining_ttl} s"
+    );
 
     // Repeat with a leadership transfer.
     fixture.cluster.members[leader].spawn();
@@ -176,7 +200,8 @@ fn paused_leader_does_not_expire_renewed_lease() {
     wait("a new leader", || {
         fixture.cluster.members[other].status().is_some_and(|status| status.leader != 0) && {
             let args = ["--command-timeout=1s", "lease", "keep-alive", "--once", &id];
-            etcdctl(&fixture.etcdctl, &fixture.cluster.members[other].client, &args, "").code == Some(0)
+            etcdctl(&fixture.etcdctl, &fixture.cluster.members[other].client, &args, "").code
+                == Some(0)
         }
     });
     while started.elapsed() < Duration::from_secs(5) {
@@ -198,7 +223,11 @@ fn paused_leader_does_not_expire_renewed_lease() {
 #[test]
 fn etcdctl_lease_output_matches_go_etcd() {
     let Some(programs) = etcdctls() else { return };
-    let (Some(ours), Some(theirs)) = (Fixture::start(&[Kind::Quorate]), Fixture::start(&[Kind::Go])) else { return };
+    let (Some(ours), Some(theirs)) =
+        (Fixture::start(&[Kind::Quorate]), Fixture::start(&[Kind::Go]))
+    else {
+        return;
+    };
     for (version, program) in programs {
         let [ours, theirs] = [&ours, &theirs].map(|fixture| lease_transcript(fixture, &program));
         for (ours, theirs) in ours.iter().zip(&theirs) {
@@ -252,14 +281,27 @@ fn lease_transcript(fixture: &Fixture, program: &Path) -> Vec<String> {
         let line = line.replace("{lease}", &lease);
         let args: Vec<&str> = line.split(' ').collect();
         let output = etcdctl(program, endpoint, &args, "");
-        if let Some(id) = output.stdout.strip_prefix("lease ").and_then(|rest| rest.split_once(" granted")) {
+        if let Some(id) =
+            output.stdout.strip_prefix("lease ").and_then(|rest| rest.split_once(" granted"))
+        {
             lease = id.0.to_owned();
         }
         // Mask TTLs, which can differ by a second.
-        let output = mask(&output, &[(endpoint.replace("http://", ""), "ENDPOINT".into()), (lease.clone(), "LEASE".into())]);
+        let output = mask(
+            &output,
+            &[
+                (endpoint.replace("http://", ""), "ENDPOINT".into()),
+                (lease.clone(), "LEASE".into()),
+            ],
+        );
         let mut text = format!("{line}\n{output}").replace(&lease, "LEASE");
-        for (pattern, replacement) in [(r#"("ttl":|"TTL" : )\d\d+"#, "${1}N"), (r"\b\d{15,}\b", "ID")] {
-            text = regex::Regex::new(pattern).expect("valid regex").replace_all(&text, replacement).into_owned();
+        for (pattern, replacement) in
+            [(r#"("ttl":|"TTL" : )\d\d+"#, "${1}N"), (r"\b\d{15,}\b", "ID")]
+        {
+            text = regex::Regex::new(pattern)
+                .expect("valid regex")
+                .replace_all(&text, replacement)
+                .into_owned();
         }
         transcript.push(text);
     }

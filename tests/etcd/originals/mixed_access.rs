@@ -1,4 +1,5 @@
-//! In a mixed cluster, Go etcd and Quorate members must agree on users, roles and authorization decisions.
+//! In a mixed cluster, Go etcd and Quorate members must agree on users, roles and authorization
+//! decisions.
 
 use crate::support::compare::{CommandOutput, etcdctl};
 use crate::support::{Cluster, Kind, Member, peer, quorate_binary, signal, wait};
@@ -32,9 +33,13 @@ impl Fixture {
 
 #[test]
 fn mixed_cluster_agrees_on_users_and_permissions() {
-    let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
+    let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl"))
+    else {
+        return;
+    };
     // Mix both implementations, so that each must agree with the other.
-    let cluster = Cluster::start_with(&[Kind::Go, Kind::Quorate, Kind::Go], &["--bcrypt-cost=4"], &[]);
+    let cluster =
+        Cluster::start_with(&[Kind::Go, Kind::Quorate, Kind::Go], &["--bcrypt-cost=4"], &[]);
     let mut fixture = Fixture { cluster, etcdctl };
     let lines = [
         "role add owner",
@@ -53,7 +58,8 @@ fn mixed_cluster_agrees_on_users_and_permissions() {
         for (index, member) in fixture.cluster.members.iter().enumerate() {
             let alice = |line: &str| format!("--user=alice:{password} {line}");
             fixture.run(member, &alice(&format!("put own/{index} x")));
-            for line in ["put secret y", "get secret", "del own/ --prefix --from-key", "user list"] {
+            for line in ["put secret y", "get secret", "del own/ --prefix --from-key", "user list"]
+            {
                 assert_ne!(fixture.try_run(member, &alice(line)).code, Some(0), "{line}");
             }
             assert!(fixture.try_run(member, "put own/x x").stderr.contains("user name is empty"));
@@ -71,7 +77,13 @@ fn mixed_cluster_agrees_on_users_and_permissions() {
         let verifier = &fixture.cluster.members[1 - index];
         let token = token(issuer, "alice");
         let response = count_with_token(verifier, &token);
-        assert_eq!(response, Ok(1), "token issued by {:?}, used on {:?}", issuer.kind, verifier.kind);
+        assert_eq!(
+            response,
+            Ok(1),
+            "token issued by {:?}, used on {:?}",
+            issuer.kind,
+            verifier.kind
+        );
     }
 
     for member in &fixture.cluster.members {
@@ -81,24 +93,42 @@ fn mixed_cluster_agrees_on_users_and_permissions() {
     // A member that missed changes while down enforces the same permissions after restarting.
     fixture.cluster.members[1].kill();
     let add_user = "--user=root:root --new-user-password=new user add carol";
-    wait("a user to be added while a member is down", || fixture.try_run(&fixture.cluster.members[0], add_user).code == Some(0));
+    wait("a user to be added while a member is down", || {
+        fixture.try_run(&fixture.cluster.members[0], add_user).code == Some(0)
+    });
     fixture.cluster.respawn_all();
     check_permissions(&fixture, "alice");
     for member in &fixture.cluster.members {
         assert_eq!(fixture.run(member, "--user=root:root user list"), "alice\nbob\ncarol\nroot\n");
     }
     wait("matching KV hashes", || {
-        let hashes: Vec<Value> = fixture.cluster.members.iter().map(|member| fixture.hash_kv(member)).collect();
+        let hashes: Vec<Value> =
+            fixture.cluster.members.iter().map(|member| fixture.hash_kv(member)).collect();
         hashes.iter().all(|hash_kv| *hash_kv == hashes[0])
     });
     // Quorate's client prints the same output as etcdctl.
     let ours = |line: &str| {
         let args = ["--user=root:root", "--endpoints", &fixture.cluster.members[1].client];
-        let output = Command::new(quorate_binary()).args(line.split(' ')).args(args).output().expect("run quorate");
+        let output = Command::new(quorate_binary())
+            .args(line.split(' '))
+            .args(args)
+            .output()
+            .expect("run quorate");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    for line in ["user list", "user get alice", "user get alice --detail", "role get owner", "role list", "auth status"] {
-        assert_eq!(ours(line), fixture.run(&fixture.cluster.members[0], &format!("--user=root:root {line}")), "{line}");
+    for line in [
+        "user list",
+        "user get alice",
+        "user get alice --detail",
+        "role get owner",
+        "role list",
+        "auth status",
+    ] {
+        assert_eq!(
+            ours(line),
+            fixture.run(&fixture.cluster.members[0], &format!("--user=root:root {line}")),
+            "{line}"
+        );
     }
     assert_eq!(ours("auth disable"), "Authentication Disabled\n");
     fixture.run(&fixture.cluster.members[2], "get secret");
@@ -107,8 +137,12 @@ fn mixed_cluster_agrees_on_users_and_permissions() {
 /// Older Go members apply these requests without the permissions, and newer ones reject them.
 #[test]
 fn unauthorized_request_to_a_go_member_has_the_same_effect_on_all_members() {
-    let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
-    let cluster = Cluster::start_with(&[Kind::Go, Kind::Quorate, Kind::Quorate], &["--bcrypt-cost=4"], &[]);
+    let (Some(_), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl"))
+    else {
+        return;
+    };
+    let cluster =
+        Cluster::start_with(&[Kind::Go, Kind::Quorate, Kind::Quorate], &["--bcrypt-cost=4"], &[]);
     let mut fixture = Fixture { cluster, etcdctl };
     for line in [
         "user add root:root",
@@ -125,20 +159,38 @@ fn unauthorized_request_to_a_go_member_has_the_same_effect_on_all_members() {
     let post = |member: &Member, user: &str, path: &str, body: &str| {
         let token = format!("Authorization: {}", token(member, user));
         let url = format!("{}/v3/{path}", member.client);
-        let output = Command::new("curl").args(["-s", "-m", "20", "-H", &token, "-d", body, &url]).output().expect("run curl");
+        let output = Command::new("curl")
+            .args(["-s", "-m", "20", "-H", &token, "-d", body, &url])
+            .output()
+            .expect("run curl");
         let response = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(response.contains("header") || response.contains("etcdserver"), "{body}: {output:?}");
+        assert!(
+            response.contains("header") || response.contains("etcdserver"),
+            "{body}: {output:?}"
+        );
         response
     };
     let alarm = |member: &Member, action: &str| {
-        post(member, "root", "maintenance/alarm", &format!(r#"{{"action":"{action}","memberID":"7","alarm":"NOSPACE"}}"#))
+        post(
+            member,
+            "root",
+            "maintenance/alarm",
+            &format!(r#"{{"action":"{action}","memberID":"7","alarm":"NOSPACE"}}"#),
+        )
     };
     let assert_agreement = |fixture: &Fixture| {
         let revision = |member: &Member| {
-            let response: Value = serde_json::from_str(&fixture.run(member, "--user=root:root get a -w json")).unwrap();
+            let response: Value =
+                serde_json::from_str(&fixture.run(member, "--user=root:root get a -w json"))
+                    .unwrap();
             response["header"]["revision"].clone()
         };
-        let states: Vec<_> = fixture.cluster.members.iter().map(|member| (revision(member), fixture.hash_kv(member))).collect();
+        let states: Vec<_> = fixture
+            .cluster
+            .members
+            .iter()
+            .map(|member| (revision(member), fixture.hash_kv(member)))
+            .collect();
         assert!(states.iter().all(|state| *state == states[0]), "{states:?}");
     };
     let with_prev_kv = r#"{"success":[{"request_put":{"key":"YQ==","prev_kv":true}}]}"#;
@@ -151,11 +203,19 @@ fn unauthorized_request_to_a_go_member_has_the_same_effect_on_all_members() {
         let [go, ours, _] = &fixture.cluster.members[..] else { panic!("expected three members") };
         let mut status = Value::Null;
         wait("a status", || {
-            let output = fixture.try_run(&fixture.cluster.members[leader], "--user=root:root endpoint status -w json");
+            let output = fixture.try_run(
+                &fixture.cluster.members[leader],
+                "--user=root:root endpoint status -w json",
+            );
             serde_json::from_str(&output.stdout).map(|parsed| status = parsed).is_ok()
         });
-        let transfer = format!("--user=root:root move-leader {:x}", status[0]["Status"]["header"]["member_id"].as_u64().unwrap());
-        wait("the leadership transfer", || [go, ours].iter().any(|member| fixture.try_run(member, &transfer).code == Some(0)));
+        let transfer = format!(
+            "--user=root:root move-leader {:x}",
+            status[0]["Status"]["header"]["member_id"].as_u64().unwrap()
+        );
+        wait("the leadership transfer", || {
+            [go, ours].iter().any(|member| fixture.try_run(member, &transfer).code == Some(0))
+        });
 
         for txn in [with_prev_kv, nested] {
             post(go, "bob", "kv/txn", txn);
@@ -182,7 +242,10 @@ fn unauthorized_request_to_a_go_member_has_the_same_effect_on_all_members() {
     for member in &fixture.cluster.members {
         wait("a read", || fixture.try_run(member, "--user=root:root get a").code == Some(0));
     }
-    assert!(post(&fixture.cluster.members[0], "bob", "kv/deleterange", delete).contains("permission denied"));
+    assert!(
+        post(&fixture.cluster.members[0], "bob", "kv/deleterange", delete)
+            .contains("permission denied")
+    );
     assert_agreement(&fixture);
 }
 
@@ -190,40 +253,60 @@ fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime")
 }
 
-/// Go members strip a transaction's reads before checking permissions, and skip the checks while an alarm is active. Neither may
-/// be exploitable through a Quorate member.
+/// Go members strip a transaction's reads before checking permissions, and skip the checks while an
+/// alarm is active. Neither may be exploitable through a Quorate member.
 fn check_no_bypass_via_go_members(fixture: &Fixture) {
     let [go, ours, _] = &fixture.cluster.members[..] else { panic!("expected three members") };
-    for line in ["role add writer", "role grant-permission writer write log", "user add bob:bob", "user grant-role bob writer"] {
+    for line in [
+        "role add writer",
+        "role grant-permission writer write log",
+        "user add bob:bob",
+        "user grant-role bob writer",
+    ] {
         fixture.run(go, &format!("--user=root:root {line}"));
     }
-    let txn = etcdctl(&fixture.etcdctl, &ours.client, &["--user=bob:bob", "txn"], "\nput log x\nget log\n\n\n");
+    let txn = etcdctl(
+        &fixture.etcdctl,
+        &ours.client,
+        &["--user=bob:bob", "txn"],
+        "\nput log x\nget log\n\n\n",
+    );
     assert!(txn.stderr.contains("permission denied"), "{txn}");
 
     let alarm = |action| {
         let body = format!(r#"{{"action":"{action}","memberID":"7","alarm":"NOSPACE"}}"#);
         let token = format!("Authorization: {}", token(ours, "root"));
         let url = format!("{}/v3/maintenance/alarm", ours.client);
-        let output = Command::new("curl").args(["-s", "-m", "20", "-H", &token, "-d", &body, &url]).output().expect("run curl");
+        let output = Command::new("curl")
+            .args(["-s", "-m", "20", "-H", &token, "-d", &body, &url])
+            .output()
+            .expect("run curl");
         assert!(String::from_utf8_lossy(&output.stdout).contains("NOSPACE"), "{output:?}");
     };
     alarm("ACTIVATE");
-    for line in
-        ["auth disable", "--user=bob:bob auth disable", "--user=bob:bob user grant-role bob root", "--user=bob:bob del secret"]
-    {
+    for line in [
+        "auth disable",
+        "--user=bob:bob auth disable",
+        "--user=bob:bob user grant-role bob root",
+        "--user=bob:bob del secret",
+    ] {
         assert_ne!(fixture.try_run(ours, line).code, Some(0), "{line}");
     }
     alarm("DEACTIVATE");
     for member in &fixture.cluster.members {
         assert!(fixture.try_run(member, "get secret").stderr.contains("user name is empty"));
         for (key, value) in [("secret", "x\n"), ("log", "")] {
-            assert_eq!(fixture.run(member, &format!("--user=root:root get {key} --print-value-only")), value);
+            assert_eq!(
+                fixture.run(member, &format!("--user=root:root get {key} --print-value-only")),
+                value
+            );
         }
         assert!(!fixture.run(member, "--user=root:root user get bob").contains("root"));
     }
 }
 
-/// An inverted range matches no keys, but its permission check decides whether the rest of the transaction is applied.
+/// An inverted range matches no keys, but its permission check decides whether the rest of the
+/// transaction is applied.
 fn check_inverted_ranges(fixture: &Fixture) {
     let [go, ..] = &fixture.cluster.members[..] else { panic!("expected three members") };
     fixture.run(go, "--user=root:root role add parts");
@@ -241,7 +324,10 @@ fn check_inverted_ranges(fixture: &Fixture) {
     }
     for member in &fixture.cluster.members {
         for (key, value) in [("a", ""), ("c", "2\n")] {
-            assert_eq!(fixture.run(member, &format!("--user=root:root get {key} --print-value-only")), value);
+            assert_eq!(
+                fixture.run(member, &format!("--user=root:root get {key} --print-value-only")),
+                value
+            );
         }
     }
 }
@@ -261,8 +347,13 @@ fn count_with_token(member: &Member, token: &str) -> Result<i64, String> {
     use etcd_wire::pb::etcdserverpb::{RangeRequest, kv_client::KvClient};
     runtime().block_on(async {
         let mut client = KvClient::new(crate::support::watching::connect(member).await);
-        let mut request = tonic::Request::new(RangeRequest { key: "own/0".into(), ..RangeRequest::default() });
+        let mut request =
+            tonic::Request::new(RangeRequest { key: "own/0".into(), ..RangeRequest::default() });
         request.metadata_mut().insert("token", token.parse().expect("ASCII token"));
-        client.range(request).await.map(|response| response.into_inner().count).map_err(|status| status.message().to_owned())
+        client
+            .range(request)
+            .await
+            .map(|response| response.into_inner().count)
+            .map_err(|status| status.message().to_owned())
     })
 }

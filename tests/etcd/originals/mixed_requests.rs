@@ -10,8 +10,8 @@ use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_wire::pb::etcdserverpb::request_op::Request as Op;
 use etcd_wire::pb::etcdserverpb::response_op::Response;
 use etcd_wire::pb::etcdserverpb::{
-    AlarmRequest, AlarmType, CompactionRequest, DeleteRangeRequest, HashKvRequest, LeaseGrantRequest, LeaseRevokeRequest,
-    PutRequest, RangeRequest, TxnRequest, TxnResponse,
+    AlarmRequest, AlarmType, CompactionRequest, DeleteRangeRequest, HashKvRequest,
+    LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest, TxnRequest, TxnResponse,
 };
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -34,7 +34,11 @@ impl Client {
     }
 
     async fn txn(&mut self, success: Vec<Op>) -> Result<TxnResponse, Status> {
-        Ok(self.kv.txn(TxnRequest { success: ops(success), ..TxnRequest::default() }).await?.into_inner())
+        Ok(self
+            .kv
+            .txn(TxnRequest { success: ops(success), ..TxnRequest::default() })
+            .await?
+            .into_inner())
     }
 
     async fn compact(&mut self, revision: i64) -> Result<(), Status> {
@@ -48,7 +52,11 @@ impl Client {
 }
 
 fn put_op(key: &str) -> Op {
-    Op::RequestPut(PutRequest { key: key.to_owned().into(), value: "v".into(), ..PutRequest::default() })
+    Op::RequestPut(PutRequest {
+        key: key.to_owned().into(),
+        value: "v".into(),
+        ..PutRequest::default()
+    })
 }
 
 fn read_at(revision: i64) -> Op {
@@ -69,8 +77,16 @@ async fn assert_converged(cluster: &Cluster, after: &str) {
     for _ in 0..100 {
         states.clear();
         for client in &mut clients {
-            let response = client.hash_kv(HashKvRequest { revision: 0 }).await.expect("HashKV succeeds").into_inner();
-            states.push((response.header.expect("response has a header").revision, response.compact_revision, response.hash));
+            let response = client
+                .hash_kv(HashKvRequest { revision: 0 })
+                .await
+                .expect("HashKV succeeds")
+                .into_inner();
+            states.push((
+                response.header.expect("response has a header").revision,
+                response.compact_revision,
+                response.hash,
+            ));
         }
         if states.iter().all(|state| *state == states[0]) {
             return;
@@ -96,23 +112,32 @@ fn txn_reading_unavailable_revision_writes_nothing() {
             put(&mut client.kv, "key", vec![value]).await.expect("put succeeds");
         }
         client.compact(5).await.expect("compaction succeeds");
-        for (revision, text) in [(2, "has been compacted"), (99, "is a future revision"), (-7, "has been compacted")] {
-            let rejected = client.txn(vec![put_op("written"), read_at(revision)]).await.expect_err("revision is out of range");
+        for (revision, text) in
+            [(2, "has been compacted"), (99, "is a future revision"), (-7, "has been compacted")]
+        {
+            let rejected = client
+                .txn(vec![put_op("written"), read_at(revision)])
+                .await
+                .expect_err("revision is out of range");
             assert_eq!(rejected.code(), Code::OutOfRange, "{rejected}");
             assert!(rejected.message().contains(text), "{rejected}");
             assert_converged(&cluster, &format!("a read at revision {revision}")).await;
         }
-        // An available revision is readable, and the response does not expose how the transaction was logged.
+        // An available revision is readable, and the response does not expose how the transaction
+        // was logged.
         let txn_response = client
             .txn(vec![put_op("written"), read_at(6), nested_txn(vec![put_op("deeper")])])
             .await
             .expect("transaction succeeds");
         assert!(
-            txn_response.succeeded && txn_response.header.as_ref().is_some_and(|header| header.revision == 10),
+            txn_response.succeeded
+                && txn_response.header.as_ref().is_some_and(|header| header.revision == 10),
             "{txn_response:?}"
         );
         assert_eq!(txn_response.responses.len(), 3);
-        let Some(Response::ResponseRange(read)) = &txn_response.responses[1].response else { panic!("{txn_response:?}") };
+        let Some(Response::ResponseRange(read)) = &txn_response.responses[1].response else {
+            panic!("{txn_response:?}")
+        };
         assert_eq!(read.kvs[0].value[..], [4]);
         assert_converged(&cluster, "a historical read").await;
     });
@@ -128,10 +153,16 @@ fn nospace_rejects_nested_put_on_all_members() {
         let mut client = Client::connect(&cluster.members[0]).await;
         put(&mut client.kv, "key", vec![1]).await.expect("put succeeds");
         client.alarm(AlarmAction::Activate, AlarmType::Nospace).await;
-        let rejected = client.txn(vec![nested_txn(vec![put_op("nested")])]).await.expect_err("NOSPACE rejects puts");
+        let rejected = client
+            .txn(vec![nested_txn(vec![put_op("nested")])])
+            .await
+            .expect_err("NOSPACE rejects puts");
         assert!(rejected.message().contains("database space exceeded"), "{rejected}");
         assert_converged(&cluster, "a nested put under NOSPACE").await;
-        let delete = Op::RequestDeleteRange(DeleteRangeRequest { key: "key".into(), ..DeleteRangeRequest::default() });
+        let delete = Op::RequestDeleteRange(DeleteRangeRequest {
+            key: "key".into(),
+            ..DeleteRangeRequest::default()
+        });
         client.txn(vec![nested_txn(vec![delete])]).await.expect("NOSPACE allows deletes");
         assert_converged(&cluster, "a nested delete under NOSPACE").await;
     });
@@ -144,14 +175,18 @@ fn mixed_cluster_applies_deeply_nested_txns() {
     }
     let cluster = Cluster::start(&[Kind::Quorate, Kind::Go, Kind::Quorate]);
     runtime().block_on(async {
-        let deep = |levels: usize| (0..levels).fold(put_op(&format!("{levels} levels")), |op, _| nested_txn(vec![op]));
+        let deep = |levels: usize| {
+            (0..levels).fold(put_op(&format!("{levels} levels")), |op, _| nested_txn(vec![op]))
+        };
         for (member, levels) in [(0, vec![45, 46, 47, 48]), (1, vec![45, 49, 60, 120])] {
             let mut client = Client::connect(&cluster.members[member]).await;
             for levels in levels {
-                // The response may exceed this client's recursion limit. Only the members' state matters.
+                // The response may exceed this client's recursion limit. Only the members' state
+                // matters.
                 let _ = client.txn(vec![deep(levels)]).await;
                 put(&mut client.kv, "key", vec![1]).await.expect("cluster still serves");
-                assert_converged(&cluster, &format!("{levels} levels through member {member}")).await;
+                assert_converged(&cluster, &format!("{levels} levels through member {member}"))
+                    .await;
             }
         }
     });
@@ -162,7 +197,10 @@ fn random_requests_keep_mixed_cluster_consistent() {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
     }
-    let seed = std::env::var("QUORATE_REQUESTS_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(0x5eed);
+    let seed = std::env::var("QUORATE_REQUESTS_SEED")
+        .ok()
+        .and_then(|seed| seed.parse().ok())
+        .unwrap_or(0x5eed);
     let mut rng = RequestRng(seed);
     let cluster = Cluster::start(&[Kind::Quorate, Kind::Go, Kind::Go]);
     runtime().block_on(async {
@@ -173,9 +211,13 @@ fn random_requests_keep_mixed_cluster_consistent() {
         for step in 0..1500 {
             let (description, outcome) = match rng.below(40) {
                 0 => {
-                    // Avoid revision 0: Go etcd would then return that compaction's hash for a request for the latest revision.
+                    // Avoid revision 0: Go etcd would then return that compaction's hash for a
+                    // request for the latest revision.
                     let compact_revision = (revision - rng.below(12) as i64).max(1);
-                    (format!("a compaction at {compact_revision}"), client.compact(compact_revision).await)
+                    (
+                        format!("a compaction at {compact_revision}"),
+                        client.compact(compact_revision).await,
+                    )
                 }
                 1 => {
                     let id = 1 + rng.below(4) as i64;
@@ -185,10 +227,14 @@ fn random_requests_keep_mixed_cluster_consistent() {
                 }
                 2 => {
                     let id = 1 + rng.below(4) as i64;
-                    (format!("revoking lease {id}"), client.leases.lease_revoke(LeaseRevokeRequest { id }).await.map(drop))
+                    (
+                        format!("revoking lease {id}"),
+                        client.leases.lease_revoke(LeaseRevokeRequest { id }).await.map(drop),
+                    )
                 }
                 3 => {
-                    let alarm = if rng.below(4) == 0 { AlarmType::Corrupt } else { AlarmType::Nospace };
+                    let alarm =
+                        if rng.below(4) == 0 { AlarmType::Corrupt } else { AlarmType::Nospace };
                     client.alarm(AlarmAction::Activate, alarm).await;
                     (format!("{alarm:?}"), Ok(()))
                 }
@@ -202,7 +248,12 @@ fn random_requests_keep_mixed_cluster_consistent() {
                     let txn = rng.txn(2, revision);
                     let response = client.kv.txn(txn.clone()).await;
                     if let Ok(response) = &response {
-                        revision = response.get_ref().header.as_ref().expect("response has a header").revision;
+                        revision = response
+                            .get_ref()
+                            .header
+                            .as_ref()
+                            .expect("response has a header")
+                            .revision;
                     }
                     (format!("{txn:?}"), response.map(drop))
                 }
@@ -215,12 +266,20 @@ fn random_requests_keep_mixed_cluster_consistent() {
                 Err(_) => rejected += 1,
             }
             if step % 25 == 0 {
-                assert_converged(&cluster, &format!("step {step} of seed {seed}, {description}: {outcome:?}")).await;
+                assert_converged(
+                    &cluster,
+                    &format!("step {step} of seed {seed}, {description}: {outcome:?}"),
+                )
+                .await;
             }
         }
         assert_converged(&cluster, &format!("all steps of seed {seed}")).await;
-        println!("{succeeded} requests succeeded, {rejected} were rejected; final revision {revision}");
+        println!(
+            "{succeeded} requests succeeded, {rejected} were rejected; final revision {revision}"
+        );
         assert!(succeeded > 500 && rejected > 100);
     });
-    wait("all members to respond", || cluster.members.iter().all(|member| member.status().is_some()));
+    wait("all members to respond", || {
+        cluster.members.iter().all(|member| member.status().is_some())
+    });
 }

@@ -1,8 +1,10 @@
-//! Runs Patroni against Quorate with TLS and password authentication. Patroni records the PostgreSQL primary through etcd's JSON
-//! gateway.
+//! Runs Patroni against Quorate with TLS and password authentication. Patroni records the
+//! PostgreSQL primary through etcd's JSON gateway.
 
 use crate::support::certificates::{ECDSA, MEMBER, Pki};
-use crate::support::{Addresses, Cluster, Kind, free_ports, http_get, peer, quorate_binary, stderr_text, wait};
+use crate::support::{
+    Addresses, Cluster, Kind, free_ports, http_get, peer, quorate_binary, stderr_text, wait,
+};
 use rustix::process::{Pid, Signal, geteuid, kill_process, kill_process_group};
 use std::fs;
 use std::os::unix::process::CommandExt;
@@ -37,7 +39,9 @@ impl Deployment {
 
     fn lib_dir(&self) -> PathBuf {
         let all = fs::read_dir(self.postgresql.join("usr/lib")).expect("list directory").flatten();
-        all.map(|entry| entry.path()).find(|path| path.join("libpq.so.5").exists()).expect("libpq is installed")
+        all.map(|entry| entry.path())
+            .find(|path| path.join("libpq.so.5").exists())
+            .expect("libpq is installed")
     }
 
     /// Starts a node that trusts `ca_file` and authenticates with `password`.
@@ -48,23 +52,15 @@ impl Deployment {
         let api = format!("127.0.0.1:{}", ports[0]);
         let port = ports[1];
         let settings = format!(
-            "scope: shop\n\
-             name: {name}\n\
-             restapi: {{listen: '{api}', connect_address: '{api}'}}\n\
-             etcd3: {{host: '{etcd}', protocol: https, cacert: {ca_file:?}, username: patroni, password: {password}}}\n\
-             bootstrap:\n  \
-               dcs: {{ttl: 20, loop_wait: 1, retry_timeout: 9}}\n  \
-               initdb: [encoding: UTF8, locale: C, no-sync]\n  \
-               pg_hba: [host all all 127.0.0.1/32 trust, host replication all 127.0.0.1/32 trust]\n\
-             postgresql:\n  \
-               listen: '127.0.0.1:{port}'\n  \
-               connect_address: '127.0.0.1:{port}'\n  \
-               bin_dir: {programs:?}\n  \
-               data_dir: {data:?}\n  \
-               pgpass: {pgpass:?}\n  \
-               basebackup: [checkpoint: fast]\n  \
-               authentication: {{superuser: {{username: postgres}}, replication: {{username: replicator}}}}\n  \
-               parameters: {{unix_socket_directories: '', fsync: off}}\n",
+            "scope: shop\nname: {name}\nrestapi: {{listen: '{api}', connect_address: '{api}'}}\n\
+             etcd3: {{host: '{etcd}', protocol: https, cacert: {ca_file:?}, username: patroni, \
+             password: {password}}}\nbootstrap:\n  dcs: {{ttl: 20, loop_wait: 1, retry_timeout: \
+             9}}\n  initdb: [encoding: UTF8, locale: C, no-sync]\n  pg_hba: [host all all \
+             127.0.0.1/32 trust, host replication all 127.0.0.1/32 trust]\npostgresql:\n  listen: \
+             '127.0.0.1:{port}'\n  connect_address: '127.0.0.1:{port}'\n  bin_dir: {programs:?}\n  \
+             data_dir: {data:?}\n  pgpass: {pgpass:?}\n  basebackup: [checkpoint: fast]\n  \
+             authentication: {{superuser: {{username: postgres}}, replication: {{username: \
+             replicator}}}}\n  parameters: {{unix_socket_directories: '', fsync: off}}\n",
             etcd = self.etcd,
             programs = self.bin_dir(),
             data = dir.join("data"),
@@ -75,9 +71,14 @@ impl Deployment {
         let log = fs::File::create(dir.join("log")).expect("create log file");
         let mut command = Command::new("python3");
         if geteuid().is_root() {
-            std::os::unix::fs::chown(&dir, Some(NOBODY_ID), Some(NOBODY_ID)).expect("chown directory");
+            std::os::unix::fs::chown(&dir, Some(NOBODY_ID), Some(NOBODY_ID))
+                .expect("chown directory");
             command = Command::new("setpriv");
-            command.args([&format!("--reuid={NOBODY_ID}"), &format!("--regid={NOBODY_ID}"), "--clear-groups"]);
+            command.args([
+                &format!("--reuid={NOBODY_ID}"),
+                &format!("--regid={NOBODY_ID}"),
+                "--clear-groups",
+            ]);
             // The binaries may be in a directory that only root can read.
             command.args(["--inh-caps=+dac_override", "--ambient-caps=+dac_override", "python3"]);
         }
@@ -98,8 +99,9 @@ impl Deployment {
 
 impl Node<'_> {
     fn is_primary(&self) -> bool {
-        http_get(&self.api, "/primary")
-            .is_some_and(|response| response.lines().next().is_some_and(|status| status.contains(" 200 ")))
+        http_get(&self.api, "/primary").is_some_and(|response| {
+            response.lines().next().is_some_and(|status| status.contains(" 200 "))
+        })
     }
 
     fn log(&self) -> String {
@@ -109,7 +111,16 @@ impl Node<'_> {
     /// Returns the statement's output, which is empty on failure.
     fn sql(&self, statement: &str) -> String {
         let output = Command::new(self.deployment.bin_dir().join("psql"))
-            .args(["-h", "127.0.0.1", "-U", "postgres", "-p", &self.port.to_string(), "-Atc", statement])
+            .args([
+                "-h",
+                "127.0.0.1",
+                "-U",
+                "postgres",
+                "-p",
+                &self.port.to_string(),
+                "-Atc",
+                statement,
+            ])
             .env("LD_LIBRARY_PATH", self.deployment.lib_dir())
             .output()
             .expect("run psql");
@@ -123,8 +134,9 @@ impl Node<'_> {
         let _ = patroni.wait();
         // PostgreSQL treats SIGQUIT as a crash, but still releases its shared memory.
         let file = self.dir.join("data/postmaster.pid");
-        let postmaster =
-            fs::read_to_string(&file).ok().and_then(|contents| Pid::from_raw(contents.lines().next()?.parse().ok()?));
+        let postmaster = fs::read_to_string(&file)
+            .ok()
+            .and_then(|contents| Pid::from_raw(contents.lines().next()?.parse().ok()?));
         if let Some(postmaster) = postmaster {
             let _ = kill_process(postmaster, Signal::QUIT);
             let started = Instant::now();
@@ -141,23 +153,31 @@ impl Drop for Node<'_> {
         if std::thread::panicking() {
             let log = self.log();
             let lines: Vec<&str> = log.lines().collect();
-            eprintln!("--- log tail of {}\n{}", self.dir.display(), lines[lines.len().saturating_sub(30)..].join("\n"));
+            eprintln!(
+                "--- log tail of {}\n{}",
+                self.dir.display(),
+                lines[lines.len().saturating_sub(30)..].join("\n")
+            );
         }
     }
 }
 
 #[test]
 fn patroni_fails_over_when_primary_dies() {
-    let (Some(patroni), Some(postgresql)) = (peer("patroni"), peer("postgresql-15")) else { return };
+    let (Some(patroni), Some(postgresql)) = (peer("patroni"), peer("postgresql-15")) else {
+        return;
+    };
     let pki = Pki::new("authority", ECDSA);
     let other_pki = Pki::new("authority", ECDSA);
     pki.issue("member", "member", MEMBER, "365");
     let ca_file = pki.path("ca.crt");
     let ports = free_ports(2);
     let etcd = format!("127.0.0.1:{}", ports[0]);
-    let addresses = Addresses::plain(format!("https://{etcd}"), format!("http://127.0.0.1:{}", ports[1]));
+    let addresses =
+        Addresses::plain(format!("https://{etcd}"), format!("http://127.0.0.1:{}", ports[1]));
     let flags = [("cert-file", "member.crt"), ("key-file", "member.key")];
-    let mut flags: Vec<String> = flags.iter().map(|(flag, name)| format!("--{flag}={}", pki.path(name).display())).collect();
+    let mut flags: Vec<String> =
+        flags.iter().map(|(flag, name)| format!("--{flag}={}", pki.path(name).display())).collect();
     // Patroni's timeouts are short, and the machine may be busy.
     flags.push("--bcrypt-cost=4".to_owned());
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
@@ -165,7 +185,10 @@ fn patroni_fails_over_when_primary_dies() {
     cluster.members[0].spawn();
     let quorate = |line: &str| {
         let mut command = Command::new(quorate_binary());
-        command.args(line.split(' ')).env("ETCDCTL_ENDPOINTS", &cluster.members[0].client).env("ETCDCTL_CACERT", &ca_file);
+        command
+            .args(line.split(' '))
+            .env("ETCDCTL_ENDPOINTS", &cluster.members[0].client)
+            .env("ETCDCTL_CACERT", &ca_file);
         command.output().expect("run quorate")
     };
     wait("the member to serve", || quorate("status").status.success());
@@ -182,7 +205,12 @@ fn patroni_fails_over_when_primary_dies() {
         assert!(output.status.success(), "{line}: {}", stderr_text(&output));
     }
 
-    let deployment = Deployment { patroni, postgresql, etcd, dir: tempfile::tempdir().expect("create temp dir") };
+    let deployment = Deployment {
+        patroni,
+        postgresql,
+        etcd,
+        dir: tempfile::tempdir().expect("create temp dir"),
+    };
     let mut nodes = ["one", "two"].map(|name| deployment.start(name, &ca_file, "elephant"));
     wait("a primary", || nodes.iter().any(Node::is_primary));
     let primary = nodes.iter().position(Node::is_primary).expect("a primary exists");
@@ -198,17 +226,23 @@ fn patroni_fails_over_when_primary_dies() {
     wait("the wrong password to be rejected", || {
         bad_password_node.log().contains("authentication failed, invalid user ID or password")
     });
-    wait("the certificate to be rejected", || bad_ca_node.log().contains("certificate verify failed"));
+    wait("the certificate to be rejected", || {
+        bad_ca_node.log().contains("certificate verify failed")
+    });
     wait("the member to log the failed handshake", || {
         cluster.members[0].log_contains(&["rejected connection on client endpoint"])
     });
 
     wait("the replica to be promoted", || {
-        nodes[replica].is_primary() && nodes[replica].sql("insert into fruit values ('pear')") == "INSERT 0 1"
+        nodes[replica].is_primary()
+            && nodes[replica].sql("insert into fruit values ('pear')") == "INSERT 0 1"
     });
     assert_eq!(nodes[replica].sql("table fruit"), "apple\npear");
-    // Patroni restarts its watch after losing a race, so allow a few failures. A watch that the member canceled would restart
-    // constantly.
+    // Patroni restarts its watch after losing a race, so allow a few failures. A watch that the
+    // member canceled would restart constantly.
     let log = nodes[replica].log();
-    assert!(log.matches("watchprefix failed").count() < 5 && !log.contains("Watch request canceled"), "{log}");
+    assert!(
+        log.matches("watchprefix failed").count() < 5 && !log.contains("Watch request canceled"),
+        "{log}"
+    );
 }

@@ -1,4 +1,5 @@
-//! Random requests from users with random permissions. Unauthorized requests must be denied, and all others must match Go etcd.
+//! Random requests from users with random permissions. Unauthorized requests must be denied, and
+//! all others must match Go etcd.
 
 use crate::support::random::RequestRng;
 use crate::support::watching::connect;
@@ -12,9 +13,9 @@ use etcd_wire::pb::etcdserverpb::request_op::Request as Op;
 use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{
-    AuthEnableRequest, AuthRoleAddRequest, AuthRoleDeleteRequest, AuthRoleGrantPermissionRequest, AuthUserAddRequest,
-    AuthUserGrantRoleRequest, AuthenticateRequest, LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, TxnRequest,
-    WatchCreateRequest, WatchRequest,
+    AuthEnableRequest, AuthRoleAddRequest, AuthRoleDeleteRequest, AuthRoleGrantPermissionRequest,
+    AuthUserAddRequest, AuthUserGrantRoleRequest, AuthenticateRequest, LeaseGrantRequest,
+    LeaseRevokeRequest, LeaseTimeToLiveRequest, TxnRequest, WatchCreateRequest, WatchRequest,
 };
 use regex::Regex;
 use std::collections::BTreeMap;
@@ -49,25 +50,37 @@ fn contains((from, to): &Span, key: &[u8]) -> bool {
 struct Permissions(Vec<(Type, Span)>);
 
 impl Permissions {
-    /// Whether the grants cover all of `wanted`. The first uncovered key can only be the start of `wanted` or the end of a grant,
-    /// so only those are checked.
+    /// Whether the grants cover all of `wanted`. The first uncovered key can only be the start of
+    /// `wanted` or the end of a grant, so only those are checked.
     fn covers(&self, kind: Type, wanted: &Span) -> bool {
-        let granted =
-            || self.0.iter().filter(|(granted_kind, _)| [kind, Type::Readwrite].contains(granted_kind)).map(|(_, span)| span);
-        let ends = granted().filter_map(|(_, to)| to.as_deref()).filter(|end| contains(wanted, end));
+        let granted = || {
+            self.0
+                .iter()
+                .filter(|(granted_kind, _)| [kind, Type::Readwrite].contains(granted_kind))
+                .map(|(_, span)| span)
+        };
+        let ends =
+            granted().filter_map(|(_, to)| to.as_deref()).filter(|end| contains(wanted, end));
         ends.chain([&wanted.0[..]]).all(|key| granted().any(|span| contains(span, key)))
     }
 }
 
-/// Returns the permissions that `txn` requires, or `None` if it has an inverted range, to which special rules apply.
-fn required_permissions(txn: &TxnRequest, attached: &BTreeMap<i64, Vec<Vec<u8>>>, strict: bool) -> Option<Vec<(Type, Span)>> {
+/// Returns the permissions that `txn` requires, or `None` if it has an inverted range, to which
+/// special rules apply.
+fn required_permissions(
+    txn: &TxnRequest,
+    attached: &BTreeMap<i64, Vec<Vec<u8>>>,
+    strict: bool,
+) -> Option<Vec<(Type, Span)>> {
     let mut required_permissions = Vec::new();
     for compare in &txn.compare {
         required_permissions.push((Type::Read, span(&compare.key, &compare.range_end)?));
     }
     for op in txn.success.iter().chain(&txn.failure) {
         match op.request.as_ref()? {
-            Op::RequestRange(range) => required_permissions.push((Type::Read, span(&range.key, &range.range_end)?)),
+            Op::RequestRange(range) => {
+                required_permissions.push((Type::Read, span(&range.key, &range.range_end)?))
+            }
             Op::RequestPut(put) => {
                 required_permissions.push((Type::Write, span(&put.key, b"")?));
                 if strict && put.prev_kv {
@@ -75,7 +88,8 @@ fn required_permissions(txn: &TxnRequest, attached: &BTreeMap<i64, Vec<Vec<u8>>>
                 }
                 // Attaching a key to a lease requires write permission on the lease's other keys.
                 let others = attached.get(&put.lease).into_iter().flatten().filter(|_| strict);
-                required_permissions.extend(others.filter_map(|key| Some((Type::Write, span(key, b"")?))));
+                required_permissions
+                    .extend(others.filter_map(|key| Some((Type::Write, span(key, b"")?))));
             }
             Op::RequestDeleteRange(delete) => {
                 let keys = span(&delete.key, &delete.range_end)?;
@@ -115,7 +129,11 @@ impl Side {
 
     async fn enable_auth(&mut self) {
         for name in ["root"].into_iter().chain(USERS) {
-            let user = AuthUserAddRequest { name: name.into(), password: name.into(), ..AuthUserAddRequest::default() };
+            let user = AuthUserAddRequest {
+                name: name.into(),
+                password: name.into(),
+                ..AuthUserAddRequest::default()
+            };
             self.auth().user_add(user).await.expect("add user");
             self.auth().role_add(AuthRoleAddRequest { name: name.into() }).await.expect("add role");
             let grant = AuthUserGrantRoleRequest { user: name.into(), role: name.into() };
@@ -141,8 +159,14 @@ impl Side {
         let add_role = self.request_as("root", AuthRoleAddRequest { name: role.clone() });
         self.auth().role_add(add_role).await.expect("add role");
         for permission in permissions {
-            let grant = AuthRoleGrantPermissionRequest { name: role.clone(), perm: Some(permission.clone()) };
-            self.auth().role_grant_permission(self.request_as("root", grant)).await.expect("grant permission");
+            let grant = AuthRoleGrantPermissionRequest {
+                name: role.clone(),
+                perm: Some(permission.clone()),
+            };
+            self.auth()
+                .role_grant_permission(self.request_as("root", grant))
+                .await
+                .expect("grant permission");
         }
         let grant = self.request_as("root", AuthUserGrantRoleRequest { user: role.clone(), role });
         self.auth().user_grant_role(grant).await.expect("grant role");
@@ -153,30 +177,47 @@ impl Side {
         let mut attached = BTreeMap::new();
         for id in LEASES {
             let request = self.request_as("root", LeaseTimeToLiveRequest { id, keys: true });
-            let response = self.leases().lease_time_to_live(request).await.expect("list lease keys").into_inner();
+            let response = self
+                .leases()
+                .lease_time_to_live(request)
+                .await
+                .expect("list lease keys")
+                .into_inner();
             attached.insert(id, response.keys.iter().map(|key| key.to_vec()).collect());
         }
         attached
     }
 
     async fn watch(&self, user: &str, key: &[u8], end: &[u8]) -> String {
-        let create =
-            WatchCreateRequest { key: key.to_vec().into(), range_end: end.to_vec().into(), ..WatchCreateRequest::default() };
+        let create = WatchCreateRequest {
+            key: key.to_vec().into(),
+            range_end: end.to_vec().into(),
+            ..WatchCreateRequest::default()
+        };
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let stream = self.request_as(user, iter([create]).chain(pending()));
-        let mut responses = WatchClient::new(self.channel.clone()).watch(stream).await.expect("open watch stream").into_inner();
-        let response = responses.message().await.expect("receive watch response").expect("stream is open");
+        let mut responses = WatchClient::new(self.channel.clone())
+            .watch(stream)
+            .await
+            .expect("open watch stream")
+            .into_inner();
+        let response =
+            responses.message().await.expect("receive watch response").expect("stream is open");
         format!("canceled: {}, {}", response.canceled, response.cancel_reason)
     }
 
     /// Executes `action` as `user` and formats the result.
     async fn execute(&self, user: &str, action: &Action) -> String {
         match action {
-            Action::Txn(txn) => describe(KvClient::new(self.channel.clone()).txn(self.request_as(user, txn.clone())).await),
+            Action::Txn(txn) => describe(
+                KvClient::new(self.channel.clone()).txn(self.request_as(user, txn.clone())).await,
+            ),
             Action::Watch(key, end) => self.watch(user, key, end).await,
-            Action::RevokeLease(id) => {
-                describe(self.leases().lease_revoke(self.request_as(user, LeaseRevokeRequest { id: *id })).await)
-            }
+            Action::RevokeLease(id) => describe(
+                self.leases()
+                    .lease_revoke(self.request_as(user, LeaseRevokeRequest { id: *id }))
+                    .await,
+            ),
             Action::LeaseKeys(id) => {
                 let request = self.request_as(user, LeaseTimeToLiveRequest { id: *id, keys: true });
                 describe(self.leases().lease_time_to_live(request).await.map(|response| {
@@ -201,7 +242,9 @@ enum Action {
 fn describe<T: Debug>(response: Result<Response<T>, Status>) -> String {
     let cluster_fields = Regex::new(r"(cluster_id|member_id|raft_term): \d+").expect("valid regex");
     match response {
-        Ok(response) => cluster_fields.replace_all(&format!("{:?}", response.into_inner()), "").into_owned(),
+        Ok(response) => {
+            cluster_fields.replace_all(&format!("{:?}", response.into_inner()), "").into_owned()
+        }
         Err(status) => format!("{:?}: {}", status.code(), status.message()),
     }
 }
@@ -213,15 +256,18 @@ fn permissions_are_enforced_and_match_go_etcd() {
     }
     let seed = u64::from(count("QUORATE_PERMISSIONS_SEED", 0x5eed));
     let mut rng = RequestRng(seed);
-    let clusters = [Kind::Go, Kind::Quorate].map(|kind| Cluster::start_with(&[kind], &["--bcrypt-cost=4"], &[]));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+    let clusters = [Kind::Go, Kind::Quorate]
+        .map(|kind| Cluster::start_with(&[kind], &["--bcrypt-cost=4"], &[]));
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     let mut allowed = 0;
     let mut denied_count = 0;
     let mut strict_only = 0;
     runtime.block_on(async {
         let mut sides = Vec::new();
         for cluster in &clusters {
-            let mut side = Side { channel: connect(&cluster.members[0]).await, tokens: BTreeMap::new() };
+            let mut side =
+                Side { channel: connect(&cluster.members[0]).await, tokens: BTreeMap::new() };
             side.enable_auth().await;
             sides.push(side);
         }
@@ -230,14 +276,18 @@ fn permissions_are_enforced_and_match_go_etcd() {
         for step in 0..count("QUORATE_PERMISSIONS_STEPS", 400) {
             let user = if step < 4 { USERS[step as usize] } else { USERS[rng.below(4) as usize] };
             if step < 4 || rng.below(50) == 0 {
-                // Keep start keys unique: which duplicate a later grant replaces depends on the Go etcd version.
+                // Keep start keys unique: which duplicate a later grant replaces depends on the Go
+                // etcd version.
                 let mut grants: BTreeMap<Vec<u8>, Permission> = BTreeMap::new();
                 for _ in 0..=rng.below(4) {
                     let key = rng.key();
                     let range_end = rng.range_end();
                     let kind = [Type::Read, Type::Write, Type::Readwrite][rng.below(3) as usize];
                     if span(&key, &range_end).is_some() {
-                        grants.insert(key.to_vec(), Permission { perm_type: kind.into(), key, range_end });
+                        grants.insert(
+                            key.to_vec(),
+                            Permission { perm_type: kind.into(), key, range_end },
+                        );
                     }
                 }
                 let grants: Vec<Permission> = grants.into_values().collect();
@@ -245,14 +295,20 @@ fn permissions_are_enforced_and_match_go_etcd() {
                     side.set_permissions(user, &grants).await;
                 }
                 let spans = grants.iter().map(|permission| {
-                    (permission.perm_type(), span(&permission.key, &permission.range_end).expect("range is not empty"))
+                    (
+                        permission.perm_type(),
+                        span(&permission.key, &permission.range_end).expect("range is not empty"),
+                    )
                 });
                 permissions.insert(user, Permissions(spans.collect()));
             }
             for &id in LEASES.iter().filter(|_| regrant_leases) {
                 for side in &sides {
                     // Re-grant the lease. This fails harmlessly if it still exists.
-                    let _ = side.leases().lease_grant(side.request_as("root", LeaseGrantRequest { id, ttl: 6000 })).await;
+                    let _ = side
+                        .leases()
+                        .lease_grant(side.request_as("root", LeaseGrantRequest { id, ttl: 6000 }))
+                        .await;
                 }
             }
             let attached = sides[0].attached().await;
@@ -269,16 +325,31 @@ fn permissions_are_enforced_and_match_go_etcd() {
             let [strict_required, go_required] = [true, false].map(|strict| match &action {
                 Action::Txn(txn) => required_permissions(txn, &attached, strict),
                 // Go etcd checks only the start key of an unbounded watch.
-                Action::Watch(key, end) if !strict && end == b"\0" => span(key, b"").map(|span| vec![(Type::Read, span)]),
+                Action::Watch(key, end) if !strict && end == b"\0" => {
+                    span(key, b"").map(|span| vec![(Type::Read, span)])
+                }
                 Action::Watch(key, end) => span(key, end).map(|span| vec![(Type::Read, span)]),
-                Action::RevokeLease(_) => Some(lease_spans(id).map(|span| (Type::Write, span)).collect()),
-                Action::LeaseKeys(_) => Some(lease_spans(id).filter(|_| strict).map(|span| (Type::Read, span)).collect()),
+                Action::RevokeLease(_) => {
+                    Some(lease_spans(id).map(|span| (Type::Write, span)).collect())
+                }
+                Action::LeaseKeys(_) => Some(
+                    lease_spans(id).filter(|_| strict).map(|span| (Type::Read, span)).collect(),
+                ),
             });
-            let (Some(strict_required), Some(go_required)) = (strict_required, go_required) else { continue };
-            let is_permitted = |required_permissions: &[(Type, Span)]| {
-                required_permissions.iter().all(|(kind, span)| permissions[user].covers(*kind, span))
+            let (Some(strict_required), Some(go_required)) = (strict_required, go_required) else {
+                continue;
             };
-            let context = || format!("step {step} of seed {seed}: {user} with {:?} requests {action:?}", permissions[user]);
+            let is_permitted = |required_permissions: &[(Type, Span)]| {
+                required_permissions
+                    .iter()
+                    .all(|(kind, span)| permissions[user].covers(*kind, span))
+            };
+            let context = || {
+                format!(
+                    "step {step} of seed {seed}: {user} with {:?} requests {action:?}",
+                    permissions[user]
+                )
+            };
             let ours = sides[1].execute(user, &action).await;
             if ours.contains("duplicate key") {
                 // Go etcd misses some duplicate keys and then misbehaves.
@@ -295,11 +366,18 @@ fn permissions_are_enforced_and_match_go_etcd() {
                 denied_count += 1;
             } else {
                 // Request validation precedes the permission check.
-                assert!(is_permitted(&strict_required) || ours.starts_with("InvalidArgument"), "{ours}: {}", context());
+                assert!(
+                    is_permitted(&strict_required) || ours.starts_with("InvalidArgument"),
+                    "{ours}: {}",
+                    context()
+                );
                 allowed += 1;
             }
         }
     });
-    println!("{allowed} requests allowed, {denied_count} denied ({strict_only} only under the current rules)");
+    println!(
+        "{allowed} requests allowed, {denied_count} denied ({strict_only} only under the current \
+         rules)"
+    );
     assert!(allowed > 30 && denied_count > 30 && strict_only > 3);
 }

@@ -13,9 +13,11 @@ fn member_of_low_priority_transfers_leadership_to_go() {
     restart_with_priority(&mut cluster.members[0], "0");
     wait("the Quorate member to lead and start a transfer", || {
         let leader = cluster.leader();
-        let has_transferred = cluster.members[0].log_contains(&["leader priority of 50 is higher than 0"]);
+        let has_transferred =
+            cluster.members[0].log_contains(&["leader priority of 50 is higher than 0"]);
         if leader != 0 && !has_transferred {
-            let id = format!("{:x}", cluster.members[0].status().expect("member reports status").id);
+            let id =
+                format!("{:x}", cluster.members[0].status().expect("member reports status").id);
             let arguments = ["move-leader", &id, "--endpoints", &cluster.members[leader].client];
             Command::new(quorate_binary()).args(arguments).output().expect("run quorate");
         }

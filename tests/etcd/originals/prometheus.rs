@@ -1,4 +1,5 @@
-//! Prometheus scrapes three members and evaluates etcd's alert rules. Every metric used by etcd's dashboard must exist.
+//! Prometheus scrapes three members and evaluates etcd's alert rules. Every metric used by etcd's
+//! dashboard must exist.
 
 use crate::support::compare::{command, etcdctl};
 use crate::support::prometheus::{self, Prometheus};
@@ -37,14 +38,19 @@ const MIXIN_METRICS: [&str; 25] = [
 
 #[test]
 fn etcd_alerts_fire_only_on_unhealthy_cluster() {
-    let (Some(prometheus), Some(ctl)) = (prometheus::program(), peer("etcdctl-3.5.16/etcdctl")) else {
+    let (Some(prometheus), Some(ctl)) = (prometheus::program(), peer("etcdctl-3.5.16/etcdctl"))
+    else {
         return;
     };
     let flags = ["--quota-backend-bytes=1000000000", "--metrics=extensive"];
     let mut cluster = Cluster::start_with(&[Kind::Quorate; 3], &flags, &[]);
-    let targets: Vec<String> = cluster.members.iter().map(|member| member.client.replace("http://", "")).collect();
-    let prometheus =
-        Prometheus::start(&prometheus, "etcd", json!([{"job_name": "etcd", "static_configs": [{"targets": targets}]}]));
+    let targets: Vec<String> =
+        cluster.members.iter().map(|member| member.client.replace("http://", "")).collect();
+    let prometheus = Prometheus::start(
+        &prometheus,
+        "etcd",
+        json!([{"job_name": "etcd", "static_configs": [{"targets": targets}]}]),
+    );
     for member in &cluster.members {
         let put = etcdctl(&ctl, &member.client, &["put", "key", "value"], "");
         assert_eq!(put.stdout, "OK\n", "{put}");
@@ -52,7 +58,9 @@ fn etcd_alerts_fire_only_on_unhealthy_cluster() {
 
     // A watch canceled by its client must not count as a failed request.
     for member in cluster.members.iter().flat_map(|member| [member; 5]) {
-        let mut watch = command(&ctl, &member.client, &["watch", "key", "--rev=1"]).spawn().expect("spawn etcdctl");
+        let mut watch = command(&ctl, &member.client, &["watch", "key", "--rev=1"])
+            .spawn()
+            .expect("spawn etcdctl");
         let mut first = [0];
         watch.stdout.take().expect("piped").read_exact(&mut first).expect("read first event");
         watch.kill().expect("kill etcdctl");
@@ -70,17 +78,30 @@ fn etcd_alerts_fire_only_on_unhealthy_cluster() {
     for rule in prometheus.rules() {
         assert_eq!(rule["health"], "ok", "{rule}");
     }
-    assert_eq!(prometheus.firing_alerts(), Vec::<String>::new(), "no alert may fire on a healthy cluster");
+    assert_eq!(
+        prometheus.firing_alerts(),
+        Vec::<String>::new(),
+        "no alert may fire on a healthy cluster"
+    );
 
     let follower = (cluster.leader() + 1) % 3;
     cluster.members[follower].kill();
-    wait("etcdMembersDown to fire", || prometheus.firing_alerts().contains(&"etcdMembersDown".to_owned()));
-    assert!(!prometheus.firing_alerts().contains(&"etcdInsufficientMembers".to_owned()), "two of three are a quorum");
+    wait("etcdMembersDown to fire", || {
+        prometheus.firing_alerts().contains(&"etcdMembersDown".to_owned())
+    });
+    assert!(
+        !prometheus.firing_alerts().contains(&"etcdInsufficientMembers".to_owned()),
+        "two of three are a quorum"
+    );
 
     let other = (follower + 1) % 3;
     cluster.members[other].kill();
-    wait("etcdInsufficientMembers to fire", || prometheus.firing_alerts().contains(&"etcdInsufficientMembers".to_owned()));
-    wait("etcdNoLeader to fire", || prometheus.firing_alerts().contains(&"etcdNoLeader".to_owned()));
+    wait("etcdInsufficientMembers to fire", || {
+        prometheus.firing_alerts().contains(&"etcdInsufficientMembers".to_owned())
+    });
+    wait("etcdNoLeader to fire", || {
+        prometheus.firing_alerts().contains(&"etcdNoLeader".to_owned())
+    });
     for rule in prometheus.rules() {
         assert_eq!(rule["health"], "ok", "{rule}");
     }
@@ -88,12 +109,20 @@ fn etcd_alerts_fire_only_on_unhealthy_cluster() {
 
 #[test]
 fn feature_gate_metric_reports_effective_values() {
-    let flags = ["--feature-gates=InitialCorruptCheck=true,LeaseCheckpoint=false,FastLeaseKeepAlive=false"];
+    let flags =
+        ["--feature-gates=InitialCorruptCheck=true,LeaseCheckpoint=false,FastLeaseKeepAlive=false"];
     let cluster = Cluster::start_with(&[Kind::Quorate], &flags, &[]);
     let text = http_get(&cluster.members[0].client, "/metrics").expect("GET /metrics");
-    for (name, stage, value) in
-        [("InitialCorruptCheck", "ALPHA", 1), ("LeaseCheckpoint", "ALPHA", 0), ("FastLeaseKeepAlive", "BETA", 1)]
-    {
-        assert!(text.contains(&format!(r#"etcd_server_feature_enabled{{name="{name}",stage="{stage}"}} {value}"#)), "{name}");
+    for (name, stage, value) in [
+        ("InitialCorruptCheck", "ALPHA", 1),
+        ("LeaseCheckpoint", "ALPHA", 0),
+        ("FastLeaseKeepAlive", "BETA", 1),
+    ] {
+        assert!(
+            text.contains(&format!(
+                r#"etcd_server_feature_enabled{{name="{name}",stage="{stage}"}} {value}"#
+            )),
+            "{name}"
+        );
     }
 }

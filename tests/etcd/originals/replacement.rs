@@ -23,8 +23,10 @@ fn replace(program: &Path, cluster: &mut Cluster, old: usize, kind: Kind, writer
         stdout = added.stdout;
         added.code == Some(0)
     });
-    let initial =
-        stdout.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).expect("output has ETCD_INITIAL_CLUSTER");
+    let initial = stdout
+        .lines()
+        .find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER="))
+        .expect("output has ETCD_INITIAL_CLUSTER");
     cluster.members[new].set_flag("--initial-cluster", Some(Path::new(initial.trim_matches('"'))));
     cluster.members[new].spawn();
     cluster.members[new].wait_healthy();
@@ -36,7 +38,9 @@ fn replace(program: &Path, cluster: &mut Cluster, old: usize, kind: Kind, writer
 
     // etcd counts a peer as active only after it has been connected for 5 s.
     wait("`member remove` to succeed", || {
-        etcdctl(program, &client, &["member", "remove", &old_id], "").stdout.contains("removed from cluster")
+        etcdctl(program, &client, &["member", "remove", &old_id], "")
+            .stdout
+            .contains("removed from cluster")
     });
     wait("the removed member to stop", || cluster.members[old].has_exited());
     *writer.endpoints.lock().unwrap() = running(cluster);
@@ -45,22 +49,34 @@ fn replace(program: &Path, cluster: &mut Cluster, old: usize, kind: Kind, writer
 /// Waits until all members report the same KV hash.
 fn assert_agreement(program: &Path, cluster: &Cluster) {
     wait("matching KV hashes", || {
-        let hashes = etcdctl(program, &running(cluster), &["endpoint", "hashkv", "--cluster", "-w", "json"], "");
-        let hashes: Vec<serde_json::Value> = serde_json::from_str(&hashes.stdout).unwrap_or_default();
-        hashes.len() == 3 && hashes.iter().all(|hash| hash["HashKV"]["hash"] == hashes[0]["HashKV"]["hash"])
+        let hashes = etcdctl(
+            program,
+            &running(cluster),
+            &["endpoint", "hashkv", "--cluster", "-w", "json"],
+            "",
+        );
+        let hashes: Vec<serde_json::Value> =
+            serde_json::from_str(&hashes.stdout).unwrap_or_default();
+        hashes.len() == 3
+            && hashes.iter().all(|hash| hash["HashKV"]["hash"] == hashes[0]["HashKV"]["hash"])
     });
 }
 
 #[test]
 fn go_members_are_replaced_with_quorate_and_back() {
-    let (Some(_), Some(program)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
+    let (Some(_), Some(program)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl"))
+    else {
+        return;
+    };
     let mut cluster = Cluster::start(&[Kind::Go, Kind::Go, Kind::Go]);
     let lease = etcdctl(&program, &running(&cluster), &["lease", "grant", "600"], "").stdout;
     let lease = lease.split_whitespace().nth(1).expect("output has a lease id").to_owned();
     etcdctl(&program, &running(&cluster), &["put", "leased", "x", &format!("--lease={lease}")], "");
     let writer = Writer::start(program.clone(), running(&cluster));
     for kind in [Kind::Quorate, Kind::Go] {
-        let others: Vec<usize> = (0..cluster.members.len()).filter(|&index| cluster.members[index].is_running()).collect();
+        let others: Vec<usize> = (0..cluster.members.len())
+            .filter(|&index| cluster.members[index].is_running())
+            .collect();
         for old in others {
             replace(&program, &mut cluster, old, kind, &writer);
             assert_agreement(&program, &cluster);
@@ -68,8 +84,10 @@ fn go_members_are_replaced_with_quorate_and_back() {
     }
     let written = writer.finish(6);
     let endpoints = running(&cluster);
-    let keys = etcdctl(&program, &endpoints, &["get", "load/", "--prefix", "--keys-only"], "").stdout;
+    let keys =
+        etcdctl(&program, &endpoints, &["get", "load/", "--prefix", "--keys-only"], "").stdout;
     assert_eq!(written.lost(&keys), Vec::<&String>::new());
-    let lease_info = etcdctl(&program, &endpoints, &["lease", "timetolive", &lease, "--keys"], "").stdout;
+    let lease_info =
+        etcdctl(&program, &endpoints, &["lease", "timetolive", &lease, "--keys"], "").stdout;
     assert!(lease_info.contains("attached keys([leased])"), "{lease_info}");
 }

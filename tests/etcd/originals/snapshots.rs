@@ -1,15 +1,22 @@
 //! Snapshot compatibility between Quorate and Go etcd, in both directions.
 
 use crate::support::compare::{CommandOutput, etcdctl};
-use crate::support::{Addresses, Cluster, Kind, Member, copy_dir, free_ports, peer, quorate_binary, stderr_text, wait};
+use crate::support::{
+    Addresses, Cluster, Kind, Member, copy_dir, free_ports, peer, quorate_binary, stderr_text, wait,
+};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 /// Member flags that `snapshot restore` also accepts.
-const RESTORE_FLAGS: [&str; 5] =
-    ["--name=", "--data-dir=", "--initial-cluster=", "--initial-cluster-token=", "--initial-advertise-peer-urls="];
+const RESTORE_FLAGS: [&str; 5] = [
+    "--name=",
+    "--data-dir=",
+    "--initial-cluster=",
+    "--initial-cluster-token=",
+    "--initial-advertise-peer-urls=",
+];
 
 struct GoTools {
     etcdctl: PathBuf,
@@ -19,7 +26,10 @@ struct GoTools {
 impl GoTools {
     fn find() -> Option<GoTools> {
         peer("etcd-3.5.16/etcd")?;
-        Some(GoTools { etcdctl: peer("etcdctl-3.5.16/etcdctl")?, etcdutl: peer("etcd-3.5.16/usr/bin/etcdutl")? })
+        Some(GoTools {
+            etcdctl: peer("etcdctl-3.5.16/etcdctl")?,
+            etcdutl: peer("etcd-3.5.16/usr/bin/etcdutl")?,
+        })
     }
 
     fn ctl(&self, member: &Member, line: &str) -> String {
@@ -38,8 +48,12 @@ impl GoTools {
         let mut state = vec![self.json(member, "get --from-key a")["kvs"].clone()];
         let leases = self.json(member, "lease list");
         // Go followers list leases in arbitrary order.
-        let mut ids: Vec<i64> =
-            leases["leases"].as_array().into_iter().flatten().filter_map(|lease| lease["id"].as_i64()).collect();
+        let mut ids: Vec<i64> = leases["leases"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|lease| lease["id"].as_i64())
+            .collect();
         ids.sort_unstable();
         for id in ids {
             let id = format!("{id:x}");
@@ -64,7 +78,12 @@ impl GoTools {
 
 fn run(program: &Path, args: &[&str], extra_args: &[String]) -> Output {
     let output = Command::new(program).args(args).args(extra_args).output().expect("run program");
-    assert!(output.status.success(), "{args:?}: {}{}", stderr_text(&output), String::from_utf8_lossy(&output.stdout));
+    assert!(
+        output.status.success(),
+        "{args:?}: {}{}",
+        stderr_text(&output),
+        String::from_utf8_lossy(&output.stdout)
+    );
     output
 }
 
@@ -72,12 +91,18 @@ fn run(program: &Path, args: &[&str], extra_args: &[String]) -> Output {
 fn restore_target(kind: Kind) -> Cluster {
     let [client, peer] = free_ports(2)[..] else { panic!("expected two ports") };
     let [client, peer] = [client, peer].map(|port| format!("http://127.0.0.1:{port}"));
-    let addresses = Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer };
+    let addresses =
+        Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer };
     Cluster::assemble(&[kind], &[addresses], &[], &[])
 }
 
 fn restore_flags(member: &Member) -> Vec<String> {
-    member.flags().iter().filter(|flag| RESTORE_FLAGS.iter().any(|name| flag.starts_with(name))).cloned().collect()
+    member
+        .flags()
+        .iter()
+        .filter(|flag| RESTORE_FLAGS.iter().any(|name| flag.starts_with(name)))
+        .cloned()
+        .collect()
 }
 
 /// Adds a member through `leader`, starts it, and returns its index.
@@ -92,9 +117,12 @@ fn join(go: &GoTools, cluster: &mut Cluster, leader: usize, kind: Kind) -> usize
         stdout = added.stdout;
         added.code == Some(0)
     });
-    let initial =
-        stdout.lines().find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER=")).expect("output has ETCD_INITIAL_CLUSTER");
-    cluster.members[joiner].set_flag("--initial-cluster", Some(Path::new(initial.trim_matches('"'))));
+    let initial = stdout
+        .lines()
+        .find_map(|line| line.strip_prefix("ETCD_INITIAL_CLUSTER="))
+        .expect("output has ETCD_INITIAL_CLUSTER");
+    cluster.members[joiner]
+        .set_flag("--initial-cluster", Some(Path::new(initial.trim_matches('"'))));
     cluster.members[joiner].spawn();
     cluster.members[joiner].wait_healthy();
     joiner
@@ -126,7 +154,11 @@ fn go_etcd_restores_quorate_snapshot() {
     let file = dir.path().join("backup.db");
     let file = file.to_str().expect("UTF-8 path");
     go.ctl(member, &format!("snapshot save {file}"));
-    assert_eq!(fs::metadata(file).expect("snapshot exists").len() % 4096, 32, "expected whole pages plus a checksum");
+    assert_eq!(
+        fs::metadata(file).expect("snapshot exists").len() % 4096,
+        32,
+        "expected whole pages plus a checksum"
+    );
     // No temporary file remains in the data directory.
     wait("the temporary snapshot to be removed", || {
         fs::read_dir(member.data_dir().join("member/snap")).expect("list directory").count() == 1
@@ -169,7 +201,10 @@ fn go_leader_repairs_a_corrupt_data_file() {
     }
     cluster.wait_healthy();
     // The Go members cannot skip revisions, so no member does.
-    assert_eq!(cluster.members.iter().map(|member| go.revision(member)).collect::<Vec<_>>(), [11; 3]);
+    assert_eq!(
+        cluster.members.iter().map(|member| go.revision(member)).collect::<Vec<_>>(),
+        [11; 3]
+    );
 
     let member = &mut cluster.members[0];
     member.kill();
@@ -194,8 +229,8 @@ fn quorate_restores_go_snapshot() {
     let saved = run(quorate, &["snapshot", "save", file, "--endpoints", &member.client], &[]);
     assert_eq!(String::from_utf8_lossy(&saved.stdout), format!("Snapshot saved at {file}\n"));
     for format in ["simple", "json"] {
-        let [ours, theirs] =
-            [quorate, &go.etcdutl].map(|program| run(program, &["snapshot", "status", file, "-w", format], &[]).stdout);
+        let [ours, theirs] = [quorate, &go.etcdutl]
+            .map(|program| run(program, &["snapshot", "status", file, "-w", format], &[]).stdout);
         assert_eq!(String::from_utf8_lossy(&ours), String::from_utf8_lossy(&theirs));
     }
 
@@ -205,7 +240,11 @@ fn quorate_restores_go_snapshot() {
     let db = db.to_str().expect("UTF-8 path");
     for (file, extra_args) in [(file, &[][..]), (db, &["--skip-hash-check".to_owned()])] {
         let mut new = restore_target(Kind::Quorate);
-        run(quorate, &["snapshot", "restore", file], &[&restore_flags(&new.members[0]), extra_args].concat());
+        run(
+            quorate,
+            &["snapshot", "restore", file],
+            &[&restore_flags(&new.members[0]), extra_args].concat(),
+        );
         new.members[0].spawn();
         new.wait_healthy();
         let member = &new.members[0];
@@ -253,7 +292,11 @@ fn go_member_joins_after_revisions_were_skipped() {
     assert!(restored > 1 << 40 && go.revision(&cluster.members[1]) == restored);
 
     cluster.kill_all();
-    run(&quorate_binary(), &["recover", "--yes"], &[cluster.members[0].data_dir().display().to_string()]);
+    run(
+        &quorate_binary(),
+        &["recover", "--yes"],
+        &[cluster.members[0].data_dir().display().to_string()],
+    );
     cluster.members[0].spawn();
     cluster.members[0].wait_healthy();
     let recovered = go.revision(&cluster.members[0]);
@@ -310,7 +353,8 @@ fn snapshots_preserve_users_and_roles_both_ways() {
         go.ctl(member, line);
     }
     let dir = tempfile::tempdir().expect("create temp dir");
-    let [go_snapshot, ours] = ["go.db", "ours.db"].map(|name| dir.path().join(name).display().to_string());
+    let [go_snapshot, ours] =
+        ["go.db", "ours.db"].map(|name| dir.path().join(name).display().to_string());
     go.ctl(member, &format!("--user=root:secret snapshot save {go_snapshot}"));
     let check = |member: &Member| {
         assert_eq!(go.ctl(member, "--user=alice:secret get key"), "key\nx\n");
@@ -319,7 +363,8 @@ fn snapshots_preserve_users_and_roles_both_ways() {
             ("--user=alice:secret put key y", "permission denied"),
             ("--user=alice:Secret get key", "authentication failed"),
         ] {
-            let rejected = etcdctl(&go.etcdctl, &member.client, &line.split(' ').collect::<Vec<_>>(), "");
+            let rejected =
+                etcdctl(&go.etcdctl, &member.client, &line.split(' ').collect::<Vec<_>>(), "");
             assert!(rejected.stderr.contains(reason), "{line}: {rejected}");
         }
     };
@@ -358,7 +403,11 @@ fn each_implementation_catches_up_from_the_others_snapshot() {
         let member = &cluster.members[joiner];
         assert_eq!(go.visible_state(member), expected);
         assert_eq!(go.hash_kv(member), hash);
-        assert!(member.log_contains(&["received a snapshot", "applied snapshot"]), "{} did not receive a snapshot", member.name);
+        assert!(
+            member.log_contains(&["received a snapshot", "applied snapshot"]),
+            "{} did not receive a snapshot",
+            member.name
+        );
         if kind == Kind::Quorate {
             // Transfer leadership to the Quorate member, so that it sends the next snapshot.
             let id = format!("{:x}", member.status().expect("member reports status").id);
@@ -369,5 +418,7 @@ fn each_implementation_catches_up_from_the_others_snapshot() {
         }
     }
     go.ctl(&cluster.members[2], "put together x");
-    wait("matching KV hashes", || cluster.members.iter().all(|member| go.hash_kv(member) == go.hash_kv(&cluster.members[2])));
+    wait("matching KV hashes", || {
+        cluster.members.iter().all(|member| go.hash_kv(member) == go.hash_kv(&cluster.members[2]))
+    });
 }

@@ -1,4 +1,5 @@
-//! In-place migration: Quorate takes over a stopped Go member's data directory, member id and cluster.
+//! In-place migration: Quorate takes over a stopped Go member's data directory, member id and
+//! cluster.
 
 use crate::support::compare::{CommandOutput, etcdctl};
 use crate::support::load::{BackgroundEtcdctl, Writer};
@@ -30,8 +31,8 @@ impl Client {
         serde_json::from_str(&self.run(member, &format!("{line} -w json"))).expect("valid JSON")
     }
 
-    /// Returns the state that a migration must preserve: keys with metadata, revision, leases, members, cluster id, auth data and
-    /// KV hash.
+    /// Returns the state that a migration must preserve: keys with metadata, revision, leases,
+    /// members, cluster id, auth data and KV hash.
     fn visible_state(&self, member: &Member) -> Vec<Value> {
         let mut leases = self.json(member, "lease list")["leases"].clone();
         leases.as_array_mut().into_iter().for_each(|leases| leases.sort_by_key(Value::to_string));
@@ -39,13 +40,23 @@ impl Client {
         let members = self.json(member, "member list");
         let hash = self.json(member, "endpoint hashkv")[0]["HashKV"]["hash"].clone();
         let cluster = members["header"]["cluster_id"].clone();
-        let auth = [("user get alice", "roles"), ("role get reader", "perm")].map(|(line, field)| {
-            let response: Value =
-                serde_json::from_str(&self.try_run(member, &format!("{line} -w json")).stdout).unwrap_or_default();
-            response[field].clone()
-        });
+        let auth =
+            [("user get alice", "roles"), ("role get reader", "perm")].map(|(line, field)| {
+                let response: Value =
+                    serde_json::from_str(&self.try_run(member, &format!("{line} -w json")).stdout)
+                        .unwrap_or_default();
+                response[field].clone()
+            });
         let revision = keys["header"]["revision"].clone();
-        vec![keys["kvs"].clone(), revision, leases, members["members"].clone(), cluster, auth.to_vec().into(), hash]
+        vec![
+            keys["kvs"].clone(),
+            revision,
+            leases,
+            members["members"].clone(),
+            cluster,
+            auth.to_vec().into(),
+            hash,
+        ]
     }
 }
 
@@ -96,7 +107,8 @@ fn takeover_preserves_go_member_state() {
         member.spawn();
         member.wait_healthy();
         assert!(client.run(member, "get after").contains('x'));
-        // Go etcd must fail to start in this directory, where it would otherwise find no data and bootstrap an empty member.
+        // Go etcd must fail to start in this directory, where it would otherwise find no data and
+        // bootstrap an empty member.
         member.kill();
         member.kind = kind;
         member.spawn();
@@ -114,8 +126,10 @@ fn rolling_migration_and_rollback_lose_no_writes() {
     let mut cluster = start(Kind::Go, 3);
     populate(&client, &cluster.members[0]);
     let all = cluster.endpoints().join(",");
-    let next = (cluster.members[0].status().expect("member reports status").revision + 1).to_string();
-    let watch = BackgroundEtcdctl::start(&client.0, &all, &["watch", "load/", "--prefix", "--rev", &next]);
+    let next =
+        (cluster.members[0].status().expect("member reports status").revision + 1).to_string();
+    let watch =
+        BackgroundEtcdctl::start(&client.0, &all, &["watch", "load/", "--prefix", "--rev", &next]);
     let granted = client.run(&cluster.members[0], "lease grant 12");
     let lease = granted.split(' ').nth(1).expect("output has a lease id").to_owned();
     let _keep_alive = BackgroundEtcdctl::start(&client.0, &all, &["lease", "keep-alive", &lease]);
@@ -123,7 +137,16 @@ fn rolling_migration_and_rollback_lose_no_writes() {
     // The first member makes one extra round trip.
     let quorate = Kind::Quorate;
     let go = Kind::Go;
-    let migrations = [(quorate, 0), (quorate, 1), (quorate, 2), (go, 0), (quorate, 0), (go, 0), (go, 1), (go, 2)];
+    let migrations = [
+        (quorate, 0),
+        (quorate, 1),
+        (quorate, 2),
+        (go, 0),
+        (quorate, 0),
+        (go, 0),
+        (go, 1),
+        (go, 2),
+    ];
     for (kind, index) in migrations {
         let expected = client.visible_state(&cluster.members[index]);
         cluster.members[index].kill();
@@ -132,7 +155,11 @@ fn rolling_migration_and_rollback_lose_no_writes() {
         wait("a write", || client.try_run(&cluster.members[(index + 1) % 3], &put).code == Some(0));
         let dir = cluster.members[index].data_dir();
         if kind == Kind::Go {
-            let output = Command::new(quorate_binary()).arg("to-etcd").arg(&dir).output().expect("run quorate");
+            let output = Command::new(quorate_binary())
+                .arg("to-etcd")
+                .arg(&dir)
+                .output()
+                .expect("run quorate");
             assert!(output.status.success(), "{}", stderr_text(&output));
         }
         cluster.members[index].kind = kind;
@@ -140,14 +167,21 @@ fn rolling_migration_and_rollback_lose_no_writes() {
         cluster.wait_healthy();
         let member = &cluster.members[index];
         let actual = client.visible_state(member);
-        assert_eq!(actual[2..6], expected[2..6], "leases, members, cluster id, users and roles must be preserved");
+        assert_eq!(
+            actual[2..6],
+            expected[2..6],
+            "leases, members, cluster id, users and roles must be preserved"
+        );
         assert!(actual[1].as_i64() > expected[1].as_i64(), "member must catch up on missed writes");
         wait("matching KV hashes", || {
-            let revision = client.json(member, "endpoint hashkv")[0]["HashKV"]["header"]["revision"].to_string();
-            let hashes = client.json(member, &format!("endpoint hashkv --cluster --rev {revision}"));
-            hashes
-                .as_array()
-                .is_some_and(|hashes| hashes.iter().all(|hash| hash["HashKV"]["hash"] == hashes[0]["HashKV"]["hash"]))
+            let revision =
+                client.json(member, "endpoint hashkv")[0]["HashKV"]["header"]["revision"]
+                    .to_string();
+            let hashes =
+                client.json(member, &format!("endpoint hashkv --cluster --rev {revision}"));
+            hashes.as_array().is_some_and(|hashes| {
+                hashes.iter().all(|hash| hash["HashKV"]["hash"] == hashes[0]["HashKV"]["hash"])
+            })
         });
     }
     let written = writer.finish(migrations.len());
@@ -155,12 +189,13 @@ fn rolling_migration_and_rollback_lose_no_writes() {
     assert_eq!(written.lost(&keys), Vec::<&String>::new());
     let event_count = |key: &str| watch.output().iter().filter(|line| *line == key).count();
     wait("the watch to report each write exactly once", || {
-        written
-            .acknowledged
-            .iter()
-            .all(|(key, &acknowledged)| event_count(key) == usize::from(acknowledged || keys.contains(key)))
+        written.acknowledged.iter().all(|(key, &acknowledged)| {
+            event_count(key) == usize::from(acknowledged || keys.contains(key))
+        })
     });
-    assert!(client.run(&cluster.members[0], &format!("lease timetolive {lease}")).contains("remaining"));
+    assert!(
+        client.run(&cluster.members[0], &format!("lease timetolive {lease}")).contains("remaining")
+    );
     client.run(&cluster.members[0], "put last x");
     cluster.kill_all();
     cluster.respawn_all();
@@ -174,10 +209,18 @@ fn failed_takeover_leaves_data_dir_unchanged() {
     populate(&client, &cluster.members[0]);
     let dir = cluster.members[0].data_dir();
     let assert_rejected = |cluster: &mut Cluster, message: &str| {
-        let names = || fs::read_dir(&dir).expect("list directory").flatten().map(|entry| entry.file_name()).collect::<Vec<_>>();
+        let names = || {
+            fs::read_dir(&dir)
+                .expect("list directory")
+                .flatten()
+                .map(|entry| entry.file_name())
+                .collect::<Vec<_>>()
+        };
         cluster.members[0].kind = Kind::Quorate;
         cluster.members[0].spawn();
-        wait(&format!("the member to log {message:?}"), || cluster.members[0].log_contains(&[message]));
+        wait(&format!("the member to log {message:?}"), || {
+            cluster.members[0].log_contains(&[message])
+        });
         cluster.members[0].kill();
         assert_eq!(names(), ["member"], "data directory must be unchanged");
     };
@@ -186,8 +229,14 @@ fn failed_takeover_leaves_data_dir_unchanged() {
     cluster.kill_all();
 
     // Flip a bit in the WAL.
-    let wal = fs::read_dir(dir.join("member/wal")).expect("list directory").flatten().map(|entry| entry.path());
-    let wal = wal.filter(|path| path.extension().is_some_and(|extension| extension == "wal")).min().expect("WAL has a segment");
+    let wal = fs::read_dir(dir.join("member/wal"))
+        .expect("list directory")
+        .flatten()
+        .map(|entry| entry.path());
+    let wal = wal
+        .filter(|path| path.extension().is_some_and(|extension| extension == "wal"))
+        .min()
+        .expect("WAL has a segment");
     let intact = fs::read(&wal).expect("read segment");
     let mut corrupt = intact.clone();
     corrupt[3000] ^= 1;
@@ -212,7 +261,8 @@ fn interrupted_takeover_resumes() {
     member.wait_healthy();
     member.kill();
     let dir = member.data_dir();
-    let [go, backup, staging] = ["member", "member.go-etcd", ".importing"].map(|name| dir.join(name));
+    let [go, backup, staging] =
+        ["member", "member.go-etcd", ".importing"].map(|name| dir.join(name));
 
     // Simulate a crash before the last rename.
     fs::create_dir_all(&staging).expect("create directory");
@@ -223,7 +273,8 @@ fn interrupted_takeover_resumes() {
     member.kill();
     assert!(!staging.exists());
 
-    // Simulate a crash before Go etcd's files were moved aside. The import may be incomplete, so it is redone.
+    // Simulate a crash before Go etcd's files were moved aside. The import may be incomplete, so it
+    // is redone.
     fs::create_dir_all(&staging).expect("create directory");
     fs::remove_dir_all(go.join("wal")).expect("remove WAL");
     fs::rename(&go, staging.join("member")).expect("rename directory");

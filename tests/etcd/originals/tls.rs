@@ -20,7 +20,11 @@ impl Etcdctl<'_> {
         command.env("ETCDCTL_KEY", self.pki.path(&format!("{certificate}.key")));
         let output = command.output().expect("run etcdctl");
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        CommandOutput { code: output.status.code(), stdout: text(&output.stdout), stderr: text(&output.stderr) }
+        CommandOutput {
+            code: output.status.code(),
+            stdout: text(&output.stdout),
+            stderr: text(&output.stderr),
+        }
     }
 
     /// Writes through each endpoint and reads it back through the next.
@@ -29,7 +33,11 @@ impl Etcdctl<'_> {
             let value = format!("value-{i}");
             let put = self.run(endpoint, certificate, &["put", "key", &value]);
             assert_eq!(put.stdout, "OK\n", "through {endpoint}: {put}");
-            let got = self.run(&endpoints[(i + 1) % endpoints.len()], certificate, &["get", "key", "--print-value-only"]);
+            let got = self.run(
+                &endpoints[(i + 1) % endpoints.len()],
+                certificate,
+                &["get", "key", "--print-value-only"],
+            );
             assert_eq!(got.stdout.trim_end(), value, "{got}");
         }
     }
@@ -81,23 +89,31 @@ fn kubeadm_setup_requires_client_certificates() {
     ];
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
     let mut cluster = Cluster::assemble(&[Kind::Quorate; 3], &addresses, &flags, &[]);
-    let metrics: Vec<String> = (0..3).map(|i| format!("http://127.0.0.1:{}", ports[3 * i + 2])).collect();
+    let metrics: Vec<String> =
+        (0..3).map(|i| format!("http://127.0.0.1:{}", ports[3 * i + 2])).collect();
     for (member, metrics) in cluster.members.iter_mut().zip(&metrics) {
         member.set_flag("--listen-metrics-urls", Some(Path::new(metrics)));
         member.spawn();
     }
     let is_healthy = |url: &String| {
-        http_get(url, "/health?exclude=NOSPACE&serializable=true").is_some_and(|response| response.contains(r#""health":"true""#))
+        http_get(url, "/health?exclude=NOSPACE&serializable=true")
+            .is_some_and(|response| response.contains(r#""health":"true""#))
             && http_get(url, "/readyz").is_some_and(|response| response.starts_with("HTTP/1.1 200"))
     };
     wait("kubeadm's probes to succeed", || metrics.iter().all(is_healthy));
-    assert!(http_get(&metrics[0], "/metrics").is_some_and(|response| response.contains("etcd_server_has_leader 1")));
+    assert!(
+        http_get(&metrics[0], "/metrics")
+            .is_some_and(|response| response.contains("etcd_server_has_leader 1"))
+    );
 
     let endpoints: Vec<String> = addresses.iter().map(|urls| urls.client.clone()).collect();
     let etcdctl = Etcdctl { program, pki: &pki };
     etcdctl.write_through_each(&endpoints, "healthcheck-client");
     let through_localhost = format!("https://localhost:{}", ports[0]);
-    assert_eq!(etcdctl.run(&through_localhost, "apiserver-etcd-client", &["put", "a", "b"]).stdout, "OK\n");
+    assert_eq!(
+        etcdctl.run(&through_localhost, "apiserver-etcd-client", &["put", "a", "b"]).stdout,
+        "OK\n"
+    );
 
     // Both ports reject a client without a certificate, and report the reason.
     let output = Command::new(quorate_binary())
@@ -106,22 +122,33 @@ fn kubeadm_setup_requires_client_certificates() {
         .output()
         .expect("run quorate");
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && stderr.contains("server requires a client certificate"), "{stderr}");
-    let members = |client_cert: Option<&Path>| pki.get(address(&addresses[0].peer), "/members", "", client_cert);
+    assert!(
+        !output.status.success() && stderr.contains("server requires a client certificate"),
+        "{stderr}"
+    );
+    let members = |client_cert: Option<&Path>| {
+        pki.get(address(&addresses[0].peer), "/members", "", client_cert)
+    };
     let with_cert = members(Some(&pki.path("peer.crt"))).expect("peer certificate is accepted");
     assert!(with_cert.contains("peerURLs"), "{with_cert}");
     let without_cert = members(None).expect_err("a certificate is required");
     assert!(without_cert.to_string().contains("certificate required"), "{without_cert}");
     // The handshake thread notifies the client before the rejection is logged.
-    for message in ["rejected connection on client endpoint", "rejected connection on peer endpoint"] {
+    for message in
+        ["rejected connection on client endpoint", "rejected connection on peer endpoint"]
+    {
         wait(message, || cluster.members[0].log_contains(&[message]));
     }
 
     // A leader crash is detected immediately, as it is without TLS.
-    let is_leader = |url: &String| http_get(url, "/metrics").is_some_and(|response| response.contains("etcd_server_is_leader 1"));
+    let is_leader = |url: &String| {
+        http_get(url, "/metrics")
+            .is_some_and(|response| response.contains("etcd_server_is_leader 1"))
+    };
     let leader = metrics.iter().position(is_leader).expect("cluster has a leader");
     cluster.members[leader].kill();
-    let survivors: Vec<String> = (0..3).filter(|i| *i != leader).map(|i| endpoints[i].clone()).collect();
+    let survivors: Vec<String> =
+        (0..3).filter(|i| *i != leader).map(|i| endpoints[i].clone()).collect();
     etcdctl.write_through_each(&survivors, "healthcheck-client");
     let refused = regex::Regex::new(r"connection to \w+ refused").expect("valid regex");
     assert!(
@@ -133,7 +160,10 @@ fn kubeadm_setup_requires_client_certificates() {
 /// Quorate accepts exactly the certificates that Go etcd accepts.
 #[test]
 fn mixed_tls_cluster_accepts_same_certificates() {
-    let (Some(_), Some(program)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
+    let (Some(_), Some(program)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl"))
+    else {
+        return;
+    };
     let pki = Pki::new("authority", ECDSA);
     let other_pki = Pki::new("authority", ECDSA);
     pki.issue("member", "member", MEMBER, "365");
@@ -172,18 +202,22 @@ fn mixed_tls_cluster_accepts_same_certificates() {
         ])
         .collect();
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-    let mut cluster = Cluster::assemble(&[Kind::Go, Kind::Quorate, Kind::Quorate], &addresses, &flags, &[]);
+    let mut cluster =
+        Cluster::assemble(&[Kind::Go, Kind::Quorate, Kind::Quorate], &addresses, &flags, &[]);
     cluster.members.iter_mut().for_each(crate::support::Member::spawn);
     let etcdctl = Etcdctl { program, pki: &pki };
     let endpoints = cluster.endpoints();
     wait("all members to serve", || {
-        endpoints.iter().all(|endpoint| etcdctl.run(endpoint, "good", &["endpoint", "health"]).code == Some(0))
+        endpoints
+            .iter()
+            .all(|endpoint| etcdctl.run(endpoint, "good", &["endpoint", "health"]).code == Some(0))
     });
     etcdctl.write_through_each(&endpoints, "good");
     // Each implementation leads once, over connections opened by the other.
     for target in [0, 1] {
         let status = |endpoint: &str| {
-            let output = etcdctl.run(endpoint, "good", &["endpoint", "status", "-w", "json"]).stdout;
+            let output =
+                etcdctl.run(endpoint, "good", &["endpoint", "status", "-w", "json"]).stdout;
             let output: serde_json::Value = serde_json::from_str(&output).expect("valid JSON");
             let status = &output[0]["Status"];
             (
@@ -193,7 +227,10 @@ fn mixed_tls_cluster_accepts_same_certificates() {
         };
         let (id, leader) = status(&endpoints[target]);
         if id != leader {
-            let leader_endpoint = endpoints.iter().find(|endpoint| status(endpoint).0 == leader).expect("leader is a member");
+            let leader_endpoint = endpoints
+                .iter()
+                .find(|endpoint| status(endpoint).0 == leader)
+                .expect("leader is a member");
             let moved = etcdctl.run(leader_endpoint, "good", &["move-leader", &format!("{id:x}")]);
             assert_eq!(moved.code, Some(0), "{moved}");
         }
@@ -202,7 +239,11 @@ fn mixed_tls_cluster_accepts_same_certificates() {
 
     // Plaintext requests get no response.
     for endpoint in &endpoints[..2] {
-        assert_eq!(http_get(&endpoint.replace("https://", "http://"), "/version").unwrap_or_default(), "", "{endpoint}");
+        assert_eq!(
+            http_get(&endpoint.replace("https://", "http://"), "/version").unwrap_or_default(),
+            "",
+            "{endpoint}"
+        );
     }
     let certificate = |pki: &Pki, name: &str| Some(pki.path(&format!("{name}.crt")));
     for (client_cert, is_valid) in [
@@ -217,8 +258,12 @@ fn mixed_tls_cluster_accepts_same_certificates() {
     ] {
         for (kind, endpoint) in [("Go", &endpoints[0]), ("Quorate", &endpoints[1])] {
             let response = pki.get(address(endpoint), "/version", "", client_cert.as_deref());
-            let is_accepted = response.as_ref().is_ok_and(|response| response.contains("etcdserver"));
-            assert_eq!(is_accepted, is_valid, "{kind} with certificate {client_cert:?}: {response:?}");
+            let is_accepted =
+                response.as_ref().is_ok_and(|response| response.contains("etcdserver"));
+            assert_eq!(
+                is_accepted, is_valid,
+                "{kind} with certificate {client_cert:?}: {response:?}"
+            );
         }
     }
 }

@@ -7,7 +7,10 @@ use std::process::{Child, Command, Stdio};
 
 #[test]
 fn etcdctl_connects_over_unix_socket() {
-    let (Some(program), Some(_)) = (peer("etcdctl-3.5.16/etcdctl"), peer("etcd-3.5.16/etcd")) else { return };
+    let (Some(program), Some(_)) = (peer("etcdctl-3.5.16/etcdctl"), peer("etcd-3.5.16/etcd"))
+    else {
+        return;
+    };
     for kind in [Kind::Go, Kind::Quorate] {
         let dir = tempfile::tempdir().expect("create temp dir");
         let url = |name: &str| format!("unix://{}", dir.path().join(name).display());
@@ -15,8 +18,12 @@ fn etcdctl_connects_over_unix_socket() {
         let [client, peer] = [0, 1].map(|index| format!("http://127.0.0.1:{}", ports[index]));
         // Go etcd requires a port in a peer URL, and treats it as part of the socket's file name.
         let peer = if kind == Kind::Quorate { url("peer") } else { peer };
-        let mut cluster = Cluster::assemble(&[kind], &[Addresses::plain(client.clone(), peer)], &[], &[]);
-        cluster.members[0].set_flag("--listen-client-urls", Some(Path::new(&format!("{client},{}", url("client")))));
+        let mut cluster =
+            Cluster::assemble(&[kind], &[Addresses::plain(client.clone(), peer)], &[], &[]);
+        cluster.members[0].set_flag(
+            "--listen-client-urls",
+            Some(Path::new(&format!("{client},{}", url("client")))),
+        );
         let run = |args: &[&str]| {
             let output = etcdctl(&program, &url("client"), args, "");
             assert_eq!(output.code, Some(0), "{kind:?}: {output}");
@@ -45,7 +52,8 @@ impl Drop for Members {
 #[test]
 fn peers_connect_over_relative_unix_sockets() {
     let dir = tempfile::tempdir().expect("create temp dir");
-    let clients: Vec<String> = free_ports(3).into_iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
+    let clients: Vec<String> =
+        free_ports(3).into_iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
     let start = |(index, client): (usize, &String)| {
         let peer = format!("unix://localhost:{index}");
         let flags = [
@@ -54,15 +62,23 @@ fn peers_connect_over_relative_unix_sockets() {
             format!("--advertise-client-urls={client}"),
             format!("--listen-peer-urls={peer}"),
             format!("--initial-advertise-peer-urls={peer}"),
-            "--initial-cluster=m0=unix://localhost:0,m1=unix://localhost:1,m2=unix://localhost:2".to_owned(),
+            "--initial-cluster=m0=unix://localhost:0,m1=unix://localhost:1,m2=unix://localhost:2"
+                .to_owned(),
         ];
         let mut command = Command::new(quorate_binary());
-        command.arg("etcd").args(flags).current_dir(dir.path()).stdout(Stdio::null()).stderr(Stdio::null());
+        command
+            .arg("etcd")
+            .args(flags)
+            .current_dir(dir.path())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
         command.spawn().expect("spawn member")
     };
     let _members = Members(clients.iter().enumerate().map(start).collect());
     for client in &clients {
-        wait("a member to be healthy", || http_get(client, "/health").is_some_and(|response| response.contains("true")));
+        wait("a member to be healthy", || {
+            http_get(client, "/health").is_some_and(|response| response.contains("true"))
+        });
     }
     assert!(dir.path().join("localhost:1").exists());
 }

@@ -6,7 +6,8 @@ use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{CompactionRequest, WatchProgressRequest, WatchResponse};
 
-/// Collects the responses and progress notifications of watchers that start before, at and after the compact revision.
+/// Collects the responses and progress notifications of watchers that start before, at and after
+/// the compact revision.
 async fn watch_after_compaction(kind: Kind) -> Vec<WatchResponse> {
     let cluster = Cluster::start(&[kind]);
     let member = &cluster.members[0];
@@ -14,11 +15,16 @@ async fn watch_after_compaction(kind: Kind) -> Vec<WatchResponse> {
     for value in 0..5 {
         put(&mut kv, "a", vec![b'0' + value]).await.expect("put succeeds");
     }
-    kv.compact(CompactionRequest { revision: 4, physical: true }).await.expect("compaction succeeds");
+    kv.compact(CompactionRequest { revision: 4, physical: true })
+        .await
+        .expect("compaction succeeds");
     let mut responses = Vec::new();
-    // Future start revisions are omitted: Go etcd withholds progress from such watchers only since 3.5.22.
+    // Future start revisions are omitted: Go etcd withholds progress from such watchers only since
+    // 3.5.22.
     for start in [3, 4, 0] {
-        let mut watch = WatchStream::open(connect(member).await, false, ("a", "", start)).await.expect("open watch stream");
+        let mut watch = WatchStream::open(connect(member).await, false, ("a", "", start))
+            .await
+            .expect("open watch stream");
         if start == 3 || start == 4 {
             responses.push(watch.next().await.expect("receive watch response"));
         }
@@ -56,7 +62,8 @@ fn watch_survives_restart_with_long_leaderless_period() {
     for command in [&["user", "add", "root:secret"][..], &["auth", "enable"]] {
         assert_eq!(etcdctl(&program, &endpoint, command, "").code, Some(0));
     }
-    let watch = BackgroundEtcdctl::start(&program, &endpoint, &["--user=root:secret", "watch", "key"]);
+    let watch =
+        BackgroundEtcdctl::start(&program, &endpoint, &["--user=root:secret", "watch", "key"]);
     let put_until_seen = |value: &str| {
         wait(&format!("the event {value}"), || {
             etcdctl(&program, &endpoint, &["--user=root:secret", "put", "key", value], "");

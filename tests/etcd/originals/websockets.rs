@@ -11,9 +11,13 @@ use tungstenite::{Error, Message, WebSocket};
 type Socket = WebSocket<MaybeTlsStream<TcpStream>>;
 
 fn open(member: &Member, path: &str, headers: &[(&'static str, &str)]) -> Result<Socket, Error> {
-    let mut request = format!("{}{path}", member.client.replace("http:", "ws:")).into_client_request().expect("valid URL");
+    let mut request = format!("{}{path}", member.client.replace("http:", "ws:"))
+        .into_client_request()
+        .expect("valid URL");
     for (name, value) in headers {
-        request.headers_mut().insert(*name, HeaderValue::try_from(*value).expect("valid header value"));
+        request
+            .headers_mut()
+            .insert(*name, HeaderValue::try_from(*value).expect("valid header value"));
     }
     tungstenite::connect(request).map(|(socket, _)| socket)
 }
@@ -21,8 +25,10 @@ fn open(member: &Member, path: &str, headers: &[(&'static str, &str)]) -> Result
 /// Reads the next response and removes its cluster-specific header fields.
 fn read_response(socket: &mut Socket) -> Value {
     let message = socket.read().expect("read response");
-    let mut response: Value = serde_json::from_str(message.to_text().expect("text frame")).expect("valid JSON");
-    let inner = if response["result"].is_object() { &mut response["result"] } else { &mut response };
+    let mut response: Value =
+        serde_json::from_str(message.to_text().expect("text frame")).expect("valid JSON");
+    let inner =
+        if response["result"].is_object() { &mut response["result"] } else { &mut response };
     if let Some(header) = inner["header"].as_object_mut() {
         header.retain(|name, _| name == "revision");
     }
@@ -49,7 +55,9 @@ fn websocket_responses_match_go_etcd() {
         invalid.send(Message::text("{}")).expect("send request");
         responses.push(read_response(&mut invalid)["message"].clone());
         // Add a second watcher to the stream.
-        watch.send(Message::text(r#"{"create_request":{"key":"a2V5","start_revision":"2"}}"#)).expect("send request");
+        watch
+            .send(Message::text(r#"{"create_request":{"key":"a2V5","start_revision":"2"}}"#))
+            .expect("send request");
         responses.extend([read_response(&mut watch), read_response(&mut watch)]);
         // A response that spans many chunks.
         let mut put = open(member, "/v3/kv/put", &[]).expect("open WebSocket");
@@ -77,15 +85,26 @@ fn websocket_checks_token_origin_and_version() {
     call("/v3/auth/role/add", r#"{"name":"root"}"#, &[]);
     call("/v3/auth/user/grant", r#"{"user":"root","role":"root"}"#, &[]);
     call("/v3/auth/enable", "{}", &[]);
-    let token = call("/v3/auth/authenticate", r#"{"name":"root","password":"secret"}"#, &[])["token"].clone();
+    let token =
+        call("/v3/auth/authenticate", r#"{"name":"root","password":"secret"}"#, &[])["token"]
+            .clone();
     let token = format!("Bearer, {}", token.as_str().expect("response has a token"));
     let range = r#"{"key":"a2V5"}"#;
     assert!(call("/v3/kv/range", range, &[])["message"].to_string().contains("user name is empty"));
-    assert!(call("/v3/kv/range", range, &[("Sec-WebSocket-Protocol", &token)])["header"].is_object());
+    assert!(
+        call("/v3/kv/range", range, &[("Sec-WebSocket-Protocol", &token)])["header"].is_object()
+    );
     assert!(open(member, "/v3/watch", &[("Origin", "http://here.example")]).is_ok());
-    assert_eq!(call("/v3/watch", "nonsense", &[])["code"], 3, "a malformed first request must fail the stream");
+    assert_eq!(
+        call("/v3/watch", "nonsense", &[])["code"],
+        3,
+        "a malformed first request must fail the stream"
+    );
     let rejected = open(member, "/v3/watch", &[("Origin", "http://elsewhere.example")]);
-    assert!(matches!(&rejected, Err(Error::Http(response)) if response.status() == 403), "{rejected:?}");
+    assert!(
+        matches!(&rejected, Err(Error::Http(response)) if response.status() == 403),
+        "{rejected:?}"
+    );
     let old = open(member, "/v3/watch", &[("Sec-WebSocket-Version", "8")]);
     assert!(matches!(&old, Err(Error::Http(response)) if response.status() == 426), "{old:?}");
 }

@@ -1,5 +1,6 @@
-//! Malicious and broken clients and peers. Whatever they send, every member must stay up, use bounded memory and keep its
-//! acknowledged writes. Junk traffic must not affect leadership, and impersonating a member may at worst cause an election.
+//! Malicious and broken clients and peers. Whatever they send, every member must stay up, use
+//! bounded memory and keep its acknowledged writes. Junk traffic must not affect leadership, and
+//! impersonating a member may at worst cause an election.
 
 pub mod clients;
 pub mod forgery;
@@ -35,10 +36,16 @@ fn garbage() -> Vec<Vec<u8>> {
         // The start of a TLS ClientHello.
         b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03".to_vec(),
         // The HTTP/2 preface, then a maximum-length frame header of every type.
-        [raw::PREFACE, &(0..=255).flat_map(|kind| [0xff, 0xff, 0xff, kind, 0xff, 0x7f, 0xff, 0xff, 0xff]).collect::<Vec<u8>>()]
-            .concat(),
+        [
+            raw::PREFACE,
+            &(0..=255)
+                .flat_map(|kind| [0xff, 0xff, 0xff, kind, 0xff, 0x7f, 0xff, 0xff, 0xff])
+                .collect::<Vec<u8>>(),
+        ]
+        .concat(),
         // A HEADERS frame with an out-of-range HPACK index.
-        [raw::PREFACE, &[0, 0, 0, 4, 0, 0, 0, 0, 0], &[0, 0, 6, 1, 4, 0, 0, 0, 1], &[0xff; 6]].concat(),
+        [raw::PREFACE, &[0, 0, 0, 4, 0, 0, 0, 0, 0], &[0, 0, 6, 1, 4, 0, 0, 0, 1], &[0xff; 6]]
+            .concat(),
         b"GET / HTTP/1.1\r\nhost: x\r\n".repeat(5000),
         [b"GET /".to_vec(), vec![b'x'; 1 << 20]].concat(),
         b"POST /raft HTTP/9.9\r\n\r\n".to_vec(),
@@ -47,9 +54,18 @@ fn garbage() -> Vec<Vec<u8>> {
 
 /// Requests with an invalid Content-Length or chunk size.
 fn invalid_lengths() -> Vec<String> {
-    let invalid_lengths = ["18446744073709551615", "9223372036854775808", "99999999999999999999999", "-1", "0x10", "1, 2", ""];
+    let invalid_lengths = [
+        "18446744073709551615",
+        "9223372036854775808",
+        "99999999999999999999999",
+        "-1",
+        "0x10",
+        "1, 2",
+        "",
+    ];
     let chunks = ["ffffffffffffffff\r\n", "fffffffffffffffff\r\n", "-1\r\n", "zz\r\n", "10\r\nabc"];
-    let invalid_lengths = invalid_lengths.iter().map(|length| format!("content-length: {length}\r\n\r\nbody"));
+    let invalid_lengths =
+        invalid_lengths.iter().map(|length| format!("content-length: {length}\r\n\r\nbody"));
     let chunks = chunks.iter().map(|chunk| format!("transfer-encoding: chunked\r\n\r\n{chunk}"));
     invalid_lengths.chain(chunks).collect()
 }
@@ -57,7 +73,8 @@ fn invalid_lengths() -> Vec<String> {
 #[test]
 fn garbage_does_not_disrupt_cluster() {
     let harness = Harness::open();
-    let ports: Vec<String> = harness.members().flat_map(|member| [member.client.clone(), member.peer.clone()]).collect();
+    let ports: Vec<String> =
+        harness.members().flat_map(|member| [member.client.clone(), member.peer.clone()]).collect();
     for port in &ports {
         for noise in garbage() {
             Connection::open(port).send_and_read(&noise, Duration::from_millis(100));
@@ -69,7 +86,10 @@ fn garbage_does_not_disrupt_cluster() {
     for port in &ports {
         for path in ["/raft", "/raft/snapshot", "/health", "/etcdserverpb.KV/Put", "/members"] {
             for rest in invalid_lengths() {
-                let head = format!("POST {path} HTTP/1.1\r\nhost: x\r\ncontent-type: application/grpc\r\n{peer_headers}{rest}");
+                let head = format!(
+                    "POST {path} HTTP/1.1\r\nhost: x\r\ncontent-type: application/grpc\r\n\
+                     {peer_headers}{rest}"
+                );
                 Connection::open(port).send_and_read(head.as_bytes(), Duration::from_millis(20));
             }
         }
@@ -81,9 +101,12 @@ fn garbage_does_not_disrupt_cluster() {
 fn stalled_connections_do_not_block_cluster() {
     let harness = Harness::open();
     let peer_headers = harness.peer_headers();
-    let partial = format!("POST /raft HTTP/1.1\r\nhost: x\r\n{peer_headers}content-length: 100000\r\n\r\nten bytes.");
+    let partial = format!(
+        "POST /raft HTTP/1.1\r\nhost: x\r\n{peer_headers}content-length: 100000\r\n\r\nten bytes."
+    );
     let handshake = [raw::PREFACE, &[0, 0, 0, 4, 0, 0, 0, 0, 0]].concat();
-    let prefixes: [&[u8]; 6] = [b"", b"P", b"POST /raft HTTP/1.1\r\nhost", partial.as_bytes(), raw::PREFACE, &handshake];
+    let prefixes: [&[u8]; 6] =
+        [b"", b"P", b"POST /raft HTTP/1.1\r\nhost", partial.as_bytes(), raw::PREFACE, &handshake];
     let mut held = Vec::new();
     for member in harness.members() {
         for port in [&member.client, &member.peer] {
@@ -99,10 +122,12 @@ fn stalled_connections_do_not_block_cluster() {
     drop(held);
 
     // Memory for concurrent large, unfinished messages must be bounded.
-    let head = format!("POST /raft HTTP/1.1\r\nhost: x\r\n{peer_headers}content-length: 60000000\r\n\r\n");
+    let head =
+        format!("POST /raft HTTP/1.1\r\nhost: x\r\n{peer_headers}content-length: 60000000\r\n\r\n");
     let chunk = vec![0; 1 << 20];
     for member in harness.members() {
-        let mut held: Vec<Connection> = (0..12).map(|_| Connection::open(&member.peer).send(head.as_bytes())).collect();
+        let mut held: Vec<Connection> =
+            (0..12).map(|_| Connection::open(&member.peer).send(head.as_bytes())).collect();
         for _ in 0..50 {
             held = held.into_iter().map(|connection| connection.send(&chunk)).collect();
         }
@@ -115,7 +140,10 @@ fn unknown_peers_are_rejected_but_not_as_removed() {
     let harness = Harness::open();
     let cluster = harness.cluster_id();
     let format_headers = |version: &str, cluster: &str| {
-        format!("x-server-version: {version}\r\nx-min-cluster-version: 3.0.0\r\nx-etcd-cluster-id: {cluster}\r\n")
+        format!(
+            "x-server-version: {version}\r\nx-min-cluster-version: 3.0.0\r\nx-etcd-cluster-id: \
+             {cluster}\r\n"
+        )
     };
     let cluster_hex = format!("{cluster:x}");
     let headers = [
@@ -131,19 +159,32 @@ fn unknown_peers_are_rejected_but_not_as_removed() {
         format_headers("3.5.16\u{ff}", &cluster_hex),
         format_headers("3.5.16", &cluster_hex),
         format_headers("3.5.16", &cluster_hex) + "x-raft-to: 1\r\n",
-        format_headers("3.5.16", &cluster_hex) + &format!("x-peerurls: {}\r\n", "http://127.0.0.1:1,".repeat(1000)),
+        format_headers("3.5.16", &cluster_hex)
+            + &format!("x-peerurls: {}\r\n", "http://127.0.0.1:1,".repeat(1000)),
     ];
     for member in harness.members() {
         for headers in &headers {
             for from in ["1", "0", "ffffffffffffffff", "x", "", "%00", "../../members"] {
                 for stream in ["msgapp", "message", "nonsense"] {
-                    let response = raw::http_status(&member.peer, "GET", &format!("/raft/stream/{stream}/{from}"), headers, b"");
-                    assert!(["404", "412", "400"].contains(&response.as_str()), "{response} for {stream}/{from} with {headers}");
+                    let response = raw::http_status(
+                        &member.peer,
+                        "GET",
+                        &format!("/raft/stream/{stream}/{from}"),
+                        headers,
+                        b"",
+                    );
+                    assert!(
+                        ["404", "412", "400"].contains(&response.as_str()),
+                        "{response} for {stream}/{from} with {headers}"
+                    );
                 }
             }
             for path in ["/raft", "/raft/snapshot"] {
                 let response = raw::http_status(&member.peer, "POST", path, headers, b"nonsense");
-                assert!(!["403", "410", "200", "204"].contains(&response.as_str()), "{response} for {path} with {headers}");
+                assert!(
+                    !["403", "410", "200", "204"].contains(&response.as_str()),
+                    "{response} for {path} with {headers}"
+                );
             }
         }
     }
@@ -172,7 +213,13 @@ fn forged_messages_cause_at_most_an_election() {
     for victim in 0..3 {
         let view = harness.view(victim);
         for (head, body) in forgery::snapshots(&view) {
-            raw::http_status(&harness.member(victim).peer, "POST", "/raft/snapshot", &(harness.peer_headers() + &head), &body);
+            raw::http_status(
+                &harness.member(victim).peer,
+                "POST",
+                "/raft/snapshot",
+                &(harness.peer_headers() + &head),
+                &body,
+            );
         }
     }
     harness.check("invalid snapshots", Leader::Any);
@@ -206,7 +253,12 @@ fn malformed_peer_streams_are_closed() {
     let cluster = harness.cluster_id();
     let view = harness.view(stopped);
     harness.stop(stopped);
-    let served = forgery::serve_streams(&harness.member(stopped).peer, cluster, &view, Duration::from_secs(8));
+    let served = forgery::serve_streams(
+        &harness.member(stopped).peer,
+        cluster,
+        &view,
+        Duration::from_secs(8),
+    );
     assert!(served > 20, "only {served} streams were opened");
     harness.start(stopped);
     harness.check("malformed streams", Leader::Any);
@@ -215,8 +267,12 @@ fn malformed_peer_streams_are_closed() {
 #[test]
 fn malformed_calls_are_rejected() {
     let harness = Harness::open();
-    let oversized = PutRequest { key: "x".into(), value: vec![0; 3 << 20].into(), ..PutRequest::default() }.encode_to_vec();
-    let large = PutRequest { key: "x".into(), value: vec![0; 1_600_000].into(), ..PutRequest::default() }.encode_to_vec();
+    let oversized =
+        PutRequest { key: "x".into(), value: vec![0; 3 << 20].into(), ..PutRequest::default() }
+            .encode_to_vec();
+    let large =
+        PutRequest { key: "x".into(), value: vec![0; 1_600_000].into(), ..PutRequest::default() }
+            .encode_to_vec();
     let nested = TxnRequest {
         success: vec![RequestOp { request: Some(Op::RequestTxn(clients::wide_txn(129))) }],
         ..TxnRequest::default()
@@ -227,7 +283,11 @@ fn malformed_calls_are_rejected() {
         ("/etcdserverpb.KV/Put", framed(&[0xff; 1000]), &["13"]),
         ("/etcdserverpb.KV/Put", [&[0][..], &u32::MAX.to_be_bytes()].concat(), &["8", "13"]),
         ("/etcdserverpb.KV/Put", [&[0][..], &1000_u32.to_be_bytes(), b"short"].concat(), &["13"]),
-        ("/etcdserverpb.KV/Put", [&[1][..], &5_u32.to_be_bytes(), b"12345"].concat(), &["12", "13"]),
+        (
+            "/etcdserverpb.KV/Put",
+            [&[1][..], &5_u32.to_be_bytes(), b"12345"].concat(),
+            &["12", "13"],
+        ),
         ("/etcdserverpb.KV/Put", [&[255][..], &5_u32.to_be_bytes(), b"12345"].concat(), &["13"]),
         ("/etcdserverpb.KV/Put", Vec::new(), &["13"]),
         ("/etcdserverpb.KV/Put", vec![0, 0], &["13"]),
@@ -237,7 +297,8 @@ fn malformed_calls_are_rejected() {
         ("/etcdserverpb.KV/Txn", framed(&nested.encode_to_vec()), &["3"]),
         ("/etcdserverpb.KV/Txn", framed(&clients::compare_txn(129).encode_to_vec()), &["3"]),
         ("/etcdserverpb.KV/Txn", framed(&clients::nested_txn(45)), &["0", "3"]),
-        // At the depth limit. The log entry adds further nesting, and every member must still decode it.
+        // At the depth limit. The log entry adds further nesting, and every member must still
+        // decode it.
         ("/etcdserverpb.KV/Txn", framed(&clients::nested_txn(49)), &["0", "3"]),
         ("/etcdserverpb.KV/Txn", framed(&clients::nested_txn(50)), &["0", "3"]),
         ("/etcdserverpb.KV/Txn", framed(&clients::nested_txn(129)), &["13"]),
@@ -276,7 +337,9 @@ fn unfinished_requests_use_bounded_memory() {
             if !clients::ready(&mut client).await {
                 client = clients::connect(&url).await;
             }
-            in_flight.push(tokio::spawn(client.send_request(clients::request("/etcdserverpb.KV/Put", body))));
+            in_flight.push(tokio::spawn(
+                client.send_request(clients::request("/etcdserverpb.KV/Put", body)),
+            ));
         }
         tokio::time::sleep(Duration::from_secs(2)).await;
         in_flight.iter().for_each(|request| request.abort());
@@ -290,9 +353,16 @@ fn unfinished_requests_use_bounded_memory() {
                 if !clients::ready(&mut client).await {
                     break;
                 }
-                let body = if n % 2 == 0 { clients::range_all() } else { framed(&clients::wide_txn(round + 1).encode_to_vec()) };
-                let path = if n % 2 == 0 { "/etcdserverpb.KV/Range" } else { "/etcdserverpb.KV/Txn" };
-                let request = tokio::spawn(client.send_request(clients::request(path, clients::full_body(body))));
+                let body = if n % 2 == 0 {
+                    clients::range_all()
+                } else {
+                    framed(&clients::wide_txn(round + 1).encode_to_vec())
+                };
+                let path =
+                    if n % 2 == 0 { "/etcdserverpb.KV/Range" } else { "/etcdserverpb.KV/Txn" };
+                let request = tokio::spawn(
+                    client.send_request(clients::request(path, clients::full_body(body))),
+                );
                 tokio::task::yield_now().await;
                 request.abort();
             }
@@ -312,13 +382,17 @@ fn unread_responses_use_bounded_memory() {
             let value = vec![b'v'; 100 << 10].into();
             kv.put(PutRequest { key, value, ..PutRequest::default() }).await.expect("put succeeds");
         }
-        // Request about 8 MB per call, concurrently on a few connections, and never read the bodies.
+        // Request about 8 MB per call, concurrently on a few connections, and never read the
+        // bodies.
         let mut held = Vec::new();
         for _ in 0..10 {
             let mut client = clients::connect(&url).await;
             for _ in 0..10 {
                 assert!(clients::ready(&mut client).await);
-                let request = clients::request("/etcdserverpb.KV/Range", clients::full_body(clients::range_all()));
+                let request = clients::request(
+                    "/etcdserverpb.KV/Range",
+                    clients::full_body(clients::range_all()),
+                );
                 held.push(tokio::spawn(client.send_request(request)));
             }
         }
@@ -341,7 +415,8 @@ fn unread_responses_use_bounded_memory() {
     });
     // Service resumes once the unread responses are dropped.
     wait("a full range to succeed", || {
-        let code = harness.block_on(clients::call(&url, "/etcdserverpb.KV/Range", clients::range_all()));
+        let code =
+            harness.block_on(clients::call(&url, "/etcdserverpb.KV/Range", clients::range_all()));
         code.as_deref() == Some("0")
     });
 }

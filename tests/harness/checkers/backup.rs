@@ -16,13 +16,15 @@ use std::process::{Command, Output};
 
 pub use rounds::BackupChecker;
 
-/// Makes `count` writes at a running member, and waits until they are archived. Returns the archive's last version.
+/// Makes `count` writes at a running member, and waits until they are archived. Returns the
+/// archive's last version.
 pub fn write(cluster: &Cluster, count: u64) -> u64 {
     Writer::new(cluster, cluster.running()[0], Load::LIGHT).write(count);
     wait_until_archived(cluster)
 }
 
-/// Waits until the newest range has the last acknowledged write, and returns the range's last version.
+/// Waits until the newest range has the last acknowledged write, and returns the range's last
+/// version.
 pub fn wait_until_archived(cluster: &Cluster) -> u64 {
     let version = cluster.ledger.last_version();
     let mut end = None;
@@ -33,12 +35,14 @@ pub fn wait_until_archived(cluster: &Cluster) -> u64 {
     end.expect("the archive has a range")
 }
 
-/// Waits until the verdict of the running Quorate members mentions the backup, and no problem of it.
+/// Waits until the verdict of the running Quorate members mentions the backup, and no problem of
+/// it.
 pub fn wait_until_healthy(cluster: &Cluster) {
     let mut members = cluster.running();
     members.retain(|member| !cluster.originals.contains(member));
     let has_users = cluster.product == Product::Etcd && cluster.certificates.is_some();
-    let command = if has_users { format!("status --user=root:{ROOT_PASSWORD}") } else { "status".to_owned() };
+    let command =
+        if has_users { format!("status --user=root:{ROOT_PASSWORD}") } else { "status".to_owned() };
 
     wait("a verdict without a backup problem", || {
         let output = cluster.try_run(&members, &command);
@@ -53,7 +57,10 @@ pub fn complete(cluster: &Cluster) -> Result<(), Finding> {
 
     let list = query(cluster, "list");
     if !list["gaps"].as_array().is_some_and(Vec::is_empty) {
-        return Err(Finding { outcome: Outcome::LostWrite, subject: format!("the archive has a gap: {list}") });
+        return Err(Finding {
+            outcome: Outcome::LostWrite,
+            subject: format!("the archive has a gap: {list}"),
+        });
     }
     verify(cluster)
 }
@@ -63,7 +70,10 @@ pub fn verify(cluster: &Cluster) -> Result<(), Finding> {
     if output.status.success() {
         return Ok(());
     }
-    Err(Finding { outcome: Outcome::CorruptFile, subject: format!("the archive does not verify: {output:?}") })
+    Err(Finding {
+        outcome: Outcome::CorruptFile,
+        subject: format!("the archive does not verify: {output:?}"),
+    })
 }
 
 /// The archive reaches the last acknowledged write, and `--latest` restores it.
@@ -82,37 +92,62 @@ pub fn to_version(product: Product, version: u64) -> String {
     format!("--to-{} {version}", product.select("revision", "zxid"))
 }
 
-/// `option` selects one of the `expected` versions, and the result has exactly the writes up to that version.
-pub fn restore(cluster: &Cluster, option: &str, expected: RangeInclusive<u64>, on_original: bool) -> Result<(), Finding> {
+/// `option` selects one of the `expected` versions, and the result has exactly the writes up to
+/// that version.
+pub fn restore(
+    cluster: &Cluster,
+    option: &str,
+    expected: RangeInclusive<u64>,
+    on_original: bool,
+) -> Result<(), Finding> {
     let result = read(cluster, option, on_original).and_then(|(version, contents)| {
         if expected.contains(&version) {
             return cluster.ledger.check(&contents, version..=version);
         }
-        let outcome = if version < *expected.start() { Outcome::LostWrite } else { Outcome::WrongValue };
+        let outcome =
+            if version < *expected.start() { Outcome::LostWrite } else { Outcome::WrongValue };
         Err(Finding { outcome, subject: format!("version {version} is outside {expected:?}") })
     });
     result.map_err(|finding| finding.on(&format!("the restore {option}")))
 }
 
-/// Restores the point that `option` selects. Returns the reported version, and the contents of a server that starts from it.
-pub fn read(cluster: &Cluster, option: &str, on_original: bool) -> Result<(u64, Contents), Finding> {
+/// Restores the point that `option` selects. Returns the reported version, and the contents of a
+/// server that starts from it.
+pub fn read(
+    cluster: &Cluster,
+    option: &str,
+    on_original: bool,
+) -> Result<(u64, Contents), Finding> {
     let dir = tempfile::tempdir().expect("create temp dir");
     let file = dir.path().join("snapshot");
     let output = run(cluster, &format!("restore {option} --output {}", file.display()));
     if !output.status.success() {
-        assert_eq!(fs::read_dir(dir.path()).expect("list the directory").count(), 0, "a failed restore leaves no file");
+        assert_eq!(
+            fs::read_dir(dir.path()).expect("list the directory").count(),
+            0,
+            "a failed restore leaves no file"
+        );
         return Err(Finding { outcome: Outcome::CorruptFile, subject: stderr_text(&output) });
     }
-    assert_eq!(fs::read_dir(dir.path()).expect("list the directory").count(), 1, "a restore leaves only its output");
+    assert_eq!(
+        fs::read_dir(dir.path()).expect("list the directory").count(),
+        1,
+        "a restore leaves only its output"
+    );
     let moment: Value = serde_json::from_slice(&output.stdout).expect("valid JSON");
 
     let contents = network::on_loopback(|| {
-        let mut copy =
-            Cluster::prepare(Spec { size: 1, originals: if on_original { &[0] } else { &[] }, ..Spec::new(cluster.product) });
+        let mut copy = Cluster::prepare(Spec {
+            size: 1,
+            originals: if on_original { &[0] } else { &[] },
+            ..Spec::new(cluster.product)
+        });
         install(&copy, 0, &file);
         copy.start_all();
         // The copy has the cluster's users.
-        Client::new(cluster, copy.addresses.clone(), READ_TIMEOUT).contents().expect("the restored server responds")
+        Client::new(cluster, copy.addresses.clone(), READ_TIMEOUT)
+            .contents()
+            .expect("the restored server responds")
     });
     Ok((version_of(&moment), contents))
 }
@@ -130,7 +165,11 @@ pub fn query(cluster: &Cluster, command: &str) -> Value {
 pub fn run(cluster: &Cluster, command: &str) -> Output {
     let archive = cluster.archive.as_ref().expect("the cluster has a backup");
     let mut backup = Command::new(&archive.reader);
-    backup.arg("backup").args(command.split(' ')).args([&archive.url, "--json"]).envs(archive.environment());
+    backup
+        .arg("backup")
+        .args(command.split(' '))
+        .args([&archive.url, "--json"])
+        .envs(archive.environment());
     backup.output().expect("run quorate backup")
 }
 
@@ -141,29 +180,44 @@ pub fn version_of(moment: &Value) -> u64 {
 
 /// A revision, or a zxid in hexadecimal.
 pub fn parse_version(value: &Value) -> u64 {
-    value.as_u64().or_else(|| u64::from_str_radix(value.as_str()?.strip_prefix("0x")?, 16).ok()).expect("a revision or zxid")
+    value
+        .as_u64()
+        .or_else(|| u64::from_str_radix(value.as_str()?.strip_prefix("0x")?, 16).ok())
+        .expect("a revision or zxid")
 }
 
 /// Creates the data directory of a member from a snapshot, in the ordinary way.
 pub fn install(copy: &Cluster, member: usize, file: &Path) {
-    let run =
-        |program: &Path, line: String| succeeded(&line, &Command::new(program).args(line.split(' ')).output().expect("run"));
+    let run = |program: &Path, line: String| {
+        succeeded(&line, &Command::new(program).args(line.split(' ')).output().expect("run"))
+    };
     let dir = copy.members.dir(member);
     let restore = format!("snapshot restore {} --data-dir {}", file.display(), dir.display());
     let is_original = copy.originals.contains(&member);
 
     if copy.product == Product::Etcd {
-        let program = if is_original { peer("etcdctl-3.5.16/etcdctl").expect("etcdctl is available") } else { quorate_binary() };
+        let program = if is_original {
+            peer("etcdctl-3.5.16/etcdctl").expect("etcdctl is available")
+        } else {
+            quorate_binary()
+        };
         let members = &copy.members.etcd().members;
-        let peers: Vec<String> = members.iter().map(|member| format!("{}={}", member.name, member.peer)).collect();
-        let identity = format!("--name {} --initial-advertise-peer-urls {}", members[member].name, members[member].peer);
+        let peers: Vec<String> =
+            members.iter().map(|member| format!("{}={}", member.name, member.peer)).collect();
+        let identity = format!(
+            "--name {} --initial-advertise-peer-urls {}",
+            members[member].name, members[member].peer
+        );
         run(&program, format!("{restore} {identity} --initial-cluster {}", peers.join(",")));
     } else if is_original {
         // Java takes the file as it is.
-        let status = run(&quorate_binary(), format!("zk snapshot status {} --json", file.display()));
-        let zxid = parse_version(&serde_json::from_str::<Value>(&status).expect("valid JSON")["zxid"]);
+        let status =
+            run(&quorate_binary(), format!("zk snapshot status {} --json", file.display()));
+        let zxid =
+            parse_version(&serde_json::from_str::<Value>(&status).expect("valid JSON")["zxid"]);
         fs::create_dir(dir.join("version-2")).expect("create the directory");
-        fs::copy(file, dir.join(format!("version-2/snapshot.{zxid:x}"))).expect("copy the snapshot");
+        fs::copy(file, dir.join(format!("version-2/snapshot.{zxid:x}")))
+            .expect("copy the snapshot");
     } else {
         run(&quorate_binary(), format!("zk {restore}"));
     }

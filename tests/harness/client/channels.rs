@@ -33,8 +33,11 @@ pub struct Token(Arc<Mutex<Option<AsciiMetadataValue>>>);
 impl Channels {
     /// In a secure cluster, a task of `runtime` keeps authenticating.
     pub fn new(cluster: &Cluster, runtime: &Handle) -> Channels {
-        let channels =
-            Channels { addresses: cluster.addresses.clone(), originals: cluster.originals.clone(), token: Token::default() };
+        let channels = Channels {
+            addresses: cluster.addresses.clone(),
+            originals: cluster.originals.clone(),
+            token: Token::default(),
+        };
         if cluster.certificates.is_some() {
             runtime.spawn(channels.clone().authenticate());
         }
@@ -56,17 +59,23 @@ impl Channels {
     }
 
     fn anonymous(&self, member: usize) -> Channel {
-        let endpoint = Endpoint::from_shared(format!("http://{}", self.addresses[member % self.size()])).expect("valid URL");
+        let endpoint =
+            Endpoint::from_shared(format!("http://{}", self.addresses[member % self.size()]))
+                .expect("valid URL");
         endpoint.connect_timeout(Duration::from_secs(1)).tcp_nodelay(true).connect_lazy()
     }
 
     async fn authenticate(self) {
         for member in 0.. {
             let login = AuthenticateRequest { name: "root".into(), password: ROOT_PASSWORD.into() };
-            if let Ok(Ok(response)) =
-                timeout(3 * LOGIN_INTERVAL, AuthClient::new(self.anonymous(member)).authenticate(login)).await
+            if let Ok(Ok(response)) = timeout(
+                3 * LOGIN_INTERVAL,
+                AuthClient::new(self.anonymous(member)).authenticate(login),
+            )
+            .await
             {
-                *self.token.0.lock().unwrap() = Some(response.into_inner().token.parse().expect("ASCII token"));
+                *self.token.0.lock().unwrap() =
+                    Some(response.into_inner().token.parse().expect("ASCII token"));
             }
             sleep(LOGIN_INTERVAL).await;
         }

@@ -4,7 +4,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// Timeout for a response. It exceeds the member's request timeout, so that the member's errors arrive.
+/// Timeout for a response. It exceeds the member's request timeout, so that the member's errors
+/// arrive.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub struct LineClient {

@@ -1,4 +1,5 @@
-//! The client's requests in ZooKeeper's protocol. Like a library, it resumes its session on a new connection.
+//! The client's requests in ZooKeeper's protocol. Like a library, it resumes its session on a new
+//! connection.
 
 use super::{Ack, Connection, Contents, Failure};
 use crate::support::zookeeper::client::{PERSISTENT, acl, get, set};
@@ -8,10 +9,13 @@ use std::collections::BTreeSet;
 use std::net::ToSocketAddrs;
 use std::time::Duration;
 use znodes::{ErrorCode, OpResponse, QueryOp, WriteOp};
-use zookeeper_wire::client::{ConnectRequest, FrameFromServer, ReplyBody, RequestWithHeader, decode};
+use zookeeper_wire::client::{
+    ConnectRequest, FrameFromServer, ReplyBody, RequestWithHeader, decode,
+};
 use zookeeper_wire::opcode;
 
-/// The number of reads in flight. They must fit into the socket's buffer, because the client reads no reply meanwhile.
+/// The number of reads in flight. They must fit into the socket's buffer, because the client reads
+/// no reply meanwhile.
 const PIPELINE_DEPTH: usize = 200;
 const SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -29,14 +33,20 @@ impl ZooKeeper {
         ZooKeeper { timeout, handshake, stream: None, created: ["/".to_owned()].into() }
     }
 
-    fn call(&mut self, address: &str, requests: &[RequestWithHeader]) -> Option<Vec<Result<ReplyBody, i32>>> {
+    fn call(
+        &mut self,
+        address: &str,
+        requests: &[RequestWithHeader],
+    ) -> Option<Vec<Result<ReplyBody, i32>>> {
         self.stream = self.stream.take().or_else(|| self.connect(address));
         let stream = self.stream.as_mut()?;
         stream.send(requests).ok()?;
 
         let read_reply = |request: &RequestWithHeader| {
             let frame = decode(&stream.frame()?, |_| Some(request.op)).expect("valid reply");
-            let FrameFromServer::Reply { zxid, reply, .. } = frame else { panic!("an event without a watch") };
+            let FrameFromServer::Reply { zxid, reply, .. } = frame else {
+                panic!("an event without a watch")
+            };
             self.handshake.last_zxid_seen = zxid;
             Some(reply)
         };
@@ -44,7 +54,9 @@ impl ZooKeeper {
     }
 
     fn connect(&mut self, address: &str) -> Option<connection::Connection> {
-        let mut stream = connection::Connection::connect(address.to_socket_addrs().ok()?.next()?, self.timeout).ok()?;
+        let mut stream =
+            connection::Connection::connect(address.to_socket_addrs().ok()?.next()?, self.timeout)
+                .ok()?;
         let response = stream.handshake(&self.handshake)?;
         self.handshake.session = response.session;
         self.handshake.password = Bytes::copy_from_slice(&response.password);
@@ -58,7 +70,8 @@ impl ZooKeeper {
 
 impl Connection for ZooKeeper {
     fn write(&mut self, address: &str, key: &str, value: Option<Vec<u8>>) -> Result<Ack, Failure> {
-        self.stream = Some(self.stream.take().or_else(|| self.connect(address)).ok_or(Failure::NoEffect)?);
+        self.stream =
+            Some(self.stream.take().or_else(|| self.connect(address)).ok_or(Failure::NoEffect)?);
         let path = key.to_owned();
         let data = value.map(Bytes::from);
         let ops = if data.is_none() {
@@ -66,7 +79,13 @@ impl Connection for ZooKeeper {
             vec![WriteOp::Delete { path, version: -1 }]
         } else {
             let set = WriteOp::SetData { path: path.clone(), data: data.clone(), version: -1 };
-            let create = WriteOp::Create { path, data, acl: acl("world", "anyone"), mode: PERSISTENT, op: opcode::CREATE };
+            let create = WriteOp::Create {
+                path,
+                data,
+                acl: acl("world", "anyone"),
+                mode: PERSISTENT,
+                op: opcode::CREATE,
+            };
             if self.created.insert(key.to_owned()) { vec![create, set] } else { vec![set, create] }
         };
 
@@ -76,7 +95,10 @@ impl Connection for ZooKeeper {
                     let version = self.handshake.last_zxid_seen.cast_unsigned();
                     return Ok(Ack { version, term: version >> 32 });
                 }
-                Err(code) if [ErrorCode::NoNode, ErrorCode::NodeExists].map(ErrorCode::number).contains(&code) => {}
+                Err(code)
+                    if [ErrorCode::NoNode, ErrorCode::NodeExists]
+                        .map(ErrorCode::number)
+                        .contains(&code) => {}
                 Err(_) => return Err(Failure::Unknown),
             }
         }
@@ -87,18 +109,28 @@ impl Connection for ZooKeeper {
         // A write orders the reads after all earlier writes. Java's `sync` does not guarantee that.
         self.request(address, set("/"))?.ok()?;
         let list = RequestWithHeader::read(1, QueryOp::GetChildren { path: "/".to_owned() }, false);
-        let Ok(ReplyBody::Response(OpResponse::Children { children, .. })) = self.call(address, &[list])?.pop()? else {
+        let Ok(ReplyBody::Response(OpResponse::Children { children, .. })) =
+            self.call(address, &[list])?.pop()?
+        else {
             return None;
         };
-        let paths: Vec<String> = children.iter().map(|name| format!("/{name}")).filter(|path| path != "/zookeeper").collect();
+        let paths: Vec<String> = children
+            .iter()
+            .map(|name| format!("/{name}"))
+            .filter(|path| path != "/zookeeper")
+            .collect();
 
         let mut contents = Contents::new();
         for paths in paths.chunks(PIPELINE_DEPTH) {
-            let reads: Vec<RequestWithHeader> = paths.iter().zip(2..).map(|(path, xid)| get(xid, path)).collect();
+            let reads: Vec<RequestWithHeader> =
+                paths.iter().zip(2..).map(|(path, xid)| get(xid, path)).collect();
             for (path, reply) in paths.iter().zip(self.call(address, &reads)?) {
                 match reply {
                     Ok(ReplyBody::Response(OpResponse::Data { data, stat })) => {
-                        contents.insert(path.clone(), (data.unwrap_or_default().to_vec(), stat.version as usize + 1));
+                        contents.insert(
+                            path.clone(),
+                            (data.unwrap_or_default().to_vec(), stat.version as usize + 1),
+                        );
                     }
                     Err(code) if code == ErrorCode::NoNode.number() => {}
                     _ => return None,

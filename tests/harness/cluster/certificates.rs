@@ -16,12 +16,17 @@ pub struct Certificates {
 
 impl Certificates {
     pub fn new(spec: Spec<'_>) -> Certificates {
-        let name = |member| format!("DNS:{},IP:{}", spec.host(member), network::ip(member as u8 + 1));
+        let name =
+            |member| format!("DNS:{},IP:{}", spec.host(member), network::ip(member as u8 + 1));
         let names = (0..spec.size).map(name).collect::<Vec<_>>().join(",");
         // Go etcd's gateway connects to its own member.
-        let extensions = format!("extendedKeyUsage=serverAuth,clientAuth\nsubjectAltName={names},IP:127.0.0.1\n");
-        let mut certificates = Certificates { pki: Pki::new("authority", ECDSA), extensions, generation: 0 };
-        fs::copy(certificates.pki.path("ca.crt"), certificates.authority()).expect("copy CA certificate");
+        let extensions = format!(
+            "extendedKeyUsage=serverAuth,clientAuth\nsubjectAltName={names},IP:127.0.0.1\n"
+        );
+        let mut certificates =
+            Certificates { pki: Pki::new("authority", ECDSA), extensions, generation: 0 };
+        fs::copy(certificates.pki.path("ca.crt"), certificates.authority())
+            .expect("copy CA certificate");
         certificates.rotate();
         certificates
     }
@@ -46,14 +51,24 @@ impl Certificates {
     pub fn rotate(&mut self) {
         self.generation += 1;
         self.pki.issue("next", &self.common_name(), &self.extensions, "30");
-        let parts = ["next.key", "next.crt"].map(|name| fs::read_to_string(self.pki.path(name)).expect("read key pair"));
+        let parts = ["next.key", "next.crt"]
+            .map(|name| fs::read_to_string(self.pki.path(name)).expect("read key pair"));
         publish(self.identity().as_ref(), &parts.concat());
     }
 
     /// Whether a member presents the current certificate.
     pub fn is_presented(&self, host: &str, port: u16) -> bool {
         let mut openssl = Command::new("timeout");
-        openssl.args(["60", "openssl", "s_client", "-connect", &format!("{host}:{port}"), "-cert", &self.identity()]);
-        String::from_utf8_lossy(&openssl.output().expect("run openssl").stdout).contains(&self.common_name())
+        openssl.args([
+            "60",
+            "openssl",
+            "s_client",
+            "-connect",
+            &format!("{host}:{port}"),
+            "-cert",
+            &self.identity(),
+        ]);
+        String::from_utf8_lossy(&openssl.output().expect("run openssl").stdout)
+            .contains(&self.common_name())
     }
 }

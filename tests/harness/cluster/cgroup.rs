@@ -11,7 +11,11 @@ impl Cgroup {
     pub fn create(mebibytes: u32) -> Option<Cgroup> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let (parent, limit_file) = parent()?;
-        let cgroup = Cgroup(parent.join(format!("quorate-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed))));
+        let cgroup = Cgroup(parent.join(format!(
+            "quorate-{}-{}",
+            std::process::id(),
+            NEXT.fetch_add(1, Ordering::Relaxed)
+        )));
         fs::create_dir(&cgroup.0).ok()?;
         fs::write(cgroup.0.join(limit_file), format!("{mebibytes}M")).ok()?;
         Some(cgroup)
@@ -31,8 +35,10 @@ fn parent() -> Option<(PathBuf, &'static str)> {
         return Some((format!("/sys/fs/cgroup/memory{path}").into(), "memory.limit_in_bytes"));
     }
 
-    let own = Path::new("/sys/fs/cgroup").join(own.lines().find_map(|line| line.strip_prefix("0::/"))?);
-    let limits_children =
-        |dir: &&Path| fs::read_to_string(dir.join("cgroup.subtree_control")).is_ok_and(|it| it.contains("memory"));
+    let own =
+        Path::new("/sys/fs/cgroup").join(own.lines().find_map(|line| line.strip_prefix("0::/"))?);
+    let limits_children = |dir: &&Path| {
+        fs::read_to_string(dir.join("cgroup.subtree_control")).is_ok_and(|it| it.contains("memory"))
+    };
     Some((own.ancestors().find(limits_children)?.to_owned(), "memory.max"))
 }

@@ -1,4 +1,5 @@
-//! Keeps etcd's compactions behind a workload that needs every event, and records them for its checks.
+//! Keeps etcd's compactions behind a workload that needs every event, and records them for its
+//! checks.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -34,7 +35,9 @@ impl Compactions {
         let requests = self.requests.lock().unwrap();
         requests
             .iter()
-            .filter_map(|&(at, revision)| Some((at.checked_duration_since(start)?.as_nanos() as u64, revision)))
+            .filter_map(|&(at, revision)| {
+                Some((at.checked_duration_since(start)?.as_nanos() as u64, revision))
+            })
             .collect()
     }
 }

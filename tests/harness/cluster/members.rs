@@ -16,7 +16,8 @@ pub enum Members {
     ZooKeeper(Ensemble),
 }
 
-/// Evaluates an expression on the members of either product, whose types have fields and methods of the same names.
+/// Evaluates an expression on the members of either product, whose types have fields and methods of
+/// the same names.
 macro_rules! with {
     ($members:expr, $list:ident => $body:expr) => {
         match $members {
@@ -27,7 +28,11 @@ macro_rules! with {
 }
 
 impl Members {
-    pub(super) fn prepare(spec: Spec<'_>, proxy: Option<&Proxy>, certificates: Option<&Certificates>) -> Members {
+    pub(super) fn prepare(
+        spec: Spec<'_>,
+        proxy: Option<&Proxy>,
+        certificates: Option<&Certificates>,
+    ) -> Members {
         match spec.product {
             Product::Etcd => Members::Etcd(prepare_etcd(spec, proxy, certificates)),
             Product::ZooKeeper => Members::ZooKeeper(prepare_zookeeper(spec, proxy, certificates)),
@@ -37,7 +42,9 @@ impl Members {
     /// Sets an etcd flag or a key of zoo.cfg for the member's next start.
     pub fn configure(&mut self, member: usize, name: &str, value: &str) {
         match self {
-            Members::Etcd(cluster) => cluster.members[member].set_flag(name, Some(Path::new(value))),
+            Members::Etcd(cluster) => {
+                cluster.members[member].set_flag(name, Some(Path::new(value)))
+            }
             Members::ZooKeeper(ensemble) => {
                 let config = &ensemble.servers[member].config;
                 let text = fs::read_to_string(config).expect("read zoo.cfg");
@@ -103,8 +110,12 @@ impl Members {
 
     pub fn leads(&self, member: usize) -> bool {
         match self {
-            Members::Etcd(cluster) => responds(cluster, member, "/metrics", "\netcd_server_is_leader 1"),
-            Members::ZooKeeper(ensemble) => matches!(ensemble.servers[member].mode().as_deref(), Some("leader" | "standalone")),
+            Members::Etcd(cluster) => {
+                responds(cluster, member, "/metrics", "\netcd_server_is_leader 1")
+            }
+            Members::ZooKeeper(ensemble) => {
+                matches!(ensemble.servers[member].mode().as_deref(), Some("leader" | "standalone"))
+            }
         }
     }
 
@@ -123,7 +134,11 @@ fn responds(cluster: &support::Cluster, member: usize, path: &str, text: &str) -
     http_get(&cluster.members[member].client, path).is_some_and(|response| response.contains(text))
 }
 
-fn prepare_etcd(spec: Spec<'_>, proxy: Option<&Proxy>, certificates: Option<&Certificates>) -> support::Cluster {
+fn prepare_etcd(
+    spec: Spec<'_>,
+    proxy: Option<&Proxy>,
+    certificates: Option<&Certificates>,
+) -> support::Cluster {
     let addresses = |member: usize| match spec.network {
         Network::Hosts if spec.is_secure => Addresses {
             listen_client: format!("https://0.0.0.0:2379,http://0.0.0.0:{PLAIN_PORT}"),
@@ -159,21 +174,41 @@ fn prepare_etcd(spec: Spec<'_>, proxy: Option<&Proxy>, certificates: Option<&Cer
     cluster
 }
 
-fn prepare_zookeeper(spec: Spec<'_>, proxy: Option<&Proxy>, certificates: Option<&Certificates>) -> Ensemble {
+fn prepare_zookeeper(
+    spec: Spec<'_>,
+    proxy: Option<&Proxy>,
+    certificates: Option<&Certificates>,
+) -> Ensemble {
     let tls = certificates.map(|certificates| {
-        let stores = format!("ssl.quorum.keyStore.location={}\nssl.quorum.trustStore.location=", certificates.identity());
-        format!("sslQuorum=true\nsslQuorumReloadCertFiles=true\n{stores}{}", certificates.authority())
+        let stores = format!(
+            "ssl.quorum.keyStore.location={}\nssl.quorum.trustStore.location=",
+            certificates.identity()
+        );
+        format!(
+            "sslQuorum=true\nsslQuorumReloadCertFiles=true\n{stores}{}",
+            certificates.authority()
+        )
     });
     let settings = [spec.settings, tls.as_deref().as_slice()].concat();
-    let kind = |member| if spec.originals.contains(&member) { zookeeper::Kind::Java393 } else { zookeeper::Kind::Quorate };
+    let kind = |member| {
+        if spec.originals.contains(&member) {
+            zookeeper::Kind::Java393
+        } else {
+            zookeeper::Kind::Quorate
+        }
+    };
     let kinds: Vec<zookeeper::Kind> = (0..spec.size).map(kind).collect();
-    let ensemble =
-        Ensemble::prepare(&kinds, &Setup { observers: spec.observers, settings: &settings, environment: spec.environment });
+    let ensemble = Ensemble::prepare(
+        &kinds,
+        &Setup { observers: spec.observers, settings: &settings, environment: spec.environment },
+    );
 
     // Each server's configuration has real ports for itself, and the proxy's ports for its peers.
     let Some(proxy) = proxy else { return ensemble };
     let through_proxy = |member: usize| {
-        let route = |part: &str| part.parse().map_or(part.to_owned(), |port| proxy.route_peers(member, port).to_string());
+        let route = |part: &str| {
+            part.parse().map_or(part.to_owned(), |port| proxy.route_peers(member, port).to_string())
+        };
         ensemble.servers[member].line.split(':').map(route).collect::<Vec<_>>().join(":")
     };
     let proxied: Vec<String> = (0..spec.size).map(through_proxy).collect();

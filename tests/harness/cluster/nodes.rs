@@ -22,7 +22,8 @@ pub enum NodeDisk {
     Volumes,
 }
 
-/// Members are numbered from 0. A replacement has a new id, and its predecessor's number and addresses.
+/// Members are numbered from 0. A replacement has a new id, and its predecessor's number and
+/// addresses.
 pub struct Nodes {
     binary: PathBuf,
     disk: NodeDisk,
@@ -48,7 +49,8 @@ impl Nodes {
     /// Size of a volume.
     pub const MEBIBYTES: u32 = 1024;
 
-    /// Returns `None`, and reports the test as skipped, if the example is not built. Link faults need the proxy.
+    /// Returns `None`, and reports the test as skipped, if the example is not built. Link faults
+    /// need the proxy.
     pub fn start(disk: NodeDisk, proxy: Option<Proxy>) -> Option<Nodes> {
         let binary = example_binary(disk)?;
         let root = tempfile::tempdir().expect("create temp dir");
@@ -59,14 +61,23 @@ impl Nodes {
                 id: member + 1,
                 client_address: address(ports[0]),
                 listen_address: address(ports[1]),
-                peer_address: address(proxy.as_ref().map_or(ports[1], |proxy| proxy.route_peers(member, ports[1]))),
+                peer_address: address(
+                    proxy.as_ref().map_or(ports[1], |proxy| proxy.route_peers(member, ports[1])),
+                ),
                 process: MemberProcess::new(root.path(), &member.to_string()),
             }
         });
 
-        let mut nodes = Nodes { binary, disk, members: members.into(), proxy, volumes: Vec::new(), root };
+        let mut nodes =
+            Nodes { binary, disk, members: members.into(), proxy, volumes: Vec::new(), root };
         if disk == NodeDisk::Volumes {
-            let create = |member: usize| Volume::create(nodes.mount_point(member), FileSystem::REAL[member], Nodes::MEBIBYTES);
+            let create = |member: usize| {
+                Volume::create(
+                    nodes.mount_point(member),
+                    FileSystem::REAL[member],
+                    Nodes::MEBIBYTES,
+                )
+            };
             nodes.volumes = Nodes::ALL.map(create).into();
         }
         Nodes::ALL.into_iter().for_each(|member| nodes.spawn(member));
@@ -93,8 +104,11 @@ impl Nodes {
     pub fn leader(&self, members: &[usize]) -> usize {
         let mut leader = None;
         wait(&format!("a leader among {members:?}"), || {
-            let views: Vec<_> = members.iter().map(|&member| self.client(member).request("leader")).collect();
-            let leads = |member: &usize| views.iter().all(|view| *view == Some(format!("leader {}", self.id(*member))));
+            let views: Vec<_> =
+                members.iter().map(|&member| self.client(member).request("leader")).collect();
+            let leads = |member: &usize| {
+                views.iter().all(|view| *view == Some(format!("leader {}", self.id(*member))))
+            };
             leader = members.iter().copied().find(leads);
             leader.is_some()
         });
@@ -104,9 +118,10 @@ impl Nodes {
     /// Repeats an idempotent request until it gets this response.
     pub fn wait_for_response(&self, member: usize, request: &str, response: &str) {
         let mut client = self.client(member);
-        wait(&format!("member {} to respond to {request:?} with {response:?}", self.id(member)), || {
-            client.request(request).as_deref() == Some(response)
-        });
+        wait(
+            &format!("member {} to respond to {request:?} with {response:?}", self.id(member)),
+            || client.request(request).as_deref() == Some(response),
+        );
     }
 
     /// Runs `during` under a fault, and repairs the fault. Does not wait until the members serve.
@@ -128,7 +143,8 @@ impl Nodes {
                     Fault::Hold(_) => Flow::Held,
                     _ => Flow::Closed,
                 };
-                let links: Vec<_> = members.iter().flat_map(|&member| cut.links(MEMBERS, member)).collect();
+                let links: Vec<_> =
+                    members.iter().flat_map(|&member| cut.links(MEMBERS, member)).collect();
                 let proxy = self.proxy.as_ref().expect("the fault needs the proxy");
                 proxy.set(&links, flow);
                 during(self);
@@ -147,13 +163,18 @@ impl Nodes {
 
         self.members[member].id += MEMBERS;
         let id = self.id(member);
-        self.wait_for_response(survivor, &format!("add {id} {}", self.members[member].peer_address), "ok");
+        self.wait_for_response(
+            survivor,
+            &format!("add {id} {}", self.members[member].peer_address),
+            "ok",
+        );
         self.spawn(member);
         self.wait_for_response(survivor, &format!("promote {id}"), "ok");
     }
 
     fn spawn(&mut self, member: usize) {
-        let peers: Vec<String> = self.members.iter().map(|peer| format!("{}={}", peer.id, peer.peer_address)).collect();
+        let peers: Vec<String> =
+            self.members.iter().map(|peer| format!("{}={}", peer.id, peer.peer_address)).collect();
         let dir = self.dir(member);
         let Member { id, client_address, listen_address, process, .. } = &mut self.members[member];
 
@@ -176,13 +197,19 @@ impl Nodes {
         if cuts_volumes {
             members.iter().for_each(|&member| self.volumes[member].cut_power());
         }
-        wait("the members to exit", || members.iter().all(|&member| self.members[member].process.has_exited()));
+        wait("the members to exit", || {
+            members.iter().all(|&member| self.members[member].process.has_exited())
+        });
 
         if cuts_volumes {
             members.iter().for_each(|&member| self.volumes[member].reboot());
         } else if fault == Fault::PowerCut {
             let is_lossy = members.iter().all(|&member| self.dir(member).join(".lossy").is_dir());
-            assert!(is_lossy, "the power cut lost nothing: {} did not use the lossy disk", self.binary.display());
+            assert!(
+                is_lossy,
+                "the power cut lost nothing: {} did not use the lossy disk",
+                self.binary.display()
+            );
         }
     }
 
@@ -205,19 +232,26 @@ impl Drop for Nodes {
         if std::thread::panicking() {
             for (member, Member { id, process, .. }) in self.members.iter().enumerate() {
                 let journal = crate::support::tail(&self.dir(member).join("journal"), 4_000);
-                eprintln!("--- output and journal tail of member {id}\n{}{journal}", process.log_text());
+                eprintln!(
+                    "--- output and journal tail of member {id}\n{}{journal}",
+                    process.log_text()
+                );
             }
         }
     }
 }
 
-/// `QUORATE_NODE_BINARY` selects another build, except for the lossy disk, which only the test build has.
+/// `QUORATE_NODE_BINARY` selects another build, except for the lossy disk, which only the test
+/// build has.
 fn example_binary(disk: NodeDisk) -> Option<PathBuf> {
-    if let Some(binary) = std::env::var_os("QUORATE_NODE_BINARY").filter(|_| disk != NodeDisk::Lossy) {
+    if let Some(binary) =
+        std::env::var_os("QUORATE_NODE_BINARY").filter(|_| disk != NodeDisk::Lossy)
+    {
         return Some(binary.into());
     }
 
-    let binary = Path::new(env!("CARGO_BIN_EXE_quorate")).with_file_name("examples").join("key_value");
+    let binary =
+        Path::new(env!("CARGO_BIN_EXE_quorate")).with_file_name("examples").join("key_value");
     if !binary.is_file() {
         skip("the key-value example is not built; use `cargo xtask test`");
         return None;

@@ -1,4 +1,5 @@
-//! Disk and clock faults that need no root, through `LD_PRELOAD`. Go makes its system calls without the C library, and ignores them.
+//! Disk and clock faults that need no root, through `LD_PRELOAD`. Go makes its system calls without
+//! the C library, and ignores them.
 
 use cli::processes::namespaces::execute;
 use std::fs::File;
@@ -20,16 +21,21 @@ impl Shim {
     pub fn new() -> Shim {
         let dir = tempfile::tempdir().expect("create temp dir");
         let mut compiler = Command::new(std::env::var_os("CC").unwrap_or_else(|| "cc".into()));
-        compiler.args(["-xc", "-", "-O1", "-shared", "-fPIC", "-o"]).arg(dir.path().join("saboteur.so"));
+        compiler
+            .args(["-xc", "-", "-O1", "-shared", "-fPIC", "-o"])
+            .arg(dir.path().join("saboteur.so"));
         execute(&mut compiler, include_str!("saboteur.c")).expect("compile the shim");
 
-        let control = File::create_new(dir.path().join("control")).expect("create the control file");
+        let control =
+            File::create_new(dir.path().join("control")).expect("create the control file");
         control.set_len(32).expect("extend the control file");
         Shim { dir, control, has_set_sync_delay: AtomicBool::new(false) }
     }
 
     pub fn environment(&self) -> [(String, String); 2] {
-        let variable = |(name, file): (&str, &str)| (name.to_owned(), self.dir.path().join(file).display().to_string());
+        let variable = |(name, file): (&str, &str)| {
+            (name.to_owned(), self.dir.path().join(file).display().to_string())
+        };
         [("LD_PRELOAD", "saboteur.so"), ("SABOTEUR_CONTROL", "control")].map(variable)
     }
 
@@ -47,8 +53,8 @@ impl Shim {
         self.set(2, is_full.into());
     }
 
-    /// Whether a test has delayed syncs, but no sync of these processes was affected. A member may sync after it has responded, so
-    /// this waits for a while.
+    /// Whether a test has delayed syncs, but no sync of these processes was affected. A member may
+    /// sync after it has responded, so this waits for a while.
     pub fn was_delay_ineffective(shims: &[Shim]) -> bool {
         let is_effective = |_| {
             let is_effective = shims.iter().any(|shim| shim.get(3) != 0);
@@ -57,7 +63,8 @@ impl Shim {
             }
             is_effective
         };
-        shims.iter().any(|shim| shim.has_set_sync_delay.load(Ordering::Relaxed)) && !(0..300).any(is_effective)
+        shims.iter().any(|shim| shim.has_set_sync_delay.load(Ordering::Relaxed))
+            && !(0..300).any(is_effective)
     }
 
     fn get(&self, field: u64) -> i64 {

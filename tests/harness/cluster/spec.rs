@@ -3,7 +3,8 @@
 use super::{ArchiveKind, Cluster, FileSystem, cgroup, volume};
 use crate::support::{self, network, peer, skip};
 
-/// The timeouts of `zoo_sample.cfg`. Without them, ensembles have the short timeouts of the other tests.
+/// The timeouts of `zoo_sample.cfg`. Without them, ensembles have the short timeouts of the other
+/// tests.
 pub const SAMPLE_TIMEOUTS: &[&str] = &["tickTime=2000", "initLimit=10", "syncLimit=5"];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,7 +66,8 @@ pub struct Spec<'a> {
     pub has_shim: bool,
     /// The memory limit of each member.
     pub memory_mebibytes: Option<u32>,
-    /// Whether peers use TLS. etcd then also has client TLS and authentication. Needs [`Network::Hosts`].
+    /// Whether peers use TLS. etcd then also has client TLS and authentication. Needs
+    /// [`Network::Hosts`].
     pub is_secure: bool,
     /// The destination of a continuous backup.
     pub archive: Option<ArchiveKind>,
@@ -100,14 +102,16 @@ impl<'a> Spec<'a> {
         self.enter(|| test(Cluster::start(self)));
     }
 
-    /// Runs `test` where it can start such clusters, or reports it as skipped. With [`Network::Hosts`], the calling test starts
-    /// again in another process, so call this only once.
+    /// Runs `test` where it can start such clusters, or reports it as skipped. With
+    /// [`Network::Hosts`], the calling test starts again in another process, so call this only
+    /// once.
     pub fn enter(self, test: impl FnOnce()) {
         if !self.originals.is_empty() && !self.product.has_original() {
             return;
         }
         if let Disk::Volumes { file_systems, .. } = self.disk
-            && let Some(missing) = file_systems.iter().find_map(|&file_system| volume::missing(file_system))
+            && let Some(missing) =
+                file_systems.iter().find_map(|&file_system| volume::missing(file_system))
         {
             return skip(&format!("a real file system needs {missing}"));
         }

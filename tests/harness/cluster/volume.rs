@@ -41,7 +41,11 @@ impl FileSystem {
 
 /// A device or program that the file system needs and this machine lacks.
 pub fn missing(file_system: FileSystem) -> Option<String> {
-    let files = ["/dev/fuse".to_owned(), "/dev/loop-control".to_owned(), format!("/sbin/mkfs.{}", file_system.name())];
+    let files = [
+        "/dev/fuse".to_owned(),
+        "/dev/loop-control".to_owned(),
+        format!("/sbin/mkfs.{}", file_system.name()),
+    ];
     files.into_iter().find(|file| file_system != FileSystem::Tmpfs && !Path::new(file).exists())
 }
 
@@ -60,11 +64,19 @@ impl Volume {
         assert!(network::is_isolated(), "a volume needs the mount namespace of Network::Hosts");
         let myid = fs::read(path.join("myid"));
         fs::create_dir_all(&path).expect("create the mount point");
-        let mut volume = Volume { path, file_system, mebibytes, dir: TempDir::new().expect("create temp dir"), cache: None };
+        let mut volume = Volume {
+            path,
+            file_system,
+            mebibytes,
+            dir: TempDir::new().expect("create temp dir"),
+            cache: None,
+        };
         if file_system != FileSystem::Tmpfs {
             let options = if file_system.name() == "ext4" { "-b4096 -m0" } else { "" };
-            volume
-                .shell(&format!("touch device; truncate -s {mebibytes}M image; mkfs.{} -q {options} image", file_system.name()));
+            volume.shell(&format!(
+                "touch device; truncate -s {mebibytes}M image; mkfs.{} -q {options} image",
+                file_system.name()
+            ));
         }
         volume.mount();
 
@@ -77,9 +89,20 @@ impl Volume {
 
     /// Takes all free space, as another program would.
     pub fn fill(&self) {
-        let mut file = File::options().create(true).append(true).open(self.path.join("filler")).expect("create the filler");
+        let mut file = File::options()
+            .create(true)
+            .append(true)
+            .open(self.path.join("filler"))
+            .expect("create the filler");
         for step in [16 << 20, 1 << 20, 4096] {
-            while fallocate(&file, FallocateFlags::empty(), file.metadata().expect("read the size").len(), step).is_ok() {}
+            while fallocate(
+                &file,
+                FallocateFlags::empty(),
+                file.metadata().expect("read the size").len(),
+                step,
+            )
+            .is_ok()
+            {}
         }
         let error = std::iter::repeat_with(|| file.write_all(&[1; 4096])).find_map(Result::err);
         assert_eq!(error.map(|error| error.kind()), Some(std::io::ErrorKind::StorageFull));
@@ -88,7 +111,8 @@ impl Volume {
     pub fn free(&self) {
         // A power cut may have removed the file. btrfs reports the space only after a sync.
         let _ = fs::remove_file(self.path.join("filler"));
-        syncfs(File::open(&self.path).expect("open the mount point")).expect("sync the file system");
+        syncfs(File::open(&self.path).expect("open the mount point"))
+            .expect("sync the file system");
     }
 
     /// Nothing that is written from now on survives [`Volume::reboot`].
@@ -114,17 +138,25 @@ impl Volume {
         };
         if self.file_system != FileSystem::Tmpfs {
             let mut python = Command::new("python3");
-            let mut cache = Process::spawn(python.args(["-c", include_str!("write_cache.py")]).current_dir(self.dir.path()));
+            let mut cache = Process::spawn(
+                python.args(["-c", include_str!("write_cache.py")]).current_dir(self.dir.path()),
+            );
             wait("the write cache to start", || cache.stdout_bytes() > 0 || cache.has_exited());
             assert_eq!(cache.stderr(), "", "the write cache failed");
             self.cache = Some(cache);
         }
-        self.shell(&format!(r#"mount --no-mtab -t {} -o {options} device "$0""#, self.file_system.name()));
+        self.shell(&format!(
+            r#"mount --no-mtab -t {} -o {options} device "$0""#,
+            self.file_system.name()
+        ));
     }
 
     /// Runs a script in `dir`, with the mount point as `$0`.
     fn shell(&self, script: &str) {
-        let result = execute(Command::new("sh").args(["-ec", script]).arg(&self.path).current_dir(self.dir.path()), "");
+        let result = execute(
+            Command::new("sh").args(["-ec", script]).arg(&self.path).current_dir(self.dir.path()),
+            "",
+        );
         assert!(result.is_ok() || std::thread::panicking(), "{script}: {result:?}");
     }
 }

@@ -1,4 +1,5 @@
-//! Faults of links: in the proxy, or in the kernel with iproute2 and nftables. Many kernels lack netem.
+//! Faults of links: in the proxy, or in the kernel with iproute2 and nftables. Many kernels lack
+//! netem.
 
 use super::Repair;
 use crate::harness::Cluster;
@@ -33,8 +34,10 @@ impl Cut {
             Cut::Isolation => peers.chain([CLIENTS]).collect(),
             _ => peers.collect(),
         };
-        let outbound = others.iter().filter(|_| self != Cut::InboundLoss).map(|&other| (member, other));
-        let inbound = others.iter().filter(|_| self != Cut::OutboundLoss).map(|&other| (other, member));
+        let outbound =
+            others.iter().filter(|_| self != Cut::InboundLoss).map(|&other| (member, other));
+        let inbound =
+            others.iter().filter(|_| self != Cut::OutboundLoss).map(|&other| (other, member));
         outbound.chain(inbound).collect()
     }
 }
@@ -48,7 +51,9 @@ pub fn delay(cluster: &Cluster, member: usize, delay: Duration) -> Repair {
 }
 
 fn set_links(cluster: &Cluster, links: Vec<(usize, usize)>, flow: Flow) -> Repair {
-    let set = move |cluster: &Cluster, flow| cluster.proxy.as_ref().expect("the fault needs Network::Proxy").set(&links, flow);
+    let set = move |cluster: &Cluster, flow| {
+        cluster.proxy.as_ref().expect("the fault needs Network::Proxy").set(&links, flow)
+    };
     set(cluster, flow);
     Box::new(move |cluster| set(cluster, Flow::Open))
 }
@@ -58,11 +63,19 @@ pub fn drop_packets(cluster: &Cluster, member: usize, cut: Cut) -> Repair {
         let link = format!("ip link set {}", network::link(member));
         return change(None, &format!("{link} nomaster"), &format!("{link} master bridge0"));
     }
-    filter("forward", cut.links(cluster.all().len(), member).into_iter().map(|(from, to)| between(from, to)))
+    filter(
+        "forward",
+        cut.links(cluster.all().len(), member).into_iter().map(|(from, to)| between(from, to)),
+    )
 }
 
 pub fn lose_packets(member: usize, receivers: &[usize], percent: u8) -> Repair {
-    filter("forward", receivers.iter().map(|&to| format!("{} numgen random mod 100 < {percent}", between(member, to))))
+    filter(
+        "forward",
+        receivers
+            .iter()
+            .map(|&to| format!("{} numgen random mod 100 < {percent}", between(member, to))),
+    )
 }
 
 /// The bridge's hook is `forward` for the packets of members, and `output` for those of clients.
@@ -109,7 +122,8 @@ fn filter(hook: &str, matches: impl IntoIterator<Item = String>) -> Repair {
 fn change(host: Option<&str>, apply: &str, undo: &str) -> Repair {
     assert!(network::is_isolated(), "the fault needs Network::Hosts");
     let shell = |script: &str| {
-        let mut shell = host.map_or_else(|| Command::new("sh"), |host| network::command(host, "sh"));
+        let mut shell =
+            host.map_or_else(|| Command::new("sh"), |host| network::command(host, "sh"));
         shell.args(["-c", script]);
         shell
     };

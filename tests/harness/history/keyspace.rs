@@ -17,7 +17,8 @@ use model::{Key, Operation};
 use std::collections::{BTreeSet, HashMap};
 use watches::{Notification, WatchHistory};
 
-/// The name of the watcher that receives every event of the cluster, and is the reference for all checks.
+/// The name of the watcher that receives every event of the cluster, and is the reference for all
+/// checks.
 pub const AUDIT: &str = "audit";
 
 /// The histories that the clients have recorded.
@@ -43,25 +44,33 @@ impl Record {
             return Err(Finding { outcome: Outcome::WrongValue, subject: response.clone() });
         }
 
-        let audit = self.watches.iter().find(|history| history.name == AUDIT).expect("the audit watcher is recorded");
-        let log =
-            linearizability::check(audit.start, &self.operations, &audit_log(audit)).map_err(finding(Outcome::OrderViolation))?;
+        let audit = self
+            .watches
+            .iter()
+            .find(|history| history.name == AUDIT)
+            .expect("the audit watcher is recorded");
+        let log = linearizability::check(audit.start, &self.operations, &audit_log(audit))
+            .map_err(finding(Outcome::OrderViolation))?;
         for history in &self.watches {
-            watches::check(&log, history, &self.compactions).map_err(finding(Outcome::OrderViolation))?;
+            watches::check(&log, history, &self.compactions)
+                .map_err(finding(Outcome::OrderViolation))?;
         }
-        let expired =
-            leases::check(&log, &self.leases, &self.deletions, &self.go_terms).map_err(finding(Outcome::WrongExpiry))?;
+        let expired = leases::check(&log, &self.leases, &self.deletions, &self.go_terms)
+            .map_err(finding(Outcome::WrongExpiry))?;
         Ok(self.summary(expired))
     }
 
     fn summary(&self, expired: u32) -> String {
-        let completed = self.operations.iter().filter(|operation| operation.response.is_some()).count();
+        let completed =
+            self.operations.iter().filter(|operation| operation.response.is_some()).count();
         let notifications = self.watches.iter().flat_map(|history| &history.notifications);
         format!(
-            "checked {completed} responses, {} writes without one, {} events on {} streams, {} compactions, {} renewals and {expired} \
-             expired leases",
+            "checked {completed} responses, {} writes without one, {} events on {} streams, {} \
+             compactions, {} renewals and {expired} expired leases",
             self.operations.len() - completed,
-            notifications.filter(|notification| matches!(notification, Notification::Event { .. })).count(),
+            notifications
+                .filter(|notification| matches!(notification, Notification::Event { .. }))
+                .count(),
             self.watches.iter().map(|history| history.resumed + 1).sum::<u32>(),
             self.compactions.len(),
             self.leases.iter().map(|lease| lease.renewals.len() - 1).sum::<usize>(),

@@ -1,7 +1,8 @@
 //! Linearizability of one key in a store without revisions.
 //!
-//! Each value is unique and carries a version. The clients ensure that a write can only replace the preceding version: they use
-//! compare-and-swap, or are the key's only writer. The versions thus give the order that [`History`] checks against real time.
+//! Each value is unique and carries a version. The clients ensure that a write can only replace the
+//! preceding version: they use compare-and-swap, or are the key's only writer. The versions thus
+//! give the order that [`History`] checks against real time.
 
 use super::{History, Operation};
 use crate::harness::report::{Outcome, Report};
@@ -36,20 +37,31 @@ pub struct Call {
 
 /// Checks all calls on a key. They must end with a read.
 pub fn check(key: &str, calls: &[Call], report: &mut Report) {
-    let writes: BTreeMap<Value, &Call> =
-        calls.iter().filter(|call| call.response != Response::Read).map(|call| (call.value, call)).collect();
-    let successful = calls.iter().filter(|call| matches!(call.response, Response::Read | Response::Written));
-    let visible: BTreeSet<Value> = successful.map(|call| call.value).filter(|&value| value != Value::default()).collect();
+    let writes: BTreeMap<Value, &Call> = calls
+        .iter()
+        .filter(|call| call.response != Response::Read)
+        .map(|call| (call.value, call))
+        .collect();
+    let successful =
+        calls.iter().filter(|call| matches!(call.response, Response::Read | Response::Written));
+    let visible: BTreeSet<Value> =
+        successful.map(|call| call.value).filter(|&value| value != Value::default()).collect();
 
     let mut applied: BTreeMap<u64, &Call> = BTreeMap::new();
     for value in visible {
         match writes.get(&value).copied() {
             Some(write) if matches!(write.response, Response::Written | Response::Unknown) => {
                 if let Some(other) = applied.insert(value.version, write) {
-                    report.add(Outcome::LostWrite, format!("{key}: {write:?} and {other:?} replaced the same version"));
+                    report.add(
+                        Outcome::LostWrite,
+                        format!("{key}: {write:?} and {other:?} replaced the same version"),
+                    );
                 }
             }
-            write => report.add(Outcome::WrongValue, format!("{key}: {value:?} is visible, but its write is {write:?}")),
+            write => report.add(
+                Outcome::WrongValue,
+                format!("{key}: {value:?} is visible, but its write is {write:?}"),
+            ),
         }
     }
 
@@ -67,9 +79,11 @@ pub fn check(key: &str, calls: &[Call], report: &mut Report) {
         version: call.value.version,
     };
     let reads = calls.iter().filter(|call| call.response == Response::Read);
-    let mut operations: Vec<Operation> = reads.chain(applied.into_values()).map(operation).collect();
+    let mut operations: Vec<Operation> =
+        reads.chain(applied.into_values()).map(operation).collect();
     operations.sort_by_key(|operation| operation.end);
-    History { operations, is_impatient: true, ..History::default() }.check(&mut BTreeSet::new(), report);
+    History { operations, is_impatient: true, ..History::default() }
+        .check(&mut BTreeSet::new(), report);
 }
 
 mod tests {
@@ -82,8 +96,13 @@ mod tests {
 
     /// Checks calls that do not overlap.
     fn outcomes(calls: &[(Response, Value)]) -> Vec<Outcome> {
-        let timed =
-            calls.iter().zip(0..).map(|(&(response, value), time)| Call { client: 0, start: time, end: time, value, response });
+        let timed = calls.iter().zip(0..).map(|(&(response, value), time)| Call {
+            client: 0,
+            start: time,
+            end: time,
+            value,
+            response,
+        });
         let mut report = Report::default();
         check("key", &timed.collect::<Vec<_>>(), &mut report);
         report.findings.keys().map(|finding| finding.outcome).collect()
@@ -99,19 +118,31 @@ mod tests {
     #[test]
     fn acknowledged_write_must_stay() {
         assert_eq!(outcomes(&[(Written, FIRST), (Read, ABSENT)]), [Outcome::OrderViolation]);
-        assert_eq!(outcomes(&[(Written, FIRST), (Written, RIVAL), (Read, RIVAL)]), [Outcome::LostWrite]);
+        assert_eq!(
+            outcomes(&[(Written, FIRST), (Written, RIVAL), (Read, RIVAL)]),
+            [Outcome::LostWrite]
+        );
     }
 
     #[test]
     fn unknown_write_may_apply_late_but_must_then_stay() {
         assert_eq!(outcomes(&[(Unknown, FIRST), (Read, ABSENT), (Read, FIRST)]), []);
-        assert_eq!(outcomes(&[(Unknown, FIRST), (Read, FIRST), (Read, ABSENT)]), [Outcome::OrderViolation]);
-        assert_eq!(outcomes(&[(Read, FIRST), (Unknown, FIRST), (Read, FIRST)]), [Outcome::OrderViolation]);
+        assert_eq!(
+            outcomes(&[(Unknown, FIRST), (Read, FIRST), (Read, ABSENT)]),
+            [Outcome::OrderViolation]
+        );
+        assert_eq!(
+            outcomes(&[(Read, FIRST), (Unknown, FIRST), (Read, FIRST)]),
+            [Outcome::OrderViolation]
+        );
     }
 
     #[test]
     fn mismatch_needs_an_earlier_write() {
         assert_eq!(outcomes(&[(Written, FIRST), (Mismatch, RIVAL), (Read, FIRST)]), []);
-        assert_eq!(outcomes(&[(Mismatch, RIVAL), (Written, FIRST), (Read, FIRST)]), [Outcome::OrderViolation]);
+        assert_eq!(
+            outcomes(&[(Mismatch, RIVAL), (Written, FIRST), (Read, FIRST)]),
+            [Outcome::OrderViolation]
+        );
     }
 }

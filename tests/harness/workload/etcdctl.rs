@@ -1,7 +1,8 @@
 //! The etcdctl processes of one round.
 //!
-//! Each member has a watch, a lease keep-alive, the holder of one lock and the rival for another. They know only this member:
-//! with several endpoints, chance would decide which of them meet the fault.
+//! Each member has a watch, a lease keep-alive, the holder of one lock and the rival for another.
+//! They know only this member: with several endpoints, chance would decide which of them meet the
+//! fault.
 
 mod command;
 mod traffic;
@@ -36,7 +37,8 @@ impl Workload for Processes {
 
     fn on_fault(&mut self) {
         if let Some(Clients { pipeline: Some((client, revision)), .. }) = &mut self.0 {
-            (0..PIPELINE_DEPTH).for_each(|_| client.process.send(&format!("watch --rev={revision} large")));
+            (0..PIPELINE_DEPTH)
+                .for_each(|_| client.process.send(&format!("watch --rev={revision} large")));
         }
     }
 
@@ -74,31 +76,52 @@ struct Lock {
 
 impl Clients {
     fn start(etcdctl: Etcdctl, round: usize, surge: Surge, focus: usize) -> Clients {
-        let spawn = |name, member, arguments: &[&str]| Client { name, member, process: etcdctl.spawn(Some(member), arguments) };
-        let from = format!("--rev={}", revision(&etcdctl.run(None, &["put", "herd", "before", "-w=json"])));
+        let spawn = |name, member, arguments: &[&str]| Client {
+            name,
+            member,
+            process: etcdctl.spawn(Some(member), arguments),
+        };
+        let from = format!(
+            "--rev={}",
+            revision(&etcdctl.run(None, &["put", "herd", "before", "-w=json"]))
+        );
         let mut herd = Vec::new();
         while surge == Surge::Herd && herd.len() < HERD_SIZE {
             herd.extend((0..HERD_BATCH).map(|_| spawn("herd", focus, &["watch", "herd", &from])));
             herd.iter().for_each(Client::wait_for_output);
         }
         let pipeline = (surge == Surge::Pipelines).then(|| {
-            let large = revision(&etcdctl.run(None, &["put", "large", &"x".repeat(LARGE_VALUE_BYTES), "-w=json"]));
+            let large = revision(
+                &etcdctl.run(None, &["put", "large", &"x".repeat(LARGE_VALUE_BYTES), "-w=json"]),
+            );
             (spawn("pipeline", focus, &["watch", "--interactive"]), large)
         });
         let prefix = format!("writes/{round}/");
         let mut traffic = Traffic::start(&etcdctl, &prefix);
-        let watches = [0, 1, 2].map(|member| spawn("watch", member, &["watch", "--prefix", &prefix, &from]));
+        let watches =
+            [0, 1, 2].map(|member| spawn("watch", member, &["watch", "--prefix", &prefix, &from]));
         let keep_alives = [0, 1, 2].map(|member| {
             let granted = etcdctl.run(Some(member), &["lease", "grant", "10"]);
-            spawn("keep-alive", member, &["lease", "keep-alive", granted.split(' ').nth(1).expect("lease id")])
+            spawn(
+                "keep-alive",
+                member,
+                &["lease", "keep-alive", granted.split(' ').nth(1).expect("lease id")],
+            )
         });
         let locks = [0, 1, 2].map(|member| {
             let name = format!("locks/{round}/{member}");
             let holder = spawn("lock holder", member, &["lock", &name]);
             holder.wait_for_output();
-            Lock { acquired_at: traffic.now(), rival: spawn("lock rival", (member + 1) % 3, &["lock", &name]), name, holder }
+            Lock {
+                acquired_at: traffic.now(),
+                rival: spawn("lock rival", (member + 1) % 3, &["lock", &name]),
+                name,
+                holder,
+            }
         });
-        wait("the rivals", || keys(&etcdctl, None, &format!("locks/{round}/")).len() == 2 * locks.len());
+        wait("the rivals", || {
+            keys(&etcdctl, None, &format!("locks/{round}/")).len() == 2 * locks.len()
+        });
         watches.iter().chain(&keep_alives).for_each(Client::wait_for_output);
         traffic.wait_for_write();
         Clients { etcdctl, prefix, focus, traffic, watches, keep_alives, locks, herd, pipeline }
@@ -111,36 +134,53 @@ impl Clients {
         let history = self.traffic.stop();
         let mut recovery = Recovery { deadline: Instant::now() + RECOVERY_TIMEOUT, history };
         for client in &mut self.watches {
-            recovery.expect(client, Outcome::EndedWatch, |process| process.stdout().lines().any(|line| line == last_key));
+            recovery.expect(client, Outcome::EndedWatch, |process| {
+                process.stdout().lines().any(|line| line == last_key)
+            });
         }
         for client in &mut self.herd {
-            recovery.expect(client, Outcome::EndedWatch, |process| process.stdout().contains("after"));
+            recovery
+                .expect(client, Outcome::EndedWatch, |process| process.stdout().contains("after"));
         }
         if let Some((client, _)) = &mut self.pipeline {
             let bytes = (PIPELINE_DEPTH * LARGE_VALUE_BYTES) as u64;
             recovery.expect(client, Outcome::EndedWatch, |process| process.stdout_bytes() >= bytes);
         }
         for (client, bytes) in self.keep_alives.iter_mut().zip(renewed) {
-            recovery.expect(client, Outcome::Expiry, |process| process.stdout()[bytes as usize..].contains("keepalived"));
+            recovery.expect(client, Outcome::Expiry, |process| {
+                process.stdout()[bytes as usize..].contains("keepalived")
+            });
         }
         // The rivals can make progress only from now on.
         recovery.deadline = Instant::now() + RECOVERY_TIMEOUT;
-        self.locks.iter_mut().for_each(|lock| lock.hand_over(&self.etcdctl, &self.traffic, &mut recovery));
+        self.locks
+            .iter_mut()
+            .for_each(|lock| lock.hand_over(&self.etcdctl, &self.traffic, &mut recovery));
         let mut history = recovery.history;
         self.check_watches(&mut history);
-        history.stored = (0..3).map(|member| keys(&self.etcdctl, Some(member), "writes/").into_iter().collect()).collect();
+        history.stored = (0..3)
+            .map(|member| keys(&self.etcdctl, Some(member), "writes/").into_iter().collect())
+            .collect();
         history
     }
 
-    /// Every watch must have delivered the writes once each and in order, up to the point where it ended.
+    /// Every watch must have delivered the writes once each and in order, up to the point where it
+    /// ended.
     fn check_watches(&self, history: &mut History) {
         let outputs = self.watches.each_ref().map(|client| client.process.stdout());
         let written = keys(&self.etcdctl, None, &self.prefix);
         for output in outputs {
-            let complete_lines = output.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n'));
-            let seen: Vec<String> = complete_lines.filter(|line| line.starts_with(&self.prefix)).map(str::to_owned).collect();
+            let complete_lines =
+                output.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n'));
+            let seen: Vec<String> = complete_lines
+                .filter(|line| line.starts_with(&self.prefix))
+                .map(str::to_owned)
+                .collect();
             if !written.starts_with(&seen) {
-                history.violation(Outcome::OrderViolation, format!("a watch delivered {seen:?} of {written:?}"));
+                history.violation(
+                    Outcome::OrderViolation,
+                    format!("a watch delivered {seen:?} of {written:?}"),
+                );
             }
         }
     }
@@ -155,11 +195,16 @@ impl Client {
 impl Lock {
     /// Releases the lock, which the rival must then get.
     fn hand_over(&mut self, etcdctl: &Etcdctl, traffic: &Traffic, recovery: &mut Recovery) {
-        // etcdctl learns of an expiry late, so a client counts as a holder only up to a read that still finds its key.
+        // etcdctl learns of an expiry late, so a client counts as a holder only up to a read that
+        // still finds its key.
         let confirm = |client: &Client, start: u64| {
             let key = client.process.stdout().lines().next()?.to_owned();
             let end = traffic.now();
-            keys(etcdctl, None, &self.name).contains(&key).then(|| Hold { lock: self.name.clone(), start, end })
+            keys(etcdctl, None, &self.name).contains(&key).then(|| Hold {
+                lock: self.name.clone(),
+                start,
+                end,
+            })
         };
         let rival_hold = confirm(&self.rival, traffic.now());
         let hold = confirm(&self.holder, self.acquired_at);
@@ -179,7 +224,12 @@ struct Recovery {
 
 impl Recovery {
     /// Waits until the client has recovered. If it exits instead, records `on_exit`.
-    fn expect(&mut self, client: &mut Client, on_exit: Outcome, has_recovered: impl Fn(&Process) -> bool) {
+    fn expect(
+        &mut self,
+        client: &mut Client,
+        on_exit: Outcome,
+        has_recovered: impl Fn(&Process) -> bool,
+    ) {
         while !client.process.has_exited() {
             if has_recovered(&client.process) {
                 return;
@@ -188,13 +238,15 @@ impl Recovery {
             }
             thread::sleep(Duration::from_millis(100));
         }
-        self.history.client_log += &format!("{} at m{}:\n{}", client.name, client.member + 1, client.process.stderr());
+        self.history.client_log +=
+            &format!("{} at m{}:\n{}", client.name, client.member + 1, client.process.stderr());
         self.history.harm(on_exit, client.name, Some(client.member));
     }
 }
 
 /// Reads the keys under `prefix`, in the order of their writes.
 fn keys(etcdctl: &Etcdctl, member: Option<usize>, prefix: &str) -> Vec<String> {
-    let output = etcdctl.run(member, &["get", prefix, "--prefix", "--keys-only", "--sort-by=MODIFY"]);
+    let output =
+        etcdctl.run(member, &["get", prefix, "--prefix", "--keys-only", "--sort-by=MODIFY"]);
     output.split_whitespace().map(str::to_owned).collect()
 }

@@ -1,8 +1,11 @@
-//! etcd clients that compete for a lock and an election. Their calls time out, and are retried at the next member with the same lease.
+//! etcd clients that compete for a lock and an election. Their calls time out, and are retried at
+//! the next member with the same lease.
 //!
-//! No lease expires, so a client that is told that it has won must find its key, and no other client may win before it releases.
+//! No lease expires, so a client that is told that it has won must find its key, and no other
+//! client may win before it releases.
 //!
-//! The cleanup of a canceled call can delete the key of its retry if either is at a Go member. A client then takes a new lease.
+//! The cleanup of a canceled call can delete the key of its retry if either is at a Go member. A
+//! client then takes a new lease.
 
 use super::Workload;
 use crate::harness::client::{Channels, MemberChannel};
@@ -47,13 +50,21 @@ impl Contest {
     pub const ALL: [Contest; 2] = [Contest::Lock, Contest::Election];
 
     /// Waits for the lock or the leadership, and returns the key.
-    pub async fn win(self, channel: MemberChannel, name: String, lease: i64) -> Result<Bytes, Status> {
+    pub async fn win(
+        self,
+        channel: MemberChannel,
+        name: String,
+        lease: i64,
+    ) -> Result<Bytes, Status> {
         let name = name.into();
         Ok(match self {
-            Contest::Lock => LockClient::new(channel).lock(LockRequest { name, lease }).await?.into_inner().key,
+            Contest::Lock => {
+                LockClient::new(channel).lock(LockRequest { name, lease }).await?.into_inner().key
+            }
             Contest::Election => {
-                let response =
-                    ElectionClient::new(channel).campaign(CampaignRequest { name, lease, value: "value".into() }).await?;
+                let response = ElectionClient::new(channel)
+                    .campaign(CampaignRequest { name, lease, value: "value".into() })
+                    .await?;
                 response.into_inner().leader.expect("a campaign returns its key").key
             }
         })
@@ -88,13 +99,19 @@ impl Workload for Locks {
     fn start(&mut self, cluster: &Cluster, round: usize, _surge: Surge, _focus: usize) {
         let executor = Executor::start("locks");
         let channels = Channels::new(cluster, executor.handle());
-        let shared = Arc::new(Shared { channels, epoch: Instant::now(), is_stopping: false.into(), history: Mutex::default() });
+        let shared = Arc::new(Shared {
+            channels,
+            epoch: Instant::now(),
+            is_stopping: false.into(),
+            history: Mutex::default(),
+        });
         let mut rng = Rng::new(round as u64);
         let mut tasks = Vec::new();
         for contest in Contest::ALL {
             for member in 0..CONTENDERS {
                 let name = format!("contests/{round}/{contest:?}");
-                let contender = Contender { contest, name, member, rng: rng.fork(), shared: shared.clone() };
+                let contender =
+                    Contender { contest, name, member, rng: rng.fork(), shared: shared.clone() };
                 tasks.push(executor.handle().spawn(contender.run()));
             }
         }
@@ -140,7 +157,10 @@ impl Contender {
             }
 
             self.member += 1;
-            if [self.member - 1, self.member].iter().any(|&member| self.shared.channels.is_original(member)) {
+            if [self.member - 1, self.member]
+                .iter()
+                .any(|&member| self.shared.channels.is_original(member))
+            {
                 self.revoke(lease).await;
                 lease = self.grant().await;
             }
@@ -160,30 +180,39 @@ impl Contender {
         let mut history = self.shared.history.lock().unwrap();
         history.holds.push(Hold { lock: self.name.clone(), start, end: self.now() });
         if is_missing {
-            history.violation(Outcome::TwoLockHolders, format!("the winner's key {key:?} is gone, so the next client wins too"));
+            history.violation(
+                Outcome::TwoLockHolders,
+                format!("the winner's key {key:?} is gone, so the next client wins too"),
+            );
         }
     }
 
     async fn grant(&self) -> i64 {
-        let grant =
-            |channel| async move { LeaseClient::new(channel).lease_grant(LeaseGrantRequest { ttl: TTL, id: 0 }).await.ok() };
+        let grant = |channel| async move {
+            LeaseClient::new(channel).lease_grant(LeaseGrantRequest { ttl: TTL, id: 0 }).await.ok()
+        };
         self.repeat(grant).await.into_inner().id
     }
 
     async fn revoke(&self, id: i64) {
         let revoke = |channel| async move {
-            let error = LeaseClient::new(channel).lease_revoke(LeaseRevokeRequest { id }).await.err();
+            let error =
+                LeaseClient::new(channel).lease_revoke(LeaseRevokeRequest { id }).await.err();
             error.is_none_or(|status| status.code() == Code::NotFound).then_some(())
         };
         self.repeat(revoke).await;
     }
 
     /// Tries one member after the other, until the call succeeds.
-    async fn repeat<T, F: Future<Output = Option<T>>>(&self, call: impl Fn(MemberChannel) -> F) -> T {
+    async fn repeat<T, F: Future<Output = Option<T>>>(
+        &self,
+        call: impl Fn(MemberChannel) -> F,
+    ) -> T {
         let mut member = self.member;
         let mut limit = Duration::from_millis(500);
         loop {
-            if let Ok(Some(response)) = timeout(limit, call(self.shared.channels.to(member))).await {
+            if let Ok(Some(response)) = timeout(limit, call(self.shared.channels.to(member))).await
+            {
                 return response;
             }
             member += 1;

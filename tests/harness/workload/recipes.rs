@@ -1,7 +1,8 @@
 //! The kazoo and Curator clients.
 //!
-//! Each library runs in one program for all rounds. The program takes the servers as arguments, reads commands, and prints `ok`
-//! after each. Servers are numbered from 0, and times are microseconds of the system's monotonic clock.
+//! Each library runs in one program for all rounds. The program takes the servers as arguments,
+//! reads commands, and prints `ok` after each. Servers are numbered from 0, and times are
+//! microseconds of the system's monotonic clock.
 //!
 //! ```text
 //!   start ROUND SURGE FOCUS   see `Workload::start`
@@ -29,9 +30,14 @@ pub struct Recipes {
 
 impl Recipes {
     pub fn new(cluster: &Cluster) -> Recipes {
-        let commands =
-            [python(&format!("{PROGRAMS}/clients.py"), &[]), java("curator-5.7.1", &[], &format!("{PROGRAMS}/Clients.java"))];
-        Recipes { programs: commands.map(|mut command| Program::spawn(command.args(&cluster.addresses))), surge: Surge::Light }
+        let commands = [
+            python(&format!("{PROGRAMS}/clients.py"), &[]),
+            java("curator-5.7.1", &[], &format!("{PROGRAMS}/Clients.java")),
+        ];
+        Recipes {
+            programs: commands.map(|mut command| Program::spawn(command.args(&cluster.addresses))),
+            surge: Surge::Light,
+        }
     }
 }
 
@@ -49,14 +55,17 @@ impl Workload for Recipes {
 
     fn finish(&mut self) -> History {
         let mut history = History::default();
-        Program::command_all(&mut self.programs, "finish").lines().for_each(|line| record(&mut history, line));
+        Program::command_all(&mut self.programs, "finish")
+            .lines()
+            .for_each(|line| record(&mut history, line));
         assert_eq!(history.stored.len(), 3, "the keys of every server");
         history
     }
 }
 
 fn record(history: &mut History, line: &str) {
-    let number = |word: &str| word.parse::<u64>().unwrap_or_else(|_| panic!("invalid number in {line:?}"));
+    let number =
+        |word: &str| word.parse::<u64>().unwrap_or_else(|_| panic!("invalid number in {line:?}"));
     match line.split_whitespace().collect::<Vec<_>>().as_slice() {
         ["write", client, key, start, end, zxid] => {
             history.created.push(key.to_string());
@@ -68,10 +77,20 @@ fn record(history: &mut History, line: &str) {
                 version: number(zxid),
             });
         }
-        ["hold", lock, start, end] => history.holds.push(Hold { lock: lock.to_string(), start: number(start), end: number(end) }),
-        ["stored", keys @ ..] => history.stored.push(keys.iter().map(|key| key.to_string()).collect()),
-        ["misordered", evidence @ ..] => history.violation(Outcome::OrderViolation, evidence.join(" ")),
-        ["harm", outcome, server, client @ ..] => history.harm(Outcome::parse(outcome), &client.join(" "), server.parse().ok()),
+        ["hold", lock, start, end] => history.holds.push(Hold {
+            lock: lock.to_string(),
+            start: number(start),
+            end: number(end),
+        }),
+        ["stored", keys @ ..] => {
+            history.stored.push(keys.iter().map(|key| key.to_string()).collect())
+        }
+        ["misordered", evidence @ ..] => {
+            history.violation(Outcome::OrderViolation, evidence.join(" "))
+        }
+        ["harm", outcome, server, client @ ..] => {
+            history.harm(Outcome::parse(outcome), &client.join(" "), server.parse().ok())
+        }
         _ => panic!("unexpected output of the clients: {line:?}"),
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! - one competes for the shared keys with compare-and-swap;
 //! - one only reads them, and so stays active at a leader that cannot commit;
-//! - one puts and reads a key of its own. After a failure it takes a new key, so that no write hides the outcome.
+//! - one puts and reads a key of its own. After a failure it takes a new key, so that no write
+//!   hides the outcome.
 
 use crate::harness::Nodes;
 use crate::harness::client::LineClient;
@@ -55,7 +56,9 @@ impl Registers {
             for swaps in [true, false] {
                 let session = registers.session(nodes, member);
                 let keys = shared_keys.clone();
-                registers.threads.push(thread::spawn(move || session.use_shared_keys(&keys, swaps)));
+                registers
+                    .threads
+                    .push(thread::spawn(move || session.use_shared_keys(&keys, swaps)));
             }
             let session = registers.session(nodes, member);
             registers.threads.push(thread::spawn(move || session.use_own_keys()));
@@ -82,7 +85,8 @@ impl Registers {
         self.record.is_stopping.store(true, Ordering::SeqCst);
         self.threads.drain(..).for_each(|thread| thread.join().expect("join a client"));
 
-        let keys: Vec<String> = self.record.calls.lock().expect("lock the calls").keys().cloned().collect();
+        let keys: Vec<String> =
+            self.record.calls.lock().expect("lock the calls").keys().cloned().collect();
         for member in Nodes::ALL {
             let mut session = self.session(nodes, member);
             keys.iter().for_each(|key| wait("a final read", || session.read(key).is_some()));
@@ -153,8 +157,12 @@ impl Session {
 
     fn read(&mut self, key: &str) -> Option<Value> {
         let start = self.now();
-        let line = self.client.request(&format!("get {key}")).filter(|line| !line.starts_with("not applied:"))?;
-        let value = parse_value(&line).unwrap_or_else(|| panic!("unexpected response to a read of {key}: {line}"));
+        let line = self
+            .client
+            .request(&format!("get {key}"))
+            .filter(|line| !line.starts_with("not applied:"))?;
+        let value = parse_value(&line)
+            .unwrap_or_else(|| panic!("unexpected response to a read of {key}: {line}"));
         self.record_call(key, start, value, Response::Read);
         Some(value)
     }
@@ -172,7 +180,9 @@ impl Session {
             Some("ok") => Response::Written,
             Some("mismatch") => Response::Mismatch,
             Some(line) if line.starts_with("not applied:") => Response::NotApplied,
-            Some(line) if !line.starts_with("outcome unknown:") => panic!("unexpected response to {request}: {line}"),
+            Some(line) if !line.starts_with("outcome unknown:") => {
+                panic!("unexpected response to {request}: {line}")
+            }
             _ => Response::Unknown,
         };
         self.record_call(key, start, Value { version, write_id }, response);
@@ -181,7 +191,13 @@ impl Session {
 
     fn record_call(&self, key: &str, start: u64, value: Value, response: Response) {
         let call = Call { client: self.member, start, end: self.now(), value, response };
-        self.record.calls.lock().expect("lock the calls").entry(key.to_owned()).or_default().push(call);
+        self.record
+            .calls
+            .lock()
+            .expect("lock the calls")
+            .entry(key.to_owned())
+            .or_default()
+            .push(call);
         if response == Response::Written {
             self.record.acknowledged[self.member].fetch_add(1, Ordering::SeqCst);
         }

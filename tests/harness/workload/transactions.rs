@@ -1,4 +1,5 @@
-//! etcd clients that record every response, for the checks in [`keyspace`](crate::harness::history::keyspace).
+//! etcd clients that record every response, for the checks in
+//! [`keyspace`](crate::harness::history::keyspace).
 //!
 //! - `calls`: puts, deletes, ranges and transactions on a few keys;
 //! - `holders`: leases that are renewed, revoked or abandoned;
@@ -110,11 +111,18 @@ impl Workload for Transactions {
 
         let keys = Arc::new(KeyAllocator(AtomicU32::new(FIRST_KEY)));
         let mut writers = Vec::new();
-        writers.extend((0..self.intensity.clients).map(|number| runtime.spawn(calls::client(number, context.clone()))));
         writers.extend(
-            (0..self.intensity.holders).map(|number| runtime.spawn(holders::holder(number, keys.clone(), context.clone()))),
+            (0..self.intensity.clients)
+                .map(|number| runtime.spawn(calls::client(number, context.clone()))),
         );
-        writers.extend(self.intensity.compacts.then(|| runtime.spawn(calls::compactor(context.clone()))));
+        writers.extend(
+            (0..self.intensity.holders).map(|number| {
+                runtime.spawn(holders::holder(number, keys.clone(), context.clone()))
+            }),
+        );
+        writers.extend(
+            self.intensity.compacts.then(|| runtime.spawn(calls::compactor(context.clone()))),
+        );
         for &member in &cluster.originals {
             runtime.spawn(holders::observe_original(member, context.clone()));
         }
@@ -124,10 +132,14 @@ impl Workload for Transactions {
     }
 
     fn finish(&mut self) -> History {
-        let Clients { executor, context, writers, watchers } = self.clients.take().expect("the clients are running");
+        let Clients { executor, context, writers, watchers } =
+            self.clients.take().expect("the clients are running");
         context.stopping.store(true, Ordering::SeqCst);
         let has_recovered = executor.join(writers, RECOVERY_TIMEOUT)
-            && executor.join(vec![executor.handle().spawn(settle::settle(context.clone()))], RECOVERY_TIMEOUT)
+            && executor.join(
+                vec![executor.handle().spawn(settle::settle(context.clone()))],
+                RECOVERY_TIMEOUT,
+            )
             && executor.join(watchers, RECOVERY_TIMEOUT);
         drop(executor);
         context.compactions.set_revision_max(i64::MAX);
@@ -142,7 +154,12 @@ impl Workload for Transactions {
             }
         } else {
             history.harm(Outcome::NoRecovery, "transaction client or watcher", None);
-            history.violations.extend(record.malformed.pop().map(|subject| Finding { outcome: Outcome::WrongValue, subject }));
+            history.violations.extend(
+                record
+                    .malformed
+                    .pop()
+                    .map(|subject| Finding { outcome: Outcome::WrongValue, subject }),
+            );
         }
         history
     }
@@ -150,12 +167,23 @@ impl Workload for Transactions {
 
 async fn current_revision(context: &Context) -> Option<i64> {
     let request = RangeRequest { key: "none".into(), ..RangeRequest::default() };
-    let response = tokio::time::timeout(Duration::from_secs(10), KvClient::new(context.channel(0)).range(request)).await;
+    let response = tokio::time::timeout(
+        Duration::from_secs(10),
+        KvClient::new(context.channel(0)).range(request),
+    )
+    .await;
     Some(response.ok()?.ok()?.into_inner().header?.revision)
 }
 
 fn spawn_watchers(executor: &Executor, context: &Arc<Context>, start: i64) -> Vec<JoinHandle<()>> {
-    let all = WatchHistory { to: Key::MAX / 100, prev_kv: true, puts: true, deletes: true, start, ..WatchHistory::default() };
+    let all = WatchHistory {
+        to: Key::MAX / 100,
+        prev_kv: true,
+        puts: true,
+        deletes: true,
+        start,
+        ..WatchHistory::default()
+    };
     let histories = [
         // The values of other workloads can be large.
         WatchHistory { name: AUDIT.into(), prev_kv: false, ..all.clone() },
@@ -175,7 +203,9 @@ fn spawn_watchers(executor: &Executor, context: &Arc<Context>, start: i64) -> Ve
     ];
 
     let runtime = executor.handle();
-    let early = (0..).zip(histories).map(|(number, history)| runtime.spawn(watchers::watcher(number, history, context.clone())));
+    let early = (0..).zip(histories).map(|(number, history)| {
+        runtime.spawn(watchers::watcher(number, history, context.clone()))
+    });
     let late = (1..=LATE_WATCHERS).map(|number| {
         let history = WatchHistory { name: format!("late {number}"), ..all.clone() };
         runtime.spawn(watch_late(number, history, context.clone()))

@@ -60,7 +60,8 @@ impl Load {
     };
 
     /// Gives up on a write before an election or a slow disk can complete it.
-    pub const IMPATIENT: Load = Load { route: Route::Roaming, timeout: Duration::from_millis(200), ..Load::LIGHT };
+    pub const IMPATIENT: Load =
+        Load { route: Route::Roaming, timeout: Duration::from_millis(200), ..Load::LIGHT };
 
     pub const BALANCED: Load = Load { route: Route::Balanced, ..Load::LIGHT };
 
@@ -108,7 +109,9 @@ impl Writer {
         let step = self.step;
         let varied_bytes = Some(self.load.value_bytes * (step * 37 % 101) / 100);
         let (number, bytes) = match self.load.keys {
-            Keys::Shared(key) => return self.client.write(key, Some(vec![7; self.load.value_bytes])).ok(),
+            Keys::Shared(key) => {
+                return self.client.write(key, Some(vec![7; self.load.value_bytes])).ok();
+            }
             Keys::New => (step, Some(self.load.value_bytes)),
             Keys::One => (0, Some(self.load.value_bytes)),
             // The first key returns later, and the second does not.
@@ -149,7 +152,8 @@ pub struct Write {
 impl Writers {
     /// Starts one client at each of `members`.
     pub fn start(cluster: &Cluster, members: &[usize], load: Load) -> Writers {
-        let mut writers = Writers { is_stopped: Arc::default(), threads: Vec::new(), writes: Arc::default() };
+        let mut writers =
+            Writers { is_stopped: Arc::default(), threads: Vec::new(), writes: Arc::default() };
         for (client, &member) in members.iter().enumerate() {
             let mut writer = Writer::new(cluster, member, load);
             let is_stopped = writers.is_stopped.clone();
@@ -160,11 +164,20 @@ impl Writers {
                     let ack = writer.try_write();
                     let mut writes = writes.lock().unwrap();
                     match ack {
-                        Some(ack) => writes.acknowledged.push(Write { client, start, end: Instant::now(), ack }),
+                        Some(ack) => writes.acknowledged.push(Write {
+                            client,
+                            start,
+                            end: Instant::now(),
+                            ack,
+                        }),
                         None => writes.failed += usize::from(!writes.acknowledged.is_empty()),
                     }
                     drop(writes);
-                    thread::sleep(if ack.is_some() { load.interval } else { load.interval.max(RETRY_INTERVAL) });
+                    thread::sleep(if ack.is_some() {
+                        load.interval
+                    } else {
+                        load.interval.max(RETRY_INTERVAL)
+                    });
                 }
             }));
         }
@@ -173,7 +186,10 @@ impl Writers {
 
     /// Waits until each client has completed `count` writes that started after this call.
     pub fn wait_for_writes(&self, count: usize) {
-        assert!(self.makes_progress(count), "the clients did not complete {count} writes in {PROGRESS_TIMEOUT:?}");
+        assert!(
+            self.makes_progress(count),
+            "the clients did not complete {count} writes in {PROGRESS_TIMEOUT:?}"
+        );
     }
 
     fn makes_progress(&self, count: usize) -> bool {

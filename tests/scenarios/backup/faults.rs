@@ -1,11 +1,12 @@
-//! The backup under every fault of the harness. A fault of one member affects each in turn, and so also the uploader and the
-//! leader. `QUORATE_FAULTS_ONLY` selects faults by comma-separated parts of their names.
+//! The backup under every fault of the harness. A fault of one member affects each in turn, and so
+//! also the uploader and the leader. `QUORATE_FAULTS_ONLY` selects faults by comma-separated parts
+//! of their names.
 
 use crate::harness::checkers::backup::BackupChecker;
 use crate::harness::damage::Files;
 use crate::harness::{
-    ArchiveKind, Cluster, Cut, Disk, Fault, FileSystem, Keys, Load, Network, Product, Route, Scenario, Spec, Writer, Writers,
-    for_both_products,
+    ArchiveKind, Cluster, Cut, Disk, Fault, FileSystem, Keys, Load, Network, Product, Route,
+    Scenario, Spec, Writer, Writers, for_both_products,
 };
 use std::time::Duration;
 use std::{env, thread};
@@ -14,7 +15,12 @@ use std::{env, thread};
 const FAULT_DURATION: Duration = Duration::from_secs(3);
 const RECOVERY_DURATION: Duration = Duration::from_secs(1);
 
-const LOAD: Load = Load { route: Route::Roaming, value_bytes: 200, interval: Duration::from_millis(200), ..Load::LIGHT };
+const LOAD: Load = Load {
+    route: Route::Roaming,
+    value_bytes: 200,
+    interval: Duration::from_millis(200),
+    ..Load::LIGHT
+};
 /// Three such clients outrun a member with [`Fault::Lag`].
 const BULK_LOAD: Load = Load { keys: Keys::Shared("/bulk"), value_bytes: 40_000, ..LOAD };
 
@@ -42,8 +48,12 @@ const HOST_FAULTS: &[Fault] = &[
     Fault::Lag,
     Fault::Corruption(Files::Data, 1),
 ];
-const PROXY_FAULTS: &[Fault] =
-    &[Fault::Hold(Cut::Partition), Fault::Hold(Cut::InboundLoss), Fault::Close(Cut::Partition), Fault::Delay(300)];
+const PROXY_FAULTS: &[Fault] = &[
+    Fault::Hold(Cut::Partition),
+    Fault::Hold(Cut::InboundLoss),
+    Fault::Close(Cut::Partition),
+    Fault::Delay(300),
+];
 
 for_both_products! {
     #[ignore = "run by `cargo xtask prove backup`"]
@@ -101,7 +111,9 @@ fn run(spec: Spec<'_>, faults: &[Fault]) {
     let mut scenario = Scenario::new(Cluster::start(spec), vec![LOAD.workload()], &[]);
     let mut backup = BackupChecker::start(&scenario.cluster);
 
-    for &fault in faults.iter().filter(|fault| only.split(',').any(|part| fault.to_string().contains(part))) {
+    for &fault in
+        faults.iter().filter(|fault| only.split(',').any(|part| fault.to_string().contains(part)))
+    {
         println!("{fault}");
         let mut report = scenario.run_script(|cluster| endure(cluster, fault));
         backup.check(&scenario.cluster, &[fault], &mut report);
@@ -113,7 +125,9 @@ fn run(spec: Spec<'_>, faults: &[Fault]) {
 fn endure(cluster: &mut Cluster, fault: Fault) {
     let _bulk = (fault == Fault::Lag).then(|| Writers::start(cluster, &cluster.all(), BULK_LOAD));
     let groups = match fault {
-        Fault::PacketLoss(_) | Fault::CertificateRotation | Fault::ArchiveOutage => vec![cluster.all()],
+        Fault::PacketLoss(_) | Fault::CertificateRotation | Fault::ArchiveOutage => {
+            vec![cluster.all()]
+        }
         Fault::Corruption(..) => vec![vec![cluster.leader()]],
         Fault::Kill | Fault::PowerCut => vec![vec![0], vec![1], vec![2], cluster.all()],
         _ => vec![vec![0], vec![1], vec![2]],

@@ -20,7 +20,11 @@ fn only_member_does_not_start_empty(product: Product) {
     assert!(cluster.log(0).contains("quorate backup restore"), "{}", cluster.log(0));
 
     let other = tempfile::tempdir().unwrap();
-    cluster.members.configure(0, product.select("--backup-url", "quorate.backup.url"), other.path().to_str().unwrap());
+    cluster.members.configure(
+        0,
+        product.select("--backup-url", "quorate.backup.url"),
+        other.path().to_str().unwrap(),
+    );
     cluster.start_all();
 }
 
@@ -35,11 +39,15 @@ fn wiped_zookeeper_majority_elects_only_a_server_with_data() {
 
     cluster.spawn(&wiped);
     for &member in &wiped {
-        wait("the warning", || cluster.log(member).contains("votes only for a server that has data"));
+        wait("the warning", || {
+            cluster.log(member).contains("votes only for a server that has data")
+        });
     }
     wait("the verdict", || {
         let status = cluster.status(&wiped);
-        ["no_leader", "the backup archive", "quorate backup restore", "quorate.accept-loss"].iter().all(|it| status.contains(it))
+        ["no_leader", "the backup archive", "quorate backup restore", "quorate.accept-loss"]
+            .iter()
+            .all(|it| status.contains(it))
     });
 
     cluster.start_all();

@@ -25,7 +25,8 @@ fn snapshot_makes_latest_restorable_after_a_corrupt_segment(product: Product) {
 
     // The largest new segment has writes. A temporary file may vanish.
     let added = segments().into_iter().filter(|path| !earlier_segments.contains(path));
-    let path = added.max_by_key(|path| path.metadata().map_or(0, |metadata| metadata.len())).unwrap();
+    let path =
+        added.max_by_key(|path| path.metadata().map_or(0, |metadata| metadata.len())).unwrap();
     let mut bytes = fs::read(&path).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0xff;
@@ -48,7 +49,9 @@ fn verify_rejects_an_archive_above_the_maximum_age(product: Product) {
     backup::write(&cluster, 1);
     cluster.kill(&[0]);
 
-    wait("the archive to be too old", || backup::run(&cluster, "verify --max-age 1s").status.code() == Some(1));
+    wait("the archive to be too old", || {
+        backup::run(&cluster, "verify --max-age 1s").status.code() == Some(1)
+    });
     succeeded("verify", &backup::run(&cluster, "verify --max-age 1h"));
     backup::verify(&cluster).unwrap();
 }
@@ -59,7 +62,13 @@ fn idle_cluster_confirms_a_recent_time(product: Product) {
     // The cluster then pauses between its renewals.
     thread::sleep(Duration::from_secs(11));
 
-    backup::restore(&cluster, &format!("--to-time {}", jiff::Timestamp::now()), version..=u64::MAX, false).unwrap();
+    backup::restore(
+        &cluster,
+        &format!("--to-time {}", jiff::Timestamp::now()),
+        version..=u64::MAX,
+        false,
+    )
+    .unwrap();
 }
 
 fn stopped_cluster_is_pruned_and_checked_without_a_replay(product: Product) {
@@ -87,26 +96,36 @@ fn restored_zookeeper_is_archived_without_a_client() {
     let version = backup::write(&original, 3);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("snapshot");
-    succeeded("restore", &backup::run(&original, &format!("restore --latest --output {}", file.display())));
+    succeeded(
+        "restore",
+        &backup::run(&original, &format!("restore --latest --output {}", file.display())),
+    );
 
     let mut restored = Cluster::prepare(with_directory(Product::ZooKeeper, 3));
     restored.all().into_iter().for_each(|member| backup::install(&restored, member, &file));
     restored.spawn(&restored.all());
     wait("a restorable range", || !backup::ranges(&restored).is_empty());
-    original.ledger.check(&backup::read(&restored, "--latest", false).unwrap().1, version..=version).unwrap();
+    original
+        .ledger
+        .check(&backup::read(&restored, "--latest", false).unwrap().1, version..=version)
+        .unwrap();
 }
 
-/// An empty server logs an empty write for its archive to begin at. That sync outlasts several of the uploader's rounds.
+/// An empty server logs an empty write for its archive to begin at. That sync outlasts several of
+/// the uploader's rounds.
 #[test]
 fn empty_zookeeper_with_a_slow_disk_starts_its_archive() {
-    let mut cluster = Cluster::prepare(Spec { has_shim: true, ..with_directory(Product::ZooKeeper, 1) });
+    let mut cluster =
+        Cluster::prepare(Spec { has_shim: true, ..with_directory(Product::ZooKeeper, 1) });
     let fault = Fault::SlowDisk(1_500).inject(&mut cluster, &[0]);
     cluster.start_all();
 
     let server = &cluster.members.zookeeper().servers[0];
     wait("the empty write", || {
         assert!(!server.log().contains("panicked"), "{}", server.log());
-        server.four_letter_word("srvr").is_some_and(|text| text.contains("Zxid: 0x") && !text.contains("Zxid: 0x0\n"))
+        server
+            .four_letter_word("srvr")
+            .is_some_and(|text| text.contains("Zxid: 0x") && !text.contains("Zxid: 0x0\n"))
     });
     fault.repair(&mut cluster);
     wait("a restorable range", || !backup::ranges(&cluster).is_empty());
@@ -128,7 +147,10 @@ fn check_shows_the_settings(product: Product) {
     let report = run_as("quorate", &arguments, "");
 
     let dir = archive_dir(&cluster);
-    assert!(report.contains(&format!("{}, interval 17s, retention 19h", dir.display())), "{report}");
+    assert!(
+        report.contains(&format!("{}, interval 17s, retention 19h", dir.display())),
+        "{report}"
+    );
     assert!(!dir.exists(), "check must not create the archive");
 }
 
@@ -150,9 +172,17 @@ fn zookeeper_cleanup_script_during_an_outage_leaves_no_gap() {
 }
 
 fn purge_during_an_outage(purge: impl FnOnce(&mut Cluster)) {
-    let mut cluster = Cluster::start(Spec { settings: &["snapCount=10"], ..with_directory(Product::ZooKeeper, 1) });
+    let mut cluster = Cluster::start(Spec {
+        settings: &["snapCount=10"],
+        ..with_directory(Product::ZooKeeper, 1)
+    });
     let dir = cluster.members.dir(0);
-    let snapshots = || damage::files(&dir).iter().filter(|path| path.file_stem().is_some_and(|stem| stem == "snapshot")).count();
+    let snapshots = || {
+        damage::files(&dir)
+            .iter()
+            .filter(|path| path.file_stem().is_some_and(|stem| stem == "snapshot"))
+            .count()
+    };
     backup::write(&cluster, 1);
 
     let outage = Fault::ArchiveOutage.inject(&mut cluster, &[0]);

@@ -1,8 +1,11 @@
-//! A cluster keeps its archive through recoveries and replacements. Any other cluster needs an operator's `adopt`.
+//! A cluster keeps its archive through recoveries and replacements. Any other cluster needs an
+//! operator's `adopt`.
 
 use super::{archive_dir, mixed, with_directory};
 use crate::harness::checkers::backup;
-use crate::harness::{ArchiveKind, Cluster, Load, Product, Spec, Writer, damage, for_both_products};
+use crate::harness::{
+    ArchiveKind, Cluster, Load, Product, Spec, Writer, damage, for_both_products,
+};
 use crate::support::zookeeper::succeeded;
 use crate::support::{copy_dir, run_as, wait};
 use std::path::PathBuf;
@@ -38,7 +41,8 @@ fn etcd_recovery_from_a_survivor_that_never_read_the_archive_continues() {
     recover_first_member(cluster, shared);
 }
 
-/// The first member has stopped at the revision `shared`. The others archive more writes, and are then lost.
+/// The first member has stopped at the revision `shared`. The others archive more writes, and are
+/// then lost.
 fn recover_first_member(mut cluster: Cluster, shared: u64) {
     let surviving_ledger = cluster.ledger.fork();
     let lost = backup::write(&cluster, 5);
@@ -60,12 +64,21 @@ fn recover_first_member(mut cluster: Cluster, shared: u64) {
 }
 
 fn point_on(cluster: &Cluster, timeline: u64, revision: u64) {
-    backup::restore(cluster, &format!("--to-revision {revision} --timeline {timeline}"), revision..=revision, false).unwrap();
+    backup::restore(
+        cluster,
+        &format!("--to-revision {revision} --timeline {timeline}"),
+        revision..=revision,
+        false,
+    )
+    .unwrap();
 }
 
 #[test]
 fn zookeeper_online_restore_continues() {
-    let spec = Spec { settings: &["admin.rateLimiterIntervalInMS=0"], ..with_directory(Product::ZooKeeper, 3) };
+    let spec = Spec {
+        settings: &["admin.rateLimiterIntervalInMS=0"],
+        ..with_directory(Product::ZooKeeper, 3)
+    };
     let mut cluster = Cluster::start(spec);
     let shared = backup::write(&cluster, 5);
     let snapshot = cluster.members.zookeeper().servers[0].snapshot();
@@ -85,10 +98,15 @@ fn zookeeper_online_restore_continues() {
 }
 
 fn replacement_of_the_only_quorate_member_continues(product: Product) {
-    let spec = Spec { originals: &[1, 2], flags: &["--strict-reconfig-check=false"], ..mixed(product, ArchiveKind::Directory) };
+    let spec = Spec {
+        originals: &[1, 2],
+        flags: &["--strict-reconfig-check=false"],
+        ..mixed(product, ArchiveKind::Directory)
+    };
     spec.run(|mut cluster| {
         let earlier = backup::write(&cluster, 5);
-        let etcd_id = (product == Product::Etcd).then(|| cluster.members.etcd().members[0].status().unwrap().id);
+        let etcd_id = (product == Product::Etcd)
+            .then(|| cluster.members.etcd().members[0].status().unwrap().id);
         let dir = cluster.members.dir(0);
         cluster.kill(&[0]);
         fs::remove_dir_all(&dir).unwrap();
@@ -96,9 +114,13 @@ fn replacement_of_the_only_quorate_member_continues(product: Product) {
 
         if let Some(id) = etcd_id {
             cluster.run(1, &format!("member remove {id:x}"));
-            cluster.run(1, &format!("member add m1 --peer-urls={}", cluster.members.etcd().members[0].peer));
+            cluster.run(
+                1,
+                &format!("member add m1 --peer-urls={}", cluster.members.etcd().members[0].peer),
+            );
             cluster.members.configure(0, "--initial-cluster-state", "existing");
-            // The new member may request the membership from either peer, so both must have applied it.
+            // The new member may request the membership from either peer, so both must have applied
+            // it.
             Writer::new(&cluster, 2, Load::LIGHT).write(1);
         } else {
             fs::create_dir(&dir).unwrap();
@@ -149,7 +171,10 @@ fn cluster_at_other_addresses_is_rejected_until_adopted(product: Product) {
 
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("snapshot");
-    succeeded("restore", &backup::run(&lost, &format!("restore --latest --output {}", file.display())));
+    succeeded(
+        "restore",
+        &backup::run(&lost, &format!("restore --latest --output {}", file.display())),
+    );
     let mut cluster = Cluster::prepare(Spec::new(product));
     cluster.all().into_iter().for_each(|member| backup::install(&cluster, member, &file));
     cluster.back_up_to(lost.archive.as_ref().unwrap());
@@ -199,14 +224,23 @@ fn assert_continues(cluster: &Cluster) {
 
 fn wait_for_rejection(cluster: &Cluster) {
     Writer::new(cluster, 0, Load::LIGHT).write(5);
-    wait("the verdict to name the failure", || cluster.status(&cluster.all()).contains("backup_failing"));
+    wait("the verdict to name the failure", || {
+        cluster.status(&cluster.all()).contains("backup_failing")
+    });
 }
 
 /// Follows the advice in the first member's log.
 fn adopt(cluster: &Cluster) {
     const OPTION: &str = "--member ";
     wait("the member to log its id", || cluster.log(0).contains(OPTION));
-    let id: String = cluster.log(0).rsplit(OPTION).next().unwrap().chars().take_while(char::is_ascii_hexdigit).collect();
+    let id: String = cluster
+        .log(0)
+        .rsplit(OPTION)
+        .next()
+        .unwrap()
+        .chars()
+        .take_while(char::is_ascii_hexdigit)
+        .collect();
     succeeded("adopt", &backup::run(cluster, &format!("adopt {OPTION}{id}")));
 }
 
@@ -216,6 +250,10 @@ fn newest_timeline(cluster: &Cluster) -> u64 {
 
 fn objects(cluster: &Cluster) -> Vec<(PathBuf, Vec<u8>)> {
     let dir = archive_dir(cluster);
-    let paths = [vec![dir.join("manifest")], damage::files(&dir.join("segments")), damage::files(&dir.join("snapshots"))];
+    let paths = [
+        vec![dir.join("manifest")],
+        damage::files(&dir.join("segments")),
+        damage::files(&dir.join("snapshots")),
+    ];
     paths.iter().flatten().map(|path| (path.clone(), fs::read(path).unwrap())).collect()
 }

@@ -30,7 +30,10 @@ const OTHERS: [&str; 9] = [
 fn procedure_recovers_one_namespace() {
     single(Product::Etcd).run(|cluster| {
         let mut client = cluster.client(0, TIMEOUT);
-        [&SHOP[..], &SPECS, &OTHERS].concat().into_iter().for_each(|key| assert!(client.put(key, b"object".to_vec())));
+        [&SHOP[..], &SPECS, &OTHERS]
+            .concat()
+            .into_iter()
+            .for_each(|key| assert!(client.put(key, b"object".to_vec())));
         let point = archived_point(&cluster);
         let url = &cluster.archive.as_ref().unwrap().url;
         let variables = format!("ETCDCTL_ENDPOINTS={}", cluster.addresses[0]);
@@ -38,18 +41,34 @@ fn procedure_recovers_one_namespace() {
         for (namespace, keys) in [("shop", &SHOP[..]), ("specs", &SPECS)] {
             cluster.run(0, "del --prefix /registry/");
             follow_manual(url, namespace, &point, &variables);
-            assert_eq!(cluster.run(0, "get --prefix /registry/ --keys-only").split_whitespace().collect::<Vec<_>>(), keys);
+            assert_eq!(
+                cluster
+                    .run(0, "get --prefix /registry/ --keys-only")
+                    .split_whitespace()
+                    .collect::<Vec<_>>(),
+                keys
+            );
         }
     });
 }
 
-/// Runs the procedure's commands, and then the one that they print. `point` is an option, and `variables` set the connection.
+/// Runs the procedure's commands, and then the one that they print. `point` is an option, and
+/// `variables` set the connection.
 pub fn follow_manual(url: &str, namespace: &str, point: &str, variables: &str) {
     let page = page("continuous-backup.md");
-    let section = page.split("\n#").find(|section| section.starts_with("## Recover a Kubernetes namespace")).unwrap();
-    let commands = section.lines().filter_map(|line| line.strip_prefix("       ")).collect::<Vec<_>>().join("\n");
-    let commands =
-        commands.replace("s3://backups/prod", url).replace("=shop", &format!("={namespace}")).replace("--to-time $TIME", point);
+    let section = page
+        .split("\n#")
+        .find(|section| section.starts_with("## Recover a Kubernetes namespace"))
+        .unwrap();
+    let commands = section
+        .lines()
+        .filter_map(|line| line.strip_prefix("       "))
+        .collect::<Vec<_>>()
+        .join("\n");
+    let commands = commands
+        .replace("s3://backups/prod", url)
+        .replace("=shop", &format!("={namespace}"))
+        .replace("--to-time $TIME", point);
 
     let shell = Shell::open("");
     let plan = execute(&shell, &format!("export {variables}\n{commands}")).unwrap();

@@ -22,7 +22,10 @@ fn plan_names_every_selected_key(product: Product) {
         let others = ["/a/old", "/a/old/x", "/b/1", "/b/2"];
         let mut client = cluster.client(0, TIMEOUT);
         let keys = || selected.iter().map(String::as_str).chain(others);
-        ["/a", "/b"].into_iter().chain(keys()).for_each(|key| assert!(client.put(key, b"old".to_vec())));
+        ["/a", "/b"]
+            .into_iter()
+            .chain(keys())
+            .for_each(|key| assert!(client.put(key, b"old".to_vec())));
         let point = archived_point(&cluster);
         keys().rev().for_each(|key| assert!(client.write(key, None).is_ok()));
 
@@ -30,7 +33,10 @@ fn plan_names_every_selected_key(product: Product) {
         let arguments = format!("/b/1 /a/10 /a /a --exclude /a/old {point}");
         let expected = [&selected[..], &["/b/1".to_owned()]].concat();
         let create = json!({"count": 13, "sample": expected[..10], "names": expected});
-        assert_eq!(recover(&cluster, 0, &arguments)["plan"], json!({"create": create, "identical": group(&["/a"])}));
+        assert_eq!(
+            recover(&cluster, 0, &arguments)["plan"],
+            json!({"create": create, "identical": group(&["/a"])})
+        );
         let listed = |option: &str| -> Vec<String> {
             let text = plan_text(&mut command(&cluster, &[0], &format!("{arguments}{option}")));
             text.lines().filter_map(|line| line.strip_prefix("      ")).map(str::to_owned).collect()
@@ -38,7 +44,10 @@ fn plan_names_every_selected_key(product: Product) {
         assert_eq!(listed(""), expected);
         assert_eq!(listed(" --list-all")[13..], ["/a"]);
 
-        assert_eq!(recover(&cluster, 0, &format!("{arguments} --yes"))["result"], json!({"created": create}));
+        assert_eq!(
+            recover(&cluster, 0, &format!("{arguments} --yes"))["result"],
+            json!({"created": create})
+        );
         assert_eq!(others.map(|key| value(&cluster, 0, key)), ["", "", "old", ""]);
 
         // An exclusion is a prefix for etcd, and a subtree for ZooKeeper.
@@ -62,7 +71,9 @@ fn printed_command_quotes_names_and_omits_passwords(product: Product) {
         let wanted = "/it's $HOME;/a";
         let unwanted = "/it's $HOME;/* b";
         let mut client = cluster.client(0, TIMEOUT);
-        [parent, wanted, unwanted].into_iter().for_each(|key| assert!(client.put(key, b"old".to_vec())));
+        [parent, wanted, unwanted]
+            .into_iter()
+            .for_each(|key| assert!(client.put(key, b"old".to_vec())));
         let point = archived_point(&cluster);
         assert!(client.put(wanted, b"new".to_vec()) && client.write(unwanted, None).is_ok());
 
@@ -78,11 +89,15 @@ fn printed_command_quotes_names_and_omits_passwords(product: Product) {
 
             let line = text.lines().last().unwrap();
             assert!(execute(&shell, line).unwrap_err().contains("RECOVER_PASSWORD"));
-            execute(&shell, &format!("RECOVER_PASSWORD=s3cret RECOVER_PASSWORD_2=s3cret; {line}")).unwrap();
+            execute(&shell, &format!("RECOVER_PASSWORD=s3cret RECOVER_PASSWORD_2=s3cret; {line}"))
+                .unwrap();
         }
         let text = plan_text(command(&cluster, &[0], &point).args([parent, "--json"]));
         let plan = &serde_json::from_str::<Value>(&text).unwrap()["plan"];
-        assert_eq!(*plan, json!({"create": group(&[unwanted]), "identical": group(&[parent, wanted])}));
+        assert_eq!(
+            *plan,
+            json!({"create": group(&[unwanted]), "identical": group(&[parent, wanted])})
+        );
     });
 }
 
@@ -95,7 +110,9 @@ fn etcd_printed_command_selects_binary_keys() {
         let point = archived_point(&cluster);
         execute(&shell, &format!("quorate del {endpoints} --prefix -- -a")).unwrap();
 
-        let text = plan_text(command(&cluster, &[0], &point).arg("--").arg(OsStr::from_bytes(b"-a\n\xff'1")));
+        let text = plan_text(
+            command(&cluster, &[0], &point).arg("--").arg(OsStr::from_bytes(b"-a\n\xff'1")),
+        );
         assert!(execute(&shell, text.lines().last().unwrap()).unwrap().contains("1 created"));
     });
 }
@@ -116,7 +133,8 @@ fn etcd_printed_command_stays_on_its_timeline() {
         let plan = recover(&cluster, 0, "/app/ --latest");
         cluster.stop(&[0]);
 
-        // Like a volume snapshot, this copy is not detected, and so reuses the plan's revision for other keys.
+        // Like a volume snapshot, this copy is not detected, and so reuses the plan's revision for
+        // other keys.
         execute(&shell, &format!("rm -r {data} {copy}/member/origin && mv {copy} {data}")).unwrap();
         cluster.start_all();
         let newest_timeline =

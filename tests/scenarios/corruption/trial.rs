@@ -4,7 +4,8 @@
 //!   write, with one member catching up ─▶ damage under load ─▶ check ─▶ kill all, verify offline ─▶ restart ─▶ check
 //! ```
 //!
-//! The restart exposes damage that a cache has hidden. A member that exits is restarted once, as a service manager would.
+//! The restart exposes damage that a cache has hidden. A member that exits is restarted once, as a
+//! service manager would.
 
 use crate::harness::damage::{Damage, Files};
 use crate::harness::report::{self, Finding};
@@ -53,14 +54,17 @@ pub struct TrialResult {
 
 impl TrialResult {
     pub fn is_acceptable(&self) -> bool {
-        self.outcome <= if self.damage.len() == 1 { Outcome::IdentityLost } else { Outcome::NeedsOperator }
+        self.outcome
+            <= if self.damage.len() == 1 { Outcome::IdentityLost } else { Outcome::NeedsOperator }
     }
 }
 
 impl fmt::Display for TrialResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "seed {}: {:?}", self.seed, self.outcome)?;
-        self.damage.iter().try_for_each(|damage| write!(f, "; member {}: {}", damage.member + 1, damage.description))?;
+        self.damage.iter().try_for_each(|damage| {
+            write!(f, "; member {}: {}", damage.member + 1, damage.description)
+        })?;
         self.detail.lines().try_for_each(|line| write!(f, "\n    {line:.600}"))
     }
 }
@@ -70,11 +74,15 @@ pub fn run(cluster: Cluster, seed: u64, files: Files) -> TrialResult {
     let mut trial = Trial { cluster, exits: [0; 3] };
     let mut rng = Rng::new(seed);
     trial.populate(&mut rng);
-    let judgment = trial.damage_under_load(2 - seed as usize % 2, files, &mut rng).and_then(|()| trial.judge());
-    let (outcome, detail) = judgment.map_or_else(|failure| failure, |outcome| (outcome, String::new()));
+    let judgment = trial
+        .damage_under_load(2 - seed as usize % 2, files, &mut rng)
+        .and_then(|()| trial.judge());
+    let (outcome, detail) =
+        judgment.map_or_else(|failure| failure, |outcome| (outcome, String::new()));
 
     trial.cluster.exits.clear();
-    let mut result = TrialResult { seed, outcome, damage: std::mem::take(&mut trial.cluster.damage), detail };
+    let mut result =
+        TrialResult { seed, outcome, damage: std::mem::take(&mut trial.cluster.damage), detail };
     if trial.cluster.originals.is_empty() && !result.is_acceptable() {
         result.detail += &trial.cluster.log_tails(&[0, 1, 2], 15);
     }
@@ -102,16 +110,29 @@ impl Trial {
         Writer::new(&self.cluster, lagging, Load::LIGHT).write(20 + rng.below(60));
     }
 
-    fn damage_under_load(&mut self, count: usize, files: Files, rng: &mut Rng) -> Result<(), Failure> {
+    fn damage_under_load(
+        &mut self,
+        count: usize,
+        files: Files,
+        rng: &mut Rng,
+    ) -> Result<(), Failure> {
         let first = rng.below(3) as usize;
         let victims: Vec<usize> = (first..first + count).map(|member| member % 3).collect();
         let stopped: Vec<usize> = victims.iter().copied().filter(|_| rng.one_in(1, 2)).collect();
-        let _writers = Writers::start(&self.cluster, &[0, 1, 2], Load { interval: POLL_INTERVAL, ..Load::LIGHT });
+        let _writers = Writers::start(
+            &self.cluster,
+            &[0, 1, 2],
+            Load { interval: POLL_INTERVAL, ..Load::LIGHT },
+        );
         sleep(rng.between(Duration::ZERO, 2 * POLL_INTERVAL));
 
         self.cluster.kill(&stopped);
         for member in victims {
-            Fault::Corruption(files, rng.next_u64()).endure(&mut self.cluster, &[member], Duration::ZERO);
+            Fault::Corruption(files, rng.next_u64()).endure(
+                &mut self.cluster,
+                &[member],
+                Duration::ZERO,
+            );
         }
         self.cluster.spawn(&stopped);
 
@@ -132,12 +153,15 @@ impl Trial {
         if !was_clean {
             // Startup finds most damage, but the rest needs a scrub, which may be slow.
             let start = Instant::now();
-            let is_repaired = |damage: &Damage| has_repaired(&self.cluster.members.dir(damage.member));
-            while start.elapsed() < RECOVERY_TIMEOUT && !self.cluster.damage.iter().all(is_repaired) {
+            let is_repaired =
+                |damage: &Damage| has_repaired(&self.cluster.members.dir(damage.member));
+            while start.elapsed() < RECOVERY_TIMEOUT && !self.cluster.damage.iter().all(is_repaired)
+            {
                 sleep(POLL_INTERVAL);
             }
             self.check_members()?;
-            checkers::files(&mut self.cluster).map_err(|finding| (Outcome::StillDamaged, finding.subject))?;
+            checkers::files(&mut self.cluster)
+                .map_err(|finding| (Outcome::StillDamaged, finding.subject))?;
         }
 
         let is_repaired = (0..3).any(|member| has_repaired(&self.cluster.members.dir(member)));
@@ -176,33 +200,50 @@ impl Trial {
             return Ok(());
         }
         let has_lost_identity = |member: &usize| {
-            self.cluster
-                .damage
-                .iter()
-                .any(|damage| damage.member == *member && IDENTITY_FILES.contains(&damage.file_name.as_str()))
+            self.cluster.damage.iter().any(|damage| {
+                damage.member == *member && IDENTITY_FILES.contains(&damage.file_name.as_str())
+            })
         };
-        let outcome = if stopped.iter().all(has_lost_identity) { Outcome::IdentityLost } else { Outcome::NeedsOperator };
+        let outcome = if stopped.iter().all(has_lost_identity) {
+            Outcome::IdentityLost
+        } else {
+            Outcome::NeedsOperator
+        };
         let logs = self.cluster.log_tails(&stopped, 2);
-        Err((outcome, format!("{}{logs}", if stopped.len() > 1 { "quorum lost" } else { "one member down" })))
+        Err((
+            outcome,
+            format!("{}{logs}", if stopped.len() > 1 { "quorum lost" } else { "one member down" }),
+        ))
     }
 
     /// Checks a member's contents, and returns whether it has served them.
     fn audit(&self, member: usize) -> Result<bool, Failure> {
         let version = self.cluster.ledger.last_version();
-        let Some(contents) = self.cluster.client(member, Load::LIGHT.timeout).contents() else { return Ok(false) };
+        let Some(contents) = self.cluster.client(member, Load::LIGHT.timeout).contents() else {
+            return Ok(false);
+        };
         if let Some(key) = contents.keys().find(|key| !key.starts_with(ledger::PREFIX)) {
-            return Err((Outcome::WrongValue, format!("member {}: {key:?} was never written", member + 1)));
+            return Err((
+                Outcome::WrongValue,
+                format!("member {}: {key:?} was never written", member + 1),
+            ));
         }
 
-        self.cluster.ledger.check(&contents, version..=u64::MAX).map(|()| true).map_err(|Finding { outcome, subject }| {
-            let outcome = if outcome == report::Outcome::LostWrite { Outcome::LostWrite } else { Outcome::WrongValue };
-            (outcome, format!("member {}: {subject}", member + 1))
-        })
+        self.cluster.ledger.check(&contents, version..=u64::MAX).map(|()| true).map_err(
+            |Finding { outcome, subject }| {
+                let outcome = if outcome == report::Outcome::LostWrite {
+                    Outcome::LostWrite
+                } else {
+                    Outcome::WrongValue
+                };
+                (outcome, format!("member {}: {subject}", member + 1))
+            },
+        )
     }
 }
 
 fn has_repaired(dir: &Path) -> bool {
-    [dir, &dir.join("member")]
-        .iter()
-        .any(|dir| repair::history(&Disk::real(dir)).iter().any(|record| record.state == State::Repaired))
+    [dir, &dir.join("member")].iter().any(|dir| {
+        repair::history(&Disk::real(dir)).iter().any(|record| record.state == State::Repaired)
+    })
 }

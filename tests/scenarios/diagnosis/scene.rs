@@ -38,7 +38,8 @@ impl Scene {
         let settings = &["admin.serverAddress=0.0.0.0", "tickTime=2000"];
         Spec { settings, has_shim: true, ..Spec::on_hosts(product) }.run(|cluster| {
             let leader = cluster.leader();
-            let mut scene = Scene { cluster, leader, victim: (leader + 1) % 3, endpoint: (leader + 2) % 3 };
+            let mut scene =
+                Scene { cluster, leader, victim: (leader + 1) % 3, endpoint: (leader + 2) % 3 };
             scene.wait_until_healthy();
             incident(&mut scene);
         });
@@ -58,19 +59,30 @@ impl Scene {
     }
 
     fn page_url(&self) -> String {
-        format!("http://{}:{}", self.cluster.members.host(self.endpoint), self.cluster.product.select(2379, 8080))
+        format!(
+            "http://{}:{}",
+            self.cluster.members.host(self.endpoint),
+            self.cluster.product.select(2379, 8080)
+        )
     }
 
-    /// Waits until the command and the page report `kind`, and nothing else but `side_effects`. The command's text for the
-    /// problem must contain `subject`.
-    pub fn wait_for_cause(&self, kind: &str, subject: &str, exit_code: i32, side_effects: &[&str]) -> Observation {
+    /// Waits until the command and the page report `kind`, and nothing else but `side_effects`. The
+    /// command's text for the problem must contain `subject`.
+    pub fn wait_for_cause(
+        &self,
+        kind: &str,
+        subject: &str,
+        exit_code: i32,
+        side_effects: &[&str],
+    ) -> Observation {
         let is_exact = |problems: &[(&str, &str)]| {
             problems.iter().any(|(found, _)| *found == kind)
                 && problems.iter().all(|(found, _)| *found == kind || side_effects.contains(found))
         };
         let observation = self.wait_for(kind, |observation| {
             let problems = observation.status_problems();
-            let has_subject = problems.iter().any(|(found, text)| *found == kind && text.contains(subject));
+            let has_subject =
+                problems.iter().any(|(found, text)| *found == kind && text.contains(subject));
             has_subject && is_exact(&problems) && is_exact(&observation.page_problems())
         });
         assert_eq!(observation.exit_code, Some(exit_code), "{observation}");
@@ -102,7 +114,11 @@ impl Scene {
         loop {
             let observation = self.observe();
             if condition(&observation) {
-                println!("{expected} after {:.0?}: {:?}", start.elapsed(), observation.status_problems());
+                println!(
+                    "{expected} after {:.0?}: {:?}",
+                    start.elapsed(),
+                    observation.status_problems()
+                );
                 return observation;
             }
             assert!(start.elapsed() < TIMEOUT, "expected {expected}:\n{observation}");
@@ -129,20 +145,36 @@ impl Observation {
             && self.page_problems().is_empty()
     }
 
-    /// The kinds and texts. Each text is followed by its section of the manual, which is named after the kind.
+    /// The kinds and texts. Each text is followed by its section of the manual, which is named
+    /// after the kind.
     fn status_problems(&self) -> Vec<(&str, &str)> {
         let pairs = self.status.lines().zip(self.status.lines().skip(1));
-        pairs.filter_map(|(text, manual)| Some((manual.split_once("docs/problems.md#")?.1, text.trim()))).collect()
+        pairs
+            .filter_map(|(text, manual)| {
+                Some((manual.split_once("docs/problems.md#")?.1, text.trim()))
+            })
+            .collect()
     }
 
     fn page_problems(&self) -> Vec<(&str, &str)> {
         let problems = self.page["verdict"]["problems"].as_array().into_iter().flatten();
-        problems.map(|problem| (problem["kind"].as_str().expect("a kind"), problem["text"].as_str().expect("a text"))).collect()
+        problems
+            .map(|problem| {
+                (
+                    problem["kind"].as_str().expect("a kind"),
+                    problem["text"].as_str().expect("a text"),
+                )
+            })
+            .collect()
     }
 }
 
 impl fmt::Display for Observation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}exit code {:?}\npage: {}", self.status, self.exit_code, self.page["verdict"])
+        write!(
+            formatter,
+            "{}exit code {:?}\npage: {}",
+            self.status, self.exit_code, self.page["verdict"]
+        )
     }
 }

@@ -9,7 +9,8 @@ use crate::support::count;
 use consensus::Rng;
 use std::time::{Duration, Instant};
 
-/// Leases and sessions last 10 s. Durations stay well below or above that, so that chance does not decide the outcome.
+/// Leases and sessions last 10 s. Durations stay well below or above that, so that chance does not
+/// decide the outcome.
 pub const FAULTS: [Round; 32] = [
     Round::new(Kill, Leader, 3),
     Round::new(Kill, Leader, 20),
@@ -47,18 +48,29 @@ pub const FAULTS: [Round; 32] = [
 ];
 
 /// Yields indexes into `rounds`, as the `QUORATE_FAULTS_` variables select them.
-pub fn from_environment(rounds: &[Round], default_seconds: u32) -> impl Iterator<Item = usize> + use<> {
+pub fn from_environment(
+    rounds: &[Round],
+    default_seconds: u32,
+) -> impl Iterator<Item = usize> + use<> {
     let seed = count("QUORATE_FAULTS_SEED", 1);
     println!("QUORATE_FAULTS_SEED={seed}");
-    let end = Instant::now() + Duration::from_secs(count("QUORATE_FAULTS_SECONDS", default_seconds).into());
-    generate(rounds, seed, &std::env::var("QUORATE_FAULTS_ONLY").unwrap_or_default()).take_while(move |_| Instant::now() < end)
+    let end = Instant::now()
+        + Duration::from_secs(count("QUORATE_FAULTS_SECONDS", default_seconds).into());
+    generate(rounds, seed, &std::env::var("QUORATE_FAULTS_ONLY").unwrap_or_default())
+        .take_while(move |_| Instant::now() < end)
 }
 
-/// Yields indexes forever, one shuffled pass after the other. `only` has comma-separated parts of the rounds' names.
+/// Yields indexes forever, one shuffled pass after the other. `only` has comma-separated parts of
+/// the rounds' names.
 fn generate(rounds: &[Round], seed: u32, only: &str) -> impl Iterator<Item = usize> + use<> {
-    let is_selected = |index: &usize| only.split(',').any(|part| rounds[*index].to_string().contains(part));
+    let is_selected =
+        |index: &usize| only.split(',').any(|part| rounds[*index].to_string().contains(part));
     let mut indexes: Vec<usize> = (0..rounds.len()).filter(is_selected).collect();
-    assert!(!indexes.is_empty(), "no round matches {only:?}: expected a part of a name such as {}", rounds[0]);
+    assert!(
+        !indexes.is_empty(),
+        "no round matches {only:?}: expected a part of a name such as {}",
+        rounds[0]
+    );
 
     let mut rng = Rng::new(seed.into());
     let shuffle = move || {

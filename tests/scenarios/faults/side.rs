@@ -2,7 +2,8 @@
 
 use crate::harness::report::{Outcome, Report};
 use crate::harness::{
-    Cluster, Disk, Fault, FileSystem, Keys, Load, Product, Round, SAMPLE_TIMEOUTS, Scenario, Spec, checkers, workload,
+    Cluster, Disk, Fault, FileSystem, Keys, Load, Product, Round, SAMPLE_TIMEOUTS, Scenario, Spec,
+    checkers, workload,
 };
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -34,10 +35,17 @@ impl Side {
     }
 }
 
-/// Runs a round, and saves its logs in files whose paths start with `log_prefix`. A cluster that does not recover is replaced, so
-/// that the next rounds still have a comparison.
-pub fn run_round(spec: Spec<'_>, scenario: &mut Option<Scenario>, round: Round, log_prefix: &str) -> Report {
-    let read_log = |scenario: &Option<Scenario>, member| scenario.as_ref().map_or(String::new(), |it| it.cluster.log(member));
+/// Runs a round, and saves its logs in files whose paths start with `log_prefix`. A cluster that
+/// does not recover is replaced, so that the next rounds still have a comparison.
+pub fn run_round(
+    spec: Spec<'_>,
+    scenario: &mut Option<Scenario>,
+    round: Round,
+    log_prefix: &str,
+) -> Report {
+    let read_log = |scenario: &Option<Scenario>, member| {
+        scenario.as_ref().map_or(String::new(), |it| it.cluster.log(member))
+    };
     let old_logs = [0, 1, 2].map(|member| read_log(scenario, member));
     let result = catch_unwind(AssertUnwindSafe(|| {
         let scenario = scenario.get_or_insert_with(|| start(spec));
@@ -51,13 +59,18 @@ pub fn run_round(spec: Spec<'_>, scenario: &mut Option<Scenario>, round: Round, 
         scenario.run(round)
     }));
 
-    let save = |name: &str, text: &str| fs::write(format!("{log_prefix}-{name}.log"), text).expect("write log");
+    let save = |name: &str, text: &str| {
+        fs::write(format!("{log_prefix}-{name}.log"), text).expect("write log")
+    };
     for (member, old) in old_logs.iter().enumerate() {
         save(&spec.host(member), read_log(scenario, member).get(old.len()..).unwrap_or_default());
     }
     let report = result.unwrap_or_else(|panic| {
         scenario.take().iter_mut().for_each(|abandoned| abandoned.cluster.exits.clear());
-        let client_log = format!("round abandoned: {}\n", panic.downcast_ref::<String>().map_or("", String::as_str));
+        let client_log = format!(
+            "round abandoned: {}\n",
+            panic.downcast_ref::<String>().map_or("", String::as_str)
+        );
         let mut report = Report { client_log, ..Report::default() };
         report.add(Outcome::NoRecovery, "cluster".to_owned());
         report
@@ -69,7 +82,8 @@ pub fn run_round(spec: Spec<'_>, scenario: &mut Option<Scenario>, round: Round, 
 fn start(spec: Spec<'_>) -> Scenario {
     let cluster = Cluster::start(spec);
     let libraries = workload::libraries(&cluster);
-    let mut scenario = Scenario::new(cluster, vec![libraries], &[checkers::writes, checkers::certificates]);
+    let mut scenario =
+        Scenario::new(cluster, vec![libraries], &[checkers::writes, checkers::certificates]);
     // All sides must have a fault for the same time.
     scenario.awaits_service = false;
     scenario

@@ -1,7 +1,8 @@
 //! Decides from the reports whether Quorate passes.
 //!
-//! A broken guarantee fails at once, whatever the original does. Harm fails if it recurs under a fault that never causes it on the
-//! original. Much harm depends on a race or on a busy machine, so a fault with such harm is repeated.
+//! A broken guarantee fails at once, whatever the original does. Harm fails if it recurs under a
+//! fault that never causes it on the original. Much harm depends on a race or on a busy machine, so
+//! a fault with such harm is repeated.
 
 use super::side::Side;
 use crate::harness::report::{FAULTY_MEMBER, FAULTY_ORIGINAL, Finding, Outcome, Report};
@@ -9,13 +10,14 @@ use crate::harness::{Fault, Round};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// The number of rounds with the same harm that fails the run. Harm that is equally likely on the original gets that far in
-/// less than 1% of a fault's repetitions.
+/// The number of rounds with the same harm that fails the run. Harm that is equally likely on the
+/// original gets that far in less than 1% of a fault's repetitions.
 const CONFIRMATIONS: usize = 4;
 /// The number of rounds without the harm that ends the repetitions.
 const MISSES_MAX: usize = 2;
 const SESSION_SECONDS: u64 = 10;
-/// Curator gives up a 10 s session after this time without a response: the read timeout, and then the session timeout.
+/// Curator gives up a 10 s session after this time without a response: the read timeout, and then
+/// the session timeout.
 const CURATOR_PATIENCE_MS: u64 = 16_000;
 
 /// One round on all three clusters.
@@ -46,27 +48,36 @@ pub fn judge(rounds: &[Comparison]) -> Verdict {
             .filter(|round| round.fault == fault)
             .all(|round| !round.is_complete(Side::Original) && !round.is_complete(Side::Quorate))
         {
-            verdict.failures.push(format!("{fault}: neither Quorate nor the original completed a round"));
+            verdict
+                .failures
+                .push(format!("{fault}: neither Quorate nor the original completed a round"));
         }
     }
     verdict
 }
 
-/// Whether to repeat the fault of the rounds from `first` on. Each repetition also gives the original a chance to show the harm.
+/// Whether to repeat the fault of the rounds from `first` on. Each repetition also gives the
+/// original a chance to show the harm.
 pub fn needs_repetition(rounds: &[Comparison], first: usize) -> bool {
     let attempts = &rounds[first..];
     let is_undecided = |finding: &Finding, numbers: &[usize]| {
         let hits = numbers.iter().filter(|&&number| number >= first).count();
-        !finding.outcome.breaks_guarantee() && hits > 0 && numbers.len() < CONFIRMATIONS && attempts.len() - hits < MISSES_MAX
+        !finding.outcome.breaks_guarantee()
+            && hits > 0
+            && numbers.len() < CONFIRMATIONS
+            && attempts.len() - hits < MISSES_MAX
     };
     suspects(rounds).iter().any(|((_, _, finding), numbers)| is_undecided(finding, numbers))
-        || (attempts.len() < MISSES_MAX && !attempts.iter().any(|round| round.is_complete(Side::Original)))
+        || (attempts.len() < MISSES_MAX
+            && !attempts.iter().any(|round| round.is_complete(Side::Original)))
 }
 
 /// Returns the findings that the original does not excuse, with the numbers of their rounds.
 fn suspects(rounds: &[Comparison]) -> BTreeMap<(Round, Side, &Finding), Vec<usize>> {
-    let on_original: BTreeSet<(Round, &Finding)> =
-        rounds.iter().flat_map(|round| round.findings(Side::Original).map(|finding| (round.fault, finding))).collect();
+    let on_original: BTreeSet<(Round, &Finding)> = rounds
+        .iter()
+        .flat_map(|round| round.findings(Side::Original).map(|finding| (round.fault, finding)))
+        .collect();
     let mut suspects: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (number, round) in rounds.iter().enumerate() {
         // An abandoned round does not show that the original spares anybody.
@@ -90,18 +101,39 @@ fn suspects(rounds: &[Comparison]) -> BTreeMap<(Round, Side, &Finding), Vec<usiz
 pub fn table(rounds: &[Comparison]) -> String {
     let row = |title: &str, [a, b, c]: [String; 3]| format!("{title:60}{a:>10}{b:>10}{c:>10}\n");
     let totals = |value: &dyn Fn(&Report) -> usize| {
-        Side::ALL.map(|side| rounds.iter().map(|round| value(&round.reports[side as usize])).sum::<usize>().to_string())
+        Side::ALL.map(|side| {
+            rounds
+                .iter()
+                .map(|round| value(&round.reports[side as usize]))
+                .sum::<usize>()
+                .to_string()
+        })
     };
-    let mut text = row("", Side::ALL.map(|side| side.name().to_owned())) + &row("acknowledged writes", totals(&|it| it.writes));
+    let mut text = row("", Side::ALL.map(|side| side.name().to_owned()))
+        + &row("acknowledged writes", totals(&|it| it.writes));
     // The comparison checks neither of these, so a count of zero would mean nothing.
     let unchecked = [Outcome::Outage, Outcome::CorruptFile];
-    for (outcome, title) in Outcome::ALL.into_iter().filter(|(outcome, _)| !unchecked.contains(outcome)) {
-        text += &row(title, totals(&|report| report.findings.iter().filter(|it| it.0.outcome == outcome).map(|it| it.1).sum()));
+    for (outcome, title) in
+        Outcome::ALL.into_iter().filter(|(outcome, _)| !unchecked.contains(outcome))
+    {
+        text += &row(
+            title,
+            totals(&|report| {
+                report.findings.iter().filter(|it| it.0.outcome == outcome).map(|it| it.1).sum()
+            }),
+        );
     }
     text += "longest stall of a writer, in seconds\n";
     for fault in faults(rounds) {
-        let longest = |side| rounds.iter().filter(|it| it.fault == fault).map(|it| it.reports[side as usize].stall_ms).max();
-        text += &row(&format!("  {fault}"), Side::ALL.map(|side| seconds(longest(side).unwrap_or(0))));
+        let longest = |side| {
+            rounds
+                .iter()
+                .filter(|it| it.fault == fault)
+                .map(|it| it.reports[side as usize].stall_ms)
+                .max()
+        };
+        text +=
+            &row(&format!("  {fault}"), Side::ALL.map(|side| seconds(longest(side).unwrap_or(0))));
     }
     text
 }
@@ -119,21 +151,28 @@ impl Comparison {
         self.reports[side as usize].writes > 0
     }
 
-    /// A Java follower with TLS keeps answering pings for 10 s after it has left a silent leader, and delays the election as long.
-    /// Beside it, Quorate could keep Curator's sessions only by answering too, which risks two lock holders.
+    /// A Java follower with TLS keeps answering pings for 10 s after it has left a silent leader,
+    /// and delays the election as long. Beside it, Quorate could keep Curator's sessions only by
+    /// answering too, which risks two lock holders.
     fn is_unavoidable(&self, side: Side, finding: &Finding) -> bool {
-        let outlasts_curator = |side: Side| self.reports[side as usize].stall_ms > CURATOR_PATIENCE_MS;
-        let is_curator_expiry = finding.outcome == Outcome::Expiry && finding.subject.starts_with("Curator");
-        side == Side::Mixed && is_curator_expiry && outlasts_curator(Side::Mixed) && outlasts_curator(Side::Original)
+        let outlasts_curator =
+            |side: Side| self.reports[side as usize].stall_ms > CURATOR_PATIENCE_MS;
+        let is_curator_expiry =
+            finding.outcome == Outcome::Expiry && finding.subject.starts_with("Curator");
+        side == Side::Mixed
+            && is_curator_expiry
+            && outlasts_curator(Side::Mixed)
+            && outlasts_curator(Side::Original)
     }
 
-    /// A client that knows only a member without peers must lose its session, or its locks would never be released. The original
-    /// spares it only if it has no leader for the whole fault.
+    /// A client that knows only a member without peers must lose its session, or its locks would
+    /// never be released. The original spares it only if it has no leader for the whole fault.
     fn is_expiry_due(&self, side: Side, finding: &Finding) -> bool {
         let Round { fault, seconds, .. } = self.fault;
         let is_cut_off = matches!(fault, Fault::Drop(_)) && seconds > SESSION_SECONDS;
         let has_outage = |side: Side| self.reports[side as usize].stall_ms > seconds * 1000;
-        let is_pinned_expiry = finding.outcome == Outcome::Expiry && finding.subject.ends_with(FAULTY_MEMBER);
+        let is_pinned_expiry =
+            finding.outcome == Outcome::Expiry && finding.subject.ends_with(FAULTY_MEMBER);
         is_cut_off && is_pinned_expiry && has_outage(Side::Original) && !has_outage(side)
     }
 
@@ -160,7 +199,9 @@ mod tests {
 
     fn round(fault: usize, findings: &[(Side, Outcome, &str)]) -> Comparison {
         let mut reports = Side::ALL.map(|_| Report { writes: 1, ..Report::default() });
-        findings.iter().for_each(|&(side, outcome, subject)| reports[side as usize].add(outcome, subject.to_owned()));
+        findings.iter().for_each(|&(side, outcome, subject)| {
+            reports[side as usize].add(outcome, subject.to_owned())
+        });
         Comparison { fault: FAULTS[fault], reports }
     }
 
@@ -189,7 +230,11 @@ mod tests {
 
     #[test]
     fn original_excuses_only_the_same_harm_under_the_same_fault() {
-        let fails_beside = |other| fails(&[Quorate; CONFIRMATIONS].map(harm).into_iter().chain([other]).collect::<Vec<_>>());
+        let fails_beside = |other| {
+            fails(
+                &[Quorate; CONFIRMATIONS].map(harm).into_iter().chain([other]).collect::<Vec<_>>(),
+            )
+        };
         assert!(!fails_beside(harm(Original)));
         assert!(fails_beside(round(1, &[(Original, Expiry, "lock")])));
         assert!(fails_beside(round(0, &[(Original, Expiry, "pipeline")])));
@@ -198,8 +243,11 @@ mod tests {
     #[test]
     fn curator_is_excused_only_beside_java_and_in_an_outage_that_java_shares() {
         let fails_after = |side, stalls: [u64; 3]| {
-            let mut rounds = [side; CONFIRMATIONS].map(|side| round(0, &[(side, Expiry, "Curator holder")]));
-            for (report, stall) in rounds.iter_mut().flat_map(|round| round.reports.iter_mut().zip(stalls)) {
+            let mut rounds =
+                [side; CONFIRMATIONS].map(|side| round(0, &[(side, Expiry, "Curator holder")]));
+            for (report, stall) in
+                rounds.iter_mut().flat_map(|round| round.reports.iter_mut().zip(stalls))
+            {
                 report.stall_ms = stall;
             }
             fails(&rounds)
@@ -211,9 +259,13 @@ mod tests {
     #[test]
     fn expiry_at_a_partitioned_member_is_excused_only_if_the_original_had_no_leader() {
         let fails_after = |name: &str, subject, stalls: [u64; 3]| {
-            let fault = FAULTS.iter().position(|fault| fault.to_string().starts_with(name)).unwrap();
-            let mut rounds = [(); CONFIRMATIONS].map(|()| round(fault, &[(Quorate, Expiry, subject)]));
-            for (report, stall) in rounds.iter_mut().flat_map(|round| round.reports.iter_mut().zip(stalls)) {
+            let fault =
+                FAULTS.iter().position(|fault| fault.to_string().starts_with(name)).unwrap();
+            let mut rounds =
+                [(); CONFIRMATIONS].map(|()| round(fault, &[(Quorate, Expiry, subject)]));
+            for (report, stall) in
+                rounds.iter_mut().flat_map(|round| round.reports.iter_mut().zip(stalls))
+            {
                 report.stall_ms = stall;
             }
             fails(&rounds)

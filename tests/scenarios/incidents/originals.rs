@@ -1,5 +1,5 @@
-//! Incidents in clusters that include Go etcd or Java ZooKeeper servers. Those servers keep no journal, so their failures are
-//! inferred from the Quorate members' journals.
+//! Incidents in clusters that include Go etcd or Java ZooKeeper servers. Those servers keep no
+//! journal, so their failures are inferred from the Quorate members' journals.
 
 use super::why::Cause;
 use super::{check, lasting, proxied, quick, vary};
@@ -34,14 +34,18 @@ fn original_leader_paused(product: Product) {
 }
 
 fn original_leader_killed(product: Product) {
-    check(led_by_original(product), &[Cause::Disconnected], |cluster, leader| cluster.kill(&[leader]));
+    check(led_by_original(product), &[Cause::Disconnected], |cluster, leader| {
+        cluster.kill(&[leader])
+    });
 }
 
 #[test]
 #[ignore = "run by `cargo xtask prove incidents`"]
 fn go_leader_stopped() {
     let causes = [Cause::LeadershipTransferred];
-    check(led_by_original(Product::Etcd), &causes, |cluster, leader| drop(Fault::Restart.inject(cluster, &[leader])));
+    check(led_by_original(Product::Etcd), &causes, |cluster, leader| {
+        drop(Fault::Restart.inject(cluster, &[leader]))
+    });
 }
 
 /// Only the killed leader keeps a journal, so the explanation appears after it restarts.
@@ -57,7 +61,11 @@ fn leader_with_go_followers_killed() {
 #[test]
 #[ignore = "run by `cargo xtask prove incidents`"]
 fn leader_with_go_followers_partitioned() {
-    check(Spec { originals: &[0, 1], ..proxied(Product::Etcd) }, &[Cause::Partitioned], lasting(Fault::Drop(Cut::Partition), 5));
+    check(
+        Spec { originals: &[0, 1], ..proxied(Product::Etcd) },
+        &[Cause::Partitioned],
+        lasting(Fault::Drop(Cut::Partition), 5),
+    );
 }
 
 #[test]

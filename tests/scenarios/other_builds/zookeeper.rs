@@ -16,14 +16,21 @@ fn zk_cli(address: &str, commands: &str) -> String {
 pub fn remove_threads_setting(cluster: &Cluster) {
     for server in &cluster.members.zookeeper().servers {
         let config = fs::read_to_string(&server.config).expect("read zoo.cfg");
-        fs::write(&server.config, config.replace("\nthreads=", "\n#threads=")).expect("write zoo.cfg");
+        fs::write(&server.config, config.replace("\nthreads=", "\n#threads="))
+            .expect("write zoo.cfg");
     }
 }
 
 pub fn write(address: &str, round: usize) {
-    let mut commands = format!("create /round{round}\ncreate -c /round{round}/container\nsetquota -n 500 /round{round}\n");
-    commands += &format!("create /round{round}/container/closed secret digest:u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=:r\n");
-    commands.extend((1..=50).map(|length| format!("create -s /round{round}/n- {}\n", "ü".repeat(length))));
+    let mut commands = format!(
+        "create /round{round}\ncreate -c /round{round}/container\nsetquota -n 500 /round{round}\n"
+    );
+    commands += &format!(
+        "create /round{round}/container/closed secret digest:u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=:r\n"
+    );
+    commands.extend(
+        (1..=50).map(|length| format!("create -s /round{round}/n- {}\n", "ü".repeat(length))),
+    );
     commands.extend((0..600).map(|version| format!("set /round{round} {version}\n")));
     zk_cli(address, &format!("{commands}delete /round{round}/n-0000000007\n"));
 }
@@ -32,8 +39,16 @@ pub fn dump(address: &str) -> String {
     let listing = zk_cli(address, "ls -R /\n");
     // `/zookeeper/config` is not replicated.
     let paths = listing.lines().filter(|path| path.contains("/round"));
-    let state = zk_cli(address, &paths.map(|path| format!("get -s {path}\ngetAcl {path}\n")).collect::<String>());
-    assert!(["secret", "dataVersion = 600", "count=500", "'digest,'u:"].iter().all(|text| state.contains(text)), "{state}");
+    let state = zk_cli(
+        address,
+        &paths.map(|path| format!("get -s {path}\ngetAcl {path}\n")).collect::<String>(),
+    );
+    assert!(
+        ["secret", "dataVersion = 600", "count=500", "'digest,'u:"]
+            .iter()
+            .all(|text| state.contains(text)),
+        "{state}"
+    );
     listing + &state
 }
 
@@ -44,6 +59,8 @@ pub fn trim_logs(cluster: &mut Cluster) {
         cluster.kill(&running);
         cluster.spawn(&running);
         cluster.wait_until_serving();
-        wait("old files to be purged", || !cluster.members.zookeeper().servers.iter().any(Server::has_first_log));
+        wait("old files to be purged", || {
+            !cluster.members.zookeeper().servers.iter().any(Server::has_first_log)
+        });
     }
 }

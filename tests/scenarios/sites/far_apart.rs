@@ -2,7 +2,8 @@
 
 use super::layout;
 use crate::harness::{
-    Cluster, Fault, Load, Network, Product, ROOT_PASSWORD, SAMPLE_TIMEOUTS, Spec, Writer, checkers, for_both_products,
+    Cluster, Fault, Load, Network, Product, ROOT_PASSWORD, SAMPLE_TIMEOUTS, Spec, Writer, checkers,
+    for_both_products,
 };
 use crate::support::{stderr_text, wait};
 use serde_json::Value;
@@ -29,7 +30,8 @@ for_both_products! {
 #[test]
 fn etcd_member_starts_although_reads_at_its_peers_are_slow() {
     let flags = &["--heartbeat-interval=300", "--election-timeout=3000"];
-    let mut cluster = Cluster::prepare(Spec { flags, network: Network::Proxy, ..Spec::new(Product::Etcd) });
+    let mut cluster =
+        Cluster::prepare(Spec { flags, network: Network::Proxy, ..Spec::new(Product::Etcd) });
     cluster.spawn(&[0, 1]);
     cluster.wait_until_serving();
 
@@ -37,7 +39,10 @@ fn etcd_member_starts_although_reads_at_its_peers_are_slow() {
     let _delay = Fault::Delay(250).inject(&mut cluster, &all);
     cluster.spawn(&[LATE]);
     wait("the late member to bootstrap", || {
-        assert!(!cluster.log(LATE).contains("quorate recover"), "a slow peer was taken for a lost quorum");
+        assert!(
+            !cluster.log(LATE).contains("quorate recover"),
+            "a slow peer was taken for a lost quorum"
+        );
         cluster.log(LATE).contains("bootstrapping a cluster")
     });
 }
@@ -57,7 +62,10 @@ fn original_joins_and_restarts(product: Product) {
 fn run(spec: Spec<'_>) {
     let spec = Spec { flags: FLAGS, settings: SAMPLE_TIMEOUTS, ..spec };
     spec.enter(|| {
-        layout::separate(&(0..spec.size).map(|member| spec.host(member)).collect::<Vec<_>>(), ROUND_TRIP);
+        layout::separate(
+            &(0..spec.size).map(|member| spec.host(member)).collect::<Vec<_>>(),
+            ROUND_TRIP,
+        );
         let cluster = &mut Cluster::prepare(spec);
         step(cluster, "bootstrap", |cluster| {
             cluster.spawn(&[0, 1]);
@@ -67,13 +75,17 @@ fn run(spec: Spec<'_>) {
         step(cluster, "late start", |cluster| cluster.spawn(&[LATE]));
         step(cluster, "replacement", |cluster| replace(cluster, spec));
 
-        for (name, fault) in [("restart of the leader", Fault::Restart), ("crash of the leader", Fault::Kill)] {
+        for (name, fault) in
+            [("restart of the leader", Fault::Restart), ("crash of the leader", Fault::Kill)]
+        {
             step(cluster, name, |cluster| {
                 let leader = cluster.leader();
                 fault.endure(cluster, &[leader], Duration::ZERO);
             });
         }
-        step(cluster, "restart of all members", |cluster| Fault::Restart.endure(cluster, &[0, 1, 2], Duration::ZERO));
+        step(cluster, "restart of all members", |cluster| {
+            Fault::Restart.endure(cluster, &[0, 1, 2], Duration::ZERO)
+        });
 
         // The verdict warns of the slow links, but must have the facts of every peer.
         if !spec.is_secure {
@@ -102,7 +114,8 @@ fn replace(cluster: &mut Cluster, spec: Spec<'_>) {
         return cluster.spawn(&[LATE]);
     }
 
-    let url = format!("{}://{}:2380", if spec.is_secure { "https" } else { "http" }, spec.host(LATE));
+    let url =
+        format!("{}://{}:2380", if spec.is_secure { "https" } else { "http" }, spec.host(LATE));
     let user = if spec.is_secure { format!(" --user=root:{ROOT_PASSWORD}") } else { String::new() };
     let list = cluster.run(0, &format!("member list{user}"));
     let id = list
@@ -113,11 +126,16 @@ fn replace(cluster: &mut Cluster, spec: Spec<'_>) {
 
     cluster.kill(&[LATE]);
     fs::remove_dir_all(dir).unwrap();
-    for command in [format!("member remove {id}"), format!("member add {} --peer-urls={url}", spec.host(LATE))] {
+    for command in
+        [format!("member remove {id}"), format!("member add {} --peer-urls={url}", spec.host(LATE))]
+    {
         wait(&command, || {
             // A command that timed out may have taken effect.
             let output = cluster.try_run(&[0], &format!("{command}{user}"));
-            output.status.success() || ["not found", "already exists"].iter().any(|text| stderr_text(&output).contains(text))
+            output.status.success()
+                || ["not found", "already exists"]
+                    .iter()
+                    .any(|text| stderr_text(&output).contains(text))
         });
     }
     cluster.members.configure(LATE, "--initial-cluster-state", "existing");
@@ -125,7 +143,8 @@ fn replace(cluster: &mut Cluster, spec: Spec<'_>) {
 }
 
 fn members_with_facts(cluster: &Cluster) -> usize {
-    let status: Value = serde_json::from_slice(&cluster.try_run(&[0], "status -w json").stdout).unwrap_or_default();
+    let status: Value =
+        serde_json::from_slice(&cluster.try_run(&[0], "status -w json").stdout).unwrap_or_default();
     let members = status[0][cluster.product.select("Verdict", "verdict")]["members"].as_array();
     members.into_iter().flatten().filter(|member| member["disk_free_bytes"].is_u64()).count()
 }
@@ -135,7 +154,10 @@ fn etcd_member_without_a_quorum_gives_only_other_programs_its_local_member_list(
     let mut cluster = Cluster::start(Spec::new(Product::Etcd));
     cluster.kill(&[1, 2]);
     let get = |headers: &str| {
-        let mut socket = TcpStream::connect(cluster.members.etcd().members[0].peer.trim_start_matches("http://")).unwrap();
+        let mut socket = TcpStream::connect(
+            cluster.members.etcd().members[0].peer.trim_start_matches("http://"),
+        )
+        .unwrap();
         socket.write_all(format!("GET /members HTTP/1.0\r\n{headers}\r\n").as_bytes()).unwrap();
         io::read_to_string(socket).unwrap()
     };

@@ -1,7 +1,7 @@
 //! Places the hosts of [`network::run`] at sites, and delays the packets between sites.
 //!
-//! Hosts reach other sites through the test's own address. Its kernel does not forward, so only the relay's delayed copies arrive.
-//! The test's clients reach every host without delay.
+//! Hosts reach other sites through the test's own address. Its kernel does not forward, so only the
+//! relay's delayed copies arrive. The test's clients reach every host without delay.
 
 use crate::support::network;
 use bench::relay::{self, Impairment};
@@ -43,14 +43,23 @@ impl Layout {
 
     /// Drops all packets between sites 0 and 1, or delivers them again.
     pub fn set_partitioned(self, hosts: &[String], is_partitioned: bool) {
-        route(hosts, &self.links(false), &if is_partitioned { DEAD_GATEWAY.to_owned() } else { network::client_ip() });
+        route(
+            hosts,
+            &self.links(false),
+            &if is_partitioned { DEAD_GATEWAY.to_owned() } else { network::client_ip() },
+        );
     }
 
-    /// The senders and receivers at different sites: either those that include the tie-breaker, or the others.
+    /// The senders and receivers at different sites: either those that include the tie-breaker, or
+    /// the others.
     fn links(self, is_distant: bool) -> Vec<(usize, usize)> {
         let last = self.tie_breaker();
         let pairs = (0..=last).flat_map(|from| (0..=last).map(move |to| (from, to)));
-        pairs.filter(|&(from, to)| self.site_of(from) != self.site_of(to) && (from.max(to) == last) == is_distant).collect()
+        pairs
+            .filter(|&(from, to)| {
+                self.site_of(from) != self.site_of(to) && (from.max(to) == last) == is_distant
+            })
+            .collect()
     }
 }
 
@@ -62,7 +71,8 @@ pub fn separate(hosts: &[String], round_trip: Duration) {
 }
 
 fn prepare(hosts: &[String]) {
-    fs::write("/proc/sys/net/ipv4/ip_forward", "0").expect("disable forwarding in the test's namespace");
+    fs::write("/proc/sys/net/ipv4/ip_forward", "0")
+        .expect("disable forwarding in the test's namespace");
     for host in hosts {
         // The relay needs packets of their size on a wire.
         ip(host, "link set eth0 gso_max_segs 1");
@@ -73,11 +83,14 @@ fn prepare(hosts: &[String]) {
 fn delay(hosts: &[String], links: &[(usize, usize)], round_trip: Duration) {
     route(hosts, links, &network::client_ip());
     let addresses = links.iter().map(|&(from, to)| (address(from), address(to))).collect();
-    relay::start(addresses, Impairment { delay_min: round_trip / 2, ..Impairment::default() }).expect("start the relay");
+    relay::start(addresses, Impairment { delay_min: round_trip / 2, ..Impairment::default() })
+        .expect("start the relay");
 }
 
 fn route(hosts: &[String], links: &[(usize, usize)], gateway: &str) {
-    links.iter().for_each(|&(from, to)| ip(&hosts[from], &format!("route replace {} via {gateway}", address(to))));
+    links.iter().for_each(|&(from, to)| {
+        ip(&hosts[from], &format!("route replace {} via {gateway}", address(to)))
+    });
 }
 
 fn address(member: usize) -> Ipv4Addr {
@@ -85,5 +98,6 @@ fn address(member: usize) -> Ipv4Addr {
 }
 
 fn ip(host: &str, command: &str) {
-    execute(network::command(host, "ip").args(command.split(' ')), "").unwrap_or_else(|error| panic!("ip {command}: {error:#}"));
+    execute(network::command(host, "ip").args(command.split(' ')), "")
+        .unwrap_or_else(|error| panic!("ip {command}: {error:#}"));
 }

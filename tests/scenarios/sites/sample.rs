@@ -29,8 +29,10 @@ impl Sample {
         self.terms.extend(acknowledged.iter().map(|write| write.ack.term));
         self.failed += failed;
         self.duration += acknowledged[acknowledged.len() - 1].end - acknowledged[0].start;
-        self.longest_pause =
-            acknowledged.windows(2).map(|pair| pair[1].end - pair[0].end).fold(self.longest_pause, Duration::max);
+        self.longest_pause = acknowledged
+            .windows(2)
+            .map(|pair| pair[1].end - pair[0].end)
+            .fold(self.longest_pause, Duration::max);
     }
 
     pub fn percentile(&self, percent: usize) -> Duration {
@@ -41,7 +43,12 @@ impl Sample {
 impl fmt::Display for Sample {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rate = self.latencies.len() as f64 / self.duration.as_secs_f64();
-        write!(f, "median {:.1?}, p99 {:.1?}, {rate:.0} per second, ", self.percentile(50), self.percentile(99))?;
+        write!(
+            f,
+            "median {:.1?}, p99 {:.1?}, {rate:.0} per second, ",
+            self.percentile(50),
+            self.percentile(99)
+        )?;
         write!(f, "{} failed, longest pause {:.2?}", self.failed, self.longest_pause)
     }
 }

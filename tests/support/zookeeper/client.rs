@@ -11,7 +11,9 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 use znodes::{Acl, CreateMode, Id, OpResponse, Permissions, QueryOp, WriteOp};
-use zookeeper_wire::client::{ConnectRequest, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader, decode};
+use zookeeper_wire::client::{
+    ConnectRequest, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader, decode,
+};
 use zookeeper_wire::opcode;
 
 pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -45,14 +47,25 @@ impl Client {
 
     /// Resumes this client's session on a new connection, and leaves this one open.
     pub fn resume(&self, server: &Server) -> Client {
-        let client = Client::open(server.client, None, CLIENT_TIMEOUT, false, self.connection.session, 0);
+        let client =
+            Client::open(server.client, None, CLIENT_TIMEOUT, false, self.connection.session, 0);
         assert_eq!(client.connection.session, self.connection.session, "the session is alive");
         client
     }
 
-    /// Whether the server reports this session as expired to a client that has seen `last_zxid_seen`.
+    /// Whether the server reports this session as expired to a client that has seen
+    /// `last_zxid_seen`.
     pub fn has_expired(&self, server: &Server, last_zxid_seen: i64) -> bool {
-        Client::open(server.client, None, CLIENT_TIMEOUT, false, self.connection.session, last_zxid_seen).connection.session
+        Client::open(
+            server.client,
+            None,
+            CLIENT_TIMEOUT,
+            false,
+            self.connection.session,
+            last_zxid_seen,
+        )
+        .connection
+        .session
             != self.connection.session
     }
 
@@ -75,8 +88,13 @@ impl Client {
         });
 
         let password = Bytes::copy_from_slice(&zookeeper_wire::session::password(session));
-        let request =
-            ConnectRequest { last_zxid_seen, session, password, read_only: Some(read_only), ..new_session(session_timeout) };
+        let request = ConnectRequest {
+            last_zxid_seen,
+            session,
+            password,
+            read_only: Some(read_only),
+            ..new_session(session_timeout)
+        };
         let mut connection = Connection::new(BlockingStream { stream, runtime }, FRAME_BYTES_MAX);
         connection.handshake(&request).expect("connect response");
         Client { connection }
@@ -90,7 +108,9 @@ impl Client {
     /// Sends until the server stops reading, and leaves the remainder in `bytes`.
     pub fn send_until_blocked(&mut self, bytes: &mut BytesMut) {
         let BlockingStream { stream, runtime } = &mut self.connection.stream;
-        runtime.block_on(async { while let Ok(Ok(1..)) = timeout(BLOCKED_AFTER, stream.write_buf(bytes)).await {} });
+        runtime.block_on(async {
+            while let Ok(Ok(1..)) = timeout(BLOCKED_AFTER, stream.write_buf(bytes)).await {}
+        });
     }
 
     /// Ignores write errors, like [`Client::send_bytes`].
@@ -121,13 +141,19 @@ impl Client {
     }
 
     pub fn write(&mut self, op: WriteOp) {
-        self.request(RequestWithHeader::write(1, op)).expect("receive reply").expect("write succeeds");
+        self.request(RequestWithHeader::write(1, op))
+            .expect("receive reply")
+            .expect("write succeeds");
     }
 
     /// Sends an auth packet. Returns `None` if the server disconnects without a reply.
     pub fn authenticate(&mut self, scheme: &str, credentials: &str) -> Option<Result<(), i32>> {
-        let request = RequestBody::Auth { scheme: scheme.to_owned(), auth: Some(credentials.to_owned().into()) };
-        self.request(RequestWithHeader { xid: -4, op: opcode::AUTH, request }).map(|reply| reply.map(drop))
+        let request = RequestBody::Auth {
+            scheme: scheme.to_owned(),
+            auth: Some(credentials.to_owned().into()),
+        };
+        self.request(RequestWithHeader { xid: -4, op: opcode::AUTH, request })
+            .map(|reply| reply.map(drop))
     }
 
     /// Returns the error code of a write, or 0.
@@ -142,7 +168,9 @@ impl Client {
 
 impl Read for BlockingStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.runtime.block_on(async { timeout(CLIENT_TIMEOUT, self.stream.read(buffer)).await });
+        let read = self
+            .runtime
+            .block_on(async { timeout(CLIENT_TIMEOUT, self.stream.read(buffer)).await });
         read.expect("reply or EOF before timeout")
     }
 }
@@ -170,7 +198,10 @@ pub fn create(path: &str, bytes: usize, mode: CreateMode) -> WriteOp {
 pub const PERSISTENT: CreateMode = CreateMode::Persistent { sequential: false };
 
 pub fn acl(scheme: &str, id: &str) -> Vec<Acl> {
-    vec![Acl { permissions: Permissions::ALL, id: Id { scheme: scheme.to_owned(), id: id.to_owned() } }]
+    vec![Acl {
+        permissions: Permissions::ALL,
+        id: Id { scheme: scheme.to_owned(), id: id.to_owned() },
+    }]
 }
 
 pub fn set(path: &str) -> WriteOp {
@@ -183,7 +214,9 @@ pub fn get(xid: i32, path: &str) -> RequestWithHeader {
 
 pub fn version(reply: Result<ReplyBody, i32>) -> i32 {
     match reply {
-        Ok(ReplyBody::Response(OpResponse::Data { stat, .. } | OpResponse::Stat(stat))) => stat.version,
+        Ok(ReplyBody::Response(OpResponse::Data { stat, .. } | OpResponse::Stat(stat))) => {
+            stat.version
+        }
         other => panic!("no version in {other:?}"),
     }
 }

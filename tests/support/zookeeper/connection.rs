@@ -1,4 +1,5 @@
-//! A blocking connection in ZooKeeper's client protocol. The process tests, the fault harness and the server's tests share it.
+//! A blocking connection in ZooKeeper's client protocol. The process tests, the fault harness and
+//! the server's tests share it.
 
 use bytes::{Bytes, BytesMut};
 use std::io::{self, ErrorKind, Read, Write};
@@ -69,7 +70,8 @@ impl<S: Read + Write> Connection<S> {
     /// Reads the next frame. Returns `None` if the connection is closed or fails.
     pub fn frame(&mut self) -> Option<Bytes> {
         loop {
-            if let Some(frame) = frame(&mut self.unread, self.frame_bytes_max).expect("valid frame") {
+            if let Some(frame) = frame(&mut self.unread, self.frame_bytes_max).expect("valid frame")
+            {
                 return Some(frame);
             }
             let mut chunk = vec![0; READ_BYTES];

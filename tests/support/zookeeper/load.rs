@@ -1,4 +1,5 @@
-//! A self-checking workload of writes, ephemeral nodes, locks and watches, run in a separate process.
+//! A self-checking workload of writes, ephemeral nodes, locks and watches, run in a separate
+//! process.
 
 use super::{Ensemble, python};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -16,7 +17,8 @@ impl Workload {
 
     pub fn start_on(hosts: &str) -> Workload {
         let mut command = python("load.py", &[hosts]);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn python3");
+        let mut child =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn python3");
         let lines = BufReader::new(child.stdout.take().expect("stdout is piped"));
         let mut workload = Workload { child, lines };
         assert_eq!(workload.line(), "running");
@@ -31,7 +33,8 @@ impl Workload {
 
     /// Waits until a write issued after this call is acknowledged.
     pub fn wait_progress(&mut self) {
-        writeln!(self.child.stdin.as_mut().expect("stdin is piped"), "progress").expect("write to workload");
+        writeln!(self.child.stdin.as_mut().expect("stdin is piped"), "progress")
+            .expect("write to workload");
         assert_eq!(self.line(), "progressed");
     }
 

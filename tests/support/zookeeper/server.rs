@@ -87,7 +87,10 @@ impl Server {
             config,
             template,
             process: MemberProcess::new(root, &name),
-            environment: environment.iter().map(|&(key, value)| (key.into(), value.into())).collect(),
+            environment: environment
+                .iter()
+                .map(|&(key, value)| (key.into(), value.into()))
+                .collect(),
             build: None,
             cgroup: None,
             starts: 0,
@@ -100,28 +103,51 @@ impl Server {
         self.starts += 1;
         let command = match self.kind {
             Kind::Quorate => {
-                let mut command = Command::new(self.build.clone().unwrap_or_else(|| support::server_binary(&self.environment)));
+                let mut command = Command::new(
+                    self.build.clone().unwrap_or_else(|| support::server_binary(&self.environment)),
+                );
                 command.arg("zookeeper");
                 command
             }
-            Kind::Java393 => java("zookeeper-3.9.3", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain"),
+            Kind::Java393 => {
+                java("zookeeper-3.9.3", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain")
+            }
             Kind::JavaFromClasspath => {
-                let classpath = std::env::var_os("ZOOKEEPER_CLASSPATH").expect("ZOOKEEPER_CLASSPATH is set");
+                let classpath =
+                    std::env::var_os("ZOOKEEPER_CLASSPATH").expect("ZOOKEEPER_CLASSPATH is set");
                 let mut command = Command::new(peer("java/bin/java").expect("Java is available"));
-                command.args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dzookeeper.admin.enableServer=false"]);
-                command.arg("-cp").arg(classpath).arg("org.apache.zookeeper.server.quorum.QuorumPeerMain");
+                command.args([
+                    "-Xmx128m",
+                    "-XX:+UseSerialGC",
+                    "-XX:TieredStopAtLevel=1",
+                    "-Dzookeeper.admin.enableServer=false",
+                ]);
+                command
+                    .arg("-cp")
+                    .arg(classpath)
+                    .arg("org.apache.zookeeper.server.quorum.QuorumPeerMain");
                 command
             }
-            Kind::Java380 => java("zookeeper-3.8.0", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain"),
+            Kind::Java380 => {
+                java("zookeeper-3.8.0", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain")
+            }
         };
-        let mut on_host = support::server_command(&self.name, self.cgroup.as_deref(), command.get_program());
-        on_host.args(command.get_args()).envs(self.environment.iter().map(|(key, value)| (key, value))).arg(&self.config);
+        let mut on_host =
+            support::server_command(&self.name, self.cgroup.as_deref(), command.get_program());
+        on_host
+            .args(command.get_args())
+            .envs(self.environment.iter().map(|(key, value)| (key, value)))
+            .arg(&self.config);
         self.process.spawn(&mut on_host).expect("start server");
     }
 
-    /// Restores the initial zoo.cfg and deletes the dynamic configuration files, as a new container does.
+    /// Restores the initial zoo.cfg and deletes the dynamic configuration files, as a new container
+    /// does.
     pub fn regenerate_config(&self) {
-        for file in fs::read_dir(self.config.parent().expect("config has a parent dir")).expect("read config dir").flatten() {
+        for file in fs::read_dir(self.config.parent().expect("config has a parent dir"))
+            .expect("read config dir")
+            .flatten()
+        {
             if file.file_name().to_string_lossy().starts_with(&format!("{}.cfg.", self.name)) {
                 fs::remove_file(file.path()).expect("remove dynamic config file");
             }
@@ -129,12 +155,14 @@ impl Server {
         fs::write(&self.config, &self.template).expect("write zoo.cfg");
     }
 
-    /// Replaces all `server.N` lines in zoo.cfg with `lines`, which also override other settings with the same key. Applies at
-    /// the next start.
+    /// Replaces all `server.N` lines in zoo.cfg with `lines`, which also override other settings
+    /// with the same key. Applies at the next start.
     pub fn set_membership(&self, lines: &[String]) {
         let key = |line: &str| line.split('=').next().unwrap_or_default().to_owned();
         let text = fs::read_to_string(&self.config).expect("read zoo.cfg");
-        let others = text.lines().filter(|line| !line.starts_with("server.") && !lines.iter().any(|new| key(new) == key(line)));
+        let others = text.lines().filter(|line| {
+            !line.starts_with("server.") && !lines.iter().any(|new| key(new) == key(line))
+        });
         let text: Vec<&str> = others.chain(lines.iter().map(String::as_str)).collect();
         fs::write(&self.config, text.join("\n") + "\n").expect("write zoo.cfg");
     }
@@ -155,13 +183,19 @@ impl Server {
         self.process.kill();
     }
 
-    /// Sends SIGSTOP and waits for all threads to stop. Until the kernel stops it, a running thread can still send messages.
+    /// Sends SIGSTOP and waits for all threads to stop. Until the kernel stops it, a running thread
+    /// can still send messages.
     pub fn pause(&self) {
         support::signal(self.pid(), Signal::STOP);
         wait("all threads to stop", || {
-            let threads = fs::read_dir(format!("/proc/{}/task", self.pid())).expect("list threads").flatten();
-            let stat = |thread: fs::DirEntry| fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
-            threads.map(stat).all(|stat| stat.rsplit(") ").next().is_some_and(|state| state.starts_with('T')))
+            let threads =
+                fs::read_dir(format!("/proc/{}/task", self.pid())).expect("list threads").flatten();
+            let stat = |thread: fs::DirEntry| {
+                fs::read_to_string(thread.path().join("stat")).unwrap_or_default()
+            };
+            threads
+                .map(stat)
+                .all(|stat| stat.rsplit(") ").next().is_some_and(|state| state.starts_with('T')))
         });
     }
 
@@ -171,7 +205,8 @@ impl Server {
         wait("the server to stop", || self.has_exited());
     }
 
-    /// Restarts on the same data directory with another implementation. Does not wait until the server is serving.
+    /// Restarts on the same data directory with another implementation. Does not wait until the
+    /// server is serving.
     pub fn restart_as(&mut self, kind: Kind) {
         if self.is_running() {
             self.terminate();
@@ -194,19 +229,36 @@ impl Server {
         Some(response)
     }
 
-    /// Returns `leader`, `follower`, `observer` or `standalone`, or `None` if the server is not serving.
+    /// Returns `leader`, `follower`, `observer` or `standalone`, or `None` if the server is not
+    /// serving.
     pub fn mode(&self) -> Option<String> {
-        Some(self.four_letter_word("srvr")?.lines().find_map(|line| line.strip_prefix("Mode: "))?.to_owned())
+        Some(
+            self.four_letter_word("srvr")?
+                .lines()
+                .find_map(|line| line.strip_prefix("Mode: "))?
+                .to_owned(),
+        )
     }
 
     /// Returns the value of an `mntr` key.
     pub fn metric(&self, key: &str) -> Option<String> {
-        Some(self.four_letter_word("mntr")?.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('\t'))?.to_owned())
+        Some(
+            self.four_letter_word("mntr")?
+                .lines()
+                .find_map(|line| line.strip_prefix(key)?.strip_prefix('\t'))?
+                .to_owned(),
+        )
     }
 
     pub fn wait_serving(&self) {
         wait(&format!("{} ({:?}) to serve", self.name, self.kind), || {
-            assert!(self.is_alive(), "{} ({:?}) exited; log tail:\n{}", self.name, self.kind, self.log_tail(3_000));
+            assert!(
+                self.is_alive(),
+                "{} ({:?}) exited; log tail:\n{}",
+                self.name,
+                self.kind,
+                self.log_tail(3_000)
+            );
             self.mode().is_some()
         });
     }
@@ -222,7 +274,8 @@ impl Server {
         self.process.log_text()
     }
 
-    /// Whether this Java server hit ZOOKEEPER-4394: a proposal arrived before NEWLEADER, and its COMMIT after it.
+    /// Whether this Java server hit ZOOKEEPER-4394: a proposal arrived before NEWLEADER, and its
+    /// COMMIT after it.
     pub fn hit_zookeeper_4394(&self) -> bool {
         self.log().contains(r#"because "pif" is null"#)
     }
@@ -245,11 +298,11 @@ impl Server {
     /// Whether any transaction log contains `text`.
     pub fn has_logged(&self, text: &str) -> bool {
         let Ok(files) = fs::read_dir(self.dir.join("version-2")) else { return false };
-        let logs = files
-            .flatten()
-            .map(|file| file.path())
-            .filter(|path| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log.")));
-        let contains_text = |bytes: Vec<u8>| bytes.windows(text.len()).any(|window| window == text.as_bytes());
+        let logs = files.flatten().map(|file| file.path()).filter(|path| {
+            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log."))
+        });
+        let contains_text =
+            |bytes: Vec<u8>| bytes.windows(text.len()).any(|window| window == text.as_bytes());
         logs.flat_map(fs::read).any(contains_text)
     }
 
@@ -258,12 +311,20 @@ impl Server {
     }
 }
 
-/// Returns the rest of a Java server's log, if its first digest mismatch came between leaving one leader and joining the next. It
-/// then replays its transactions without waiting for its CommitProcessor, which can apply one again after later ones.
+/// Returns the rest of a Java server's log, if its first digest mismatch came between leaving one
+/// leader and joining the next. It then replays its transactions without waiting for its
+/// CommitProcessor, which can apply one again after later ones.
 fn log_since_corruption(log: &str) -> Option<&str> {
-    let is_without_role = |line: &&str| !line.contains("Peer state changed") || line.ends_with("looking");
-    let has_mismatch = |text: &str| text.lines().take_while(is_without_role).any(|line| line.contains("DataTree - First digest"));
-    log.match_indices("CommitProcessor - Shutting down").map(|(start, _)| &log[start..]).find(|rest| has_mismatch(rest))
+    let is_without_role =
+        |line: &&str| !line.contains("Peer state changed") || line.ends_with("looking");
+    let has_mismatch = |text: &str| {
+        text.lines()
+            .take_while(is_without_role)
+            .any(|line| line.contains("DataTree - First digest"))
+    };
+    log.match_indices("CommitProcessor - Shutting down")
+        .map(|(start, _)| &log[start..])
+        .find(|rest| has_mismatch(rest))
 }
 
 fn has_led_since_corruption(log: &str) -> bool {
@@ -273,7 +334,8 @@ fn has_led_since_corruption(log: &str) -> bool {
 #[test]
 fn only_a_mismatch_during_shutdown_is_attributed_to_java() {
     let shutdown = "INFO CommitProcessor - Shutting down";
-    let mismatch = "ERROR DataTree - First digest mismatch on txn: 334082663204782082,1092901064,4294967677,1799162012021,5";
+    let mismatch = "ERROR DataTree - First digest mismatch on txn: \
+         334082663204782082,1092901064,4294967677,1799162012021,5";
     let looking = "INFO QuorumPeer - Peer state changed: looking";
     let following = "INFO QuorumPeer - Peer state changed: following";
     let is_attributed = |lines: &[&str]| log_since_corruption(&lines.join("\n")).is_some();
@@ -286,10 +348,13 @@ fn only_a_mismatch_during_shutdown_is_attributed_to_java() {
     let leading = "INFO QuorumPeer - Peer state changed: leading";
     let has_led = |lines: &[&str]| has_led_since_corruption(&lines.join("\n"));
     assert!(has_led(&[following, shutdown, mismatch, looking, leading]));
-    assert!(!has_led(&[leading, shutdown, looking, following, shutdown, mismatch, looking, following]));
+    assert!(!has_led(&[
+        leading, shutdown, looking, following, shutdown, mismatch, looking, following
+    ]));
 }
 
-/// Builds a Java command with the classpath of `bundle` plus `extra_classpath`, tuned for low memory use and fast startup.
+/// Builds a Java command with the classpath of `bundle` plus `extra_classpath`, tuned for low
+/// memory use and fast startup.
 pub fn java(bundle: &str, extra_classpath: &[PathBuf], class: &str) -> Command {
     let require = |name: &str| peer(name).expect("Java and ZooKeeper are available");
     let dir = require(bundle);
@@ -297,9 +362,15 @@ pub fn java(bundle: &str, extra_classpath: &[PathBuf], class: &str) -> Command {
     let jars = jars.lines().map(|jar| dir.join(jar)).chain(extra_classpath.iter().cloned());
     let mut command = Command::new(require("java/bin/java"));
     command
-        .args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.showDateTime=true"])
+        .args([
+            "-Xmx128m",
+            "-XX:+UseSerialGC",
+            "-XX:TieredStopAtLevel=1",
+            "-Dorg.slf4j.simpleLogger.showDateTime=true",
+        ])
         .arg(format!("-XX:SharedArchiveFile={}", dir.join("classes.jsa").display()))
-        // No test uses Java's admin server, and enabling it adds a third to the CPU time at startup.
+        // No test uses Java's admin server, and enabling it adds a third to the CPU time at
+        // startup.
         .arg("-Dzookeeper.admin.enableServer=false")
         // TRUNC is logged only at debug level.
         .arg("-Dorg.slf4j.simpleLogger.log.org.apache.zookeeper.server.quorum.LearnerHandler=debug")

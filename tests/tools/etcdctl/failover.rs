@@ -17,15 +17,21 @@ fn requests_skip_dead_hung_and_learner_endpoints() {
     let mut cluster = Cluster::start(&[Kind::Quorate]);
     let voter = cluster.endpoints();
     let index = cluster.joiner(Kind::Quorate);
-    let peers: Vec<_> = cluster.members.iter().map(|member| format!("{}={}", member.name, member.peer)).collect();
+    let peers: Vec<_> =
+        cluster.members.iter().map(|member| format!("{}={}", member.name, member.peer)).collect();
     let learner = &mut cluster.members[index];
     learner.set_flag("--initial-cluster", Some(peers.join(",").as_ref()));
-    Shell::new(&voter).run(&format!("quorate member add {} --learner --peer-urls {}", learner.name, learner.peer));
+    Shell::new(&voter).run(&format!(
+        "quorate member add {} --learner --peer-urls {}",
+        learner.name, learner.peer
+    ));
     learner.spawn();
-    Shell::new(std::slice::from_ref(&learner.client)).assert_fails("etcdctl put a 0", "rpc not supported for learner");
+    Shell::new(std::slice::from_ref(&learner.client))
+        .assert_fails("etcdctl put a 0", "rpc not supported for learner");
 
     let (_listener, hung) = listen();
-    let shell = Shell::new(&["unix://absent".to_owned(), hung, learner.client.clone(), voter[0].clone()]);
+    let shell =
+        Shell::new(&["unix://absent".to_owned(), hung, learner.client.clone(), voter[0].clone()]);
     assert_eq!(shell.run("etcdctl put a 1 && etcdctl lock l etcdctl get a"), "OK\na\n1\n");
 }
 
@@ -34,11 +40,13 @@ fn write_without_a_response_is_not_repeated() {
     let cluster = Cluster::start(&[Kind::Quorate]);
     let member = cluster.members[0].client.trim_start_matches("http://").to_owned();
     let (listener, proxy) = listen();
-    // Forwards every connection, but drops it in place of a response that contains the previous value.
+    // Forwards every connection, but drops it in place of a response that contains the previous
+    // value.
     std::thread::spawn(move || {
         for mut client in listener.incoming().flatten() {
             let mut server = TcpStream::connect(&member).expect("connect to the member");
-            let [mut from, mut to] = [&client, &server].map(|socket| socket.try_clone().expect("clone the socket"));
+            let [mut from, mut to] =
+                [&client, &server].map(|socket| socket.try_clone().expect("clone the socket"));
             std::thread::spawn(move || std::io::copy(&mut from, &mut to));
             let mut buffer = [0; 4096];
             while let Ok(length @ 1..) = server.read(&mut buffer)
@@ -64,7 +72,8 @@ fn watch_and_keep_alive_leave_a_hung_member() {
     let watch = shell.spawn("etcdctl watch a --rev 1 --keepalive-timeout 1s");
     shell.run("etcdctl put a 1");
     watch.wait_for("1\n");
-    let keep_alive = shell.spawn("etcdctl lease keep-alive $(etcdctl lease grant 15 | cut -d ' ' -f 2)");
+    let keep_alive =
+        shell.spawn("etcdctl lease keep-alive $(etcdctl lease grant 15 | cut -d ' ' -f 2)");
     keep_alive.wait_for("keepalived");
 
     signal(cluster.members[follower].pid(), Signal::STOP);
@@ -83,7 +92,10 @@ fn invalidated_token_is_renewed() {
     let shell = Shell::new(&cluster.endpoints());
     shell.run("etcdctl user add root:pw && etcdctl auth enable");
     // Setting the password invalidates the token with which the lock was acquired.
-    shell.run("ETCDCTL_USER=root:pw etcdctl lock --ttl 600 l -- sh -c 'echo pw | etcdctl user passwd root --interactive=false'");
+    shell.run(
+        "ETCDCTL_USER=root:pw etcdctl lock --ttl 600 l -- sh -c 'echo pw | etcdctl user passwd \
+         root --interactive=false'",
+    );
     assert_eq!(shell.run("etcdctl --user root:pw get l/ --prefix"), "");
     shell.assert_fails("etcdctl --auth-jwt-token x.1 get a", "invalid auth token");
 }

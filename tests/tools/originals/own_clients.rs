@@ -1,6 +1,8 @@
 //! When symlinked as `etcdctl` or `zkCli.sh`, the binary must match the upstream client's output.
 
-use crate::etcd::originals::etcdctl::side::{Differences, Side, Step, compare_clusters_with, grant, step, with_stdin};
+use crate::etcd::originals::etcdctl::side::{
+    Differences, Side, Step, compare_clusters_with, grant, step, with_stdin,
+};
 use crate::etcd::originals::etcdctl::{leases, maintenance};
 use crate::support::compare::CommandOutput;
 use crate::support::quorate_binary;
@@ -16,18 +18,28 @@ fn symlink_as(dir: &Path, name: &str) -> std::path::PathBuf {
     link
 }
 
-/// Keeps only the exit code, stdout and server errors, because Quorate's client adds error details and etcdctl prints its log.
+/// Keeps only the exit code, stdout and server errors, because Quorate's client adds error details
+/// and etcdctl prints its log.
 fn normalize(output: &CommandOutput) -> CommandOutput {
     let is_server_error = |line: &&str| {
-        !line.starts_with('{') && (line.contains("etcdserver: ") || line.contains("unhealthy") || line.starts_with("Failed to"))
+        !line.starts_with('{')
+            && (line.contains("etcdserver: ")
+                || line.contains("unhealthy")
+                || line.starts_with("Failed to"))
     };
     // Client-side error details and error prefixes differ between the clients.
-    let reason = Regex::new(r"(failed to commit proposal: |endpoint \S+ \()(context deadline exceeded).*").expect("valid regex");
-    let strip =
-        |line: &str| reason.replace(line.trim_start_matches("Error: ").trim_start_matches("quorate: "), "$1$2").into_owned();
+    let reason =
+        Regex::new(r"(failed to commit proposal: |endpoint \S+ \()(context deadline exceeded).*")
+            .expect("valid regex");
+    let strip = |line: &str| {
+        reason
+            .replace(line.trim_start_matches("Error: ").trim_start_matches("quorate: "), "$1$2")
+            .into_owned()
+    };
     let stderr: Vec<String> = output.stderr.lines().filter(is_server_error).map(strip).collect();
     // etcdctl prints its usage after an invalid flag.
-    let stdout = if output.stdout.contains("GLOBAL OPTIONS:") { "" } else { output.stdout.trim_end() };
+    let stdout =
+        if output.stdout.contains("GLOBAL OPTIONS:") { "" } else { output.stdout.trim_end() };
     CommandOutput { code: output.code, stdout: stdout.to_owned(), stderr: stderr.join("\n") }
 }
 
@@ -87,7 +99,10 @@ fn common_commands() -> Vec<Step> {
         step("get k4 --from-key"),
         step("get '' --prefix --keys-only"),
         step("get '' --from-key --keys-only --limit=2"),
-        with_stdin("txn", "value(\"foo\") = \"x\"\n\nput foo success\n\nput foo failure\nget foo\n\n"),
+        with_stdin(
+            "txn",
+            "value(\"foo\") = \"x\"\n\nput foo success\n\nput foo failure\nget foo\n\n",
+        ),
         with_stdin("txn", "version(\"foo\") > \"1\"\n\nget foo\nput other 1\n\nget other\n\n"),
         step("del nothing"),
         step("del k1 --prev-kv"),
@@ -169,15 +184,26 @@ fn common_commands() -> Vec<Step> {
     steps
 }
 
-/// Whether etcd 3.6 changed the output. `tools::etcdctl` compares these commands with a capture of that version.
+/// Whether etcd 3.6 changed the output. `tools::etcdctl` compares these commands with a capture of
+/// that version.
 fn has_new_format(step: &Step) -> bool {
     let has = |word: &str| step.arguments.iter().any(|argument| argument == word);
-    (has("endpoint") && !has("health")) || has("defrag") || has("save") || (has("member") && (has("fields") || has("--hex")))
+    (has("endpoint") && !has("health"))
+        || has("defrag")
+        || has("save")
+        || (has("member") && (has("fields") || has("--hex")))
 }
 
-fn compare(quorate_client: &Path, steps: &[Step], theirs: (&Path, &Side), ours: &Side, diffs: &mut Differences) {
+fn compare(
+    quorate_client: &Path,
+    steps: &[Step],
+    theirs: (&Path, &Side),
+    ours: &Side,
+    diffs: &mut Differences,
+) {
     for step in steps {
-        let mut outputs = [theirs.1.run(theirs.0, step), ours.run(quorate_client, step)].map(|output| normalize(&output));
+        let mut outputs = [theirs.1.run(theirs.0, step), ours.run(quorate_client, step)]
+            .map(|output| normalize(&output));
         if has_new_format(step) {
             outputs.iter_mut().for_each(|output| output.stdout.clear());
         }
@@ -198,10 +224,16 @@ fn etcdctl_symlink_matches_upstream() {
             compare(&quorate_client, &steps, (program, go), ours, diffs);
         }
         let saved = dir.path().join("saved.db").display().to_string();
-        let backup = [grant("unused", "lease grant 600"), step(&format!("snapshot save {saved}")), step("snapshot save")];
+        let backup = [
+            grant("unused", "lease grant 600"),
+            step(&format!("snapshot save {saved}")),
+            step("snapshot save"),
+        ];
         compare(&quorate_client, &backup, (program, go), ours, diffs);
         // Quorate's `etcdutl` accepts the saved snapshot.
-        let status = Command::new(symlink_as(dir.path(), "etcdutl")).args(["snapshot", "status", &saved, "-w", "json"]).output();
+        let status = Command::new(symlink_as(dir.path(), "etcdutl"))
+            .args(["snapshot", "status", &saved, "-w", "json"])
+            .output();
         assert!(status.expect("run etcdutl").status.success());
     });
 }
@@ -323,26 +355,51 @@ ls /
 ";
 
 /// Runs a client with `input`, and masks times and ids.
-fn run_zk_cli(mut command: Command, server: &str, arguments: &[&str], input: &str) -> CommandOutput {
-    command.args(["-server", server]).args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+fn run_zk_cli(
+    mut command: Command,
+    server: &str,
+    arguments: &[&str],
+    input: &str,
+) -> CommandOutput {
+    command
+        .args(["-server", server])
+        .args(arguments)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     let mut client = command.spawn().expect("spawn client");
-    client.stdin.take().expect("stdin is piped").write_all(input.as_bytes()).expect("write to stdin");
+    client
+        .stdin
+        .take()
+        .expect("stdin is piped")
+        .write_all(input.as_bytes())
+        .expect("write to stdin");
     let output = client.wait_with_output().expect("wait for client");
-    let masks = [(r"(?m)time = .*$", "time = T"), (r"0x[0-9a-f]+", "ID"), (r"127\.0\.0\.1:\d+", "SERVER")];
+    let masks =
+        [(r"(?m)time = .*$", "time = T"), (r"0x[0-9a-f]+", "ID"), (r"127\.0\.0\.1:\d+", "SERVER")];
     let masked = |bytes: Vec<u8>| {
         let text = String::from_utf8(bytes).expect("UTF-8 output");
-        // The client prints its connection event from another thread, even in the middle of a line. Each part starts and ends
-        // with a line break.
-        let event = Regex::new(r"\n(WATCHER::|WatchedEvent state:SyncConnected type:None.*)\n").expect("valid regex");
+        // The client prints its connection event from another thread, even in the middle of a line.
+        // Each part starts and ends with a line break.
+        let event = Regex::new(r"\n(WATCHER::|WatchedEvent state:SyncConnected type:None.*)\n")
+            .expect("valid regex");
         let text = event.replace_all(&text, "");
         // The JVM echoes `JAVA_TOOL_OPTIONS`.
         let is_noise = |line: &&str| line.is_empty() || line.starts_with("Picked up");
-        let text: String = text.lines().filter(|line| !is_noise(line)).map(|line| line.to_owned() + "\n").collect();
-        masks
-            .iter()
-            .fold(text, |text, (mask, name)| Regex::new(mask).expect("valid regex").replace_all(&text, *name).into_owned())
+        let text: String = text
+            .lines()
+            .filter(|line| !is_noise(line))
+            .map(|line| line.to_owned() + "\n")
+            .collect();
+        masks.iter().fold(text, |text, (mask, name)| {
+            Regex::new(mask).expect("valid regex").replace_all(&text, *name).into_owned()
+        })
     };
-    CommandOutput { code: output.status.code(), stdout: masked(output.stdout), stderr: masked(output.stderr) }
+    CommandOutput {
+        code: output.status.code(),
+        stdout: masked(output.stdout),
+        stderr: masked(output.stderr),
+    }
 }
 
 fn java_zk_cli() -> Command {
@@ -371,7 +428,8 @@ fn zkcli_symlink_matches_upstream() {
     assert!(diffs.is_empty(), "{diffs}");
 }
 
-/// Separates watch events from command output. Java prints events from another thread, so their position varies.
+/// Separates watch events from command output. Java prints events from another thread, so their
+/// position varies.
 fn split_events(output: &CommandOutput) -> (Vec<String>, Vec<String>, String) {
     let (mut events, replies): (Vec<String>, Vec<String>) =
         output.stdout.lines().map(str::to_owned).partition(|line| line.starts_with("WatchedEvent"));

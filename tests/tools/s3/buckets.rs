@@ -1,14 +1,18 @@
 //! The settings of real buckets: policies, locks, limits and storage classes.
 
 use super::mock::{Mock, Request, error, response};
-use super::{DENIED, KEYS, URL, assert_fails_with, deny, list, member, quorate, serve_locked_bucket, wait_for_archive};
+use super::{
+    DENIED, KEYS, URL, assert_fails_with, deny, list, member, quorate, serve_locked_bucket,
+    wait_for_archive,
+};
 use crate::harness::process::Process;
 use crate::support::stderr_text;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 const EMPTY_LISTING: &[u8] = b"<ListBucketResult></ListBucketResult>";
-const MANIFEST_LISTING: &[u8] = b"<ListBucketResult><Contents><Key>prod/manifest</Key><Size>1</Size>\
+const MANIFEST_LISTING: &[u8] =
+    b"<ListBucketResult><Contents><Key>prod/manifest</Key><Size>1</Size>\
     <LastModified>2026-01-01T00:00:00Z</LastModified></Contents></ListBucketResult>";
 
 #[test]
@@ -18,7 +22,8 @@ fn archive_starts_if_the_policy_hides_missing_objects() {
         let is_allowed = if is_listing(request) {
             request.target.contains("prefix=prod%2F")
         } else {
-            request.method != "GET" || objects.contains_key(request.target.trim_start_matches("/bucket/"))
+            request.method != "GET"
+                || objects.contains_key(request.target.trim_start_matches("/bucket/"))
         };
         if is_allowed { serve_locked_bucket(&mut objects, request) } else { deny(request) }
     });
@@ -29,8 +34,13 @@ fn archive_starts_if_the_policy_hides_missing_objects() {
 
 #[test]
 fn denial_is_an_error_unless_a_listing_shows_that_the_object_is_missing() {
-    let s3 = Mock::start(None, |request| if is_listing(request) { response(200, MANIFEST_LISTING) } else { deny(request) });
-    assert!(assert_fails_with(list(&s3).envs(KEYS), DENIED).contains("reading manifest needs s3:GetObject"));
+    let s3 = Mock::start(None, |request| {
+        if is_listing(request) { response(200, MANIFEST_LISTING) } else { deny(request) }
+    });
+    assert!(
+        assert_fails_with(list(&s3).envs(KEYS), DENIED)
+            .contains("reading manifest needs s3:GetObject")
+    );
 
     let s3 = Mock::start(None, deny);
     assert!(assert_fails_with(list(&s3).envs(KEYS), DENIED).contains("s3:ListBucket"));
@@ -38,7 +48,11 @@ fn denial_is_an_error_unless_a_listing_shows_that_the_object_is_missing() {
 
 #[test]
 fn object_that_is_created_after_the_denial_is_read() {
-    let mut responses = vec![error(400, "SecondRead", ""), response(200, MANIFEST_LISTING), error(403, "AccessDenied", "")];
+    let mut responses = vec![
+        error(400, "SecondRead", ""),
+        response(200, MANIFEST_LISTING),
+        error(403, "AccessDenied", ""),
+    ];
     let s3 = Mock::start(None, move |request| responses.pop().unwrap_or_else(|| deny(request)));
     assert_fails_with(list(&s3).envs(KEYS), "SecondRead");
 }
@@ -58,7 +72,10 @@ fn rejected_overwrite_names_the_setting_unless_it_is_a_quota() {
             "PUT" => error(status, code, message),
             _ => response(200, if is_listing(request) { EMPTY_LISTING } else { b"corrupt" }),
         });
-        let stderr = assert_fails_with(quorate(&s3).envs(KEYS).args(["backup", "adopt", URL, "--member", "1"]), code);
+        let stderr = assert_fails_with(
+            quorate(&s3).envs(KEYS).args(["backup", "adopt", URL, "--member", "1"]),
+            code,
+        );
         assert!(advice.is_none_or(|advice| stderr.contains(advice)), "{stderr}");
         assert_eq!(stderr.contains("manifest"), advice.is_some(), "{stderr}");
     }
@@ -66,15 +83,18 @@ fn rejected_overwrite_names_the_setting_unless_it_is_a_quota() {
 
 #[test]
 fn truncated_listing_without_a_token_is_an_error() {
-    for token in ["", "<NextContinuationToken></NextContinuationToken>", "<NextMarker>a</NextMarker>"] {
-        let page = format!("<ListBucketResult><IsTruncated>true</IsTruncated>{token}</ListBucketResult>");
-        let s3 =
-            Mock::start(
-                None,
-                move |request| {
-                    if is_listing(request) { response(200, page.as_bytes()) } else { error(404, "NoSuchKey", "") }
-                },
-            );
+    for token in
+        ["", "<NextContinuationToken></NextContinuationToken>", "<NextMarker>a</NextMarker>"]
+    {
+        let page =
+            format!("<ListBucketResult><IsTruncated>true</IsTruncated>{token}</ListBucketResult>");
+        let s3 = Mock::start(None, move |request| {
+            if is_listing(request) {
+                response(200, page.as_bytes())
+            } else {
+                error(404, "NoSuchKey", "")
+            }
+        });
         assert_fails_with(list(&s3).envs(KEYS), "the listing is truncated");
     }
 }
@@ -85,7 +105,8 @@ fn readability_is_checked_with_a_range_and_cold_storage_is_named() {
     let range_response: Arc<Mutex<Option<Vec<u8>>>> = Arc::default();
     let shared = range_response.clone();
     let s3 = Mock::start(None, move |request| {
-        let response = shared.lock().unwrap().clone().filter(|_| request.header("range") == "bytes=0-15");
+        let response =
+            shared.lock().unwrap().clone().filter(|_| request.header("range") == "bytes=0-15");
         response.unwrap_or_else(|| serve_locked_bucket(&mut objects, request))
     });
     let dir = tempfile::tempdir().unwrap();
@@ -100,7 +121,11 @@ fn readability_is_checked_with_a_range_and_cold_storage_is_named() {
         (Some(error(404, "NoSuchKey", "")), Some("is missing")),
     ] {
         *range_response.lock().unwrap() = response;
-        let output = quorate(&s3).envs(KEYS).args(["backup", "verify", URL, "--no-replay"]).output().expect("run quorate");
+        let output = quorate(&s3)
+            .envs(KEYS)
+            .args(["backup", "verify", URL, "--no-replay"])
+            .output()
+            .expect("run quorate");
         let text = stderr_text(&output) + &String::from_utf8_lossy(&output.stdout);
         assert_eq!(output.status.success(), problem.is_none(), "{text}");
         assert!(problem.is_none_or(|problem| text.contains(problem)), "{text}");

@@ -32,21 +32,35 @@ struct Server {
 pub(super) fn response(status: u16, body: &[u8]) -> Vec<u8> {
     let date = jiff::Timestamp::now().strftime("%a, %d %b %Y %H:%M:%S GMT").to_string();
     let length = body.len();
-    let head = format!("HTTP/1.1 {status} Mock\r\nConnection: close\r\nDate: {date}\r\nContent-Length: {length}\r\n\r\n");
+    let head = format!(
+        "HTTP/1.1 {status} Mock\r\nConnection: close\r\nDate: {date}\r\nContent-Length: \
+         {length}\r\n\r\n"
+    );
     [head.as_bytes(), body].concat()
 }
 
 pub(super) fn error(status: u16, code: &str, message: &str) -> Vec<u8> {
-    response(status, format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>").as_bytes())
+    response(
+        status,
+        format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>").as_bytes(),
+    )
 }
 
 impl Mock {
-    /// With a CA, the mock also accepts TLS. After a CONNECT request, it is itself the other end of the tunnel.
-    pub(super) fn start(pki: Option<&Pki>, handler: impl FnMut(&Request) -> Vec<u8> + Send + 'static) -> Mock {
+    /// With a CA, the mock also accepts TLS. After a CONNECT request, it is itself the other end of
+    /// the tunnel.
+    pub(super) fn start(
+        pki: Option<&Pki>,
+        handler: impl FnMut(&Request) -> Vec<u8> + Send + 'static,
+    ) -> Mock {
         let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
         let address = listener.local_addr().expect("local address");
         let handler: Handler = Box::new(handler);
-        let server = Arc::new(Server { tls: pki.map(acceptor), handler: Mutex::new(handler), requests: Mutex::default() });
+        let server = Arc::new(Server {
+            tls: pki.map(acceptor),
+            handler: Mutex::new(handler),
+            requests: Mutex::default(),
+        });
 
         let weak = Arc::downgrade(&server);
         std::thread::spawn(move || {
@@ -95,7 +109,11 @@ impl Server {
         self.requests.lock().unwrap().push(request.clone());
 
         let mut handler = self.handler.lock().unwrap();
-        let response = if request.method == "CONNECT" { b"HTTP/1.1 200 OK\r\n\r\n".to_vec() } else { (*handler)(&request) };
+        let response = if request.method == "CONNECT" {
+            b"HTTP/1.1 200 OK\r\n\r\n".to_vec()
+        } else {
+            (*handler)(&request)
+        };
         stream.write_all(&response).ok()?;
         Some(request)
     }
@@ -108,12 +126,20 @@ impl Request {
     }
 
     fn read(mut reader: impl BufRead) -> Option<Request> {
-        let lines: Vec<String> = reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+        let lines: Vec<String> = reader
+            .by_ref()
+            .lines()
+            .map_while(Result::ok)
+            .take_while(|line| !line.is_empty())
+            .collect();
         let mut words = lines.first()?.split(' ').map(str::to_owned);
         let fields = lines[1..].iter().filter_map(|line| line.split_once(':'));
-        let headers = fields.map(|(name, value)| (name.to_ascii_lowercase(), value.trim().to_owned())).collect();
+        let headers = fields
+            .map(|(name, value)| (name.to_ascii_lowercase(), value.trim().to_owned()))
+            .collect();
 
-        let mut request = Request { method: words.next()?, target: words.next()?, headers, body: Vec::new() };
+        let mut request =
+            Request { method: words.next()?, target: words.next()?, headers, body: Vec::new() };
         request.body = vec![0; request.header("content-length").parse().unwrap_or(0)];
         reader.read_exact(&mut request.body).ok()?;
         Some(request)
@@ -122,7 +148,8 @@ impl Request {
 
 fn acceptor(pki: &Pki) -> SslAcceptor {
     pki.issue("mock", "mock", MEMBER, "30");
-    let mut builder = SslAcceptor::mozilla_intermediate_v5(SslMethod::tls()).expect("create the acceptor");
+    let mut builder =
+        SslAcceptor::mozilla_intermediate_v5(SslMethod::tls()).expect("create the acceptor");
     builder.set_certificate_chain_file(pki.path("mock.crt")).expect("load the certificate");
     builder.set_private_key_file(pki.path("mock.key"), SslFiletype::PEM).expect("load the key");
     builder.build()

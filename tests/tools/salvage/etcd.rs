@@ -13,7 +13,12 @@ use std::process::{Command, Stdio};
 fn client(member: &Member, arguments: &[&str], input: &str) -> String {
     let mut command = Command::new(quorate_binary());
     command.args(arguments).args(["--endpoints", &member.client]);
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
     let output = child.wait_with_output().unwrap();
     String::from_utf8_lossy(&output.stdout).into_owned() + &stderr_text(&output)
@@ -25,7 +30,8 @@ fn put(member: &Member, key: &str, value: &str) {
 }
 
 fn values(member: &Member, flags: &[&str]) -> String {
-    let output = client(member, &[&["get", "", "--prefix", "--print-value-only"], flags].concat(), "");
+    let output =
+        client(member, &[&["get", "", "--prefix", "--print-value-only"], flags].concat(), "");
     output.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -36,7 +42,10 @@ fn stop(member: &mut Member) -> PathBuf {
 }
 
 fn start_salvaged(member: &mut Member) {
-    let dir = member.data_dir().with_extension("").with_file_name(format!("copy-{}", member.log_text().len()));
+    let dir = member
+        .data_dir()
+        .with_extension("")
+        .with_file_name(format!("copy-{}", member.log_text().len()));
     fs::rename(output_of(&member.data_dir()), &dir).unwrap();
     member.set_flag("--data-dir", Some(&dir));
     member.spawn();
@@ -57,7 +66,10 @@ fn compacted_member() -> Cluster {
     salvage(&member.data_dir(), &[], 0);
     start_salvaged(member);
     assert_ne!(member.status().unwrap().id, id);
-    assert!(values(member, &["--rev=6"]).contains("compacted"), "the next revisions must be skipped");
+    assert!(
+        values(member, &["--rev=6"]).contains("compacted"),
+        "the next revisions must be skipped"
+    );
     cluster
 }
 
@@ -79,12 +91,16 @@ fn lost_value_is_listed_and_not_replaced_by_an_earlier_one() {
     let member = &mut cluster.members[0];
     let dir = write_unflushed(member, |member| {
         put(member, "d", "first-d");
-        assert!(client(member, &["txn"], "value(\"a\") > \"second\"\n\nput c then\n\nput c else\n\n").contains("SUCCESS"));
+        assert!(
+            client(member, &["txn"], "value(\"a\") > \"second\"\n\nput c then\n\nput c else\n\n")
+                .contains("SUCCESS")
+        );
     });
     overwrite(&dir, "second-a", "garbage!");
     assert_eq!(run("verify", &dir, &[]).1["damage"][0]["component"], "data_file");
     let mut restore = Command::new(quorate_binary());
-    let refusal = restore.arg("restore").arg(&dir).arg("--data-dir").arg(output_of(&dir)).output().unwrap();
+    let refusal =
+        restore.arg("restore").arg(&dir).arg("--data-dir").arg(output_of(&dir)).output().unwrap();
     assert!(stderr_text(&refusal).contains("quorate salvage"), "{refusal:?}");
     let losses = salvage(&dir, &[], 1);
     assert_eq!(losses["lost_revisions"], json!([{"revision": 4, "key": "a"}]));
@@ -105,7 +121,8 @@ fn redundant_data_is_recovered_and_lost_history_is_compacted() {
     let file = dir.join("member/snap/db");
     let intact = fs::read(&file).unwrap();
     for page in [0..4096, 4096..8192] {
-        fs::write(&file, [&intact[..page.start], &[0; 4096], &intact[page.end..]].concat()).unwrap();
+        fs::write(&file, [&intact[..page.start], &[0; 4096], &intact[page.end..]].concat())
+            .unwrap();
         assert_eq!(run("verify", &dir, &[]).0, 1);
         assert_eq!(salvage(&dir, &[], 0)["keys"], 4);
     }
@@ -129,7 +146,10 @@ fn wal_names_a_key_that_is_lost_together_with_its_index_row() {
     let dir = stop(&mut cluster.members[0]);
     overwrite(&dir.join("member/snap"), "unique-key", "0123456789");
     let losses = salvage(&dir, &[], 1);
-    assert_eq!([&losses["lost_keys"], &losses["lost_writes"][0]["unit"]], [&json!(["unique-key"]), &json!("revision")]);
+    assert_eq!(
+        [&losses["lost_keys"], &losses["lost_writes"][0]["unit"]],
+        [&json!(["unique-key"]), &json!("revision")]
+    );
 }
 
 #[test]

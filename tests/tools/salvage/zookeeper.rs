@@ -42,7 +42,9 @@ fn salvaged_values<const N: usize>(server: &mut Server, paths: [&str; N]) -> [St
     server.wait_serving();
     let mut client = Client::new(server);
     let values = paths.map(|path| match client.request(get(1, path)).unwrap() {
-        Ok(ReplyBody::Response(OpResponse::Data { data, .. })) => String::from_utf8(data.unwrap().to_vec()).unwrap(),
+        Ok(ReplyBody::Response(OpResponse::Data { data, .. })) => {
+            String::from_utf8(data.unwrap().to_vec()).unwrap()
+        }
         other => format!("{other:?}"),
     });
     server.kill();
@@ -51,8 +53,13 @@ fn salvaged_values<const N: usize>(server: &mut Server, paths: [&str; N]) -> [St
 
 #[test]
 fn transactions_after_a_gap_are_recovered() {
-    let writes =
-        [create("/a", "first"), set("/a", "second"), set("/a", "third"), create("/b", "parent"), create("/b/c", "child")];
+    let writes = [
+        create("/a", "first"),
+        set("/a", "second"),
+        set("/a", "third"),
+        create("/b", "parent"),
+        create("/b/c", "child"),
+    ];
     let mut ensemble = stopped_server(writes.into_iter().chain([create("/d", "last")]));
     let server = &mut ensemble.servers[0];
     overwrite(&server.dir, "second", "broken");
@@ -66,14 +73,22 @@ fn transactions_after_a_gap_are_recovered() {
     overwrite(&server.dir, "parent", "broken");
     let losses = salvage(&server.dir, &[], 1);
     assert_eq!(losses["lost_keys"], json!(["/b", "/b/c"]));
-    assert_eq!(["/a", "/d"].map(|path| losses["uncertain_keys"].as_array().unwrap().contains(&json!(path))), [true, false]);
+    assert_eq!(
+        ["/a", "/d"]
+            .map(|path| losses["uncertain_keys"].as_array().unwrap().contains(&json!(path))),
+        [true, false]
+    );
     assert_eq!(salvaged_values(server, ["/a", "/b", "/d"]), ["third", "Err(-101)", "last"]);
 }
 
 #[test]
 fn write_that_cannot_be_replayed_is_reported_although_the_digest_matches() {
     let limits = "/zookeeper/quota/a/zookeeper_limits";
-    let ensemble = stopped_server([create("/zookeeper/quota/a", "parent"), create(limits, "count=1"), create("/a", "last")]);
+    let ensemble = stopped_server([
+        create("/zookeeper/quota/a", "parent"),
+        create(limits, "count=1"),
+        create("/a", "last"),
+    ]);
     overwrite(&ensemble.servers[0].dir, "parent", "broken");
     assert_eq!(salvage(&ensemble.servers[0].dir, &[], 1)["lost_keys"], json!([limits]));
 }
@@ -97,13 +112,17 @@ fn log_that_a_repair_set_aside_is_used() {
     let server = &mut ensemble.servers[0];
     overwrite(&server.dir, "first", "?????");
     storage::repair::set_aside(&storage::Disk::real(&server.dir), "version-2/log.1").unwrap();
-    assert_eq!(salvage(&server.dir, &[], 1)["lost_writes"], json!([{"unit": "zxid", "first": 2, "last": 2}]));
+    assert_eq!(
+        salvage(&server.dir, &[], 1)["lost_writes"],
+        json!([{"unit": "zxid", "first": 2, "last": 2}])
+    );
     assert_eq!(salvaged_values(server, ["/b"]), ["second"]);
 }
 
 #[test]
 fn lost_acl_change_needs_consent() {
-    let restrict = WriteOp::SetAcl { path: "/a".into(), acl: acl("digest", "alice:hash"), version: -1 };
+    let restrict =
+        WriteOp::SetAcl { path: "/a".into(), acl: acl("digest", "alice:hash"), version: -1 };
     let ensemble = stopped_server([create("/a", "secret"), restrict]);
     let dir = &ensemble.servers[0].dir;
     overwrite(dir, "alice", "?????");

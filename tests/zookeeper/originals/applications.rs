@@ -1,4 +1,5 @@
-//! ClickHouse and Flink through failures of the ensemble's leader. Run with `cargo xtask prove clickhouse flink`.
+//! ClickHouse and Flink through failures of the ensemble's leader. Run with
+//! `cargo xtask prove clickhouse flink`.
 //!
 //! The drivers in `tests/zookeeper/applications` run the applications and check their state.
 
@@ -11,7 +12,8 @@ use std::process::{Child, Stdio};
 #[test]
 #[ignore = "run by `cargo xtask prove`"]
 fn clickhouse_replicas_have_every_acknowledged_row_exactly_once() {
-    spec().run(|cluster| run_through_leader_failures(cluster, "clickhouse", &["clickhouse-18.16.1"]));
+    spec()
+        .run(|cluster| run_through_leader_failures(cluster, "clickhouse", &["clickhouse-18.16.1"]));
 }
 
 #[test]
@@ -38,7 +40,9 @@ fn run_through_leader_failures(mut cluster: Cluster, application: &str, peers: &
             }
             driver.execute("progress");
             injected.repair(&mut cluster);
-            wait("the old leader to follow", || cluster.members.serves(leader) && !cluster.members.leads(leader));
+            wait("the old leader to follow", || {
+                cluster.members.serves(leader) && !cluster.members.leads(leader)
+            });
             cluster.wait_until_serving();
             driver.execute("progress");
         }
@@ -47,7 +51,9 @@ fn run_through_leader_failures(mut cluster: Cluster, application: &str, peers: &
     drop(driver);
     let ensemble = cluster.members.zookeeper();
     let leader = &ensemble.servers[ensemble.leader()];
-    wait("the application's sessions to expire", || leader.metric("zk_ephemerals_count").as_deref() == Some("0"));
+    wait("the application's sessions to expire", || {
+        leader.metric("zk_ephemerals_count").as_deref() == Some("0")
+    });
     assert_equal_trees(ensemble);
 }
 
@@ -55,15 +61,22 @@ struct Driver(Child);
 
 impl Driver {
     fn start(application: &str, peers: &[&str], ensemble: &Ensemble) -> Driver {
-        let mut command = python(&format!("../applications/{application}.py"), &[&ensemble.hosts()]);
-        command.args(peers.iter().map(|name| peer(name).expect("`cargo xtask prove` fetches the application")));
+        let mut command =
+            python(&format!("../applications/{application}.py"), &[&ensemble.hosts()]);
+        command.args(
+            peers
+                .iter()
+                .map(|name| peer(name).expect("`cargo xtask prove` fetches the application")),
+        );
         Driver(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn python3"))
     }
 
     /// Calls a method of `Application` in `driver.py`. The driver exits if a check fails.
     fn execute(&mut self, command: &str) {
-        writeln!(self.0.stdin.as_mut().expect("stdin is piped"), "{command}").expect("write to the driver");
-        let response = BufReader::new(self.0.stdout.as_mut().expect("stdout is piped")).lines().next();
+        writeln!(self.0.stdin.as_mut().expect("stdin is piped"), "{command}")
+            .expect("write to the driver");
+        let response =
+            BufReader::new(self.0.stdout.as_mut().expect("stdout is piped")).lines().next();
         let response = response.unwrap_or_else(|| panic!("the driver failed in `{command}`"));
         println!("  {command}: {}", response.expect("read the driver's response"));
     }

@@ -36,21 +36,26 @@ fn snapshots_restore_between_java_and_quorate() {
                 // Java's error message omits the reason.
                 json["error"].take();
             }
-            (reply.status, ["last_zxid", "snapshot_size"].map(|name| reply.header(name).is_some()), json)
+            (
+                reply.status,
+                ["last_zxid", "snapshot_size"].map(|name| reply.header(name).is_some()),
+                json,
+            )
         });
         assert_eq!(actual, expected, "{line} {auth_header}");
     }
 
     // Skip the config node, which differs between the ensembles.
-    let assert_same = |ours: &Ensemble| run_python("tree.py", &["--no-config", &java.address(), &ours.hosts()]);
+    let assert_same =
+        |ours: &Ensemble| run_python("tree.py", &["--no-config", &java.address(), &ours.hosts()]);
     ours.servers[0].restore(&java.snapshot());
     assert_same(&ours);
     run_python("write.py", &[&ours.servers[1].address(), "/ours", "100"]);
     java.restore(&ours.servers[1].snapshot());
     assert_same(&ours);
 
-    // Java can start from a data directory into which a snapshot was restored. Further restores are rejected while a Java server
-    // is a member.
+    // Java can start from a data directory into which a snapshot was restored. Further restores are
+    // rejected while a Java server is a member.
     ours.servers[0].restart_as(Kind::Java393);
     ours.wait_serving();
     let snapshot = ours.servers[1].snapshot();

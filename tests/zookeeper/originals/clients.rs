@@ -1,5 +1,5 @@
-//! Runs unmodified kazoo, zkCli and Curator against three Quorate servers. Each must also succeed against Java, with the same
-//! output.
+//! Runs unmodified kazoo, zkCli and Curator against three Quorate servers. Each must also succeed
+//! against Java, with the same output.
 
 use crate::support::peer;
 use crate::support::zookeeper::{Ensemble, Kind, java, peers, python, succeeded};
@@ -9,7 +9,8 @@ use std::process::{Command, Output, Stdio};
 
 /// Runs `client` against a Java ensemble and a Quorate ensemble, and compares the output.
 pub fn assert_same_output(name: &str, client: impl Fn(&Ensemble) -> String) {
-    let [theirs, ours] = [Kind::Java393, Kind::Quorate].map(|kind| client(&Ensemble::start(&[kind; 3])));
+    let [theirs, ours] =
+        [Kind::Java393, Kind::Quorate].map(|kind| client(&Ensemble::start(&[kind; 3])));
     assert!(theirs == ours, "{name} output with Java:\n{theirs}\nwith Quorate:\n{ours}");
 }
 
@@ -22,7 +23,11 @@ fn recipes(ensemble: &Ensemble) -> String {
 }
 
 fn curator(ensemble: &Ensemble) -> String {
-    let mut command = java("curator-5.7.1", &[peer("curator-check").expect("curator-check is installed")], "CuratorCheck");
+    let mut command = java(
+        "curator-5.7.1",
+        &[peer("curator-check").expect("curator-check is installed")],
+        "CuratorCheck",
+    );
     command.arg(ensemble.hosts());
     run("CuratorCheck", command)
 }
@@ -97,23 +102,38 @@ fn command_line(ensemble: &Ensemble) -> String {
         (r"(?m)^server\.\d.*$", "SERVER"),
     ];
     for (pattern, replacement) in masks {
-        stdout = Regex::new(pattern).expect("valid regex").replace_all(&stdout, replacement).into_owned();
+        stdout = Regex::new(pattern)
+            .expect("valid regex")
+            .replace_all(&stdout, replacement)
+            .into_owned();
     }
     format!("{stdout}\n{}", error_lines(&output))
 }
 
 /// Runs zkCli with `lines` on stdin.
 pub fn run_with_stdin(mut command: Command, lines: &str) -> Output {
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("spawn zkCli");
+    let mut child = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("spawn zkCli");
     child.stdin.take().expect("piped").write_all(lines.as_bytes()).expect("write to stdin");
     child.wait_with_output().expect("wait for zkCli")
 }
 
 /// Returns stderr without log lines.
 pub fn error_lines(output: &Output) -> String {
-    let is_log =
-        |line: &&str| line.starts_with('[') || line.starts_with('\t') || line.chars().next().is_none_or(|c| c.is_ascii_digit());
-    String::from_utf8_lossy(&output.stderr).lines().filter(|line| !is_log(line)).map(|line| format!("{line}\n")).collect()
+    let is_log = |line: &&str| {
+        line.starts_with('[')
+            || line.starts_with('\t')
+            || line.chars().next().is_none_or(|c| c.is_ascii_digit())
+    };
+    String::from_utf8_lossy(&output.stderr)
+        .lines()
+        .filter(|line| !is_log(line))
+        .map(|line| format!("{line}\n"))
+        .collect()
 }
 
 #[test]

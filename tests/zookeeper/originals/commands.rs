@@ -1,5 +1,5 @@
-//! Advanced `quorate zk` commands: ACLs, quotas, multi and reconfig. The output must be the same against Java and Quorate
-//! servers.
+//! Advanced `quorate zk` commands: ACLs, quotas, multi and reconfig. The output must be the same
+//! against Java and Quorate servers.
 
 use crate::support::zookeeper::{Ensemble, Kind, Setup, peers};
 use crate::support::{quorate_binary, stderr_text};
@@ -7,9 +7,14 @@ use std::process::Command;
 
 /// Runs `quorate zk` and returns its exit code, stdout and stderr.
 fn zk(hosts: &str, args: &[&str]) -> (Option<i32>, String, String) {
-    let output = Command::new(quorate_binary()).arg("zk").args(args).args(["--servers", hosts]).output();
+    let output =
+        Command::new(quorate_binary()).arg("zk").args(args).args(["--servers", hosts]).output();
     let output = output.expect("run quorate");
-    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned(), stderr_text(&output))
+    (
+        output.status.code(),
+        String::from_utf8_lossy(&output.stdout).into_owned(),
+        stderr_text(&output),
+    )
 }
 
 /// Arguments, expected exit code, and text expected in stdout or stderr.
@@ -23,7 +28,11 @@ const STEPS: [(&[&str], i32, &str); 26] = [
     (&["create", "/a/b", "12345"], 0, "/a/b\n"),
     (&["acl", "set", "-R", "/a", "world:anyone:cdrwa"], 0, ""),
     (&["acl", "get", "/a/b"], 0, "world:anyone:cdrwa\n"),
-    (&["quota", "set", "/a", "-n", "3", "-B", "100"], 0, "/a    2      3      -           6      -      100\n"),
+    (
+        &["quota", "set", "/a", "-n", "3", "-B", "100"],
+        0,
+        "/a    2      3      -           6      -      100\n",
+    ),
     (&["quota", "set", "/a/b", "-n", "3"], 1, "/a/b has a parent /a which has a quota"),
     (&["quota", "set", "/none", "-n", "3"], 1, "/none does not exist."),
     (&["quota", "set", "/a", "-n", "1"], 0, "/a already exceeds the quota"),
@@ -41,7 +50,17 @@ const STEPS: [(&[&str], i32, &str); 26] = [
     (&["quota", "delete", "/a"], 0, ""),
     (&["quota", "delete", "/a"], 1, "/a has no quota"),
     (&["ls", "/zookeeper/quota"], 0, ""),
-    (&["multi", "create /m x", "create /m/s- 'two words' -s", "set /m y", "check /m --version 1"], 0, "/m\n/m/s-0000000000\n"),
+    (
+        &[
+            "multi",
+            "create /m x",
+            "create /m/s- 'two words' -s",
+            "set /m y",
+            "check /m --version 1",
+        ],
+        0,
+        "/m\n/m/s-0000000000\n",
+    ),
     (
         &["multi", "set /m z", "rm /none", "create /n x"],
         1,
@@ -64,14 +83,20 @@ fn commands_behave_the_same_on_java_and_quorate() {
         for (args, code, expected) in STEPS {
             let (exit_code, stdout, stderr) = zk(&ensemble.hosts(), args);
             let has_expected = stdout.contains(expected) || stderr.contains(expected);
-            assert!(exit_code == Some(code) && has_expected, "{kind:?}: {args:?}: {exit_code:?}\n{stdout}{stderr}");
+            assert!(
+                exit_code == Some(code) && has_expected,
+                "{kind:?}: {args:?}: {exit_code:?}\n{stdout}{stderr}"
+            );
         }
     }
 }
 
 #[test]
 fn config_shows_and_reconfig_changes_membership() {
-    let ensemble = Ensemble::start_with(&[Kind::Quorate; 3], &Setup { settings: &["reconfigEnabled=true"], ..Setup::default() });
+    let ensemble = Ensemble::start_with(
+        &[Kind::Quorate; 3],
+        &Setup { settings: &["reconfigEnabled=true"], ..Setup::default() },
+    );
     let hosts = ensemble.servers[0].address();
     let (_, before, _) = zk(&hosts, &["config"]);
     let version = before.trim_end().rsplit("version=").next().expect("config has a version");
@@ -81,7 +106,8 @@ fn config_shows_and_reconfig_changes_membership() {
     let admin = "--auth=digest:super:super";
     let (_, _, stderr) = zk(&hosts, &["reconfig", "--add", "server.4=127.0.0.1:1:1", admin]);
     assert!(stderr.contains("the new membership is invalid"), "{stderr}");
-    let (code, after, stderr) = zk(&hosts, &["reconfig", "--remove", "3", "--version", version, admin]);
+    let (code, after, stderr) =
+        zk(&hosts, &["reconfig", "--remove", "3", "--version", version, admin]);
     assert!(code == Some(0) && !after.contains("server.3="), "{after}{stderr}");
     let (code, _, stderr) = zk(&hosts, &["reconfig", "--remove", "2", "--version", version, admin]);
     assert!(code == Some(1) && stderr.contains("version mismatch"), "{stderr}");
@@ -95,5 +121,8 @@ fn config_shows_and_reconfig_changes_membership() {
     assert!(code == Some(0) && again.contains("server.3="), "{again}{stderr}");
     std::fs::write(file, "tickTime=1\n").expect("write file");
     let (code, _, stderr) = zk(&hosts, &["reconfig", "--file", file, admin]);
-    assert!(code == Some(1) && stderr.contains("line 1: tickTime: unknown key: expected server.N"), "{stderr}");
+    assert!(
+        code == Some(1) && stderr.contains("line 1: tickTime: unknown key: expected server.N"),
+        "{stderr}"
+    );
 }

@@ -19,12 +19,22 @@ fn run(from: &str, to: &str, options: &[&str]) -> Output {
 }
 
 fn zk(hosts: &str, args: &[&str]) -> Output {
-    Command::new(quorate_binary()).arg("zk").args(args).args(["--servers", hosts]).output().expect("run quorate")
+    Command::new(quorate_binary())
+        .arg("zk")
+        .args(args)
+        .args(["--servers", hosts])
+        .output()
+        .expect("run quorate")
 }
 
 /// Asserts success and returns stdout.
 fn stdout(output: &Output) -> String {
-    assert!(output.status.success(), "{}{}", String::from_utf8_lossy(&output.stdout), stderr_text(output));
+    assert!(
+        output.status.success(),
+        "{}{}",
+        String::from_utf8_lossy(&output.stdout),
+        stderr_text(output)
+    );
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
@@ -53,11 +63,13 @@ fn copies_complete_tree() {
         let next = stdout(&zk(&target.hosts(), &["create", "-s", "/moved/here/queue/item-"]));
         assert_eq!(next, "/moved/here/queue/item-0000000012\n");
 
-        // Without credentials, the protected node is reported as not copied, and all other nodes are copied.
+        // Without credentials, the protected node is reported as not copied, and all other nodes
+        // are copied.
         let partial = run(&from, &format!("{}/partly", target.hosts()), &[]);
         assert_eq!(partial.status.code(), Some(1));
         assert!(
-            stderr_text(&partial).contains("failed to copy 1 node") && stderr_text(&partial).contains("/guarded: "),
+            stderr_text(&partial).contains("failed to copy 1 node")
+                && stderr_text(&partial).contains("/guarded: "),
             "{}",
             stderr_text(&partial)
         );
@@ -71,12 +83,14 @@ fn follow_copies_concurrent_changes() {
     if !peers() {
         return;
     }
-    let [mut source, mut target] = [Kind::Java393, Kind::Quorate].map(|kind| Ensemble::start(&[kind; 3]));
+    let [mut source, mut target] =
+        [Kind::Java393, Kind::Quorate].map(|kind| Ensemble::start(&[kind; 3]));
     let mut load = Workload::start(&source);
     load.wait_progress();
     // Without --delete, a node that is deleted while the watch is disconnected is only reported.
     let mut command = copy(&source.hosts(), &target.hosts(), &[SUPER, "--follow", "--delete"]);
-    let mut copy = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("spawn zk copy");
+    let mut copy =
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("spawn zk copy");
     let mut errors = BufReader::new(copy.stderr.take().expect("piped"));
     let mut line = String::new();
     errors.read_line(&mut line).expect("read stderr");
@@ -93,7 +107,10 @@ fn follow_copies_concurrent_changes() {
     signal(copy.id(), Signal::INT);
     let output = copy.wait_with_output().expect("wait for zk copy");
     println!("{}", stdout(&output).trim_end());
-    println!("{}", run_python("copied.py", &["compare", &source.hosts(), &target.hosts()]).trim_end());
+    println!(
+        "{}",
+        run_python("copied.py", &["compare", &source.hosts(), &target.hosts()]).trim_end()
+    );
 }
 
 #[test]
@@ -101,29 +118,37 @@ fn overwrite_and_delete_require_flags() {
     let [source, target] = [Kind::Quorate; 2].map(|kind| Ensemble::start(&[kind]));
     let from = source.hosts();
     let to = target.hosts();
-    for (hosts, path, data) in
-        [(&from, "/a", "1"), (&from, "/a/b", "2"), (&to, "/a", "other"), (&to, "/a/old", "3"), (&to, "/a/old/x", "4")]
-    {
+    for (hosts, path, data) in [
+        (&from, "/a", "1"),
+        (&from, "/a/b", "2"),
+        (&to, "/a", "other"),
+        (&to, "/a/old", "3"),
+        (&to, "/a/old/x", "4"),
+    ] {
         stdout(&zk(hosts, &["create", path, data]));
     }
     for options in [&[][..], &["--dry-run"]] {
         let rejected = run(&from, &to, options);
         assert_eq!(rejected.status.code(), Some(1));
         assert!(
-            stderr_text(&rejected).contains("nothing was copied") && stderr_text(&rejected).contains("1 node: /a\n"),
+            stderr_text(&rejected).contains("nothing was copied")
+                && stderr_text(&rejected).contains("1 node: /a\n"),
             "{}",
             stderr_text(&rejected)
         );
     }
     let report = stdout(&run(&from, &to, &["--dry-run", "--delete", "--overwrite"]));
-    for line in ["set    /a\n", "create /a/b\n", "delete /a/old/x\ndelete /a/old\n", "nothing was written"] {
+    for line in
+        ["set    /a\n", "create /a/b\n", "delete /a/old/x\ndelete /a/old\n", "nothing was written"]
+    {
         assert!(report.contains(line), "{report}");
     }
     assert_eq!(stdout(&zk(&to, &["ls", "-R", "/a"])), "/a\n/a/old\n/a/old/x\n");
 
     let report = stdout(&run(&from, &to, &["--overwrite"]));
     assert!(
-        report.contains("created 1 node") && report.contains("only on the target (use --delete to remove): 1 node: /a/old"),
+        report.contains("created 1 node")
+            && report.contains("only on the target (use --delete to remove): 1 node: /a/old"),
         "{report}"
     );
     let report = stdout(&run(&from, &to, &["--delete"]));
@@ -133,11 +158,19 @@ fn overwrite_and_delete_require_flags() {
     for (from, to, expected) in [
         (format!("{from}/none"), to.clone(), "node /none does not exist"),
         (from.clone(), format!("{from}/a"), "a tree cannot be copied into itself"),
-        (from.clone(), format!("{}/new", from.replace("127.0.0.1", "localhost")), "a tree cannot be copied into itself"),
+        (
+            from.clone(),
+            format!("{}/new", from.replace("127.0.0.1", "localhost")),
+            "a tree cannot be copied into itself",
+        ),
         ("/a".to_owned(), to.clone(), "no server in connect string"),
     ] {
         let rejected = run(&from, &to, &[]);
-        assert!(!rejected.status.success() && stderr_text(&rejected).contains(expected), "{}", stderr_text(&rejected));
+        assert!(
+            !rejected.status.success() && stderr_text(&rejected).contains(expected),
+            "{}",
+            stderr_text(&rejected)
+        );
     }
 }
 
@@ -152,7 +185,10 @@ fn delete_keeps_ephemeral_descendants() {
     let mut owner = Client::new(&target.servers[0]);
     owner.write(create("/app/locks/held", 0, CreateMode::Ephemeral { sequential: false }));
     let plan = stdout(&run(&from, &to, &["--delete", "--dry-run"]));
-    assert_eq!(plan.lines().filter(|line| line.starts_with("delete")).collect::<Vec<_>>(), ["delete /app/lock"]);
+    assert_eq!(
+        plan.lines().filter(|line| line.starts_with("delete")).collect::<Vec<_>>(),
+        ["delete /app/lock"]
+    );
     let report = stdout(&run(&from, &to, &["--delete"]));
     assert!(report.contains("ephemeral descendants: 1 node: /app"), "{report}");
     assert_eq!(stdout(&zk(&to, &["ls", "-R", "/app"])), "/app\n/app/locks\n/app/locks/held\n");
@@ -162,8 +198,12 @@ fn delete_keeps_ephemeral_descendants() {
 #[test]
 fn oversized_node_is_reported() {
     let source = Ensemble::start(&[Kind::Quorate]);
-    let environment = [("JVMFLAGS", "-Djute.maxbuffer=20000 -Dzookeeper.extendedTypesEnabled=false")];
-    let target = Ensemble::start_with(&[Kind::Quorate], &Setup { environment: &environment, ..Setup::default() });
+    let environment =
+        [("JVMFLAGS", "-Djute.maxbuffer=20000 -Dzookeeper.extendedTypesEnabled=false")];
+    let target = Ensemble::start_with(
+        &[Kind::Quorate],
+        &Setup { environment: &environment, ..Setup::default() },
+    );
     let from = source.hosts();
     let to = target.hosts();
     for (path, data) in [("/small", "x"), ("/large", &"x".repeat(30_000)), ("/small/also", "y")] {

@@ -1,28 +1,38 @@
-//! Runs the same valid and invalid operations against Java ZooKeeper 3.9.3 and Quorate, and compares every field of every reply.
+//! Runs the same valid and invalid operations against Java ZooKeeper 3.9.3 and Quorate, and
+//! compares every field of every reply.
 //!
-//! The requests are in `tests/zookeeper/kazoo/topic_*.py`, one topic per file. No expected replies are hard-coded.
+//! The requests are in `tests/zookeeper/kazoo/topic_*.py`, one topic per file. No expected replies
+//! are hard-coded.
 
 use crate::support::zookeeper::{Ensemble, Kind, Setup, peers, run_python};
 
-/// The last topic runs only against a standalone server, because a Java follower never replies to a truncated write.
-const TOPICS: [&str; 9] = ["nodes", "multi", "acl", "watches", "sessions", "quotas", "words", "nulls", "frames"];
+/// The last topic runs only against a standalone server, because a Java follower never replies to a
+/// truncated write.
+const TOPICS: [&str; 9] =
+    ["nodes", "multi", "acl", "watches", "sessions", "quotas", "words", "nulls", "frames"];
 
 fn topics(servers: usize) -> &'static [&'static str] {
     if servers == 1 { &TOPICS } else { &TOPICS[..TOPICS.len() - 1] }
 }
 
 fn transcripts(kind: Kind, servers: usize) -> Vec<String> {
-    // By default, the leader deletes expired TTL nodes after a minute, which would shift the zxids of a slow run.
+    // By default, the leader deletes expired TTL nodes after a minute, which would shift the zxids
+    // of a slow run.
     let flag = "-Dznode.container.checkIntervalMs=3600000";
-    let setup = Setup { environment: &[("JAVA_TOOL_OPTIONS", flag), ("JVMFLAGS", flag)], ..Setup::default() };
+    let setup = Setup {
+        environment: &[("JAVA_TOOL_OPTIONS", flag), ("JVMFLAGS", flag)],
+        ..Setup::default()
+    };
     let ensemble = Ensemble::start_with(&vec![kind; servers], &setup);
     // Put the leader last, so that most requests are forwarded and sessions move to the leader.
-    let mut addresses: Vec<String> = ensemble.servers.iter().map(|server| server.address()).collect();
+    let mut addresses: Vec<String> =
+        ensemble.servers.iter().map(|server| server.address()).collect();
     if servers > 1 {
         addresses.rotate_left(ensemble.leader() + 1);
     }
     let run_topic = |topic: &&str| {
-        let arguments: Vec<&str> = std::iter::once(*topic).chain(addresses.iter().map(String::as_str)).collect();
+        let arguments: Vec<&str> =
+            std::iter::once(*topic).chain(addresses.iter().map(String::as_str)).collect();
         run_python("differential.py", &arguments)
     };
     topics(servers).iter().map(run_topic).collect()
@@ -32,7 +42,8 @@ fn transcripts(kind: Kind, servers: usize) -> Vec<String> {
 pub fn differences(theirs: &str, ours: &str) -> String {
     let theirs: Vec<&str> = theirs.lines().collect();
     let ours: Vec<&str> = ours.lines().collect();
-    // `common[i][j]` is the length of the longest common subsequence of `theirs[i..]` and `ours[j..]`.
+    // `common[i][j]` is the length of the longest common subsequence of `theirs[i..]` and
+    // `ours[j..]`.
     let mut common = vec![vec![0_u32; ours.len() + 1]; theirs.len() + 1];
     for i in (0..theirs.len()).rev() {
         for j in (0..ours.len()).rev() {
@@ -94,7 +105,11 @@ fn java_transcripts_are_deterministic() {
         let first = transcripts(Kind::Java393, servers);
         let second = transcripts(Kind::Java393, servers);
         for ((topic, first), second) in topics(servers).iter().zip(&first).zip(&second) {
-            assert!(first == second, "{topic} ({servers} servers):\n{}", differences(first, second));
+            assert!(
+                first == second,
+                "{topic} ({servers} servers):\n{}",
+                differences(first, second)
+            );
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Sessions and acknowledged writes must survive a simultaneous crash of all servers. Runs on the real disk, where the page cache
-//! outlives the process, and on a test disk that buffers unsynced writes in process memory, so that SIGKILL simulates a power
-//! failure.
+//! Sessions and acknowledged writes must survive a simultaneous crash of all servers. Runs on the
+//! real disk, where the page cache outlives the process, and on a test disk that buffers unsynced
+//! writes in process memory, so that SIGKILL simulates a power failure.
 
 use crate::support::count;
 use crate::support::zookeeper::{Ensemble, Kind, Setup, peers, python};
@@ -16,12 +16,17 @@ fn acknowledged_writes_survive(kind: Kind, kills: u32, environment: &[(&str, &st
     let setup = Setup { settings: &["snapCount=2000"], environment, ..Setup::default() };
     let mut ensemble = Ensemble::start_with(&[kind; 3], &setup);
     let addresses: Vec<String> = ensemble.servers.iter().map(|server| server.address()).collect();
-    let mut command = python("survivors.py", &addresses.iter().map(String::as_str).collect::<Vec<_>>());
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn python3");
+    let mut command =
+        python("survivors.py", &addresses.iter().map(String::as_str).collect::<Vec<_>>());
+    let mut child =
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn python3");
     let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
     let mut send = |line: &str| {
         writeln!(child.stdin.as_mut().expect("piped"), "{line}").expect("send command to clients");
-        lines.next().unwrap_or_else(|| panic!("the clients failed; see above")).expect("read client output")
+        lines
+            .next()
+            .unwrap_or_else(|| panic!("the clients failed; see above"))
+            .expect("read client output")
     };
     for round in 0..kills {
         assert_eq!(send("load"), "loading");
@@ -43,7 +48,11 @@ fn acknowledged_writes_survive_ensemble_crash() {
 
 #[test]
 fn acknowledged_writes_survive_ensemble_power_failure() {
-    acknowledged_writes_survive(Kind::Quorate, count("QUORATE_KILLS", 5), &[("QUORATE_TEST_DISK", "lossy")]);
+    acknowledged_writes_survive(
+        Kind::Quorate,
+        count("QUORATE_KILLS", 5),
+        &[("QUORATE_TEST_DISK", "lossy")],
+    );
 }
 
 /// Confirms that the test requires no more than Java guarantees.

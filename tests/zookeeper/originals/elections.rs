@@ -1,5 +1,5 @@
-//! Curator's `LeaderLatch` and kazoo through leader changes. The default hold is a real-time limit, so only `cargo xtask prove`
-//! runs those tests.
+//! Curator's `LeaderLatch` and kazoo through leader changes. The default hold is a real-time limit,
+//! so only `cargo xtask prove` runs those tests.
 
 use crate::support::count;
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup, java, peers, python};
@@ -17,7 +17,9 @@ struct ClientProgram(Child);
 impl ClientProgram {
     fn start(mut command: Command, workload: &str, ensemble: &Ensemble) -> ClientProgram {
         command.arg(workload).args(ensemble.servers.iter().map(Server::address));
-        let mut program = ClientProgram(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn clients"));
+        let mut program = ClientProgram(
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn clients"),
+        );
         program.suspended();
         program
     }
@@ -27,7 +29,11 @@ impl ClientProgram {
         writeln!(self.0.stdin.as_mut().expect("stdin is piped")).expect("request a report");
         let line = BufReader::new(self.0.stdout.as_mut().expect("stdout is piped")).lines().next();
         let line = line.expect("the clients are running").expect("read the report");
-        line.split(' ').enumerate().filter(|&(_, count)| count != "0").map(|(server, _)| server).collect()
+        line.split(' ')
+            .enumerate()
+            .filter(|&(_, count)| count != "0")
+            .map(|(server, _)| server)
+            .collect()
     }
 }
 
@@ -43,11 +49,18 @@ fn assert_only_the_leaders_clients_are_suspended(workload: &str, stop: fn(&mut S
         return;
     }
     for threads in ["threads=1", "threads=4"] {
-        let setup = Setup { observers: 1, settings: &[threads, "tickTime=2000"], ..Setup::default() };
+        let setup =
+            Setup { observers: 1, settings: &[threads, "tickTime=2000"], ..Setup::default() };
         let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 4], &setup);
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/zookeeper/curator/ElectionCheck.java");
-        let mut programs = [("Curator", java("curator-5.7.1", &[], source)), ("kazoo", python("elections.py", &[]))]
-            .map(|(name, command)| (name, ClientProgram::start(command, workload, &ensemble)));
+        let source = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../tests/zookeeper/curator/ElectionCheck.java"
+        );
+        let mut programs = [
+            ("Curator", java("curator-5.7.1", &[], source)),
+            ("kazoo", python("elections.py", &[])),
+        ]
+        .map(|(name, command)| (name, ClientProgram::start(command, workload, &ensemble)));
         for round in 1..=count("QUORATE_LEADER_FAILURES", LEADER_CHANGES).min(LEADER_CHANGES) {
             let leader = ensemble.leader();
             stop(&mut ensemble.servers[leader]);

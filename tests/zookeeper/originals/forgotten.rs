@@ -1,7 +1,9 @@
 //! The rules for lost data protect a Java server's data, and lock no server out of its ensemble.
 
 use crate::support::zookeeper::{Ensemble, Kind, Server, peers};
-use crate::zookeeper::forgotten::{assert_has_node, catch_up_from, create_and_record, start_led_by_last, wipe};
+use crate::zookeeper::forgotten::{
+    assert_has_node, catch_up_from, create_and_record, start_led_by_last, wipe,
+};
 use crate::zookeeper::membership::zk;
 
 #[test]
@@ -34,7 +36,9 @@ fn server_votes_after_a_rollback_to_java_and_back() {
     create_and_record(&ensemble, "/before", 1, 2);
     ensemble.servers[1].restart_as(Kind::Java393);
     ensemble.servers[2].kill();
-    crate::support::wait("a write with Java's vote", || zk(&ensemble, 2, &["set", "/before", "java"]).is_ok());
+    crate::support::wait("a write with Java's vote", || {
+        zk(&ensemble, 2, &["set", "/before", "java"]).is_ok()
+    });
 
     ensemble.servers[1].restart_as(Kind::Quorate);
     ensemble.servers[..2].iter().for_each(Server::wait_serving);

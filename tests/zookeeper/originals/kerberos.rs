@@ -1,9 +1,11 @@
-//! Kerberos authentication with Java's jaas.conf and a real KDC, for clients of both implementations and between the servers of a
-//! mixed ensemble.
+//! Kerberos authentication with Java's jaas.conf and a real KDC, for clients of both
+//! implementations and between the servers of a mixed ensemble.
 
 use super::differential::differences;
 use crate::support::realm::{Realm, section};
-use crate::support::zookeeper::{Ensemble, Kind, Server, Setup, assert_equal_trees, java, peers, python, run_python, succeeded};
+use crate::support::zookeeper::{
+    Ensemble, Kind, Server, Setup, assert_equal_trees, java, peers, python, run_python, succeeded,
+};
 use crate::support::{quorate_binary, wait};
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -32,15 +34,22 @@ pub(super) fn client_realm() -> Option<Realm> {
 }
 
 pub(super) fn standalone(realm: &Realm, kind: Kind, settings: &[&str]) -> Ensemble {
-    let mut ensemble = Ensemble::prepare(&[kind], &Setup { settings: &[settings, &[PROVIDER]].concat(), ..Setup::default() });
-    ensemble.servers[0].environment = realm.environment("server", &realm.section("Server", SERVICE));
+    let mut ensemble = Ensemble::prepare(
+        &[kind],
+        &Setup { settings: &[settings, &[PROVIDER]].concat(), ..Setup::default() },
+    );
+    ensemble.servers[0].environment =
+        realm.environment("server", &realm.section("Server", SERVICE));
     ensemble.respawn_all();
     ensemble
 }
 
 fn transcript(realm: &Realm, ensemble: &Ensemble, topic: &str) -> String {
     let mut client = python("differential.py", &[topic, &ensemble.hosts()]);
-    succeeded(topic, &realm.configure(&mut client).env("TICKETS", realm.file("")).output().expect("run python3"))
+    succeeded(
+        topic,
+        &realm.configure(&mut client).env("TICKETS", realm.file("")).output().expect("run python3"),
+    )
 }
 
 /// Runs zkCli's `whoami` with the given jaas.conf section.
@@ -53,7 +62,8 @@ fn whoami(realm: &Realm, ensemble: &Ensemble, jaas: &str) -> String {
     String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }
 
-/// Asserts that Java and Quorate produce the same transcript. Returns it with the running Quorate server.
+/// Asserts that Java and Quorate produce the same transcript. Returns it with the running Quorate
+/// server.
 fn assert_same_transcript(realm: &Realm, settings: &[&str], topic: &str) -> (String, Ensemble) {
     let theirs = transcript(realm, &standalone(realm, Kind::Java393, settings), topic);
     let ensemble = standalone(realm, Kind::Quorate, settings);
@@ -73,11 +83,16 @@ fn ticket_validation_and_name_mapping_match_java() {
         "superUser.1=boss_root",
     ];
     let (output, ensemble) = assert_same_transcript(&realm, &settings, "kerberos");
-    assert!(output.contains("boss/admin: get /bob: 0") && output.contains("app/host: get /bob: -102"), "{output}");
+    assert!(
+        output.contains("boss/admin: get /bob: 0") && output.contains("app/host: get /bob: -102"),
+        "{output}"
+    );
     let cli_output = whoami(&realm, &ensemble, &realm.section("Client", "app/host"));
     assert!(cli_output.contains("\nsasl: app\n"), "{cli_output}");
     let log = ensemble.servers[0].log();
-    for reason in ["not DIGEST-MD5", "invalid ticket for zookeeper/localhost@HOME.TEST: Request is a replay"] {
+    for reason in
+        ["not DIGEST-MD5", "invalid ticket for zookeeper/localhost@HOME.TEST: Request is a replay"]
+    {
         assert!(log.contains(reason), "{reason}: {log}");
     }
 }
@@ -91,24 +106,38 @@ fn required_kerberos_auth_survives_key_rotation() {
 
     // Rotate the service key while the server runs, then get bob a ticket for the new key.
     realm.rotate_key(SERVICE, &realm.keytab(SERVICE));
-    let from_cache = |cache: &str| section("Client", &format!("useTicketCache=true doNotPrompt=true ticketCache=\"{cache}\""));
+    let from_cache = |cache: &str| {
+        section("Client", &format!("useTicketCache=true doNotPrompt=true ticketCache=\"{cache}\""))
+    };
     let cli_output = whoami(&realm, &ensemble, &from_cache(&realm.kinit("bob")));
     assert!(cli_output.contains("\nsasl: bob@HOME.TEST\n"), "{cli_output}");
     let cli_output = whoami(&realm, &ensemble, &from_cache(&realm.file("no.tickets")));
-    assert!(cli_output.contains("state:AuthFailed") && !cli_output.contains("\nip: "), "{cli_output}");
+    assert!(
+        cli_output.contains("state:AuthFailed") && !cli_output.contains("\nip: "),
+        "{cli_output}"
+    );
 }
 
 /// Java accepts the claimed identity in this case.
 #[test]
 fn unmapped_principal_cannot_claim_another_identity() {
     let Some(realm) = client_realm() else { return };
-    let ensemble = standalone(&realm, Kind::Quorate, &["security.auth_to_local=RULE:[2:$1]", "superUser=boss/admin@HOME.TEST"]);
+    let ensemble = standalone(
+        &realm,
+        Kind::Quorate,
+        &["security.auth_to_local=RULE:[2:$1]", "superUser=boss/admin@HOME.TEST"],
+    );
     let output = transcript(&realm, &ensemble, "kerberos");
     let identity = output
         .lines()
         .find(|line| line.starts_with("bob, who claims to be another: who"))
         .expect("transcript has the whoami line");
-    assert!(identity.contains("bob@HOME.TEST") && !identity.contains("boss") && !identity.contains("super"), "{identity}");
+    assert!(
+        identity.contains("bob@HOME.TEST")
+            && !identity.contains("boss")
+            && !identity.contains("super"),
+        "{identity}"
+    );
 }
 
 /// Opens a session and sends `token` in a SASL request.
@@ -116,14 +145,18 @@ fn send_token(server: &Server, token: &[u8]) -> TcpStream {
     let length_prefixed = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();
     let mut client = TcpStream::connect(server.address()).expect("connect to server");
     client.set_read_timeout(Some(Duration::from_secs(20))).expect("set read timeout");
-    let connect_request = [&[0; 12][..], &60_000_u32.to_be_bytes(), &[0; 8], &length_prefixed(&[0; 16]), &[0]].concat();
+    let connect_request =
+        [&[0; 12][..], &60_000_u32.to_be_bytes(), &[0; 8], &length_prefixed(&[0; 16]), &[0]]
+            .concat();
     client
         .write_all(&length_prefixed(&connect_request))
         .and_then(|()| client.read_exact(&mut [0; 41]))
         .expect("establish session");
     let xid = 1_u32.to_be_bytes();
     let sasl = 102_u32.to_be_bytes();
-    client.write_all(&length_prefixed(&[&xid[..], &sasl, &length_prefixed(token)].concat())).expect("send SASL request");
+    client
+        .write_all(&length_prefixed(&[&xid[..], &sasl, &length_prefixed(token)].concat()))
+        .expect("send SASL request");
     client
 }
 
@@ -140,7 +173,10 @@ fn oversized_and_abandoned_tokens_skip_worker_threads() {
     };
     let busy = [(); 2].map(|()| {
         stall_keytab();
-        (send_token(server, b"ticket"), File::options().write(true).open(&keytab).expect("server opens the keytab"))
+        (
+            send_token(server, b"ticket"),
+            File::options().write(true).open(&keytab).expect("server opens the keytab"),
+        )
     });
     stall_keytab();
     let queued = [(); 2].map(|()| send_token(server, b"ticket"));
@@ -156,13 +192,19 @@ fn oversized_and_abandoned_tokens_skip_worker_threads() {
         assert!(is_disconnected(client));
     }
     drop(busy);
-    assert!(is_disconnected(send_token(server, b"")), "tokens of disconnected clients must not occupy the threads");
+    assert!(
+        is_disconnected(send_token(server, b"")),
+        "tokens of disconnected clients must not occupy the threads"
+    );
     wait_for_line(&ensemble.servers, "no ticket presented");
 }
 
 /// Prepares an unstarted ensemble on three hosts.
 fn ensemble(realm: &Realm, kinds: [Kind; 3], settings: &[&str]) -> Ensemble {
-    let mut ensemble = Ensemble::prepare(&kinds, &Setup { settings: &[&QUORUM_AUTH, settings].concat(), ..Setup::default() });
+    let mut ensemble = Ensemble::prepare(
+        &kinds,
+        &Setup { settings: &[&QUORUM_AUTH, settings].concat(), ..Setup::default() },
+    );
     for (server, principal) in ensemble.servers.iter_mut().zip(SERVERS) {
         server.line = server.line.replace("127.0.0.1", &principal["zk/".len()..]);
         configure_jaas(realm, server, principal, &realm.section("QuorumLearner", principal));
@@ -173,7 +215,8 @@ fn ensemble(realm: &Realm, kinds: [Kind; 3], settings: &[&str]) -> Ensemble {
 }
 
 fn configure_jaas(realm: &Realm, server: &mut Server, principal: &str, learner: &str) {
-    server.environment = realm.environment(&server.name, &(realm.section("QuorumServer", principal) + learner));
+    server.environment =
+        realm.environment(&server.name, &(realm.section("QuorumServer", principal) + learner));
 }
 
 fn wait_for_line(servers: &[Server], line: &str) {
@@ -199,27 +242,49 @@ fn quorum_kerberos_works_under_either_leader() {
 
 #[test]
 fn only_principals_of_member_hosts_may_join() {
-    let Some(realm) = Realm::start(&[&SERVERS[..], &["bob", "HTTP/127.0.0.1"]].concat(), "1h") else { return };
-    let mut ensemble = ensemble(&realm, [Kind::Quorate; 3], &["reconfigEnabled=true", "skipACL=yes"]);
-    let lines: Vec<String> = ensemble.servers[..2].iter().map(|server| server.line.clone()).collect();
+    let Some(realm) = Realm::start(&[&SERVERS[..], &["bob", "HTTP/127.0.0.1"]].concat(), "1h")
+    else {
+        return;
+    };
+    let mut ensemble =
+        ensemble(&realm, [Kind::Quorate; 3], &["reconfigEnabled=true", "skipACL=yes"]);
+    let lines: Vec<String> =
+        ensemble.servers[..2].iter().map(|server| server.line.clone()).collect();
     for server in &mut ensemble.servers[..2] {
         server.set_membership(&lines);
         server.spawn();
     }
     ensemble.wait_serving();
-    configure_jaas(&realm, &mut ensemble.servers[2], SERVERS[2], &realm.section("QuorumLearner", "HTTP/127.0.0.1"));
+    configure_jaas(
+        &realm,
+        &mut ensemble.servers[2],
+        SERVERS[2],
+        &realm.section("QuorumLearner", "HTTP/127.0.0.1"),
+    );
     ensemble.servers[2].restart_as(Kind::Quorate);
-    wait_for_line(&ensemble.servers[..2], "principal HTTP/127.0.0.1@HOME.TEST is not authorized: its service name or realm");
+    wait_for_line(
+        &ensemble.servers[..2],
+        "principal HTTP/127.0.0.1@HOME.TEST is not authorized: its service name or realm",
+    );
 
-    let cache = section("QuorumLearner", &format!("useTicketCache=true ticketCache=\"{}\"", realm.kinit(SERVERS[2])));
-    for (learner, identity) in [(realm.section("QuorumLearner", "bob"), "bob"), (cache, SERVERS[2])] {
+    let cache = section(
+        "QuorumLearner",
+        &format!("useTicketCache=true ticketCache=\"{}\"", realm.kinit(SERVERS[2])),
+    );
+    for (learner, identity) in [(realm.section("QuorumLearner", "bob"), "bob"), (cache, SERVERS[2])]
+    {
         configure_jaas(&realm, &mut ensemble.servers[2], SERVERS[2], &learner);
         ensemble.servers[2].restart_as(Kind::Quorate);
-        let hint = "expected NAME/HOST@REALM with a host from the server.N lines: 127.0.0.1, 127.0.0.2";
-        wait_for_line(&ensemble.servers[..2], &format!("principal {identity}@HOME.TEST is not authorized: {hint}"));
+        let hint =
+            "expected NAME/HOST@REALM with a host from the server.N lines: 127.0.0.1, 127.0.0.2";
+        wait_for_line(
+            &ensemble.servers[..2],
+            &format!("principal {identity}@HOME.TEST is not authorized: {hint}"),
+        );
         assert_eq!(ensemble.servers[2].mode(), None);
     }
-    let is_rejection = |line: &str| line.contains("the ticket for zk/127.0.0.") && line.contains(" was rejected");
+    let is_rejection =
+        |line: &str| line.contains("the ticket for zk/127.0.0.") && line.contains(" was rejected");
     wait("the ticket to be rejected", || ensemble.servers[2].log().lines().any(is_rejection));
 
     let line = format!("{};{}", ensemble.servers[2].line, ensemble.servers[2].address());
@@ -253,29 +318,39 @@ fn host_is_authorized_throughout_rolling_membership_change() {
     ensemble.wait_serving();
     for server in &ensemble.servers[..2] {
         let stored = server.dir.join("version-2/quorate.servers");
-        wait("the old membership to be dropped", || fs::read_to_string(&stored).is_ok_and(|stored| !stored.contains("server.3")));
+        wait("the old membership to be dropped", || {
+            fs::read_to_string(&stored).is_ok_and(|stored| !stored.contains("server.3"))
+        });
     }
     let before = ensemble.servers[0].log().len();
     ensemble.servers[2].spawn();
     wait("the removed server to be rejected", || {
-        ensemble.servers[0].log()[before..].contains("principal zk/127.0.0.3@HOME.TEST is not authorized")
+        ensemble.servers[0].log()[before..]
+            .contains("principal zk/127.0.0.3@HOME.TEST is not authorized")
     });
 }
 
 #[test]
 fn unresponsive_kdc_does_not_delay_election_with_valid_tickets() {
     const TICKET_LIFETIME: Duration = Duration::from_secs(50);
-    let Some(realm) = Realm::start(&SERVERS, &format!("{}s", TICKET_LIFETIME.as_secs())) else { return };
+    let Some(realm) = Realm::start(&SERVERS, &format!("{}s", TICKET_LIFETIME.as_secs())) else {
+        return;
+    };
     let mut ensemble = ensemble(&realm, [Kind::Quorate; 3], &[]);
     let lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
     // With a shared principal, a ticket for one peer is valid for all of them.
     for server in &mut ensemble.servers {
         configure_jaas(&realm, server, SERVERS[0], &realm.section("QuorumLearner", SERVERS[0]));
-        server.set_membership(&[&lines[..], &[format!("quorum.auth.kerberos.servicePrincipal={}", SERVERS[0])]].concat());
+        server.set_membership(
+            &[&lines[..], &[format!("quorum.auth.kerberos.servicePrincipal={}", SERVERS[0])]]
+                .concat(),
+        );
     }
     ensemble.respawn_all();
     let fetched = Instant::now();
-    wait("half of the ticket lifetime to elapse", || fetched.elapsed() > TICKET_LIFETIME / 2 + Duration::from_secs(1));
+    wait("half of the ticket lifetime to elapse", || {
+        fetched.elapsed() > TICKET_LIFETIME / 2 + Duration::from_secs(1)
+    });
     realm.pause_kdc();
     let logged: Vec<usize> = ensemble.servers.iter().map(|server| server.log().len()).collect();
     let leader = ensemble.leader();
@@ -338,7 +413,11 @@ fn ensemble_survives_ticket_expiry_and_kdc_outage() {
     ensemble.servers[leader].kill();
     wait_for_line(&ensemble.servers, "waiting for the KDC to issue a ticket for zk/127.0.0.");
     for server in ensemble.servers.iter().filter(|server| server.is_running()) {
-        assert_eq!(server.four_letter_word("ruok").as_deref(), Some("imok"), "the server must not block on the KDC");
+        assert_eq!(
+            server.four_letter_word("ruok").as_deref(),
+            Some("imok"),
+            "the server must not block on the KDC"
+        );
     }
     realm.stop_kdc();
     wait_for_line(&ensemble.servers, "with its keytab: Cannot contact any KDC");
@@ -352,34 +431,53 @@ fn check_reports_kerberos_misconfiguration() {
     realm.stop_kdc();
     realm.write("myid", "1");
     let servers = "initLimit=5\nsyncLimit=5\nserver.1=127.0.0.1:1:2\nserver.2=127.0.0.2:3:4";
-    let config = realm.write("zoo.cfg", &format!("dataDir={}\n{servers}\n{}", realm.file(""), QUORUM_AUTH.join("\n")));
+    let config = realm.write(
+        "zoo.cfg",
+        &format!("dataDir={}\n{servers}\n{}", realm.file(""), QUORUM_AUTH.join("\n")),
+    );
     let check = |jaas: &str, libraries: Option<String>| {
         let mut check = Command::new(quorate_binary());
-        check
-            .args(["check", &config])
-            .envs(realm.environment("server", &(jaas.to_owned() + &realm.section("QuorumServer", SERVERS[0]))));
-        let output = check.envs(libraries.map(|dir| ("LD_LIBRARY_PATH", dir))).output().expect("run quorate");
-        (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+        check.args(["check", &config]).envs(realm.environment(
+            "server",
+            &(jaas.to_owned() + &realm.section("QuorumServer", SERVERS[0])),
+        ));
+        let output = check
+            .envs(libraries.map(|dir| ("LD_LIBRARY_PATH", dir)))
+            .output()
+            .expect("run quorate");
+        (
+            output.status.code(),
+            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
+        )
     };
     let server_section = |keytab: &str, principal: &str| {
         section("Server", &format!("useKeyTab=true keyTab=\"{keytab}\" principal=\"{principal}\""))
     };
     let valid = realm.section("Server", SERVICE) + &realm.section("QuorumLearner", SERVERS[0]);
-    let cache = section("QuorumLearner", &format!("useTicketCache=true ticketCache=\"{}\"", realm.file("no.tickets")));
+    let cache = section(
+        "QuorumLearner",
+        &format!("useTicketCache=true ticketCache=\"{}\"", realm.file("no.tickets")),
+    );
     for (jaas, code, expected) in [
         (valid.clone(), 0, "clients present tickets for zookeeper/localhost@HOME.TEST"),
         (
             valid.clone(),
             0,
-            "this server authenticates as zk/127.0.0.1@HOME.TEST and requests tickets for zk/127.0.0.2 (server.2)",
+            "this server authenticates as zk/127.0.0.1@HOME.TEST and requests tickets for \
+             zk/127.0.0.2 (server.2)",
         ),
         (cache, 0, "cannot currently authenticate to peers: no valid ticket in"),
         (server_section(&realm.file("no.keytab"), SERVICE), 2, "no.keytab: No such file"),
-        (server_section(&config, SERVICE), 2, "zoo.cfg: invalid file format: create it with kadmin's ktadd"),
+        (
+            server_section(&config, SERVICE),
+            2,
+            "zoo.cfg: invalid file format: create it with kadmin's ktadd",
+        ),
         (
             server_section(&realm.keytab(SERVICE), "zk/other"),
             2,
-            "has no key for zk/other@HOME.TEST: it contains keys only for zookeeper/localhost@HOME.TEST",
+            "has no key for zk/other@HOME.TEST: it contains keys only for \
+             zookeeper/localhost@HOME.TEST",
         ),
     ] {
         let output = check(&jaas, None);
@@ -388,7 +486,8 @@ fn check_reports_kerberos_misconfiguration() {
     realm.write("libgssapi_krb5.so.2", "");
     let output = check(&valid, Some(realm.file("")));
     assert!(
-        output.0 == Some(2) && output.1.contains("server.jaas, line 2: Kerberos requires the MIT GSS-API library"),
+        output.0 == Some(2)
+            && output.1.contains("server.jaas, line 2: Kerberos requires the MIT GSS-API library"),
         "{output:?}"
     );
     fs::remove_file(realm.file("krb5.conf")).expect("remove krb5.conf");
@@ -400,8 +499,12 @@ fn check_reports_kerberos_misconfiguration() {
 fn login_works_with_another_key_version_no_replay_directory_and_no_krb5_conf() {
     let Some(realm) = client_realm() else { return };
     realm.set_key_version(SERVICE, "7");
-    let mut ensemble = Ensemble::prepare(&[Kind::Quorate], &Setup { settings: &[PROVIDER], ..Setup::default() });
-    let properties = format!(".missing -Djava.security.krb5.realm=HOME.TEST -Djava.security.krb5.kdc={}", realm.kdc());
+    let mut ensemble =
+        Ensemble::prepare(&[Kind::Quorate], &Setup { settings: &[PROVIDER], ..Setup::default() });
+    let properties = format!(
+        ".missing -Djava.security.krb5.realm=HOME.TEST -Djava.security.krb5.kdc={}",
+        realm.kdc()
+    );
     let mut environment = realm.environment("server", &realm.section("Server", SERVICE));
     for (name, value) in &mut environment {
         *value += if name == "KRB5RCACHEDIR" {
@@ -425,16 +528,24 @@ fn login_works_with_another_key_version_no_replay_directory_and_no_krb5_conf() {
 #[test]
 fn check_reports_a_keytab_that_can_accept_no_login() {
     let Some(realm) = Realm::start(&[SERVICE], "1h") else { return };
-    let config = realm.write("zoo.cfg", &format!("dataDir={}\nclientPort=0\n{PROVIDER}", realm.file("")));
+    let config =
+        realm.write("zoo.cfg", &format!("dataDir={}\nclientPort=0\n{PROVIDER}", realm.file("")));
     let check = || {
         let environment = realm.environment("server", &realm.section("Server", SERVICE));
-        let output = Command::new(env!("CARGO_BIN_EXE_quorate")).args(["check", &config]).envs(environment).output().unwrap();
+        let output = Command::new(env!("CARGO_BIN_EXE_quorate"))
+            .args(["check", &config])
+            .envs(environment)
+            .output()
+            .unwrap();
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
     };
     realm.rotate_key(SERVICE, &realm.file("elsewhere.keytab"));
     wait("a warning about the outdated key", || check().contains("a test login failed"));
     let settings = fs::read_to_string(realm.file("krb5.conf")).unwrap();
-    realm.write("krb5.conf", &settings.replace("[libdefaults]", "  [LibDefaults]\npermitted_enctypes = aes256-cts"));
+    realm.write(
+        "krb5.conf",
+        &settings.replace("[libdefaults]", "  [LibDefaults]\npermitted_enctypes = aes256-cts"),
+    );
     assert!(check().contains("which the Kerberos library does not permit"), "{}", check());
 }
 
@@ -444,7 +555,8 @@ fn status_probe_does_not_contact_the_kdc() {
     let port = crate::support::free_ports(1)[0];
     let script = realm.file("zkServer.sh");
     std::os::unix::fs::symlink(quorate_binary(), &script).unwrap();
-    let config = realm.write("zoo.cfg", &format!("dataDir={}\nclientPort={port}\n{PROVIDER}", realm.file("")));
+    let config = realm
+        .write("zoo.cfg", &format!("dataDir={}\nclientPort={port}\n{PROVIDER}", realm.file("")));
     let environment = realm.environment("server", &realm.section("Server", SERVICE));
     let output = Command::new(script).args(["status", &config]).envs(environment).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stdout).contains("Client port found"), "{output:?}");

@@ -2,7 +2,8 @@
 
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup, peers};
 use crate::zookeeper::membership::{
-    assert_single_ensemble, rolling_restart, server_lines, start_subset, start_with_membership, write_as_standalone, zk,
+    assert_single_ensemble, rolling_restart, server_lines, start_subset, start_with_membership,
+    write_as_standalone, zk,
 };
 
 #[test]
@@ -27,7 +28,8 @@ fn standalone_server_that_has_grown_under_java_returns_as_a_member() {
         ensemble.servers[1..id].iter().for_each(Server::wait_serving);
     }
 
-    // The other two found the ensemble without server 1, whose directory still has a standalone server's empty membership.
+    // The other two found the ensemble without server 1, whose directory still has a standalone
+    // server's empty membership.
     ensemble.servers[0].terminate();
     ensemble.servers[1..].iter().for_each(Server::wait_serving);
     assert_single_ensemble(&ensemble, "/grown", &[2, 3]);

@@ -2,7 +2,8 @@
 
 use crate::support::zookeeper::client::{Client, PERSISTENT, acl, set};
 use crate::support::zookeeper::{
-    Ensemble, Kind, Server, Setup, Workload, assert_equal_trees, assert_equal_trees_except, peers, python,
+    Ensemble, Kind, Server, Setup, Workload, assert_equal_trees, assert_equal_trees_except, peers,
+    python,
 };
 use std::path::Path;
 use std::process::Command;
@@ -21,8 +22,8 @@ const JAVA_SYNC_EVENTS: [&str; 7] = [
     "CommitProcessor exited loop",
 ];
 
-/// If the test fails, prints the history of each server and keeps the ensemble's files. A log tail does not reach back to the
-/// restart or election at which the trees diverged.
+/// If the test fails, prints the history of each server and keeps the ensemble's files. A log tail
+/// does not reach back to the restart or election at which the trees diverged.
 struct TraceOnFailure(Ensemble);
 
 impl Drop for TraceOnFailure {
@@ -40,10 +41,16 @@ impl Drop for TraceOnFailure {
         }
 
         let Some(root) = self.0.servers[0].dir.parent() else { return };
-        let copy = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("mixed-ensemble-{}", std::process::id()));
+        let copy = Path::new(env!("CARGO_TARGET_TMPDIR"))
+            .join(format!("mixed-ensemble-{}", std::process::id()));
         match Command::new("cp").arg("-R").arg(root).arg(&copy).status() {
-            Ok(status) if status.success() => eprintln!("--- logs and data directories are in {}", copy.display()),
-            result => eprintln!("--- cannot copy the logs and data directories to {}: {result:?}", copy.display()),
+            Ok(status) if status.success() => {
+                eprintln!("--- logs and data directories are in {}", copy.display())
+            }
+            result => eprintln!(
+                "--- cannot copy the logs and data directories to {}: {result:?}",
+                copy.display()
+            ),
         }
     }
 }
@@ -53,7 +60,9 @@ fn is_history(line: &str) -> bool {
     if line.contains(" INFO org.apache.") {
         return JAVA_SYNC_EVENTS.iter().any(|event| line.contains(event));
     }
-    !line.starts_with('\t') && !line.contains("NIOServerCnxn") && !line.starts_with("EndOfStreamException")
+    !line.starts_with('\t')
+        && !line.contains("NIOServerCnxn")
+        && !line.starts_with("EndOfStreamException")
 }
 
 /// Restarts each server as `kinds[index]` under `load`, with the leader last.
@@ -80,7 +89,8 @@ fn java_rolling_upgrade_loses_nothing() {
     assert_equal_trees(&ensemble);
 }
 
-/// Migrates three Java servers of both versions to Quorate on the same data directories, then rolls back.
+/// Migrates three Java servers of both versions to Quorate on the same data directories, then rolls
+/// back.
 #[test]
 fn rolling_migration_and_rollback_lose_nothing() {
     if !peers() {
@@ -96,7 +106,8 @@ fn rolling_migration_and_rollback_lose_nothing() {
     assert_equal_trees(ensemble);
 }
 
-/// Each implementation leads the other, synchronizes it by DIFF and by SNAP, and takes over after it crashes.
+/// Each implementation leads the other, synchronizes it by DIFF and by SNAP, and takes over after
+/// it crashes.
 #[test]
 #[ignore = "needs the jars of a ZooKeeper release in ZOOKEEPER_CLASSPATH"]
 fn given_release_migrates_and_rolls_back() {
@@ -104,7 +115,10 @@ fn given_release_migrates_and_rolls_back() {
         return;
     }
     // A 3.4 server may have no snapshot yet.
-    let setup = Setup { settings: &["snapCount=500", "syncLimit=50", "snapshot.trust.empty=true"], ..Setup::default() };
+    let setup = Setup {
+        settings: &["snapCount=500", "syncLimit=50", "snapshot.trust.empty=true"],
+        ..Setup::default()
+    };
     let mut ensemble = Ensemble::start_with(&[Kind::JavaFromClasspath; 3], &setup);
     let mut load = Workload::start(&ensemble);
     let mut restart = |ensemble: &mut Ensemble, index: usize, kind: Kind| {
@@ -112,17 +126,23 @@ fn given_release_migrates_and_rolls_back() {
         ensemble.wait_serving();
         (0..100).for_each(|_| load.wait_progress());
     };
-    for (old, new) in [(Kind::JavaFromClasspath, Kind::Quorate), (Kind::Quorate, Kind::JavaFromClasspath)] {
+    for (old, new) in
+        [(Kind::JavaFromClasspath, Kind::Quorate), (Kind::Quorate, Kind::JavaFromClasspath)]
+    {
         let leader = ensemble.leader();
         let [first, second] = [1, 2].map(|offset| (leader + offset) % 3);
         restart(&mut ensemble, first, new);
         // A server without data needs a snapshot.
         ensemble.servers[first].kill();
-        std::fs::remove_dir_all(ensemble.servers[first].dir.join("version-2")).expect("remove data");
+        std::fs::remove_dir_all(ensemble.servers[first].dir.join("version-2"))
+            .expect("remove data");
         let quorate = if new == Kind::Quorate { first } else { leader };
         let log_offset = ensemble.servers[quorate].log().len();
         restart(&mut ensemble, first, new);
-        assert!(ensemble.servers[quorate].log()[log_offset..].contains("SNAP"), "{old:?} sent no snapshot");
+        assert!(
+            ensemble.servers[quorate].log()[log_offset..].contains("SNAP"),
+            "{old:?} sent no snapshot"
+        );
         restart(&mut ensemble, second, new);
         ensemble.servers[leader].kill();
         ensemble.wait_serving();
@@ -141,7 +161,8 @@ fn java_3_8_joins_loaded_quorate_leader_on_first_attempt() {
     if !peers() {
         return;
     }
-    let mut ensemble = Ensemble::prepare(&[Kind::Quorate, Kind::Quorate, Kind::Java380], &Setup::default());
+    let mut ensemble =
+        Ensemble::prepare(&[Kind::Quorate, Kind::Quorate, Kind::Java380], &Setup::default());
     ensemble.servers[..2].iter_mut().for_each(Server::spawn);
     ensemble.wait_serving();
     let mut load = Workload::start(&ensemble);
@@ -213,7 +234,9 @@ fn observers_work_across_implementations() {
         let mut ensemble = Ensemble::start_with(kinds, &setup);
         let observers = &ensemble.servers[3..];
         assert!(observers.iter().all(|server| server.mode().as_deref() == Some("observer")));
-        let mut load = Workload::start_on(&observers.iter().map(Server::address).collect::<Vec<_>>().join(","));
+        let mut load = Workload::start_on(
+            &observers.iter().map(Server::address).collect::<Vec<_>>().join(","),
+        );
         load.wait_progress();
         let leader = ensemble.leader();
         ensemble.servers[leader].kill();
@@ -222,8 +245,8 @@ fn observers_work_across_implementations() {
         ensemble.wait_serving();
         load.wait_progress();
         load.finish();
-        // Java 3.8.0 sometimes loses transactions if its connection to a Java leader drops during sync. It logs them as
-        // duplicates.
+        // Java 3.8.0 sometimes loses transactions if its connection to a Java leader drops during
+        // sync. It logs them as duplicates.
         assert_equal_trees_except(&ensemble, (kinds[leader] == old).then_some(leader));
     }
 }
@@ -238,7 +261,11 @@ fn writes_with_null_names_do_not_stall_java_leader() {
     let leader = ensemble.leader();
     assert_ne!(leader, 0, "with equal zxids, the highest id must lead");
     let [ours, theirs] = [0, 3 - leader].map(|follower| {
-        let output = python("nameless.py", &[&ensemble.servers[follower].address(), &format!("/n{follower}")]).output();
+        let output = python(
+            "nameless.py",
+            &[&ensemble.servers[follower].address(), &format!("/n{follower}")],
+        )
+        .output();
         let output = output.expect("run python3");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).expect("UTF-8 output")
@@ -247,7 +274,8 @@ fn writes_with_null_names_do_not_stall_java_leader() {
     assert_eq!(ours, theirs, "results must match those through a Java follower");
 }
 
-/// Java before 3.8.2 skips a logged `create2` in a multi, and the operations after it (ZOOKEEPER-4026).
+/// Java before 3.8.2 skips a logged `create2` in a multi, and the operations after it
+/// (ZOOKEEPER-4026).
 #[test]
 fn java_380_applies_multi_with_create2() {
     if !peers() {
@@ -260,13 +288,21 @@ fn java_380_applies_multi_with_create2() {
         let mut client = Client::new(server);
         let path = format!("/{}", server.name);
         let acl = acl("world", "anyone");
-        let create2 = WriteOp::Create { path: path.clone(), data: None, acl, mode: PERSISTENT, op: opcode::CREATE2 };
-        let reply = client.request(RequestWithHeader::write(1, WriteOp::Multi(vec![create2, set(&path)])));
-        let Some(Ok(ReplyBody::Response(OpResponse::Multi(results)))) = reply else { panic!("{}: {reply:?}", server.name) };
+        let create2 = WriteOp::Create {
+            path: path.clone(),
+            data: None,
+            acl,
+            mode: PERSISTENT,
+            op: opcode::CREATE2,
+        };
+        let reply =
+            client.request(RequestWithHeader::write(1, WriteOp::Multi(vec![create2, set(&path)])));
+        let Some(Ok(ReplyBody::Response(OpResponse::Multi(results)))) = reply else {
+            panic!("{}: {reply:?}", server.name)
+        };
 
         let expected = if server.kind.is_java() { opcode::CREATE } else { opcode::CREATE2 };
-        let is_complete =
-            matches!(results[..], [MultiOpResult::Done { kind, .. }, MultiOpResult::Done { .. }] if kind == expected);
+        let is_complete = matches!(results[..], [MultiOpResult::Done { kind, .. }, MultiOpResult::Done { .. }] if kind == expected);
         assert!(is_complete, "{}: {results:?}", server.name);
     }
     assert_equal_trees(&ensemble);

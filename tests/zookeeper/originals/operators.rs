@@ -1,7 +1,9 @@
-//! Re-enacts what each operator does to ZooKeeper: install, restart, scale 1 → 3 → 5 → 3, and replace a lost volume.
+//! Re-enacts what each operator does to ZooKeeper: install, restart, scale 1 → 3 → 5 → 3, and
+//! replace a lost volume.
 //!
-//! Each has a shell file in `operators/` with the settings, start command, probes and hooks that its sources use. Where an
-//! operator links a client library, `quorate zk` stands in for it. docs/zookeeper/operators.md lists the versions.
+//! Each has a shell file in `operators/` with the settings, start command, probes and hooks that
+//! its sources use. Where an operator links a client library, `quorate zk` stands in for it.
+//! docs/zookeeper/operators.md lists the versions.
 
 mod pods;
 mod writer;
@@ -102,13 +104,20 @@ fn roll_leader_last(pods: &mut Pods) {
     (1..=pods.replicas).filter(|&id| id != leader).chain([leader]).for_each(|id| pods.replace(id));
 }
 
-/// A chart has the server list in the pod template. The StatefulSet first adds or deletes pods, and then replaces the others.
+/// A chart has the server list in the pod template. The StatefulSet first adds or deletes pods, and
+/// then replaces the others.
 fn finish_chart_upgrade(pods: &mut Pods, from: u8, to: u8) {
     (to + 1..=from).rev().for_each(|id| pods.delete(id));
     if from == 1 {
-        // The new servers are a majority, but must not elect a leader without the standalone server's data.
-        (2..=to)
-            .for_each(|id| pods.retry(id, "grep 'server 1 runs standalone' ../log && word srvr | grep 'not currently serving'"));
+        // The new servers are a majority, but must not elect a leader without the standalone
+        // server's data.
+        (2..=to).for_each(|id| {
+            pods.retry(
+                id,
+                "grep 'server 1 runs standalone' ../log && word srvr | grep 'not currently \
+                 serving'",
+            )
+        });
     }
     (1..=from.min(to)).rev().for_each(|id| pods.replace(id));
 }

@@ -1,7 +1,9 @@
 //! Dynamic reconfiguration (`reconfig`) of mixed Java and Quorate ensembles.
 
 use super::clients::{error_lines, run_with_stdin};
-use crate::support::zookeeper::{Ensemble, Kind, Setup, Workload, assert_equal_trees, java, peers, run_python, succeeded};
+use crate::support::zookeeper::{
+    Ensemble, Kind, Setup, Workload, assert_equal_trees, java, peers, run_python, succeeded,
+};
 use regex::Regex;
 use std::collections::BTreeMap;
 
@@ -9,11 +11,14 @@ const SETTINGS: &[&str] = &["reconfigEnabled=true"];
 
 /// Formats the `joining` argument of a reconfig, including client addresses.
 fn joining(ensemble: &Ensemble, ids: &[usize]) -> String {
-    let line = |&id: &usize| format!("{};{}", ensemble.servers[id - 1].line, ensemble.servers[id - 1].address());
+    let line = |&id: &usize| {
+        format!("{};{}", ensemble.servers[id - 1].line, ensemble.servers[id - 1].address())
+    };
     ids.iter().map(line).collect::<Vec<_>>().join(",")
 }
 
-/// Like `joining`, as zoo.cfg lines. Java sometimes closes a server's client port if its line omits that port.
+/// Like `joining`, as zoo.cfg lines. Java sometimes closes a server's client port if its line omits
+/// that port.
 fn lines(ensemble: &Ensemble, ids: &[usize]) -> Vec<String> {
     joining(ensemble, ids).split(',').map(str::to_owned).collect()
 }
@@ -36,7 +41,10 @@ fn replace(ensemble: &mut Ensemble, load: &mut Workload, old: &[usize], new: &[u
     load.wait_progress();
     let leaving = old.iter().map(usize::to_string).collect::<Vec<_>>().join(",");
     let hosts = ensemble.servers[new[0] - 1].address();
-    println!("{}", run_python("reconfig.py", &[&hosts, &joining(ensemble, new), &leaving]).trim_end());
+    println!(
+        "{}",
+        run_python("reconfig.py", &[&hosts, &joining(ensemble, new), &leaving]).trim_end()
+    );
     load.wait_progress();
     for &id in old {
         ensemble.servers[id - 1].terminate();
@@ -47,13 +55,17 @@ fn replace(ensemble: &mut Ensemble, load: &mut Workload, old: &[usize], new: &[u
 
 /// Checks the server logs for two leaders in the same epoch.
 fn assert_one_leader_per_epoch(ensemble: &Ensemble) {
-    let java = Regex::new(r"starting up and setting last processed zxid: 0x([0-9a-f]+)00000000").expect("valid regex");
-    let ours = Regex::new(r"leading epoch (\d+): \d+ of \d+ voters are synced").expect("valid regex");
+    let java = Regex::new(r"starting up and setting last processed zxid: 0x([0-9a-f]+)00000000")
+        .expect("valid regex");
+    let ours =
+        Regex::new(r"leading epoch (\d+): \d+ of \d+ voters are synced").expect("valid regex");
     let mut leaders = BTreeMap::new();
     for server in &ensemble.servers {
         let log = server.log();
         let (pattern, radix) = if server.kind.is_java() { (&java, 16) } else { (&ours, 10) };
-        let epochs = pattern.captures_iter(&log).map(|captures| u64::from_str_radix(&captures[1], radix).expect("numeric epoch"));
+        let epochs = pattern
+            .captures_iter(&log)
+            .map(|captures| u64::from_str_radix(&captures[1], radix).expect("numeric epoch"));
         for epoch in epochs {
             let first = leaders.entry(epoch).or_insert(&server.name);
             assert!(*first == &server.name, "{first} and {} both led epoch {epoch}", server.name);
@@ -86,7 +98,8 @@ fn reconfig_migrates_java_to_quorate_and_back() {
     assert_one_leader_per_epoch(&ensemble);
 }
 
-/// zkCli input. `LEADER`, `GOING` (removed and re-added) and `THIRD` expand to server ids, or with `@` to server lines.
+/// zkCli input. `LEADER`, `GOING` (removed and re-added) and `THIRD` expand to server ids, or with
+/// `@` to server lines.
 const COMMANDS: &str = "
 reconfig -remove GOING
 addauth digest super:super
@@ -109,7 +122,8 @@ quit
 ";
 
 fn command_line(kind: Kind) -> String {
-    let mut ensemble = Ensemble::prepare(&[kind; 3], &Setup { settings: SETTINGS, ..Setup::default() });
+    let mut ensemble =
+        Ensemble::prepare(&[kind; 3], &Setup { settings: SETTINGS, ..Setup::default() });
     let lines = lines(&ensemble, &[1, 2, 3]);
     for server in &mut ensemble.servers {
         server.set_membership(&lines);
@@ -118,8 +132,12 @@ fn command_line(kind: Kind) -> String {
     ensemble.wait_serving();
     let leader = ensemble.leader() + 1;
     let mut commands = COMMANDS.to_owned();
-    for (name, id) in [("LEADER", leader), ("GOING", leader % 3 + 1), ("THIRD", (leader + 1) % 3 + 1)] {
-        commands = commands.replace(&format!("@{name}"), &joining(&ensemble, &[id])).replace(name, &id.to_string());
+    for (name, id) in
+        [("LEADER", leader), ("GOING", leader % 3 + 1), ("THIRD", (leader + 1) % 3 + 1)]
+    {
+        commands = commands
+            .replace(&format!("@{name}"), &joining(&ensemble, &[id]))
+            .replace(name, &id.to_string());
     }
     let mut command = java("zookeeper-3.9.3", &[], "org.apache.zookeeper.ZooKeeperMain");
     command.args(["-server", &ensemble.servers[leader - 1].address()]);
@@ -135,8 +153,9 @@ fn command_line(kind: Kind) -> String {
         (r"version=[0-9a-f]+", "version=V"),
         (r"(?m)^\n?(WATCHER::|WatchedEvent).*\n", ""),
     ];
-    let masked =
-        |text: String, (mask, name): (&str, &str)| Regex::new(mask).expect("valid regex").replace_all(&text, name).into_owned();
+    let masked = |text: String, (mask, name): (&str, &str)| {
+        Regex::new(mask).expect("valid regex").replace_all(&text, name).into_owned()
+    };
     masks.into_iter().fold(transcript, masked)
 }
 

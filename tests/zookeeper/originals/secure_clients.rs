@@ -1,4 +1,5 @@
-//! TLS and SASL in Quorate's zkCli.sh, `quorate zk` and `zk copy`, against servers of both implementations.
+//! TLS and SASL in Quorate's zkCli.sh, `quorate zk` and `zk copy`, against servers of both
+//! implementations.
 
 use super::kerberos::{client_realm, standalone};
 use super::sasl::with_sasl;
@@ -61,7 +62,11 @@ impl Installation {
 fn assert_output(command: &mut Command, code: i32, expected: &str) {
     let output = command.output().expect("run client");
     let text = format!("{}{}", String::from_utf8_lossy(&output.stdout), stderr_text(&output));
-    assert!(output.status.code() == Some(code) && text.contains(expected), "{command:?}: {}: {text}", output.status);
+    assert!(
+        output.status.code() == Some(code) && text.contains(expected),
+        "{command:?}: {}: {text}",
+        output.status
+    );
     assert!(!text.contains(WRONG_PASSWORD), "{text}");
 }
 
@@ -71,12 +76,19 @@ fn zkcli_reads_every_source_and_never_falls_back_silently() {
         let home = Installation::new();
         let server = ensemble.hosts();
         for variable in ["CLIENT_JVMFLAGS", "JVMFLAGS", "JAVA_TOOL_OPTIONS"] {
-            assert_output(home.zk_cli(&server, "", "whoami").env(variable, format!("-D{JAAS}=jaas")), 0, "sasl: boss");
+            assert_output(
+                home.zk_cli(&server, "", "whoami").env(variable, format!("-D{JAAS}=jaas")),
+                0,
+                "sasl: boss",
+            );
         }
         home.write("../bin/zkEnv.sh", &format!("CLIENT_JVMFLAGS=-D{JAAS}=$(echo jaas)"));
         assert_output(&mut home.zk_cli(&server, "", "whoami"), 0, "sasl: boss");
         home.write("../bin/zkEnv.sh", "");
-        home.write("java.env", &format!("CLIENT_JVMFLAGS=\"-D{JAAS}=$ZOOCFGDIR/jaas $CLIENT_JVMFLAGS\""));
+        home.write(
+            "java.env",
+            &format!("CLIENT_JVMFLAGS=\"-D{JAAS}=$ZOOCFGDIR/jaas $CLIENT_JVMFLAGS\""),
+        );
         for (flags, code, expected) in [
             ("", 0, "state:SaslAuthenticated"),
             ("-Dzookeeper.sasl.clientconfig=Wrong", 1, "rejected user boss"),
@@ -85,18 +97,42 @@ fn zkcli_reads_every_source_and_never_falls_back_silently() {
             ("-Dzookeeper.sasl.client=yes", 2, "must be true or false"),
             (&format!("-D{JAAS}=missing"), 2, "failed to load missing"),
             (&format!("-D{JAAS}=kafka"), 0, "warning: connecting without SASL"),
-            (&format!("-Dzookeeper.ssl.keystore.password={WRONG_PASSWORD}"), 0, "did you mean zookeeper.ssl.keyStore.password"),
+            (
+                &format!("-Dzookeeper.ssl.keystore.password={WRONG_PASSWORD}"),
+                0,
+                "did you mean zookeeper.ssl.keyStore.password",
+            ),
         ] {
             assert_output(&mut home.zk_cli(&server, flags, "whoami"), code, expected);
         }
         home.write("client", &format!("zookeeper.sasl.clientconfig=Client\n{WRONG_PASSWORD}"));
-        let mut overridden = home.zk_cli(&server, "-Dzookeeper.sasl.clientconfig=Wrong", "-client-configuration client whoami");
+        let mut overridden = home.zk_cli(
+            &server,
+            "-Dzookeeper.sasl.clientconfig=Wrong",
+            "-client-configuration client whoami",
+        );
         assert_output(&mut overridden, 0, "sasl: boss");
-        assert_output(&mut home.zk(&format!("whoami --servers {server} --jaas kafka")), 1, "has no section Client");
-        assert_output(&mut home.zk(&format!("whoami --servers {server} --sasl {WRONG_PASSWORD}")), 1, "USER:PASSWORD");
-        assert_output(&mut home.zk(&format!("status --servers {server} --tls")), 1, "is this a secureClientPort?");
+        assert_output(
+            &mut home.zk(&format!("whoami --servers {server} --jaas kafka")),
+            1,
+            "has no section Client",
+        );
+        assert_output(
+            &mut home.zk(&format!("whoami --servers {server} --sasl {WRONG_PASSWORD}")),
+            1,
+            "USER:PASSWORD",
+        );
+        assert_output(
+            &mut home.zk(&format!("status --servers {server} --tls")),
+            1,
+            "is this a secureClientPort?",
+        );
         let without_sasl = Ensemble::start(&[Kind::Quorate]);
-        assert_output(&mut home.zk_cli(&without_sasl.hosts(), "", "whoami"), 1, "does not offer DIGEST-MD5");
+        assert_output(
+            &mut home.zk_cli(&without_sasl.hosts(), "", "whoami"),
+            1,
+            "does not offer DIGEST-MD5",
+        );
     });
 }
 
@@ -106,8 +142,11 @@ fn zkcli_authenticates_again_after_reconnect() {
         let home = Installation::new();
         let path = home.0.path().join("output");
         let mut command = home.zk_cli(&ensemble.hosts(), flag, "");
-        let mut client =
-            command.stdin(Stdio::piped()).stdout(File::create(&path).expect("create file")).spawn().expect("spawn zkCli");
+        let mut client = command
+            .stdin(Stdio::piped())
+            .stdout(File::create(&path).expect("create file"))
+            .spawn()
+            .expect("spawn zkCli");
         let mut input = client.stdin.take().expect("stdin is piped");
         let count = |text| fs::read_to_string(&path).expect("read output").matches(text).count();
         writeln!(input, "whoami").expect("write command");
@@ -129,7 +168,13 @@ fn clients_use_key_stores_and_digest() {
     }
     let pki = stores();
     let home = Installation::new();
-    home.write("tls", &format!("zookeeper.client.secure=true\n{}", store_settings(&pki, "zookeeper.ssl.").join("\n")));
+    home.write(
+        "tls",
+        &format!(
+            "zookeeper.client.secure=true\n{}",
+            store_settings(&pki, "zookeeper.ssl.").join("\n")
+        ),
+    );
     for kind in KINDS {
         let port = free_ports(1)[0];
         // The certificate is not valid for this address.
@@ -143,23 +188,56 @@ fn clients_use_key_stores_and_digest() {
         with_sasl(&[kind], &settings, |ensemble, flag| {
             let any_host = "zookeeper.ssl.hostnameVerification=false";
             let stores = store_settings(&pki, "zookeeper.ssl.").join("\n");
-            home.write("side", &format!("zookeeper.client.secure=true\n{any_host}\n{stores}\n{JAAS}=jaas"));
+            home.write(
+                "side",
+                &format!("zookeeper.client.secure=true\n{any_host}\n{stores}\n{JAAS}=jaas"),
+            );
             let flags = format!("{flag} -D{any_host}");
             let mut from_file = home.zk_cli(&server, &flags, "-client-configuration tls whoami");
-            assert_output(&mut home.zk(&format!("whoami --servers {server} --client-configuration side")), 0, "boss");
+            assert_output(
+                &mut home.zk(&format!("whoami --servers {server} --client-configuration side")),
+                0,
+                "boss",
+            );
             assert_output(&mut from_file, 0, "x509: CN=server");
-            assert_output(&mut home.zk_cli(&server, &format!("{flags} {}", pem_flags(&pki)), "whoami"), 0, "x509: CN=alice");
-            assert_output(&mut home.zk(&format!("status --servers {server} --client-configuration tls")), 1, "not 127.0.0.9");
+            assert_output(
+                &mut home.zk_cli(&server, &format!("{flags} {}", pem_flags(&pki)), "whoami"),
+                0,
+                "x509: CN=alice",
+            );
+            assert_output(
+                &mut home.zk(&format!("status --servers {server} --client-configuration tls")),
+                1,
+                "not 127.0.0.9",
+            );
 
             let plain = ensemble.hosts();
-            assert_output(&mut home.zk(&format!("ls --servers {plain} --sasl bob:{WRONG_PASSWORD}")), 1, "rejected user bob");
+            assert_output(
+                &mut home.zk(&format!("ls --servers {plain} --sasl bob:{WRONG_PASSWORD}")),
+                1,
+                "rejected user bob",
+            );
             // Only jürg can read the source, and only boss can write to the target.
             for node in ["/from data --acl sasl:jürg:ra", "/to --acl sasl:boss:cdrwa"] {
-                assert_output(&mut home.zk(&format!("create {node} --servers {plain} --jaas jaas")), 0, "/");
+                assert_output(
+                    &mut home.zk(&format!("create {node} --servers {plain} --jaas jaas")),
+                    0,
+                    "/",
+                );
             }
-            let copy = format!("copy {plain}/from {server}/to --overwrite --dry-run --to-configuration side");
-            assert_output(&mut home.zk(&format!("{copy} --sasl bob:bob's")), 1, "permission denied");
-            assert_output(&mut home.zk(&format!("{copy} --sasl bob:bob's --from-sasl jürg:gehäim")), 0, "set    /to");
+            let copy = format!(
+                "copy {plain}/from {server}/to --overwrite --dry-run --to-configuration side"
+            );
+            assert_output(
+                &mut home.zk(&format!("{copy} --sasl bob:bob's")),
+                1,
+                "permission denied",
+            );
+            assert_output(
+                &mut home.zk(&format!("{copy} --sasl bob:bob's --from-sasl jürg:gehäim")),
+                0,
+                "set    /to",
+            );
         });
     }
 }
@@ -170,7 +248,9 @@ fn side_of_copy_inherits_shared_tls() {
     let port = free_ports(1)[0];
     let (pki, settings) = secure_client_port(port);
     let [ca, identity] = ["ca.pem", "server.pem"].map(|name| pki.path(name).display().to_string());
-    let stores = format!("zookeeper.ssl.trustStore.location={ca}\nzookeeper.ssl.keyStore.location={identity}");
+    let stores = format!(
+        "zookeeper.ssl.trustStore.location={ca}\nzookeeper.ssl.keyStore.location={identity}"
+    );
     home.write("tls", &format!("zookeeper.client.secure=true\n{stores}"));
     with_sasl(&[Kind::Quorate], &[&settings], |ensemble, _| {
         let plain = ensemble.hosts();
@@ -186,18 +266,21 @@ fn side_of_copy_inherits_shared_tls() {
             (file, "zookeeper.client.secure=false", &plain),
         ] {
             home.write("side", own);
-            let copy = format!("copy {secure}/from {target}/to --dry-run {shared} --to-configuration side");
+            let copy = format!(
+                "copy {secure}/from {target}/to --dry-run {shared} --to-configuration side"
+            );
             assert_output(&mut home.zk(&copy), 0, "/to");
         }
     });
 }
 
 fn pem_flags(pki: &Pki) -> String {
-    let pair = ["client.key", "client.crt"].map(|name| fs::read(pki.path(name)).expect("read key pair"));
+    let pair =
+        ["client.key", "client.crt"].map(|name| fs::read(pki.path(name)).expect("read key pair"));
     fs::write(pki.path("client.pem"), pair.concat()).expect("write key store");
     format!(
-        "-Dzookeeper.client.secure=true -Dzookeeper.ssl.keyStore.location={} -Dzookeeper.ssl.trustStore.location={} \
-         -Dzookeeper.ssl.trustStore.type=PEM",
+        "-Dzookeeper.client.secure=true -Dzookeeper.ssl.keyStore.location={} \
+         -Dzookeeper.ssl.trustStore.location={} -Dzookeeper.ssl.trustStore.type=PEM",
         pki.path("client.pem").display(),
         pki.path("ca.crt").display()
     )
@@ -213,14 +296,23 @@ fn clients_use_keytab_and_ticket_cache() {
         command.envs(realm.environment("client", jaas));
         command
     };
-    let from_cache = |file| section("Client", &format!("useTicketCache=true ticketCache=\"{}\"", realm.file(file)));
+    let from_cache = |file| {
+        section("Client", &format!("useTicketCache=true ticketCache=\"{}\"", realm.file(file)))
+    };
     home.write("jaas", &realm.section("Client", "bob"));
     home.write("client", "zookeeper.sasl.client.canonicalize.hostname=false");
     for kind in KINDS {
         let ensemble = standalone(&realm, kind, &[]);
-        let line = format!("whoami --servers localhost:{} --jaas jaas --client-configuration client", ensemble.servers[0].client);
+        let line = format!(
+            "whoami --servers localhost:{} --jaas jaas --client-configuration client",
+            ensemble.servers[0].client
+        );
         assert_output(realm.configure(&mut home.zk(&line)), 0, "bob@HOME.TEST");
-        assert_output(&mut whoami(&ensemble, &realm.section("Client", "app/host")), 0, "sasl: app/host@HOME.TEST");
+        assert_output(
+            &mut whoami(&ensemble, &realm.section("Client", "app/host")),
+            0,
+            "sasl: app/host@HOME.TEST",
+        );
         assert_output(&mut whoami(&ensemble, &from_cache("bob.tickets")), 0, "sasl: bob@HOME.TEST");
         assert_output(&mut whoami(&ensemble, &from_cache("no.tickets")), 1, "run kinit");
     }

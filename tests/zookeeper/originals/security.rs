@@ -1,4 +1,5 @@
-//! Java passes the checks that Quorate's audit log, admin TLS, authentication schemes and quotas must pass.
+//! Java passes the checks that Quorate's audit log, admin TLS, authentication schemes and quotas
+//! must pass.
 
 use crate::support::zookeeper::{Kind, peers};
 use crate::zookeeper::{admin_tls, audit, auth_schemes, charsets, quotas};

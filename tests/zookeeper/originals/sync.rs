@@ -1,14 +1,22 @@
-//! Synchronization of a rejoining server by DIFF, TRUNC and SNAP, between Java and Quorate in both directions.
+//! Synchronization of a rejoining server by DIFF, TRUNC and SNAP, between Java and Quorate in both
+//! directions.
 
 use crate::support::wait;
 use crate::support::zookeeper::client::{Client, get};
-use crate::support::zookeeper::{Ensemble, Kind, Server, Setup, assert_equal_trees, peers, python, run_python};
+use crate::support::zookeeper::{
+    Ensemble, Kind, Server, Setup, assert_equal_trees, peers, python, run_python,
+};
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
 /// Retains so little history that a server quickly falls too far behind for a DIFF.
-const SHORT_HISTORY: [&str; 5] =
-    ["snapCount=60", "commitLogCount=20", "snapshotSizeFactor=-1", "autopurge.snapRetainCount=3", "autopurge.purgeInterval=1"];
+const SHORT_HISTORY: [&str; 5] = [
+    "snapCount=60",
+    "commitLogCount=20",
+    "snapshotSizeFactor=-1",
+    "autopurge.snapRetainCount=3",
+    "autopurge.purgeInterval=1",
+];
 
 /// Two servers of one implementation, and a learner of the other that leaves and rejoins.
 struct Fixture {
@@ -21,16 +29,21 @@ const LEARNER: usize = 2;
 
 impl Fixture {
     fn start(leaders: [Kind; 2], learner: Kind) -> Fixture {
-        let ensemble =
-            Ensemble::start_with(&[leaders[0], leaders[1], learner], &Setup { settings: &SHORT_HISTORY, ..Setup::default() });
+        let ensemble = Ensemble::start_with(
+            &[leaders[0], leaders[1], learner],
+            &Setup { settings: &SHORT_HISTORY, ..Setup::default() },
+        );
         Fixture { ensemble, log_offsets: Vec::new() }
     }
 
     /// Starts with the future learner as leader.
     fn start_with_learner_leading(leaders: [Kind; 2], learner: Kind) -> Fixture {
-        let mut ensemble =
-            Ensemble::prepare(&[leaders[0], leaders[1], learner], &Setup { settings: &SHORT_HISTORY, ..Setup::default() });
-        // The first two servers need each other for a quorum and have equal zxids, so the higher id leads.
+        let mut ensemble = Ensemble::prepare(
+            &[leaders[0], leaders[1], learner],
+            &Setup { settings: &SHORT_HISTORY, ..Setup::default() },
+        );
+        // The first two servers need each other for a quorum and have equal zxids, so the higher id
+        // leads.
         for servers in [&[0, LEARNER][..], &[1]] {
             for &server in servers {
                 ensemble.servers[server].spawn();
@@ -57,8 +70,13 @@ impl Fixture {
         self.ensemble.wait_serving();
         assert_ne!(self.ensemble.leader(), LEARNER);
         assert_equal_trees(&self.ensemble);
-        let output: Vec<String> =
-            self.ensemble.servers.iter().zip(&self.log_offsets).map(|(server, &from)| server.log()[from..].to_owned()).collect();
+        let output: Vec<String> = self
+            .ensemble
+            .servers
+            .iter()
+            .zip(&self.log_offsets)
+            .map(|(server, &from)| server.log()[from..].to_owned())
+            .collect();
         output.concat()
     }
 }
@@ -71,9 +89,13 @@ fn assert_sync_logged(log: &str, leader: Kind, learner: Kind, kind: &str) {
         _ => ("Sending snapshot", "Getting a snapshot from leader"),
     };
     let assert_logged = |java: &str, ours: &str, server: Kind| {
-        let found = log
-            .lines()
-            .any(|line| if server.is_java() { line.contains(java) } else { line.contains(ours) && line.contains(kind) });
+        let found = log.lines().any(|line| {
+            if server.is_java() {
+                line.contains(java)
+            } else {
+                line.contains(ours) && line.contains(kind)
+            }
+        });
         assert!(found, "{server:?} did not log {kind}:\n{log}");
     };
     assert_logged(leader_message, "syncing learner 3", leader);
@@ -110,7 +132,9 @@ fn snapshot(leaders: [Kind; 2], learner: Kind) {
             fixture.ensemble.servers[other].spawn();
         }
         fixture.ensemble.wait_serving();
-        wait("old files to be purged", || !fixture.ensemble.servers[..LEARNER].iter().any(Server::has_first_log));
+        wait("old files to be purged", || {
+            !fixture.ensemble.servers[..LEARNER].iter().any(Server::has_first_log)
+        });
     }
     assert_sync_logged(&fixture.rejoin_learner(), leaders[0], learner, "SNAP");
     // The received snapshot must be durable.
@@ -123,19 +147,23 @@ fn snapshot(leaders: [Kind; 2], learner: Kind) {
 fn start_with_stray_proposals(leaders: [Kind; 2], learner: Kind) -> Fixture {
     let mut fixture = Fixture::start_with_learner_leading(leaders, learner);
     fixture.write(0, "/before", 5);
-    let mut stray = python("stray.py", &[&fixture.ensemble.servers[LEARNER].address(), "/stray", "5"]);
-    let mut stray = stray.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn python3");
+    let mut stray =
+        python("stray.py", &[&fixture.ensemble.servers[LEARNER].address(), "/stray", "5"]);
+    let mut stray =
+        stray.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("spawn python3");
     let mut lines = BufReader::new(stray.stdout.take().expect("piped"));
     let mut output = String::new();
     lines.read_line(&mut output).expect("read client output");
     assert_eq!(output, "ready\n");
-    // Pause the followers, so that the leader keeps its quorum for a while. Proposals in their socket buffers are lost when they
-    // are killed.
+    // Pause the followers, so that the leader keeps its quorum for a while. Proposals in their
+    // socket buffers are lost when they are killed.
     for follower in 0..2 {
         fixture.ensemble.servers[follower].pause();
     }
     writeln!(stray.stdin.as_mut().expect("piped"), "now").expect("write to stdin");
-    wait("the leader to log the unreplicated proposals", || fixture.ensemble.servers[LEARNER].has_logged("/stray-4"));
+    wait("the leader to log the unreplicated proposals", || {
+        fixture.ensemble.servers[LEARNER].has_logged("/stray-4")
+    });
     for server in &mut fixture.ensemble.servers {
         server.kill();
     }
@@ -160,9 +188,13 @@ fn truncation(leaders: [Kind; 2], learner: Kind) {
     assert_equal_trees(&fixture.ensemble);
 }
 
-/// Makes a stopped Java server save a snapshot of its whole log. A standalone start runs the same code as a won election.
+/// Makes a stopped Java server save a snapshot of its whole log. A standalone start runs the same
+/// code as a won election.
 fn snapshot_whole_log(server: &mut Server) {
-    server.set_membership(&["standaloneEnabled=true".to_owned(), format!("clientPort={}", server.client)]);
+    server.set_membership(&[
+        "standaloneEnabled=true".to_owned(),
+        format!("clientPort={}", server.client),
+    ]);
     server.spawn();
     server.wait_serving();
     server.kill();
@@ -196,7 +228,9 @@ fn java_keeps_its_snapshot_of_stray_proposals_under_a_java_leader() {
     fixture.ensemble.servers[LEARNER].spawn();
     fixture.ensemble.wait_serving();
 
-    let has_stray = |server: usize| Client::new(&fixture.ensemble.servers[server]).request(get(1, "/stray-0")).unwrap().is_ok();
+    let has_stray = |server: usize| {
+        Client::new(&fixture.ensemble.servers[server]).request(get(1, "/stray-0")).unwrap().is_ok()
+    };
     assert_eq!([0, LEARNER].map(has_stray), [false, true]);
 }
 

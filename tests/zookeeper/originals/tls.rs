@@ -2,7 +2,9 @@
 
 use super::differential::differences;
 use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki};
-use crate::support::zookeeper::{Ensemble, Kind, Setup, Workload, assert_equal_trees, peers, run_python, succeeded};
+use crate::support::zookeeper::{
+    Ensemble, Kind, Setup, Workload, assert_equal_trees, peers, run_python, succeeded,
+};
 use crate::support::{free_ports, peer};
 use std::io::{Read, Write};
 use std::net::TcpStream as StdStream;
@@ -16,11 +18,26 @@ pub(super) fn stores() -> Pki {
     let pki = Pki::new("authority", ECDSA);
     pki.issue("server", "server", MEMBER, "30");
     pki.issue("client", "alice", CLIENT, "30");
-    let files = ["-in", "server.crt", "-inkey", "server.key", "-certfile", "ca.crt", "-out", "server.p12"];
+    let files =
+        ["-in", "server.crt", "-inkey", "server.key", "-certfile", "ca.crt", "-out", "server.p12"];
     pki.openssl(&[&["pkcs12", "-export", "-passout", "pass:secret"], &files[..]].concat());
     let mut keytool = Command::new(peer("java/bin/keytool").expect("keytool is installed"));
-    keytool.args(["-importcert", "-noprompt", "-alias", "ca", "-storetype", "JKS", "-storepass", "trusted"]);
-    let output = keytool.arg("-file").arg(pki.path("ca.crt")).arg("-keystore").arg(pki.path("trusted.jks")).output();
+    keytool.args([
+        "-importcert",
+        "-noprompt",
+        "-alias",
+        "ca",
+        "-storetype",
+        "JKS",
+        "-storepass",
+        "trusted",
+    ]);
+    let output = keytool
+        .arg("-file")
+        .arg(pki.path("ca.crt"))
+        .arg("-keystore")
+        .arg(pki.path("trusted.jks"))
+        .output();
     succeeded("keytool", &output.expect("run keytool"));
     std::fs::write(pki.path("password"), "secret\n").expect("write password file");
     pki
@@ -48,16 +65,20 @@ fn x509_client_identity_matches_java() {
         let mut settings = store_settings(&pki, "ssl.");
         settings.push(format!("secureClientPort={port}"));
         settings.push("secureClientPortAddress=127.0.0.1".to_owned());
-        settings.push("serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory".to_owned());
+        settings.push(
+            "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory".to_owned(),
+        );
         let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
-        let _ensemble = Ensemble::start_with(&[kind], &Setup { settings: &settings, ..Setup::default() });
+        let _ensemble =
+            Ensemble::start_with(&[kind], &Setup { settings: &settings, ..Setup::default() });
         run_python("tls.py", &[&format!("127.0.0.1:{port}"), &pki.path("").display().to_string()])
     });
     assert!(theirs == ours, "{}", differences(&theirs, &ours));
     assert!(ours.contains("CN=alice"), "{ours}");
 }
 
-/// Java fetches CRLs from a certificate's distribution points, whereas Quorate reads them from files.
+/// Java fetches CRLs from a certificate's distribution points, whereas Quorate reads them from
+/// files.
 #[tokio::test]
 async fn revoked_client_and_server_certificates_are_rejected() {
     if !peers() {
@@ -69,10 +90,14 @@ async fn revoked_client_and_server_certificates_are_rejected() {
     let port = free_ports(1)[0];
     let crl = pki.path("revoked.pem");
     let mut settings = store_settings(&pki, "ssl.");
-    settings.extend([format!("secureClientPort={port}"), "secureClientPortAddress=127.0.0.1".to_owned()]);
+    settings.extend([
+        format!("secureClientPort={port}"),
+        "secureClientPortAddress=127.0.0.1".to_owned(),
+    ]);
     settings.extend(["ssl.crl=true".to_owned(), format!("quorate.ssl.crl.file={}", crl.display())]);
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
-    let _server = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &settings, ..Setup::default() });
+    let _server =
+        Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &settings, ..Setup::default() });
     let address = format!("127.0.0.1:{port}");
     let dir = pki.path("").display().to_string();
     let try_clients = || run_python("revoked.py", &[&address, &dir, "client", "mallory"]);
@@ -80,12 +105,25 @@ async fn revoked_client_and_server_certificates_are_rejected() {
 
     // The CRL is reloaded, and can also be checked on outgoing connections.
     let connect = async |check_server_revocation| {
-        let identity = CertificateAndKeyPaths { certificate: pki.path("mallory.crt"), key: pki.path("mallory.key") };
+        let identity = CertificateAndKeyPaths {
+            certificate: pki.path("mallory.crt"),
+            key: pki.path("mallory.key"),
+        };
         let ca_file = Some(pki.path("ca.crt"));
         let crl_file = Some(crl.clone());
-        let settings = Settings { identity: Some(identity), ca_file, crl_file, check_server_revocation, ..Settings::default() };
+        let settings = Settings {
+            identity: Some(identity),
+            ca_file,
+            crl_file,
+            check_server_revocation,
+            ..Settings::default()
+        };
         let socket = TcpStream::connect(&address).await.expect("connect to secure port");
-        Connector::new(settings, None).expect("load TLS files").connect(socket, "127.0.0.1").await.map(drop)
+        Connector::new(settings, None)
+            .expect("load TLS files")
+            .connect(socket, "127.0.0.1")
+            .await
+            .map(drop)
     };
     pki.revoke("server");
     assert_eq!(try_clients(), "client is let in\nmallory is let in\n");
@@ -111,7 +149,10 @@ fn quorum_tls_is_enabled_without_downtime() {
     ];
     for step in steps {
         let membership = ensemble.servers.iter().map(|server| server.line.clone());
-        let new: Vec<String> = membership.chain(store_settings(&pki, "ssl.quorum.")).chain(step.map(str::to_owned)).collect();
+        let new: Vec<String> = membership
+            .chain(store_settings(&pki, "ssl.quorum."))
+            .chain(step.map(str::to_owned))
+            .collect();
         for (index, kind) in kinds.into_iter().enumerate() {
             ensemble.servers[index].set_membership(&new);
             ensemble.servers[index].restart_as(kind);
@@ -124,7 +165,8 @@ fn quorum_tls_is_enabled_without_downtime() {
     for port in [1, 2] {
         let parts: Vec<&str> = ensemble.servers[0].line.split(['=', ':']).collect();
         let mut plaintext =
-            StdStream::connect((parts[1], parts[1 + port].parse().expect("numeric port"))).expect("connect to peer port");
+            StdStream::connect((parts[1], parts[1 + port].parse().expect("numeric port")))
+                .expect("connect to peer port");
         plaintext.set_read_timeout(Some(Duration::from_secs(20))).expect("set read timeout");
         plaintext.write_all(&[0; 64]).expect("send plaintext");
         let mut reply = Vec::new();

@@ -1,4 +1,5 @@
-//! A `reconfig` that changes the addresses of running servers. It stops none of them, even if they cannot use the result.
+//! A `reconfig` that changes the addresses of running servers. It stops none of them, even if they
+//! cannot use the result.
 
 use super::zk;
 use crate::support::zookeeper::client::{Client, set};
@@ -18,12 +19,20 @@ fn ports_move_and_are_exchanged_while_clients_stay_connected() {
     let old_ports: Vec<u16> = ensemble.servers.iter().map(|server| server.client).collect();
     let ports = free_ports(7);
     let new_ports = [old_ports[1], old_ports[0], ports[6]];
-    let line = |index: usize| format!("127.0.0.1:{}:{};127.0.0.1:{}", ports[2 * index], ports[2 * index + 1], new_ports[index]);
+    let line = |index: usize| {
+        format!(
+            "127.0.0.1:{}:{};127.0.0.1:{}",
+            ports[2 * index],
+            ports[2 * index + 1],
+            new_ports[index]
+        )
+    };
     reconfigure(&ensemble.servers[2], (0..3).map(line));
 
     for (index, server) in ensemble.servers.iter_mut().enumerate() {
         server.client = new_ports[index];
-        let expected = [format!("clientPort={}\n", server.client), format!("serverId={}\n", index + 1)];
+        let expected =
+            [format!("clientPort={}\n", server.client), format!("serverId={}\n", index + 1)];
         let is_moved = |conf: String| expected.iter().all(|line| conf.contains(line));
         wait("the client port to move", || server.four_letter_word("conf").is_some_and(is_moved));
     }
@@ -50,7 +59,14 @@ fn unusable_addresses_can_be_taken_back() {
     ];
     reconfigure(&ensemble.servers[2], lines);
 
-    for (index, port) in [(0, "client"), (0, "quorum"), (0, "election"), (1, "client"), (1, "election"), (2, "client")] {
+    for (index, port) in [
+        (0, "client"),
+        (0, "quorum"),
+        (0, "election"),
+        (1, "client"),
+        (1, "election"),
+        (2, "client"),
+    ] {
         wait_for_error(&ensemble.servers[index], port, 1);
     }
     client.write(set("/"));
@@ -69,9 +85,11 @@ fn server_restarts_with_unusable_client_and_quorum_ports() {
     let leader = ensemble.leader();
     let [busy, unresolvable] = [(leader + 1) % 3, (leader + 2) % 3];
     let mut lines: Vec<String> = ensemble.servers.iter().map(original_line).collect();
-    let election_port = peer_addresses(&ensemble.servers[busy]).rsplit(':').next().unwrap().to_owned();
+    let election_port =
+        peer_addresses(&ensemble.servers[busy]).rsplit(':').next().unwrap().to_owned();
     lines[busy] = format!("127.0.0.1:{quorum_port}:{election_port};127.0.0.1:{client_port}");
-    lines[unresolvable] = format!("{};{}:3", peer_addresses(&ensemble.servers[unresolvable]), unresolvable_host());
+    lines[unresolvable] =
+        format!("{};{}:3", peer_addresses(&ensemble.servers[unresolvable]), unresolvable_host());
     reconfigure(&ensemble.servers[leader], lines);
 
     for index in [busy, unresolvable] {
@@ -87,14 +105,17 @@ fn server_restarts_with_unusable_client_and_quorum_ports() {
     zk(&ensemble.servers[leader], "set / written");
     wait("the verdict to name the ports", || {
         let verdict = verdict(&ensemble.servers[leader]);
-        verdict.matches("cannot bind its client port").count() >= 2 && verdict.contains("cannot bind its quorum port")
+        verdict.matches("cannot bind its client port").count() >= 2
+            && verdict.contains("cannot bind its quorum port")
     });
 
     drop(listeners);
     ensemble.servers[busy].client = client_port;
     ensemble.servers[busy].wait_serving();
     wait("the quorum port to open", || TcpStream::connect(("127.0.0.1", quorum_port)).is_ok());
-    wait("the verdict to change", || !verdict(&ensemble.servers[leader]).contains("cannot bind its quorum port"));
+    wait("the verdict to change", || {
+        !verdict(&ensemble.servers[leader]).contains("cannot bind its quorum port")
+    });
 }
 
 #[test]
@@ -106,7 +127,10 @@ fn new_client_host_survives_a_regenerated_configuration() {
     lines[index] = format!("{};127.0.0.2:{port}", peer_addresses(&ensemble.servers[index]));
     reconfigure(&ensemble.servers[ensemble.leader()], lines);
 
-    let has_moved = || TcpStream::connect(("127.0.0.2", port)).is_ok() && TcpStream::connect(("127.0.0.1", port)).is_err();
+    let has_moved = || {
+        TcpStream::connect(("127.0.0.2", port)).is_ok()
+            && TcpStream::connect(("127.0.0.1", port)).is_err()
+    };
     wait("the client port to move", has_moved);
     let server = &mut ensemble.servers[index];
     server.terminate();
@@ -126,7 +150,9 @@ fn unwritable_dynamic_configuration_stops_no_server() {
     reconfigure(&ensemble.servers[0], ensemble.servers[..2].iter().map(original_line));
 
     let is_removed = |server: &Server| {
-        server.four_letter_word("conf").is_some_and(|conf| conf.contains("server.2=") && !conf.contains("server.3="))
+        server
+            .four_letter_word("conf")
+            .is_some_and(|conf| conf.contains("server.2=") && !conf.contains("server.3="))
     };
     for server in &ensemble.servers[..2] {
         wait("the new membership", || is_removed(server));
@@ -140,17 +166,23 @@ fn unwritable_dynamic_configuration_stops_no_server() {
 }
 
 fn start() -> Ensemble {
-    Ensemble::start_with(&[Kind::Quorate; 3], &Setup { settings: &["reconfigEnabled=true", "skipACL=yes"], ..Setup::default() })
+    Ensemble::start_with(
+        &[Kind::Quorate; 3],
+        &Setup { settings: &["reconfigEnabled=true", "skipACL=yes"], ..Setup::default() },
+    )
 }
 
 /// Replaces the membership. `lines` are the values of `server.1` and the following keys.
 fn reconfigure(server: &Server, lines: impl IntoIterator<Item = String>) {
-    let members: Vec<String> = lines.into_iter().zip(1..).map(|(line, id)| format!("server.{id}={line}")).collect();
+    let members: Vec<String> =
+        lines.into_iter().zip(1..).map(|(line, id)| format!("server.{id}={line}")).collect();
     zk(server, &format!("reconfig --members {}", members.join(",")));
 }
 
 fn verdict(server: &Server) -> String {
-    let status = Command::new(quorate_binary()).args(["zk", "status", "--servers", &server.address()]).output();
+    let status = Command::new(quorate_binary())
+        .args(["zk", "status", "--servers", &server.address()])
+        .output();
     String::from_utf8_lossy(&status.expect("run quorate zk status").stdout).into_owned()
 }
 
@@ -167,7 +199,8 @@ fn busy_ports() -> ([TcpListener; 2], [u16; 2]) {
     (ports.map(listen), ports)
 }
 
-/// Until it calls exec, a child of another test can hold the listener with which `free_ports` has tested the port.
+/// Until it calls exec, a child of another test can hold the listener with which `free_ports` has
+/// tested the port.
 fn listen(port: u16) -> TcpListener {
     let mut listener = None;
     wait("the port to be free", || {
@@ -183,7 +216,9 @@ fn unresolvable_host() -> String {
 }
 
 fn wait_for_error(server: &Server, port: &str, count: usize) {
-    wait(&format!("{} to report its {port} port", server.name), || error_count(server, port) >= count);
+    wait(&format!("{} to report its {port} port", server.name), || {
+        error_count(server, port) >= count
+    });
 }
 
 fn error_count(server: &Server, port: &str) -> usize {

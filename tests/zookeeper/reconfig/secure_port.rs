@@ -18,7 +18,9 @@ fn reconfig_opens_the_secure_port_and_closes_the_plaintext_one_for_good() {
     let other = (index + 1) % 3;
     let line = ensemble.servers[index].line.clone();
     let plaintext = ensemble.servers[index].client;
-    let add = |ensemble: &Ensemble, clients: &str| zk(&ensemble.servers[other], &format!("reconfig --add {line};{clients}"));
+    let add = |ensemble: &Ensemble, clients: &str| {
+        zk(&ensemble.servers[other], &format!("reconfig --add {line};{clients}"))
+    };
 
     let mut plain_client = Client::new(&ensemble.servers[index]);
     let config = add(&ensemble, &format!("127.0.0.1:{plaintext};127.0.0.1:{secure}"));
@@ -35,7 +37,9 @@ fn reconfig_opens_the_secure_port_and_closes_the_plaintext_one_for_good() {
     // Now the server starts with only TLS, so no membership brings the plaintext port back.
     restart(&mut ensemble.servers[index]);
     add(&ensemble, &format!("127.0.0.1:{plaintext}"));
-    wait("the warning", || ensemble.servers[index].log().contains("not opening the plaintext client port"));
+    wait("the warning", || {
+        ensemble.servers[index].log().contains("not opening the plaintext client port")
+    });
     for is_restarted in [false, true] {
         if is_restarted {
             restart(&mut ensemble.servers[index]);
@@ -61,7 +65,8 @@ fn secure_port_stays_closed_without_a_key_store() {
 }
 
 fn start(stores: &str) -> Ensemble {
-    let setup = Setup { settings: &["reconfigEnabled=true", "skipACL=yes", stores], ..Setup::default() };
+    let setup =
+        Setup { settings: &["reconfigEnabled=true", "skipACL=yes", stores], ..Setup::default() };
     Ensemble::start_with(&[Kind::Quorate; 3], &setup)
 }
 
@@ -73,9 +78,17 @@ fn restart(server: &mut Server) {
 }
 
 fn connect(pki: &Pki, port: u16) -> Client {
-    let identity = Some(CertificateAndKeyPaths { certificate: pki.path("client.crt"), key: pki.path("client.key") });
-    let settings = tls::Settings { identity, ca_file: Some(pki.path("ca.crt")), ..tls::Settings::default() };
-    Client::connect(port, Some(&Connector::new(settings, None).expect("load TLS files")), CLIENT_TIMEOUT)
+    let identity = Some(CertificateAndKeyPaths {
+        certificate: pki.path("client.crt"),
+        key: pki.path("client.key"),
+    });
+    let settings =
+        tls::Settings { identity, ca_file: Some(pki.path("ca.crt")), ..tls::Settings::default() };
+    Client::connect(
+        port,
+        Some(&Connector::new(settings, None).expect("load TLS files")),
+        CLIENT_TIMEOUT,
+    )
 }
 
 fn is_open(port: u16) -> bool {

@@ -1,4 +1,5 @@
-//! How a server divides its output into TLS records. kazoo and the C client read one frame whenever the socket is readable.
+//! How a server divides its output into TLS records. kazoo and the C client read one frame whenever
+//! the socket is readable.
 
 use crate::support::certificates::{Pki, secure_client_port};
 use crate::support::free_ports;
@@ -24,24 +25,35 @@ fn no_record_holds_parts_of_two_frames() {
 
         let mut bytes = BytesMut::new();
         let password = Bytes::from_static(&[0; 16]);
-        ConnectRequest { protocol_version: 0, last_zxid_seen: 0, timeout: 60_000, session: 0, password, read_only: None }
-            .encode(&mut bytes);
+        ConnectRequest {
+            protocol_version: 0,
+            last_zxid_seen: 0,
+            timeout: 60_000,
+            session: 0,
+            password,
+            read_only: None,
+        }
+        .encode(&mut bytes);
         connection.write_all(&bytes).unwrap();
         read_frame(&mut connection);
 
-        let auth = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some("user:password".into()) };
+        let auth =
+            RequestBody::Auth { scheme: "digest".to_owned(), auth: Some("user:password".into()) };
         let mut requests = vec![
             RequestWithHeader { xid: -4, op: opcode::AUTH, request: auth },
             RequestWithHeader::read(1, QueryOp::GetData { path: "/small".to_owned() }, true),
             RequestWithHeader::write(2, set("/small")),
         ];
-        requests.extend((3..5000).map(|xid| get(xid, if xid % 1000 < 2 { "/large" } else { "/missing" })));
+        requests.extend(
+            (3..5000).map(|xid| get(xid, if xid % 1000 < 2 { "/large" } else { "/missing" })),
+        );
         bytes.clear();
         requests.iter().for_each(|request| request.encode(&mut bytes));
         connection.write_all(&bytes).unwrap();
 
         // One more frame than requests: the watch event.
-        let mut xids: Vec<i32> = (0..=requests.len()).map(|_| read_frame(&mut connection)).collect();
+        let mut xids: Vec<i32> =
+            (0..=requests.len()).map(|_| read_frame(&mut connection)).collect();
         xids.sort_unstable();
         assert!(xids.into_iter().eq([-4, -1].into_iter().chain(1..5000)));
     });
@@ -58,7 +70,9 @@ fn short_response_to_a_four_letter_word_takes_one_read() {
         let length = connection.read(&mut buffer).unwrap();
         let text = String::from_utf8_lossy(&buffer[..length]);
         assert!(
-            text.starts_with("SessionTracker dump") && text.contains("/lock-") && text.contains("Connections dump"),
+            text.starts_with("SessionTracker dump")
+                && text.contains("/lock-")
+                && text.contains("Connections dump"),
             "{text}"
         );
     });
@@ -69,7 +83,8 @@ fn on_every_tls_port(check: impl Fn(&Ensemble, Connection)) {
     for threads in ["threads=1", "threads=2"] {
         let secure_port = free_ports(1)[0];
         let (pki, tls) = secure_client_port(secure_port);
-        let setup = Setup { settings: &[&tls, "client.portUnification=true", threads], ..Setup::default() };
+        let setup =
+            Setup { settings: &[&tls, "client.portUnification=true", threads], ..Setup::default() };
         let ensemble = Ensemble::start_with(&[Kind::Quorate], &setup);
         for port in [secure_port, ensemble.servers[0].client] {
             check(&ensemble, connect(&pki, port));
@@ -96,6 +111,10 @@ fn read_frame(connection: &mut Connection) -> i32 {
     connection.read_exact(&mut frame).unwrap();
 
     let xid = i32::from_be_bytes(*frame.first_chunk().unwrap());
-    assert_eq!(connection.ssl().pending(), 0, "the record continues after the frame with xid {xid}");
+    assert_eq!(
+        connection.ssl().pending(),
+        0,
+        "the record continues after the frame with xid {xid}"
+    );
     xid
 }

@@ -1,6 +1,7 @@
 //! Measures the cost of the continuous backup, and prints the table of `docs/continuous-backup.md`.
 //!
-//! The archive is a directory on the members' disk. Half of each value is random, because constant values would compress to nothing.
+//! The archive is a directory on the members' disk. Half of each value is random, because constant
+//! values would compress to nothing.
 
 mod cluster;
 
@@ -14,7 +15,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-const USAGE: &str = "[--binary FILE] [--quick] [--pairs N] [--seconds N] [--megabytes N] [--writes N]";
+const USAGE: &str =
+    "[--binary FILE] [--quick] [--pairs N] [--seconds N] [--megabytes N] [--writes N]";
 /// The value size in the base snapshot, and in all other writes.
 const LARGE_VALUE_BYTES: u64 = 20_000;
 const SMALL_VALUE_BYTES: u64 = 256;
@@ -39,16 +41,27 @@ pub(super) fn measure(arguments: &[String]) -> Result<()> {
     let options = parse(arguments)?;
     let program = options.binary.clone().map_or_else(crate::dist::binary, Ok)?;
     let column = |product: Product| {
-        let dir = std::env::temp_dir().join(format!("quorate-backup-{}-{}", product.name(), std::process::id()));
+        let dir = std::env::temp_dir().join(format!(
+            "quorate-backup-{}-{}",
+            product.name(),
+            std::process::id()
+        ));
         let site = Site { program: &program, product, dir };
-        measure_product(&site, &options).map_err(|error| anyhow!("{error:#}; the data and logs are in {}", site.dir.display()))
+        measure_product(&site, &options)
+            .map_err(|error| anyhow!("{error:#}; the data and logs are in {}", site.dir.display()))
     };
     let etcd = column(Product::Etcd)?;
     let zookeeper = column(Product::ZooKeeper)?;
 
     let labels = [
-        format!("Write throughput, relative to no backup: median and range of {} pairs", options.pairs),
-        format!("Time to restore {} MB and {} later writes: median of {}", options.megabytes, options.writes, options.restores),
+        format!(
+            "Write throughput, relative to no backup: median and range of {} pairs",
+            options.pairs
+        ),
+        format!(
+            "Time to restore {} MB and {} later writes: median of {}",
+            options.megabytes, options.writes, options.restores
+        ),
         "Peak memory of that restore".to_owned(),
         "Size of that archive, relative to the values written".to_owned(),
     ];
@@ -63,17 +76,29 @@ fn parse(arguments: &[String]) -> Result<Options> {
     let mut options = if arguments.iter().any(|argument| argument == "--quick") {
         Options { binary: None, pairs: 1, seconds: 2, restores: 1, megabytes: 20, writes: 10_000 }
     } else {
-        Options { binary: None, pairs: 3, seconds: 10, restores: ROUNDS, megabytes: 1_000, writes: 500_000 }
+        Options {
+            binary: None,
+            pairs: 3,
+            seconds: 10,
+            restores: ROUNDS,
+            megabytes: 1_000,
+            writes: 500_000,
+        }
     };
 
-    let mut arguments = arguments.iter().map(String::as_str).filter(|argument| *argument != "--quick");
+    let mut arguments =
+        arguments.iter().map(String::as_str).filter(|argument| *argument != "--quick");
     while let Some(flag) = arguments.next() {
         let value = arguments.next().unwrap_or_default();
         let number = value.parse::<u64>().ok().filter(|number| *number > 0);
-        let number = number.with_context(|| format!("invalid {flag} {value:?}: expected a positive integer"));
+        let number = number
+            .with_context(|| format!("invalid {flag} {value:?}: expected a positive integer"));
         match flag {
             "--binary" => {
-                options.binary = Some(fs::canonicalize(value).with_context(|| format!("cannot use --binary {value}"))?);
+                options.binary = Some(
+                    fs::canonicalize(value)
+                        .with_context(|| format!("cannot use --binary {value}"))?,
+                );
             }
             "--pairs" => options.pairs = number?,
             "--seconds" => options.seconds = number?,
@@ -90,10 +115,17 @@ fn measure_product(site: &Site<'_>, options: &Options) -> Result<[String; 4]> {
     let mut ratios = throughput_ratios(site, options)?;
     ratios.sort_by(f64::total_cmp);
 
-    let restores = (0..options.restores).map(|_| measure_restore(site, options)).collect::<Result<Vec<_>>>()?;
+    let restores = (0..options.restores)
+        .map(|_| measure_restore(site, options))
+        .collect::<Result<Vec<_>>>()?;
 
     Ok([
-        format!("{:.2} ({:.2} to {:.2})", median(&ratios, |ratio| *ratio), ratios[0], ratios[ratios.len() - 1]),
+        format!(
+            "{:.2} ({:.2} to {:.2})",
+            median(&ratios, |ratio| *ratio),
+            ratios[0],
+            ratios[ratios.len() - 1]
+        ),
         format!("{:.1} s", median(&restores, |cost| cost.duration.as_secs_f64())),
         format!("{:.2} GB", median(&restores, |cost| cost.memory_bytes as f64 / 1e9)),
         format!("{:.2}", median(&restores, |cost| cost.archive_ratio)),
@@ -114,7 +146,11 @@ fn measure_restore(site: &Site<'_>, options: &Options) -> Result<RestoreCost> {
 
     let (duration, memory_bytes) = restore(site)?;
     fs::remove_dir_all(&site.dir)?;
-    Ok(RestoreCost { duration, memory_bytes, archive_ratio: archive_bytes as f64 / written_bytes as f64 })
+    Ok(RestoreCost {
+        duration,
+        memory_bytes,
+        archive_ratio: archive_bytes as f64 / written_bytes as f64,
+    })
 }
 
 fn throughput_ratios(site: &Site<'_>, options: &Options) -> Result<Vec<f64>> {
@@ -141,7 +177,11 @@ fn throughput(site: &Site<'_>, has_backup: bool, writes: u64) -> Result<f64> {
     }
 
     let rate = cluster.overwrite(writes, SMALL_VALUE_BYTES)?;
-    eprintln!("xtask: {} {} a backup: {rate:.0} writes/s", site.product.name(), if has_backup { "with" } else { "without" });
+    eprintln!(
+        "xtask: {} {} a backup: {rate:.0} writes/s",
+        site.product.name(),
+        if has_backup { "with" } else { "without" }
+    );
     if has_backup {
         // A backup that has failed costs nothing.
         cluster.wait_for_archive(cluster.version()?)?;
@@ -174,18 +214,26 @@ fn fill_archive(site: &Site<'_>, options: &Options) -> Result<u64> {
 /// Returns the duration of `restore --latest`, and its peak resident memory in bytes.
 fn restore(site: &Site<'_>) -> Result<(Duration, u64)> {
     let mut command = Command::new(site.program);
-    command.args(["backup", "restore", "--latest", "--output"]).arg(site.dir.join("restored")).arg(site.archive());
+    command
+        .args(["backup", "restore", "--latest", "--output"])
+        .arg(site.dir.join("restored"))
+        .arg(site.archive());
     let start = Instant::now();
     let mut child = command.stdout(Stdio::null()).spawn()?;
 
     let mut peak_kibibytes = 0;
     while child.try_wait()?.is_none() {
         let status = fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
-        peak_kibibytes = status.split("VmHWM:").nth(1).and_then(first_number).unwrap_or(peak_kibibytes);
+        peak_kibibytes =
+            status.split("VmHWM:").nth(1).and_then(first_number).unwrap_or(peak_kibibytes);
         thread::sleep(MEMORY_SAMPLE_INTERVAL);
     }
 
-    if child.wait()?.success() { Ok((start.elapsed(), peak_kibibytes * 1024)) } else { Err(anyhow!("the restore failed")) }
+    if child.wait()?.success() {
+        Ok((start.elapsed(), peak_kibibytes * 1024))
+    } else {
+        Err(anyhow!("the restore failed"))
+    }
 }
 
 fn first_number(text: &str) -> Option<u64> {

@@ -1,7 +1,8 @@
 //! Measures how a single server's read throughput scales with cores.
 //!
-//! The server is pinned to the first cores, with one thread per core. The load generators use the remaining cores or share the
-//! server's. The main thread's work cannot be parallelized, so its share of CPU time is the serial fraction in Amdahl's law.
+//! The server is pinned to the first cores, with one thread per core. The load generators use the
+//! remaining cores or share the server's. The main thread's work cannot be parallelized, so its
+//! share of CPU time is the serial fraction in Amdahl's law.
 
 mod replay;
 mod socket;
@@ -25,19 +26,20 @@ const ROUND_DURATION: Duration = Duration::from_secs(1);
 /// Connections per client-serving thread.
 const CONNECTIONS_PER_THREAD: usize = 4;
 
-const INTRO: &str = "# Multi-core scaling\n\n\
-    This measures the read throughput of a single Quorate server pinned to the first 1, 2, 4, … cores.\n\
-    `cargo xtask bench cores` regenerates this page, and requires `taskset` and `openssl`.\n\n\
-    Load generators replay pre-encoded reads of 256 bytes, with 128 in flight per connection. Each connection has its own keys\n\
-    or node. Generators run on the remaining cores, or share the server's. A server on all cores must share, so the single-core\n\
-    baseline is measured both ways. Speed-ups compare runs of the same round, because machine speed varies.\n\n\
-    - If CPU time per request falls, that accounts for part of the speed-up, rather than the added cores.\n\
-    - With as many generators as serving threads, each generator feeds one thread, which is the best case for the server.\n\
-    - With TLS, generators also decrypt responses, and leave less of a shared core to the server.\n\
-    - The last row runs an independent server on each core, and shows how well the hardware scales.\n\
-    - With three or more threads, the main thread serves no clients. Its share of CPU time is then the serial fraction, whose\n\
-    reciprocal is the maximum speed-up by Amdahl's law.\n\
-    - A thread sleeps when it is idle or blocked on a lock. Shorter waits, including cache-line contention, appear as CPU time.\n";
+const INTRO: &str = "# Multi-core scaling\n\nThis measures the read throughput of a single Quorate server pinned \
+     to the first 1, 2, 4, … cores.\n`cargo xtask bench cores` regenerates this page, and requires \
+     `taskset` and `openssl`.\n\nLoad generators replay pre-encoded reads of 256 bytes, with 128 \
+     in flight per connection. Each connection has its own keys\nor node. Generators run on the \
+     remaining cores, or share the server's. A server on all cores must share, so the single-core\n\
+     baseline is measured both ways. Speed-ups compare runs of the same round, because machine \
+     speed varies.\n\n- If CPU time per request falls, that accounts for part of the speed-up, \
+     rather than the added cores.\n- With as many generators as serving threads, each generator \
+     feeds one thread, which is the best case for the server.\n- With TLS, generators also decrypt \
+     responses, and leave less of a shared core to the server.\n- The last row runs an independent \
+     server on each core, and shows how well the hardware scales.\n- With three or more threads, \
+     the main thread serves no clients. Its share of CPU time is then the serial fraction, whose\n\
+     reciprocal is the maximum speed-up by Amdahl's law.\n- A thread sleeps when it is idle or \
+     blocked on a lock. Shorter waits, including cache-line contention, appear as CPU time.\n";
 
 /// The title of each table, its server, and whether clients use TLS.
 const TABLES: [(&str, Product, bool); 4] = [
@@ -71,12 +73,28 @@ struct Round {
 impl Round {
     fn into_values(self) -> Vec<f64> {
         let ThreadUsage { nanoseconds, serial_nanoseconds, sleeps } = self.server;
-        vec![self.requests, self.rate, nanoseconds, serial_nanoseconds, sleeps, self.generator_nanoseconds]
+        vec![
+            self.requests,
+            self.rate,
+            nanoseconds,
+            serial_nanoseconds,
+            sleeps,
+            self.generator_nanoseconds,
+        ]
     }
 
     fn from_values(values: &[f64]) -> Option<Round> {
-        let &[requests, rate, nanoseconds, serial_nanoseconds, sleeps, generator_nanoseconds] = values else { return None };
-        Some(Round { requests, rate, server: ThreadUsage { nanoseconds, serial_nanoseconds, sleeps }, generator_nanoseconds })
+        let &[requests, rate, nanoseconds, serial_nanoseconds, sleeps, generator_nanoseconds] =
+            values
+        else {
+            return None;
+        };
+        Some(Round {
+            requests,
+            rate,
+            server: ThreadUsage { nanoseconds, serial_nanoseconds, sleeps },
+            generator_nanoseconds,
+        })
     }
 }
 
@@ -91,9 +109,13 @@ struct ThreadUsage {
 
 pub(super) fn measure(program: &Path, saved: &SavedRuns) -> Result<()> {
     let total_cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let placement_for = |cores| Placement { servers: 1, cores, threads: cores, is_shared: cores == total_cores };
-    let mut rows: Vec<Placement> =
-        (0..).map(|power| 1 << power).take_while(|&cores| cores <= total_cores).map(placement_for).collect();
+    let placement_for =
+        |cores| Placement { servers: 1, cores, threads: cores, is_shared: cores == total_cores };
+    let mut rows: Vec<Placement> = (0..)
+        .map(|power| 1 << power)
+        .take_while(|&cores| cores <= total_cores)
+        .map(placement_for)
+        .collect();
     rows.insert(1, Placement { is_shared: true, ..placement_for(1) });
     if total_cores < 4 {
         rows.push(Placement { threads: 3, ..placement_for(total_cores) });
@@ -103,9 +125,10 @@ pub(super) fn measure(program: &Path, saved: &SavedRuns) -> Result<()> {
     for (title, product, has_tls) in TABLES {
         let _ = write!(
             text,
-            "\n## {title}\n\n| cores | threads | generators | requests per second | speed-up over one core | per round | over one shared core | \
-             server CPU per request, µs | main thread share, % | \
-             sleeps per 1000 requests | generator CPU per request, µs |\n|---:|---:|---|---:|---:|---|---:|---:|---:|---:|---:|\n"
+            "\n## {title}\n\n| cores | threads | generators | requests per second | speed-up over \
+             one core | per round | over one shared core | server CPU per request, µs | main \
+             thread share, % | sleeps per 1000 requests | generator CPU per request, µs |\n\
+             |---:|---:|---|---:|---:|---|---:|---:|---:|---:|---:|\n"
         );
         let mut measured = vec![Vec::new(); rows.len()];
         for round in 1..=ROUNDS {
@@ -115,30 +138,44 @@ pub(super) fn measure(program: &Path, saved: &SavedRuns) -> Result<()> {
                     let round = run(program, product, has_tls, placement, total_cores);
                     round.map(Round::into_values).with_context(|| format!("cannot measure {title}"))
                 })?;
-                rounds.push(Round::from_values(&values).context("a saved run is invalid; delete target/bench-runs")?);
+                rounds.push(
+                    Round::from_values(&values)
+                        .context("a saved run is invalid; delete target/bench-runs")?,
+                );
             }
         }
-        for (&Placement { servers, cores, threads, is_shared }, rounds) in rows.iter().zip(&measured) {
+        for (&Placement { servers, cores, threads, is_shared }, rounds) in
+            rows.iter().zip(&measured)
+        {
             let [vs_dedicated, vs_shared] = [0, 1].map(|row| speed_ups(rounds, &measured[row]));
-            let per_round: Vec<String> = vs_dedicated.iter().map(|ratio| format!("{ratio:.2}")).collect();
+            let per_round: Vec<String> =
+                vs_dedicated.iter().map(|ratio| format!("{ratio:.2}")).collect();
             let _ = writeln!(
                 text,
                 "| {} | {} | {} | {:.0} | {:.2} | {} | {:.2} | {:.2} | {:.1} | {:.2} | {:.2} |",
                 servers * cores,
-                if servers > 1 { format!("{servers} servers with {threads}") } else { threads.to_string() },
+                if servers > 1 {
+                    format!("{servers} servers with {threads}")
+                } else {
+                    threads.to_string()
+                },
                 if is_shared { "same cores" } else { "other cores" },
                 median(rounds, |round| round.rate),
                 median(&vs_dedicated, |&ratio| ratio),
                 per_round.join(", "),
                 median(&vs_shared, |&ratio| ratio),
                 median(rounds, |round| round.server.nanoseconds / 1e3 / round.requests),
-                median(rounds, |round| 100.0 * round.server.serial_nanoseconds / round.server.nanoseconds),
+                median(rounds, |round| 100.0 * round.server.serial_nanoseconds
+                    / round.server.nanoseconds),
                 median(rounds, |round| 1e3 * round.server.sleeps / round.requests),
                 median(rounds, |round| round.generator_nanoseconds / 1e3 / round.requests),
             );
         }
     }
-    let _ = writeln!(text, "\nMedians of {ROUNDS} rounds of {ROUND_DURATION:?} on a machine with {total_cores} cores.");
+    let _ = writeln!(
+        text,
+        "\nMedians of {ROUNDS} rounds of {ROUND_DURATION:?} on a machine with {total_cores} cores."
+    );
     write(root().join("target/bench-cores.md"), &(text + build_footer(program)?))
 }
 
@@ -146,7 +183,13 @@ fn speed_ups(rounds: &[Round], baseline: &[Round]) -> Vec<f64> {
     rounds.iter().zip(baseline).map(|(round, base)| round.rate / base.rate).collect()
 }
 
-fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, total_cores: usize) -> std::io::Result<Round> {
+fn run(
+    program: &Path,
+    product: Product,
+    has_tls: bool,
+    placement: Placement,
+    total_cores: usize,
+) -> std::io::Result<Round> {
     let Placement { servers: count, cores, threads, is_shared } = placement;
     let dir = std::env::temp_dir().join(format!("quorate-cores-{}", std::process::id()));
     // A failed attempt leaves its data behind.
@@ -160,11 +203,20 @@ fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, to
         fs::create_dir_all(&dir)?;
         let tls = has_tls.then(|| create_certificate(&dir)).transpose()?;
         let (server, address) = start(program, product, has_tls, &server_cores, threads, &dir)?;
-        let open =
-            |number| ReplayedConnection::open(product, connect(&address, tls.clone())?, &format!("quorate-bench-{number}"));
+        let open = |number| {
+            ReplayedConnection::open(
+                product,
+                connect(&address, tls.clone())?,
+                &format!("quorate-bench-{number}"),
+            )
+        };
         let generator_cores = if is_shared { server_cores } else { cores..total_cores };
         // Assign round-robin, as the server does with its threads.
-        let mut shares: Vec<_> = generator_cores.clone().take(CONNECTIONS_PER_THREAD * serving).map(|_| Vec::new()).collect();
+        let mut shares: Vec<_> = generator_cores
+            .clone()
+            .take(CONNECTIONS_PER_THREAD * serving)
+            .map(|_| Vec::new())
+            .collect();
         for number in 0..CONNECTIONS_PER_THREAD * serving {
             shares[number % generator_cores.len()].push(open(number)?);
         }
@@ -174,15 +226,21 @@ fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, to
     let before = usage(&servers)?;
     let started = Instant::now();
     let generated: std::io::Result<Vec<_>> = std::thread::scope(|scope| {
-        let generators: Vec<_> =
-            loads.iter_mut().map(|(share, generator_cores)| scope.spawn(|| generate(share, generator_cores))).collect();
-        generators.into_iter().map(|generator| generator.join().expect("generator panicked")).collect()
+        let generators: Vec<_> = loads
+            .iter_mut()
+            .map(|(share, generator_cores)| scope.spawn(|| generate(share, generator_cores)))
+            .collect();
+        generators
+            .into_iter()
+            .map(|generator| generator.join().expect("generator panicked"))
+            .collect()
     });
     let seconds = started.elapsed().as_secs_f64();
     let after = usage(&servers)?;
     drop(servers);
     fs::remove_dir_all(&dir)?;
-    let (requests, generator_nanoseconds) = generated?.iter().fold((0.0, 0.0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
+    let (requests, generator_nanoseconds) =
+        generated?.iter().fold((0.0, 0.0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     let server = ThreadUsage {
         nanoseconds: after.nanoseconds - before.nanoseconds,
         serial_nanoseconds: after.serial_nanoseconds - before.serial_nanoseconds,
@@ -191,12 +249,25 @@ fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, to
     Ok(Round { requests, rate: requests / seconds, server, generator_nanoseconds })
 }
 
-/// Pins the current thread and generates load. Returns the response count and the thread's CPU time in nanoseconds.
-fn generate(connections: &mut [ReplayedConnection], cores: &Range<usize>) -> std::io::Result<(f64, f64)> {
+/// Pins the current thread and generates load. Returns the response count and the thread's CPU time
+/// in nanoseconds.
+fn generate(
+    connections: &mut [ReplayedConnection],
+    cores: &Range<usize>,
+) -> std::io::Result<(f64, f64)> {
     let thread_dir = fs::canonicalize("/proc/thread-self")?;
     let id = thread_dir.file_name().unwrap_or_default();
-    if !Command::new("taskset").args(["--pid", "--cpu-list", &cpu_list(cores)]).arg(id).output()?.status.success() {
-        return Err(std::io::Error::other(format!("taskset failed to pin a thread to cores {}", cpu_list(cores))));
+    if !Command::new("taskset")
+        .args(["--pid", "--cpu-list", &cpu_list(cores)])
+        .arg(id)
+        .output()?
+        .status
+        .success()
+    {
+        return Err(std::io::Error::other(format!(
+            "taskset failed to pin a thread to cores {}",
+            cpu_list(cores)
+        )));
     }
     Ok((replay(connections, ROUND_DURATION)? as f64, nanoseconds(&thread_dir)?))
 }
@@ -224,7 +295,10 @@ fn start(
         Server::etcd(quorate, dir, &flags)?
     } else {
         let port = if has_tls { "secureClientPort" } else { "clientPort" };
-        let mut config = format!("dataDir=data\n{port}Address=127.0.0.1\n{port}={}\nthreads={threads}", client.port());
+        let mut config = format!(
+            "dataDir=data\n{port}Address=127.0.0.1\n{port}={}\nthreads={threads}",
+            client.port()
+        );
         if has_tls {
             config += &format!("\nssl.keyStore.location={KEY_STORE}\nssl.clientAuth=none");
         }
@@ -249,7 +323,8 @@ fn cpu_list(cores: &Range<usize>) -> String {
 
 fn usage(servers: &[Server]) -> std::io::Result<ThreadUsage> {
     let mut usage = ThreadUsage::default();
-    let processes = servers.iter().map(|server| fs::read_dir(format!("/proc/{}/task", server.pid())));
+    let processes =
+        servers.iter().map(|server| fs::read_dir(format!("/proc/{}/task", server.pid())));
     for thread in processes.collect::<Result<Vec<_>, _>>()?.into_iter().flatten() {
         let thread = thread?.path();
         let cpu_time = nanoseconds(&thread)?;
@@ -258,7 +333,9 @@ fn usage(servers: &[Server]) -> std::io::Result<ThreadUsage> {
             usage.serial_nanoseconds += cpu_time;
         }
         let status = fs::read_to_string(thread.join("status"))?;
-        usage.sleeps += first_number(status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")))?;
+        usage.sleeps += first_number(
+            status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")),
+        )?;
     }
     Ok(usage)
 }

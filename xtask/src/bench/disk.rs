@@ -6,7 +6,11 @@ use anyhow::Result;
 use std::path::Path;
 
 const METRICS: [Metric; 2] = [
-    Metric { label: "requests per second", pointer: "/requests_per_second", better: Better::Higher },
+    Metric {
+        label: "requests per second",
+        pointer: "/requests_per_second",
+        better: Better::Higher,
+    },
     Metric { label: "p99, ms", pointer: "/latency_ms/p99", better: Better::Lower },
 ];
 
@@ -14,17 +18,21 @@ const WORKLOADS: [(&Page, &str); 5] = [
     (&etcd::PAGE, "put --clients 4 --total 8000"),
     (&etcd::PAGE, "put --clients 100 --value-size 8000 --total 20000"),
     (&etcd::PAGE, "put --clients 10 --value-size 200000 --total 800"),
-    (&zookeeper::PAGE, "set --connections 100 --window 1 --value-size 8000 --warm-up 20000 --total 20000"),
+    (
+        &zookeeper::PAGE,
+        "set --connections 100 --window 1 --value-size 8000 --warm-up 20000 --total 20000",
+    ),
     (&zookeeper::PAGE, "set --connections 10 --window 1 --value-size 200000 --total 1500"),
 ];
 
-const INTRO: &str = "# Benchmarks on a cloud disk\n\n\
-    Each of three servers may write 50 MB/s in 3,000 operations per second, as on a small cloud volume. A cgroup sets these limits.\n\
-    It adds no latency, and version 1 of cgroups does not limit the kernel's own writeback of unsynced data.\n\n\
-    `cargo xtask bench disk` regenerates this page, and needs root. To run one row, pass it to `quorate bench` with `--cloud-disk`,\n\
-    and with `--threads 4`, `--peer go` or `--peer java`. [How a member shares its disk](etcd/tuning.md#disk-bandwidth).\n\n\
-    | Workload | Original | Requests per second | Quorate | Ratio | p99, ms | Quorate | Ratio |\n\
-    |---|---|---:|---:|---:|---:|---:|---:|\n";
+const INTRO: &str = "# Benchmarks on a cloud disk\n\nEach of three servers may write 50 MB/s in 3,000 operations \
+     per second, as on a small cloud volume. A cgroup sets these limits.\nIt adds no latency, and \
+     version 1 of cgroups does not limit the kernel's own writeback of unsynced data.\n\n`cargo \
+     xtask bench disk` regenerates this page, and needs root. To run one row, pass it to `quorate \
+     bench` with `--cloud-disk`,\nand with `--threads 4`, `--peer go` or `--peer java`. [How a \
+     member shares its disk](etcd/tuning.md#disk-bandwidth).\n\n| Workload | Original | Requests \
+     per second | Quorate | Ratio | p99, ms | Quorate | Ratio |\n\
+     |---|---|---:|---:|---:|---:|---:|---:|\n";
 
 /// Returns the text of the page.
 pub(super) fn measure(program: &Path) -> Result<String> {
@@ -32,17 +40,21 @@ pub(super) fn measure(program: &Path) -> Result<String> {
     for (page, arguments) in WORKLOADS {
         let baseline = (page.baseline)()?;
         let limited = format!("{arguments} --cloud-disk");
-        let run = |server_args: &[&str]| super::measure(program, page, &limited, &METRICS, server_args);
+        let run =
+            |server_args: &[&str]| super::measure(program, page, &limited, &METRICS, server_args);
 
         eprintln!("xtask: {} {arguments}", page.name);
-        let rounds = (0..ROUNDS).map(|_| Ok(Round { theirs: run(&baseline.args())?, ours: run(&QUORATE_ARGS)? }));
+        let rounds = (0..ROUNDS)
+            .map(|_| Ok(Round { theirs: run(&baseline.args())?, ours: run(&QUORATE_ARGS)? }));
         let rounds = rounds.collect::<Result<Vec<_>>>()?;
-        text += &format!("| `{} {arguments}` | {} | {} |\n", page.name, baseline.name, cells(&rounds));
+        text +=
+            &format!("| `{} {arguments}` | {} | {} |\n", page.name, baseline.name, cells(&rounds));
     }
 
     Ok(format!(
-        "{text}\nThe original and Quorate run alternately, for {ROUNDS} rounds on {}.\n\
-         Each figure is a median. A ratio is the median of the rounds' ratios, and favors Quorate if it is above 1.\n\n",
+        "{text}\nThe original and Quorate run alternately, for {ROUNDS} rounds on {}.\nEach figure \
+         is a median. A ratio is the median of the rounds' ratios, and favors Quorate if it is \
+         above 1.\n\n",
         super::machine::describe()
     ))
 }

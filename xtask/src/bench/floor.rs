@@ -1,4 +1,5 @@
-//! Measures the minimum latency of a replicated write on this machine: one fsync and two loopback round trips.
+//! Measures the minimum latency of a replicated write on this machine: one fsync and two loopback
+//! round trips.
 
 use std::fs::{self, File};
 use std::io::{Read, Result, Seek, Write};
@@ -19,8 +20,12 @@ pub(super) struct Floor {
 pub(super) fn fsync_ms() -> Result<f64> {
     let path = std::env::temp_dir().join(format!("quorate-floor-{}", std::process::id()));
     let mut file = File::create_new(&path)?;
-    let allocated = file.write_all(&vec![0; SAMPLES * RECORD.len()]).and_then(|()| file.sync_all()).and_then(|()| file.rewind());
-    let median = allocated.and_then(|()| median_ms(|| file.write_all(&RECORD).and_then(|()| file.sync_data())));
+    let allocated = file
+        .write_all(&vec![0; SAMPLES * RECORD.len()])
+        .and_then(|()| file.sync_all())
+        .and_then(|()| file.rewind());
+    let median = allocated
+        .and_then(|()| median_ms(|| file.write_all(&RECORD).and_then(|()| file.sync_data())));
     fs::remove_file(path)?;
     median
 }
@@ -32,7 +37,9 @@ pub(super) fn round_trip_ms() -> Result<f64> {
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let mut record = RECORD;
-    std::thread::spawn(move || while server.read_exact(&mut record).and_then(|()| server.write_all(&record)).is_ok() {});
+    std::thread::spawn(move || {
+        while server.read_exact(&mut record).and_then(|()| server.write_all(&record)).is_ok() {}
+    });
     median_ms(|| client.write_all(&RECORD).and_then(|()| client.read_exact(&mut record)))
 }
 

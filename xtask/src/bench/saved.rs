@@ -21,9 +21,15 @@ impl SavedRuns {
     }
 
     /// Returns the saved values of the run that `key` identifies, or measures and saves them.
-    pub(super) fn get_or_measure(&self, key: impl Hash, mut measure: impl FnMut() -> Result<Vec<f64>>) -> Result<Vec<f64>> {
+    pub(super) fn get_or_measure(
+        &self,
+        key: impl Hash,
+        mut measure: impl FnMut() -> Result<Vec<f64>>,
+    ) -> Result<Vec<f64>> {
         let path = self.dir.join(hash(key));
-        if let Some(values) = fs::read(&path).ok().and_then(|json| serde_json::from_slice(&json).ok()) {
+        if let Some(values) =
+            fs::read(&path).ok().and_then(|json| serde_json::from_slice(&json).ok())
+        {
             eprintln!("xtask: reusing {}", path.display());
             return Ok(values);
         }
@@ -41,7 +47,8 @@ impl SavedRuns {
 
     /// Deletes the results, so that the next benchmark measures again.
     pub(super) fn clear(self) -> Result<()> {
-        fs::remove_dir_all(&self.dir).with_context(|| format!("cannot delete {}", self.dir.display()))
+        fs::remove_dir_all(&self.dir)
+            .with_context(|| format!("cannot delete {}", self.dir.display()))
     }
 }
 
@@ -57,7 +64,8 @@ mod tests {
 
     #[test]
     fn run_is_retried_and_then_reused_for_the_same_binary() {
-        let parent = std::env::temp_dir().join(format!("quorate-saved-runs-{}", std::process::id()));
+        let parent =
+            std::env::temp_dir().join(format!("quorate-saved-runs-{}", std::process::id()));
         let open = |binary: &[u8]| SavedRuns::open(&parent, "etcd", binary).unwrap();
         let fail = || Err(anyhow::anyhow!("no leader"));
         let mut attempts = [fail(), Ok(vec![1.5])].into_iter();

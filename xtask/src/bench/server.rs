@@ -1,6 +1,8 @@
-//! Starts servers on loopback, for the benchmarks that need other settings than `quorate bench` offers.
+//! Starts servers on loopback, for the benchmarks that need other settings than `quorate bench`
+//! offers.
 //!
-//! It does not use the launcher in `cli::processes`, because every `cargo xtask` command would first have to build that crate.
+//! It does not use the launcher in `cli::processes`, because every `cargo xtask` command would
+//! first have to build that crate.
 
 use std::fs::{self, File};
 use std::io;
@@ -31,19 +33,32 @@ impl Product {
 
 /// Returns unused addresses for `count` members.
 pub(super) fn free_addresses(count: usize) -> io::Result<Vec<Addresses>> {
-    let listeners = (0..3 * count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<io::Result<Vec<_>>>()?;
-    let addresses = listeners.iter().map(TcpListener::local_addr).collect::<io::Result<Vec<_>>>()?;
-    Ok(addresses.chunks(3).map(|chunk| Addresses { client: chunk[0], peer: chunk[1], election: chunk[2] }).collect())
+    let listeners =
+        (0..3 * count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<io::Result<Vec<_>>>()?;
+    let addresses =
+        listeners.iter().map(TcpListener::local_addr).collect::<io::Result<Vec<_>>>()?;
+    Ok(addresses
+        .chunks(3)
+        .map(|chunk| Addresses { client: chunk[0], peer: chunk[1], election: chunk[2] })
+        .collect())
 }
 
 /// Returns the flags with the name and the addresses of an etcd member.
 pub(super) fn etcd_flags(members: &[Addresses], member: usize, client_scheme: &str) -> Vec<String> {
     let Addresses { client, peer, .. } = &members[member];
-    let peers: Vec<String> = members.iter().zip(0..).map(|(other, id)| format!("m{id}=http://{}", other.peer)).collect();
+    let peers: Vec<String> =
+        members.iter().zip(0..).map(|(other, id)| format!("m{id}=http://{}", other.peer)).collect();
 
-    let mut flags = vec![format!("--name=m{member}"), format!("--initial-cluster={}", peers.join(","))];
-    flags.extend(["listen-client", "advertise-client"].map(|flag| format!("--{flag}-urls={client_scheme}://{client}")));
-    flags.extend(["listen-peer", "initial-advertise-peer"].map(|flag| format!("--{flag}-urls=http://{peer}")));
+    let mut flags =
+        vec![format!("--name=m{member}"), format!("--initial-cluster={}", peers.join(","))];
+    flags.extend(
+        ["listen-client", "advertise-client"]
+            .map(|flag| format!("--{flag}-urls={client_scheme}://{client}")),
+    );
+    flags.extend(
+        ["listen-peer", "initial-advertise-peer"]
+            .map(|flag| format!("--{flag}-urls=http://{peer}")),
+    );
     flags
 }
 
@@ -55,7 +70,10 @@ impl Server {
 
     /// Starts a ZooKeeper server in `dir`. `quorate` is the command that runs the binary.
     pub(super) fn zookeeper(mut quorate: Command, dir: &Path, config: &str) -> io::Result<Server> {
-        fs::write(dir.join("zoo.cfg"), format!("maxClientCnxns=0\nadmin.enableServer=false\n{config}\n"))?;
+        fs::write(
+            dir.join("zoo.cfg"),
+            format!("maxClientCnxns=0\nadmin.enableServer=false\n{config}\n"),
+        )?;
         Server::spawn(quorate.args(["zookeeper", "zoo.cfg"]), dir)
     }
 

@@ -8,7 +8,8 @@ use std::path::Path;
 const VALUE_SIZES: [u64; 5] = [1_000, 2_100, 4_000, 6_000, 17_000];
 /// Total size of the values of a run.
 const TOTAL_BYTES: u64 = 60_000_000;
-const METRICS: [Metric; 1] = [Metric { label: "data file, bytes", pointer: "/data_file_bytes", better: Better::Lower }];
+const METRICS: [Metric; 1] =
+    [Metric { label: "data file, bytes", pointer: "/data_file_bytes", better: Better::Lower }];
 
 pub(super) fn measure(baseline: &Baseline, program: &Path) -> Result<()> {
     println!("| Value size, bytes | {} | Quorate |\n|---:|---:|---:|", baseline.name);
@@ -23,7 +24,8 @@ pub(super) fn measure(baseline: &Baseline, program: &Path) -> Result<()> {
 fn median_multiple(program: &Path, value_size: u64, server_args: &[&str]) -> Result<f64> {
     let keys = TOTAL_BYTES / value_size;
     let arguments = format!("space --value-size {value_size} --keys {keys} --batch 50");
-    let rounds = (0..ROUNDS).map(|_| super::measure(program, &etcd::PAGE, &arguments, &METRICS, server_args));
+    let rounds = (0..ROUNDS)
+        .map(|_| super::measure(program, &etcd::PAGE, &arguments, &METRICS, server_args));
     let rounds = rounds.collect::<Result<Vec<_>, _>>()?;
     Ok(median(&rounds, |round| round[0]) / (keys * value_size) as f64)
 }

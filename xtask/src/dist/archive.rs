@@ -9,8 +9,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Symlink names under which the binary acts as the corresponding etcd or ZooKeeper tool.
-const LINKS: [&str; 8] =
-    ["etcd", "etcdctl", "etcdutl", "zookeeper", "zkCli.sh", "zkServer.sh", "zkCleanup.sh", "zkServer-initialize.sh"];
+const LINKS: [&str; 8] = [
+    "etcd",
+    "etcdctl",
+    "etcdutl",
+    "zookeeper",
+    "zkCli.sh",
+    "zkServer.sh",
+    "zkCleanup.sh",
+    "zkServer-initialize.sh",
+];
 
 /// The documentation, every file that it links to, example configurations and the chart.
 const DOCUMENTS: [&str; 11] = [
@@ -37,7 +45,11 @@ pub(super) fn stage(release: &Release, binary: &Path) -> Result<PathBuf> {
     }
     docs::write_man_and_completions(release, &content)?;
     // The links in docs/prometheus point into the Helm chart.
-    run(Command::new("cp").args(["-a", "--dereference"]).args(DOCUMENTS).arg(&content).current_dir(&release.tree))?;
+    run(Command::new("cp")
+        .args(["-a", "--dereference"])
+        .args(DOCUMENTS)
+        .arg(&content)
+        .current_dir(&release.tree))?;
     write_units(release, &content, "/usr/local/bin")?;
     Ok(content)
 }
@@ -48,8 +60,10 @@ pub(super) fn write_units(release: &Release, content: &Path, bin_dir: &str) -> R
     let to = content.join("systemd");
     super::create_dir(&to)?;
     for name in ["etcd.service", "zookeeper.service"] {
-        let text = fs::read_to_string(from.join(name)).with_context(|| format!("cannot read {name}"))?;
-        fs::write(to.join(name), text.replace("/usr/bin", bin_dir)).with_context(|| format!("cannot write {name}"))?;
+        let text =
+            fs::read_to_string(from.join(name)).with_context(|| format!("cannot read {name}"))?;
+        fs::write(to.join(name), text.replace("/usr/bin", bin_dir))
+            .with_context(|| format!("cannot write {name}"))?;
     }
     Ok(())
 }
@@ -59,7 +73,18 @@ pub(super) fn pack(release: &Release, content: &Path) -> Result<()> {
     let parent = content.parent().context("cannot archive the root directory")?;
     let archive = dist_dir().join(release.archive());
     let mut tar = Command::new("tar");
-    tar.args(["--create", "--sort=name", "--format=ustar", "--owner=root:0", "--group=root:0", "--mode=u+rw,go=rX"]);
-    tar.args([&format!("--mtime=@{}", release.time), "--use-compress-program=gzip --best --no-name", "--file"]);
+    tar.args([
+        "--create",
+        "--sort=name",
+        "--format=ustar",
+        "--owner=root:0",
+        "--group=root:0",
+        "--mode=u+rw,go=rX",
+    ]);
+    tar.args([
+        &format!("--mtime=@{}", release.time),
+        "--use-compress-program=gzip --best --no-name",
+        "--file",
+    ]);
     run(tar.arg(archive).arg("--directory").arg(parent).arg(release.directory()).env("LC_ALL", "C"))
 }

@@ -1,4 +1,5 @@
-//! Keeps the release binaries of a commit, so that `dist` and every stage of `prove` use the same ones.
+//! Keeps the release binaries of a commit, so that `dist` and every stage of `prove` use the same
+//! ones.
 
 use super::{Release, copy, empty_dir, glibc, layout, product, training, work_dir};
 use crate::shell::{read, root};
@@ -7,17 +8,22 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Returns the binary, and builds it unless this commit has one. A given `profile` always causes a build. The host's binary has
-/// its profile beside it. The other architecture has none, because training under an emulator would take hours.
+/// Returns the binary, and builds it unless this commit has one. A given `profile` always causes a
+/// build. The host's binary has its profile beside it. The other architecture has none, because
+/// training under an emulator would take hours.
 pub(super) fn binary(release: &Release, profile: Option<&Path>) -> Result<PathBuf> {
     let name = format!("binary-{}", release.architecture.name());
     let dir = work_dir().join(&name);
     let compiler = read(Command::new("rustc").arg("--version").current_dir(root()))?;
-    let build_changes = read(Command::new("git").args(["diff", "HEAD", "--", "xtask/src/dist"]).current_dir(root()))?;
+    let build_changes = read(
+        Command::new("git").args(["diff", "HEAD", "--", "xtask/src/dist"]).current_dir(root()),
+    )?;
     let inputs = format!("{}\n{compiler}{build_changes}", release.commit);
     // Written last.
     let inputs_file = dir.join("inputs");
-    if profile.is_none() && fs::read_to_string(&inputs_file).is_ok_and(|previous| previous == inputs) {
+    if profile.is_none()
+        && fs::read_to_string(&inputs_file).is_ok_and(|previous| previous == inputs)
+    {
         eprintln!("xtask: reusing {}, which was built from this commit", dir.display());
         return Ok(dir.join("quorate"));
     }
@@ -33,6 +39,7 @@ pub(super) fn binary(release: &Release, profile: Option<&Path>) -> Result<PathBu
         copy(&profile, &dir)?;
         copy(&layout::script_path(&profile), &dir)?;
     }
-    fs::write(&inputs_file, inputs).with_context(|| format!("cannot write {}", inputs_file.display()))?;
+    fs::write(&inputs_file, inputs)
+        .with_context(|| format!("cannot write {}", inputs_file.display()))?;
     Ok(dir.join("quorate"))
 }

@@ -12,7 +12,10 @@ pub(super) const GLIBC_MIN: &str = "2.17";
 pub(super) fn check(binary: &Path) -> Result<()> {
     let required_version = required_version(binary)?;
     if parse_version(&required_version) > parse_version(GLIBC_MIN) {
-        bail!("{} requires glibc {required_version}, but must run on {GLIBC_MIN}", binary.display());
+        bail!(
+            "{} requires glibc {required_version}, but must run on {GLIBC_MIN}",
+            binary.display()
+        );
     }
     eprintln!("xtask: the binary requires glibc {required_version}");
     Ok(())
@@ -20,8 +23,11 @@ pub(super) fn check(binary: &Path) -> Result<()> {
 
 /// Returns the minimum glibc version that `binary` requires.
 pub(super) fn required_version(binary: &Path) -> Result<String> {
-    let table = read(Command::new("readelf").args(["--version-info", "--wide"]).arg(binary).env("LC_ALL", "C"))?;
-    let (major, minor) = newest(&table).with_context(|| format!("{} references no glibc version", binary.display()))?;
+    let table = read(
+        Command::new("readelf").args(["--version-info", "--wide"]).arg(binary).env("LC_ALL", "C"),
+    )?;
+    let (major, minor) = newest(&table)
+        .with_context(|| format!("{} references no glibc version", binary.display()))?;
     Ok(format!("{major}.{minor}"))
 }
 

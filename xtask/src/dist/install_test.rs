@@ -1,8 +1,8 @@
-//! Tests installing the package over etcd and ZooKeeper. `packaging/trial.sh` contains the test; this module sets up its
-//! sandboxes.
+//! Tests installing the package over etcd and ZooKeeper. `packaging/trial.sh` contains the test;
+//! this module sets up its sandboxes.
 //!
-//! Each sandbox is a Debian root with a temporary overlay. Separate PID and network namespaces isolate its processes from the
-//! host and kill them on exit.
+//! Each sandbox is a Debian root with a temporary overlay. Separate PID and network namespaces
+//! isolate its processes from the host and kill them on exit.
 
 use super::{Release, archive, copy, dist_dir, empty_dir, package};
 use crate::peers;
@@ -16,8 +16,8 @@ use std::process::{Command, Stdio};
 /// The Debian packages that Quorate replaces.
 const REPLACED: [&str; 3] = ["etcd-server", "zookeeper", "zookeeperd"];
 
-/// Mounts the overlay and runs the test in it. Arguments: the base root, a directory for the overlay, the directory to mount at
-/// `/trial`, and the test's arguments.
+/// Mounts the overlay and runs the test in it. Arguments: the base root, a directory for the
+/// overlay, the directory to mount at `/trial`, and the test's arguments.
 const SANDBOX_SCRIPT: &str = r#"
 set -e
 below=$1 layer=$2 trial=$3
@@ -80,20 +80,40 @@ fn prepare(package: &Path) -> Result<PathBuf> {
 
 fn run_in_sandbox(base: &Path, test_dir: &Path, installer: &str) -> Result<()> {
     let mut sandbox = Command::new("unshare");
-    sandbox.args(["--mount", "--net", "--pid", "--uts", "--fork", "--kill-child", "--propagation", "private"]);
-    sandbox.args(["sh", "-c", SANDBOX_SCRIPT, "sh"]).arg(base).arg(empty_dir("layer")?).arg(test_dir).arg(installer);
+    sandbox.args([
+        "--mount",
+        "--net",
+        "--pid",
+        "--uts",
+        "--fork",
+        "--kill-child",
+        "--propagation",
+        "private",
+    ]);
+    sandbox
+        .args(["sh", "-c", SANDBOX_SCRIPT, "sh"])
+        .arg(base)
+        .arg(empty_dir("layer")?)
+        .arg(test_dir)
+        .arg(installer);
     let log = super::work_dir().join("trial.log");
-    let output = fs::File::create(&log).with_context(|| format!("cannot create {}", log.display()))?;
+    let output =
+        fs::File::create(&log).with_context(|| format!("cannot create {}", log.display()))?;
     let errors = output.try_clone()?;
     eprintln!(
-        "xtask: testing the replacement of Debian's packages on an overlay of {}; see {} for details",
+        "xtask: testing the replacement of Debian's packages on an overlay of {}; see {} for \
+         details",
         base.display(),
         log.display()
     );
     run(sandbox.stdout(output).stderr(errors).stdin(Stdio::null())).map_err(|_| {
         let text = fs::read(&log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
-        let failed = text.lines().skip_while(|line| !line.starts_with("FAILED")).take(60).collect::<Vec<_>>();
+        let failed = text
+            .lines()
+            .skip_while(|line| !line.starts_with("FAILED"))
+            .take(60)
+            .collect::<Vec<_>>();
         let last = text.lines().last().unwrap_or_default();
         anyhow!(
             "the package test failed on an overlay of {}: {}",
@@ -109,7 +129,10 @@ fn bootstrap_debian(suite: &str) -> Result<PathBuf> {
     if !rootfs.join("usr/bin/etcd").exists() {
         let _ = fs::remove_dir_all(&rootfs);
         let packages = format!("--include={},systemd", REPLACED.join(","));
-        run(Command::new("mmdebstrap").args(["--variant=apt", &packages, suite]).arg(&rootfs).arg(peers::mirror()?))?;
+        run(Command::new("mmdebstrap")
+            .args(["--variant=apt", &packages, suite])
+            .arg(&rootfs)
+            .arg(peers::mirror()?))?;
     }
     Ok(rootfs)
 }

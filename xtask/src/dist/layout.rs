@@ -1,9 +1,10 @@
 //! Generates a linker script that groups the functions an idle member executes.
 //!
-//! Linux maps file pages 64 KiB at a time. If scattered, this small set of functions makes half of the binary resident.
+//! Linux maps file pages 64 KiB at a time. If scattered, this small set of functions makes half of
+//! the binary resident.
 //!
-//! This relies on legacy symbol mangling (`_ZN…`) for everything except the standard library. With v0 mangling (`_R…`) the script
-//! would have no benefit.
+//! This relies on legacy symbol mangling (`_ZN…`) for everything except the standard library. With
+//! v0 mangling (`_R…`) the script would have no benefit.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -13,8 +14,10 @@ pub(super) const SCRIPT_HEAD: &str = "SECTIONS { .text.idle : {\n";
 
 /// Symbol prefixes of uninstrumented functions: the standard library and the allocator.
 const UNINSTRUMENTED_PREFIXES: [&str; 3] = ["_R", "mi_", "_mi_"];
-/// The standard library's backtrace code. Placed first, so that it is not interleaved with the rest.
-const BACKTRACES: &str = "*(.text._R*gimli* .text._R*addr2line* .text._R*backtrace_rs* .text._R*miniz_oxide*)\n";
+/// The standard library's backtrace code. Placed first, so that it is not interleaved with the
+/// rest.
+const BACKTRACES: &str =
+    "*(.text._R*gimli* .text._R*addr2line* .text._R*backtrace_rs* .text._R*miniz_oxide*)\n";
 /// Symbol prefix of every `drop_in_place`.
 const DROP_PREFIX: &str = "_ZN4core3ptr";
 
@@ -30,8 +33,8 @@ pub(super) fn script_path(profile: &Path) -> PathBuf {
     profile.with_extension("ld")
 }
 
-/// Builds a linker script from the `llvm-profdata show --all-functions` listings of the `executed` functions and of `all`
-/// functions. Returns `None` if no function matches.
+/// Builds a linker script from the `llvm-profdata show --all-functions` listings of the `executed`
+/// functions and of `all` functions. Returns `None` if no function matches.
 pub(super) fn script(executed: &str, all: &str) -> Option<String> {
     let executed: BTreeSet<_> = functions(executed).map(|function| function.merge_key()).collect();
     let wanted = functions(all).filter(|function| executed.contains(&function.merge_key()));
@@ -53,11 +56,14 @@ fn functions(listing: &str) -> impl Iterator<Item = ProfiledFunction<'_>> {
 }
 
 impl<'a> ProfiledFunction<'a> {
-    /// Returns a key shared by potentially identical instances of a generic function. LLVM merges those and keeps an arbitrary
-    /// one's name.
+    /// Returns a key shared by potentially identical instances of a generic function. LLVM merges
+    /// those and keeps an arbitrary one's name.
     fn merge_key(&self) -> (&'a str, &'a str) {
         let without_hash = self.symbol.rsplit_once("17h").map_or(self.symbol, |(name, _)| name);
-        (if self.symbol.starts_with(DROP_PREFIX) { DROP_PREFIX } else { without_hash }, self.cfg_hash)
+        (
+            if self.symbol.starts_with(DROP_PREFIX) { DROP_PREFIX } else { without_hash },
+            self.cfg_hash,
+        )
     }
 }
 
@@ -67,7 +73,9 @@ mod tests {
 
     #[test]
     fn script_includes_functions_mergeable_with_executed_ones() {
-        let listed = |symbol, cfg_hash| format!("  raft.1f-cgu.0;{symbol}:\n    Hash: {cfg_hash}\n    Counters: 1\n");
+        let listed = |symbol, cfg_hash| {
+            format!("  raft.1f-cgu.0;{symbol}:\n    Hash: {cfg_hash}\n    Counters: 1\n")
+        };
         let executed = listed("_ZN4push17h01E", 1) + &listed("_ZN4core3ptr2u817h02E", 2);
         for (symbol, cfg_hash, is_included) in [
             ("_ZN4push17h03E", 1, true),

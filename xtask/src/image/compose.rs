@@ -1,5 +1,5 @@
-//! Runs the services of a compose file with the Quorate image substituted. docker-compose parses the file; this module creates an
-//! isolated network in place of a container engine's.
+//! Runs the services of a compose file with the Quorate image substituted. docker-compose parses
+//! the file; this module creates an isolated network in place of a container engine's.
 
 use super::empty_dir;
 use super::smoke_test::{Case, Container, DEFAULT_CASE, Engine};
@@ -35,7 +35,8 @@ json.dump([dict(
 ) for name, service in yaml.safe_load(sys.stdin)["services"].items()], sys.stdout)'
 "#;
 
-/// Connects a container to the bridge with a veth pair. Arguments: the namespace holder's PID and the container's number.
+/// Connects a container to the bridge with a veth pair. Arguments: the namespace holder's PID and
+/// the container's number.
 const CONNECT_SCRIPT: &str = r#"
 set -e
 ip link add port$2 type veth peer name eth0 netns $1
@@ -46,8 +47,12 @@ exec nsenter --net=/proc/$1/ns/net sh -c "ip address add 192.0.2.$2/24 dev eth0 
 /// Starts all services, checks that they are healthy and form one cluster, then stops them.
 pub(super) fn check(engine: &Engine, file: &Path) -> Result<()> {
     let mut python = Command::new("sh");
-    python.args(["-c", PARSE_SCRIPT, "sh"]).arg(file).env("PYTHONPATH", root().join("target/peers/docker-compose"));
-    let services: Vec<Value> = serde_json::from_str(&read(&mut python)?).context("cannot parse the file with docker-compose")?;
+    python
+        .args(["-c", PARSE_SCRIPT, "sh"])
+        .arg(file)
+        .env("PYTHONPATH", root().join("target/peers/docker-compose"));
+    let services: Vec<Value> = serde_json::from_str(&read(&mut python)?)
+        .context("cannot parse the file with docker-compose")?;
     let hub = NetNamespace::new("ip link add bridge type bridge && ip link set bridge up")?;
     let names: Vec<&str> = services.iter().map(|service| text(&service["name"])).collect();
     let hosts = (1..).zip(&services).map(|(i, service)| {
@@ -67,14 +72,18 @@ pub(super) fn check(engine: &Engine, file: &Path) -> Result<()> {
         namespaces.push(netns);
     }
     for (container, service) in running.iter().zip(&services) {
-        container.wait_for_output(&format!("({}) && echo probe-passed", text(&service["probe"])), "probe-passed")?;
+        container.wait_for_output(
+            &format!("({}) && echo probe-passed", text(&service["probe"])),
+            "probe-passed",
+        )?;
     }
     check_single_cluster(&running, &names)?;
     running.iter().try_for_each(Container::terminate)?;
     running.iter_mut().try_for_each(Container::wait)
 }
 
-/// Checks that a write to one member is visible on another, and that the members form a single cluster.
+/// Checks that a write to one member is visible on another, and that the members form a single
+/// cluster.
 fn check_single_cluster(running: &[Container<'_>], names: &[&str]) -> Result<()> {
     let first = &running[0];
     let last = &running[running.len() - 1];
@@ -82,13 +91,23 @@ fn check_single_cluster(running: &[Container<'_>], names: &[&str]) -> Result<()>
     if is_etcd {
         first.wait_for_output("etcdctl put greeting hello", "OK")?;
         last.wait_for_output("etcdctl get greeting", "hello")?;
-        return first.wait_for_output("etcdctl member list | grep -c started", &names.len().to_string());
+        return first
+            .wait_for_output("etcdctl member list | grep -c started", &names.len().to_string());
     }
-    first.wait_for_output("zkCli.sh create /greeting hello; zkCli.sh get /greeting", "\nhello\n")?;
+    first
+        .wait_for_output("zkCli.sh create /greeting hello; zkCli.sh get /greeting", "\nhello\n")?;
     last.wait_for_output("zkCli.sh sync /; zkCli.sh get /greeting", "\nhello\n")?;
-    let modes: Vec<String> = running.iter().map(|server| server.exec("zkServer.sh status")).collect::<Result<_, _>>()?;
-    let leaders = modes.iter().filter(|mode| mode.contains("Mode: leader") || mode.contains("Mode: standalone")).count();
-    if leaders == 1 { Ok(()) } else { Err(anyhow!("expected exactly one leader among {names:?}, got {modes:?}")) }
+    let modes: Vec<String> =
+        running.iter().map(|server| server.exec("zkServer.sh status")).collect::<Result<_, _>>()?;
+    let leaders = modes
+        .iter()
+        .filter(|mode| mode.contains("Mode: leader") || mode.contains("Mode: standalone"))
+        .count();
+    if leaders == 1 {
+        Ok(())
+    } else {
+        Err(anyhow!("expected exactly one leader among {names:?}, got {modes:?}"))
+    }
 }
 
 /// Translates a compose service into runc's configuration.
@@ -155,7 +174,9 @@ impl NetNamespace {
         let holder = holder.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut netns = NetNamespace(holder.context("cannot run unshare")?);
         let output = netns.0.stdout.as_mut().context("cannot capture the output of unshare")?;
-        output.read_exact(&mut [0]).map_err(|_| anyhow!("cannot set up a network namespace: `{command}` failed"))?;
+        output
+            .read_exact(&mut [0])
+            .map_err(|_| anyhow!("cannot set up a network namespace: `{command}` failed"))?;
         Ok(netns)
     }
 
@@ -165,7 +186,9 @@ impl NetNamespace {
 
     fn run(&self, script: &str, arguments: &[&str]) -> Result<()> {
         let net_flag = format!("--net=/proc/{}/ns/net", self.pid());
-        run_quiet(Command::new("nsenter").args([&net_flag, "sh", "-c", script, "sh"]).args(arguments))
+        run_quiet(
+            Command::new("nsenter").args([&net_flag, "sh", "-c", script, "sh"]).args(arguments),
+        )
     }
 }
 

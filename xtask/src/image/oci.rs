@@ -5,7 +5,8 @@
 //!   manifest.json                                           legacy manifest for pre-OCI engines
 //! ```
 //!
-//! In the multi-architecture image, `index.json` refers to a second index, which lists a manifest for each architecture.
+//! In the multi-architecture image, `index.json` refers to a second index, which lists a manifest
+//! for each architecture.
 
 use super::{Release, empty_dir, write as write_file};
 use crate::shell::{read, run};
@@ -31,13 +32,21 @@ impl Blob {
     }
 }
 
-pub(super) fn write(release: &Release, layers: &[PathBuf], packages: &str, archive: &Path) -> Result<()> {
+pub(super) fn write(
+    release: &Release,
+    layers: &[PathBuf],
+    packages: &str,
+    archive: &Path,
+) -> Result<()> {
     let dir = empty_dir("layout")?;
     super::create_dir(&dir.join("blobs/sha256"))?;
-    let diff_ids: Vec<String> = layers.iter().map(|layer| sha256(layer)).collect::<Result<_, _>>()?;
-    let layers: Vec<Blob> = layers.iter().map(|layer| add_layer(&dir, layer)).collect::<Result<_, _>>()?;
+    let diff_ids: Vec<String> =
+        layers.iter().map(|layer| sha256(layer)).collect::<Result<_, _>>()?;
+    let layers: Vec<Blob> =
+        layers.iter().map(|layer| add_layer(&dir, layer)).collect::<Result<_, _>>()?;
     let config = add_json(&dir, &configuration(release, &diff_ids, packages)?)?;
-    let layer_descriptors: Vec<Value> = layers.iter().map(|layer| layer.descriptor("layer.v1.tar+gzip")).collect();
+    let layer_descriptors: Vec<Value> =
+        layers.iter().map(|layer| layer.descriptor("layer.v1.tar+gzip")).collect();
     let manifest = add_json(
         &dir,
         &json!({
@@ -50,7 +59,8 @@ pub(super) fn write(release: &Release, layers: &[PathBuf], packages: &str, archi
     let mut descriptor = manifest.descriptor("manifest.v1+json");
     descriptor["platform"] = json!({ "architecture": release.architecture.name(), "os": "linux" });
     let paths: Vec<String> = layers.iter().map(Blob::path).collect();
-    let legacy_manifest = json!([{ "Config": config.path(), "RepoTags": [name(release)], "Layers": paths }]);
+    let legacy_manifest =
+        json!([{ "Config": config.path(), "RepoTags": [name(release)], "Layers": paths }]);
     write_file(&dir.join("manifest.json"), legacy_manifest.to_string())?;
     pack(release, &dir, descriptor, archive)
 }
@@ -90,8 +100,19 @@ fn pack(release: &Release, dir: &Path, mut descriptor: Value, archive: &Path) ->
     write_file(&dir.join("index.json"), index(&[descriptor]).to_string())?;
     write_file(&dir.join("oci-layout"), json!({ "imageLayoutVersion": "1.0.0" }).to_string())?;
     let mut tar = Command::new("tar");
-    tar.args(["--create", "--sort=name", "--format=ustar", "--owner=root:0", "--group=root:0", "--mode=u+rw,go=rX"]);
-    tar.arg(format!("--mtime=@{}", release.time)).arg("--file").arg(archive).arg("--directory").arg(dir);
+    tar.args([
+        "--create",
+        "--sort=name",
+        "--format=ustar",
+        "--owner=root:0",
+        "--group=root:0",
+        "--mode=u+rw,go=rX",
+    ]);
+    tar.arg(format!("--mtime=@{}", release.time))
+        .arg("--file")
+        .arg(archive)
+        .arg("--directory")
+        .arg(dir);
     run(tar.args(super::root::names(dir)?).env("LC_ALL", "C"))
 }
 
@@ -103,7 +124,8 @@ fn index(manifests: &[Value]) -> Value {
     json!({ "schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": manifests })
 }
 
-/// Returns the image configuration. It matches the official images, so deployments only need to change the image name.
+/// Returns the image configuration. It matches the official images, so deployments only need to
+/// change the image name.
 fn configuration(release: &Release, diff_ids: &[String], packages: &str) -> Result<Value> {
     let date = release.date("+%Y-%m-%dT%H:%M:%SZ")?;
     let diff_ids: Vec<String> = diff_ids.iter().map(|digest| format!("sha256:{digest}")).collect();
@@ -165,7 +187,8 @@ fn add_json(dir: &Path, text: &Value) -> Result<Blob> {
 fn add_blob(dir: &Path, file: &Path) -> Result<Blob> {
     let size = fs::metadata(file).with_context(|| format!("cannot stat {}", file.display()))?.len();
     let blob = Blob { digest: sha256(file)?, size };
-    fs::rename(file, dir.join(blob.path())).with_context(|| format!("cannot move {}", file.display()))?;
+    fs::rename(file, dir.join(blob.path()))
+        .with_context(|| format!("cannot move {}", file.display()))?;
     Ok(blob)
 }
 

@@ -1,5 +1,5 @@
-//! Smoke-tests the image without a container engine, using Debian's umoci and runc. Each container gets a separate network
-//! namespace.
+//! Smoke-tests the image without a container engine, using Debian's umoci and runc. Each container
+//! gets a separate network namespace.
 
 use super::{compose, empty_dir, oci};
 use crate::peers;
@@ -16,8 +16,16 @@ use std::time::{Duration, Instant};
 const SUITE: &str = "bookworm";
 
 /// Capabilities that container engines grant by default.
-const CAPABILITIES: [&str; 8] =
-    ["CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP_FSETID", "CAP_KILL", "CAP_NET_BIND_SERVICE", "CAP_SETGID", "CAP_SETUID"];
+const CAPABILITIES: [&str; 8] = [
+    "CAP_CHOWN",
+    "CAP_DAC_OVERRIDE",
+    "CAP_FOWNER",
+    "CAP_FSETID",
+    "CAP_KILL",
+    "CAP_NET_BIND_SERVICE",
+    "CAP_SETGID",
+    "CAP_SETUID",
+];
 
 /// One way of running the image.
 pub(super) struct Case<'a> {
@@ -30,7 +38,8 @@ pub(super) struct Case<'a> {
     pub(super) checks: &'a [(&'a str, &'a str)],
 }
 
-pub(super) const DEFAULT_CASE: Case<'_> = Case { name: "", user: 0, read_only: false, variables: &[], args: &[], checks: &[] };
+pub(super) const DEFAULT_CASE: Case<'_> =
+    Case { name: "", user: 0, read_only: false, variables: &[], args: &[], checks: &[] };
 
 const CASES: [Case<'_>; 7] = [
     Case {
@@ -51,7 +60,11 @@ const CASES: [Case<'_>; 7] = [
         name: "zookeeper-another-user",
         user: 1234,
         read_only: true,
-        variables: &["ZOO_SERVERS=server.7=localhost:2888:3888;2182", "ZOO_MY_ID=7", "ZOO_4LW_COMMANDS_WHITELIST=ruok"],
+        variables: &[
+            "ZOO_SERVERS=server.7=localhost:2888:3888;2182",
+            "ZOO_MY_ID=7",
+            "ZOO_4LW_COMMANDS_WHITELIST=ruok",
+        ],
         args: &["zkServer.sh", "start-foreground"],
         checks: &[
             ("cat /data/myid; id -u", "7\n1234"),
@@ -68,7 +81,11 @@ const CASES: [Case<'_>; 7] = [
         ],
         checks: &[
             ("etcdctl endpoint health", "is healthy"),
-            ("etcdctl put a b && etcdctl snapshot save /tmp/saved && etcdutl snapshot status /tmp/saved", "saved"),
+            (
+                "etcdctl put a b && etcdctl snapshot save /tmp/saved && etcdutl snapshot status \
+                 /tmp/saved",
+                "saved",
+            ),
             ("wget -qO- http://localhost:2379/health", r#""health":"true""#),
         ],
         ..DEFAULT_CASE
@@ -90,18 +107,37 @@ const CASES: [Case<'_>; 7] = [
     },
     Case {
         name: "kubernetes-script",
-        args: &["bash", "-c", "ZOO_MY_ID=$((${POD##*-} + 1)) exec /docker-entrypoint.sh zkServer.sh start-foreground"],
+        args: &[
+            "bash",
+            "-c",
+            "ZOO_MY_ID=$((${POD##*-} + 1)) exec /docker-entrypoint.sh zkServer.sh start-foreground",
+        ],
         variables: &["POD=zk-0"],
-        checks: &[("zkServer.sh status", "Mode: standalone"), ("cat /conf/zoo.cfg", "server.1=localhost:2888:3888;2181")],
+        checks: &[
+            ("zkServer.sh status", "Mode: standalone"),
+            ("cat /conf/zoo.cfg", "server.1=localhost:2888:3888;2181"),
+        ],
         ..DEFAULT_CASE
     },
     Case {
         name: "script-that-adds-settings",
-        args: &["bash", "-c", "echo snapCount=5000 >>/conf/zoo.cfg && exec zkServer.sh start-foreground"],
-        checks: &[("zkServer.sh status", "Mode: standalone"), ("cat /conf/zoo.cfg", "snapCount=5000")],
+        args: &[
+            "bash",
+            "-c",
+            "echo snapCount=5000 >>/conf/zoo.cfg && exec zkServer.sh start-foreground",
+        ],
+        checks: &[
+            ("zkServer.sh status", "Mode: standalone"),
+            ("cat /conf/zoo.cfg", "snapCount=5000"),
+        ],
         ..DEFAULT_CASE
     },
-    Case { name: "another-program", args: &["sleep", "60"], checks: &[("ps", "sleep 60")], ..DEFAULT_CASE },
+    Case {
+        name: "another-program",
+        args: &["sleep", "60"],
+        checks: &[("ps", "sleep 60")],
+        ..DEFAULT_CASE
+    },
 ];
 
 /// The image and the tools that run it.
@@ -146,8 +182,14 @@ impl Engine {
         let layout = empty_dir("trial-layout")?;
         let descriptor = oci::unpack(archive, &layout)?;
         let name = &descriptor["annotations"]["org.opencontainers.image.ref.name"];
-        let image = format!("{}:{}", layout.display(), name.as_str().context("the image has no name")?);
-        Ok(Engine { umoci: find("umoci")?, runc: find("runc")?, state: empty_dir("trial-state")?, image })
+        let image =
+            format!("{}:{}", layout.display(), name.as_str().context("the image has no name")?);
+        Ok(Engine {
+            umoci: find("umoci")?,
+            runc: find("runc")?,
+            state: empty_dir("trial-state")?,
+            image,
+        })
     }
 
     fn runc(&self) -> Command {
@@ -169,7 +211,13 @@ impl Engine {
         let log = fs::File::create(&path).context("cannot create the container log")?;
         let output = log.try_clone()?;
         let mut start = self.runc();
-        start.args(["run", "--bundle"]).arg(bundle).arg(name).stdin(Stdio::null()).stdout(output).stderr(log);
+        start
+            .args(["run", "--bundle"])
+            .arg(bundle)
+            .arg(name)
+            .stdin(Stdio::null())
+            .stdout(output)
+            .stderr(log);
         let child = start.spawn().context("cannot run runc")?;
         Ok(Container { child, engine: self, name, log: path })
     }
@@ -210,7 +258,11 @@ impl Container<'_> {
             if started.elapsed() > Duration::from_secs(30) {
                 let output = output.map_err(|error| format!("{error:#}"));
                 let log = fs::read_to_string(&self.log).unwrap_or_default();
-                bail!("{}: expected the output of `{command}` to contain {expected:?}, got {output:?}\n{log}", self.name);
+                bail!(
+                    "{}: expected the output of `{command}` to contain {expected:?}, got \
+                     {output:?}\n{log}",
+                    self.name
+                );
             }
             std::thread::sleep(Duration::from_millis(200));
         }
@@ -246,9 +298,15 @@ impl Drop for Container<'_> {
 
 impl Case<'_> {
     /// Applies this case to runc's `config.json`, then calls `customize`.
-    pub(super) fn configure(&self, path: &Path, customize: impl FnOnce(&mut Value) -> Result<()>) -> Result<()> {
-        let text = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-        let mut settings: Value = serde_json::from_str(&text).with_context(|| path.display().to_string())?;
+    pub(super) fn configure(
+        &self,
+        path: &Path,
+        customize: impl FnOnce(&mut Value) -> Result<()>,
+    ) -> Result<()> {
+        let text =
+            fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let mut settings: Value =
+            serde_json::from_str(&text).with_context(|| path.display().to_string())?;
         settings["root"]["readonly"] = self.read_only.into();
         let process = &mut settings["process"];
         process["terminal"] = false.into();
@@ -260,7 +318,8 @@ impl Case<'_> {
         add(&mut process["env"], self.variables)?;
         add(&mut process["args"], self.args)?;
         customize(&mut settings)?;
-        fs::write(path, settings.to_string()).with_context(|| format!("cannot write {}", path.display()))
+        fs::write(path, settings.to_string())
+            .with_context(|| format!("cannot write {}", path.display()))
     }
 }
 

@@ -1,5 +1,5 @@
-//! Creates class data sharing (CDS) archives for Java ZooKeeper. The tests start more than a hundred servers, and each uses about
-//! a quarter less CPU time with an archive.
+//! Creates class data sharing (CDS) archives for Java ZooKeeper. The tests start more than a
+//! hundred servers, and each uses about a quarter less CPU time with an archive.
 
 use super::{peer_dir, staging_dir};
 use crate::shell::run_quiet;
@@ -18,27 +18,32 @@ const ARCHIVE: &str = "classes.jsa";
 
 pub(super) fn write() -> Result<()> {
     for bundle in BUNDLES.map(peer_dir).iter().filter(|bundle| !bundle.join(ARCHIVE).is_file()) {
-        write_for(bundle).with_context(|| format!("peers: cannot create the class archive for {}", bundle.display()))?;
+        write_for(bundle).with_context(|| {
+            format!("peers: cannot create the class archive for {}", bundle.display())
+        })?;
         println!("peers: class archive is ready at {}", bundle.join(ARCHIVE).display());
     }
     Ok(())
 }
 
-/// Runs a server that dumps the archive on exit. It forms a one-server ensemble, so that the leader's classes are loaded.
+/// Runs a server that dumps the archive on exit. It forms a one-server ensemble, so that the
+/// leader's classes are loaded.
 fn write_for(bundle: &Path) -> Result<()> {
     let staging = staging_dir("archive")?;
     let archive = staging.join(ARCHIVE);
     let log = staging.join("log");
     let start = || -> io::Result<(Child, u16)> {
         let classpath = fs::read_to_string(bundle.join("classpath"))?;
-        let jars: Vec<String> = classpath.lines().map(|jar| bundle.join(jar).display().to_string()).collect();
+        let jars: Vec<String> =
+            classpath.lines().map(|jar| bundle.join(jar).display().to_string()).collect();
         let [client, peers, election] = free_ports()?;
         let data = staging.join("data");
         fs::create_dir(&data)?;
         fs::write(data.join("myid"), "1")?;
         let config = format!(
-            "dataDir={}\nclientPort={client}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n\
-             standaloneEnabled=false\ninitLimit=10\nsyncLimit=5\nserver.1=127.0.0.1:{peers}:{election}\n",
+            "dataDir={}\nclientPort={client}\nclientPortAddress=127.0.0.1\n\
+             admin.enableServer=false\nstandaloneEnabled=false\ninitLimit=10\nsyncLimit=5\n\
+             server.1=127.0.0.1:{peers}:{election}\n",
             data.display()
         );
         let config_path = staging.join("zoo.cfg");
@@ -61,7 +66,8 @@ fn write_for(bundle: &Path) -> Result<()> {
     }
     run_quiet(Command::new("kill").arg(server.id().to_string()))?;
     server.wait()?;
-    fs::rename(archive, bundle.join(ARCHIVE)).map_err(|_| anyhow!(fs::read_to_string(log).unwrap_or_default()))?;
+    fs::rename(archive, bundle.join(ARCHIVE))
+        .map_err(|_| anyhow!(fs::read_to_string(log).unwrap_or_default()))?;
     Ok(fs::remove_dir_all(staging)?)
 }
 
@@ -80,6 +86,7 @@ fn free_ports() -> io::Result<[u16; 3]> {
     let listen = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
     // Hold all listeners at once, so that the ports are distinct.
     let listeners = [listen()?, listen()?, listen()?];
-    let [client, peers, election] = listeners.map(|listener| listener.local_addr().map(|address| address.port()));
+    let [client, peers, election] =
+        listeners.map(|listener| listener.local_addr().map(|address| address.port()));
     Ok([client?, peers?, election?])
 }

@@ -12,16 +12,24 @@ const BROWSER_ENV: &str = "CHROMIUM";
 /// Executable names on different systems.
 const NAMES: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
 
-/// Symlinks the browser to `target/peers/chromium`. It has too many dependencies to unpack, so CI installs it. Elsewhere, a
-/// missing browser prints a notice and the browser tests are skipped.
+/// Symlinks the browser to `target/peers/chromium`. It has too many dependencies to unpack, so CI
+/// installs it. Elsewhere, a missing browser prints a notice and the browser tests are skipped.
 pub(super) fn fetch() -> Result<()> {
     if find_browser().is_none() && is_ci() && is_root() && exists("apt-get") {
         run(Command::new("apt-get").args(["-qq", "update"]))?;
-        run(Command::new("apt-get").args(["-qq", "--yes", "--no-install-recommends", "install", "chromium"]))?;
+        run(Command::new("apt-get").args([
+            "-qq",
+            "--yes",
+            "--no-install-recommends",
+            "install",
+            "chromium",
+        ]))?;
     }
     let Some(program) = find_browser() else {
-        let missing =
-            format!("peers: the browser tests need Chromium, which was not found in PATH or {BROWSER_ENV} (Debian: chromium)");
+        let missing = format!(
+            "peers: the browser tests need Chromium, which was not found in PATH or {BROWSER_ENV} \
+             (Debian: chromium)"
+        );
         if is_ci() {
             bail!(missing);
         }
@@ -41,14 +49,18 @@ fn update_link(program: &Path, link: &Path) -> Result<()> {
         return Ok(());
     }
     let _ = fs::remove_file(link);
-    std::os::unix::fs::symlink(program, link).with_context(|| format!("cannot link {}", link.display()))
+    std::os::unix::fs::symlink(program, link)
+        .with_context(|| format!("cannot link {}", link.display()))
 }
 
 fn find_browser() -> Option<PathBuf> {
-    let configured = std::env::var_os(BROWSER_ENV).map(PathBuf::from).filter(|program| program.is_file());
+    let configured =
+        std::env::var_os(BROWSER_ENV).map(PathBuf::from).filter(|program| program.is_file());
     let path = std::env::var_os("PATH")?;
     configured.or_else(|| {
-        std::env::split_paths(&path).flat_map(|dir| NAMES.map(|name| dir.join(name))).find(|program| program.is_file())
+        std::env::split_paths(&path)
+            .flat_map(|dir| NAMES.map(|name| dir.join(name)))
+            .find(|program| program.is_file())
     })
 }
 

@@ -1,4 +1,5 @@
-//! Fetches the programs for `prove` and `dist` that Debian does not package. They come from conda-forge.
+//! Fetches the programs for `prove` and `dist` that Debian does not package. They come from
+//! conda-forge.
 
 use super::{commit_staging, peer_dir, staging_dir};
 use crate::shell::{exists, run_quiet};
@@ -10,11 +11,13 @@ const KUBERNETES_VERSION: &str = "1.34.3";
 
 pub(crate) fn fetch_kubernetes() -> Result<()> {
     let programs = "kubeadm, kubectl, kube-apiserver and kube-controller-manager";
-    fetch("kubernetes", KUBERNETES_VERSION, &["kubernetes-server", "kubernetes-client"], programs).map(drop)
+    fetch("kubernetes", KUBERNETES_VERSION, &["kubernetes-server", "kubernetes-client"], programs)
+        .map(drop)
 }
 
 pub(crate) fn fetch_kubernetes_node() -> Result<()> {
-    fetch("kubernetes-node", KUBERNETES_VERSION, &["kubernetes-node"], "kubelet and kube-proxy").map(drop)
+    fetch("kubernetes-node", KUBERNETES_VERSION, &["kubernetes-node"], "kubelet and kube-proxy")
+        .map(drop)
 }
 
 pub(crate) fn fetch_coredns() -> Result<()> {
@@ -44,21 +47,31 @@ pub(crate) fn fetch_rust(target: &str) -> Result<PathBuf> {
     fetch("rust", "1.94.0", &["rust", &format!("rust-std-{target}")], "cargo and rustc")
 }
 
-/// Installs `packages` into `target/peers/<product>-<version>/env`, and returns its `bin` directory.
+/// Installs `packages` into `target/peers/<product>-<version>/env`, and returns its `bin`
+/// directory.
 fn fetch(product: &str, version: &str, packages: &[&str], programs: &str) -> Result<PathBuf> {
     let name = format!("{product}-{version}");
     let bin_dir = peer_dir(&name).join("env/bin");
     if !bin_dir.is_dir() {
         if !exists("micromamba") {
             bail!(
-                "peers: cannot fetch {name} from conda-forge: micromamba is not on PATH; install it, or put {programs} into {}",
+                "peers: cannot fetch {name} from conda-forge: micromamba is not on PATH; install \
+                 it, or put {programs} into {}",
                 bin_dir.display()
             );
         }
         println!("peers: fetching {name} from conda-forge");
         run_quiet(
             Command::new("micromamba")
-                .args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge", "--prefix"])
+                .args([
+                    "create",
+                    "--yes",
+                    "--quiet",
+                    "--override-channels",
+                    "--channel",
+                    "conda-forge",
+                    "--prefix",
+                ])
                 .arg(staging_dir(&name)?.join("env"))
                 .args(packages.iter().map(|package| format!("{package}={version}"))),
         )?;

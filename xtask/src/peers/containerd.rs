@@ -12,7 +12,11 @@ pub(crate) fn fetch() -> Result<()> {
     let dir = peer_dir(&name);
     if !dir.is_dir() {
         println!("peers: fetching containerd {VERSION} from Debian bookworm");
-        Apt::open("bookworm")?.unpack(VERSION, &["containerd", "runc", "containernetworking-plugins"], &staging_dir(&name)?)?;
+        Apt::open("bookworm")?.unpack(
+            VERSION,
+            &["containerd", "runc", "containernetworking-plugins"],
+            &staging_dir(&name)?,
+        )?;
         commit_staging(&name)?;
     }
 

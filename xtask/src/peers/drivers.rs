@@ -24,9 +24,24 @@ const DRIVERS: [Driver; 4] = [
         output: "CuratorCheck.class",
         compile: compile_java,
     },
-    Driver { name: "java-driver", source: "tests/drivers/JavaDriver.java", output: "JavaDriver.class", compile: compile_java },
-    Driver { name: "c-driver", source: "tests/drivers/c_driver.c", output: "c-driver", compile: compile_c },
-    Driver { name: "go-driver", source: "tests/drivers/go_driver.go", output: "go-driver", compile: compile_go },
+    Driver {
+        name: "java-driver",
+        source: "tests/drivers/JavaDriver.java",
+        output: "JavaDriver.class",
+        compile: compile_java,
+    },
+    Driver {
+        name: "c-driver",
+        source: "tests/drivers/c_driver.c",
+        output: "c-driver",
+        compile: compile_c,
+    },
+    Driver {
+        name: "go-driver",
+        source: "tests/drivers/go_driver.go",
+        output: "go-driver",
+        compile: compile_go,
+    },
 ];
 
 /// Compiles the drivers that are missing or out of date, continuing after failures.
@@ -53,11 +68,17 @@ impl Driver {
 
 fn compile_java(source: &Path, output: &Path) -> Result<()> {
     let curator = peer_dir("curator-5.7.1");
-    let classpath =
-        fs::read_to_string(curator.join("classpath")).with_context(|| format!("cannot read {}/classpath", curator.display()))?;
-    let jars: Vec<String> = classpath.lines().map(|jar| curator.join(jar).display().to_string()).collect();
+    let classpath = fs::read_to_string(curator.join("classpath"))
+        .with_context(|| format!("cannot read {}/classpath", curator.display()))?;
+    let jars: Vec<String> =
+        classpath.lines().map(|jar| curator.join(jar).display().to_string()).collect();
     let dir = output.parent().expect("the output is in a directory");
-    run_quiet(Command::new(peer_dir("java").join("bin/javac")).args(["-cp", &jars.join(":"), "-d"]).arg(dir).arg(source))
+    run_quiet(
+        Command::new(peer_dir("java").join("bin/javac"))
+            .args(["-cp", &jars.join(":"), "-d"])
+            .arg(dir)
+            .arg(source),
+    )
 }
 
 fn compile_c(source: &Path, output: &Path) -> Result<()> {

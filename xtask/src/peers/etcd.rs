@@ -19,10 +19,34 @@ struct Peer {
 }
 
 const PEERS: [Peer; 4] = [
-    Peer { name: "etcd", version: "3.5.16", suite: "trixie", package: "etcd-server", program: "usr/bin/etcd" },
-    Peer { name: "etcdctl", version: "3.5.16", suite: "trixie", package: "etcd-client", program: "usr/bin/etcdctl" },
-    Peer { name: "etcd", version: "3.4.23", suite: "bookworm", package: "etcd-server", program: "usr/bin/etcd" },
-    Peer { name: "etcdctl", version: "3.4.23", suite: "bookworm", package: "etcd-client", program: "usr/bin/etcdctl" },
+    Peer {
+        name: "etcd",
+        version: "3.5.16",
+        suite: "trixie",
+        package: "etcd-server",
+        program: "usr/bin/etcd",
+    },
+    Peer {
+        name: "etcdctl",
+        version: "3.5.16",
+        suite: "trixie",
+        package: "etcd-client",
+        program: "usr/bin/etcdctl",
+    },
+    Peer {
+        name: "etcd",
+        version: "3.4.23",
+        suite: "bookworm",
+        package: "etcd-server",
+        program: "usr/bin/etcd",
+    },
+    Peer {
+        name: "etcdctl",
+        version: "3.4.23",
+        suite: "bookworm",
+        package: "etcd-client",
+        program: "usr/bin/etcdctl",
+    },
 ];
 
 impl Peer {
@@ -45,10 +69,18 @@ pub(super) fn fetch() -> Result<()> {
                     Some(apt) => apt,
                     None => apt.insert(Apt::open(suite)?),
                 };
-                println!("peers: fetching {} {} (package {} from Debian {suite})", peer.name, peer.version, peer.package);
+                println!(
+                    "peers: fetching {} {} (package {} from Debian {suite})",
+                    peer.name, peer.version, peer.package
+                );
                 unpack(peer, apt)?;
             }
-            println!("peers: {} {} is ready at {}", peer.name, peer.version, peer.binary().display());
+            println!(
+                "peers: {} {} is ready at {}",
+                peer.name,
+                peer.version,
+                peer.binary().display()
+            );
         }
     }
     Ok(())
@@ -62,6 +94,7 @@ fn unpack(peer: &Peer, apt: &Apt) -> Result<()> {
         bail!("peers: package {} does not contain {}", peer.package, peer.program);
     }
     let link = staging.join(peer.name);
-    std::os::unix::fs::symlink(peer.program, &link).with_context(|| format!("cannot link {}", link.display()))?;
+    std::os::unix::fs::symlink(peer.program, &link)
+        .with_context(|| format!("cannot link {}", link.display()))?;
     commit_staging(&name)
 }

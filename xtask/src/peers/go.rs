@@ -1,4 +1,5 @@
-//! Fetches Go, go-zookeeper and etcd's clientv3. Debian packages Go libraries as source, for GOPATH mode.
+//! Fetches Go, go-zookeeper and etcd's clientv3. Debian packages Go libraries as source, for GOPATH
+//! mode.
 
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, staging_dir};
@@ -41,12 +42,21 @@ pub(crate) fn fetch() -> Result<()> {
     Ok(())
 }
 
-/// Returns a `go` command that uses only the fetched packages, and none of the user's settings or caches.
+/// Returns a `go` command that uses only the fetched packages, and none of the user's settings or
+/// caches.
 pub(crate) fn command() -> Command {
     let dir = peer_dir(NAME);
     let mut go = Command::new(dir.join(GO));
-    go.env("GOPATH", dir.join("usr/share/gocode")).env("GOCACHE", dir.join("cache")).env_remove("GOROOT").env_remove("GOFLAGS");
-    go.envs([("GO111MODULE", "off"), ("GOENV", "off"), ("GOTOOLCHAIN", "local"), ("CGO_ENABLED", "0")]);
+    go.env("GOPATH", dir.join("usr/share/gocode"))
+        .env("GOCACHE", dir.join("cache"))
+        .env_remove("GOROOT")
+        .env_remove("GOFLAGS");
+    go.envs([
+        ("GO111MODULE", "off"),
+        ("GOENV", "off"),
+        ("GOTOOLCHAIN", "local"),
+        ("CGO_ENABLED", "0"),
+    ]);
     go
 }
 

@@ -25,7 +25,10 @@ pub(super) fn fetch() -> Result<()> {
     } else {
         println!("peers: fetching JDK {VERSION} from Debian bookworm");
         unpack().map_err(|error| {
-            anyhow!("{error:#}\npeers: alternatively, install JDK {VERSION} or newer (Debian: default-jdk-headless)")
+            anyhow!(
+                "{error:#}\npeers: alternatively, install JDK {VERSION} or newer (Debian: \
+                 default-jdk-headless)"
+            )
         })?;
     }
     println!("peers: JDK is ready at {}", home.display());
@@ -37,10 +40,14 @@ fn installed() -> Option<PathBuf> {
     if !(exists("java") && exists("javac")) {
         return None;
     }
-    let output = Command::new("java").args(["-XshowSettings:properties", "-version"]).output().ok()?;
+    let output =
+        Command::new("java").args(["-XshowSettings:properties", "-version"]).output().ok()?;
     let output = String::from_utf8_lossy(&output.stderr).into_owned();
-    let property =
-        |name: &str| output.lines().find_map(|line| line.trim().strip_prefix(name)?.trim().strip_prefix("= ").map(str::to_owned));
+    let property = |name: &str| {
+        output.lines().find_map(|line| {
+            line.trim().strip_prefix(name)?.trim().strip_prefix("= ").map(str::to_owned)
+        })
+    };
     let version: u32 = property("java.specification.version")?.parse().ok()?;
     let home = PathBuf::from(property("java.home")?);
     (version >= VERSION && home.join("bin/javac").is_file()).then_some(home)
@@ -49,7 +56,8 @@ fn installed() -> Option<PathBuf> {
 fn unpack() -> Result<()> {
     let jdk = format!("java-{VERSION}");
     let staging = staging_dir(&jdk)?;
-    let packages = [format!("openjdk-{VERSION}-jre-headless"), format!("openjdk-{VERSION}-jdk-headless")];
+    let packages =
+        [format!("openjdk-{VERSION}-jre-headless"), format!("openjdk-{VERSION}-jdk-headless")];
     Apt::open("bookworm")?.unpack(&VERSION.to_string(), &[&packages[0], &packages[1]], &staging)?;
     let homes = staging.join("usr/lib/jvm");
     let name = fs::read_dir(&homes)
@@ -61,7 +69,8 @@ fn unpack() -> Result<()> {
     commit_staging(&jdk)?;
     let home = peer_dir(&jdk).join("usr/lib/jvm").join(name);
     rebase_symlinks(&home, &peer_dir(&jdk))?;
-    symlink(&home, peer_dir("java")).with_context(|| format!("cannot link {}", peer_dir("java").display()))?;
+    symlink(&home, peer_dir("java"))
+        .with_context(|| format!("cannot link {}", peer_dir("java").display()))?;
     run_quiet(Command::new(peer_dir("java").join("bin/java")).arg("-version"))
 }
 

@@ -1,4 +1,5 @@
-//! Fetches MIT Kerberos: the KDC, its admin tools, and the library that servers and clients authenticate with.
+//! Fetches MIT Kerberos: the KDC, its admin tools, and the library that servers and clients
+//! authenticate with.
 
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, staging_dir};

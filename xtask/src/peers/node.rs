@@ -13,7 +13,8 @@ const PACKAGES: [(&str, &str, &str); 3] = [
     ("node-typescript", "tests/tools/page-types", "typescript"),
 ];
 
-/// Installs etcd3, Playwright and TypeScript into `target/peers/node-*/node_modules`, for use with `NODE_PATH`.
+/// Installs etcd3, Playwright and TypeScript into `target/peers/node-*/node_modules`, for use with
+/// `NODE_PATH`.
 pub(super) fn fetch() -> Result<()> {
     PACKAGES.into_iter().try_for_each(|(name, source, package)| fetch_one(name, source, package))
 }
@@ -27,15 +28,21 @@ pub(crate) fn fetch_one(name: &str, source: &str, package: &str) -> Result<()> {
         println!("peers: fetching npm package {package}");
         for program in ["node", "npm"] {
             if !exists(program) {
-                bail!("peers: npm package {package} requires {program}, which was not found (Debian: nodejs, npm)");
+                bail!(
+                    "peers: npm package {package} requires {program}, which was not found (Debian: \
+                     nodejs, npm)"
+                );
             }
         }
         let staging = staging_dir(name)?;
         for file in ["package.json", "package-lock.json"] {
-            fs::copy(source.join(file), staging.join(file)).with_context(|| format!("cannot copy {file}"))?;
+            fs::copy(source.join(file), staging.join(file))
+                .with_context(|| format!("cannot copy {file}"))?;
         }
         run_quiet(
-            Command::new("npm").args(["ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts"]).current_dir(&staging),
+            Command::new("npm")
+                .args(["ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts"])
+                .current_dir(&staging),
         )?;
         commit_staging(name)?;
     }

@@ -25,10 +25,18 @@ const PATRONI: Library = Library {
 const POSTGRESQL_VERSION: &str = "15";
 
 /// PostgreSQL, and the libraries that a host with curl and openssl may still lack.
-const PACKAGES: [&str; 7] =
-    ["postgresql-15", "postgresql-client-15", "libpq5", "libicu72", "libldap-2.5-0", "libsasl2-2", "libxml2"];
+const PACKAGES: [&str; 7] = [
+    "postgresql-15",
+    "postgresql-client-15",
+    "libpq5",
+    "libicu72",
+    "libldap-2.5-0",
+    "libsasl2-2",
+    "libxml2",
+];
 
-/// Installs Patroni into `target/peers/patroni` and PostgreSQL into `target/peers/postgresql-<version>`.
+/// Installs Patroni into `target/peers/patroni` and PostgreSQL into
+/// `target/peers/postgresql-<version>`.
 pub(super) fn fetch() -> Result<()> {
     PATRONI.fetch()?;
     let name = format!("postgresql-{POSTGRESQL_VERSION}");
@@ -42,6 +50,9 @@ pub(super) fn fetch() -> Result<()> {
         }
         commit_staging(&name)?;
     }
-    println!("peers: PostgreSQL {POSTGRESQL_VERSION} is ready at {}", peer_dir(&name).join(&bin_dir).display());
+    println!(
+        "peers: PostgreSQL {POSTGRESQL_VERSION} is ready at {}",
+        peer_dir(&name).join(&bin_dir).display()
+    );
     Ok(())
 }

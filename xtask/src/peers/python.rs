@@ -15,7 +15,8 @@ pub(crate) struct Library {
     pub(crate) packages: &'static [&'static str],
 }
 
-pub(super) const KAZOO: Library = Library { name: "kazoo", marker: "kazoo/client.py", packages: &["kazoo==2.11.0"] };
+pub(super) const KAZOO: Library =
+    Library { name: "kazoo", marker: "kazoo/client.py", packages: &["kazoo==2.11.0"] };
 
 const LIBRARIES: [Library; 5] = [
     KAZOO,
@@ -35,7 +36,12 @@ const LIBRARIES: [Library; 5] = [
     Library {
         name: "python-aetcd",
         marker: "aetcd/client.py",
-        packages: &["aetcd==1.0.0", "protobuf==7.36.2", "grpcio==1.85.1", "typing_extensions==4.16.0"],
+        packages: &[
+            "aetcd==1.0.0",
+            "protobuf==7.36.2",
+            "grpcio==1.85.1",
+            "typing_extensions==4.16.0",
+        ],
     },
     Library {
         // The last Python release, which parses a file without a container engine.
@@ -96,9 +102,18 @@ impl Library {
             }
             let staging = staging_dir(name)?;
             let mut pip = Command::new("python3");
-            pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps", "--target"]);
-            run_quiet(pip.arg(&staging).args(*packages))
-                .with_context(|| format!("peers: cannot install {name} with pip (Debian: python3-pip)"))?;
+            pip.args([
+                "-m",
+                "pip",
+                "install",
+                "--quiet",
+                "--disable-pip-version-check",
+                "--no-deps",
+                "--target",
+            ]);
+            run_quiet(pip.arg(&staging).args(*packages)).with_context(|| {
+                format!("peers: cannot install {name} with pip (Debian: python3-pip)")
+            })?;
             commit_staging(name)?;
         }
         println!("peers: {name} is ready at {}", peer_dir(name).display());

@@ -17,8 +17,13 @@ pub(crate) fn command(architecture: Architecture, program: &Path) -> Result<Comm
     let name = format!("qemu-{}", architecture.name());
     let dir = peer_dir(&name);
     if !dir.is_dir() {
-        let [libc, libgcc] = ["libc6", "libgcc-s1"].map(|library| format!("{library}-{}-cross", architecture.name()));
-        Apt::open("bookworm")?.unpack(VERSION, &["qemu-user-static", &libc, &libgcc], &staging_dir(&name)?)?;
+        let [libc, libgcc] = ["libc6", "libgcc-s1"]
+            .map(|library| format!("{library}-{}-cross", architecture.name()));
+        Apt::open("bookworm")?.unpack(
+            VERSION,
+            &["qemu-user-static", &libc, &libgcc],
+            &staging_dir(&name)?,
+        )?;
         commit_staging(&name)?;
     }
     let processor = architecture.processor();

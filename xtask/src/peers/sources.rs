@@ -18,17 +18,28 @@ const KEYRING: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
 /// Returns the host's configured mirror of the main Debian archive.
 pub(super) fn debian_mirror() -> Result<Mirror> {
     let release = fs::read_to_string("/etc/os-release").unwrap_or_default();
-    let codename = release.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME=")).unwrap_or("").trim_matches('"');
+    let codename = release
+        .lines()
+        .find_map(|line| line.strip_prefix("VERSION_CODENAME="))
+        .unwrap_or("")
+        .trim_matches('"');
     if !release.lines().any(|line| line.trim() == "ID=debian") {
         bail!("peers: cannot find a Debian mirror: this host does not run Debian");
     }
     let found = files().iter().find_map(|path| {
         let text = fs::read_to_string(path).ok()?;
-        let entries = if path.extension().is_some_and(|e| e == "sources") { deb822(&text) } else { one_line(&text) };
+        let entries = if path.extension().is_some_and(|e| e == "sources") {
+            deb822(&text)
+        } else {
+            one_line(&text)
+        };
         entries.into_iter().find(|entry| entry.is_main_archive(codename))
     });
-    let entry =
-        found.with_context(|| format!("peers: cannot find a Debian mirror: apt's sources have no entry for {codename} main"))?;
+    let entry = found.with_context(|| {
+        format!(
+            "peers: cannot find a Debian mirror: apt's sources have no entry for {codename} main"
+        )
+    })?;
     let keyring = entry.signed_by.map_or_else(|| PathBuf::from(KEYRING), PathBuf::from);
     if !keyring.is_file() {
         bail!("peers: Debian archive keyring not found at {}", keyring.display());
@@ -39,7 +50,8 @@ pub(super) fn debian_mirror() -> Result<Mirror> {
 fn files() -> Vec<PathBuf> {
     let mut files = vec![PathBuf::from("/etc/apt/sources.list")];
     if let Ok(entries) = fs::read_dir("/etc/apt/sources.list.d") {
-        let mut parts: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).filter(|path| is_list(path)).collect();
+        let mut parts: Vec<PathBuf> =
+            entries.flatten().map(|entry| entry.path()).filter(|path| is_list(path)).collect();
         parts.sort();
         files.extend(parts);
     }
@@ -60,7 +72,9 @@ struct Source {
 
 impl Source {
     fn is_main_archive(&self, codename: &str) -> bool {
-        let suite = |suite: &String| suite == codename || ["stable", "testing", "unstable", "sid"].contains(&suite.as_str());
+        let suite = |suite: &String| {
+            suite == codename || ["stable", "testing", "unstable", "sid"].contains(&suite.as_str())
+        };
         self.components.iter().any(|component| component == "main") && self.suites.iter().any(suite)
     }
 }
@@ -78,7 +92,10 @@ fn one_line(text: &str) -> Vec<Source> {
             uri: words.next()?.to_owned(),
             suites: vec![words.next()?.to_owned()],
             components: words.map(str::to_owned).collect(),
-            signed_by: options.split_whitespace().find_map(|option| option.strip_prefix("signed-by=")).map(str::to_owned),
+            signed_by: options
+                .split_whitespace()
+                .find_map(|option| option.strip_prefix("signed-by="))
+                .map(str::to_owned),
         })
     };
     text.lines().filter_map(parse).collect()
@@ -94,8 +111,14 @@ fn deb822(text: &str) -> Vec<Source> {
             .filter_map(|line| line.split_once(':'))
             .map(|(key, value)| (key.trim().to_ascii_lowercase(), value.trim()))
             .collect();
-        let words = |key: &str| fields.get(key).map_or_else(Vec::new, |v| v.split_whitespace().map(str::to_owned).collect());
-        if !words("types").iter().any(|kind| kind == "deb") || fields.get("enabled").is_some_and(|value| *value == "no") {
+        let words = |key: &str| {
+            fields
+                .get(key)
+                .map_or_else(Vec::new, |v| v.split_whitespace().map(str::to_owned).collect())
+        };
+        if !words("types").iter().any(|kind| kind == "deb")
+            || fields.get("enabled").is_some_and(|value| *value == "no")
+        {
             return None;
         }
         Some(Source {
@@ -115,8 +138,8 @@ mod tests {
 
     #[test]
     fn reads_one_line_entries() {
-        let text =
-            "# a comment\ndeb [arch=amd64 signed-by=/k.gpg] http://mirror.example/debian bookworm main contrib\ndeb-src x y z\n";
+        let text = "# a comment\ndeb [arch=amd64 signed-by=/k.gpg] http://mirror.example/debian bookworm \
+             main contrib\ndeb-src x y z\n";
         let sources = one_line(text);
         assert_eq!(sources.len(), 1);
         assert_eq!(sources[0].uri, "http://mirror.example/debian");
@@ -126,10 +149,14 @@ mod tests {
 
     #[test]
     fn reads_deb822_entries_and_skips_security_archive() {
-        let text = "Types: deb\n# why\nURIs: http://mirror.example/debian\nSuites: bookworm bookworm-updates\nComponents: main\n\n\
-                    Types: deb\nURIs: http://mirror.example/security\nSuites: bookworm-security\nComponents: main\n";
+        let text = "Types: deb\n# why\nURIs: http://mirror.example/debian\nSuites: bookworm \
+             bookworm-updates\nComponents: main\n\nTypes: deb\nURIs: \
+             http://mirror.example/security\nSuites: bookworm-security\nComponents: main\n";
         let sources = deb822(text);
-        assert_eq!(sources.iter().map(|s| s.is_main_archive("bookworm")).collect::<Vec<_>>(), [true, false]);
+        assert_eq!(
+            sources.iter().map(|s| s.is_main_archive("bookworm")).collect::<Vec<_>>(),
+            [true, false]
+        );
         assert_eq!(sources[0].uri, "http://mirror.example/debian");
     }
 

@@ -1,4 +1,5 @@
-//! Fetches two versions of Java ZooKeeper, and Curator, each with its dependencies on a separate classpath.
+//! Fetches two versions of Java ZooKeeper, and Curator, each with its dependencies on a separate
+//! classpath.
 
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, staging_dir};
@@ -17,8 +18,20 @@ struct Bundle {
 }
 
 const BUNDLES: [Bundle; 3] = [
-    Bundle { name: "zookeeper", version: "3.9.3", suite: "trixie", packages: &["libzookeeper-java"], jars: &[] },
-    Bundle { name: "zookeeper", version: "3.8.0", suite: "bookworm", packages: &["libzookeeper-java"], jars: &[] },
+    Bundle {
+        name: "zookeeper",
+        version: "3.9.3",
+        suite: "trixie",
+        packages: &["libzookeeper-java"],
+        jars: &[],
+    },
+    Bundle {
+        name: "zookeeper",
+        version: "3.8.0",
+        suite: "bookworm",
+        packages: &["libzookeeper-java"],
+        jars: &[],
+    },
     Bundle {
         name: "curator",
         version: "5.7.1",
@@ -87,14 +100,22 @@ pub(super) fn fetch() -> Result<()> {
     for bundle in &BUNDLES {
         let name = format!("{}-{}", bundle.name, bundle.version);
         if !peer_dir(&name).join("classpath").is_file() {
-            println!("peers: fetching {} {} from Debian {}", bundle.name, bundle.version, bundle.suite);
+            println!(
+                "peers: fetching {} {} from Debian {}",
+                bundle.name, bundle.version, bundle.suite
+            );
             let staging = staging_dir(&name)?;
             let packages: Vec<&str> = bundle.packages.iter().chain(&PACKAGES).copied().collect();
             Apt::open(bundle.suite)?.unpack(bundle.version, &packages, &staging)?;
             write_classpath(&staging, bundle)?;
             commit_staging(&name)?;
         }
-        println!("peers: {} {} is ready at {}", bundle.name, bundle.version, peer_dir(&name).display());
+        println!(
+            "peers: {} {} is ready at {}",
+            bundle.name,
+            bundle.version,
+            peer_dir(&name).display()
+        );
     }
     Ok(())
 }
@@ -105,10 +126,15 @@ fn write_classpath(dir: &Path, bundle: &Bundle) -> Result<()> {
     for jar in bundle.jars.iter().chain(&JARS) {
         let path = format!("usr/share/java/{jar}.jar");
         if !dir.join(&path).is_file() {
-            bail!("peers: the packages for {} {} do not contain {path}", bundle.name, bundle.version);
+            bail!(
+                "peers: the packages for {} {} do not contain {path}",
+                bundle.name,
+                bundle.version
+            );
         }
         lines.push_str(&path);
         lines.push('\n');
     }
-    fs::write(dir.join("classpath"), lines).with_context(|| format!("cannot write {}/classpath", dir.display()))
+    fs::write(dir.join("classpath"), lines)
+        .with_context(|| format!("cannot write {}/classpath", dir.display()))
 }

@@ -1,4 +1,5 @@
-//! Builds ZooKeeper's multithreaded C client from Debian's source package, because Debian's binary package has no TLS.
+//! Builds ZooKeeper's multithreaded C client from Debian's source package, because Debian's binary
+//! package has no TLS.
 //!
 //! ```text
 //!   target/peers/zookeeper-c-3.9.3/source/              ZooKeeper's source tree
@@ -20,7 +21,8 @@ const VERSION: &str = "3.9.3";
 const CLIENT: &str = "source/zookeeper-client/zookeeper-client-c";
 const LIBRARY: &str = "libzookeeper_mt.a";
 
-/// The oldest supported Debian release provides OpenSSL, so that it links with the libc of every host.
+/// The oldest supported Debian release provides OpenSSL, so that it links with the libc of every
+/// host.
 const OPENSSL_VERSION: &str = "3.0";
 
 const SOURCES: [&str; 8] = [
@@ -58,9 +60,16 @@ const CONFIG: &str = "\
 /// Builds the library. Requires Java and ZooKeeper's jars, which generate the message types.
 pub(crate) fn fetch() -> Result<()> {
     if !peer_dir(NAME).join(LIBRARY).is_file() {
-        println!("peers: building ZooKeeper's C client {VERSION} from the source package of Debian trixie");
+        println!(
+            "peers: building ZooKeeper's C client {VERSION} from the source package of Debian \
+             trixie"
+        );
         let staging = staging_dir(NAME)?;
-        Apt::open_sources("trixie")?.unpack_source(VERSION, "zookeeper", &staging.join("source"))?;
+        Apt::open_sources("trixie")?.unpack_source(
+            VERSION,
+            "zookeeper",
+            &staging.join("source"),
+        )?;
         Apt::open("bookworm")?.unpack(OPENSSL_VERSION, &["libssl-dev"], &staging)?;
         generate(&staging)?;
         compile(&staging)?;
@@ -88,9 +97,13 @@ fn generate(dir: &Path) -> Result<()> {
     fs::write(generated.join("config.h"), CONFIG).context("cannot write config.h")?;
 
     let mut jute = Command::new(peer_dir("java").join("bin/java"));
-    jute.arg("-cp").arg(peer_dir(&format!("zookeeper-{VERSION}")).join("usr/share/java/zookeeper-jute.jar"));
+    jute.arg("-cp")
+        .arg(peer_dir(&format!("zookeeper-{VERSION}")).join("usr/share/java/zookeeper-jute.jar"));
     jute.args(["org.apache.jute.compiler.generated.Rcc", "-l", "c"]);
-    run_quiet(jute.arg(dir.join("source/zookeeper-jute/src/main/resources/zookeeper.jute")).current_dir(generated))
+    run_quiet(
+        jute.arg(dir.join("source/zookeeper-jute/src/main/resources/zookeeper.jute"))
+            .current_dir(generated),
+    )
 }
 
 fn compile(dir: &Path) -> Result<()> {
@@ -98,16 +111,34 @@ fn compile(dir: &Path) -> Result<()> {
     create_dir(&objects)?;
     let mut cc = Command::new("cc");
     cc.args(["-c", "-w"]).args(compiler_flags_in(dir)).arg(dir.join("generated/zookeeper.jute.c"));
-    run_quiet(cc.args(SOURCES.map(|name| dir.join(CLIENT).join(format!("src/{name}.c")))).current_dir(&objects))?;
+    run_quiet(
+        cc.args(SOURCES.map(|name| dir.join(CLIENT).join(format!("src/{name}.c"))))
+            .current_dir(&objects),
+    )?;
 
-    let files = fs::read_dir(&objects).with_context(|| format!("cannot read {}", objects.display()))?;
-    run_quiet(Command::new("ar").arg("rcs").arg(dir.join(LIBRARY)).args(files.flatten().map(|file| file.path())))
+    let files =
+        fs::read_dir(&objects).with_context(|| format!("cannot read {}", objects.display()))?;
+    run_quiet(
+        Command::new("ar")
+            .arg("rcs")
+            .arg(dir.join(LIBRARY))
+            .args(files.flatten().map(|file| file.path())),
+    )
 }
 
 fn compiler_flags_in(dir: &Path) -> Vec<String> {
-    let includes = [&format!("{CLIENT}/include"), "generated", "usr/include", &format!("usr/include/{}", multiarch())];
+    let includes = [
+        &format!("{CLIENT}/include"),
+        "generated",
+        "usr/include",
+        &format!("usr/include/{}", multiarch()),
+    ];
     let includes = includes.map(|include| format!("-I{}", dir.join(include).display()));
-    ["-pthread", "-D_GNU_SOURCE", "-DTHREADED", "-DHAVE_OPENSSL_H"].map(str::to_owned).into_iter().chain(includes).collect()
+    ["-pthread", "-D_GNU_SOURCE", "-DTHREADED", "-DHAVE_OPENSSL_H"]
+        .map(str::to_owned)
+        .into_iter()
+        .chain(includes)
+        .collect()
 }
 
 /// Debian's name for the directories of the host's architecture.

@@ -19,7 +19,11 @@ const STAGE_OPTIONS: [(&str, &[&str], Values); 7] = [
     ("--only", &["faults", "combined"], Values::Text),
     ("--trials", &["corruption"], Values::Number),
     ("--jobs", &["corruption"], Values::Number),
-    ("--servers", &["corruption"], Values::AnyOf(&["etcd", "zookeeper", "go-etcd", "java-zookeeper"])),
+    (
+        "--servers",
+        &["corruption"],
+        Values::AnyOf(&["etcd", "zookeeper", "go-etcd", "java-zookeeper"]),
+    ),
     ("--files", &["corruption"], Values::AnyOf(&["all", "data"])),
 ];
 
@@ -70,8 +74,12 @@ impl Options {
                 "--gate" => options.length = Length::Gate,
                 "--resume" => options.resumes = true,
                 // The chart's scenarios may have the names of stages.
-                _ if stage == "chart" && !["--binary", "--seed", "--for"].contains(&word) => options.chart.push(word.to_owned()),
-                _ if word.starts_with('-') => options.set(stage, word, words.next().unwrap_or_default())?,
+                _ if stage == "chart" && !["--binary", "--seed", "--for"].contains(&word) => {
+                    options.chart.push(word.to_owned())
+                }
+                _ if word.starts_with('-') => {
+                    options.set(stage, word, words.next().unwrap_or_default())?
+                }
                 _ => stages.push(find_stage(word)?),
             }
         }
@@ -91,9 +99,12 @@ impl Options {
             "--seed" => self.seed = parse_number(value).with_context(invalid)?,
             "--for" => self.length = Length::Soak(parse_duration(value).with_context(invalid)?),
             _ => {
-                let found = STAGE_OPTIONS.iter().find(|(name, stages, _)| *name == option && stages.contains(&stage));
-                let (name, _, values) =
-                    found.with_context(|| format!("unexpected option {option}: see `cargo xtask help` for each stage's"))?;
+                let found = STAGE_OPTIONS
+                    .iter()
+                    .find(|(name, stages, _)| *name == option && stages.contains(&stage));
+                let (name, _, values) = found.with_context(|| {
+                    format!("unexpected option {option}: see `cargo xtask help` for each stage's")
+                })?;
                 values.check(value).with_context(invalid)?;
                 self.values.insert(name, value.to_owned());
             }
@@ -152,8 +163,13 @@ fn parse_number(text: &str) -> Result<u32> {
 }
 
 fn parse_duration(text: &str) -> Result<Duration> {
-    let parse = |(suffix, seconds)| Some(Duration::from_secs(seconds) * parse_number(text.strip_suffix(suffix)?).ok()?);
-    [('s', 1), ('m', 60), ('h', 3_600)].into_iter().find_map(parse).context("expected a duration such as 90s, 30m or 2h")
+    let parse = |(suffix, seconds)| {
+        Some(Duration::from_secs(seconds) * parse_number(text.strip_suffix(suffix)?).ok()?)
+    };
+    [('s', 1), ('m', 60), ('h', 3_600)]
+        .into_iter()
+        .find_map(parse)
+        .context("expected a duration such as 90s, 30m or 2h")
 }
 
 #[cfg(test)]
@@ -161,13 +177,15 @@ mod tests {
     use super::*;
 
     fn parse(line: &str) -> Result<(Vec<&'static str>, Options)> {
-        let (stages, options) = Options::parse(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())?;
+        let (stages, options) =
+            Options::parse(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())?;
         Ok((stages.iter().map(|stage| stage.name).collect(), options))
     }
 
     #[test]
     fn options_follow_their_stage() {
-        let (stages, options) = parse("flink faults --seconds=90 --seed 2 chart backup --for 2h").unwrap();
+        let (stages, options) =
+            parse("flink faults --seconds=90 --seed 2 chart backup --for 2h").unwrap();
         assert_eq!(stages, ["flink", "faults", "chart"]);
         assert_eq!((options.seed, options.value("--seconds", "")), (2, "90"));
         assert_eq!(options.chart, ["backup"]);

@@ -7,7 +7,9 @@ use crate::shell::{root, run};
 use crate::stages::{Stages, TestResults};
 use crate::test::{self, LONG_EFFORT, PROCESSES, SHORT_EFFORT, UNDER_LOAD};
 use crate::test_run::cargo_test;
-use crate::{chart, explore, fuzz, incidents, mutants, node_project, other_builds, sim, standalone};
+use crate::{
+    chart, explore, fuzz, incidents, mutants, node_project, other_builds, sim, standalone,
+};
 use anyhow::Result;
 use std::process::Command;
 
@@ -28,12 +30,23 @@ enum Action {
 
 pub(super) static STAGES: [Stage; 31] = [
     group("checks", |options| test::checks(options.length == Length::Full)),
-    stage("release", |options| processes(options, &["--skip", UNDER_LOAD], options.select(SHORT_EFFORT, LONG_EFFORT))),
-    stage("chaos", |options| {
-        processes(options, &["--include-ignored", "--test-threads=1", UNDER_LOAD], options.select(SHORT_EFFORT, LONG_EFFORT))
+    stage("release", |options| {
+        processes(options, &["--skip", UNDER_LOAD], options.select(SHORT_EFFORT, LONG_EFFORT))
     }),
-    timed("search", |options| sim::search(&sim::build_optimized()?, options.seed, options.duration(240, 3_600)).map(Into::into)),
-    timed("explore", |options| explore::random_search(options.seed, options.duration(180, 3_600)).map(Into::into)),
+    stage("chaos", |options| {
+        processes(
+            options,
+            &["--include-ignored", "--test-threads=1", UNDER_LOAD],
+            options.select(SHORT_EFFORT, LONG_EFFORT),
+        )
+    }),
+    timed("search", |options| {
+        sim::search(&sim::build_optimized()?, options.seed, options.duration(240, 3_600))
+            .map(Into::into)
+    }),
+    timed("explore", |options| {
+        explore::random_search(options.seed, options.duration(180, 3_600)).map(Into::into)
+    }),
     group("seeds", seeds),
     stage("mutants", |options| mutants::prove(options.select(Some(options.seed), None))),
     timed("fuzz", fuzzers),
@@ -55,36 +68,63 @@ pub(super) static STAGES: [Stage; 31] = [
     timed("stability", no_needless_elections),
     stage("sites", sites),
     stage("incidents", |options| incidents::incidents(None, Some(&options.binary()?))),
-    stage("random-incidents", |options| incidents::incidents(Some(&options.seed.to_string()), Some(&options.binary()?))),
+    stage("random-incidents", |options| {
+        incidents::incidents(Some(&options.seed.to_string()), Some(&options.binary()?))
+    }),
     // On an overloaded machine, members report real problems.
     stage("diagnosis", |options| {
-        ignored(options, || test::install_tools(test::FAULT_TOOLS), &["--test-threads=2", "scenarios::diagnosis::"])
+        ignored(
+            options,
+            || test::install_tools(test::FAULT_TOOLS),
+            &["--test-threads=2", "scenarios::diagnosis::"],
+        )
     }),
     stage("backup", |options| {
         test::install_tools(test::FAULT_TOOLS)?;
         test::install_tools(test::DISK_TOOLS)?;
         conda::fetch_seaweedfs()?;
-        let previous = other_builds::build_commit(other_builds::LATEST_RELEASE)?.display().to_string();
-        let filter = ["--include-ignored", "--test-threads=4", "scenarios::backup::", "deployment::upgrade::backup::"];
+        let previous =
+            other_builds::build_commit(other_builds::LATEST_RELEASE)?.display().to_string();
+        let filter = [
+            "--include-ignored",
+            "--test-threads=4",
+            "scenarios::backup::",
+            "deployment::upgrade::backup::",
+        ];
         processes(options, &filter, &[("QUORATE_OTHER_BINARY", &previous)])
     }),
     stage("ipv6", |options| processes(options, &ON_IPV6, &[("QUORATE_TEST_IPV6", "true")])),
-    group("upgrades", |options| other_builds::upgrades(options.select(1, usize::MAX), || options.binary())),
-    stage("architectures", |options| other_builds::architectures(&options.binary()?, options.other_binary.clone())),
-    stage("clients", |options| ignored(options, peers::client::build, &["rust_clients::", "an_older_etcdctl"])),
+    group("upgrades", |options| {
+        other_builds::upgrades(options.select(1, usize::MAX), || options.binary())
+    }),
+    stage("architectures", |options| {
+        other_builds::architectures(&options.binary()?, options.other_binary.clone())
+    }),
+    stage("clients", |options| {
+        ignored(options, peers::client::build, &["rust_clients::", "an_older_etcdctl"])
+    }),
     stage("suites", |options| {
-        ignored(options, peers::suites::fetch, &["--nocapture", "--test-threads=2", "originals::suites::"])
+        ignored(
+            options,
+            peers::suites::fetch,
+            &["--nocapture", "--test-threads=2", "originals::suites::"],
+        )
     }),
     stage("chart", helm_chart),
     stage("kubernetes", kubernetes),
-    stage("clickhouse", |options| ignored(options, peers::clickhouse::fetch, &["applications::clickhouse_"])),
+    stage("clickhouse", |options| {
+        ignored(options, peers::clickhouse::fetch, &["applications::clickhouse_"])
+    }),
     stage("flink", |options| ignored(options, peers::flink::fetch, &["applications::flink_"])),
 ];
 
-/// The tests with a network namespace per member that do not depend on an installer's IPv4 addresses.
-const ON_IPV6: [&str; 4] = ["etcd::hosts::", "scenarios::dead_host::", "zookeeper::reconfig::", "scenarios::full_disks::"];
+/// The tests with a network namespace per member that do not depend on an installer's IPv4
+/// addresses.
+const ON_IPV6: [&str; 4] =
+    ["etcd::hosts::", "scenarios::dead_host::", "zookeeper::reconfig::", "scenarios::full_disks::"];
 
-/// Failover benchmarks on loopback: the originals, and Quorate with a killed and with a hung leader.
+/// Failover benchmarks on loopback: the originals, and Quorate with a killed and with a hung
+/// leader.
 const FAILOVERS: [&str; 6] = [
     "--peer=etcd",
     "--peer=quorate",
@@ -129,12 +169,14 @@ impl Stage {
     }
 }
 
-/// Runs process tests on the binary under test. Servers that need test hooks still run the test build.
+/// Runs process tests on the binary under test. Servers that need test hooks still run the test
+/// build.
 fn processes(options: &Options, filter: &[&str], variables: &[(&str, &str)]) -> Outcome {
     peers::fetch()?;
     let binary = options.binary()?.display().to_string();
     let seed = options.seed.to_string();
-    let seeds = ["QUORATE_FAULTS_SEED", "QUORATE_TRIAL_SEED", "QUORATE_CHAOS_SEED"].map(|name| (name, seed.as_str()));
+    let seeds = ["QUORATE_FAULTS_SEED", "QUORATE_TRIAL_SEED", "QUORATE_CHAOS_SEED"]
+        .map(|name| (name, seed.as_str()));
     cargo_test(&PROCESSES, filter, &[variables, &seeds, &[(BINARY_ENV, &binary)]].concat())
 }
 
@@ -152,8 +194,10 @@ fn rounds(options: &Options, tests: &str, gate_seconds: u64, full_seconds: u64) 
     filter.extend(tests.iter().map(String::as_str));
 
     let seconds = options.duration(gate_seconds, full_seconds).as_secs().to_string();
-    let variables =
-        [("QUORATE_FAULTS_SECONDS", options.value("--seconds", &seconds)), ("QUORATE_FAULTS_ONLY", options.value("--only", ""))];
+    let variables = [
+        ("QUORATE_FAULTS_SECONDS", options.value("--seconds", &seconds)),
+        ("QUORATE_FAULTS_ONLY", options.value("--only", "")),
+    ];
     processes(options, &filter, &variables)
 }
 
@@ -166,7 +210,8 @@ fn node(options: &Options) -> Outcome {
     let binary = node_project::build_from_packages()?.display().to_string();
 
     let seconds = options.duration(60, 900).as_secs().to_string();
-    let variables = [("QUORATE_NODE_BINARY", binary.as_str()), ("QUORATE_NODE_SECONDS", seconds.as_str())];
+    let variables =
+        [("QUORATE_NODE_BINARY", binary.as_str()), ("QUORATE_NODE_SECONDS", seconds.as_str())];
     processes(options, &["--include-ignored", "--nocapture", "scenarios::node::"], &variables)
 }
 
@@ -184,11 +229,19 @@ fn seeds(options: &Options) -> Stages {
     ];
 
     let mut stages = Stages::default();
-    stages.run("slow simulations", || cargo_test(&["--workspace", "--test", "sim"], &["--ignored"], &[]));
-    stages.run("identities and pods", || {
-        cargo_test(&["--workspace", "--test", "identity", "--test", "reconciler"], &["simulation::"], &variables)
+    stages.run("slow simulations", || {
+        cargo_test(&["--workspace", "--test", "sim"], &["--ignored"], &[])
     });
-    stages.run("backups", || cargo_test(&["--workspace", "--test", "archivist"], &["simulation::"], &variables));
+    stages.run("identities and pods", || {
+        cargo_test(
+            &["--workspace", "--test", "identity", "--test", "reconciler"],
+            &["simulation::"],
+            &variables,
+        )
+    });
+    stages.run("backups", || {
+        cargo_test(&["--workspace", "--test", "archivist"], &["simulation::"], &variables)
+    });
     stages
 }
 
@@ -212,7 +265,11 @@ fn sectors(options: &Options) -> Outcome {
 fn fuzzers(options: &Options) -> Outcome {
     if options.length == Length::Full {
         fuzz::command()?;
-        return cargo_test(&["--workspace", "--test", "noise"], &[], &[("QUORATE_NOISE_SECONDS", "60")]);
+        return cargo_test(
+            &["--workspace", "--test", "noise"],
+            &[],
+            &[("QUORATE_NOISE_SECONDS", "60")],
+        );
     }
     // The targets run on all cores.
     let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u32);
@@ -221,20 +278,30 @@ fn fuzzers(options: &Options) -> Outcome {
 
 /// The timeouts are real, so the tests run one at a time.
 fn elections(options: &Options) -> Outcome {
-    let filter = ["--ignored", "--test-threads=1", "zookeeper::originals::elections::", "scenarios::elections::"];
+    let filter = [
+        "--ignored",
+        "--test-threads=1",
+        "zookeeper::originals::elections::",
+        "scenarios::elections::",
+    ];
     processes(options, &filter, &[("QUORATE_LEADER_FAILURES", options.select("8", "100"))])
 }
 
-/// At full length, the tests run one at a time, so that the latencies that they print are comparable.
+/// At full length, the tests run one at a time, so that the latencies that they print are
+/// comparable.
 fn sites(options: &Options) -> Outcome {
-    let [threads, tests] =
-        options.select(["--test-threads=2", "sites::three_members_"], ["--test-threads=1", "scenarios::sites::"]);
+    let [threads, tests] = options.select(
+        ["--test-threads=2", "sites::three_members_"],
+        ["--test-threads=1", "scenarios::sites::"],
+    );
     processes(options, &["--ignored", "--nocapture", threads, tests], &[])
 }
 
 fn helm_chart(options: &Options) -> Outcome {
     let mut arguments: Vec<&str> = options.chart.iter().map(String::as_str).collect();
-    if !arguments.iter().any(|argument| argument.starts_with(char::is_alphabetic)) && options.length == Length::Gate {
+    if !arguments.iter().any(|argument| argument.starts_with(char::is_alphabetic))
+        && options.length == Length::Gate
+    {
         arguments.extend(GATE_CHART_SCENARIOS);
     }
     chart::prove(&arguments, || options.binary()).map(Into::into)
@@ -256,12 +323,18 @@ fn failovers(options: &Options) -> Outcome {
 
 /// CPU saturation runs alone, because it affects the whole machine.
 fn no_needless_elections(options: &Options) -> Outcome {
-    let arguments = format!("{ON_HOSTS} --peer-tls=off --duration={}", options.duration(60, 1_200).as_secs().div_ceil(2));
+    let arguments = format!(
+        "{ON_HOSTS} --peer-tls=off --duration={}",
+        options.duration(60, 1_200).as_secs().div_ceil(2)
+    );
     bench_failover(options, &format!("{arguments} --scenario=loss,delay,snapshot"))?;
     bench_failover(options, &format!("{arguments} --scenario=cpu"))
 }
 
 fn bench_failover(options: &Options, arguments: &str) -> Outcome {
-    run(Command::new(options.binary()?).args(["bench", "failover"]).args(arguments.split(' ')).current_dir(root()))
-        .map(Into::into)
+    run(Command::new(options.binary()?)
+        .args(["bench", "failover"])
+        .args(arguments.split(' '))
+        .current_dir(root()))
+    .map(Into::into)
 }

@@ -1,4 +1,5 @@
-//! Checks the dependencies between crates against the layers in ARCHITECTURE.md. A crate's directory determines its layer.
+//! Checks the dependencies between crates against the layers in ARCHITECTURE.md. A crate's
+//! directory determines its layer.
 
 use crate::shell::{metadata, root};
 use anyhow::Result;
@@ -30,36 +31,52 @@ pub(super) fn check(errors: &mut Vec<String>) -> Result<()> {
         let name = package["name"].as_str().unwrap_or_default();
         let manifest = package["manifest_path"].as_str().unwrap_or_default();
         for dependency in items(&package["dependencies"]) {
-            let (Some(target), Some(path)) = (dependency["name"].as_str(), dependency["path"].as_str()) else { continue };
+            let (Some(target), Some(path)) =
+                (dependency["name"].as_str(), dependency["path"].as_str())
+            else {
+                continue;
+            };
             if !may_depend(layer(manifest), layer(path)) {
-                errors.push(format!("{name} must not depend on {target}: see the layers in ARCHITECTURE.md"));
+                errors.push(format!(
+                    "{name} must not depend on {target}: see the layers in ARCHITECTURE.md"
+                ));
             }
             if dependency["kind"] == "dev" {
                 continue;
             }
             if !may_link(name, target) {
-                errors.push(format!("{name} must not depend on {target}, which must stay out of the server binary"));
+                errors.push(format!(
+                    "{name} must not depend on {target}, which must stay out of the server binary"
+                ));
             }
             if is_io_free(name) && !is_io_free(target) {
                 errors.push(format!("{name} must not depend on {target}, which may do I/O"));
             }
             if let Some(feature) = test_feature(&dependency["features"]) {
-                errors.push(format!("{name} enables {target}/{feature}; only a dev-dependency may do so"));
+                errors.push(format!(
+                    "{name} enables {target}/{feature}; only a dev-dependency may do so"
+                ));
             }
         }
         if let Some(feature) = test_feature(&package["features"]["default"]) {
-            errors.push(format!("{name} enables {feature} by default; only a dev-dependency may enable it"));
+            errors.push(format!(
+                "{name} enables {feature} by default; only a dev-dependency may enable it"
+            ));
         }
         if PURE.contains(&name) {
-            let source = fs::read_to_string(Path::new(manifest).with_file_name("src/lib.rs")).unwrap_or_default();
-            let missing = ["#![no_std]", "#![forbid(unsafe_code)]"].into_iter().filter(|attribute| !source.contains(attribute));
+            let source = fs::read_to_string(Path::new(manifest).with_file_name("src/lib.rs"))
+                .unwrap_or_default();
+            let missing = ["#![no_std]", "#![forbid(unsafe_code)]"]
+                .into_iter()
+                .filter(|attribute| !source.contains(attribute));
             errors.extend(missing.map(|attribute| format!("lib.rs of {name} lacks {attribute}")));
         }
     }
     Ok(())
 }
 
-/// The directory below `crates/`, or the top-level directory of any other crate. Empty for a path outside the workspace.
+/// The directory below `crates/`, or the top-level directory of any other crate. Empty for a path
+/// outside the workspace.
 fn layer(path: &str) -> &str {
     let path = Path::new(path);
     let relative = path.strip_prefix(root().join("crates")).or_else(|_| path.strip_prefix(root()));
@@ -73,13 +90,16 @@ fn may_depend(from: &str, to: &str) -> bool {
         "raft-node" => ["consensus", "raft", "common", "raft-node"].contains(&to),
         "etcd" => ["consensus", "raft", "common", "etcd"].contains(&to),
         "zookeeper" => ["consensus", "zab", "common", "zookeeper"].contains(&to),
-        "operations" => ["consensus", "raft", "zab", "common", "etcd", "zookeeper", "operations"].contains(&to),
+        "operations" => {
+            ["consensus", "raft", "zab", "common", "etcd", "zookeeper", "operations"].contains(&to)
+        }
         "tools" | "quorate" | "fuzz" | "xtask" => true,
         _ => false,
     }
 }
 
-/// Only its command line links the simulator, so the server binary cannot depend on it through another crate.
+/// Only its command line links the simulator, so the server binary cannot depend on it through
+/// another crate.
 fn may_link(name: &str, target: &str) -> bool {
     target != "sim" || name == "simulate"
 }
@@ -102,7 +122,8 @@ mod tests {
 
     #[test]
     fn products_are_independent_and_common_code_depends_on_neither() {
-        let allows = |from: &str, to: &str| allows_path(&format!("crates/{from}"), &format!("crates/{to}"));
+        let allows =
+            |from: &str, to: &str| allows_path(&format!("crates/{from}"), &format!("crates/{to}"));
         assert!(allows("etcd/server", "common/tls") && allows("tools/dev", "zookeeper/client"));
         assert!(!allows("common/runtime", "etcd/wire"));
         assert!(!allows("zookeeper/server", "etcd/server") && !allows("etcd/server", "zab"));
@@ -112,7 +133,13 @@ mod tests {
 
     #[test]
     fn operations_depend_only_on_production_code() {
-        for to in ["crates/raft", "crates/common/tls", "crates/etcd/server", "crates/zookeeper/client", "crates/operations/why"] {
+        for to in [
+            "crates/raft",
+            "crates/common/tls",
+            "crates/etcd/server",
+            "crates/zookeeper/client",
+            "crates/operations/why",
+        ] {
             assert!(allows_path("crates/operations/pod", to), "{to}");
         }
         for to in ["crates/tools/sim", "crates/quorate", "fuzz", "xtask"] {
@@ -126,7 +153,14 @@ mod tests {
         for from in ["crates/tools/lab", "crates/quorate", "fuzz", "xtask"] {
             assert!(allows_path(from, "crates/tools/script"), "{from}");
         }
-        for from in ["crates/consensus", "crates/zab", "crates/common/cli", "crates/zookeeper/server", "crates/new", "new"] {
+        for from in [
+            "crates/consensus",
+            "crates/zab",
+            "crates/common/cli",
+            "crates/zookeeper/server",
+            "crates/new",
+            "new",
+        ] {
             assert!(!allows_path(from, "crates/tools/sim"), "{from}");
         }
     }

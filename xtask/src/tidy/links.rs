@@ -7,9 +7,13 @@ use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 
 pub(super) fn check(errors: &mut Vec<String>) -> Result<()> {
-    let tracked =
-        read(Command::new("git").args(["ls-files", "--cached", "--others", "--exclude-standard", "*.md"]).current_dir(root()))?;
-    let text = |path: &str| Some((PathBuf::from(path), std::fs::read_to_string(root().join(path)).ok()?));
+    let tracked = read(
+        Command::new("git")
+            .args(["ls-files", "--cached", "--others", "--exclude-standard", "*.md"])
+            .current_dir(root()),
+    )?;
+    let text =
+        |path: &str| Some((PathBuf::from(path), std::fs::read_to_string(root().join(path)).ok()?));
     let pages: BTreeMap<PathBuf, String> = tracked.lines().filter_map(text).collect();
     for (page, text) in &pages {
         for link in links(text) {
@@ -23,12 +27,16 @@ pub(super) fn check(errors: &mut Vec<String>) -> Result<()> {
 
 /// Returns which part of a link's target is missing, if any.
 fn missing(pages: &BTreeMap<PathBuf, String>, page: &Path, link: &str) -> Option<&'static str> {
-    let (file, heading) = link.split_once('#').map_or((link, None), |(file, heading)| (file, Some(heading)));
-    let target = if file.is_empty() { page.to_owned() } else { normalized(&page.parent()?.join(file)) };
+    let (file, heading) =
+        link.split_once('#').map_or((link, None), |(file, heading)| (file, Some(heading)));
+    let target =
+        if file.is_empty() { page.to_owned() } else { normalized(&page.parent()?.join(file)) };
     if !root().join(&target).exists() {
         return Some("file");
     }
-    let known = |heading| pages.get(&target).is_some_and(|text| anchors(text).iter().any(|anchor| anchor == heading));
+    let known = |heading| {
+        pages.get(&target).is_some_and(|text| anchors(text).iter().any(|anchor| anchor == heading))
+    };
     heading.is_some_and(|heading| !known(heading)).then_some("heading")
 }
 
@@ -51,7 +59,9 @@ fn prose(text: &str) -> impl Iterator<Item = &str> {
 
 /// Returns the targets of all relative links.
 fn links(text: &str) -> Vec<&str> {
-    let found = prose(text).flat_map(|line| line.split("](").skip(1)).filter_map(|rest| rest.split(')').next());
+    let found = prose(text)
+        .flat_map(|line| line.split("](").skip(1))
+        .filter_map(|rest| rest.split(')').next());
     found.filter(|link| !link.contains("://")).collect()
 }
 
@@ -71,13 +81,18 @@ mod tests {
 
     #[test]
     fn detects_broken_links() {
-        let text =
-            "# Four-letter words, `srvr`\n[a](#four-letter-words-srvr) [b](#none) [c](https://example.com/#x)\n    [d](#code)\n";
+        let text = "# Four-letter words, `srvr`\n[a](#four-letter-words-srvr) [b](#none) \
+             [c](https://example.com/#x)\n    [d](#code)\n";
         let pages = BTreeMap::from([(PathBuf::from("README.md"), text.to_owned())]);
-        let errors: Vec<_> =
-            links(text).into_iter().filter(|link| missing(&pages, Path::new("README.md"), link).is_some()).collect();
+        let errors: Vec<_> = links(text)
+            .into_iter()
+            .filter(|link| missing(&pages, Path::new("README.md"), link).is_some())
+            .collect();
         assert_eq!(errors, ["#none"]);
-        assert_eq!(missing(&pages, Path::new("docs/none.md"), "../README.md#none"), Some("heading"));
+        assert_eq!(
+            missing(&pages, Path::new("docs/none.md"), "../README.md#none"),
+            Some("heading")
+        );
         assert_eq!(missing(&pages, Path::new("docs/none.md"), "LICENSE"), Some("file"));
     }
 }

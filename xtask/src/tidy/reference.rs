@@ -1,25 +1,35 @@
-//! Checks that docs/reference/ lists every etcd RPC and every ZooKeeper operation. `tests/deployment/compatibility.rs` verifies
-//! the entries against the binary.
+//! Checks that docs/reference/ lists every etcd RPC and every ZooKeeper operation.
+//! `tests/deployment/compatibility.rs` verifies the entries against the binary.
 
 use crate::shell::root;
 use anyhow::{Context, Result};
 use std::fs;
 
 pub(super) fn check(errors: &mut Vec<String>) -> Result<()> {
-    let text = |path: &str| fs::read_to_string(root().join(path)).with_context(|| format!("cannot read {path}"));
+    let text = |path: &str| {
+        fs::read_to_string(root().join(path)).with_context(|| format!("cannot read {path}"))
+    };
     let page = text("docs/reference/etcd-rpcs.md")?;
-    for file in fs::read_dir(root().join("crates/etcd/wire/proto")).into_iter().flatten().flatten() {
+    for file in fs::read_dir(root().join("crates/etcd/wire/proto")).into_iter().flatten().flatten()
+    {
         let file = fs::read_to_string(file.path()).unwrap_or_default();
-        for method in methods(&file).into_iter().filter(|method| !page.contains(&format!("| `{method}` |"))) {
-            errors.push(format!("the table in crates/tools/reference/src/methods.rs lacks {method}"));
+        for method in
+            methods(&file).into_iter().filter(|method| !page.contains(&format!("| `{method}` |")))
+        {
+            errors
+                .push(format!("the table in crates/tools/reference/src/methods.rs lacks {method}"));
         }
     }
     let page = text("docs/reference/zookeeper-operations.md")?;
     let operations = text("crates/zookeeper/wire/src/opcode.rs")?;
-    let numbers = operations.lines().filter_map(|line| line.strip_prefix("pub const ")?.split_once(": i32 = "));
+    let numbers = operations
+        .lines()
+        .filter_map(|line| line.strip_prefix("pub const ")?.split_once(": i32 = "));
     for (name, number) in numbers.filter(|(name, _)| !["ERROR", "CREATE_SESSION"].contains(name)) {
         if !page.contains(&format!("` | {} |", number.trim_end_matches(';'))) {
-            errors.push(format!("the table in crates/tools/reference/src/operations.rs lacks {name}"));
+            errors.push(format!(
+                "the table in crates/tools/reference/src/operations.rs lacks {name}"
+            ));
         }
     }
     Ok(())

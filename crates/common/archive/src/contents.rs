@@ -12,7 +12,8 @@ const EDITS_MAX: usize = 50;
 
 pub struct Contents {
     pub catalog: Catalog,
-    /// Whether the manifest is missing or corrupt, or is outdated and no segment has a later version.
+    /// Whether the manifest is missing or corrupt, or is outdated and no segment has a later
+    /// version.
     pub is_manifest_lost: bool,
 }
 
@@ -21,7 +22,10 @@ pub struct Contents {
 pub enum ManifestError {
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("the archive has no valid manifest. Check the URL, that the members run a version after 0.2.0, and their logs")]
+    #[error(
+        "the archive has no valid manifest. Check the URL, that the members run a version after \
+         0.2.0, and their logs"
+    )]
     Missing,
     #[error("the members have changed the manifest during every attempt to write it; try again")]
     Contended,
@@ -34,11 +38,15 @@ impl Contents {
 
         // An object is not lost if it has expired since the manifest was read.
         for _ in 1..LISTINGS_MAX {
-            let Some(previous) = contents.take_if(|it| it.is_manifest_lost || !it.catalog.missing_objects().is_empty()) else {
+            let Some(previous) = contents
+                .take_if(|it| it.is_manifest_lost || !it.catalog.missing_objects().is_empty())
+            else {
                 break;
             };
             contents = Contents::read_once(store)?;
-            if contents.as_ref().is_some_and(|it| it.catalog.missing_objects() == previous.catalog.missing_objects()) {
+            if contents.as_ref().is_some_and(|it| {
+                it.catalog.missing_objects() == previous.catalog.missing_objects()
+            }) {
                 break;
             }
         }
@@ -51,13 +59,16 @@ impl Contents {
         let contained = contained_manifest(store, stored.as_ref(), &listing)?;
 
         // The members may have continued during the listing.
-        let is_outdated = |manifest: &Option<Manifest>| manifest.as_ref().is_some_and(|it| it.is_older_than(&listing));
+        let is_outdated = |manifest: &Option<Manifest>| {
+            manifest.as_ref().is_some_and(|it| it.is_older_than(&listing))
+        };
         if contained.is_none() && is_outdated(&stored) && is_outdated(&fetch_manifest(store)?.0) {
             stored = None;
         }
 
         let is_manifest_lost = stored.is_none() && (version.is_some() || listing.needs_manifest());
-        Ok(Catalog::new(stored.as_ref(), contained, listing).map(|catalog| Contents { catalog, is_manifest_lost }))
+        Ok(Catalog::new(stored.as_ref(), contained, listing)
+            .map(|catalog| Contents { catalog, is_manifest_lost }))
     }
 }
 
@@ -67,7 +78,10 @@ pub fn read_manifest(store: &dyn Store) -> Result<Manifest, ManifestError> {
 }
 
 /// Applies `edit` to the latest manifest, and returns the version that was written.
-pub fn edit_manifest(store: &dyn Store, mut edit: impl FnMut(&mut Manifest)) -> Result<Manifest, ManifestError> {
+pub fn edit_manifest(
+    store: &dyn Store,
+    mut edit: impl FnMut(&mut Manifest),
+) -> Result<Manifest, ManifestError> {
     replace_manifest(store, |manifest| {
         let mut manifest = manifest.ok_or(ManifestError::Missing)?;
         edit(&mut manifest);
@@ -83,7 +97,8 @@ pub fn offer(store: &dyn Store, process: u64) -> Result<Manifest, ManifestError>
             Some(manifest) => Some(manifest),
             None => contained_manifest(store, None, &listing)?.map(Manifest::without_lease),
         };
-        let mut manifest = manifest.unwrap_or_else(|| Manifest::rebuild(&listing, (random_u64() >> 16).max(1)));
+        let mut manifest =
+            manifest.unwrap_or_else(|| Manifest::rebuild(&listing, (random_u64() >> 16).max(1)));
         manifest.offer_to(process);
         Ok(manifest)
     })
@@ -104,12 +119,20 @@ fn replace_manifest(
 }
 
 /// A corrupt manifest has only a version.
-pub(crate) fn fetch_manifest(store: &dyn Store) -> Result<(Option<Manifest>, Option<Version>), StoreError> {
-    let Some((object, version)) = store.get_versioned(Manifest::NAME)? else { return Ok((None, None)) };
+pub(crate) fn fetch_manifest(
+    store: &dyn Store,
+) -> Result<(Option<Manifest>, Option<Version>), StoreError> {
+    let Some((object, version)) = store.get_versioned(Manifest::NAME)? else {
+        return Ok((None, None));
+    };
     Ok((decode_manifest(&object)?, Some(version)))
 }
 
-fn contained_manifest(store: &dyn Store, stored: Option<&Manifest>, listing: &Listing) -> Result<Option<Manifest>, StoreError> {
+fn contained_manifest(
+    store: &dyn Store,
+    stored: Option<&Manifest>,
+    listing: &Listing,
+) -> Result<Option<Manifest>, StoreError> {
     Manifest::from_segments(stored, listing, |name| match read_segment(store, name) {
         Ok(segment) => Ok(segment.manifest.map(|manifest| *manifest)),
         Err(ReadError::Damaged(_)) => Ok(None),
@@ -118,6 +141,7 @@ fn contained_manifest(store: &dyn Store, stored: Option<&Manifest>, listing: &Li
 }
 
 pub(crate) fn list(store: &dyn Store) -> Result<Listing, StoreError> {
-    let dirs: Result<Vec<Vec<String>>, StoreError> = Listing::DIRS.iter().map(|dir| store.list(dir)).collect();
+    let dirs: Result<Vec<Vec<String>>, StoreError> =
+        Listing::DIRS.iter().map(|dir| store.list(dir)).collect();
     Ok(Listing::new(dirs?.iter().flatten()))
 }

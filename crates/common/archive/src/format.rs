@@ -50,7 +50,8 @@ pub(crate) fn encode_object(name: &str, payload: &[u8]) -> Bytes {
     let mut object = vec![0; MAGIC.len() + snap::raw::max_compress_len(payload.len())];
     let (magic, rest) = object.split_at_mut(MAGIC.len());
     magic.copy_from_slice(MAGIC);
-    let length = snap::raw::Encoder::new().compress(payload, rest).expect("a payload is smaller than 3 GiB");
+    let length =
+        snap::raw::Encoder::new().compress(payload, rest).expect("a payload is smaller than 3 GiB");
 
     object.truncate(MAGIC.len() + length);
     object.put_u32_le(checksum(name, &object));
@@ -60,23 +61,29 @@ pub(crate) fn encode_object(name: &str, payload: &[u8]) -> Bytes {
 /// Reads an object, and returns its verified payload.
 pub(crate) fn read_payload(store: &dyn Store, name: &str) -> Result<Bytes, ReadError> {
     let object = store.get(name).map_err(ReadError::Unavailable)?;
-    decode_object(name, &object.ok_or_else(|| ReadError::Damaged(Damage::Missing { name: name.to_owned() }))?)
+    decode_object(
+        name,
+        &object.ok_or_else(|| ReadError::Damaged(Damage::Missing { name: name.to_owned() }))?,
+    )
 }
 
 fn decode_object(name: &str, object: &Bytes) -> Result<Bytes, ReadError> {
-    let body = object.split_last_chunk().filter(|(body, stored)| u32::from_le_bytes(**stored) == checksum(name, body));
+    let body = object
+        .split_last_chunk()
+        .filter(|(body, stored)| u32::from_le_bytes(**stored) == checksum(name, body));
     match body.and_then(|(body, _)| body.split_first_chunk()) {
         Some((LEGACY_MAGIC, payload)) => Ok(object.slice_ref(payload)),
-        Some((MAGIC, compressed)) => {
-            decompress(compressed).ok_or_else(|| ReadError::Damaged(Damage::Malformed { name: name.to_owned() }))
-        }
+        Some((MAGIC, compressed)) => decompress(compressed)
+            .ok_or_else(|| ReadError::Damaged(Damage::Malformed { name: name.to_owned() })),
         Some(_) => Err(ReadError::Unavailable(StoreError::UnknownFormat(name.to_owned()))),
         None => Err(ReadError::Damaged(Damage::ChecksumMismatch { name: name.to_owned() })),
     }
 }
 
 fn decompress(compressed: &[u8]) -> Option<Bytes> {
-    snap::raw::decompress_len(compressed).ok().filter(|length| *length <= compressed.len() * COMPRESSION_RATIO_MAX)?;
+    snap::raw::decompress_len(compressed)
+        .ok()
+        .filter(|length| *length <= compressed.len() * COMPRESSION_RATIO_MAX)?;
     snap::raw::Decoder::new().decompress_vec(compressed).ok().map(Bytes::from)
 }
 
@@ -121,7 +128,11 @@ pub(crate) fn encode_segment(name: &str, segment: &Segment) -> Bytes {
     }
 
     let manifest = segment.manifest.as_deref().map(manifest_json);
-    let manifest = manifest.map(|json| Entry { position: Position::ZERO, kind: EntryKind::Command, data: json.into() });
+    let manifest = manifest.map(|json| Entry {
+        position: Position::ZERO,
+        kind: EntryKind::Command,
+        data: json.into(),
+    });
     out.put_u32_le(length(manifest.iter().len() + segment.entries.len()));
     for Entry { position, kind, data } in manifest.iter().chain(&segment.entries) {
         out.put_u64_le(position.epoch);
@@ -138,12 +149,14 @@ pub(crate) fn read_segment(store: &dyn Store, name: &SegmentName) -> Result<Segm
 }
 
 pub(crate) fn decode_segment(name: &SegmentName, payload: Bytes) -> Result<Segment, ReadError> {
-    parse_segment(payload).ok_or_else(|| ReadError::Damaged(Damage::Malformed { name: name.to_string() }))
+    parse_segment(payload)
+        .ok_or_else(|| ReadError::Damaged(Damage::Malformed { name: name.to_string() }))
 }
 
 fn parse_segment(mut bytes: Bytes) -> Option<Segment> {
     let number = |bytes: &mut Bytes| bytes.try_get_u64_le().ok();
-    let position = |bytes: &mut Bytes| Some(Position { epoch: number(bytes)?, index: number(bytes)? });
+    let position =
+        |bytes: &mut Bytes| Some(Position { epoch: number(bytes)?, index: number(bytes)? });
 
     let marks = decode_list(&mut bytes, |bytes| {
         let position = position(bytes)?;
@@ -151,11 +164,16 @@ fn parse_segment(mut bytes: Bytes) -> Option<Segment> {
         Some(Mark { position, moment, earliest_ms: number(bytes)? })
     })?;
     let mut hashes = decode_list(&mut bytes, |bytes| {
-        Some(StateHash { point: number(bytes)?, compacted: number(bytes)?.cast_signed(), value: number(bytes)? })
+        Some(StateHash {
+            point: number(bytes)?,
+            compacted: number(bytes)?.cast_signed(),
+            value: number(bytes)?,
+        })
     })?;
     let mut entries = decode_list(&mut bytes, |bytes| {
         let position = position(bytes)?;
-        let kind = *[EntryKind::Command, EntryKind::Configuration].get(usize::from(bytes.try_get_u8().ok()?))?;
+        let kind = *[EntryKind::Command, EntryKind::Configuration]
+            .get(usize::from(bytes.try_get_u8().ok()?))?;
         let length = bytes.try_get_u32_le().ok()? as usize;
         // A copy, because the state machine may keep a value, and with it the whole segment.
         let data = Bytes::copy_from_slice(bytes.get(..length)?);
@@ -163,11 +181,17 @@ fn parse_segment(mut bytes: Bytes) -> Option<Segment> {
         Some(Entry { position, kind, data })
     })?;
 
-    let manifest = entries.first().is_some_and(|entry| entry.position == Position::ZERO).then(|| entries.remove(0));
+    let manifest = entries
+        .first()
+        .is_some_and(|entry| entry.position == Position::ZERO)
+        .then(|| entries.remove(0));
     let manifest = manifest.and_then(|entry| serde_json::from_slice(&entry.data).ok());
     bytes.is_empty().then(|| Segment { marks, hash: hashes.pop(), entries, manifest })
 }
 
-fn decode_list<T>(bytes: &mut Bytes, mut item: impl FnMut(&mut Bytes) -> Option<T>) -> Option<Vec<T>> {
+fn decode_list<T>(
+    bytes: &mut Bytes,
+    mut item: impl FnMut(&mut Bytes) -> Option<T>,
+) -> Option<Vec<T>> {
     (0..bytes.try_get_u32_le().ok()?).map(|_| item(bytes)).collect()
 }

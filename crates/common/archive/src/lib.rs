@@ -1,5 +1,5 @@
-//! Continuous backup for both products: base snapshots and the committed log after them, in a directory or an S3 bucket. This crate
-//! performs the I/O for the decisions of `archivist`.
+//! Continuous backup for both products: base snapshots and the committed log after them, in a
+//! directory or an S3 bucket. This crate performs the I/O for the decisions of `archivist`.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -33,7 +33,10 @@ pub use prune::{PruneError, probe, prune, read_retention};
 pub use replay::{Loader, Machine, RestoreError, Restored, Target, VerifiedRange, restore, verify};
 pub use settings::{BackupSettings, SettingsError, format_duration, parse_duration};
 pub use store::{Location, LocationError, Store, StoreError, Version};
-pub use upload::{Backup, BackupGuard, BaseSnapshot, MemberDirs, Recorder, Source, needed_from_file};
+pub use upload::{
+    Backup, BackupGuard, BaseSnapshot, MemberDirs, Recorder, Source, needed_from_file,
+};
 
-/// An error of a product's [`Source`], [`Loader`] or [`Machine`]. Its message must be complete: its sources are not shown.
+/// An error of a product's [`Source`], [`Loader`] or [`Machine`]. Its message must be complete: its
+/// sources are not shown.
 pub type ProductError = Box<dyn std::error::Error + Send + Sync>;

@@ -27,19 +27,25 @@ impl Owner {
     }
 }
 
-/// Returns `None` unless the archive proves that it has data of `product`. An unreadable archive is no evidence.
+/// Returns `None` unless the archive proves that it has data of `product`. An unreadable archive is
+/// no evidence.
 pub async fn find_owner(location: &Location, product: Product) -> Option<Owner> {
     let (sender, receiver) = tokio::sync::oneshot::channel();
     let owned = location.clone();
     // Not on the runtime's threads, whose shutdown may wait for a mount that hangs.
-    let _ = std::thread::Builder::new().name("backup-owner".to_owned()).spawn(move || drop(sender.send(read(&owned, product))));
+    let _ = std::thread::Builder::new()
+        .name("backup-owner".to_owned())
+        .spawn(move || drop(sender.send(read(&owned, product))));
 
     let error = match tokio::time::timeout(TIMEOUT, receiver).await {
         Ok(Ok(Ok(owner))) => return owner,
         Ok(Ok(Err(error))) => error.to_string(),
         Ok(Err(_)) | Err(_) => "no response".to_owned(),
     };
-    warn!("starting without data, although the backup archive {location} could not be checked for earlier data: {error}");
+    warn!(
+        "starting without data, although the backup archive {location} could not be checked for \
+         earlier data: {error}"
+    );
     None
 }
 
@@ -49,7 +55,8 @@ fn read(location: &Location, product: Product) -> Result<Option<Owner>, StoreErr
     }
 
     let (manifest, _) = fetch_manifest(&*location.open_for_member(false, &[])?)?;
-    let manifest = manifest.filter(|manifest| manifest.head().is_some_and(|head| head.product == product));
+    let manifest =
+        manifest.filter(|manifest| manifest.head().is_some_and(|head| head.product == product));
     Ok(manifest.map(|manifest| {
         let (history, site) = manifest.owner();
         Owner { history, end: manifest.end(), site }

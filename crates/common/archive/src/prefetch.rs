@@ -33,7 +33,11 @@ impl ObjectName for SegmentName {
 }
 
 /// Passes the payloads of `names` to `consume`, in order.
-pub(crate) fn prefetch<T>(store: &dyn Store, names: &[impl ObjectName], consume: impl FnOnce(Payloads<'_>) -> T) -> T {
+pub(crate) fn prefetch<T>(
+    store: &dyn Store,
+    names: &[impl ObjectName],
+    consume: impl FnOnce(Payloads<'_>) -> T,
+) -> T {
     thread::scope(|scope| {
         let mut unread = names;
         let mut in_flight = VecDeque::new();
@@ -42,12 +46,15 @@ pub(crate) fn prefetch<T>(store: &dyn Store, names: &[impl ObjectName], consume:
         consume(&mut std::iter::from_fn(|| {
             for name in unread.iter().take(window(unread, recent_bytes)).skip(in_flight.len()) {
                 let read = move || read_payload(store, &name.to_string());
-                in_flight.push_back(thread::Builder::new().spawn_scoped(scope, read).map_err(|_| read));
+                in_flight
+                    .push_back(thread::Builder::new().spawn_scoped(scope, read).map_err(|_| read));
             }
             unread = unread.get(1..)?;
 
             let payload = match in_flight.pop_front()? {
-                Ok(thread) => thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+                Ok(thread) => {
+                    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+                }
                 // The process may start no more threads.
                 Err(read) => read(),
             };

@@ -16,13 +16,14 @@ pub enum PruneError {
     #[error(transparent)]
     Manifest(#[from] ManifestError),
     #[error(
-        "this would delete the latest restorable point, because later objects are missing. Pass a longer --retention, or \
-         first run `quorate backup snapshot`"
+        "this would delete the latest restorable point, because later objects are missing. Pass a \
+         longer --retention, or first run `quorate backup snapshot`"
     )]
     WouldDeleteLatest,
     #[error(
-        "deleted {deleted} objects, but cannot write the manifest: {error}. If the archive is still full, pass a shorter \
-         --retention. In a bucket with versions, only deleting the old versions frees space"
+        "deleted {deleted} objects, but cannot write the manifest: {error}. If the archive is \
+         still full, pass a shorter --retention. In a bucket with versions, only deleting the old \
+         versions frees space"
     )]
     NotRecorded { deleted: usize, error: ManifestError },
 }
@@ -43,7 +44,9 @@ pub fn prune(store: &dyn Store, retention_ms: u64) -> Result<usize, PruneError> 
         manifest.shorten_retention(retention_ms);
     };
 
-    let latest = |manifest: &Manifest| Some(Catalog::new(Some(manifest), None, listing.clone())?.ranges().pop()?.last.point);
+    let latest = |manifest: &Manifest| {
+        Some(Catalog::new(Some(manifest), None, listing.clone())?.ranges().pop()?.last.point)
+    };
     let latest_before = latest(&manifest);
     shorten(&mut manifest);
     if latest(&manifest) != latest_before {
@@ -56,7 +59,8 @@ pub fn prune(store: &dyn Store, retention_ms: u64) -> Result<usize, PruneError> 
     let note = if is_recorded { None } else { manifest.expiry_note() };
     with_note(store, note, || garbage.iter().try_for_each(|name| store.delete(name)))?;
     if !is_recorded {
-        edit_manifest(store, shorten).map_err(|error| PruneError::NotRecorded { deleted: garbage.len(), error })?;
+        edit_manifest(store, shorten)
+            .map_err(|error| PruneError::NotRecorded { deleted: garbage.len(), error })?;
     }
     Ok(garbage.len())
 }

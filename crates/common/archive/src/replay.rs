@@ -37,7 +37,10 @@ pub trait Machine {
 pub trait Loader {
     type Machine: Machine;
 
-    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Self::Machine, ProductError>;
+    fn load(
+        &mut self,
+        chunks: &mut dyn Iterator<Item = Bytes>,
+    ) -> Result<Self::Machine, ProductError>;
 }
 
 pub struct Restored<M> {
@@ -62,7 +65,8 @@ pub struct VerifiedRange {
     pub timeline: u64,
     pub first: Moment,
     pub last: Moment,
-    /// The point at which the state's hash equals the recorded one. `None` if no hash was recorded in this range.
+    /// The point at which the state's hash equals the recorded one. `None` if no hash was recorded
+    /// in this range.
     pub result: Result<Option<u64>, Damage>,
 }
 
@@ -75,7 +79,8 @@ pub fn restore<L: Loader>(
 ) -> Result<Restored<L::Machine>, RestoreError> {
     let (run, stop) = target.resolve::<L::Machine>(store, catalog)?;
     let mut bases: Vec<&BaseName> = run.bases.iter().filter(|base| stop.admits(base)).collect();
-    // A later base snapshot of the same revision may have other leases or users than the write of that revision saw.
+    // A later base snapshot of the same revision may have other leases or users than the write of
+    // that revision saw.
     let is_exact = |base: &BaseName| stop == Stop::Point(base.moment.point);
     bases.sort_by_key(|base| !is_exact(base));
 
@@ -94,40 +99,67 @@ pub fn restore<L: Loader>(
 
         match replay.run(run.after(base), stop) {
             Ok(()) => {
-                let replaced = damage.iter().map(|error| format!("{error}; another base snapshot was used instead"));
+                let replaced = damage
+                    .iter()
+                    .map(|error| format!("{error}; another base snapshot was used instead"));
                 let moment = replay.moment();
-                let warnings = replaced.chain(target.lost_end(catalog, on_timeline(moment))).collect();
+                let warnings =
+                    replaced.chain(target.lost_end(catalog, on_timeline(moment))).collect();
                 let highest_point = catalog.highest_point().max(moment.point);
-                return Ok(Restored { machine: replay.machine, moment, timeline, highest_point, warnings });
+                return Ok(Restored {
+                    machine: replay.machine,
+                    moment,
+                    timeline,
+                    highest_point,
+                    warnings,
+                });
             }
             Err(ReplayError::Damaged(error)) if bases.iter().any(|base| is_exact(base)) => {
                 bases.retain(|base| is_exact(base));
                 damage.push(error);
             }
             Err(ReplayError::Damaged(error)) => {
-                let next = run.bases.iter().find(|later| later.position > replay.applied).map(|later| later.moment);
-                let nearest = nearest(catalog, [replay.moment()].into_iter().chain(next).map(on_timeline));
+                let next = run
+                    .bases
+                    .iter()
+                    .find(|later| later.position > replay.applied)
+                    .map(|later| later.moment);
+                let nearest =
+                    nearest(catalog, [replay.moment()].into_iter().chain(next).map(on_timeline));
                 return Err(RestoreError::Damaged { damage: vec![error], nearest });
             }
             Err(ReplayError::Fatal(error)) => return Err(error),
         }
     }
 
-    let before = catalog.ranges().into_iter().take_while(|range| Some(*range) != run.range()).last();
-    let after = run.bases.iter().find(|base| !stop.admits(base)).map(|base| on_timeline(base.moment));
-    Err(RestoreError::Damaged { damage, nearest: nearest(catalog, before.iter().map(Point::last_of).chain(after)) })
+    let before =
+        catalog.ranges().into_iter().take_while(|range| Some(*range) != run.range()).last();
+    let after =
+        run.bases.iter().find(|base| !stop.admits(base)).map(|base| on_timeline(base.moment));
+    Err(RestoreError::Damaged {
+        damage,
+        nearest: nearest(catalog, before.iter().map(Point::last_of).chain(after)),
+    })
 }
 
 /// Replays the whole archive. Fails only if it cannot be read.
-pub fn verify<L: Loader>(store: &dyn Store, catalog: &Catalog, loader: &mut L) -> Result<Vec<VerifiedRange>, RestoreError> {
+pub fn verify<L: Loader>(
+    store: &dyn Store,
+    catalog: &Catalog,
+    loader: &mut L,
+) -> Result<Vec<VerifiedRange>, RestoreError> {
     let mut ranges = Vec::new();
     for run in catalog.runs() {
         for (number, base) in run.bases.iter().enumerate() {
             let segments = run.after(base);
             let next = run.bases.get(number + 1);
-            let count = next.and_then(|next| segments.iter().position(|segment| segment.base_id == next.id));
+            let count = next
+                .and_then(|next| segments.iter().position(|segment| segment.base_id == next.id));
             let segments = &segments[..count.map_or(segments.len(), |count| count + 1)];
-            let last = next.map(|next| next.moment).or(run.range().map(|range| range.last)).unwrap_or(base.moment);
+            let last = next
+                .map(|next| next.moment)
+                .or(run.range().map(|range| range.last))
+                .unwrap_or(base.moment);
 
             let result = match verify_range(store, catalog, run.timeline, base, segments, loader) {
                 Ok(matched) => Ok(matched),
@@ -140,7 +172,8 @@ pub fn verify<L: Loader>(store: &dyn Store, catalog: &Catalog, loader: &mut L) -
     Ok(ranges)
 }
 
-/// Checks only the last hash. It covers the earlier writes, and etcd reads all its data to compute one.
+/// Checks only the last hash. It covers the earlier writes, and etcd reads all its data to compute
+/// one.
 fn verify_range<L: Loader>(
     store: &dyn Store,
     catalog: &Catalog,
@@ -150,7 +183,10 @@ fn verify_range<L: Loader>(
     loader: &mut L,
 ) -> Result<Option<u64>, ReplayError> {
     let with_hash = segments.iter().rfind(|segment| segment.has_hash);
-    let hash = with_hash.map(|name| read_segment(store, name)).transpose()?.and_then(|segment| segment.hash);
+    let hash = with_hash
+        .map(|name| read_segment(store, name))
+        .transpose()?
+        .and_then(|segment| segment.hash);
     let mut replay = Replay::load(store, catalog, timeline, base, loader)?;
     replay.unchecked_hash = hash;
     replay.check_hash()?;
@@ -182,12 +218,15 @@ impl<'a, M: Machine> Replay<'a, M> {
     ) -> Result<Self, ReplayError> {
         let mut failure = None;
         let loaded = prefetch(store, catalog.parts_of(base), |parts| {
-            loader.load(&mut parts.map_while(|part| part.map_err(|error| failure = Some(error)).ok()))
+            loader
+                .load(&mut parts.map_while(|part| part.map_err(|error| failure = Some(error)).ok()))
         });
         if let Some(error) = failure {
             return Err(ReplayError::from(error));
         }
-        let machine = loaded.map_err(|error| ReplayError::Fatal(RestoreError::Load { base: base.to_string(), error }))?;
+        let machine = loaded.map_err(|error| {
+            ReplayError::Fatal(RestoreError::Load { base: base.to_string(), error })
+        })?;
         let product = catalog.product();
         let applied = base.position;
         let time_ms = base.moment.time_ms;
@@ -204,7 +243,8 @@ impl<'a, M: Machine> Replay<'a, M> {
                 if self.has_reached(stop) {
                     break;
                 }
-                let segment = decode_segment(name, payloads.next().expect("each name has a payload")?)?;
+                let segment =
+                    decode_segment(name, payloads.next().expect("each name has a payload")?)?;
                 if !self.apply_segment(name, &segment, stop)? {
                     break;
                 }
@@ -222,7 +262,12 @@ impl<'a, M: Machine> Replay<'a, M> {
     }
 
     /// Returns false instead of passing the stop.
-    fn apply_segment(&mut self, name: &SegmentName, segment: &Segment, stop: Stop) -> Result<bool, ReplayError> {
+    fn apply_segment(
+        &mut self,
+        name: &SegmentName,
+        segment: &Segment,
+        stop: Stop,
+    ) -> Result<bool, ReplayError> {
         let mut marks = segment.marks.iter().peekable();
         for entry in &segment.entries {
             while marks.next_if(|mark| mark.position < entry.position).is_some() {}
@@ -234,10 +279,18 @@ impl<'a, M: Machine> Replay<'a, M> {
             }
 
             let mark = marks.peek();
-            self.time_ms = M::time_ms(entry).or(mark.map(|mark| mark.moment.time_ms)).unwrap_or(self.time_ms);
-            if let Some(mark) = mark.filter(|mark| mark.position == self.applied && self.contradicts(mark.moment.point)) {
-                let [found, recorded] = [self.machine.point(), mark.moment.point].map(|point| self.product.point(point));
-                return Err(ReplayError::Damaged(Damage::PointMismatch { name: name.to_string(), found, recorded }));
+            self.time_ms =
+                M::time_ms(entry).or(mark.map(|mark| mark.moment.time_ms)).unwrap_or(self.time_ms);
+            if let Some(mark) = mark
+                .filter(|mark| mark.position == self.applied && self.contradicts(mark.moment.point))
+            {
+                let [found, recorded] = [self.machine.point(), mark.moment.point]
+                    .map(|point| self.product.point(point));
+                return Err(ReplayError::Damaged(Damage::PointMismatch {
+                    name: name.to_string(),
+                    found,
+                    recorded,
+                }));
             }
         }
         Ok(true)
@@ -245,12 +298,15 @@ impl<'a, M: Machine> Replay<'a, M> {
 
     /// A ZooKeeper server may have applied the start of an epoch after the last transaction.
     fn contradicts(&self, recorded: u64) -> bool {
-        recorded != self.machine.point() && (self.product == Product::Etcd || Position::from_zxid(recorded).index != 0)
+        recorded != self.machine.point()
+            && (self.product == Product::Etcd || Position::from_zxid(recorded).index != 0)
     }
 
     /// Returns false instead of passing the stop.
     fn apply(&mut self, entry: &Entry, stop: Stop) -> Result<bool, ReplayError> {
-        if self.has_reached(stop) || matches!(stop, Stop::Position(position) if entry.position > position) {
+        if self.has_reached(stop)
+            || matches!(stop, Stop::Position(position) if entry.position > position)
+        {
             return Ok(false);
         }
         if let Stop::Point(point) = stop {
@@ -270,14 +326,22 @@ impl<'a, M: Machine> Replay<'a, M> {
         }
 
         let applied = self.machine.apply(entry);
-        applied.map_err(|error| ReplayError::Fatal(RestoreError::Apply { position: entry.position, error }))?;
+        applied.map_err(|error| {
+            ReplayError::Fatal(RestoreError::Apply { position: entry.position, error })
+        })?;
         self.applied = entry.position;
         self.check_hash().map(|()| true)
     }
 
     fn check_hash(&mut self) -> Result<(), ReplayError> {
-        let Some(recorded) = self.unchecked_hash.filter(|hash| hash.point == self.machine.point()) else { return Ok(()) };
-        let Some(value) = self.machine.hash_like(&recorded).map_err(|error| ReplayError::Fatal(RestoreError::Hash(error)))?
+        let Some(recorded) = self.unchecked_hash.filter(|hash| hash.point == self.machine.point())
+        else {
+            return Ok(());
+        };
+        let Some(value) = self
+            .machine
+            .hash_like(&recorded)
+            .map_err(|error| ReplayError::Fatal(RestoreError::Hash(error)))?
         else {
             return Ok(());
         };
@@ -286,6 +350,10 @@ impl<'a, M: Machine> Replay<'a, M> {
             return Ok(());
         }
         let point = self.product.point(recorded.point);
-        Err(ReplayError::Damaged(Damage::HashMismatch { point, found: value, recorded: recorded.value }))
+        Err(ReplayError::Damaged(Damage::HashMismatch {
+            point,
+            found: value,
+            recorded: recorded.value,
+        }))
     }
 }

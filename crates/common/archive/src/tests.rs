@@ -40,7 +40,11 @@ struct FakeSource {
 struct State(Vec<u8>);
 
 fn entry(log: &[Bytes], index: u64) -> Entry {
-    Entry { position: Position::new(1, index), kind: EntryKind::Command, data: log[index as usize - 1].clone() }
+    Entry {
+        position: Position::new(1, index),
+        kind: EntryKind::Command,
+        data: log[index as usize - 1].clone(),
+    }
 }
 
 impl Source for FakeSource {
@@ -95,7 +99,11 @@ impl Source for FakeSource {
 
     fn hash(&self) -> Option<StateHash> {
         let state = self.log.lock().unwrap().concat();
-        Some(StateHash { point: state.len() as u64, compacted: 0, value: crc32c::crc32c(&state).into() })
+        Some(StateHash {
+            point: state.len() as u64,
+            compacted: 0,
+            value: crc32c::crc32c(&state).into(),
+        })
     }
 }
 
@@ -131,8 +139,13 @@ impl Cluster {
     /// Returns once the first write is restorable.
     fn start(count: usize, retention: Duration) -> Cluster {
         let dir = TempDir::new().unwrap();
-        let mut cluster =
-            Cluster { archive: dir.path().join("archive"), dir, retention, log: Log::default(), members: Vec::new() };
+        let mut cluster = Cluster {
+            archive: dir.path().join("archive"),
+            dir,
+            retention,
+            log: Log::default(),
+            members: Vec::new(),
+        };
         cluster.members = (0..count).map(|number| Some(cluster.member(number))).collect();
         cluster.write(1);
         cluster.wait_archived();
@@ -141,10 +154,17 @@ impl Cluster {
 
     fn member(&self, number: usize) -> Member {
         let location = Location::Directory(self.archive.clone());
-        let backup = Backup::new(BackupSettings { location, interval: Duration::from_millis(100), retention: self.retention });
+        let backup = Backup::new(BackupSettings {
+            location,
+            interval: Duration::from_millis(100),
+            retention: self.retention,
+        });
         let log_base = Arc::<AtomicU64>::default();
-        let dirs = MemberDirs { state_file: self.dir.path().join(format!("m{number}")), data: Vec::new() };
-        let _guard = backup.start(FakeSource { log: self.log.clone(), base: log_base.clone() }, dirs).unwrap();
+        let dirs =
+            MemberDirs { state_file: self.dir.path().join(format!("m{number}")), data: Vec::new() };
+        let _guard = backup
+            .start(FakeSource { log: self.log.clone(), base: log_base.clone() }, dirs)
+            .unwrap();
         Member { recorder: backup.recorder(), backup, log_base, _guard }
     }
 
@@ -157,7 +177,9 @@ impl Cluster {
         let random = || Bytes::from(vec![runtime::clock::random_u64() as u8]);
         self.log.lock().unwrap().extend(std::iter::repeat_with(random).take(count));
         let revision = self.revision();
-        self.members.iter_mut().flatten().for_each(|member| member.recorder.record(Some((Position::new(1, revision), revision))));
+        self.members.iter_mut().flatten().for_each(|member| {
+            member.recorder.record(Some((Position::new(1, revision), revision)))
+        });
     }
 
     fn store(&self) -> Arc<dyn Store> {
@@ -165,17 +187,21 @@ impl Cluster {
     }
 
     fn catalog(&self) -> Option<Catalog> {
-        Some(Contents::read(&*Location::Directory(self.archive.clone()).open().ok()?).unwrap()?.catalog)
+        Some(
+            Contents::read(&*Location::Directory(self.archive.clone()).open().ok()?)
+                .unwrap()?
+                .catalog,
+        )
     }
 
     fn wait_archived(&self) {
         wait("the archive has all writes", || {
-            self.catalog().is_some_and(|it| it.ranges().last().is_some_and(|range| range.last.point == self.revision()))
-                && self
-                    .members
-                    .iter()
-                    .flatten()
-                    .all(|member| member.backup.facts().lag_ms == 0 && member.backup.facts().newest_write_age_ms.is_some())
+            self.catalog().is_some_and(|it| {
+                it.ranges().last().is_some_and(|range| range.last.point == self.revision())
+            }) && self.members.iter().flatten().all(|member| {
+                member.backup.facts().lag_ms == 0
+                    && member.backup.facts().newest_write_age_ms.is_some()
+            })
         });
     }
 
@@ -188,14 +214,16 @@ impl Cluster {
     }
 
     fn restore(&self, target: Target) -> Result<u64, String> {
-        let restored = restore(&*self.store(), &self.catalog().unwrap(), target, &mut StateLoader(0));
+        let restored =
+            restore(&*self.store(), &self.catalog().unwrap(), target, &mut StateLoader(0));
         let State(state) = restored.map_err(|error| error.to_string())?.machine;
         assert_eq!(state, self.log.lock().unwrap()[..state.len()].concat());
         Ok(state.len() as u64)
     }
 
     fn verify(&self, corruption: u8) -> Vec<Result<Option<u64>, Damage>> {
-        let ranges = verify(&*self.store(), &self.catalog().unwrap(), &mut StateLoader(corruption)).unwrap();
+        let ranges =
+            verify(&*self.store(), &self.catalog().unwrap(), &mut StateLoader(corruption)).unwrap();
         ranges.into_iter().map(|range| range.result).collect()
     }
 
@@ -246,9 +274,21 @@ fn members_take_turns_without_a_gap() {
         assert_eq!(cluster.restore(Target::Point(revision)), Ok(revision));
     }
     wait("a hash is recorded", || cluster.verify(0).last() == Some(&Ok(Some(cluster.revision()))));
-    assert!(cluster.verify(1).last().unwrap().as_ref().unwrap_err().to_string().contains("but the cluster recorded"));
+    assert!(
+        cluster
+            .verify(1)
+            .last()
+            .unwrap()
+            .as_ref()
+            .unwrap_err()
+            .to_string()
+            .contains("but the cluster recorded")
+    );
     let error = cluster.restore(Target::Point(1000)).unwrap_err();
-    assert!(error.contains(&format!("nearest restorable point is revision {} at", cluster.revision())), "{error}");
+    assert!(
+        error.contains(&format!("nearest restorable point is revision {} at", cluster.revision())),
+        "{error}"
+    );
 }
 
 #[test]
@@ -267,7 +307,9 @@ fn time_selects_the_last_write_before_it() {
     }
     assert!(cluster.restore(Target::Time(1)).unwrap_err().contains("outside the archive"));
     let idle_ms = pause();
-    wait("an idle cluster extends the archive", || cluster.restore(Target::Time(idle_ms)) == Ok(cluster.revision()));
+    wait("an idle cluster extends the archive", || {
+        cluster.restore(Target::Time(idle_ms)) == Ok(cluster.revision())
+    });
 }
 
 #[test]
@@ -291,14 +333,24 @@ fn outage_leaves_a_gap_only_if_every_log_has_moved_on() {
         let away = cluster.dir.path().join("away");
         fs::rename(&cluster.archive, &away).unwrap();
         cluster.write(10);
-        wait("the failure is reported", || cluster.members.iter().flatten().all(|member| member.backup.facts().is_failing));
-        cluster.members.iter().flatten().take(compacted_members).for_each(|member| member.log_base.store(5, SeqCst));
+        wait("the failure is reported", || {
+            cluster.members.iter().flatten().all(|member| member.backup.facts().is_failing)
+        });
+        cluster
+            .members
+            .iter()
+            .flatten()
+            .take(compacted_members)
+            .for_each(|member| member.log_base.store(5, SeqCst));
         fs::rename(&away, &cluster.archive).unwrap();
         cluster.wait_archived();
         assert_eq!(cluster.restore(Target::Latest), Ok(11));
         if compacted_members == 2 {
             let error = cluster.restore(Target::Point(6)).unwrap_err();
-            assert!(error.contains("points are revision 1 at") && error.contains("and revision 11 at"), "{error}");
+            assert!(
+                error.contains("points are revision 1 at") && error.contains("and revision 11 at"),
+                "{error}"
+            );
             assert!(cluster.catalog().unwrap().missing_objects().is_empty());
         }
     }
@@ -311,7 +363,9 @@ fn lost_oldest_base_snapshot_is_reported_although_a_gap_follows() {
     let away = cluster.dir.path().join("away");
     fs::rename(&cluster.archive, &away).unwrap();
     cluster.write(10);
-    wait("the failure is reported", || cluster.members.iter().flatten().all(|member| member.backup.facts().is_failing));
+    wait("the failure is reported", || {
+        cluster.members.iter().flatten().all(|member| member.backup.facts().is_failing)
+    });
     cluster.members.iter().flatten().for_each(|member| member.log_base.store(5, SeqCst));
     fs::rename(&away, &cluster.archive).unwrap();
     cluster.wait_archived();
@@ -329,13 +383,21 @@ fn damage_is_an_error_that_names_the_nearest_point() {
     cluster.wait_archived();
     cluster.members.clear();
     let segments = cluster.objects(LOG_DIR);
-    let second =
-        segments.iter().find(|path| path.to_string_lossy().rsplit('/').next().unwrap().split('-').nth(2) == Some("f")).unwrap();
+    let second = segments
+        .iter()
+        .find(|path| {
+            path.to_string_lossy().rsplit('/').next().unwrap().split('-').nth(2) == Some("f")
+        })
+        .unwrap();
     flip_bit(second);
     assert_eq!(cluster.restore(Target::Point(8)), Ok(8));
     for target in [Target::Point(9), Target::Latest] {
         let error = cluster.restore(target).unwrap_err();
-        assert!(error.contains("checksum mismatch") && error.contains("nearest restorable point is revision 8"), "{error}");
+        assert!(
+            error.contains("checksum mismatch")
+                && error.contains("nearest restorable point is revision 8"),
+            "{error}"
+        );
     }
     assert!(cluster.verify(0)[0].is_err());
     fs::remove_file(second).unwrap();
@@ -382,8 +444,12 @@ fn points_and_times_stay_restorable_with_an_outdated_corrupt_or_missing_manifest
     cluster.wait_archived();
     cluster.members.clear();
 
-    for (contents, is_lost) in [(Some(&outdated[..]), false), (Some(&outdated[1..]), true), (None, true)] {
-        contents.map_or_else(|| fs::remove_file(&manifest), |contents| fs::write(&manifest, contents)).unwrap();
+    for (contents, is_lost) in
+        [(Some(&outdated[..]), false), (Some(&outdated[1..]), true), (None, true)]
+    {
+        contents
+            .map_or_else(|| fs::remove_file(&manifest), |contents| fs::write(&manifest, contents))
+            .unwrap();
         assert_eq!(Contents::read(&*cluster.store()).unwrap().unwrap().is_manifest_lost, is_lost);
         assert_eq!(cluster.restore(Target::Point(12)), Ok(12));
         assert_eq!(cluster.restore(Target::Time(time_ms)), Ok(31));
@@ -401,7 +467,12 @@ fn copy_with_a_later_manifest_restores_its_last_complete_point() {
     cluster.wait_archived();
     cluster.members.clear();
 
-    cluster.objects(LOG_DIR).iter().filter(|path| !copied.contains(path)).try_for_each(fs::remove_file).unwrap();
+    cluster
+        .objects(LOG_DIR)
+        .iter()
+        .filter(|path| !copied.contains(path))
+        .try_for_each(fs::remove_file)
+        .unwrap();
     assert_eq!(cluster.restore(Target::Latest), Ok(4));
     assert_eq!(cluster.catalog().unwrap().unrestorable_end().map(|end| end.point), Some(24));
 }
@@ -413,7 +484,9 @@ fn prune_keeps_the_base_snapshot_that_replaces_a_lost_one() {
     cluster.members.clear();
     fs::remove_file(&cluster.objects(BASE_DIR)[1]).unwrap();
 
-    assert!(prune(&*cluster.store(), 0).unwrap_err().to_string().contains("latest restorable point"));
+    assert!(
+        prune(&*cluster.store(), 0).unwrap_err().to_string().contains("latest restorable point")
+    );
     assert_eq!(cluster.restore(Target::Latest), Ok(21));
 }
 
@@ -441,7 +514,12 @@ fn prune_deletes_before_it_writes_to_a_full_archive() {
             self.check(&contents).and_then(|()| self.0.put(name, contents))
         }
 
-        fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>, StoreError> {
+        fn put_if(
+            &self,
+            name: &str,
+            contents: Bytes,
+            expected: Option<&Version>,
+        ) -> Result<Option<Version>, StoreError> {
             self.check(&contents).and_then(|()| self.0.put_if(name, contents, expected))
         }
 
@@ -504,7 +582,9 @@ fn stopping_member_uploads_its_last_writes() {
 fn base_snapshot_after_a_damaged_segment_is_restorable() {
     let mut cluster = Cluster::start(1, Duration::from_secs(8));
     cluster.write(5);
-    wait("another base snapshot", || cluster.catalog().unwrap().runs()[0].bases.last().unwrap().moment.point == 6);
+    wait("another base snapshot", || {
+        cluster.catalog().unwrap().runs()[0].bases.last().unwrap().moment.point == 6
+    });
     cluster.members.clear();
     cluster.objects(LOG_DIR).iter().for_each(|segment| flip_bit(segment));
     assert_eq!(cluster.restore(Target::Point(6)), Ok(6));

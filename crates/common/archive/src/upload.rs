@@ -1,5 +1,5 @@
-//! A member's threads. The replica only records when it has applied what. The entries are read from the member's log, so the archive
-//! delays no write, and a restart leaves no gap.
+//! A member's threads. The replica only records when it has applied what. The entries are read from
+//! the member's log, so the archive delays no write, and a restart leaves no gap.
 //!
 //! | thread | work |
 //! |---|---|
@@ -36,7 +36,8 @@ const LAST_UPLOAD_TIMEOUT: Duration = Duration::from_secs(2);
 pub trait Source: Send + Sync + 'static {
     fn product(&self) -> Product;
 
-    /// Texts that the members of a cluster share, and a copy at other addresses does not. `None` if they are not known yet.
+    /// Texts that the members of a cluster share, and a copy at other addresses does not. `None` if
+    /// they are not known yet.
     fn addresses(&self) -> Option<Vec<String>>;
 
     fn history(&self) -> History;
@@ -44,16 +45,24 @@ pub trait Source: Send + Sync + 'static {
     /// False if the member was empty when its process started.
     fn started_with_data(&self) -> bool;
 
-    /// Waits until the member has applied everything that was committed before the call, and returns its position.
+    /// Waits until the member has applied everything that was committed before the call, and
+    /// returns its position.
     fn sync(&self) -> Option<Position>;
 
-    /// Submits a write that changes nothing, without waiting for it. Needed only if a cluster can run with an empty log.
+    /// Submits a write that changes nothing, without waiting for it. Needed only if a cluster can
+    /// run with an empty log.
     fn log_empty_write(&self) {}
 
     fn find(&self, position: Position) -> Result<LogLookup, ProductError>;
 
-    /// Reads about `bytes` of the entries after `after`, up to `last`. Returns none if the log starts too late.
-    fn read(&self, after: Position, last: Position, bytes: usize) -> Result<Vec<Entry>, ProductError>;
+    /// Reads about `bytes` of the entries after `after`, up to `last`. Returns none if the log
+    /// starts too late.
+    fn read(
+        &self,
+        after: Position,
+        last: Position,
+        bytes: usize,
+    ) -> Result<Vec<Entry>, ProductError>;
 
     /// Begins a snapshot with all entries that were applied before the call.
     fn snapshot(&self) -> Result<BaseSnapshot, ProductError>;
@@ -161,7 +170,9 @@ impl Backup {
         let status = self.status().clone();
         let interval_ms = millis(self.settings().interval);
         BackupFacts {
-            newest_write_age_ms: status.written_ms.map(|written_ms| now.wall_ms.saturating_sub(written_ms)),
+            newest_write_age_ms: status
+                .written_ms
+                .map(|written_ms| now.wall_ms.saturating_sub(written_ms)),
             lag_ms: status.lag_ms(&self.progress(), now),
             interval_ms,
             is_failing: status.is_failing(interval_ms, now),
@@ -190,13 +201,17 @@ impl Backup {
                 self.progress().record_sync(position, started, self.now());
             }
 
-            let pause_ms = (started.monotonic_ms + interval_ms).saturating_sub(self.now().monotonic_ms);
+            let pause_ms =
+                (started.monotonic_ms + interval_ms).saturating_sub(self.now().monotonic_ms);
             thread::park_timeout(Duration::from_millis(pause_ms));
         }
     }
 
     fn now(&self) -> Now {
-        Now { monotonic_ms: millis(self.0.created_at.elapsed()), wall_ms: millis(UNIX_EPOCH.elapsed().unwrap_or_default()) }
+        Now {
+            monotonic_ms: millis(self.0.created_at.elapsed()),
+            wall_ms: millis(UNIX_EPOCH.elapsed().unwrap_or_default()),
+        }
     }
 
     fn is_stopping(&self) -> bool {
@@ -205,7 +220,10 @@ impl Backup {
 
     /// Whether the member no longer waits for its last upload.
     fn is_abandoned(&self) -> bool {
-        self.0.stopped_at.get().is_some_and(|stopped_at| stopped_at.elapsed() >= LAST_UPLOAD_TIMEOUT)
+        self.0
+            .stopped_at
+            .get()
+            .is_some_and(|stopped_at| stopped_at.elapsed() >= LAST_UPLOAD_TIMEOUT)
     }
 
     fn settings(&self) -> &BackupSettings {
@@ -247,7 +265,8 @@ impl Drop for BackupGuard {
 }
 
 impl Recorder {
-    /// Records the applied position with its revision or zxid. `None` while the member has no leader or does not serve.
+    /// Records the applied position with its revision or zxid. `None` while the member has no
+    /// leader or does not serve.
     pub fn record(&mut self, applied: Option<(Position, u64)>) {
         if let Some((position, point)) = applied
             && self.last.replace(position) != Some(position)

@@ -1,4 +1,5 @@
-//! Determines which states an archive can restore, by comparing its manifest with the objects that exist.
+//! Determines which states an archive can restore, by comparing its manifest with the objects that
+//! exist.
 
 mod legacy;
 mod time;
@@ -12,7 +13,8 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
-/// Maximum time, in lease durations, for another member to replace a failed holder. An idle holder's delay comes on top.
+/// Maximum time, in lease durations, for another member to replace a failed holder. An idle
+/// holder's delay comes on top.
 const TAKEOVER_LEASES: u64 = 4;
 
 /// The restorable contents of an archive, and its lost objects.
@@ -25,8 +27,8 @@ pub struct Catalog {
     listing: Listing,
     generation: u64,
     point_max: u64,
-    /// The end of the archive according to the stored manifest, if that segment is lost and an earlier version describes the
-    /// runs.
+    /// The end of the archive according to the stored manifest, if that segment is lost and an
+    /// earlier version describes the runs.
     lost_end: Option<Moment>,
     /// The time after the archive's end within which a running cluster extends it.
     renewal_ms: u64,
@@ -70,10 +72,15 @@ pub enum Missing {
 }
 
 impl Catalog {
-    /// `listing` must have begun after `stored` was read. `contained` is the result of [`Manifest::from_segments`].
-    /// Returns `None` if the archive is empty.
-    pub fn new(stored: Option<&Manifest>, contained: Option<Manifest>, listing: Listing) -> Option<Catalog> {
-        let manifest = contained.or_else(|| stored.cloned()).unwrap_or_else(|| Manifest::rebuild(&listing, 0));
+    /// `listing` must have begun after `stored` was read. `contained` is the result of
+    /// [`Manifest::from_segments`]. Returns `None` if the archive is empty.
+    pub fn new(
+        stored: Option<&Manifest>,
+        contained: Option<Manifest>,
+        listing: Listing,
+    ) -> Option<Catalog> {
+        let manifest =
+            contained.or_else(|| stored.cloned()).unwrap_or_else(|| Manifest::rebuild(&listing, 0));
         let mut catalog = Catalog::of_timelines(&manifest, listing)?;
         if !manifest.has_expired_legacy(&catalog.listing) {
             let (runs, missing) = legacy::find_runs(&catalog.listing);
@@ -81,7 +88,9 @@ impl Catalog {
             catalog.missing.splice(..0, missing);
         }
 
-        if let Some(head) = stored.and_then(Manifest::head).filter(|head| Some(*head) > manifest.head()) {
+        if let Some(head) =
+            stored.and_then(Manifest::head).filter(|head| Some(*head) > manifest.head())
+        {
             catalog.missing.push(Missing::Head(head));
             catalog.lost_end = Some(head.end);
             catalog.renewal_ms = 0;
@@ -90,7 +99,8 @@ impl Catalog {
         Some(catalog)
     }
 
-    /// Like [`Self::new`], but omits the legacy objects, which members of version 0.2.0 may delete at any time.
+    /// Like [`Self::new`], but omits the legacy objects, which members of version 0.2.0 may delete
+    /// at any time.
     pub(crate) fn of_timelines(manifest: &Manifest, listing: Listing) -> Option<Catalog> {
         let mut manifest = manifest.clone();
         manifest.apply_notes(&listing);
@@ -104,28 +114,42 @@ impl Catalog {
             generation: manifest.generation,
             point_max: manifest.highest_point(),
             lost_end: None,
-            renewal_ms: lease.idle_ms.saturating_add(lease.duration_ms.saturating_mul(TAKEOVER_LEASES)),
+            renewal_ms: lease
+                .idle_ms
+                .saturating_add(lease.duration_ms.saturating_mul(TAKEOVER_LEASES)),
         };
         manifest.timelines.iter().for_each(|timeline| catalog.add(timeline));
         Some(catalog)
     }
 
     fn add(&mut self, timeline: &Timeline) {
-        let (bases, lost): (Vec<BaseName>, Vec<BaseName>) =
-            timeline.bases.iter().map(|base| base.name).partition(|base| self.listing.parts_of(base).is_some());
-        self.missing.extend(lost.iter().map(|base| Missing::Base { id: base.id, time_ms: base.moment.time_ms }));
+        let (bases, lost): (Vec<BaseName>, Vec<BaseName>) = timeline
+            .bases
+            .iter()
+            .map(|base| base.name)
+            .partition(|base| self.listing.parts_of(base).is_some());
+        self.missing.extend(
+            lost.iter().map(|base| Missing::Base { id: base.id, time_ms: base.moment.time_ms }),
+        );
 
         let head = timeline.head;
         let oldest = timeline.trimmed_to();
         let segments = timeline.segments(&self.listing);
         for (number, chain) in chains(&segments).enumerate() {
             let first = chain[0];
-            let is_start = number == 0 && oldest.map_or(first.id == timeline.id, |base| first.start() <= base.name.position);
+            let is_start = number == 0
+                && oldest
+                    .map_or(first.id == timeline.id, |base| first.start() <= base.name.position);
             self.missing.extend((!is_start).then_some(Missing::ParentOf(first)));
 
-            let mut run = Run::new(head.timeline, chain, &bases, is_start.then_some(timeline.origin));
+            let mut run =
+                Run::new(head.timeline, chain, &bases, is_start.then_some(timeline.origin));
             run.periods = timeline.periods.with_corrections();
-            if let Some(period) = timeline.periods.last().filter(|period| run.last() == head && period.last == head.sequence) {
+            if let Some(period) = timeline
+                .periods
+                .last()
+                .filter(|period| run.last() == head && period.last == head.sequence)
+            {
                 run.end.time_ms = period.until_ms.max(period.from_ms);
             }
             self.runs.push(run);
@@ -168,32 +192,47 @@ impl Catalog {
         self.runs.iter().filter_map(Run::range).collect()
     }
 
-    /// The end of the archived log, if it cannot be restored: its base snapshot is still being uploaded, or an object is missing.
+    /// The end of the archived log, if it cannot be restored: its base snapshot is still being
+    /// uploaded, or an object is missing.
     pub fn unrestorable_end(&self) -> Option<Moment> {
         self.runs.last().filter(|run| run.bases.is_empty()).map(|run| run.end).or(self.lost_end)
     }
 
-    /// How long a restore to `time_ms` should wait for a running cluster to extend the archive that far. Both arguments are wall
-    /// times.
+    /// How long a restore to `time_ms` should wait for a running cluster to extend the archive that
+    /// far. Both arguments are wall times.
     pub fn renewal_wait_ms(&self, time_ms: u64, now_ms: u64) -> u64 {
-        let end_ms = self.runs.last().map(|run| run.end.time_ms).filter(|end_ms| *end_ms < time_ms && time_ms <= now_ms);
+        let end_ms = self
+            .runs
+            .last()
+            .map(|run| run.end.time_ms)
+            .filter(|end_ms| *end_ms < time_ms && time_ms <= now_ms);
         end_ms.map_or(0, |end_ms| end_ms.saturating_add(self.renewal_ms).saturating_sub(now_ms))
     }
 
-    /// A few objects that a restore of the latest state needs, to check that they are readable. These are the oldest and the
-    /// largest, which a bucket's lifecycle rules would affect first.
+    /// A few objects that a restore of the latest state needs, to check that they are readable.
+    /// These are the oldest and the largest, which a bucket's lifecycle rules would affect first.
     pub fn sample_of_latest(&self) -> Vec<String> {
-        let Some((run, base)) = self.runs.last().and_then(|run| Some((run, run.bases.last()?))) else { return Vec::new() };
+        let Some((run, base)) = self.runs.last().and_then(|run| Some((run, run.bases.last()?)))
+        else {
+            return Vec::new();
+        };
         let segments = run.after(base);
         let largest = segments.iter().skip(1).max_by_key(|segment| segment.bytes());
 
         let part = self.parts_of(base).first().map(ToString::to_string);
-        part.into_iter().chain(segments.first().into_iter().chain(largest).map(ToString::to_string)).collect()
+        part.into_iter()
+            .chain(segments.first().into_iter().chain(largest).map(ToString::to_string))
+            .collect()
     }
 
     /// The highest revision or zxid that the archive has ever had, on any timeline.
     pub fn highest_point(&self) -> u64 {
-        let segments = self.listing.segments.iter().chain(&self.listing.legacy_segments).map(|segment| segment.end);
+        let segments = self
+            .listing
+            .segments
+            .iter()
+            .chain(&self.listing.legacy_segments)
+            .map(|segment| segment.end);
         let bases = self.listing.parts.keys().map(|base| base.moment);
         segments.chain(bases).map(|moment| moment.point).fold(self.point_max, u64::max)
     }
@@ -206,16 +245,33 @@ impl Catalog {
 
 impl Run {
     /// Creates a run with those of the `bases` on which the `segments` can be replayed.
-    fn new(timeline: u64, segments: &[SegmentName], bases: &[BaseName], origin: Option<Origin>) -> Run {
+    fn new(
+        timeline: u64,
+        segments: &[SegmentName],
+        bases: &[BaseName],
+        origin: Option<Origin>,
+    ) -> Run {
         let last = segments[segments.len() - 1];
         // Entries without data may lie between the last segment and a base snapshot.
-        let is_reached = |base: &BaseName| base.position <= last.last || segments.iter().any(|it| it.base_id == base.id);
-        let mut bases: Vec<BaseName> =
-            bases.iter().copied().filter(|base| segments[0].start() <= base.position && is_reached(base)).collect();
+        let is_reached = |base: &BaseName| {
+            base.position <= last.last || segments.iter().any(|it| it.base_id == base.id)
+        };
+        let mut bases: Vec<BaseName> = bases
+            .iter()
+            .copied()
+            .filter(|base| segments[0].start() <= base.position && is_reached(base))
+            .collect();
         bases.sort_by_key(|base| base.position);
 
         let point = bases.last().map_or(0, |base| base.moment.point).max(last.end.point);
-        Run { timeline, segments: segments.to_vec(), bases, origin, end: Moment { point, ..last.end }, periods: Vec::new() }
+        Run {
+            timeline,
+            segments: segments.to_vec(),
+            bases,
+            origin,
+            end: Moment { point, ..last.end },
+            periods: Vec::new(),
+        }
     }
 
     pub fn last(&self) -> SegmentName {
@@ -225,11 +281,20 @@ impl Run {
     /// Returns `None` if the run has no base snapshot.
     pub fn range(&self) -> Option<Range> {
         let first = self.bases.first()?.moment;
-        // The run ends at the start of its last sync, which may be just before the snapshot was taken.
-        let is_just_before =
-            (self.end.time_ms..self.end.time_ms.saturating_add(crate::TIME_TOLERANCE_MS)).contains(&first.time_ms);
-        let last = if is_just_before { Moment { time_ms: first.time_ms, ..self.end } } else { self.end };
-        Some(Range { timeline: self.timeline, first, last, base_snapshots: self.bases.len(), origin: self.origin })
+        // The run ends at the start of its last sync, which may be just before the snapshot was
+        // taken.
+        let is_just_before = (self.end.time_ms
+            ..self.end.time_ms.saturating_add(crate::TIME_TOLERANCE_MS))
+            .contains(&first.time_ms);
+        let last =
+            if is_just_before { Moment { time_ms: first.time_ms, ..self.end } } else { self.end };
+        Some(Range {
+            timeline: self.timeline,
+            first,
+            last,
+            base_snapshots: self.bases.len(),
+            origin: self.origin,
+        })
     }
 
     /// The segments to replay on `base`.
@@ -255,7 +320,11 @@ impl fmt::Display for Missing {
             Missing::Head(segment) => write!(f, "{segment} is missing"),
             Missing::ParentOf(segment) => write!(f, "the segment before {segment} is missing"),
             Missing::Base { time_ms, .. } => {
-                write!(f, "the base snapshot of {} is missing or incomplete", Moment { time_ms, point: 0 }.time())
+                write!(
+                    f,
+                    "the base snapshot of {} is missing or incomplete",
+                    Moment { time_ms, point: 0 }.time()
+                )
             }
         }
     }

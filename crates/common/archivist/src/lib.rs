@@ -1,8 +1,11 @@
-//! The decisions of the continuous backup (DESIGN: backup). The `archive` crate and the simulation perform the I/O.
+//! The decisions of the continuous backup (DESIGN: backup). The `archive` crate and the simulation
+//! perform the I/O.
 //!
-//! An *archive* is a directory or an S3 prefix from which a cluster can be restored to a point in time. As in PostgreSQL, a restore
-//! loads a base snapshot and replays the archived log on it. Every member runs an [`Uploader`], and one of them at a time appends
-//! the newly committed entries. The members coordinate only through conditional writes of one small object, the [`Manifest`].
+//! An *archive* is a directory or an S3 prefix from which a cluster can be restored to a point in
+//! time. As in PostgreSQL, a restore loads a base snapshot and replays the archived log on it.
+//! Every member runs an [`Uploader`], and one of them at a time appends the newly committed
+//! entries. The members coordinate only through conditional writes of one small object, the
+//! [`Manifest`].
 //!
 //! | Module | Responsibility |
 //! |---|---|
@@ -42,10 +45,12 @@
 //!
 //! # Invariants
 //!
-//! - Every object except the manifest is written once, under a new name. It is part of the archive only if a version of the
-//!   manifest refers to it, directly or through a chain of segments.
-//! - Each segment contains the version of the manifest that adds it. So a copy of the objects restores without the stored manifest.
-//! - Each version of the manifest describes a valid archive. So if the object store loses a conditional write, work is only repeated.
+//! - Every object except the manifest is written once, under a new name. It is part of the archive
+//!   only if a version of the manifest refers to it, directly or through a chain of segments.
+//! - Each segment contains the version of the manifest that adds it. So a copy of the objects
+//!   restores without the stored manifest.
+//! - Each version of the manifest describes a valid archive. So if the object store loses a
+//!   conditional write, work is only repeated.
 //! - A member extends a timeline only if its own log has the timeline's last entry.
 //! - No wall clock decides which member uploads, or deletes a restorable state.
 
@@ -72,5 +77,6 @@ pub use name::{BaseName, Moment, Note, PartName, Product, SegmentFormat, Segment
 pub use progress::Progress;
 pub use segment::{Mark, Segment, StateHash};
 pub use uploader::{
-    Event, Failure, Job, JobResult, LogLookup, Member, Memory, Request, Response, SEGMENT_BYTES, Settings, Status, Uploader,
+    Event, Failure, Job, JobResult, LogLookup, Member, Memory, Request, Response, SEGMENT_BYTES,
+    Settings, Status, Uploader,
 };

@@ -1,7 +1,9 @@
-//! The manifest lists an archive's timelines and base snapshots, and records its lease and its retention.
+//! The manifest lists an archive's timelines and base snapshots, and records its lease and its
+//! retention.
 //!
-//! It is the only object that is overwritten. Every write is a compare-and-swap on the version that the writer has read. Each
-//! segment contains the version that adds it, so a restore does not depend on the stored one.
+//! It is the only object that is overwritten. Every write is a compare-and-swap on the version that
+//! the writer has read. Each segment contains the version that adds it, so a restore does not
+//! depend on the stored one.
 
 use crate::clock::Periods;
 use crate::retention::{Legacy, Retention};
@@ -13,7 +15,8 @@ use consensus::{DirIds, Position};
 use identity::{History, Lineage};
 use serde::{Deserialize, Serialize};
 
-/// Maximum number of segments after the head of the latest manifest. A segment is uploaded before the manifest that adds it.
+/// Maximum number of segments after the head of the latest manifest. A segment is uploaded before
+/// the manifest that adds it.
 const UNCOMMITTED_SEGMENTS_MAX: u64 = 2;
 /// Maximum number of lost segments that the manifest names.
 const MISSING_SEGMENTS_MAX: usize = 64;
@@ -22,14 +25,17 @@ const MISSING_SEGMENTS_MAX: usize = 64;
 pub struct Manifest {
     /// The archive's random id.
     pub(crate) archive: u64,
-    /// The version number. Every write increments it, except one that only clears [`Lease::idle_ms`].
+    /// The version number. Every write increments it, except one that only clears
+    /// [`Lease::idle_ms`].
     pub(crate) generation: u64,
-    /// The time for which members have used the archive, by their monotonic clocks. Retention uses no other time.
+    /// The time for which members have used the archive, by their monotonic clocks. Retention uses
+    /// no other time.
     pub(crate) age_ms: u64,
     pub(crate) lease: Lease,
     /// The process that an operator has chosen to adopt the archive, until it has taken the lease.
     pub(crate) heir: Option<u64>,
-    /// The tenure that began with the last adoption, or 0. Members of earlier tenures may not write.
+    /// The tenure that began with the last adoption, or 0. Members of earlier tenures may not
+    /// write.
     pub(crate) tenure_min: u64,
     pub(crate) retention: Retention,
     /// Oldest first.
@@ -40,18 +46,20 @@ pub struct Manifest {
     pub(crate) missing: BTreeSet<u64>,
     /// Whether an object was lost since an operator last requested a base snapshot.
     pub(crate) is_damaged: bool,
-    /// The highest revision or zxid of all timelines before the newest, including those that have expired.
+    /// The highest revision or zxid of all timelines before the newest, including those that have
+    /// expired.
     #[serde(default)]
     pub(crate) point_max: u64,
 }
 
-/// Describes the process that uploads, and its cluster. The other members decide from it whether to take over.
+/// Describes the process that uploads, and its cluster. The other members decide from it whether to
+/// take over.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Lease {
     /// The random id of the process, or 0 if there is none.
     pub(crate) holder: u64,
-    /// Identifies the running cluster that owns the archive. It is the generation at which a member of that cluster first took
-    /// the lease.
+    /// Identifies the running cluster that owns the archive. It is the generation at which a member
+    /// of that cluster first took the lease.
     pub(crate) tenure: u64,
     /// The epoch and index that the cluster had applied when this tenure took the lease.
     pub(crate) tenure_start: (u64, u64),
@@ -62,16 +70,18 @@ pub(crate) struct Lease {
     pub(crate) duration_ms: u64,
     /// The time that the holder needs for an upload.
     pub(crate) upload_ms: u64,
-    /// Whether the holder applies writes as they are committed. If not, any member that does so takes over.
+    /// Whether the holder applies writes as they are committed. If not, any member that does so
+    /// takes over.
     pub(crate) is_current: bool,
     /// Whether the holder's clock is wrong, or its base snapshots fail.
     pub(crate) is_impaired: bool,
-    /// Whether the holder has more entries than fit in its last segment, and uploads the next one immediately.
+    /// Whether the holder has more entries than fit in its last segment, and uploads the next one
+    /// immediately.
     pub(crate) has_backlog: bool,
     /// Whether the holder has uploaded a base snapshot, which its next segment adds.
     pub(crate) has_base: bool,
-    /// The additional delay until an idle holder's next renewal. The holder writes earlier if it has something to add, or if
-    /// another member resets this field to 0.
+    /// The additional delay until an idle holder's next renewal. The holder writes earlier if it
+    /// has something to add, or if another member resets this field to 0.
     #[serde(default)]
     pub(crate) idle_ms: u64,
     /// Whether the holder has failed to read the objects that the latest state needs.
@@ -110,7 +120,8 @@ pub enum Origin {
     Start,
     /// The timeline continues an archive in the legacy format.
     Upgrade,
-    /// No member's log reached back to the previous timeline, as after an online restore or a long outage.
+    /// No member's log reached back to the previous timeline, as after an online restore or a long
+    /// outage.
     Gap,
     /// The cluster lacks writes that the previous timeline has.
     Recovery,
@@ -130,60 +141,84 @@ pub(crate) struct NextBase {
     pub(crate) generation_min: u64,
     /// The size of the entries that may still be archived before a snapshot is due.
     pub(crate) log_bytes_left: u64,
-    /// The process that has reserved the upload, and the archive's age when it last renewed the reservation.
+    /// The process that has reserved the upload, and the archive's age when it last renewed the
+    /// reservation.
     pub(crate) claim: Option<(u64, u64)>,
-    /// The data directory of that process. After a restart on it, the member need not wait for the reservation to expire.
+    /// The data directory of that process. After a restart on it, the member need not wait for the
+    /// reservation to expire.
     pub(crate) claim_directory: u64,
 }
 
 impl Manifest {
     pub const NAME: &str = "manifest";
 
-    /// Builds a manifest from the objects' names, for an archive whose manifest is lost or does not exist yet. The result has no
-    /// owner and no clock periods. `new_id` becomes the archive's id if the archive is empty.
+    /// Builds a manifest from the objects' names, for an archive whose manifest is lost or does not
+    /// exist yet. The result has no owner and no clock periods. `new_id` becomes the archive's id
+    /// if the archive is empty.
     pub fn rebuild(listing: &Listing, new_id: u64) -> Manifest {
         let newest = if listing.needs_manifest() { listing.segments.last() } else { None };
         let archive = newest.or(listing.legacy_segments.last()).map_or(new_id, |head| head.archive);
 
-        let segments = listing.segments.iter().filter(|segment| newest.is_some() && segment.archive == archive);
-        let heads: BTreeMap<u64, &SegmentName> = segments.map(|segment| (segment.timeline, segment)).collect();
-        let mut timelines: Vec<Timeline> = heads.values().map(|head| Timeline::rebuild(listing, head)).collect();
-        // A timeline without a base snapshot may be only a first segment that no manifest ever referred to.
+        let segments = listing
+            .segments
+            .iter()
+            .filter(|segment| newest.is_some() && segment.archive == archive);
+        let heads: BTreeMap<u64, &SegmentName> =
+            segments.map(|segment| (segment.timeline, segment)).collect();
+        let mut timelines: Vec<Timeline> =
+            heads.values().map(|head| Timeline::rebuild(listing, head)).collect();
+        // A timeline without a base snapshot may be only a first segment that no manifest ever
+        // referred to.
         timelines.retain(|timeline| timeline.head.base_id != 0);
 
         Manifest {
             archive,
-            generation: listing.parts.keys().filter(|base| !base.is_legacy).map(BaseName::generation).max().unwrap_or(0),
+            generation: listing
+                .parts
+                .keys()
+                .filter(|base| !base.is_legacy)
+                .map(BaseName::generation)
+                .max()
+                .unwrap_or(0),
             timelines,
             legacy: Legacy::find(listing),
             ..Manifest::default()
         }
     }
 
-    /// Returns the manifest in the newest segment, if `stored` is missing or does not match the `listing`. That happens if an
-    /// archive is copied while it is written. `read` fetches the manifest in a segment.
+    /// Returns the manifest in the newest segment, if `stored` is missing or does not match the
+    /// `listing`. That happens if an archive is copied while it is written. `read` fetches the
+    /// manifest in a segment.
     pub fn from_segments<E>(
         stored: Option<&Manifest>,
         listing: &Listing,
         read: impl FnOnce(&SegmentName) -> Result<Option<Manifest>, E>,
     ) -> Result<Option<Manifest>, E> {
-        // Find the archive's id by a segment with a base snapshot. Any other may be a late upload to an archive that was deleted.
+        // Find the archive's id by a segment with a base snapshot. Any other may be a late upload
+        // to an archive that was deleted.
         let head = stored.and_then(Manifest::head);
         let base_ids: BTreeSet<u64> = listing.complete_bases().map(|base| base.id).collect();
-        let with_base = listing.segments.iter().rfind(|segment| base_ids.contains(&segment.base_id));
+        let with_base =
+            listing.segments.iter().rfind(|segment| base_ids.contains(&segment.base_id));
         let archive = head.as_ref().or(with_base).map(|segment| segment.archive);
 
-        // Skip the segments that may never have been committed: another with the head's sequence number, and a timeline's first.
+        // Skip the segments that may never have been committed: another with the head's sequence
+        // number, and a timeline's first.
         let is_candidate = |segment: &&SegmentName| {
-            segment.base_id != 0 && Some(segment.archive) == archive && head.is_none_or(|head| segment.sequence != head.sequence)
+            segment.base_id != 0
+                && Some(segment.archive) == archive
+                && head.is_none_or(|head| segment.sequence != head.sequence)
         };
         let Some(newest) = listing.segments.iter().rfind(is_candidate) else { return Ok(None) };
 
         match stored.zip(head).filter(|(_, head)| listing.contains(head)) {
             // The manifest that adds the head's successor may never have been written.
             Some((_, head)) if newest.sequence <= head.sequence.saturating_add(1) => Ok(None),
-            Some((stored, _)) => Ok(read(newest)?.filter(|found| found.generation > stored.generation)),
-            None => Ok(read(newest)?.filter(|found| found.bases().any(|base| listing.parts_of(&base.name).is_some()))),
+            Some((stored, _)) => {
+                Ok(read(newest)?.filter(|found| found.generation > stored.generation))
+            }
+            None => Ok(read(newest)?
+                .filter(|found| found.bases().any(|base| listing.parts_of(&base.name).is_some()))),
         }
     }
 
@@ -193,13 +228,15 @@ impl Manifest {
         Manifest { lease: Lease::default(), ..self }
     }
 
-    /// Whether the manifest was replaced by an old version. `listing` must have been taken before the manifest was read.
+    /// Whether the manifest was replaced by an old version. `listing` must have been taken before
+    /// the manifest was read.
     pub fn is_older_than(&self, listing: &Listing) -> bool {
         let newest = listing.segments.iter().rfind(|segment| segment.archive == self.archive);
         self.head().zip(newest).is_some_and(|(head, newest)| {
             // A member may have uploaded the same writes again, in fewer segments.
             let has_later_writes = (newest.timeline, newest.last) > (head.timeline, head.last);
-            has_later_writes && newest.sequence.saturating_sub(head.sequence) > UNCOMMITTED_SEGMENTS_MAX
+            has_later_writes
+                && newest.sequence.saturating_sub(head.sequence) > UNCOMMITTED_SEGMENTS_MAX
         })
     }
 
@@ -223,8 +260,8 @@ impl Manifest {
         self.next_base.generation_min >= generation
     }
 
-    /// Requests a base snapshot, and acknowledges the loss of the `missing` objects. Returns the argument for
-    /// [`Self::base_since`].
+    /// Requests a base snapshot, and acknowledges the loss of the `missing` objects. Returns the
+    /// argument for [`Self::base_since`].
     pub fn request_base(&mut self, missing: &[Missing]) -> u64 {
         self.record_missing(missing);
         self.begin_request();
@@ -235,7 +272,9 @@ impl Manifest {
 
     /// The newest base snapshot, if it began at `generation` or later.
     pub fn base_since(&self, generation: u64) -> Option<Moment> {
-        self.newest_base().filter(|base| base.name.generation() >= generation).map(|base| base.name.moment)
+        self.newest_base()
+            .filter(|base| base.name.generation() >= generation)
+            .map(|base| base.name.moment)
     }
 
     /// The history and the address hashes of the cluster that has last held the lease.
@@ -254,15 +293,18 @@ impl Manifest {
 
     /// The segment that the next one would continue.
     pub fn head(&self) -> Option<SegmentName> {
-        self.timelines.last().map(|timeline| timeline.head).or(self.legacy.map(|legacy| legacy.head))
+        self.timelines
+            .last()
+            .map(|timeline| timeline.head)
+            .or(self.legacy.map(|legacy| legacy.head))
     }
 
     pub(crate) fn aged(&self, elapsed_ms: u64) -> Manifest {
         Manifest { age_ms: self.age_ms + elapsed_ms, ..self.clone() }
     }
 
-    /// Begins the next version, for an operator's request. It ends an idle holder's delay, so that another member takes over and
-    /// serves the request if the holder has failed.
+    /// Begins the next version, for an operator's request. It ends an idle holder's delay, so that
+    /// another member takes over and serves the request if the holder has failed.
     pub(crate) fn begin_request(&mut self) {
         self.generation += 1;
         self.lease.idle_ms = 0;
@@ -271,10 +313,12 @@ impl Manifest {
     /// Whether this version differs from `previous` only by the time that has passed.
     pub(crate) fn only_renews(&self, previous: &Manifest) -> bool {
         let Lease { duration_ms, upload_ms, idle_ms, .. } = previous.lease;
-        let mut same = Manifest { generation: previous.generation, age_ms: previous.age_ms, ..self.clone() };
+        let mut same =
+            Manifest { generation: previous.generation, age_ms: previous.age_ms, ..self.clone() };
         same.lease = Lease { duration_ms, upload_ms, idle_ms, ..same.lease };
         same.retention.confirmed_age_ms = previous.retention.confirmed_age_ms;
-        if let Some((timeline, previous)) = same.timelines.last_mut().zip(previous.timelines.last()) {
+        if let Some((timeline, previous)) = same.timelines.last_mut().zip(previous.timelines.last())
+        {
             timeline.periods.take_end_from(&previous.periods);
         }
         same == *previous
@@ -286,21 +330,30 @@ impl Manifest {
             missing.iter().partition(|it| matches!(it, Missing::Base { .. }));
         recorded.extend(segments.iter().rev().take(MISSING_SEGMENTS_MAX));
 
-        let known = core::mem::replace(&mut self.missing, recorded.iter().map(Missing::id).collect());
+        let known =
+            core::mem::replace(&mut self.missing, recorded.iter().map(Missing::id).collect());
         recorded.retain(|object| !known.contains(&object.id()));
         self.is_damaged = !recorded.is_empty() || (self.is_damaged && !missing.is_empty());
         recorded
     }
 
-    /// The last position of the newest timeline. Entries without data may lie between its head and a base snapshot.
+    /// The last position of the newest timeline. Entries without data may lie between its head and
+    /// a base snapshot.
     pub fn end(&self) -> Position {
         // Not every ZooKeeper server applies the zxid that starts an epoch.
-        let base = self.newest_base().map(|base| base.name.position).filter(|position| position.index != 0);
+        let base = self
+            .newest_base()
+            .map(|base| base.name.position)
+            .filter(|position| position.index != 0);
         self.head().map(|head| head.last).max(base).unwrap_or(Position::ZERO)
     }
 
     pub(crate) fn highest_point(&self) -> u64 {
-        let heads = self.timelines.iter().map(|timeline| timeline.head).chain(self.legacy.map(|legacy| legacy.head));
+        let heads = self
+            .timelines
+            .iter()
+            .map(|timeline| timeline.head)
+            .chain(self.legacy.map(|legacy| legacy.head));
         heads.map(|head| head.end.point).fold(self.point_max, u64::max)
     }
 
@@ -327,7 +380,12 @@ impl Lease {
 impl StoredHistory {
     pub(crate) fn new(history: &History) -> StoredHistory {
         let History { cluster, dir_ids, founders, lineage } = history;
-        StoredHistory { cluster: *cluster, dir_ids: dir_ids.to_string(), founders: founders.to_string(), lineage: *lineage }
+        StoredHistory {
+            cluster: *cluster,
+            dir_ids: dir_ids.to_string(),
+            founders: founders.to_string(),
+            lineage: *lineage,
+        }
     }
 
     /// Whether the two histories are known to differ.
@@ -335,32 +393,44 @@ impl StoredHistory {
         self.parse().compare(other).is_err()
     }
 
-    /// Whether both histories descend from one bootstrap. Directory ids are random, and a recovery changes only the surviving
-    /// member's.
+    /// Whether both histories descend from one bootstrap. Directory ids are random, and a recovery
+    /// changes only the surviving member's.
     pub(crate) fn shares_directory(&self, other: &History) -> bool {
         let own = self.parse();
-        let overlap = |own: &DirIds, theirs: &DirIds| own.iter().any(|(member, dir_id)| theirs.get(member) == Some(dir_id));
+        let overlap = |own: &DirIds, theirs: &DirIds| {
+            own.iter().any(|(member, dir_id)| theirs.get(member) == Some(dir_id))
+        };
         overlap(&own.dir_ids, &other.dir_ids) || overlap(&own.founders, &other.founders)
     }
 
     fn parse(&self) -> History {
-        let [dir_ids, founders] = [&self.dir_ids, &self.founders].map(|text| DirIds::parse(text).unwrap_or_default());
+        let [dir_ids, founders] =
+            [&self.dir_ids, &self.founders].map(|text| DirIds::parse(text).unwrap_or_default());
         History { cluster: self.cluster, dir_ids, founders, lineage: self.lineage }
     }
 }
 
 impl Timeline {
     pub(crate) fn new(first: SegmentName, origin: Origin) -> Timeline {
-        Timeline { id: first.id, origin, head: first, bases: Vec::new(), is_trimmed: false, periods: Periods::default() }
+        Timeline {
+            id: first.id,
+            origin,
+            head: first,
+            bases: Vec::new(),
+            is_trimmed: false,
+            periods: Periods::default(),
+        }
     }
 
     fn rebuild(listing: &Listing, head: &SegmentName) -> Timeline {
         let segments = listing.ancestry(head);
         let first = segments[0];
         let base_ids: BTreeSet<u64> = segments.iter().map(|segment| segment.base_id).collect();
-        let bases = listing.complete_bases().filter(|base| !base.is_legacy && base_ids.contains(&base.id));
+        let bases =
+            listing.complete_bases().filter(|base| !base.is_legacy && base_ids.contains(&base.id));
 
-        let continues_legacy = listing.legacy_segments.iter().any(|segment| segment.id == first.parent);
+        let continues_legacy =
+            listing.legacy_segments.iter().any(|segment| segment.id == first.parent);
         Timeline {
             head: *head,
             bases: bases.map(|name| Base { name, age_ms: 0 }).collect(),
@@ -382,7 +452,8 @@ impl Timeline {
             None => segments.iter().position(|segment| segment.id == self.id),
         };
 
-        // Keep the parent of the first needed segment too: it shows since when the cluster had the base snapshot's state.
+        // Keep the parent of the first needed segment too: it shows since when the cluster had the
+        // base snapshot's state.
         let first = first_needed.unwrap_or(0);
         let has_parent = first > 0 && segments[first - 1].id == segments[first].parent;
         segments.split_off(first - usize::from(has_parent))

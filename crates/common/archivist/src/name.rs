@@ -1,4 +1,5 @@
-//! The names of the objects. They carry enough to restore any revision or zxid even if the manifest is lost.
+//! The names of the objects. They carry enough to restore any revision or zxid even if the manifest
+//! is lost.
 //!
 //! ```text
 //!   manifest
@@ -9,8 +10,9 @@
 //!
 //! Fields are hexadecimal and joined by `-`. The first has a fixed width, so that names sort by it.
 //!
-//! The *legacy* format of version 0.2.0 has no manifest, and uses `log/` and `base/`. Members of that version ignore the other
-//! directories, so both formats stay valid through an upgrade and a rollback.
+//! The *legacy* format of version 0.2.0 has no manifest, and uses `log/` and `base/`. Members of
+//! that version ignore the other directories, so both formats stay valid through an upgrade and a
+//! rollback.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -44,16 +46,18 @@ pub struct Moment {
     pub point: u64,
 }
 
-/// The name of a segment. It describes the segment's entries, and the state of its timeline after them.
+/// The name of a segment. It describes the segment's entries, and the state of its timeline after
+/// them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct SegmentName {
-    /// The segment's number, which continues across timelines. Members that upload at the same time use the same number, and the
-    /// manifest then refers to only one of their segments.
+    /// The segment's number, which continues across timelines. Members that upload at the same time
+    /// use the same number, and the manifest then refers to only one of their segments.
     pub sequence: u64,
     /// The position of the last entry. That entry always has data.
     pub last: Position,
-    /// The CRC-32C of that entry's data. With `last`, it shows whether a member's log has the same history.
+    /// The CRC-32C of that entry's data. With `last`, it shows whether a member's log has the same
+    /// history.
     pub last_checksum: u32,
     /// A random id other than 0.
     pub id: u64,
@@ -61,7 +65,8 @@ pub struct SegmentName {
     pub parent: u64,
     /// The archive's random id.
     pub archive: u64,
-    /// The timeline's number. In the legacy format, the sequence number of the last segment without a parent.
+    /// The timeline's number. In the legacy format, the sequence number of the last segment without
+    /// a parent.
     pub timeline: u64,
     /// The latest state that this segment is known to reach.
     pub end: Moment,
@@ -80,7 +85,8 @@ pub enum SegmentFormat {
     Legacy {
         bytes_until_base: u64,
     },
-    /// The entries follow the position `after`. `bytes` is the size of their data before compression.
+    /// The entries follow the position `after`. `bytes` is the size of their data before
+    /// compression.
     Current {
         after: Position,
         bytes: u64,
@@ -91,7 +97,8 @@ pub enum SegmentFormat {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct BaseName {
-    /// The manifest's generation when the upload began, followed by random bits. In the legacy format, the snapshot's time.
+    /// The manifest's generation when the upload began, followed by random bits. In the legacy
+    /// format, the snapshot's time.
     pub id: u64,
     pub moment: Moment,
     pub position: Position,
@@ -106,14 +113,14 @@ pub struct PartName {
     pub is_last: bool,
 }
 
-/// A fact that could not be written to the manifest, because the archive was full. It is encoded in the name of an empty object,
-/// which a full archive may still accept.
+/// A fact that could not be written to the manifest, because the archive was full. It is encoded in
+/// the name of an empty object, which a full archive may still accept.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Note {
     /// Everything before this base snapshot has expired, and may be deleted.
     Expired { base_id: u64 },
-    /// A member's retention setting. It no longer applies once the manifest has another generation, or the member with this data
-    /// `directory` has written a later note.
+    /// A member's retention setting. It no longer applies once the manifest has another generation,
+    /// or the member with this data `directory` has written a later note.
     Retention { generation: u64, directory: u64, wall_ms: u64, age_ms: u64, retention_ms: u64 },
 }
 
@@ -141,7 +148,9 @@ impl Product {
 impl Moment {
     /// The time in RFC 3339.
     pub fn time(self) -> String {
-        let time = i64::try_from(self.time_ms).ok().and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok());
+        let time = i64::try_from(self.time_ms)
+            .ok()
+            .and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok());
         format!("{:.3}", time.unwrap_or(jiff::Timestamp::MAX))
     }
 }
@@ -151,11 +160,28 @@ impl SegmentName {
     pub fn parse(path: &str) -> Option<SegmentName> {
         let (fields, product) = path.rsplit_once('/')?.1.split_once('.')?;
         let fields = parse_fields(fields)?;
-        let (&[sequence, epoch, index, checksum, id, parent, archive, timeline, time_ms, point, written_ms, base_id], rest) =
-            fields.split_first_chunk()?;
+        let (
+            &[
+                sequence,
+                epoch,
+                index,
+                checksum,
+                id,
+                parent,
+                archive,
+                timeline,
+                time_ms,
+                point,
+                written_ms,
+                base_id,
+            ],
+            rest,
+        ) = fields.split_first_chunk()?;
         let (format, has_hash) = match *rest {
             [bytes_until_base, has_hash] => (SegmentFormat::Legacy { bytes_until_base }, has_hash),
-            [epoch, index, bytes, has_hash] => (SegmentFormat::Current { after: Position { epoch, index }, bytes }, has_hash),
+            [epoch, index, bytes, has_hash] => {
+                (SegmentFormat::Current { after: Position { epoch, index }, bytes }, has_hash)
+            }
             _ => return None,
         };
 
@@ -171,7 +197,9 @@ impl SegmentName {
             written_ms,
             base_id,
             has_hash: has_hash != 0,
-            product: [Product::Etcd, Product::ZooKeeper].into_iter().find(|known| known.name() == product)?,
+            product: [Product::Etcd, Product::ZooKeeper]
+                .into_iter()
+                .find(|known| known.name() == product)?,
             format,
         };
         (name.to_string() == path).then_some(name)
@@ -186,7 +214,8 @@ impl SegmentName {
         if let SegmentFormat::Current { bytes, .. } = self.format { Some(bytes) } else { None }
     }
 
-    /// The earliest position from which this segment and its successors are known to have every entry.
+    /// The earliest position from which this segment and its successors are known to have every
+    /// entry.
     pub(crate) fn start(&self) -> Position {
         match self.format {
             SegmentFormat::Legacy { .. } => self.last,
@@ -194,7 +223,8 @@ impl SegmentName {
         }
     }
 
-    /// Whether a replay on `base` needs this segment: it has a later entry than `base`, or refers to it.
+    /// Whether a replay on `base` needs this segment: it has a later entry than `base`, or refers
+    /// to it.
     pub(crate) fn follows(&self, base: &BaseName) -> bool {
         self.last > base.position || self.base_id == base.id
     }
@@ -202,17 +232,41 @@ impl SegmentName {
 
 impl fmt::Display for SegmentName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let SegmentName { sequence, last, last_checksum, id, parent, archive, timeline, end, written_ms, base_id, .. } = *self;
+        let SegmentName {
+            sequence,
+            last,
+            last_checksum,
+            id,
+            parent,
+            archive,
+            timeline,
+            end,
+            written_ms,
+            base_id,
+            ..
+        } = *self;
         let dir = if self.is_legacy() { LEGACY_SEGMENT_DIR } else { SEGMENT_DIR };
         write!(f, "{dir}/{:08x}/{sequence:011x}", sequence / SEGMENTS_PER_DIR)?;
 
-        let fields = [last.epoch, last.index, last_checksum.into(), id, parent, archive, timeline, end.time_ms, end.point];
+        let fields = [
+            last.epoch,
+            last.index,
+            last_checksum.into(),
+            id,
+            parent,
+            archive,
+            timeline,
+            end.time_ms,
+            end.point,
+        ];
         for field in fields.into_iter().chain([written_ms, base_id]) {
             write!(f, "-{field:x}")?;
         }
         match self.format {
             SegmentFormat::Legacy { bytes_until_base } => write!(f, "-{bytes_until_base:x}")?,
-            SegmentFormat::Current { after, bytes } => write!(f, "-{:x}-{:x}-{bytes:x}", after.epoch, after.index)?,
+            SegmentFormat::Current { after, bytes } => {
+                write!(f, "-{:x}-{:x}-{bytes:x}", after.epoch, after.index)?
+            }
         }
         write!(f, "-{}.{}", u8::from(self.has_hash), self.product.name())
     }
@@ -242,7 +296,12 @@ impl BaseName {
 
 impl fmt::Display for BaseName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let BaseName { id, moment: Moment { time_ms, point }, position: Position { epoch, index }, is_legacy } = *self;
+        let BaseName {
+            id,
+            moment: Moment { time_ms, point },
+            position: Position { epoch, index },
+            is_legacy,
+        } = *self;
         if is_legacy {
             write!(f, "{LEGACY_BASE_DIR}/")?;
         } else {
@@ -267,7 +326,13 @@ impl PartName {
 
 impl fmt::Display for PartName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{:06x}{}", self.base, self.number, if self.is_last { LAST_PART_SUFFIX } else { "" })
+        write!(
+            f,
+            "{}/{:06x}{}",
+            self.base,
+            self.number,
+            if self.is_last { LAST_PART_SUFFIX } else { "" }
+        )
     }
 }
 
@@ -290,7 +355,10 @@ impl fmt::Display for Note {
         match self {
             Note::Expired { base_id } => write!(f, "{NOTE_DIR}/{base_id:x}"),
             Note::Retention { generation, directory, wall_ms, age_ms, retention_ms } => {
-                write!(f, "{NOTE_DIR}/{generation:x}-{directory:x}-{wall_ms:x}-{age_ms:x}-{retention_ms:x}")
+                write!(
+                    f,
+                    "{NOTE_DIR}/{generation:x}-{directory:x}-{wall_ms:x}-{age_ms:x}-{retention_ms:x}"
+                )
             }
         }
     }

@@ -1,8 +1,10 @@
-//! Tracks the writes that a member has applied and does not know to be archived, and bounds the times at which they were committed.
+//! Tracks the writes that a member has applied and does not know to be archived, and bounds the
+//! times at which they were committed.
 //!
-//! The time at which a member applies a write is only an upper bound, because the member may lag. For a lower bound, it repeats a
-//! linearizable read, called a *sync*: a write that is applied after a sync has ended was committed after that sync began. This also
-//! works under a Go or Java leader.
+//! The time at which a member applies a write is only an upper bound, because the member may lag.
+//! For a lower bound, it repeats a linearizable read, called a *sync*: a write that is applied
+//! after a sync has ended was committed after that sync began. This also works under a Go or Java
+//! leader.
 
 use crate::{Mark, Moment, Now, TIME_TOLERANCE_MS};
 use alloc::collections::VecDeque;
@@ -26,8 +28,8 @@ pub struct Progress {
     sync: Option<Barrier>,
     /// A later sync whose position is not recorded yet.
     next_sync: Option<Barrier>,
-    /// The applied position after the first sync. Entries up to it may come from a copied data directory. Later ones were
-    /// committed by the running cluster.
+    /// The applied position after the first sync. Entries up to it may come from a copied data
+    /// directory. Later ones were committed by the running cluster.
     inherited: Option<Position>,
 }
 
@@ -60,7 +62,8 @@ impl Progress {
 
     /// Records the applied position with its revision or zxid.
     pub fn record(&mut self, position: Position, point: u64, now: Now) {
-        if self.applied.replace((position, point)).is_some_and(|(previous, _)| previous == position) {
+        if self.applied.replace((position, point)).is_some_and(|(previous, _)| previous == position)
+        {
             return;
         }
 
@@ -78,7 +81,9 @@ impl Progress {
             last_applied: now,
         };
         match self.batches.back_mut() {
-            Some(last) if now.monotonic_ms < last.first_applied_ms + RESOLUTION_MS => last.extend(&batch),
+            Some(last) if now.monotonic_ms < last.first_applied_ms + RESOLUTION_MS => {
+                last.extend(&batch)
+            }
             _ => self.batches.push_back(batch),
         }
 
@@ -86,7 +91,8 @@ impl Progress {
         self.complete_sync();
     }
 
-    /// Records that the member has applied `position`, which includes everything that was committed at `started`.
+    /// Records that the member has applied `position`, which includes everything that was committed
+    /// at `started`.
     pub fn record_sync(&mut self, position: Position, started: Now, now: Now) {
         self.next_sync = Some(Barrier { position, started, ended_ms: now.monotonic_ms });
         self.complete_sync();
@@ -96,9 +102,11 @@ impl Progress {
         !self.batches.is_empty()
     }
 
-    /// The age of the oldest write that the cluster may have committed, and that is not known to be archived.
+    /// The age of the oldest write that the cluster may have committed, and that is not known to be
+    /// archived.
     pub(crate) fn lag_ms(&self, now: Now) -> u64 {
-        let since_ms = self.batches.front().map(|batch| batch.lags_since_ms).or(self.unsynced_since_ms(now));
+        let since_ms =
+            self.batches.front().map(|batch| batch.lags_since_ms).or(self.unsynced_since_ms(now));
         since_ms.map_or(0, |since_ms| now.monotonic_ms.saturating_sub(since_ms))
     }
 
@@ -132,8 +140,9 @@ impl Progress {
         })
     }
 
-    /// Returns the marks for the writes up to `position`, and a time before which no later entry was committed. If the wall clock
-    /// has stepped, the bounds hold for both its old and its new setting.
+    /// Returns the marks for the writes up to `position`, and a time before which no later entry
+    /// was committed. If the wall clock has stepped, the bounds hold for both its old and its new
+    /// setting.
     pub(crate) fn marks_upto(&self, position: Position, now: Now) -> (Vec<Mark>, u64) {
         let count = self.batches.partition_point(|batch| batch.position <= position);
         let lower_bound = |time: Option<Now>| time.map_or(0, |time| time.bounds(now).0);
@@ -143,11 +152,18 @@ impl Progress {
         for batch in self.batches.range(..count).rev() {
             time_ms = time_ms.min(batch.last_applied.bounds(now).1);
             let moment = Moment { time_ms, point: batch.point };
-            marks.push(Mark { position: batch.position, moment, earliest_ms: lower_bound(batch.earliest) });
+            marks.push(Mark {
+                position: batch.position,
+                moment,
+                earliest_ms: lower_bound(batch.earliest),
+            });
         }
         marks.reverse();
 
-        let confirmed = self.batches.get(count).map_or(self.sync.map(|sync| sync.started), |next| next.earliest);
+        let confirmed = self
+            .batches
+            .get(count)
+            .map_or(self.sync.map(|sync| sync.started), |next| next.earliest);
         (marks, lower_bound(confirmed))
     }
 
@@ -157,14 +173,16 @@ impl Progress {
         self.forgotten = self.batches.drain(..count).next_back().or(self.forgotten);
     }
 
-    /// Counts the removed writes as unarchived again, because the archive has lost some of them. Their commit times are unknown.
+    /// Counts the removed writes as unarchived again, because the archive has lost some of them.
+    /// Their commit times are unknown.
     pub(crate) fn recall(&mut self) {
         if let Some(batch) = self.forgotten.take() {
             self.batches.push_front(Batch { earliest: None, ..batch });
         }
     }
 
-    /// Since when the cluster may have committed writes that this member lacks, unless it is current.
+    /// Since when the cluster may have committed writes that this member lacks, unless it is
+    /// current.
     fn unsynced_since_ms(&self, now: Now) -> Option<u64> {
         let synced_ms = self.sync.map_or(0, |sync| sync.started.monotonic_ms);
         (!self.is_current(now)).then_some(synced_ms)
@@ -178,7 +196,8 @@ impl Progress {
         }
     }
 
-    /// Merges the batches within time slices of equal length, so that old and new writes keep about the same resolution.
+    /// Merges the batches within time slices of equal length, so that old and new writes keep about
+    /// the same resolution.
     fn merge_if_full(&mut self) {
         if self.batches.len() < BATCHES_MAX {
             return;
@@ -199,7 +218,12 @@ impl Progress {
 
 impl Batch {
     fn extend(&mut self, next: &Batch) {
-        *self = Batch { position: next.position, point: next.point, last_applied: next.last_applied, ..*self };
+        *self = Batch {
+            position: next.position,
+            point: next.point,
+            last_applied: next.last_applied,
+            ..*self
+        };
     }
 }
 
@@ -235,7 +259,12 @@ mod tests {
         (1..360_000).for_each(|index| apply(&mut progress, index, index * 10));
 
         assert!(progress.batches.len() < BATCHES_MAX);
-        assert!(progress.batches.iter().all(|batch| batch.last_applied.monotonic_ms - batch.first_applied_ms < 300));
+        assert!(
+            progress
+                .batches
+                .iter()
+                .all(|batch| batch.last_applied.monotonic_ms - batch.first_applied_ms < 300)
+        );
         assert_eq!(progress.batches.back().unwrap().point, 359_999);
     }
 }

@@ -1,8 +1,9 @@
-//! A member's part in the backup. The members coordinate through the manifest alone, so the leader may run Go or Java.
+//! A member's part in the backup. The members coordinate through the manifest alone, so the leader
+//! may run Go or Java.
 //!
-//! The uploader works in *rounds*, each a little shorter than the backup interval. It reads the manifest, compares it with the
-//! member's log, and decides whether to write. If so, it uploads a segment, and commits it by replacing the manifest. The holder of
-//! the lease skips the read.
+//! The uploader works in *rounds*, each a little shorter than the backup interval. It reads the
+//! manifest, compares it with the member's log, and decides whether to write. If so, it uploads a
+//! segment, and commits it by replacing the manifest. The holder of the lease skips the read.
 //!
 //! ```text
 //!   Waiting ──▶ Reading ──▶ Deciding ──▶ Uploading ──▶ Committing ──▶ Holding ──▶ Deciding …
@@ -30,7 +31,9 @@ mod report;
 mod turn;
 mod view;
 
-pub use interface::{Job, JobResult, LogLookup, Member, Request, Response, SEGMENT_BYTES, Settings, Status};
+pub use interface::{
+    Job, JobResult, LogLookup, Member, Request, Response, SEGMENT_BYTES, Settings, Status,
+};
 pub use memory::Memory;
 pub use report::{Event, Failure};
 
@@ -48,13 +51,14 @@ use ownership::{Ownership, Right, When};
 use turn::{JITTER_PERCENT, Turn, Vacancy};
 use view::{Relation, View};
 
-/// Number of unarchived entries at which the holder uploads before its next round, because the log keeps only a limited backlog.
+/// Number of unarchived entries at which the holder uploads before its next round, because the log
+/// keeps only a limited backlog.
 const URGENT_ENTRIES: u64 = 50_000;
-/// Number of backup intervals of failed writes after which the archive is assumed to be full. The member then writes
-/// [notes](Note).
+/// Number of backup intervals of failed writes after which the archive is assumed to be full. The
+/// member then writes [notes](Note).
 const FULL_INTERVALS: u64 = 10;
-/// Time without a change after which a holder renews its lease less often. The latest restorable time then lags, which a brief
-/// pause in the writes must not cause.
+/// Time without a change after which a holder renews its lease less often. The latest restorable
+/// time then lags, which a brief pause in the writes must not cause.
 const IDLE_AFTER_MS: u64 = 8000;
 
 /// The state machine that decides one member's requests to the archive.
@@ -66,7 +70,8 @@ pub struct Uploader {
     phase: Phase,
     /// When the request in flight was sent.
     sent_ms: u64,
-    /// The version that was last read or written, and the monotonic time since which this process has known it.
+    /// The version that was last read or written, and the monotonic time since which this process
+    /// has known it.
     manifest: Manifest,
     manifest_ms: u64,
     /// A draft whose segment was uploaded, but whose manifest write failed.
@@ -93,8 +98,8 @@ enum Phase {
     Waiting {
         until_ms: u64,
     },
-    /// Another member of this cluster holds the lease. `awaits_sync`: this member has overdue writes, and reads the manifest
-    /// again as soon as it is current.
+    /// Another member of this cluster holds the lease. `awaits_sync`: this member has overdue
+    /// writes, and reads the manifest again as soon as it is current.
     StandingBy {
         awaits_sync: bool,
     },
@@ -103,8 +108,8 @@ enum Phase {
     Deciding(Box<Progress>, Now),
     /// Awaits the result of [`Request::Probe`].
     Probing,
-    /// Awaits the result of a request that archives nothing. Its success does not clear a failure, and the next read shows its
-    /// effect.
+    /// Awaits the result of a request that archives nothing. Its success does not clear a failure,
+    /// and the next read shows its effect.
     Signaling {
         until_ms: u64,
     },
@@ -148,8 +153,8 @@ impl Uploader {
         }
     }
 
-    /// Returns the request that is due. Call this and [`Self::poll_job`] after each response, and a hundred times per backup
-    /// interval.
+    /// Returns the request that is due. Call this and [`Self::poll_job`] after each response, and a
+    /// hundred times per backup interval.
     pub fn poll(&mut self, member: &impl Member) -> Option<Request> {
         let request = self.next_request(member).unwrap_or_else(|failure| {
             self.fail(failure, member.now().monotonic_ms);
@@ -164,8 +169,12 @@ impl Uploader {
         let took_ms = now_ms - self.sent_ms;
         match (mem::replace(&mut self.phase, Phase::Waiting { until_ms: now_ms }), response) {
             (Phase::Reading, response) => self.on_read(response, member),
-            (Phase::Probing, Response::Written) => self.turn.on_probed(&self.manifest, took_ms, now_ms),
-            (Phase::Signaling { until_ms }, Response::Written | Response::Conflict) => self.phase = Phase::Waiting { until_ms },
+            (Phase::Probing, Response::Written) => {
+                self.turn.on_probed(&self.manifest, took_ms, now_ms)
+            }
+            (Phase::Signaling { until_ms }, Response::Written | Response::Conflict) => {
+                self.phase = Phase::Waiting { until_ms }
+            }
             (Phase::Uploading(mut draft), Response::Written) => {
                 draft.took_ms = took_ms;
                 self.phase = Phase::Uploaded(draft);
@@ -178,10 +187,13 @@ impl Uploader {
                 self.turn.on_uploaded(draft.took_ms + took_ms, now_ms);
                 self.unfinished = Some(draft);
                 let delay_ms = self.turn.on_failure();
-                self.phase = Phase::Waiting { until_ms: if self.is_stopping { now_ms } else { now_ms + delay_ms } };
+                self.phase = Phase::Waiting {
+                    until_ms: if self.is_stopping { now_ms } else { now_ms + delay_ms },
+                };
             }
             (phase, Response::Failed(error)) => {
-                self.unfinished = if let Phase::Committing(draft) = phase { Some(draft) } else { None };
+                self.unfinished =
+                    if let Phase::Committing(draft) = phase { Some(draft) } else { None };
                 self.fail(Failure::Io(error), now_ms);
                 self.is_blocked = true;
             }
@@ -197,7 +209,9 @@ impl Uploader {
             None if self.is_holder() && matches!(self.phase, Phase::Holding { .. }) => {
                 self.jobs.start(&self.manifest, &mut self.rng, now_ms)
             }
-            _ if self.is_full(now_ms) => self.jobs.start_audit(&self.manifest, Some(now_ms - self.manifest_ms), now_ms),
+            _ if self.is_full(now_ms) => {
+                self.jobs.start_audit(&self.manifest, Some(now_ms - self.manifest_ms), now_ms)
+            }
             _ => None,
         }
     }
@@ -210,8 +224,8 @@ impl Uploader {
         }
     }
 
-    /// Uploads the remaining writes even if another member holds the lease, because the whole cluster may be stopping. Poll until
-    /// [`Self::has_stopped`].
+    /// Uploads the remaining writes even if another member holds the lease, because the whole
+    /// cluster may be stopping. Poll until [`Self::has_stopped`].
     pub fn stop(&mut self) {
         if !mem::replace(&mut self.is_stopping, true) {
             self.hurry();
@@ -245,18 +259,36 @@ impl Uploader {
         let oldest_ms = member.progress().oldest_ms();
         let applied = member.progress().applied().map(|(position, _)| position);
         let has_synced = member.progress().inherited().is_some() || self.is_stopping;
-        let is_urgent = applied
-            .zip(self.manifest.head())
-            .is_some_and(|(applied, head)| applied.epoch == head.last.epoch && applied.index > head.last.index + URGENT_ENTRIES);
+        let is_urgent = applied.zip(self.manifest.head()).is_some_and(|(applied, head)| {
+            applied.epoch == head.last.epoch && applied.index > head.last.index + URGENT_ENTRIES
+        });
 
         match mem::replace(&mut self.phase, Phase::Stopped) {
-            Phase::Waiting { .. } | Phase::Holding { .. } if self.is_stopping && oldest_ms.is_none() => Ok(None),
-            Phase::Waiting { until_ms } if now_ms >= until_ms && has_synced => Ok(Some(self.read())),
-            Phase::StandingBy { awaits_sync: true } if member.progress().is_current(member.now()) => Ok(Some(self.read())),
-            Phase::StandingBy { .. } if now_ms >= self.turn.next_read_ms(&self.manifest, oldest_ms) => Ok(Some(self.read())),
-            // An idle holder must read: it sends no conditional write whose conflict would reveal an operator's request or a
-            // takeover.
-            Phase::Holding { until_ms } if now_ms >= until_ms && self.manifest.lease.idle_ms != 0 && oldest_ms.is_none() => {
+            Phase::Waiting { .. } | Phase::Holding { .. }
+                if self.is_stopping && oldest_ms.is_none() =>
+            {
+                Ok(None)
+            }
+            Phase::Waiting { until_ms } if now_ms >= until_ms && has_synced => {
+                Ok(Some(self.read()))
+            }
+            Phase::StandingBy { awaits_sync: true }
+                if member.progress().is_current(member.now()) =>
+            {
+                Ok(Some(self.read()))
+            }
+            Phase::StandingBy { .. }
+                if now_ms >= self.turn.next_read_ms(&self.manifest, oldest_ms) =>
+            {
+                Ok(Some(self.read()))
+            }
+            // An idle holder must read: it sends no conditional write whose conflict would reveal
+            // an operator's request or a takeover.
+            Phase::Holding { until_ms }
+                if now_ms >= until_ms
+                    && self.manifest.lease.idle_ms != 0
+                    && oldest_ms.is_none() =>
+            {
                 Ok(Some(self.read()))
             }
             Phase::Holding { until_ms } if now_ms >= until_ms || is_urgent || self.is_stopping => {
@@ -267,7 +299,11 @@ impl Uploader {
                 Some(view) => self.decide(view, member),
                 None => {
                     let is_outdated = now_ms >= now.monotonic_ms + self.turn.round_ms();
-                    self.phase = if is_outdated { Phase::Waiting { until_ms: now_ms } } else { Phase::Deciding(progress, now) };
+                    self.phase = if is_outdated {
+                        Phase::Waiting { until_ms: now_ms }
+                    } else {
+                        Phase::Deciding(progress, now)
+                    };
                     Ok(None)
                 }
             },
@@ -286,12 +322,17 @@ impl Uploader {
 
     fn on_read(&mut self, response: Response, member: &impl Member) {
         let now_ms = member.now().monotonic_ms;
-        self.turn.set_read_cost(if let Response::NoManifest(listing) = &response { listing.requests() } else { 1 });
+        self.turn.set_read_cost(if let Response::NoManifest(listing) = &response {
+            listing.requests()
+        } else {
+            1
+        });
         let result = match response {
             Response::Manifest(manifest) => Ok(*manifest),
-            Response::NoManifest(listing) => {
-                self.ownership.check_without_manifest(&listing).map(|()| Manifest::rebuild(&listing, self.process))
-            }
+            Response::NoManifest(listing) => self
+                .ownership
+                .check_without_manifest(&listing)
+                .map(|()| Manifest::rebuild(&listing, self.process)),
             Response::CorruptManifest => Err(Failure::CorruptManifest),
             Response::Failed(error) => Err(Failure::Io(error)),
             Response::Written | Response::Conflict => panic!("unexpected response to a read"),
@@ -318,7 +359,8 @@ impl Uploader {
         let progress = Box::new(member.progress().clone());
         let now = member.now();
 
-        self.skew_ms = archive_ms.map_or(0, |archive_ms| measure_skew(now.wall_ms, &archive_ms, self.skew_ms));
+        self.skew_ms =
+            archive_ms.map_or(0, |archive_ms| measure_skew(now.wall_ms, &archive_ms, self.skew_ms));
         self.phase = Phase::Deciding(progress, now);
     }
 
@@ -334,13 +376,17 @@ impl Uploader {
         let next_round = Phase::Waiting { until_ms: next_round_ms };
         let Some(right) = right else { return Ok(self.rest(next_round, now_ms)) };
 
-        // A member without a quorum uploads its last writes, but must not renew the lease: that would make its cluster look
-        // alive.
+        // A member without a quorum uploads its last writes, but must not renew the lease: that
+        // would make its cluster look alive.
         let has_writes = view.progress.oldest_ms().is_some();
         let has_quorum = view.progress.has_quorum(view.now);
         let may_write = has_quorum || (has_writes && right.when == When::InTurn);
         let lacks_entry = right.new_timeline.is_some() && view.last.is_none();
-        if lacks_entry && has_quorum && !self.is_stopping && !view.is_archived(&self.manifest, relation) {
+        if lacks_entry
+            && has_quorum
+            && !self.is_stopping
+            && !view.is_archived(&self.manifest, relation)
+        {
             self.succeed(now_ms);
             return Ok(Some(self.signal(Request::LogEmptyWrite, next_round_ms)));
         }
@@ -352,11 +398,18 @@ impl Uploader {
             When::Now => {}
             When::InTurn if self.is_turn(&view) => {}
             When::InTurn => {
-                let awaits_sync = !view.progress.is_current(view.now) && self.turn.is_overdue(&self.manifest, &view);
+                let awaits_sync = !view.progress.is_current(view.now)
+                    && self.turn.is_overdue(&self.manifest, &view);
                 return Ok(self.rest(Phase::StandingBy { awaits_sync }, now_ms));
             }
-            When::OwnerIsSilent => match self.turn.vacancy(&self.manifest, &view, right.new_timeline == Some(Origin::Gap)) {
-                Vacancy::ReadAgainAt(until_ms) => return Ok(self.rest(Phase::Waiting { until_ms }, now_ms)),
+            When::OwnerIsSilent => match self.turn.vacancy(
+                &self.manifest,
+                &view,
+                right.new_timeline == Some(Origin::Gap),
+            ) {
+                Vacancy::ReadAgainAt(until_ms) => {
+                    return Ok(self.rest(Phase::Waiting { until_ms }, now_ms));
+                }
                 Vacancy::Wake => {
                     let mut manifest = self.manifest.clone();
                     manifest.lease.idle_ms = 0;
@@ -370,21 +423,36 @@ impl Uploader {
             },
         }
 
-        // A restore would silently skip or mix writes if a timeline went on with a log that does not continue it.
+        // A restore would silently skip or mix writes if a timeline went on with a log that does
+        // not continue it.
         let continues_head = matches!(relation, Relation::Matches | Relation::Adjoins);
-        assert!(continues_head || right.new_timeline.is_some(), "a log that is {relation:?} must begin a timeline");
+        assert!(
+            continues_head || right.new_timeline.is_some(),
+            "a log that is {relation:?} must begin a timeline"
+        );
         self.write(right, view, member)
     }
 
-    /// Returns the first request of a round in which this member may write, or `None` if it is idle.
-    fn write(&mut self, right: Right, view: View, member: &impl Member) -> Result<Option<Request>, Failure> {
+    /// Returns the first request of a round in which this member may write, or `None` if it is
+    /// idle.
+    fn write(
+        &mut self,
+        right: Right,
+        view: View,
+        member: &impl Member,
+    ) -> Result<Option<Request>, Failure> {
         let now_ms = view.now.monotonic_ms;
         let elapsed_ms = now_ms - self.manifest_ms;
         let Manifest { generation, age_ms, .. } = self.manifest;
         let Settings { directory, retention_ms, .. } = self.settings;
         if self.is_full(now_ms) && self.noted_generation.replace(generation) != Some(generation) {
-            let note =
-                Note::Retention { generation, directory, wall_ms: view.now.wall_ms, age_ms: age_ms + elapsed_ms, retention_ms };
+            let note = Note::Retention {
+                generation,
+                directory,
+                wall_ms: view.now.wall_ms,
+                age_ms: age_ms + elapsed_ms,
+                retention_ms,
+            };
             return Ok(Some(self.signal(Request::PutNote(note), now_ms)));
         }
 
@@ -394,12 +462,17 @@ impl Uploader {
         }
 
         let mut draft = Box::new(self.draft(right, view, member)?);
-        if !draft.events.is_empty() || !draft.manifest.only_renews(&self.manifest) || self.is_blocked {
+        if !draft.events.is_empty()
+            || !draft.manifest.only_renews(&self.manifest)
+            || self.is_blocked
+        {
             self.changed_ms = now_ms;
         } else if now_ms >= self.changed_ms + IDLE_AFTER_MS {
             if elapsed_ms < self.manifest.lease.idle_ms {
                 member.progress().forget_upto(draft.archived);
-                return Ok(self.rest(Phase::Holding { until_ms: now_ms + self.turn.round_ms() }, now_ms));
+                return Ok(
+                    self.rest(Phase::Holding { until_ms: now_ms + self.turn.round_ms() }, now_ms)
+                );
             }
             draft.manifest.lease.idle_ms = self.turn.next_idle_ms(&self.manifest);
         }
@@ -442,15 +515,18 @@ impl Uploader {
             return view.progress.oldest_ms().is_some();
         }
 
-        // A lagging or impaired member loses the lease again at once, so it must not take it in every round to confirm its
-        // retention.
+        // A lagging or impaired member loses the lease again at once, so it must not take it in
+        // every round to confirm its retention.
         let Manifest { retention, age_ms, .. } = self.manifest;
         let setting_ms = self.settings.retention_ms;
         let is_fit = !self.is_impaired() && view.progress.is_current(view.now);
-        let confirms_retention = retention.overlooks(setting_ms) && (is_fit || !retention.is_fresh(setting_ms, age_ms));
+        let confirms_retention =
+            retention.overlooks(setting_ms) && (is_fit || !retention.is_fresh(setting_ms, age_ms));
 
         let has_news = self.jobs.needs_lease(&self.manifest) || confirms_retention;
-        self.is_holder() || has_news || self.turn.takes_over(&self.manifest, view, self.is_impaired())
+        self.is_holder()
+            || has_news
+            || self.turn.takes_over(&self.manifest, view, self.is_impaired())
     }
 
     fn draft(&mut self, right: Right, view: View, member: &impl Member) -> Result<Draft, Failure> {
@@ -464,13 +540,15 @@ impl Uploader {
             is_new_process: self.written_at.is_none(),
         };
         let id = new_id(&mut self.rng);
-        let mut draft = Draft::new(self.with_own_lease(right, &view), self.manifest.generation, view);
+        let mut draft =
+            Draft::new(self.with_own_lease(right, &view), self.manifest.generation, view);
         if !self.is_holder() {
             draft.events.push(Event::TookLease);
         }
 
-        // A slow member first takes the lease, and adds its base snapshot in the next round. Otherwise the holder would always
-        // renew the lease during the upload, and the manifest write would conflict.
+        // A slow member first takes the lease, and adds its base snapshot in the next round.
+        // Otherwise the holder would always renew the lease during the upload, and the manifest
+        // write would conflict.
         let mut attachments = self.jobs.attachments();
         let defers_base = attachments.base.is_some() && !self.is_holder() && self.turn.is_slow();
         if defers_base {
@@ -479,7 +557,8 @@ impl Uploader {
         draft.manifest.lease.has_base = defers_base;
         match right.new_timeline {
             Some(origin) => {
-                let last = draft.view.last.clone().expect("a timeline begins at an entry with data");
+                let last =
+                    draft.view.last.clone().expect("a timeline begins at an entry with data");
                 draft.begin_timeline(origin, self.settings.product, id, &last, clock);
             }
             None => draft.extend(member, id, attachments, clock)?,
@@ -488,8 +567,13 @@ impl Uploader {
         let manifest = &mut draft.manifest;
         manifest.retention.confirm(self.settings.retention_ms, manifest.age_ms);
         let retention_ms = manifest.retention_ms();
-        assert!(retention_ms >= self.settings.retention_ms, "nothing expires within this member's retention");
-        draft.events.extend(manifest.expire().map(|oldest| Event::Expired { oldest, retention_ms }));
+        assert!(
+            retention_ms >= self.settings.retention_ms,
+            "nothing expires within this member's retention"
+        );
+        draft
+            .events
+            .extend(manifest.expire().map(|oldest| Event::Expired { oldest, retention_ms }));
         if retention_ms > self.settings.retention_ms && clock.is_new_process {
             draft.events.push(Event::KeepsRetention { retention_ms });
         }
@@ -514,11 +598,15 @@ impl Uploader {
             manifest.next_base.claim = None;
         }
 
-        // If this cluster takes the archive back, the later tenure was that of a copy, and its timestamps are dropped. It was no
-        // copy if it has archived one of this member's writes.
-        let shares_write = right.new_timeline.is_none() && manifest.head().is_some_and(|head| head.last > previous.start());
+        // If this cluster takes the archive back, the later tenure was that of a copy, and its
+        // timestamps are dropped. It was no copy if it has archived one of this member's writes.
+        let shares_write = right.new_timeline.is_none()
+            && manifest.head().is_some_and(|head| head.last > previous.start());
         if tenure < previous.tenure && !shares_write {
-            manifest.timelines.iter_mut().for_each(|timeline| timeline.periods.forget_tenure(previous.tenure));
+            manifest
+                .timelines
+                .iter_mut()
+                .for_each(|timeline| timeline.periods.forget_tenure(previous.tenure));
         }
 
         manifest.lease = Lease {
@@ -540,11 +628,19 @@ impl Uploader {
     }
 
     fn send(&mut self, mut draft: Box<Draft>) -> Request {
-        // The conditional write compares only the last version that was read. A draft of an earlier one would undo the changes since.
-        assert_eq!(draft.parent_generation, self.manifest.generation, "a draft replaces the version that it was made from");
+        // The conditional write compares only the last version that was read. A draft of an earlier
+        // one would undo the changes since.
+        assert_eq!(
+            draft.parent_generation, self.manifest.generation,
+            "a draft replaces the version that it was made from"
+        );
 
         if let Some(mut segment) = draft.segment.take() {
-            assert_eq!(draft.manifest.head(), Some(segment.0), "a new segment is the head of its manifest");
+            assert_eq!(
+                draft.manifest.head(),
+                Some(segment.0),
+                "a new segment is the head of its manifest"
+            );
             segment.1.manifest = Some(Box::new(draft.manifest.clone()));
             self.phase = Phase::Uploading(draft);
             return Request::PutSegment(Box::new(segment));
@@ -579,7 +675,9 @@ impl Uploader {
 
     fn set_manifest(&mut self, manifest: Manifest, known_since_ms: u64) {
         // An older or a rebuilt manifest may refer to objects that were about to be deleted.
-        if manifest.generation < self.manifest.generation || manifest.tenure_min != self.manifest.tenure_min {
+        if manifest.generation < self.manifest.generation
+            || manifest.tenure_min != self.manifest.tenure_min
+        {
             self.jobs.reset();
         }
         self.jobs.on_manifest(&manifest);
@@ -619,7 +717,11 @@ impl Uploader {
         let delay_ms = self.turn.on_failure();
         self.is_blocked = false;
         self.health.set_access(Some(failure), now_ms);
-        self.phase = if self.is_stopping { Phase::Stopped } else { Phase::Waiting { until_ms: now_ms + delay_ms } };
+        self.phase = if self.is_stopping {
+            Phase::Stopped
+        } else {
+            Phase::Waiting { until_ms: now_ms + delay_ms }
+        };
     }
 
     fn is_holder(&self) -> bool {
@@ -628,11 +730,13 @@ impl Uploader {
 
     /// Whether writes have failed for so long that the archive may be out of space.
     fn is_full(&self, now_ms: u64) -> bool {
-        let is_lasting = |since_ms: u64| since_ms + FULL_INTERVALS * self.settings.interval_ms <= now_ms;
+        let is_lasting =
+            |since_ms: u64| since_ms + FULL_INTERVALS * self.settings.interval_ms <= now_ms;
         self.is_blocked && self.health.failing_since_ms().is_some_and(is_lasting)
     }
 
-    /// Whether another member would be a better holder: this member's clock is wrong, or its base snapshots fail.
+    /// Whether another member would be a better holder: this member's clock is wrong, or its base
+    /// snapshots fail.
     fn is_impaired(&self) -> bool {
         self.skew_ms != 0 || self.jobs.is_base_failing()
     }

@@ -23,7 +23,8 @@ fn lagging_holder_reports_its_lag_and_loses_the_lease() {
 
 #[test]
 fn write_under_a_fast_clock_does_not_affect_other_times() {
-    for (store_has_clock, restarts) in [(true, false), (true, true), (false, false), (false, true)] {
+    for (store_has_clock, restarts) in [(true, false), (true, true), (false, false), (false, true)]
+    {
         let mut world = World::running(Config { members: 1, store_has_clock, ..Config::default() });
         let step_ms = world.now_ms;
         world.oracle.has_hidden_clock_error = true;
@@ -51,7 +52,10 @@ fn takeover_from_a_slow_clock_claims_no_earlier_time() {
 
     // The step back may have been a correction, so the operator has to confirm the only candidate.
     let result = world.store.restore_time(&world.store.catalog().unwrap(), step_ms - INTERVAL);
-    assert!(matches!(&result, Err(TimeError::Ambiguous(states)) if states.len() == 1), "{result:?}");
+    assert!(
+        matches!(&result, Err(TimeError::Ambiguous(states)) if states.len() == 1),
+        "{result:?}"
+    );
 }
 
 #[test]
@@ -78,7 +82,12 @@ fn shorter_retention_waits_for_an_operator_and_its_deletions_are_reported() {
     world.shorten_retention();
     world.run(MINUTE);
     assert!(!world.has_states(times));
-    assert!(world.events.iter().any(|event| matches!(event, Event::Expired { retention_ms: MINUTE, .. })));
+    assert!(
+        world
+            .events
+            .iter()
+            .any(|event| matches!(event, Event::Expired { retention_ms: MINUTE, .. }))
+    );
 }
 
 #[test]
@@ -97,7 +106,8 @@ fn rehearsal_leaves_the_archive_of_an_idle_original_alone() {
     }
 }
 
-/// An idle copy writes no entry by which the original could recognize it. An old one is behind the original's log.
+/// An idle copy writes no entry by which the original could recognize it. An old one is behind the
+/// original's log.
 #[test]
 fn original_takes_the_archive_back_from_a_copy() {
     for product in [Product::Etcd, Product::ZooKeeper] {
@@ -269,7 +279,9 @@ fn time_is_rejected_if_the_next_leader_dates_its_first_write_earlier() {
     world.converge();
 
     let catalog = world.store.catalog().unwrap();
-    let select = |written_ms| catalog.select_time(elected_ms - 2 * SECOND, &mut Dated(&world.store, written_ms));
+    let select = |written_ms| {
+        catalog.select_time(elected_ms - 2 * SECOND, &mut Dated(&world.store, written_ms))
+    };
     assert!(select(elected_ms).is_ok());
     assert!(matches!(select(elected_ms - 5 * SECOND), Err(TimeError::Unknown(..))));
 }
@@ -409,7 +421,11 @@ fn deletions_without_a_record_are_no_damage_after_a_restart() {
         world.run(INTERVAL);
         world.converge();
 
-        assert!(!world.events.iter().any(|event| matches!(event, Event::Lost(_))), "{:?}", world.events);
+        assert!(
+            !world.events.iter().any(|event| matches!(event, Event::Lost(_))),
+            "{:?}",
+            world.events
+        );
         assert_eq!(world.store.catalog().unwrap().missing_objects(), []);
     }
 }
@@ -418,7 +434,8 @@ fn deletions_without_a_record_are_no_damage_after_a_restart() {
 fn loss_of_the_oldest_base_snapshot_within_the_retention_is_damage_after_a_restart() {
     let mut world = World::running(Config { retention_ms: DAY, ..Config::default() });
     let catalog = world.store.catalog().unwrap();
-    let oldest: Vec<String> = catalog.parts_of(&catalog.runs()[0].bases[0]).iter().map(ToString::to_string).collect();
+    let oldest: Vec<String> =
+        catalog.parts_of(&catalog.runs()[0].bases[0]).iter().map(ToString::to_string).collect();
     world.request_base();
     world.run(MINUTE);
 
@@ -498,7 +515,8 @@ fn full_archive_is_pruned_to_a_retention_that_the_members_could_not_record() {
 /// Without the store's clock, the last setting of the member's clock counts as right.
 #[test]
 fn repeated_error_of_a_clock_hides_the_first() {
-    let mut world = World::running(Config { members: 1, store_has_clock: false, ..Config::default() });
+    let mut world =
+        World::running(Config { members: 1, store_has_clock: false, ..Config::default() });
     world.oracle.has_hidden_clock_error = true;
     let time_ms = world.now_ms + 2 * INTERVAL;
     let is_accepted = [5000, 0, 5000].map(|error_ms| {

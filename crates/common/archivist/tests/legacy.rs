@@ -1,7 +1,10 @@
-//! Archives of version 0.2.0, whose uploader is modeled here: it continues the newest segment in `log/`, and ignores the manifest.
+//! Archives of version 0.2.0, whose uploader is modeled here: it continues the newest segment in
+//! `log/`, and ignores the manifest.
 
 use crate::model::{Config, DAY, INTERVAL, LOCATION, MINUTE, Object, SECOND, START, World};
-use archivist::{BaseName, Mark, Moment, Origin, PartName, Segment, SegmentFormat, SegmentName, TimeError};
+use archivist::{
+    BaseName, Mark, Moment, Origin, PartName, Segment, SegmentFormat, SegmentName, TimeError,
+};
 
 const ARCHIVE: u64 = 0xa7c;
 const ROUND_MS: u64 = 4 * SECOND;
@@ -67,7 +70,13 @@ fn legacy_objects_expire_after_the_retention() {
     assert_complete(&world);
 
     world.run(world.config.retention_ms);
-    assert!(world.store.objects.keys().all(|name| !name.starts_with("log/") && !name.starts_with("base/")));
+    assert!(
+        world
+            .store
+            .objects
+            .keys()
+            .all(|name| !name.starts_with("log/") && !name.starts_with("base/"))
+    );
     assert_eq!(world.store.catalog().unwrap().missing_objects(), []);
 }
 
@@ -84,7 +93,10 @@ fn late_legacy_segment_after_retention_is_no_gap() {
 
     let catalog = world.store.catalog().unwrap();
     assert_eq!(catalog.missing_objects(), []);
-    assert_eq!(catalog.ranges().iter().map(|range| range.origin).collect::<Vec<_>>(), [Some(Origin::Start)]);
+    assert_eq!(
+        catalog.ranges().iter().map(|range| range.origin).collect::<Vec<_>>(),
+        [Some(Origin::Start)]
+    );
 }
 
 #[test]
@@ -150,14 +162,30 @@ fn upload(world: &mut World, ahead_ms: u64, has_base: bool) {
     let last = world.clusters[0].last();
     let end = Moment { time_ms: label(world.now_ms), point: last.point };
     if has_base {
-        let base = BaseName { id: end.time_ms, moment: end, position: last.entry.position, is_legacy: true };
-        world.store.objects.insert(PartName { base, number: 0, is_last: true }.to_string(), Object::Part(last.state));
+        let base = BaseName {
+            id: end.time_ms,
+            moment: end,
+            position: last.entry.position,
+            is_legacy: true,
+        };
+        world.store.objects.insert(
+            PartName { base, number: 0, is_last: true }.to_string(),
+            Object::Part(last.state),
+        );
     }
 
     let mut segment = Segment::default();
-    for commit in world.clusters[0].log.iter().filter(|commit| head.is_some_and(|head| commit.entry.position > head.last)) {
+    for commit in world.clusters[0]
+        .log
+        .iter()
+        .filter(|commit| head.is_some_and(|head| commit.entry.position > head.last))
+    {
         let moment = Moment { time_ms: label(commit.time_ms), point: commit.point };
-        segment.marks.push(Mark { position: commit.entry.position, moment, earliest_ms: moment.time_ms });
+        segment.marks.push(Mark {
+            position: commit.entry.position,
+            moment,
+            earliest_ms: moment.time_ms,
+        });
         segment.entries.push(commit.entry.clone());
     }
 
@@ -180,5 +208,11 @@ fn upload(world: &mut World, ahead_ms: u64, has_base: bool) {
 }
 
 fn segments(world: &World) -> Vec<SegmentName> {
-    world.store.objects.keys().filter_map(|name| SegmentName::parse(name)).filter(SegmentName::is_legacy).collect()
+    world
+        .store
+        .objects
+        .keys()
+        .filter_map(|name| SegmentName::parse(name))
+        .filter(SegmentName::is_legacy)
+        .collect()
 }

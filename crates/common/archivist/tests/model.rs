@@ -1,6 +1,8 @@
-//! Clusters that share an object store. Time advances in ticks, and all times without a clock's name are real times.
+//! Clusters that share an object store. Time advances in ticks, and all times without a clock's
+//! name are real times.
 //!
-//! `QUORATE_BACKUP_TRACE=1` prints the faults, the uploaders' events and the manifest's writes. `2` adds the manifests.
+//! `QUORATE_BACKUP_TRACE=1` prints the faults, the uploaders' events and the manifest's writes. `2`
+//! adds the manifests.
 
 mod checks;
 mod cluster;

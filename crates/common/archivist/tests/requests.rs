@@ -1,4 +1,5 @@
-//! The requests of three members at an interval of 10 s, without deletions. `--nocapture` prints the rates.
+//! The requests of three members at an interval of 10 s, without deletions. `--nocapture` prints
+//! the rates.
 
 use crate::model::{Config, DAY, Link, MINUTE, Role, SECOND, World};
 

@@ -19,7 +19,9 @@ const COVERED: [&str; 6] = ["Gap", "Recovery", "Shrank", "Lost", "Expired", "Kee
 
 #[test]
 fn backup_survives_random_faults() {
-    let setting = |name, default: u64| std::env::var(name).map_or(default, |value| value.parse().expect(name));
+    let setting = |name, default: u64| {
+        std::env::var(name).map_or(default, |value| value.parse().expect(name))
+    };
     let first = setting("QUORATE_BACKUP_FIRST_SEED", 0);
     let seeds = setting("QUORATE_BACKUP_SEEDS", SEEDS);
 
@@ -27,7 +29,9 @@ fn backup_survives_random_faults() {
     let mut failed = Vec::new();
     for seed in first..first + seeds {
         match catch_unwind(|| format!("{:?}", simulate(seed))) {
-            Ok(events) => covered.extend(COVERED.into_iter().filter(|event| events.contains(event))),
+            Ok(events) => {
+                covered.extend(COVERED.into_iter().filter(|event| events.contains(event)))
+            }
             Err(_) => failed.push(seed),
         }
     }
@@ -35,11 +39,20 @@ fn backup_survives_random_faults() {
     assert!(seeds < SEEDS || covered.len() == COVERED.len(), "{covered:?}");
 }
 
-/// These need exact interleavings: a takeover from a wrong clock, a lost update, the rival of a deleted segment, slow members
-/// with finished base snapshots, and a late segment of a deleted archive.
+/// These need exact interleavings: a takeover from a wrong clock, a lost update, the rival of a
+/// deleted segment, slow members with finished base snapshots, and a late segment of a deleted
+/// archive.
 #[test]
 fn seeds_that_have_found_a_bug_pass() {
-    for seed in [155_250_977, 155_251_663, 155_251_782, 155_252_927, 155_252_521, 448_770_687, 1_725_621_722] {
+    for seed in [
+        155_250_977,
+        155_251_663,
+        155_251_782,
+        155_252_927,
+        155_252_521,
+        448_770_687,
+        1_725_621_722,
+    ] {
         assert!(simulate(seed).contains(&Event::TookLease));
     }
 }
@@ -86,7 +99,11 @@ fn check_calm_stretch(world: &mut World) {
     let times = world.now_ms..=world.now_ms + INTERVAL;
     world.run(5 * INTERVAL / 2);
 
-    let is_misread = world.oracle.misread.iter().any(|it| it.start() <= times.end() && times.start() <= it.end());
+    let is_misread = world
+        .oracle
+        .misread
+        .iter()
+        .any(|it| it.start() <= times.end() && times.start() <= it.end());
     if !is_misread && !world.oracle.is_tampered && !world.wrong_clock_needs_lease() {
         assert_eq!(world.restorable_percent(times), 100, "a time without faults is not restorable");
     }
@@ -96,9 +113,13 @@ fn check_garbage_is_deleted(world: &mut World) {
     let names: Vec<String> = world.store.objects.keys().cloned().collect();
     world.run(2 * world.store.manifest.as_ref().unwrap().retention_ms() + 3 * MINUTE);
 
-    // The first segment of a member that lost the race for a new archive cannot be told from another cluster's.
+    // The first segment of a member that lost the race for a new archive cannot be told from
+    // another cluster's.
     let archive = world.store.head().unwrap().archive;
-    for name in names.iter().filter(|name| SegmentName::parse(name).is_none_or(|segment| segment.archive == archive)) {
+    for name in names
+        .iter()
+        .filter(|name| SegmentName::parse(name).is_none_or(|segment| segment.archive == archive))
+    {
         assert!(!world.store.objects.contains_key(name), "garbage remains: {name}");
     }
 }

@@ -1,7 +1,7 @@
 //! Lets clients discover a running dev cluster.
 //!
-//! `quorate dev` writes its endpoints to a file in the user's runtime directory, so that commands such as `quorate get` work
-//! without `--endpoints`.
+//! `quorate dev` writes its endpoints to a file in the user's runtime directory, so that commands
+//! such as `quorate get` work without `--endpoints`.
 
 use rustix::fs::OFlags;
 use rustix::process::geteuid;
@@ -46,13 +46,18 @@ pub struct DevTlsFiles {
     pub key: String,
 }
 
-/// Returns the running dev cluster, if any, to use instead of `default`. Prints a notice if its endpoints do not include
-/// `default`.
+/// Returns the running dev cluster, if any, to use instead of `default`. Prints a notice if its
+/// endpoints do not include `default`.
 pub fn select_dev(kind: Product, default: &str) -> Option<DevEndpointsFile> {
     static NOTICE: Once = Once::new();
     let dev = read_dev(&endpoints_file_path(kind))?;
     if !dev.listens_at(default) {
-        NOTICE.call_once(|| eprintln!("quorate: using the `quorate dev` cluster at {}, not {default}", dev.endpoints.join(",")));
+        NOTICE.call_once(|| {
+            eprintln!(
+                "quorate: using the `quorate dev` cluster at {}, not {default}",
+                dev.endpoints.join(",")
+            )
+        });
     }
     Some(dev)
 }
@@ -66,7 +71,12 @@ fn write_file(path: &Path, state: &DevEndpointsFile) -> io::Result<()> {
     let temp_path = path.with_extension(state.pid.to_string());
     // The directory may be shared with other users: never write through an existing file or link.
     let _ = fs::remove_file(&temp_path);
-    fs::File::options().write(true).create_new(true).mode(0o600).open(&temp_path)?.write_all(&serde_json::to_vec(state)?)?;
+    fs::File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&temp_path)?
+        .write_all(&serde_json::to_vec(state)?)?;
     fs::rename(&temp_path, path).inspect_err(|_| drop(fs::remove_file(&temp_path)))
 }
 
@@ -84,16 +94,17 @@ fn remove_own_file(path: &Path) {
 
 /// Reads an endpoints file. Returns `None` if its supervisor has exited.
 pub fn read_dev(path: &Path) -> Option<DevEndpointsFile> {
-    read_trusted_file(path).filter(|dev| crate::processes::exists(dev.pid) && !dev.endpoints.is_empty())
+    read_trusted_file(path)
+        .filter(|dev| crate::processes::exists(dev.pid) && !dev.endpoints.is_empty())
 }
 
 /// Reads the file only if no other user can have written it.
 fn read_trusted_file(path: &Path) -> Option<DevEndpointsFile> {
     let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
     let file = fs::File::options().read(true).custom_flags(flags).open(path).ok()?;
-    file.metadata()
-        .ok()
-        .filter(|metadata| metadata.is_file() && metadata.uid() == geteuid().as_raw() && metadata.mode() & 0o022 == 0)?;
+    file.metadata().ok().filter(|metadata| {
+        metadata.is_file() && metadata.uid() == geteuid().as_raw() && metadata.mode() & 0o022 == 0
+    })?;
     serde_json::from_reader(BufReader::new(file)).ok()
 }
 
@@ -118,7 +129,11 @@ mod tests {
     fn file_is_valid_while_supervisor_runs() {
         let dir = tempfile::tempdir().expect("create temp dir");
         let path = dir.path().join("note");
-        let state = |pid| DevEndpointsFile { pid, endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
+        let state = |pid| DevEndpointsFile {
+            pid,
+            endpoints: vec!["http://127.0.0.1:1".to_owned()],
+            tls: None,
+        };
         for (pid, is_valid) in [(std::process::id(), true), (u32::MAX, false)] {
             write_file(&path, &state(pid)).expect("write endpoints file");
             assert_eq!(read_dev(&path).is_some(), is_valid, "{pid}");
@@ -132,7 +147,11 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("note");
         let link = root.path().join("link");
-        let state = DevEndpointsFile { pid: std::process::id(), endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
+        let state = DevEndpointsFile {
+            pid: std::process::id(),
+            endpoints: vec!["http://127.0.0.1:1".to_owned()],
+            tls: None,
+        };
         write_file(&path, &state).unwrap();
         symlink(&path, &link).unwrap();
         assert_eq!((read_dev(&path), read_dev(&link)), (Some(state), None));
@@ -144,7 +163,11 @@ mod tests {
     fn file_of_another_user_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("note");
-        let state = DevEndpointsFile { pid: std::process::id(), endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
+        let state = DevEndpointsFile {
+            pid: std::process::id(),
+            endpoints: vec!["http://127.0.0.1:1".to_owned()],
+            tls: None,
+        };
         write_file(&path, &state).unwrap();
         assert_eq!(read_dev(&path), Some(state));
 
@@ -159,7 +182,11 @@ mod tests {
         let dir = tempfile::tempdir().expect("create temp dir");
         let path = dir.path().join("note");
         for (pid, is_kept) in [(std::process::id(), false), (u32::MAX, true)] {
-            let state = DevEndpointsFile { pid, endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
+            let state = DevEndpointsFile {
+                pid,
+                endpoints: vec!["http://127.0.0.1:1".to_owned()],
+                tls: None,
+            };
             write_file(&path, &state).expect("write endpoints file");
             remove_own_file(&path);
             assert_eq!(path.exists(), is_kept, "{pid}");

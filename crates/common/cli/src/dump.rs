@@ -1,5 +1,5 @@
-//! A thread dump on SIGQUIT (`kill -3`), which operators use to diagnose a hung server. The process prints the state of its
-//! threads and the server's own report, and keeps running.
+//! A thread dump on SIGQUIT (`kill -3`), which operators use to diagnose a hung server. The process
+//! prints the state of its threads and the server's own report, and keeps running.
 //!
 //! A dedicated thread handles the signal, because the server thread may be the one that hangs.
 
@@ -21,7 +21,8 @@ use tracing::warn;
 /// Timeout after which the server thread is reported as unresponsive.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The requests for a report of the server's current activity. Each is the channel for its response.
+/// The requests for a report of the server's current activity. Each is the channel for its
+/// response.
 pub type ReportRequests = mpsc::UnboundedReceiver<ReportRequest>;
 
 type ReportRequest = oneshot::Sender<String>;
@@ -36,7 +37,8 @@ pub enum Stream {
 /// The latest caller of [`listen`].
 static LISTENER: Mutex<Option<(Stream, mpsc::UnboundedSender<ReportRequest>)>> = Mutex::new(None);
 
-/// Installs the SIGQUIT handler. A later call takes over the requests, as when a pod starts its server.
+/// Installs the SIGQUIT handler. A later call takes over the requests, as when a pod starts its
+/// server.
 pub fn listen(stream: Stream) -> ReportRequests {
     static HANDLER: Once = Once::new();
 
@@ -56,13 +58,16 @@ fn spawn_handler() -> io::Result<()> {
         let _guard = runtime.enter();
         signal(SignalKind::quit())?
     };
-    std::thread::Builder::new().name("dump".to_owned()).spawn(move || runtime.block_on(dump_on_signal(quit)))?;
+    std::thread::Builder::new()
+        .name("dump".to_owned())
+        .spawn(move || runtime.block_on(dump_on_signal(quit)))?;
     Ok(())
 }
 
 async fn dump_on_signal(mut quit: Signal) {
     while quit.recv().await.is_some() {
-        let (stream, request_tx) = LISTENER.lock().expect("no holder panics").clone().expect("set before the handler");
+        let (stream, request_tx) =
+            LISTENER.lock().expect("no holder panics").clone().expect("set before the handler");
         let text = crate::text::printable(dump(&request_tx).await.as_bytes());
 
         // Ignore a closed stream.
@@ -74,14 +79,19 @@ async fn dump_on_signal(mut quit: Signal) {
 }
 
 async fn dump(request_tx: &mpsc::UnboundedSender<ReportRequest>) -> String {
-    let mut text = format!("SIGQUIT: thread dump of process {} (still running)\n{}", std::process::id(), threads());
+    let mut text = format!(
+        "SIGQUIT: thread dump of process {} (still running)\n{}",
+        std::process::id(),
+        threads()
+    );
     let (report_tx, report_rx) = oneshot::channel();
     let _ = request_tx.send(report_tx);
     match timeout(REPORT_TIMEOUT, report_rx).await {
         Ok(Ok(report)) => text += &report,
         Ok(Err(_)) => {}
         Err(_) => {
-            text += "The server thread did not respond within 2 s: it is starting, stopping, or busy with a long operation.\n"
+            text += "The server thread did not respond within 2 s: it is starting, stopping, or busy \
+                 with a long operation.\n"
         }
     }
     text
@@ -96,7 +106,8 @@ fn threads() -> String {
     text
 }
 
-/// Appends a line with the thread's name, state, wait channel and CPU time (proc(5): `stat`, `wchan`).
+/// Appends a line with the thread's name, state, wait channel and CPU time (proc(5): `stat`,
+/// `wchan`).
 fn describe(thread: &Path, text: &mut String) -> Option<()> {
     let stat = Stat::from_file(thread.join("stat")).ok()?;
     let name = stat.comm;
@@ -108,8 +119,14 @@ fn describe(thread: &Path, text: &mut String) -> Option<()> {
         other => other.to_string(),
     };
     let wchan = read_to_string(thread.join("wchan")).unwrap_or_default();
-    let wchan = if matches!(wchan.as_str(), "" | "0") { String::new() } else { format!(" in {wchan}") };
-    writeln!(text, "thread {name}: {state}{wchan}, {:.2} s of CPU time", ticks as f64 / clock_ticks_per_second() as f64).ok()
+    let wchan =
+        if matches!(wchan.as_str(), "" | "0") { String::new() } else { format!(" in {wchan}") };
+    writeln!(
+        text,
+        "thread {name}: {state}{wchan}, {:.2} s of CPU time",
+        ticks as f64 / clock_ticks_per_second() as f64
+    )
+    .ok()
 }
 
 #[cfg(test)]
@@ -121,6 +138,10 @@ mod tests {
         let (request_tx, _never_read) = mpsc::unbounded_channel();
         let runtime = Builder::new_current_thread().enable_time().build().expect("build runtime");
         let text = runtime.block_on(dump(&request_tx));
-        assert!(text.contains("thread ") && text.contains("The server thread did not respond within 2 s"), "{text}");
+        assert!(
+            text.contains("thread ")
+                && text.contains("The server thread did not respond within 2 s"),
+            "{text}"
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Code shared by all commands: terminal output, logging, signals, listening sockets, exit codes and child processes.
+//! Code shared by all commands: terminal output, logging, signals, listening sockets, exit codes
+//! and child processes.
 //!
 //! Import it with `#[macro_use]`, so that its print macros replace the standard ones.
 
@@ -16,7 +17,8 @@ macro_rules! println {
     ($($text:tt)*) => { $crate::text::print(format_args!("{}\n", format_args!($($text)*))) };
 }
 
-/// Like `std::eprintln!`, but escapes control characters: errors quote text from servers and other clients.
+/// Like `std::eprintln!`, but escapes control characters: errors quote text from servers and other
+/// clients.
 #[macro_export]
 macro_rules! eprintln {
     () => { eprintln!("") };

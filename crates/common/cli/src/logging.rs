@@ -11,8 +11,9 @@
 //!   zookeeper  2026-11-21 22:13:06,875 [myid:1] - INFO  [main:server@12] - … name=m1
 //! ```
 //!
-//! A regular file is written directly, so that a killed process loses no line. A pipe, socket or terminal is written through a
-//! queue, because its reader may stall. Call [`flush`] before `exit` or `exec`.
+//! A regular file is written directly, so that a killed process loses no line. A pipe, socket or
+//! terminal is written through a queue, because its reader may stall. Call [`flush`] before `exit`
+//! or `exec`.
 
 use anyhow::{Context as _, Result};
 use jiff::Zoned;
@@ -54,7 +55,9 @@ pub struct Settings {
 impl Settings {
     /// Whether any output is a file.
     pub fn writes_files(&self) -> bool {
-        self.outputs.iter().any(|output| !["default", "stderr", "stdout", "systemd/journal"].contains(&output.as_str()))
+        self.outputs.iter().any(|output| {
+            !["default", "stderr", "stdout", "systemd/journal"].contains(&output.as_str())
+        })
     }
 }
 
@@ -78,14 +81,21 @@ pub fn start(settings: &Settings) -> Result<()> {
 pub type LogFile = Box<dyn Write + Send>;
 
 /// Like [`start`], but opens each file with `open`.
-pub fn start_with(settings: &Settings, open: &dyn Fn(&str) -> std::io::Result<LogFile>) -> Result<()> {
+pub fn start_with(
+    settings: &Settings,
+    open: &dyn Fn(&str) -> std::io::Result<LogFile>,
+) -> Result<()> {
     let level = match settings.level.as_str() {
         "debug" => LevelFilter::DEBUG,
         "info" => LevelFilter::INFO,
         "warn" | "warning" => LevelFilter::WARN,
         _ => LevelFilter::ERROR,
     };
-    let outputs = settings.outputs.iter().map(|output| Output::open(output, open)).collect::<Result<Vec<_>, _>>()?;
+    let outputs = settings
+        .outputs
+        .iter()
+        .map(|output| Output::open(output, open))
+        .collect::<Result<Vec<_>, _>>()?;
     let outputs = Outputs(outputs.into());
     let subscriber = tracing_subscriber::fmt()
         .with_max_level(level.max(LevelFilter::INFO))
@@ -143,12 +153,17 @@ impl Output {
     }
 
     fn from_stream(stream: impl AsFd + Write + Send + 'static) -> std::io::Result<Output> {
-        let is_regular = fstat(stream.as_fd()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile);
+        let is_regular = fstat(stream.as_fd())
+            .is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile);
         Output::new(Box::new(stream), is_regular)
     }
 
     fn new(file: LogFile, is_regular: bool) -> std::io::Result<Output> {
-        if is_regular { Ok(Output::Direct(Mutex::new(file))) } else { AuditWriter::start_with(file, None).map(Output::Queued) }
+        if is_regular {
+            Ok(Output::Direct(Mutex::new(file)))
+        } else {
+            AuditWriter::start_with(file, None).map(Output::Queued)
+        }
     }
 }
 
@@ -157,7 +172,8 @@ struct QueuedLine(String);
 impl AuditRecord for QueuedLine {
     const LOG_NAME: &'static str = "log";
     const QUEUE_BYTES_MAX: usize = 8 << 20;
-    // One write per line: other processes may share the pipe, and only a write of up to `PIPE_BUF` bytes is atomic.
+    // One write per line: other processes may share the pipe, and only a write of up to `PIPE_BUF`
+    // bytes is atomic.
     const BATCH_BYTES: usize = 1;
 
     fn text_bytes(&self) -> usize {
@@ -191,7 +207,9 @@ impl Write for OutputsWriter<'_> {
                     // A failed log write must not stop the member.
                     let _ = file.lock().unwrap_or_else(PoisonError::into_inner).write_all(line);
                 }
-                Output::Queued(queue) => queue.record(QueuedLine(String::from_utf8_lossy(line).into_owned())),
+                Output::Queued(queue) => {
+                    queue.record(QueuedLine(String::from_utf8_lossy(line).into_owned()))
+                }
             }
         }
         Ok(line.len())
@@ -209,10 +227,16 @@ where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
 {
-    fn format_event(&self, _: &FmtContext<'_, S, N>, mut writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+    fn format_event(
+        &self,
+        _: &FmtContext<'_, S, N>,
+        mut writer: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
         let mut line = String::new();
         self.write_line(&mut line, event)?;
-        // Any part may contain client text. The remaining tabs separate the console format's columns.
+        // Any part may contain client text. The remaining tabs separate the console format's
+        // columns.
         writeln!(writer, "{}", escape_controls(&line, &['\t']))
     }
 }
@@ -237,7 +261,13 @@ impl LineFormatter {
             return Ok(());
         }
         let text = |text: String| Value::String(text);
-        write!(writer, r#"{{"level":"{level}","ts":{},"caller":{},"msg":{}"#, text(time), text(caller), text(fields.message))?;
+        write!(
+            writer,
+            r#"{{"level":"{level}","ts":{},"caller":{},"msg":{}"#,
+            text(time),
+            text(caller),
+            text(fields.message)
+        )?;
         for (name, value) in fields.extra {
             write!(writer, ",{}:{value}", text(name))?;
         }
@@ -245,18 +275,34 @@ impl LineFormatter {
     }
 }
 
-/// The pattern of ZooKeeper's logback.xml: `%d{ISO8601} [myid:%X{myid}] - %-5p [%t:%C{1}@%L] - %m%n`.
-fn write_zookeeper_line(writer: &mut String, myid: &str, metadata: &Metadata<'_>, fields: &Fields) -> fmt::Result {
+/// The pattern of ZooKeeper's logback.xml: `%d{ISO8601} [myid:%X{myid}] - %-5p [%t:%C{1}@%L] -
+/// %m%n`.
+fn write_zookeeper_line(
+    writer: &mut String,
+    myid: &str,
+    metadata: &Metadata<'_>,
+    fields: &Fields,
+) -> fmt::Result {
     let time = Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
     let thread = std::thread::current();
-    let file = metadata.file().and_then(|file| file.rsplit('/').next()).unwrap_or_default().trim_end_matches(".rs");
+    let file = metadata
+        .file()
+        .and_then(|file| file.rsplit('/').next())
+        .unwrap_or_default()
+        .trim_end_matches(".rs");
     let level = metadata.level();
     let line = metadata.line().unwrap_or(0);
-    write!(writer, "{time} [myid:{myid}] - {level:<5} [{}:{file}@{line}] - ", thread.name().unwrap_or("main"))?;
+    write!(
+        writer,
+        "{time} [myid:{myid}] - {level:<5} [{}:{file}@{line}] - ",
+        thread.name().unwrap_or("main")
+    )?;
     write!(writer, "{}", escape_controls(&fields.message, &[]))?;
     for (name, value) in &fields.extra {
         match value {
-            Value::String(text) if !text.contains(|c: char| c == '"' || c.is_whitespace() || needs_escape(c)) => {
+            Value::String(text)
+                if !text.contains(|c: char| c == '"' || c.is_whitespace() || needs_escape(c)) =>
+            {
                 write!(writer, " {name}={text}")?
             }
             value => write!(writer, " {name}={value}")?,
@@ -336,15 +382,24 @@ mod tests {
 
     /// Logs a sample event to a file and returns the line.
     fn line(format: LogFormat) -> String {
-        capture(format, || tracing::info!(member_id = "8e9e05c52164694d", term = 2, "ready to serve \"client\" requests"))
+        capture(format, || {
+            tracing::info!(
+                member_id = "8e9e05c52164694d",
+                term = 2,
+                "ready to serve \"client\" requests"
+            )
+        })
     }
 
     fn capture(format: LogFormat, log: impl FnOnce()) -> String {
         let dir = tempfile::tempdir().expect("create temp dir");
         let path = dir.path().join("log");
-        let output = Output::open(path.to_str().expect("path is UTF-8"), &append).expect("open log file");
-        let subscriber =
-            tracing_subscriber::fmt().with_writer(Outputs(vec![output].into())).event_format(LineFormatter(format)).finish();
+        let output =
+            Output::open(path.to_str().expect("path is UTF-8"), &append).expect("open log file");
+        let subscriber = tracing_subscriber::fmt()
+            .with_writer(Outputs(vec![output].into()))
+            .event_format(LineFormatter(format))
+            .finish();
         tracing::subscriber::with_default(subscriber, log);
         std::fs::read_to_string(&path).expect("read log file")
     }
@@ -362,7 +417,12 @@ mod tests {
             sender.send(()).unwrap();
         });
         logged.recv_timeout(Duration::from_secs(60)).expect("logging finishes without a reader");
-        assert!(BufReader::new(reader).lines().map(|line| line.unwrap().parse::<u32>().unwrap()).eq(0..2_000));
+        assert!(
+            BufReader::new(reader)
+                .lines()
+                .map(|line| line.unwrap().parse::<u32>().unwrap())
+                .eq(0..2_000)
+        );
     }
 
     #[test]
@@ -373,7 +433,9 @@ mod tests {
 
         // A datagram socket preserves the boundaries of writes.
         let (reader, writer) = UnixDatagram::pair().unwrap();
-        let outputs = Outputs(vec![Output::from_stream(std::fs::File::from(OwnedFd::from(writer))).unwrap()].into());
+        let outputs = Outputs(
+            vec![Output::from_stream(std::fs::File::from(OwnedFd::from(writer))).unwrap()].into(),
+        );
         (0..1_000).for_each(|_| outputs.make_writer().write_all(b"line\n").unwrap());
         for _ in 0..1_000 {
             assert_eq!(reader.recv(&mut [0; 64]).unwrap(), 5);
@@ -385,7 +447,12 @@ mod tests {
     fn queued_lines_survive_an_exit_or_a_panic() {
         const ENDING: &str = "QUORATE_TEST_LOG_ENDING";
         if let Ok(ending) = std::env::var(ENDING) {
-            start(&Settings { level: "info".to_owned(), format: LogFormat::Json, outputs: vec!["stderr".to_owned()] }).unwrap();
+            start(&Settings {
+                level: "info".to_owned(),
+                format: LogFormat::Json,
+                outputs: vec!["stderr".to_owned()],
+            })
+            .unwrap();
             (0..1_000).for_each(|number| tracing::info!("numbered {number:01000}"));
             crate::text::write_stdout(b"all queued\n").unwrap();
             assert_ne!(ending, "panic");
@@ -401,7 +468,11 @@ mod tests {
             let is_queued = stdout.any(|line| line.unwrap().ends_with("all queued"));
             let output = child.wait_with_output().unwrap();
             assert!(is_queued);
-            assert_eq!(String::from_utf8_lossy(&output.stderr).matches("numbered").count(), 1_000, "{ending}");
+            assert_eq!(
+                String::from_utf8_lossy(&output.stderr).matches("numbered").count(),
+                1_000,
+                "{ending}"
+            );
         }
     }
 
@@ -415,8 +486,14 @@ mod tests {
             (&"info".into(), &"8e9e05c52164694d".into(), &2.into())
         );
         assert!(line.starts_with(r#"{"level":"info","ts":""#), "{line}");
-        assert!(parsed["caller"].as_str().is_some_and(|caller| caller.starts_with("cli/logging.rs:")), "{line}");
-        assert!(parsed["ts"].as_str().is_some_and(|time| time.len() == 27 && time.ends_with('Z')), "{line}");
+        assert!(
+            parsed["caller"].as_str().is_some_and(|caller| caller.starts_with("cli/logging.rs:")),
+            "{line}"
+        );
+        assert!(
+            parsed["ts"].as_str().is_some_and(|time| time.len() == 27 && time.ends_with('Z')),
+            "{line}"
+        );
     }
 
     #[test]
@@ -425,7 +502,11 @@ mod tests {
         let parts: Vec<&str> = line.trim_end().split('\t').collect();
         assert_eq!(
             (parts[1], parts[3], parts[4]),
-            ("info", "ready to serve \"client\" requests", r#"{"member-id":"8e9e05c52164694d","term":2}"#)
+            (
+                "info",
+                "ready to serve \"client\" requests",
+                r#"{"member-id":"8e9e05c52164694d","term":2}"#
+            )
         );
     }
 
@@ -438,15 +519,21 @@ mod tests {
         assert_eq!(head, " [myid:2");
         let (location, message) = message.split_once("] - ").expect("line has a source location");
         assert!(location.starts_with("INFO  [") && location.contains(":logging@"), "{line}");
-        assert_eq!(message, "ready to serve \"client\" requests member-id=8e9e05c52164694d term=2\n");
+        assert_eq!(
+            message,
+            "ready to serve \"client\" requests member-id=8e9e05c52164694d term=2\n"
+        );
     }
 
     #[test]
     fn client_text_cannot_add_lines_columns_or_terminal_commands() {
         let text = "é\r\n\t\0\x1b[2J\x7f\u{85}\u{9b}\u{2028}\u{202e}";
         let escaped = r"é\r\n\t\u0000\u001b[2J\u007f\u0085\u009b\u2028\u202e";
-        for format in [LogFormat::Json, LogFormat::Console, LogFormat::Zookeeper { myid: String::new() }] {
-            let line = capture(format.clone(), || tracing::info!(user = text, path = %text, "{text}"));
+        for format in
+            [LogFormat::Json, LogFormat::Console, LogFormat::Zookeeper { myid: String::new() }]
+        {
+            let line =
+                capture(format.clone(), || tracing::info!(user = text, path = %text, "{text}"));
             assert_eq!(line.matches(escaped).count(), 3, "{line:?}");
             if format == LogFormat::Json {
                 assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["user"], text);

@@ -1,14 +1,16 @@
-//! Finds the known name that is closest to a mistyped one, and words the warning about an unknown setting.
+//! Finds the known name that is closest to a mistyped one, and words the warning about an unknown
+//! setting.
 
 use strsim::osa_distance;
 
 /// Parts of a name that suggest a security setting, separated by spaces.
-const SECURITY_WORDS: &str = "acl allowed auth ca-file ca_file cert cipher cors crl encrypt fips jaas kerberos key krb login ocsp \
-                              passw principal sasl secret secur ssl super tls trust whitelist x509";
+const SECURITY_WORDS: &str = "acl allowed auth ca-file ca_file cert cipher cors crl encrypt fips jaas kerberos key krb \
+     login ocsp passw principal sasl secret secur ssl super tls trust whitelist x509";
 
 /// The end of the warning about an unknown setting, starting at "has no effect".
 pub fn no_effect_message(name: &str, suggestion: Option<&str>) -> String {
-    let remark = if is_security_setting(name) { ", although it looks like a SECURITY setting" } else { "" };
+    let remark =
+        if is_security_setting(name) { ", although it looks like a SECURITY setting" } else { "" };
     let suggestion = suggestion.map(|known| format!("; did you mean {known}?")).unwrap_or_default();
     format!("has no effect{remark}{suggestion}")
 }
@@ -22,7 +24,11 @@ pub fn is_security_setting(name: &str) -> bool {
 /// Returns the known name closest to `input`, if it is close enough to suggest.
 pub fn nearest<'a>(input: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let distance_max = (input.len() / 3).max(2);
-    known.map(|name| (osa_distance(input, name), name)).min().filter(|(edits, _)| *edits <= distance_max).map(|(_, name)| name)
+    known
+        .map(|name| (osa_distance(input, name), name))
+        .min()
+        .filter(|(edits, _)| *edits <= distance_max)
+        .map(|(_, name)| name)
 }
 
 #[cfg(test)]

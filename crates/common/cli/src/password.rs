@@ -16,7 +16,10 @@ pub fn read_from(prompt: &str, is_terminal: bool) -> Result<String> {
 }
 
 fn read_without_echo(prompt: &str) -> io::Result<String> {
-    rpassword::prompt_password_with_config(prompt, ConfigBuilder::new().output_writer(&mut io::stderr()).build())
+    rpassword::prompt_password_with_config(
+        prompt,
+        ConfigBuilder::new().output_writer(&mut io::stderr()).build(),
+    )
 }
 
 fn read_line() -> io::Result<String> {

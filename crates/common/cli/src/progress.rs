@@ -1,4 +1,5 @@
-//! The progress of a long command, as one line on standard error. Nothing is shown unless that is a terminal.
+//! The progress of a long command, as one line on standard error. Nothing is shown unless that is a
+//! terminal.
 
 use crate::units::size;
 use indicatif::{ProgressBar, ProgressFinish, ProgressState, ProgressStyle};
@@ -15,17 +16,25 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Shows `activity`, the elapsed time, and the bytes that the process has read from files and written since this call.
+    /// Shows `activity`, the elapsed time, and the bytes that the process has read from files and
+    /// written since this call.
     pub fn start(activity: &'static str) -> Progress {
-        let bar = ProgressBar::new_spinner().with_message(activity).with_finish(ProgressFinish::AndClear);
+        let bar =
+            ProgressBar::new_spinner().with_message(activity).with_finish(ProgressFinish::AndClear);
         if !bar.is_hidden() {
             let before = io_bytes().unwrap_or_default();
             let transferred = move |_: &ProgressState, out: &mut dyn Write| {
                 if let Some([read, written]) = io_bytes() {
-                    let _ = write!(out, ", {} read, {} written", size(read - before[0]), size(written - before[1]));
+                    let _ = write!(
+                        out,
+                        ", {} read, {} written",
+                        size(read - before[0]),
+                        size(written - before[1])
+                    );
                 }
             };
-            let style = ProgressStyle::with_template("{spinner} {msg}: {elapsed}{io}").expect("the template is valid");
+            let style = ProgressStyle::with_template("{spinner} {msg}: {elapsed}{io}")
+                .expect("the template is valid");
             bar.set_style(style.with_key("io", transferred));
             bar.enable_steady_tick(REFRESH_INTERVAL);
         }

@@ -1,4 +1,5 @@
-//! A private directory in which a command builds its result, so that the result appears complete or not at all.
+//! A private directory in which a command builds its result, so that the result appears complete or
+//! not at all.
 
 use crate::signals::Signals;
 use anyhow::{Context, Result, bail};
@@ -16,7 +17,10 @@ impl ScratchDir {
     /// Creates the directory on the file system of `target`.
     pub fn beside(target: &Path) -> Result<ScratchDir> {
         let is_file_or_absent = fs::metadata(target).ok().is_none_or(|metadata| metadata.is_file());
-        if !is_file_or_absent || target.file_name().is_none() || target.as_os_str().as_encoded_bytes().ends_with(b"/") {
+        if !is_file_or_absent
+            || target.file_name().is_none()
+            || target.as_os_str().as_encoded_bytes().ends_with(b"/")
+        {
             bail!("cannot write {}: expected the name of a regular file", target.display());
         }
         ScratchDir::inside(parent(target))

@@ -1,4 +1,5 @@
-//! Binds listening sockets as Go and Java do: a wildcard address of either family stands for all addresses of both.
+//! Binds listening sockets as Go and Java do: a wildcard address of either family stands for all
+//! addresses of both.
 
 use rustix::net::sockopt::set_ipv6_v6only;
 use std::io::{ErrorKind, Result};
@@ -8,7 +9,8 @@ use tokio::net::TcpSocket;
 
 static IS_IPV4_ONLY: AtomicBool = AtomicBool::new(false);
 
-/// Makes the wildcard addresses of this process stand for IPv4 alone, as Java's `java.net.preferIPv4Stack` does.
+/// Makes the wildcard addresses of this process stand for IPv4 alone, as Java's
+/// `java.net.preferIPv4Stack` does.
 pub fn restrict_to_ipv4() {
     IS_IPV4_ONLY.store(true, Ordering::Relaxed);
 }
@@ -28,9 +30,14 @@ pub fn bind(address: SocketAddr, reuse_port: bool) -> Result<TcpSocket> {
         return wildcard(Ipv4Addr::UNSPECIFIED.into());
     }
     match wildcard(Ipv6Addr::UNSPECIFIED.into()) {
-        Err(error) if error.kind() != ErrorKind::AddrInUse => wildcard(Ipv4Addr::UNSPECIFIED.into()),
-        Err(_) if address.is_ipv4() => wildcard(address.ip())
-            .inspect(|_| tracing::warn!("{address} accepts only IPv4: another socket listens on that port with IPv6")),
+        Err(error) if error.kind() != ErrorKind::AddrInUse => {
+            wildcard(Ipv4Addr::UNSPECIFIED.into())
+        }
+        Err(_) if address.is_ipv4() => wildcard(address.ip()).inspect(|_| {
+            tracing::warn!(
+                "{address} accepts only IPv4: another socket listens on that port with IPv6"
+            )
+        }),
         result => result,
     }
 }

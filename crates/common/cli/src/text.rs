@@ -1,15 +1,18 @@
-//! Reads UTF-8 and UTF-16 text files, and prints text without passing control sequences to a terminal.
+//! Reads UTF-8 and UTF-16 text files, and prints text without passing control sequences to a
+//! terminal.
 
 use encoding_rs::Encoding;
 use std::io::{ErrorKind, IsTerminal, Write as _};
 use std::path::Path;
 use std::{fmt, fs, io};
 
-/// Reads a text file, and converts it with [`utf8`]. Rejects UTF-16 without a byte order mark, which parsers would misread.
+/// Reads a text file, and converts it with [`utf8`]. Rejects UTF-16 without a byte order mark,
+/// which parsers would misread.
 pub fn read(path: &Path) -> io::Result<Vec<u8>> {
     let bytes = fs::read(path)?;
     if matches!(bytes[..], [1..=u8::MAX, 0, ..] | [0, 1..=u8::MAX, ..]) {
-        let reason = "the file has NUL bytes, like UTF-16 without a byte order mark; save it as UTF-8";
+        let reason =
+            "the file has NUL bytes, like UTF-16 without a byte order mark; save it as UTF-8";
         return Err(io::Error::new(ErrorKind::InvalidData, reason));
     }
     Ok(utf8(&bytes))
@@ -18,12 +21,15 @@ pub fn read(path: &Path) -> io::Result<Vec<u8>> {
 /// Prints text to stdout. A closed pipe is not an error.
 pub fn print(text: fmt::Arguments<'_>) {
     match write_stdout(text.to_string().as_bytes()) {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => eprintln!("cannot write to stdout: {error}"),
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+            eprintln!("cannot write to stdout: {error}")
+        }
         _ => {}
     }
 }
 
-/// Writes and flushes. A terminal gets control characters escaped; pipes and files get the exact bytes.
+/// Writes and flushes. A terminal gets control characters escaped; pipes and files get the exact
+/// bytes.
 pub fn write_stdout(bytes: &[u8]) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
     if stdout.is_terminal() {
@@ -55,14 +61,16 @@ pub fn printable(bytes: &[u8]) -> String {
 pub fn shell_word(word: impl fmt::Display) -> String {
     let word = word.to_string().replace('\0', "");
     // The library would also quote the `=` and `,` of every member list.
-    if !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_./:=,@+".contains(&byte)) {
+    if !word.is_empty()
+        && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_./:=,@+".contains(&byte))
+    {
         return word;
     }
     shlex::try_quote(&word).expect("only NUL cannot be quoted").into_owned()
 }
 
-/// Converts text with a byte order mark to UTF-8 without one. Other bytes are unchanged, because their encoding depends on the
-/// format: Java reads zoo.cfg as ISO 8859-1.
+/// Converts text with a byte order mark to UTF-8 without one. Other bytes are unchanged, because
+/// their encoding depends on the format: Java reads zoo.cfg as ISO 8859-1.
 pub fn utf8(bytes: &[u8]) -> Vec<u8> {
     match Encoding::for_bom(bytes) {
         Some((encoding, _)) => encoding.decode_with_bom_removal(bytes).0.into_owned().into_bytes(),
@@ -97,19 +105,32 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         for bytes in [b"a\0=\0", b"\0a\0="] {
             fs::write(&file, bytes).unwrap();
-            assert!(read(file.path()).unwrap_err().to_string().contains("UTF-16 without a byte order mark"));
+            assert!(
+                read(file.path())
+                    .unwrap_err()
+                    .to_string()
+                    .contains("UTF-16 without a byte order mark")
+            );
         }
     }
 
     #[test]
     fn escapes_controls_except_newline_and_tab() {
-        assert_eq!(printable(b"\xc3\xa9\t\n\x1b]0;x\x07\r\xc2\x9b\x9b"), "é\t\n\\u001b]0;x\\u0007\\r\\u009b\\x9b");
+        assert_eq!(
+            printable(b"\xc3\xa9\t\n\x1b]0;x\x07\r\xc2\x9b\x9b"),
+            "é\t\n\\u001b]0;x\\u0007\\r\\u009b\\x9b"
+        );
     }
 
     #[test]
     fn shell_reads_a_quoted_word_unchanged() {
-        for word in ["m1=http://a:1,m2=http://[::1]:2", "", "a b", "$(echo x)`echo y`;'\"\\*", "~", "é\n#"] {
-            let output = std::process::Command::new("sh").arg("-c").arg(format!("printf '<%s>' {}", shell_word(word))).output();
+        for word in
+            ["m1=http://a:1,m2=http://[::1]:2", "", "a b", "$(echo x)`echo y`;'\"\\*", "~", "é\n#"]
+        {
+            let output = std::process::Command::new("sh")
+                .arg("-c")
+                .arg(format!("printf '<%s>' {}", shell_word(word)))
+                .output();
             assert_eq!(String::from_utf8(output.unwrap().stdout).unwrap(), format!("<{word}>"));
         }
     }

@@ -1,4 +1,5 @@
-//! The input of the verdict. Different releases exchange these types as JSON, so every field has a default. `None` means unknown.
+//! The input of the verdict. Different releases exchange these types as JSON, so every field has a
+//! default. `None` means unknown.
 
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -34,7 +35,8 @@ pub struct Member {
     pub name: String,
     /// False for learners and observers.
     pub is_voter: bool,
-    /// The group in a hierarchical quorum. If any voter has one, voters without a group are not counted.
+    /// The group in a hierarchical quorum. If any voter has one, voters without a group are not
+    /// counted.
     pub group: Option<u64>,
     /// The weight within `group`, 1 by default.
     pub weight: Option<u64>,
@@ -45,7 +47,8 @@ pub struct Member {
     pub facts: Option<MemberFacts>,
 }
 
-/// The result of the request for a member's facts. Unless it responded, the other members' links take precedence.
+/// The result of the request for a member's facts. Unless it responded, the other members' links
+/// take precedence.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Contact {
@@ -64,7 +67,8 @@ pub enum Contact {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MemberFacts {
-    /// The id of the leader, which may be this member. Empty if it follows a leader whose id is unknown, `None` without a leader.
+    /// The id of the leader, which may be this member. Empty if it follows a leader whose id is
+    /// unknown, `None` without a leader.
     pub leader: Option<String>,
     /// The Raft term or Zab epoch.
     pub term: u64,
@@ -87,11 +91,13 @@ pub struct MemberFacts {
     /// Whether the member finds that its disk will soon be full, and that it is.
     pub is_disk_low: bool,
     pub is_disk_full: bool,
-    /// Whether the member takes no entries and serves no clients, because only its own disk is full.
+    /// Whether the member takes no entries and serves no clients, because only its own disk is
+    /// full.
     pub is_suspended: bool,
     /// Whether the member has closed its client ports, because only the others can serve.
     pub is_withdrawn: bool,
-    /// Whether a write of this member's clients has timed out under the current leader, and none has completed since.
+    /// Whether a write of this member's clients has timed out under the current leader, and none
+    /// has completed since.
     pub has_stalled_writes: bool,
     /// The ports, such as "client", that cannot be bound at their address in the membership.
     pub unbound_ports: Vec<String>,
@@ -99,12 +105,14 @@ pub struct MemberFacts {
     pub reload_failures: Vec<ReloadFailure>,
     /// Whether a new client was recently rejected at the limit on all connections.
     pub is_at_connection_limit: bool,
-    /// Whether a client was recently denied a compaction, and the member does not compact automatically.
+    /// Whether a client was recently denied a compaction, and the member does not compact
+    /// automatically.
     pub has_denied_compaction: bool,
     /// Number of connections whose clients have stopped reading their watch events.
     pub stalled_watchers: u64,
     pub is_repairing: bool,
-    /// Set while the member's vote does not count, because its disk was wiped or put back to a copy.
+    /// Set while the member's vote does not count, because its disk was wiped or put back to a
+    /// copy.
     pub forgotten: Option<Forgotten>,
     /// Finished repairs of the last 24 hours.
     pub recent_repairs: u64,
@@ -113,11 +121,14 @@ pub struct MemberFacts {
     pub backup: Option<BackupFacts>,
     /// Whether ZooKeeper serves in read-only mode.
     pub is_read_only: bool,
-    /// Whether the member has stopped serving, because its committed history conflicts with the leader's.
+    /// Whether the member has stopped serving, because its committed history conflicts with the
+    /// leader's.
     pub has_diverged: bool,
-    /// The ids of the ZooKeeper servers that this member rejects, because a split or a standalone start has given them other data.
+    /// The ids of the ZooKeeper servers that this member rejects, because a split or a standalone
+    /// start has given them other data.
     pub split_peers: Vec<String>,
-    /// The voters of each ZooKeeper membership of which decisions also need a majority, during a change of server lines.
+    /// The voters of each ZooKeeper membership of which decisions also need a majority, during a
+    /// change of server lines.
     pub other_memberships: Vec<Vec<String>>,
     /// Whether the member has continued without a removed majority that did not respond.
     pub has_unconfirmed_removal: bool,
@@ -139,7 +150,8 @@ pub struct MemberFacts {
 pub struct Forgotten {
     /// The command that lets the cluster continue without the lost data.
     pub accept_command: String,
-    /// The ids of the voters that have not responded. During a membership change, they include former members.
+    /// The ids of the voters that have not responded. During a membership change, they include
+    /// former members.
     pub awaited: Vec<String>,
     /// The backup archive whose data keeps this empty member from starting a new history.
     pub archive: Option<String>,
@@ -247,7 +259,8 @@ pub struct Share {
     pub is_bytes: bool,
     /// The part of a prefix's bytes that a compaction would free.
     pub history_bytes: u64,
-    /// Never serialized, because facts are public. An administrator's command fills it in before it calls `judge`.
+    /// Never serialized, because facts are public. An administrator's command fills it in before it
+    /// calls `judge`.
     #[serde(skip)]
     pub name: Option<String>,
 }
@@ -255,19 +268,27 @@ pub struct Share {
 impl ClusterFacts {
     /// Facts that were collected just now.
     pub fn new(product: Product, members: Vec<Member>) -> ClusterFacts {
-        let unix_seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs().cast_signed();
+        let unix_seconds = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_secs()
+            .cast_signed();
         ClusterFacts { product, unix_seconds, members, is_partial: false }
     }
 }
 
 impl DiskSpace {
-    /// Returns the file system with the least free space among those of `directories`. Blocks if a file system hangs.
+    /// Returns the file system with the least free space among those of `directories`. Blocks if a
+    /// file system hangs.
     pub fn of(directories: impl IntoIterator<Item = impl AsRef<Path>>) -> Option<DiskSpace> {
-        let statistics = directories.into_iter().filter_map(|directory| rustix::fs::statvfs(directory.as_ref()).ok());
-        let spaces = statistics.filter(|statistics| statistics.f_blocks > 0).map(|statistics| DiskSpace {
-            free_bytes: statistics.f_bavail.saturating_mul(statistics.f_frsize),
-            total_bytes: statistics.f_blocks.saturating_mul(statistics.f_frsize),
-        });
+        let statistics = directories
+            .into_iter()
+            .filter_map(|directory| rustix::fs::statvfs(directory.as_ref()).ok());
+        let spaces =
+            statistics.filter(|statistics| statistics.f_blocks > 0).map(|statistics| DiskSpace {
+                free_bytes: statistics.f_bavail.saturating_mul(statistics.f_frsize),
+                total_bytes: statistics.f_blocks.saturating_mul(statistics.f_frsize),
+            });
         spaces.min_by_key(|space| space.free_bytes)
     }
 }
@@ -275,14 +296,18 @@ impl DiskSpace {
 impl Certificate {
     /// The certificates of a port, from the expiry times of its own certificate and of its CA.
     pub fn of_port(port: &str, (own, ca): (Option<i64>, Option<i64>)) -> Vec<Certificate> {
-        let certificate =
-            |is_ca, expiry: Option<i64>| Some(Certificate { port: port.to_owned(), is_ca, expires_unix_seconds: expiry? });
+        let certificate = |is_ca, expiry: Option<i64>| {
+            Some(Certificate { port: port.to_owned(), is_ca, expires_unix_seconds: expiry? })
+        };
         certificate(false, own).into_iter().chain(certificate(true, ca)).collect()
     }
 }
 
 impl ReloadFailure {
     pub fn of_port(port: &str, unusable: Vec<&str>) -> Vec<ReloadFailure> {
-        unusable.into_iter().map(|files| ReloadFailure { port: port.to_owned(), files: files.to_owned() }).collect()
+        unusable
+            .into_iter()
+            .map(|files| ReloadFailure { port: port.to_owned(), files: files.to_owned() })
+            .collect()
     }
 }

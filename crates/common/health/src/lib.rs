@@ -5,7 +5,8 @@
 //!   (each member)                 (any member, or a client)
 //! ```
 //!
-//! [`judge`] is a pure function, so the status commands and the status page agree. `docs/problems.md` describes every [`Kind`].
+//! [`judge`] is a pure function, so the status commands and the status page agree.
+//! `docs/problems.md` describes every [`Kind`].
 
 #![forbid(unsafe_code)]
 
@@ -16,13 +17,13 @@ mod terminal;
 mod verdict;
 
 pub use facts::{
-    Alarm, BackupFacts, Certificate, ClusterFacts, Contact, DiskSpace, Forgotten, LinkFacts, Member, MemberFacts, Product,
-    ReloadFailure, Share, SyncFacts, UnresolvedPeer,
+    Alarm, BackupFacts, Certificate, ClusterFacts, Contact, DiskSpace, Forgotten, LinkFacts,
+    Member, MemberFacts, Product, ReloadFailure, Share, SyncFacts, UnresolvedPeer,
 };
 pub use problem::{Kind, Problem, Severity};
 pub use recorders::{
-    ClientRecorder, LinkRecorder, PendingSync, Recorders, RequestPoint, RequestTotals, SyncRecorder, TICK_INTERVAL, TlsFailures,
-    WATCHER_STALL_MIN,
+    ClientRecorder, LinkRecorder, PendingSync, Recorders, RequestPoint, RequestTotals,
+    SyncRecorder, TICK_INTERVAL, TlsFailures, WATCHER_STALL_MIN,
 };
 pub use terminal::{CHECK_HELP, EXIT_UNKNOWN};
 pub use verdict::{MemberState, MemberVerdict, Verdict, judge, round_trip_limit};

@@ -41,7 +41,8 @@ impl Severity {
 
 macro_rules! kinds {
     ($($kind:ident $name:literal,)*) => {
-        /// The kind of a problem, in the order of the report: causes, then their symptoms, then risks. The names are stable.
+        /// The kind of a problem, in the order of the report: causes, then their symptoms, then
+        /// risks. The names are stable.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
         pub enum Kind {
             $(#[serde(rename = $name)] $kind,)*
@@ -116,7 +117,9 @@ mod tests {
     fn every_kind_has_its_section_in_the_manual() {
         for manual in Kind::ALL.iter().map(|kind| kind.manual()) {
             let (page, section) = manual.split_once('#').unwrap();
-            let text = std::fs::read_to_string(format!("{}/../../../{page}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+            let text =
+                std::fs::read_to_string(format!("{}/../../../{page}", env!("CARGO_MANIFEST_DIR")))
+                    .unwrap();
             assert!(text.contains(&format!("\n### {section}\n")), "{manual} does not exist");
         }
     }

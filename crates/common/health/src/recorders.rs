@@ -114,8 +114,10 @@ impl Recorders {
             let latency = end.totals.latency.saturating_sub(start.totals.latency);
             RequestPoint {
                 wall_ms: end.wall_ms,
-                per_second: (requests as f64 / (end.at - start.at).as_secs_f64().max(0.001)).round() as u64,
-                latency_us: micros(latency).checked_div(end.totals.timed.saturating_sub(start.totals.timed)),
+                per_second: (requests as f64 / (end.at - start.at).as_secs_f64().max(0.001)).round()
+                    as u64,
+                latency_us: micros(latency)
+                    .checked_div(end.totals.timed.saturating_sub(start.totals.timed)),
             }
         };
         ticks.iter().zip(ticks.iter().skip(1)).map(point).collect()
@@ -123,7 +125,8 @@ impl Recorders {
 
     fn tick_at(&self, at: Instant, committed: u64, totals: RequestTotals) {
         lock(&self.links).values().for_each(|link| link.tick(at));
-        let wall_ms = micros(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()) / 1000;
+        let wall_ms =
+            micros(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()) / 1000;
         push_bounded(&mut lock(&self.ticks), TICKS_MAX, Tick { at, wall_ms, committed, totals });
     }
 
@@ -156,11 +159,19 @@ mod tests {
         let recorders = Recorders::default();
         let start = Instant::now();
         for (second, requests) in [(0, 0), (2, 100), (3, 0)] {
-            let totals = RequestTotals { requests, timed: requests / 10, latency: Duration::from_millis(requests) };
+            let totals = RequestTotals {
+                requests,
+                timed: requests / 10,
+                latency: Duration::from_millis(requests),
+            };
             recorders.tick_at(start + Duration::from_secs(second), second * 10, totals);
         }
-        let points: Vec<_> = recorders.requests().iter().map(|point| (point.per_second, point.latency_us)).collect();
+        let points: Vec<_> =
+            recorders.requests().iter().map(|point| (point.per_second, point.latency_us)).collect();
         assert_eq!(points, [(50, Some(10_000)), (0, None)]);
-        assert_eq!([1, 4].map(|second| recorders.committed_before(start + Duration::from_secs(second))), [None, Some(20)]);
+        assert_eq!(
+            [1, 4].map(|second| recorders.committed_before(start + Duration::from_secs(second))),
+            [None, Some(20)]
+        );
     }
 }

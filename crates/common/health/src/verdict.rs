@@ -23,8 +23,8 @@ pub struct Verdict {
     pub severity: Severity,
     /// The state, the first cause and the fault tolerance.
     pub headline: String,
-    /// Number of further voters that may fail, whichever they are. A lower bound if the state of a voter is unknown, and `None`
-    /// unless a quorum is known to exist.
+    /// Number of further voters that may fail, whichever they are. A lower bound if the state of a
+    /// voter is unknown, and `None` unless a quorum is known to exist.
     pub tolerates: Option<usize>,
     /// Causes precede their symptoms, and notices come last.
     pub problems: Vec<Problem>,
@@ -85,7 +85,8 @@ pub enum MemberState {
 
 /// Judges a cluster.
 pub fn judge(cluster: &ClusterFacts) -> Verdict {
-    let mut judgement = Judgement { cluster, leader: availability::leader(cluster), problems: Vec::new() };
+    let mut judgement =
+        Judgement { cluster, leader: availability::leader(cluster), problems: Vec::new() };
     judgement.check_availability();
     judgement.check_forgotten();
     judgement.check_membership();
@@ -106,7 +107,8 @@ struct Judgement<'a> {
 impl Judgement<'_> {
     fn finish(mut self) -> Verdict {
         self.problems.sort_by_key(|problem| (problem.severity == Severity::Notice, problem.kind));
-        let severity = self.problems.iter().map(|problem| problem.severity).max().unwrap_or_default();
+        let severity =
+            self.problems.iter().map(|problem| problem.severity).max().unwrap_or_default();
         let tolerates = self.tolerated_failures();
         Verdict {
             severity,
@@ -127,16 +129,23 @@ impl Judgement<'_> {
             _ => "Healthy".to_owned(),
         };
         let tolerance = match (tolerates, self.has_unknown_voters()) {
-            _ if self.problems.iter().any(|problem| problem.kind == Kind::NoQuorum) => "No quorum".to_owned(),
-            _ if self.leader.is_none() && self.may_hide_leader() => "The other members may still have a quorum".to_owned(),
+            _ if self.problems.iter().any(|problem| problem.kind == Kind::NoQuorum) => {
+                "No quorum".to_owned()
+            }
+            _ if self.leader.is_none() && self.may_hide_leader() => {
+                "The other members may still have a quorum".to_owned()
+            }
             _ if self.leader.is_none() => "No leader".to_owned(),
             (None, _) | (Some(0), true) => "Fault tolerance unknown".to_owned(),
             (Some(0), false) => "Tolerates no more failures".to_owned(),
-            (Some(count), true) => format!("Tolerates at least {}", plural(count as u64, "more failure")),
+            (Some(count), true) => {
+                format!("Tolerates at least {}", plural(count as u64, "more failure"))
+            }
             (Some(count), false) => format!("Tolerates {}", plural(count as u64, "more failure")),
         };
-        let backup =
-            self.backup_age_ms().map(|age_ms| format!(" The newest archived write is {} old.", backup::duration(age_ms)));
+        let backup = self.backup_age_ms().map(|age_ms| {
+            format!(" The newest archived write is {} old.", backup::duration(age_ms))
+        });
         format!("{state}. {tolerance}.{}", backup.unwrap_or_default())
     }
 
@@ -144,7 +153,8 @@ impl Judgement<'_> {
         let facts = member.facts.clone().unwrap_or_default();
         let problems = self.problems.iter().filter(|problem| problem.members.contains(&member.id));
         let links = facts.links.iter().chain(links_to(self.cluster, member).map(|(_, link)| link));
-        let expiry = facts.certificates.iter().map(|certificate| certificate.expires_unix_seconds).min();
+        let expiry =
+            facts.certificates.iter().map(|certificate| certificate.expires_unix_seconds).min();
         MemberVerdict {
             id: member.id.clone(),
             name: self.name(member),
@@ -154,12 +164,19 @@ impl Judgement<'_> {
             severity: problems.map(|problem| problem.severity).max().unwrap_or_default(),
             version: member.version.clone(),
             lag: self.lag(member),
-            fsync_us: facts.sync.map(|sync| sync.median_us.max(sync.pending_us)).filter(|micros| *micros > 0),
-            round_trip_us: links.filter(|link| link.is_up).filter_map(|link| link.round_trip_us).max(),
+            fsync_us: facts
+                .sync
+                .map(|sync| sync.median_us.max(sync.pending_us))
+                .filter(|micros| *micros > 0),
+            round_trip_us: links
+                .filter(|link| link.is_up)
+                .filter_map(|link| link.round_trip_us)
+                .max(),
             size_bytes: facts.size_bytes,
             quota_bytes: facts.quota_bytes,
             disk_free_bytes: facts.disk.map(|disk| disk.free_bytes),
-            certificate_seconds: expiry.map(|expiry| expiry.saturating_sub(self.cluster.unix_seconds)),
+            certificate_seconds: expiry
+                .map(|expiry| expiry.saturating_sub(self.cluster.unix_seconds)),
         }
     }
 
@@ -175,14 +192,26 @@ impl Judgement<'_> {
                 // A member that reports its syncs also reports its certificates, if it has any.
                 ("certificates", facts.sync.is_none() && facts.certificates.is_empty()),
             ];
-            let names: Vec<_> = checks.into_iter().filter_map(|(name, is_missing)| is_missing.then_some(name)).collect();
+            let names: Vec<_> = checks
+                .into_iter()
+                .filter_map(|(name, is_missing)| is_missing.then_some(name))
+                .collect();
             (!names.is_empty() && self.state(member) != MemberState::Down).then(|| names.join(", "))
         };
-        let groups = group_by(self.cluster.members.iter().filter_map(|member| Some((missing(member)?, member))));
-        let membership = self.cluster.is_partial.then(|| "the membership, so only the given endpoints were checked".to_owned());
+        let groups = group_by(
+            self.cluster.members.iter().filter_map(|member| Some((missing(member)?, member))),
+        );
+        let membership = self
+            .cluster
+            .is_partial
+            .then(|| "the membership, so only the given endpoints were checked".to_owned());
         membership
             .into_iter()
-            .chain(groups.iter().map(|(checks, members)| format!("{checks} of {}", self.names(members))))
+            .chain(
+                groups
+                    .iter()
+                    .map(|(checks, members)| format!("{checks} of {}", self.names(members))),
+            )
             .collect()
     }
 
@@ -214,12 +243,19 @@ fn reports(cluster: &ClusterFacts) -> impl Iterator<Item = (&Member, &MemberFact
 }
 
 /// The other members' views of `member`.
-fn links_to<'a>(cluster: &'a ClusterFacts, member: &'a Member) -> impl Iterator<Item = (&'a Member, &'a LinkFacts)> {
-    reports(cluster).filter_map(|(from, facts)| Some((from, facts.links.iter().find(|link| link.peer == member.id)?)))
+fn links_to<'a>(
+    cluster: &'a ClusterFacts,
+    member: &'a Member,
+) -> impl Iterator<Item = (&'a Member, &'a LinkFacts)> {
+    reports(cluster).filter_map(|(from, facts)| {
+        Some((from, facts.links.iter().find(|link| link.peer == member.id)?))
+    })
 }
 
 /// Groups members by a key, in the order of first appearance.
-fn group_by<'a, K: PartialEq>(members: impl Iterator<Item = (K, &'a Member)>) -> Vec<(K, Vec<&'a Member>)> {
+fn group_by<'a, K: PartialEq>(
+    members: impl Iterator<Item = (K, &'a Member)>,
+) -> Vec<(K, Vec<&'a Member>)> {
     let mut groups: Vec<(K, Vec<&Member>)> = Vec::new();
     for (key, member) in members {
         match groups.iter_mut().find(|group| group.0 == key) {

@@ -1,8 +1,9 @@
 //! Limits how often gRPC-Go measures the bandwidth of a connection that carries little data.
 //!
-//! To size its flow-control window, that client sends a PING whenever data arrives and none is outstanding. With small responses,
-//! this doubles the system calls and wake-ups on both sides. RFC 9113 §6.7 only recommends an immediate acknowledgement, so it is
-//! delayed until the window could matter. Keep-alive pings have another payload and are never delayed.
+//! To size its flow-control window, that client sends a PING whenever data arrives and none is
+//! outstanding. With small responses, this doubles the system calls and wake-ups on both sides. RFC
+//! 9113 §6.7 only recommends an immediate acknowledgement, so it is delayed until the window could
+//! matter. Keep-alive pings have another payload and are never delayed.
 
 use std::pin::Pin;
 use std::task::Context;
@@ -40,7 +41,8 @@ impl BandwidthProbe {
         if let Some(last) = self.acknowledged_at
             && now < last + INTERVAL
             && self.written_bytes + queued_bytes < BYTES_MIN
-            // The timer fires late, so that on a busy connection the acknowledgement needs no wake-up of its own.
+            // The timer fires late, so that on a busy connection the acknowledgement needs no
+            // wake-up of its own.
             && self.timer.get_or_insert_with(|| Box::pin(sleep_until(last + 2 * INTERVAL))).as_mut().poll(cx).is_pending()
         {
             return false;
@@ -64,6 +66,9 @@ mod tests {
         probe.acknowledged_at = Some(Instant::now() + Duration::from_secs(3600));
         assert!(probe.defer(PAYLOAD) && !probe.defer(PAYLOAD));
         probe.written_bytes = BYTES_MIN - 1;
-        assert_eq!([0, 1, BYTES_MIN].map(|queued| probe.poll_acknowledge(cx, queued)), [false, true, false]);
+        assert_eq!(
+            [0, 1, BYTES_MIN].map(|queued| probe.poll_acknowledge(cx, queued)),
+            [false, true, false]
+        );
     }
 }

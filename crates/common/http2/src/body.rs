@@ -19,15 +19,21 @@ pub struct RequestBody {
 pub enum BodyError {
     /// The stream or its connection is closed.
     Cancelled,
-    /// The rest of the body was discarded, because it exceeded the [memory limit](crate::Connection::limit_memory). The call can still
-    /// respond.
+    /// The rest of the body was discarded, because it exceeded the [memory
+    /// limit](crate::Connection::limit_memory). The call can still respond.
     MemoryLimit,
 }
 
 impl RequestBody {
     /// Waits for the first `N` bytes without consuming them. Returns `None` if the body ends first.
-    pub fn poll_peek<const N: usize>(&self, cx: &Context<'_>) -> Poll<Result<Option<[u8; N]>, BodyError>> {
-        self.shared.state().poll_unread(self.stream, N, cx.waker()).map_ok(|unread| unread.first_chunk().copied())
+    pub fn poll_peek<const N: usize>(
+        &self,
+        cx: &Context<'_>,
+    ) -> Poll<Result<Option<[u8; N]>, BodyError>> {
+        self.shared
+            .state()
+            .poll_unread(self.stream, N, cx.waker())
+            .map_ok(|unread| unread.first_chunk().copied())
     }
 }
 
@@ -35,7 +41,10 @@ impl Body for RequestBody {
     type Data = Bytes;
     type Error = BodyError;
 
-    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         self.shared.update(|state| {
             Poll::Ready(match ready!(state.poll_unread(self.stream, 1, cx.waker())) {
                 Err(error) => Some(Err(error)),

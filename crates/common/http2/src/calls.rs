@@ -1,4 +1,5 @@
-//! Schedules a connection's calls. They are not spawned: the connection's task polls each call when it is woken.
+//! Schedules a connection's calls. They are not spawned: the connection's task polls each call when
+//! it is woken.
 
 use crate::CallFuture;
 use crate::state::{ByStream, ConnectionState};
@@ -8,7 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use tokio::task::coop::has_budget_remaining;
 
-/// The state that a connection's task shares with its calls. Both locks are nearly always taken by that task.
+/// The state that a connection's task shares with its calls. Both locks are nearly always taken by
+/// that task.
 pub(crate) struct SharedConnectionState {
     state: Mutex<ConnectionState>,
     woken: Mutex<WokenCalls>,
@@ -84,7 +86,12 @@ pub(crate) struct OpenCalls {
 
 impl OpenCalls {
     pub(crate) fn new(shared: Arc<SharedConnectionState>) -> OpenCalls {
-        OpenCalls { shared, running: ByStream::default(), new: VecDeque::new(), ready: VecDeque::new() }
+        OpenCalls {
+            shared,
+            running: ByStream::default(),
+            new: VecDeque::new(),
+            ready: VecDeque::new(),
+        }
     }
 
     pub(crate) fn add(&mut self, stream: u32, call: CallFuture) {
@@ -113,20 +120,26 @@ impl OpenCalls {
                 return;
             }
             // Alternate between woken and new calls, so that neither queue starves.
-            let (first, second) =
-                if iteration % 2 == 0 { (&mut self.ready, &mut self.new) } else { (&mut self.new, &mut self.ready) };
+            let (first, second) = if iteration % 2 == 0 {
+                (&mut self.ready, &mut self.new)
+            } else {
+                (&mut self.new, &mut self.ready)
+            };
             let Some(stream) = first.pop_front().or_else(|| second.pop_front()) else { return };
             let Some((call, waker)) = self.running.get_mut(&stream) else { continue };
             *calls_left -= 1;
             // Confine a panic to its call, as spawning a task would.
-            let polled = catch_unwind(AssertUnwindSafe(|| call.as_mut().poll(&mut Context::from_waker(waker))));
+            let polled = catch_unwind(AssertUnwindSafe(|| {
+                call.as_mut().poll(&mut Context::from_waker(waker))
+            }));
             if !matches!(polled, Ok(Poll::Pending)) {
                 self.running.remove(&stream);
             }
         }
     }
 
-    /// Registers `task` to be woken with the next call. Returns false if a call is already runnable.
+    /// Registers `task` to be woken with the next call. Returns false if a call is already
+    /// runnable.
     pub(crate) fn try_park(&self, task: &Waker) -> bool {
         let mut woken = self.shared.woken();
         let is_idle = self.new.is_empty() && self.ready.is_empty() && woken.streams.is_empty();

@@ -1,11 +1,15 @@
 //! The connection task: reads frames, polls calls and writes responses.
 //!
-//! After each large write or batch of calls, the task yields so that the runtime can poll other sockets.
+//! After each large write or batch of calls, the task yields so that the runtime can poll other
+//! sockets.
 
 use crate::calls::{OpenCalls, SharedConnectionState};
 use crate::frame::{self, ACK, ConnectionError, Frame, PING};
 use crate::state::{ConnectionPhase, ConnectionState, Event};
-use crate::{CallFuture, ConnectionSettings, Head, MemoryReservation, RequestBody, Responder, bandwidth_probe};
+use crate::{
+    CallFuture, ConnectionSettings, Head, MemoryReservation, RequestBody, Responder,
+    bandwidth_probe,
+};
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io::{Error, ErrorKind, Result};
@@ -22,16 +26,19 @@ use tokio::time::{Instant, Sleep, sleep};
 const READ_BYTES: usize = 64 << 10;
 /// Maximum reads per iteration.
 const READS_MAX: usize = 4;
-/// Maximum calls polled before yielding, so that a flood delays other connections only briefly. Reading pauses while this many calls
-/// await their first poll.
+/// Maximum calls polled before yielding, so that a flood delays other connections only briefly.
+/// Reading pauses while this many calls await their first poll.
 const CALLS_MAX: usize = 128;
 /// Maximum iterations before yielding to other tasks.
 const ITERATIONS_MAX: usize = 4;
-/// Bytes written before yielding, so that a large response delays the thread's other connections by only one write.
+/// Bytes written before yielding, so that a large response delays the thread's other connections by
+/// only one write.
 const YIELD_AFTER_BYTES: usize = 48 << 10;
-/// Write backlog, in bytes, at which reading pauses. Applies backpressure to a client that sends but never reads.
+/// Write backlog, in bytes, at which reading pauses. Applies backpressure to a client that sends
+/// but never reads.
 const WRITE_BACKLOG_MAX: usize = 1 << 20;
-/// Maximum write buffer capacity that a connection retains between responses. There may be 10,000 connections.
+/// Maximum write buffer capacity that a connection retains between responses. There may be 10,000
+/// connections.
 const IDLE_BUFFER_BYTES_MAX: usize = 4 << 10;
 /// Maximum capacity of the thread-local write buffer.
 const SHARED_BUFFER_BYTES_MAX: usize = 128 << 10;
@@ -41,8 +48,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 thread_local! {
     /// Read buffer shared by the thread's connections.
     static READ_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_BYTES]);
-    /// Empty write buffer that the thread's connections borrow. A per-connection buffer would be reallocated and copied in every
-    /// iteration.
+    /// Empty write buffer that the thread's connections borrow. A per-connection buffer would be
+    /// reallocated and copied in every iteration.
     static WRITE_BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
@@ -54,7 +61,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> AsyncReadWrite for S {}
 /// Creates a call for each request.
 pub type Service = Box<dyn FnMut(Head, RequestBody, Responder) -> CallFuture + Send>;
 
-/// A client connection. The future completes when the connection closes, and drops any remaining calls.
+/// A client connection. The future completes when the connection closes, and drops any remaining
+/// calls.
 pub struct Connection {
     socket: Box<dyn AsyncReadWrite>,
     service: Service,
@@ -82,7 +90,11 @@ pub struct Connection {
 
 impl Connection {
     /// Serves a client whose [`PREFACE`](crate::PREFACE) has been read from `socket`.
-    pub fn new(socket: Box<dyn AsyncReadWrite>, settings: ConnectionSettings, service: Service) -> Connection {
+    pub fn new(
+        socket: Box<dyn AsyncReadWrite>,
+        settings: ConnectionSettings,
+        service: Service,
+    ) -> Connection {
         let shared = Arc::new(SharedConnectionState::new(ConnectionState::new(settings)));
         Connection {
             socket,
@@ -102,19 +114,21 @@ impl Connection {
         }
     }
 
-    /// Charges the connection's buffers to a budget. A stream whose headers exceed it is refused, and one whose data does loses its body
-    /// ([`BodyError::MemoryLimit`](crate::BodyError)).
+    /// Charges the connection's buffers to a budget. A stream whose headers exceed it is refused,
+    /// and one whose data does loses its body ([`BodyError::MemoryLimit`](crate::BodyError)).
     pub fn limit_memory(&mut self, reservation: MemoryReservation) {
         self.shared.state().memory.reservation = Some(reservation);
     }
 
-    /// Sends nothing until `until` completes or a request arrives. gRPC's load balancers use a connection only after the server's SETTINGS
-    /// frame. Plain HTTP clients, such as probes, do not wait for it (RFC 9113 §3.4).
+    /// Sends nothing until `until` completes or a request arrives. gRPC's load balancers use a
+    /// connection only after the server's SETTINGS frame. Plain HTTP clients, such as probes, do
+    /// not wait for it (RFC 9113 §3.4).
     pub fn delay_handshake(&mut self, until: CallFuture) {
         self.handshake_delay = Some(until);
     }
 
-    /// Starts a graceful shutdown with GOAWAY. The connection closes once its in-flight calls complete.
+    /// Starts a graceful shutdown with GOAWAY. The connection closes once its in-flight calls
+    /// complete.
     pub fn shut_down(&mut self) {
         if self.handshake_delay.is_some() {
             return self.close(Ok(()));
@@ -148,7 +162,10 @@ impl Connection {
         let backlog = state.out.len().saturating_sub(SHARED_BUFFER_BYTES_MAX);
         state.memory.release(std::mem::replace(&mut self.charged_bytes, backlog));
         if !state.memory.charge(backlog) {
-            return Err(Error::new(ErrorKind::OutOfMemory, "memory limit reached: the client is not reading its responses"));
+            return Err(Error::new(
+                ErrorKind::OutOfMemory,
+                "memory limit reached: the client is not reading its responses",
+            ));
         }
         if state.phase == ConnectionPhase::Draining && state.streams.is_empty() {
             drop(state);
@@ -204,7 +221,8 @@ impl Connection {
         }
         // Buffer only the partial frame. Complete frames are parsed in place.
         while !self.partial.is_empty() && !bytes.is_empty() {
-            let (missing, rest) = bytes.split_at(Frame::missing_bytes(&self.partial).min(bytes.len()));
+            let (missing, rest) =
+                bytes.split_at(Frame::missing_bytes(&self.partial).min(bytes.len()));
             self.partial.extend_from_slice(missing);
             bytes = rest;
             if self.shared.state().receive(&self.partial)? > 0 {
@@ -223,7 +241,10 @@ impl Connection {
                 Event::Opened(stream, head) => {
                     self.handshake_delay = None;
                     let body = RequestBody { shared: self.shared.clone(), stream };
-                    self.calls.add(stream, (self.service)(head, body, Responder::new(self.shared.clone(), stream)));
+                    self.calls.add(
+                        stream,
+                        (self.service)(head, body, Responder::new(self.shared.clone(), stream)),
+                    );
                 }
                 Event::Reset(stream) => self.calls.remove(stream),
             }
@@ -293,7 +314,9 @@ impl Connection {
 
     /// Writes the final frames. Gives up if the client has disconnected or is not reading.
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        if self.timer.as_mut().is_some_and(|timer| timer.as_mut().poll(cx).is_pending()) && ready!(self.write(cx)).is_ok() {
+        if self.timer.as_mut().is_some_and(|timer| timer.as_mut().poll(cx).is_pending())
+            && ready!(self.write(cx)).is_ok()
+        {
             let _ = ready!(Pin::new(&mut self.socket).poll_shutdown(cx));
         }
         Poll::Ready(self.close_result.take().unwrap_or(Ok(())))
@@ -317,8 +340,9 @@ impl Future for Connection {
                 break;
             }
         }
-        // Polling `yield_now` once defers the wakeup until the runtime has polled for I/O. With `wake_by_ref`, the task would run
-        // dozens of times first. The branch guards against `yield_now` completing immediately.
+        // Polling `yield_now` once defers the wakeup until the runtime has polled for I/O. With
+        // `wake_by_ref`, the task would run dozens of times first. The branch guards against
+        // `yield_now` completing immediately.
         if pin!(yield_now()).poll(cx).is_ready() {
             cx.waker().wake_by_ref();
         }

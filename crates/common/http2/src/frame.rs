@@ -55,7 +55,8 @@ pub(crate) enum ErrorCode {
     EnhanceYourCalm = 11,
 }
 
-/// A protocol violation that closes the connection (§5.4.1). The code and message are sent to the client.
+/// A protocol violation that closes the connection (§5.4.1). The code and message are sent to the
+/// client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ConnectionError(pub(crate) ErrorCode, pub(crate) &'static str);
 
@@ -70,20 +71,28 @@ pub(crate) struct Frame<'a> {
 impl<'a> Frame<'a> {
     /// Parses the first frame in `bytes`. Returns `None` if it is incomplete.
     pub(crate) fn read(bytes: &'a [u8]) -> Result<Option<Frame<'a>>, ConnectionError> {
-        let Some((&[a, b, c, kind, flags, ref stream @ ..], rest)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
+        let Some((&[a, b, c, kind, flags, ref stream @ ..], rest)) =
+            bytes.split_first_chunk::<HEADER_BYTES>()
+        else {
             return Ok(None);
         };
         let length = u32::from_be_bytes([0, a, b, c]) as usize;
         if length > PAYLOAD_MAX {
-            return Err(ConnectionError(ErrorCode::FrameSize, "a frame is longer than 16,384 bytes"));
+            return Err(ConnectionError(
+                ErrorCode::FrameSize,
+                "a frame is longer than 16,384 bytes",
+            ));
         }
         let stream = u32::from_be_bytes(*stream) & U31_MAX;
         Ok(rest.get(..length).map(|payload| Frame { kind, flags, stream, payload }))
     }
 
-    /// Returns the number of bytes needed to complete the frame header or, once that is complete, the payload.
+    /// Returns the number of bytes needed to complete the frame header or, once that is complete,
+    /// the payload.
     pub(crate) fn missing_bytes(partial: &[u8]) -> usize {
-        let payload = partial.first_chunk::<HEADER_BYTES>().map_or(0, |&[a, b, c, ..]| u32::from_be_bytes([0, a, b, c]));
+        let payload = partial
+            .first_chunk::<HEADER_BYTES>()
+            .map_or(0, |&[a, b, c, ..]| u32::from_be_bytes([0, a, b, c]));
         HEADER_BYTES + payload as usize - partial.len()
     }
 
@@ -94,8 +103,16 @@ impl<'a> Frame<'a> {
     /// The payload of DATA or HEADERS, without padding and priority (§6.1, §6.2).
     pub(crate) fn content(&self) -> Result<&'a [u8], ConnectionError> {
         let content = || {
-            let (padding, rest) = if self.has_flag(PADDED) { self.payload.split_first()? } else { (&0, self.payload) };
-            let rest = if self.kind == HEADERS && self.has_flag(HAS_PRIORITY) { rest.get(5..)? } else { rest };
+            let (padding, rest) = if self.has_flag(PADDED) {
+                self.payload.split_first()?
+            } else {
+                (&0, self.payload)
+            };
+            let rest = if self.kind == HEADERS && self.has_flag(HAS_PRIORITY) {
+                rest.get(5..)?
+            } else {
+                rest
+            };
             rest.get(..rest.len().checked_sub(usize::from(*padding))?)
         };
         content().ok_or(ConnectionError(ErrorCode::Protocol, "a frame is shorter than its padding"))
@@ -104,16 +121,22 @@ impl<'a> Frame<'a> {
     /// Whether a HEADERS or PRIORITY frame makes its stream depend on itself (RFC 7540 §5.3.1).
     pub(crate) fn depends_on_itself(&self) -> bool {
         let priority = match self.kind {
-            HEADERS if self.has_flag(HAS_PRIORITY) => self.payload.get(usize::from(self.has_flag(PADDED))..),
+            HEADERS if self.has_flag(HAS_PRIORITY) => {
+                self.payload.get(usize::from(self.has_flag(PADDED))..)
+            }
             PRIORITY => Some(self.payload),
             _ => None,
         };
-        priority.and_then(<[u8]>::first_chunk).is_some_and(|&parent| u32::from_be_bytes(parent) & U31_MAX == self.stream)
+        priority
+            .and_then(<[u8]>::first_chunk)
+            .is_some_and(|&parent| u32::from_be_bytes(parent) & U31_MAX == self.stream)
     }
 
     /// Returns the payload of a fixed-length frame type.
     pub(crate) fn fixed_payload<const N: usize>(&self) -> Result<[u8; N], ConnectionError> {
-        self.payload.try_into().map_err(|_| ConnectionError(ErrorCode::FrameSize, "invalid length for frame type"))
+        self.payload
+            .try_into()
+            .map_err(|_| ConnectionError(ErrorCode::FrameSize, "invalid length for frame type"))
     }
 }
 

@@ -1,7 +1,9 @@
-//! Validates request headers. gRPC calls follow the rules of Go's gRPC server; other requests follow RFC 9113 §8.
+//! Validates request headers. gRPC calls follow the rules of Go's gRPC server; other requests
+//! follow RFC 9113 §8.
 //!
-//! Go's gRPC ignores most headers that HTTP/2 forbids. It does not validate `:authority` either, so clients send arbitrary
-//! values: gRPC's C core sends all member addresses (`a:2379,b:2379`), clientv3 3.4 a URL, and 3.5.0 `#initially=[a:2379]`.
+//! Go's gRPC ignores most headers that HTTP/2 forbids. It does not validate `:authority` either, so
+//! clients send arbitrary values: gRPC's C core sends all member addresses (`a:2379,b:2379`),
+//! clientv3 3.4 a URL, and 3.5.0 `#initially=[a:2379]`.
 
 use http::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use http::uri::PathAndQuery;
@@ -10,7 +12,8 @@ use http::{Method, Request, Uri, Version};
 /// Per-header overhead in table and header list sizes (RFC 7541 §4.1).
 const OVERHEAD: usize = 32;
 
-/// Maximum number of header fields per request. A field can take 1 byte on the wire but takes 72 in memory.
+/// Maximum number of header fields per request. A field can take 1 byte on the wire but takes 72 in
+/// memory.
 pub const FIELDS_MAX: usize = 256;
 
 /// A header. It is validated once, when the client first sends it.
@@ -53,7 +56,9 @@ impl ClassifiedName {
             b":scheme" => HeaderKind::Scheme,
             b"te" => HeaderKind::Te,
             b"content-length" => HeaderKind::ContentLength,
-            b"keep-alive" | b"proxy-connection" | b"transfer-encoding" | b"upgrade" => HeaderKind::HopByHop,
+            b"keep-alive" | b"proxy-connection" | b"transfer-encoding" | b"upgrade" => {
+                HeaderKind::HopByHop
+            }
             b"connection" => HeaderKind::Forbidden,
             _ => HeaderName::from_lowercase(name).map_or(HeaderKind::Forbidden, HeaderKind::Field),
         };
@@ -167,7 +172,8 @@ impl HeadBuilder {
     pub(crate) fn add(&mut self, header: &Header) {
         // Check the limit first: a one-byte index can expand to a 4 KB table entry.
         self.bytes = self.bytes.saturating_add(header.bytes());
-        self.is_malformed = self.is_malformed || self.bytes > self.bytes_max || !self.accept(header);
+        self.is_malformed =
+            self.is_malformed || self.bytes > self.bytes_max || !self.accept(header);
     }
 
     fn accept(&mut self, header: &Header) -> bool {
@@ -175,11 +181,14 @@ impl HeadBuilder {
         match &header.name.kind {
             HeaderKind::Forbidden => return false,
             // Pseudo-headers come first, and once each (§8.3).
-            HeaderKind::Method | HeaderKind::Path | HeaderKind::Authority | HeaderKind::Scheme if self.field_count > 0 => {
+            HeaderKind::Method | HeaderKind::Path | HeaderKind::Authority | HeaderKind::Scheme
+                if self.field_count > 0 =>
+            {
                 return false;
             }
             HeaderKind::Method => {
-                return Method::from_bytes(value.as_bytes()).is_ok_and(|method| self.method.replace(method).is_none());
+                return Method::from_bytes(value.as_bytes())
+                    .is_ok_and(|method| self.method.replace(method).is_none());
             }
             HeaderKind::Path => return self.path.replace(value.clone()).is_none(),
             HeaderKind::Authority => return self.authority.replace(value.clone()).is_none(),
@@ -199,18 +208,35 @@ impl HeadBuilder {
 
     /// Trailers have no pseudo-headers (§8.1).
     pub(crate) fn is_valid_as_trailers(&self) -> bool {
-        !self.is_malformed && !self.has_scheme && self.method.is_none() && self.path.is_none() && self.authority.is_none()
+        !self.is_malformed
+            && !self.has_scheme
+            && self.method.is_none()
+            && self.path.is_none()
+            && self.authority.is_none()
     }
 
     /// Returns `None` if the request is malformed (§8.1.1).
     pub(crate) fn finish(self) -> Option<Head> {
         let method = self.method?;
         let path = self.path?;
-        let is_grpc = self.fields.iter().find(|(name, _)| name == CONTENT_TYPE).is_some_and(|(_, value)| is_grpc(value));
+        let is_grpc = self
+            .fields
+            .iter()
+            .find(|(name, _)| name == CONTENT_TYPE)
+            .is_some_and(|(_, value)| is_grpc(value));
         let has_target = self.has_scheme && (path.as_bytes().starts_with(b"/") || path == "*");
-        let is_valid = !self.is_malformed && (is_grpc || (has_target && !self.is_malformed_unless_grpc));
+        let is_valid =
+            !self.is_malformed && (is_grpc || (has_target && !self.is_malformed_unless_grpc));
         let bytes = self.bytes.saturating_add(size_of_val(&self.fields[..]));
         let content_length = if is_grpc { None } else { self.content_length };
-        is_valid.then_some(Head { method, path, authority: self.authority, fields: self.fields, is_grpc, content_length, bytes })
+        is_valid.then_some(Head {
+            method,
+            path,
+            authority: self.authority,
+            fields: self.fields,
+            is_grpc,
+            content_length,
+            bytes,
+        })
     }
 }

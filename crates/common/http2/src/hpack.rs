@@ -16,13 +16,15 @@ const OK: u8 = 0x80 | 8;
 /// A dynamic table size update to zero (§6.3).
 pub(crate) const EMPTY_TABLE: u8 = 0x20;
 
-/// First byte of a `:path` literal without indexing (§6.2.2). The h2 crate encodes every path this way.
+/// First byte of a `:path` literal without indexing (§6.2.2). The h2 crate encodes every path this
+/// way.
 const UNINDEXED_PATH: u8 = 4;
 /// Maximum encoded size of a cached path.
 const CACHED_PATH_BYTES_MAX: usize = 64;
 
 /// Connection-specific HTTP/1.1 headers (RFC 9113 §8.2.2).
-const HOP_BY_HOP_HEADERS: [&str; 5] = ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
+const HOP_BY_HOP_HEADERS: [&str; 5] =
+    ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
 
 /// The static table (Appendix A).
 const STATIC: [(&str, &str); 61] = [
@@ -134,8 +136,13 @@ impl DynamicTable {
         Some(())
     }
 
-    /// Decodes a path only if it differs from the last one. The bytes include its length, so a longer path does not match.
-    fn unindexed_path(&mut self, rest: &mut Reader<'_>, on_header: &mut impl FnMut(&Header)) -> Option<()> {
+    /// Decodes a path only if it differs from the last one. The bytes include its length, so a
+    /// longer path does not match.
+    fn unindexed_path(
+        &mut self,
+        rest: &mut Reader<'_>,
+        on_header: &mut impl FnMut(&Header),
+    ) -> Option<()> {
         if let Some((encoded, header)) = &self.last_path
             && let Some(remaining) = rest.0.strip_prefix(&encoded[..])
         {
@@ -147,7 +154,8 @@ impl DynamicTable {
         let header = self.literal(rest, 4)?;
         on_header(&header);
         let encoded = &before[..before.len() - rest.0.len()];
-        self.last_path = (encoded.len() <= CACHED_PATH_BYTES_MAX).then(|| (encoded.to_vec(), header));
+        self.last_path =
+            (encoded.len() <= CACHED_PATH_BYTES_MAX).then(|| (encoded.to_vec(), header));
         Some(())
     }
 
@@ -218,13 +226,15 @@ impl<'a> Reader<'a> {
         let mut plain = Vec::with_capacity(length * 2);
         decode(text, &mut plain, DecoderSpeed::FourBits).ok()?;
         // The padding is at most seven bits, all ones. The library also accepts zeros.
-        let bits: usize = plain.iter().map(|&byte| usize::from(ENCODE_TABLE[usize::from(byte)].0)).sum();
+        let bits: usize =
+            plain.iter().map(|&byte| usize::from(ENCODE_TABLE[usize::from(byte)].0)).sum();
         let ones = text.last().map_or(0, |last| last.trailing_ones().min(7) as usize);
         (length * 8 <= bits + ones).then_some(Cow::Owned(plain))
     }
 }
 
-/// An encoded header block. It does not use the dynamic table, so it can be reused across responses and connections.
+/// An encoded header block. It does not use the dynamic table, so it can be reused across responses
+/// and connections.
 #[derive(Clone, Debug)]
 pub struct EncodedResponseHeaders(pub(crate) Vec<u8>);
 
@@ -246,7 +256,9 @@ impl EncodedResponseHeaders {
     }
 
     fn with(mut self, headers: &HeaderMap) -> EncodedResponseHeaders {
-        for (name, value) in headers.iter().filter(|(name, _)| !HOP_BY_HOP_HEADERS.contains(&name.as_str())) {
+        for (name, value) in
+            headers.iter().filter(|(name, _)| !HOP_BY_HOP_HEADERS.contains(&name.as_str()))
+        {
             self.add(name.as_ref(), value.as_bytes());
         }
         self
@@ -279,7 +291,10 @@ mod tests {
 
     fn bytes(hex: &str) -> Vec<u8> {
         let digits: Vec<u8> = hex.bytes().filter(u8::is_ascii_hexdigit).collect();
-        digits.chunks(2).map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap()).collect()
+        digits
+            .chunks(2)
+            .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap())
+            .collect()
     }
 
     fn request(table: &mut DynamicTable, block: &[u8]) -> http::Request<()> {
@@ -293,7 +308,8 @@ mod tests {
         let mut table = DynamicTable::default();
         let long = "/".repeat(100);
         for path in ["/a", "/a", "/ab", "/ac", "/a", &long, &long, "/a"] {
-            let block = [&[UNINDEXED_PATH, path.len() as u8], path.as_bytes(), &[0x83, 0x86]].concat();
+            let block =
+                [&[UNINDEXED_PATH, path.len() as u8], path.as_bytes(), &[0x83, 0x86]].concat();
             let mut head = crate::head::HeadBuilder::new(TABLE_BYTES);
             table.read(&block, |header| head.add(header)).unwrap();
             assert_eq!(head.finish().unwrap().path(), path.as_bytes());
@@ -318,7 +334,10 @@ mod tests {
             let mut table = DynamicTable::default();
             let [_, _, third] = blocks.map(|block| request(&mut table, &bytes(block)));
             assert_eq!((third.method().as_str(), third.uri().path()), ("GET", "/index.html"));
-            assert_eq!(format!("{:?}", third.headers()), r#"{"custom-key": "custom-value", "host": "www.example.com"}"#);
+            assert_eq!(
+                format!("{:?}", third.headers()),
+                r#"{"custom-key": "custom-value", "host": "www.example.com"}"#
+            );
             // The table size given in the RFC.
             assert_eq!((table.headers.len(), table.bytes), (3, 164));
         }
@@ -332,7 +351,10 @@ mod tests {
             table.read(&header(value), |_| {}).unwrap();
         }
         assert_eq!(table.headers.len(), 4);
-        assert_eq!(request(&mut table, &[0x82, 0x86, 0x84, 0x80 | 62]).headers()["a"].as_bytes()[0], b'5');
+        assert_eq!(
+            request(&mut table, &[0x82, 0x86, 0x84, 0x80 | 62]).headers()["a"].as_bytes()[0],
+            b'5'
+        );
         assert!(table.read(&[0x80 | 66], |_| {}).is_none(), "oldest entry was not evicted");
         // Resize to zero, which clears the table, and back to 4096.
         table.read(&[0x20, 0x3f, 0xe1, 0x1f], |_| panic!("unexpected header")).unwrap();
@@ -346,7 +368,10 @@ mod tests {
             let mut block = EncodedResponseHeaders(vec![0x82, 0x86, 0x84]);
             block.add(b"name", &vec![b'v'; length]);
             let mut table = DynamicTable::default();
-            assert_eq!(request(&mut table, &block.0).headers()["name"].as_bytes(), vec![b'v'; length]);
+            assert_eq!(
+                request(&mut table, &block.0).headers()["name"].as_bytes(),
+                vec![b'v'; length]
+            );
             assert_eq!(table.headers.len(), 0);
         }
     }

@@ -4,12 +4,14 @@
 //!   socket ──▶ receive ──▶ hpack, head ──▶ a call: (Head, RequestBody, Responder) ──▶ send ──▶ socket
 //! ```
 //!
-//! One task drives a connection and all its calls (`connection`). Each iteration reads the available input, polls the ready calls
-//! and writes their responses in one batch. `receive`, `send` and `state` implement the protocol and perform no I/O.
+//! One task drives a connection and all its calls (`connection`). Each iteration reads the
+//! available input, polls the ready calls and writes their responses in one batch. `receive`,
+//! `send` and `state` implement the protocol and perform no I/O.
 //!
-//! Existing libraries do not fit: etcd clients send headers that HTTP/2 forbids but Go's server accepts (`head`), and libraries
-//! reset the stream or close the connection before the application sees the request. They also spawn a task per call and
-//! re-encode the same headers for every response.
+//! Existing libraries do not fit: etcd clients send headers that HTTP/2 forbids but Go's server
+//! accepts (`head`), and libraries reset the stream or close the connection before the application
+//! sees the request. They also spawn a task per call and re-encode the same headers for every
+//! response.
 
 #![forbid(unsafe_code)]
 
@@ -45,7 +47,8 @@ pub type CallFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 pub struct ConnectionSettings {
     /// Receive window per stream, in bytes. At least 65,535.
     pub stream_window: u32,
-    /// The part of `stream_window` that the client gets only when the call begins to read. A call that waits then pins less memory.
+    /// The part of `stream_window` that the client gets only when the call begins to read. A call
+    /// that waits then pins less memory.
     pub withheld_window: u32,
     /// Receive window for the whole connection, in bytes.
     pub connection_window: u32,

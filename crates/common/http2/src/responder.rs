@@ -13,7 +13,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::task::coop::consume_budget;
 
-/// Sends a response to the client. If it is dropped before the response has ended, the client gets an internal error.
+/// Sends a response to the client. If it is dropped before the response has ended, the client gets
+/// an internal error.
 pub struct Responder {
     shared: Arc<SharedConnectionState>,
     stream: u32,
@@ -25,7 +26,8 @@ impl Responder {
         Responder { shared, stream, ended: false }
     }
 
-    /// Charges memory to the connection until the response is sent. If the budget is exhausted, resets the stream and returns false.
+    /// Charges memory to the connection until the response is sent. If the budget is exhausted,
+    /// resets the stream and returns false.
     pub fn charge(&self, bytes: usize) -> bool {
         self.shared.update(|state| state.charge(self.stream, bytes, ErrorCode::EnhanceYourCalm))
     }
@@ -35,7 +37,8 @@ impl Responder {
         AbortHandle { shared: self.shared.clone(), stream: self.stream }
     }
 
-    /// Streams a response. Polls the body for the next frame only after flow control has admitted the previous one.
+    /// Streams a response. Polls the body for the next frame only after flow control has admitted
+    /// the previous one.
     pub async fn respond<B: Body<Data = Bytes> + Unpin>(mut self, response: Response<B>) {
         let (mut head, mut body) = response.into_parts();
         if body.is_end_stream() {
@@ -55,7 +58,9 @@ impl Responder {
                 Some(Ok(frame)) => match frame.into_data() {
                     Ok(data) => data,
                     Err(frame) => {
-                        return self.end_with(&EncodedResponseHeaders::trailers(&frame.into_trailers().unwrap_or_default()));
+                        return self.end_with(&EncodedResponseHeaders::trailers(
+                            &frame.into_trailers().unwrap_or_default(),
+                        ));
                     }
                 },
             };
@@ -63,9 +68,16 @@ impl Responder {
         }
     }
 
-    /// Sends a complete response if flow control allows it. Otherwise sends nothing and returns false.
-    pub fn try_send_response(&mut self, head: &EncodedResponseHeaders, data: &[u8], trailers: &EncodedResponseHeaders) -> bool {
-        self.ended = self.shared.update(|state| state.try_send_response(self.stream, head, data, trailers));
+    /// Sends a complete response if flow control allows it. Otherwise sends nothing and returns
+    /// false.
+    pub fn try_send_response(
+        &mut self,
+        head: &EncodedResponseHeaders,
+        data: &[u8],
+        trailers: &EncodedResponseHeaders,
+    ) -> bool {
+        self.ended =
+            self.shared.update(|state| state.try_send_response(self.stream, head, data, trailers));
         self.ended
     }
 
@@ -112,15 +124,20 @@ pub struct AbortHandle {
 impl AbortHandle {
     /// Whether the response's headers have been sent.
     pub fn has_sent_headers(&self) -> bool {
-        self.shared.update(|state| state.streams.get(&self.stream).is_some_and(|stream| stream.has_sent_headers))
+        self.shared.update(|state| {
+            state.streams.get(&self.stream).is_some_and(|stream| stream.has_sent_headers)
+        })
     }
 
-    /// Sends `head` if the response has not begun, or else `trailers`. A stream that is blocked in the middle of its data is reset.
+    /// Sends `head` if the response has not begun, or else `trailers`. A stream that is blocked in
+    /// the middle of its data is reset.
     pub fn abort(self, head: &EncodedResponseHeaders, trailers: &EncodedResponseHeaders) {
         self.shared.update(|state| match state.streams.get(&self.stream) {
             None => {}
             Some(stream) if stream.writer.is_some() => state.reset(self.stream, ErrorCode::Cancel),
-            Some(stream) if stream.has_sent_headers => state.send_headers(self.stream, trailers, true),
+            Some(stream) if stream.has_sent_headers => {
+                state.send_headers(self.stream, trailers, true)
+            }
             Some(_) => state.send_headers(self.stream, head, true),
         });
     }

@@ -1,8 +1,9 @@
 //! Encodes outgoing frames.
 
 use crate::frame::{
-    self, CONTINUATION, ConnectionError, DATA, END_HEADERS, END_STREAM, ErrorCode, GOAWAY, HEADERS, INITIAL_WINDOW_SIZE,
-    MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, PAYLOAD_MAX, PING, SETTINGS, U31_MAX, WINDOW_UPDATE,
+    self, CONTINUATION, ConnectionError, DATA, END_HEADERS, END_STREAM, ErrorCode, GOAWAY, HEADERS,
+    INITIAL_WINDOW_SIZE, MAX_CONCURRENT_STREAMS, MAX_HEADER_LIST_SIZE, PAYLOAD_MAX, PING, SETTINGS,
+    U31_MAX, WINDOW_UPDATE,
 };
 use crate::hpack::{EMPTY_TABLE, EncodedResponseHeaders};
 use crate::state::{ConnectionPhase, ConnectionState, DEFAULT_WINDOW, wake};
@@ -12,7 +13,8 @@ use std::task::{Poll, Waker};
 /// Output buffer size, in bytes, at which no more DATA frames are queued.
 const BUFFERED_MAX: usize = 64 << 10;
 
-/// Payload of the ping that follows the first GOAWAY. Its ACK shows that the client has read the GOAWAY.
+/// Payload of the ping that follows the first GOAWAY. Its ACK shows that the client has read the
+/// GOAWAY.
 pub(crate) const SHUTDOWN_PING: [u8; 8] = *b"good-bye";
 
 impl ConnectionState {
@@ -38,10 +40,16 @@ impl ConnectionState {
     }
 
     /// Sends headers, which are not subject to flow control (§5.2.1).
-    pub(crate) fn send_headers(&mut self, id: u32, EncodedResponseHeaders(block): &EncodedResponseHeaders, ends_stream: bool) {
+    pub(crate) fn send_headers(
+        &mut self,
+        id: u32,
+        EncodedResponseHeaders(block): &EncodedResponseHeaders,
+        ends_stream: bool,
+    ) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         stream.has_sent_headers = true;
-        let with_size = std::mem::take(&mut self.needs_table_size_update).then(|| [&[EMPTY_TABLE], &block[..]].concat());
+        let with_size = std::mem::take(&mut self.needs_table_size_update)
+            .then(|| [&[EMPTY_TABLE], &block[..]].concat());
         let mut rest = with_size.as_deref().unwrap_or(block);
         let mut kind = HEADERS;
         let mut flags = if ends_stream { END_STREAM } else { 0 };
@@ -57,11 +65,14 @@ impl ConnectionState {
         }
     }
 
-    /// Sends as much of `data` as capacity allows, and advances it. Returns `Ready` once it is empty or the stream is closed.
+    /// Sends as much of `data` as capacity allows, and advances it. Returns `Ready` once it is
+    /// empty or the stream is closed.
     pub(crate) fn poll_send(&mut self, id: u32, data: &mut Bytes, waker: &Waker) -> Poll<()> {
         let send_capacity = self.send_capacity();
         let Some(stream) = self.streams.get_mut(&id) else { return Poll::Ready(()) };
-        let allowed = data.len().min(usize::try_from(stream.send_window + self.initial_send_window).unwrap_or(0));
+        let allowed = data
+            .len()
+            .min(usize::try_from(stream.send_window + self.initial_send_window).unwrap_or(0));
         let count = allowed.min(send_capacity);
         self.out.reserve(count + count.div_ceil(PAYLOAD_MAX) * frame::HEADER_BYTES);
         for chunk in data[..count].chunks(PAYLOAD_MAX) {
@@ -81,7 +92,8 @@ impl ConnectionState {
         Poll::Pending
     }
 
-    /// Sends a complete response if there is capacity for all of it. Otherwise sends nothing and returns false.
+    /// Sends a complete response if there is capacity for all of it. Otherwise sends nothing and
+    /// returns false.
     pub(crate) fn try_send_response(
         &mut self,
         id: u32,
@@ -90,7 +102,9 @@ impl ConnectionState {
         trailers: &EncodedResponseHeaders,
     ) -> bool {
         let Some(stream) = self.streams.get(&id) else { return true };
-        if data.len() > self.send_capacity() || data.len() as i64 > stream.send_window + self.initial_send_window {
+        if data.len() > self.send_capacity()
+            || data.len() as i64 > stream.send_window + self.initial_send_window
+        {
             return false;
         }
         self.send_headers(id, head, false);
@@ -110,8 +124,8 @@ impl ConnectionState {
         }
     }
 
-    /// Closes a stream after its response. If the client is still sending its request, RST_STREAM with NO_ERROR asks it to stop
-    /// (§8.1).
+    /// Closes a stream after its response. If the client is still sending its request, RST_STREAM
+    /// with NO_ERROR asks it to stop (§8.1).
     fn finish_response(&mut self, id: u32) {
         if self.close(id) == Some(false) {
             self.reset(id, ErrorCode::NoError);
@@ -127,7 +141,8 @@ impl ConnectionState {
             if let Some(stream) = self.streams.get_mut(&id) {
                 // The stream may have been woken for another reason and already sent its data.
                 let bytes = std::mem::take(&mut stream.blocked_bytes);
-                send_capacity = send_capacity.saturating_sub(if stream.writer.is_some() { bytes } else { 0 });
+                send_capacity =
+                    send_capacity.saturating_sub(if stream.writer.is_some() { bytes } else { 0 });
                 wake(&mut stream.writer);
             }
         }
@@ -135,7 +150,9 @@ impl ConnectionState {
 
     /// The number of DATA bytes that can be sent now, across all streams.
     fn send_capacity(&self) -> usize {
-        BUFFERED_MAX.saturating_sub(self.out.len()).min(usize::try_from(self.send_window).unwrap_or(0))
+        BUFFERED_MAX
+            .saturating_sub(self.out.len())
+            .min(usize::try_from(self.send_window).unwrap_or(0))
     }
 
     pub(crate) fn ping(&mut self) {
@@ -158,12 +175,16 @@ impl ConnectionState {
     }
 
     /// Reports a connection error to the client with GOAWAY.
-    pub(crate) fn send_connection_error(&mut self, ConnectionError(code, message): ConnectionError) {
+    pub(crate) fn send_connection_error(
+        &mut self,
+        ConnectionError(code, message): ConnectionError,
+    ) {
         self.go_away(self.last_stream, code, message);
     }
 
     fn go_away(&mut self, last: u32, code: ErrorCode, message: &str) {
-        let payload = [&last.to_be_bytes(), &(code as u32).to_be_bytes(), message.as_bytes()].concat();
+        let payload =
+            [&last.to_be_bytes(), &(code as u32).to_be_bytes(), message.as_bytes()].concat();
         frame::write(&mut self.out, GOAWAY, 0, 0, &payload);
     }
 }

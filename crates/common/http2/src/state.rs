@@ -18,14 +18,16 @@ pub(crate) type ByStream<T> = HashMap<u32, T, foldhash::fast::RandomState>;
 
 /// The protocol state of a connection.
 ///
-/// Invariant: a stream is in `streams` from its request headers until its response ends or either side resets it.
+/// Invariant: a stream is in `streams` from its request headers until its response ends or either
+/// side resets it.
 pub(crate) struct ConnectionState {
     pub(crate) settings: ConnectionSettings,
     pub(crate) phase: ConnectionPhase,
     pub(crate) streams: ByStream<Stream>,
     /// The highest stream id that the client has opened.
     pub(crate) last_stream: u32,
-    /// The highest stream that the server has reset. Frames for closed streams up to it may have been in flight, and are ignored (§5.1).
+    /// The highest stream that the server has reset. Frames for closed streams up to it may have
+    /// been in flight, and are ignored (§5.1).
     pub(crate) last_reset: u32,
     pub(crate) memory: MemoryAccount,
     pub(crate) table: DynamicTable,
@@ -44,7 +46,8 @@ pub(crate) struct ConnectionState {
     pub(crate) initial_send_window: i64,
     /// FIFO queue of streams waiting for connection-level credit or for space in `out`.
     pub(crate) blocked: VecDeque<u32>,
-    /// The client set its header table size, so the next block must start with a size update (RFC 7541 §4.2).
+    /// The client set its header table size, so the next block must start with a size update (RFC
+    /// 7541 §4.2).
     pub(crate) needs_table_size_update: bool,
 }
 
@@ -61,7 +64,8 @@ pub(crate) enum ConnectionPhase {
 
 /// The state of one stream.
 pub(crate) struct Stream {
-    /// Received data that the call has not read. Copied, so that a small frame does not pin a large buffer.
+    /// Received data that the call has not read. Copied, so that a small frame does not pin a large
+    /// buffer.
     pub(crate) unread: BytesMut,
     /// Whether the client has sent END_STREAM.
     pub(crate) ended: bool,
@@ -73,7 +77,8 @@ pub(crate) struct Stream {
     pub(crate) charged_bytes: usize,
     pub(crate) has_sent_headers: bool,
     pub(crate) window: ReceiveWindow,
-    /// The part of `window` that the client does not know yet. It is not enforced, because data may precede our SETTINGS (§6.9.3).
+    /// The part of `window` that the client does not know yet. It is not enforced, because data may
+    /// precede our SETTINGS (§6.9.3).
     withheld_window: u32,
     /// The sum of WINDOW_UPDATE increments, minus the bytes sent.
     pub(crate) send_window: i64,
@@ -136,7 +141,11 @@ impl ReceiveWindow {
 }
 
 impl Stream {
-    pub(crate) fn new(settings: &ConnectionSettings, ended: bool, expected_bytes: Option<u64>) -> Stream {
+    pub(crate) fn new(
+        settings: &ConnectionSettings,
+        ended: bool,
+        expected_bytes: Option<u64>,
+    ) -> Stream {
         Stream {
             unread: BytesMut::new(),
             ended,
@@ -190,8 +199,15 @@ impl ConnectionState {
     }
 
     /// Waits until `count` body bytes are buffered or the request ends. Returns the buffered bytes.
-    pub(crate) fn poll_unread(&mut self, id: u32, count: usize, waker: &Waker) -> Poll<Result<&[u8], BodyError>> {
-        let Some(stream) = self.streams.get_mut(&id) else { return Poll::Ready(Err(BodyError::Cancelled)) };
+    pub(crate) fn poll_unread(
+        &mut self,
+        id: u32,
+        count: usize,
+        waker: &Waker,
+    ) -> Poll<Result<&[u8], BodyError>> {
+        let Some(stream) = self.streams.get_mut(&id) else {
+            return Poll::Ready(Err(BodyError::Cancelled));
+        };
         if stream.is_body_discarded {
             return Poll::Ready(Err(BodyError::MemoryLimit));
         }
@@ -217,7 +233,8 @@ impl ConnectionState {
         bytes
     }
 
-    /// Charges memory to a stream until it closes. If the budget is exhausted, resets the stream with `code` and returns false.
+    /// Charges memory to a stream until it closes. If the budget is exhausted, resets the stream
+    /// with `code` and returns false.
     pub(crate) fn charge(&mut self, id: u32, bytes: usize, code: ErrorCode) -> bool {
         let Some(stream) = self.streams.get_mut(&id) else { return false };
         let fits = self.memory.charge(bytes);
@@ -251,10 +268,12 @@ impl ConnectionState {
 
     /// Removes a stream. Returns whether its request was complete, or `None` if it was not open.
     pub(crate) fn close(&mut self, id: u32) -> Option<bool> {
-        let Stream { unread, ended, charged_bytes, blocked_bytes, mut reader, mut writer, .. } = self.streams.remove(&id)?;
+        let Stream { unread, ended, charged_bytes, blocked_bytes, mut reader, mut writer, .. } =
+            self.streams.remove(&id)?;
         self.memory.release(unread.len() + charged_bytes);
         self.window.release(unread.len(), 0, &mut self.out);
-        // Prune stale entries: a client that withholds credit can cancel any number of blocked calls.
+        // Prune stale entries: a client that withholds credit can cancel any number of blocked
+        // calls.
         if blocked_bytes > 0 && self.blocked.len() > 2 * self.streams.len() {
             self.blocked.retain(|id| self.streams.contains_key(id));
         }

@@ -46,14 +46,19 @@ async fn grpc_headers_are_accepted_as_in_go() {
         (("connection", "close"), Err(PROTOCOL_ERROR)),
         (("fine", "yes"), Ok(r#"{"fine": "yes"}"#)),
     ] {
-        // The path has no leading slash. The second block sends the same headers by index; 62 is the newest table entry.
+        // The path has no leading slash. The second block sends the same headers by index; 62 is
+        // the newest table entry.
         for block in [
             block(&[(":path", "headers"), extra_header, ("content-type", "application/grpc")]),
             vec![0x83, 0x80 | 64, 0x80 | 63, 0x80 | 62],
         ] {
             let stream = streams.next().unwrap();
             client.send(&frame(HEADERS, END_REQUEST, stream, &block)).await;
-            assert_eq!(client.response(stream).await, expected.map(str::to_owned), "{extra_header:?}");
+            assert_eq!(
+                client.response(stream).await,
+                expected.map(str::to_owned),
+                "{extra_header:?}"
+            );
         }
     }
 }
@@ -81,7 +86,8 @@ async fn fragmented_header_block_is_reassembled() {
 async fn frames_are_parsed_across_read_boundaries() {
     let pings = [[2; 8], [3; 8], [4; 8]];
     // Each ping is followed by an empty frame of an unknown type.
-    let bytes = pings.map(|ping| [frame(PING, 0, 0, &ping), frame(0xee, 0, 0, &[])].concat()).concat();
+    let bytes =
+        pings.map(|ping| [frame(PING, 0, 0, &ping), frame(0xee, 0, 0, &[])].concat()).concat();
     let (mut client, _server) = Client::connect(DEFAULT_SETTINGS).await;
     for size in 1..bytes.len() {
         for chunk in bytes.chunks(size) {
@@ -89,7 +95,11 @@ async fn frames_are_parsed_across_read_boundaries() {
             tokio::task::yield_now().await;
         }
         for ping in pings {
-            assert_eq!(client.read_until(|frame| frame.kind == PING).await.payload, ping, "reads of {size} bytes");
+            assert_eq!(
+                client.read_until(|frame| frame.kind == PING).await.payload,
+                ping,
+                "reads of {size} bytes"
+            );
         }
     }
 }
@@ -97,15 +107,26 @@ async fn frames_are_parsed_across_read_boundaries() {
 #[tokio::test]
 async fn hpack_bomb_is_rejected() {
     let (mut client, _server) = Client::connect(DEFAULT_SETTINGS).await;
-    let long =
-        [&block(&[(":path", "/headers")])[..], &[0x40, 1, b'a', 0x7f, 0x81, 0x1e], &[b'v'; 3968], &[0xbe; 10_000]].concat();
-    client.send(&[frame(HEADERS, END_REQUEST, 1, &long), request_frame(3, "/headers")].concat()).await;
-    assert_eq!((client.response(1).await, client.response(3).await), (Err(PROTOCOL_ERROR), Ok("{}".to_owned())));
+    let long = [
+        &block(&[(":path", "/headers")])[..],
+        &[0x40, 1, b'a', 0x7f, 0x81, 0x1e],
+        &[b'v'; 3968],
+        &[0xbe; 10_000],
+    ]
+    .concat();
+    client
+        .send(&[frame(HEADERS, END_REQUEST, 1, &long), request_frame(3, "/headers")].concat())
+        .await;
+    assert_eq!(
+        (client.response(1).await, client.response(3).await),
+        (Err(PROTOCOL_ERROR), Ok("{}".to_owned()))
+    );
 }
 
 #[tokio::test]
 async fn connection_error_sends_goaway_with_reason() {
-    let oversized_block = [frame(HEADERS, 0, 1, &[]), frame(CONTINUATION, 0, 1, &[0; 16_384]).repeat(5)].concat();
+    let oversized_block =
+        [frame(HEADERS, 0, 1, &[]), frame(CONTINUATION, 0, 1, &[0; 16_384]).repeat(5)].concat();
     for (bytes, code) in [
         (vec![0, 0x40, 1, DATA, 0, 0, 0, 0, 1], FRAME_SIZE_ERROR),
         (frame(DATA, 0, 0, b"x"), PROTOCOL_ERROR),
@@ -119,7 +140,11 @@ async fn connection_error_sends_goaway_with_reason() {
         // A Huffman string padded with zeros.
         (frame(HEADERS, END_REQUEST, 1, &[1, 0x81, 0x18]), COMPRESSION_ERROR),
         ([request_frame(5, "/never"), request_frame(3, "/never")].concat(), PROTOCOL_ERROR),
-        ([open(1, "/never"), frame(RST_STREAM, 0, 1, &[0; 4]), request_frame(1, "/never")].concat(), STREAM_CLOSED),
+        (
+            [open(1, "/never"), frame(RST_STREAM, 0, 1, &[0; 4]), request_frame(1, "/never")]
+                .concat(),
+            STREAM_CLOSED,
+        ),
         (frame(PRIORITY, 0, 1, &[0, 0, 0, 1, 9]), PROTOCOL_ERROR),
         (frame(HEADERS, END_REQUEST, 1, &[0x83, 0x20]), COMPRESSION_ERROR),
         (frame(PING, 0, 0, &[0; 7]), FRAME_SIZE_ERROR),
@@ -141,35 +166,62 @@ async fn connection_error_sends_goaway_with_reason() {
 
 #[tokio::test]
 async fn stream_error_resets_only_that_stream() {
-    let two_bytes = frame(HEADERS, END_HEADERS, 1, &block(&[(":path", "/never"), ("content-length", "2")]));
+    let two_bytes =
+        frame(HEADERS, END_HEADERS, 1, &block(&[(":path", "/never"), ("content-length", "2")]));
     for (bytes, code) in [
         ([request_frame(1, "/never"), frame(DATA, 0, 1, b"x")], STREAM_CLOSED),
-        ([[open(1, "/never"), frame(RST_STREAM, 0, 1, &[0; 4])].concat(), frame(DATA, 0, 1, b"x")], STREAM_CLOSED),
+        (
+            [
+                [open(1, "/never"), frame(RST_STREAM, 0, 1, &[0; 4])].concat(),
+                frame(DATA, 0, 1, b"x"),
+            ],
+            STREAM_CLOSED,
+        ),
         ([open(1, "/never"), frame(HEADERS, END_REQUEST, 1, &[0x83])], PROTOCOL_ERROR),
-        ([frame(HEADERS, 0x20, 1, &[0, 0, 0, 1, 9]), frame(CONTINUATION, END_HEADERS, 1, &[0x83, 0x86, 0x84])], PROTOCOL_ERROR),
+        (
+            [
+                frame(HEADERS, 0x20, 1, &[0, 0, 0, 1, 9]),
+                frame(CONTINUATION, END_HEADERS, 1, &[0x83, 0x86, 0x84]),
+            ],
+            PROTOCOL_ERROR,
+        ),
         ([two_bytes.clone(), frame(DATA, 0, 1, b"abc")], PROTOCOL_ERROR),
         ([two_bytes.clone(), frame(DATA, END_STREAM, 1, b"a")], PROTOCOL_ERROR),
         ([two_bytes, frame(HEADERS, END_REQUEST, 1, &[])], PROTOCOL_ERROR),
         ([open(1, "/never"), frame(DATA, 0, 1, &[0; 16_384]).repeat(4)], FLOW_CONTROL_ERROR),
         ([open(1, "/never"), frame(WINDOW_UPDATE, 0, 1, &[0; 4])], PROTOCOL_ERROR),
-        ([open(1, "/never"), frame(WINDOW_UPDATE, 0, 1, &[0x7f, 0xff, 0xff, 0xff])], FLOW_CONTROL_ERROR),
+        (
+            [open(1, "/never"), frame(WINDOW_UPDATE, 0, 1, &[0x7f, 0xff, 0xff, 0xff])],
+            FLOW_CONTROL_ERROR,
+        ),
         ([open(1, "/never"), frame(HEADERS, END_HEADERS, 1, &[])], PROTOCOL_ERROR),
     ] {
         let (mut client, server) = Client::connect(DEFAULT_SETTINGS).await;
         client.send(&[&bytes.concat()[..], &request_frame(3, "/headers")].concat()).await;
-        assert_eq!((client.response(1).await, client.response(3).await), (Err(code), Ok("{}".to_owned())));
+        assert_eq!(
+            (client.response(1).await, client.response(3).await),
+            (Err(code), Ok("{}".to_owned()))
+        );
         assert_eq!(Arc::strong_count(&server.waiting), 1, "call was not dropped");
     }
 }
 
 #[tokio::test]
 async fn calls_are_dropped_on_cancel_or_disconnect() {
-    let (mut client, server) = Client::connect(ConnectionSettings { streams_max: 2, ..DEFAULT_SETTINGS }).await;
-    client.send(&[request_frame(1, "/never"), request_frame(3, "/never"), request_frame(5, "/never")].concat()).await;
+    let (mut client, server) =
+        Client::connect(ConnectionSettings { streams_max: 2, ..DEFAULT_SETTINGS }).await;
+    client
+        .send(
+            &[request_frame(1, "/never"), request_frame(3, "/never"), request_frame(5, "/never")]
+                .concat(),
+        )
+        .await;
     assert_eq!(client.response(5).await, Err(REFUSED_STREAM));
     client.settle().await;
     assert_eq!(Arc::strong_count(&server.waiting), 3);
-    client.send(&[frame(RST_STREAM, 0, 1, &[0, 0, 0, 8]), request_frame(7, "/headers")].concat()).await;
+    client
+        .send(&[frame(RST_STREAM, 0, 1, &[0, 0, 0, 8]), request_frame(7, "/headers")].concat())
+        .await;
     assert!(client.response(7).await.is_ok());
     assert_eq!(Arc::strong_count(&server.waiting), 2);
     drop(client);
@@ -197,15 +249,30 @@ async fn sending_respects_windows_and_settings_changes() {
 
 #[tokio::test]
 async fn discarded_data_releases_connection_window() {
-    let (mut client, _server) = Client::connect(ConnectionSettings { connection_window: 65_535, ..DEFAULT_SETTINGS }).await;
+    let (mut client, _server) =
+        Client::connect(ConnectionSettings { connection_window: 65_535, ..DEFAULT_SETTINGS }).await;
     for stream in (1..40).step_by(2) {
         let data = frame(DATA, 0, stream, &[0; 16_384]);
-        client.send(&[open(stream, "/never"), data.clone(), frame(RST_STREAM, 0, stream, &[0; 4]), data].concat()).await;
+        client
+            .send(
+                &[
+                    open(stream, "/never"),
+                    data.clone(),
+                    frame(RST_STREAM, 0, stream, &[0; 4]),
+                    data,
+                ]
+                .concat(),
+            )
+            .await;
     }
     let mut frames = client.settle().await;
     frames.retain(|frame| frame.kind != RST_STREAM);
-    assert!(frames.iter().all(|frame| (frame.kind, frame.stream) == (WINDOW_UPDATE, 0)), "{frames:?}");
-    let returned: u32 = frames.iter().map(|frame| u32::from_be_bytes(frame.payload[..].try_into().unwrap())).sum();
+    assert!(
+        frames.iter().all(|frame| (frame.kind, frame.stream) == (WINDOW_UPDATE, 0)),
+        "{frames:?}"
+    );
+    let returned: u32 =
+        frames.iter().map(|frame| u32::from_be_bytes(frame.payload[..].try_into().unwrap())).sum();
     assert_eq!(returned, 40 * 16_384);
 }
 
@@ -214,7 +281,9 @@ async fn backpressure_applies_until_client_reads() {
     let (mut client, _server) = Client::connect(DEFAULT_SETTINGS).await;
     let pings = frame(PING, 0, 0, &[0; 8]).repeat(100);
     let mut sent = 0;
-    while let Ok(written) = timeout(Duration::from_millis(200), client.0.write(&pings[sent % pings.len()..])).await {
+    while let Ok(written) =
+        timeout(Duration::from_millis(200), client.0.write(&pings[sent % pings.len()..])).await
+    {
         sent += written.unwrap();
         assert!(sent < 2 << 20, "no backpressure: ping ACKs are accumulating");
     }
@@ -227,10 +296,21 @@ async fn backpressure_applies_until_client_reads() {
 async fn graceful_shutdown_serves_in_flight_requests() {
     let (mut client, server) = Client::connect(DEFAULT_SETTINGS).await;
     server.shut_down.notify_one();
-    assert_eq!(client.read_until(|frame| frame.kind == GOAWAY).await.payload, [0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0]);
+    assert_eq!(
+        client.read_until(|frame| frame.kind == GOAWAY).await.payload,
+        [0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0]
+    );
     let ping = client.read_until(|frame| frame.kind == PING).await;
-    client.send(&[open(1, "/echo"), frame(PING, ACK, 0, &ping.payload), request_frame(3, "/headers")].concat()).await;
-    assert_eq!(client.read_until(|frame| frame.kind == GOAWAY).await.payload, [0, 0, 0, 1, 0, 0, 0, 0]);
+    client
+        .send(
+            &[open(1, "/echo"), frame(PING, ACK, 0, &ping.payload), request_frame(3, "/headers")]
+                .concat(),
+        )
+        .await;
+    assert_eq!(
+        client.read_until(|frame| frame.kind == GOAWAY).await.payload,
+        [0, 0, 0, 1, 0, 0, 0, 0]
+    );
     assert_eq!(client.response(3).await, Err(REFUSED_STREAM));
     client.send(&frame(DATA, END_STREAM, 1, b"late")).await;
     assert_eq!(client.response(1).await.unwrap(), "late");
@@ -239,21 +319,26 @@ async fn graceful_shutdown_serves_in_flight_requests() {
 
 #[tokio::test]
 async fn next_ping_follows_the_ack_by_the_interval() {
-    let pings = KeepAlive { interval: Duration::from_millis(10), timeout: Duration::from_secs(3_600) };
-    let (mut client, _server) = Client::connect(ConnectionSettings { pings: Some(pings), ..DEFAULT_SETTINGS }).await;
+    let pings =
+        KeepAlive { interval: Duration::from_millis(10), timeout: Duration::from_secs(3_600) };
+    let (mut client, _server) =
+        Client::connect(ConnectionSettings { pings: Some(pings), ..DEFAULT_SETTINGS }).await;
     let answer_pings = async {
         for _ in 0..5 {
             let ping = client.read_until(|frame| frame.kind == PING).await;
             client.send(&frame(PING, ACK, 0, &ping.payload)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), answer_pings).await.expect("no ping waits for the previous one's timeout");
+    tokio::time::timeout(Duration::from_secs(60), answer_pings)
+        .await
+        .expect("no ping waits for the previous one's timeout");
 }
 
 #[tokio::test]
 async fn connection_closes_on_ping_timeout() {
     let pings = KeepAlive { interval: Duration::from_millis(10), timeout: Duration::from_secs(1) };
-    let (mut client, server) = Client::connect(ConnectionSettings { pings: Some(pings), ..DEFAULT_SETTINGS }).await;
+    let (mut client, server) =
+        Client::connect(ConnectionSettings { pings: Some(pings), ..DEFAULT_SETTINGS }).await;
     // An ACK must not disarm the timeout of the next ping.
     let ping = client.read_until(|frame| frame.kind == PING).await;
     client.send(&frame(PING, ACK, 0, &ping.payload)).await;
@@ -264,7 +349,14 @@ async fn connection_closes_on_ping_timeout() {
 async fn table_size_setting_triggers_one_size_update() {
     let (mut client, _server) = Client::connect(DEFAULT_SETTINGS).await;
     client
-        .send(&[frame(SETTINGS, 0, 0, &[0, 1, 0, 0, 0, 0]), request_frame(1, "/bytes/0"), request_frame(3, "/bytes/0")].concat())
+        .send(
+            &[
+                frame(SETTINGS, 0, 0, &[0, 1, 0, 0, 0, 0]),
+                request_frame(1, "/bytes/0"),
+                request_frame(3, "/bytes/0"),
+            ]
+            .concat(),
+        )
         .await;
     assert_eq!(client.read_until(|frame| frame.kind == HEADERS).await.payload, [0x20, 0x88]);
     assert_eq!(client.read_until(|frame| frame.kind == HEADERS).await.payload, [0x88]);
@@ -284,8 +376,16 @@ async fn malformed_requests_other_than_grpc_are_reset() {
         ("content-length", "1"),
         ("content-length", "x"),
     ];
-    let others = [block(&[("a", "b"), path]), block(&[(":path", "")]), block(&[]), vec![0x83, 0x84], vec![0x86, 0x84]];
-    for (block, stream) in added.map(|header| block(&[path, header])).into_iter().chain(others).zip((1..).step_by(2)) {
+    let others = [
+        block(&[("a", "b"), path]),
+        block(&[(":path", "")]),
+        block(&[]),
+        vec![0x83, 0x84],
+        vec![0x86, 0x84],
+    ];
+    for (block, stream) in
+        added.map(|header| block(&[path, header])).into_iter().chain(others).zip((1..).step_by(2))
+    {
         client.send(&frame(HEADERS, END_REQUEST, stream, &block)).await;
         assert_eq!(client.response(stream).await, Err(PROTOCOL_ERROR), "{}", block.escape_ascii());
     }
@@ -303,25 +403,49 @@ async fn frames_in_flight_to_a_stream_that_the_server_reset_are_ignored() {
 #[tokio::test]
 async fn headers_may_have_exactly_the_advertised_size() {
     let head_bytes_max = (":methodPOST:schemehttp:path/headersab".len() + 4 * 32) as u32;
-    let (mut client, _server) = Client::connect(ConnectionSettings { head_bytes_max, ..DEFAULT_SETTINGS }).await;
+    let (mut client, _server) =
+        Client::connect(ConnectionSettings { head_bytes_max, ..DEFAULT_SETTINGS }).await;
     for (stream, value) in [(1, "b"), (3, "bb")] {
-        client.send(&frame(HEADERS, END_REQUEST, stream, &block(&[(":path", "/headers"), ("a", value)]))).await;
+        client
+            .send(&frame(
+                HEADERS,
+                END_REQUEST,
+                stream,
+                &block(&[(":path", "/headers"), ("a", value)]),
+            ))
+            .await;
         assert_eq!(client.response(stream).await.is_ok(), value == "b");
     }
 }
 
 #[tokio::test]
 async fn headers_and_unread_data_are_charged_until_their_stream_closes() {
-    let settings = ConnectionSettings { connection_window: 1 << 30, head_bytes_max: 1 << 30, ..DEFAULT_SETTINGS };
+    let settings = ConnectionSettings {
+        connection_window: 1 << 30,
+        head_bytes_max: 1 << 30,
+        ..DEFAULT_SETTINGS
+    };
     let (mut client, _server) = Client::connect(settings).await;
-    let large_head = [&block(&[(":path", "/never")])[..], &[0x40, 1, b'a', 0x7f, 0x81, 0x1e], &[b'v'; 3968], &[0xbe; 3]].concat();
+    let large_head = [
+        &block(&[(":path", "/never")])[..],
+        &[0x40, 1, b'a', 0x7f, 0x81, 0x1e],
+        &[b'v'; 3968],
+        &[0xbe; 3],
+    ]
+    .concat();
     let mut ids = (1..).step_by(2);
     let capacity = MEMORY_BYTES / 16_384;
     for has_data in [true, false, true] {
         let streams: Vec<u32> = ids.by_ref().take(capacity + 10).collect();
         for &id in &streams {
             let with_data = [open(id, "/never"), frame(DATA, 0, id, &[0; 16_384])].concat();
-            client.send(&if has_data { with_data } else { frame(HEADERS, END_REQUEST, id, &large_head) }).await;
+            client
+                .send(&if has_data {
+                    with_data
+                } else {
+                    frame(HEADERS, END_REQUEST, id, &large_head)
+                })
+                .await;
         }
         let resets = client.settle().await;
         if has_data {
@@ -332,7 +456,8 @@ async fn headers_and_unread_data_are_charged_until_their_stream_closes() {
             assert_eq!(client.response(id).await, Err(INTERNAL_ERROR));
         } else {
             assert!(
-                (8..=12).contains(&resets.len()) && resets.iter().all(|reset| reset.payload[3] == REFUSED_STREAM),
+                (8..=12).contains(&resets.len())
+                    && resets.iter().all(|reset| reset.payload[3] == REFUSED_STREAM),
                 "{resets:?}"
             );
         }
@@ -340,7 +465,15 @@ async fn headers_and_unread_data_are_charged_until_their_stream_closes() {
             client.send(&frame(RST_STREAM, 0, id, &[0; 4])).await;
         }
     }
-    client.send(&[frame(HEADERS, 0, 9999, &[]), frame(CONTINUATION, 0, 9999, &[0; 16_384]).repeat(capacity + 2)].concat()).await;
+    client
+        .send(
+            &[
+                frame(HEADERS, 0, 9999, &[]),
+                frame(CONTINUATION, 0, 9999, &[0; 16_384]).repeat(capacity + 2),
+            ]
+            .concat(),
+        )
+        .await;
     assert_eq!(client.read_until(|frame| frame.kind == GOAWAY).await.payload[7], ENHANCE_YOUR_CALM);
 }
 
@@ -351,7 +484,10 @@ async fn every_bandwidth_probe_is_acknowledged_without_further_traffic() {
     for count in [1, 1, 3] {
         client.send(&frame(PING, 0, 0, &payload).repeat(count)).await;
         for _ in 0..count {
-            assert_eq!(client.read_until(|frame| (frame.kind, frame.flags) == (PING, ACK)).await.payload, payload);
+            assert_eq!(
+                client.read_until(|frame| (frame.kind, frame.flags) == (PING, ACK)).await.payload,
+                payload
+            );
         }
     }
 }

@@ -10,7 +10,10 @@ use tokio::io::DuplexStream;
 
 async fn connect(socket: DuplexStream, window: u32) -> SendRequest<Full<Bytes>> {
     let mut builder = Builder::new(TokioExecutor::new());
-    builder.initial_stream_window_size(window).initial_connection_window_size(65_535).header_table_size(0);
+    builder
+        .initial_stream_window_size(window)
+        .initial_connection_window_size(65_535)
+        .header_table_size(0);
     let (client, connection) = builder.handshake(TokioIo::new(socket)).await.unwrap();
     tokio::spawn(connection);
     client
@@ -25,15 +28,21 @@ async fn bodies_round_trip_through_small_windows() {
     for window in [1_000, 65_535, 1 << 20] {
         let (socket, _server) = serve(DEFAULT_SETTINGS);
         let client = connect(socket, window).await;
-        let calls = [0, 1, 16_383, 16_384, 16_385, 65_535, 65_536, 300_000].repeat(3).into_iter().map(|size: usize| {
-            let body: Bytes = (0..size).map(|number| (number % 251) as u8).collect();
-            let response = client.clone().send_request(request("/echo", body.clone()));
-            tokio::spawn(async move {
-                let response = response.await.unwrap().into_body().collect().await.unwrap();
-                assert_eq!(response.trailers().unwrap()["end"], "yes");
-                assert!(response.to_bytes() == body, "{size} bytes through a window of {window}");
-            })
-        });
+        let calls = [0, 1, 16_383, 16_384, 16_385, 65_535, 65_536, 300_000]
+            .repeat(3)
+            .into_iter()
+            .map(|size: usize| {
+                let body: Bytes = (0..size).map(|number| (number % 251) as u8).collect();
+                let response = client.clone().send_request(request("/echo", body.clone()));
+                tokio::spawn(async move {
+                    let response = response.await.unwrap().into_body().collect().await.unwrap();
+                    assert_eq!(response.trailers().unwrap()["end"], "yes");
+                    assert!(
+                        response.to_bytes() == body,
+                        "{size} bytes through a window of {window}"
+                    );
+                })
+            });
         for call in calls.collect::<Vec<_>>() {
             call.await.unwrap();
         }

@@ -44,7 +44,8 @@ pub(crate) struct Server {
     pub(crate) task: JoinHandle<std::io::Result<()>>,
 }
 
-/// `/echo` streams the request body back, `/headers` returns the request headers, and `/bytes/N` returns N bytes.
+/// `/echo` streams the request body back, `/headers` returns the request headers, and `/bytes/N`
+/// returns N bytes.
 pub(crate) fn service(waiting: &Arc<()>) -> Service {
     let waiting = Arc::downgrade(waiting);
     Box::new(move |head, body, responder| {
@@ -54,10 +55,21 @@ pub(crate) fn service(waiting: &Arc<()>) -> Service {
             request.headers_mut().remove("content-type");
             match request.uri().path() {
                 "/echo" => {
-                    let trailers = HeaderMap::from_iter([("end".try_into().unwrap(), "yes".try_into().unwrap())]);
-                    responder.respond(Response::new(body.with_trailers(std::future::ready(Some(Ok(trailers)))))).await;
+                    let trailers = HeaderMap::from_iter([(
+                        "end".try_into().unwrap(),
+                        "yes".try_into().unwrap(),
+                    )]);
+                    responder
+                        .respond(Response::new(
+                            body.with_trailers(std::future::ready(Some(Ok(trailers)))),
+                        ))
+                        .await;
                 }
-                "/headers" => responder.respond(Response::new(Full::from(format!("{:?}", request.headers())))).await,
+                "/headers" => {
+                    responder
+                        .respond(Response::new(Full::from(format!("{:?}", request.headers()))))
+                        .await
+                }
                 "/never" => {
                     let _waiting = waiting.upgrade();
                     std::future::pending().await
@@ -91,14 +103,23 @@ pub(crate) fn serve(settings: ConnectionSettings) -> (DuplexStream, Server) {
 }
 
 pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload]
+        .concat()
 }
 
 /// Encodes the headers of a POST with incremental indexing, as most clients do.
 pub(crate) fn block(headers: &[(&str, &str)]) -> Vec<u8> {
     let mut block = vec![0x83, 0x86];
     for (name, value) in headers {
-        block.extend([&[0x40, name.len() as u8][..], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat());
+        block.extend(
+            [
+                &[0x40, name.len() as u8][..],
+                name.as_bytes(),
+                &[value.len() as u8],
+                value.as_bytes(),
+            ]
+            .concat(),
+        );
     }
     block
 }
@@ -135,7 +156,10 @@ impl Client {
     /// Reads the next frame. Returns `None` if the server has closed the connection.
     pub(crate) async fn next(&mut self) -> Option<Frame> {
         let mut head = [0; 9];
-        timeout(Duration::from_secs(30), self.0.read_exact(&mut head)).await.expect("frame or EOF before the timeout").ok()?;
+        timeout(Duration::from_secs(30), self.0.read_exact(&mut head))
+            .await
+            .expect("frame or EOF before the timeout")
+            .ok()?;
         let [a, b, c, kind, flags, stream @ ..] = head;
         let mut payload = vec![0; u32::from_be_bytes([0, a, b, c]) as usize];
         self.0.read_exact(&mut payload).await.unwrap();
@@ -153,16 +177,25 @@ impl Client {
 
     /// Returns the response body, or the error code if the stream was reset.
     pub(crate) async fn response(&mut self, stream: u32) -> Result<String, u8> {
-        let frame = self.read_until(|frame| frame.stream == stream && [DATA, RST_STREAM].contains(&frame.kind)).await;
-        if frame.kind == DATA { Ok(String::from_utf8(frame.payload).unwrap()) } else { Err(frame.payload[3]) }
+        let frame = self
+            .read_until(|frame| frame.stream == stream && [DATA, RST_STREAM].contains(&frame.kind))
+            .await;
+        if frame.kind == DATA {
+            Ok(String::from_utf8(frame.payload).unwrap())
+        } else {
+            Err(frame.payload[3])
+        }
     }
 
-    /// Collects frames until the server is idle. Needs two pings, because calls are polled after the first ACK is queued.
+    /// Collects frames until the server is idle. Needs two pings, because calls are polled after
+    /// the first ACK is queued.
     pub(crate) async fn settle(&mut self) -> Vec<Frame> {
         let mut frames = Vec::new();
         for _ in 0..2 {
             self.send(&frame(PING, 0, 0, &[1; 8])).await;
-            while let Some(frame) = self.next().await.filter(|frame| (frame.kind, frame.flags) != (PING, ACK)) {
+            while let Some(frame) =
+                self.next().await.filter(|frame| (frame.kind, frame.flags) != (PING, ACK))
+            {
                 frames.push(frame);
             }
         }

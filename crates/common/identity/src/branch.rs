@@ -1,6 +1,8 @@
-//! Tells the sides of a split ZooKeeper ensemble apart. They have the same [founders](crate::Founding), but reuse each other's zxids.
+//! Tells the sides of a split ZooKeeper ensemble apart. They have the same
+//! [founders](crate::Founding), but reuse each other's zxids.
 //!
-//! Servers that continue without a quorum of their previous voters record where they left the common history:
+//! Servers that continue without a quorum of their previous voters record where they left the
+//! common history:
 //!
 //! ```text
 //!                     fork
@@ -8,10 +10,12 @@
 //!                      └╌╌╌╌╌╌╌▶  1 2 3    lack it
 //! ```
 //!
-//! They cannot know whether the omitted servers have stopped or continue, so a fork alone rejects no peer. A server that lacks it
-//! and has stopped before it is only behind. One that lacks it and has served beyond it has a history of its own.
+//! They cannot know whether the omitted servers have stopped or continue, so a fork alone rejects
+//! no peer. A server that lacks it and has stopped before it is only behind. One that lacks it and
+//! has served beyond it has a history of its own.
 //!
-//! The first leader after the separation creates the fork. Every other server takes its leader's forks once it serves.
+//! The first leader after the separation creates the fork. Every other server takes its leader's
+//! forks once it serves.
 
 use alloc::format;
 use alloc::string::String;
@@ -25,9 +29,11 @@ const FORKS_MAX: usize = 256;
 pub struct Branch {
     /// The last common position of each side's latest fork. A side is named after its lowest voter.
     forks: SmallMap<NodeId, Position>,
-    /// The history may have further forks before this position, because Java and earlier releases record none.
+    /// The history may have further forks before this position, because Java and earlier releases
+    /// record none.
     unknown_before: Position,
-    /// A lower bound of the last committed transaction, or the start of a later epoch in which the server has served.
+    /// A lower bound of the last committed transaction, or the start of a later epoch in which the
+    /// server has served.
     served: Position,
     /// A lower bound of the last committed transaction.
     written: Position,
@@ -48,8 +54,10 @@ impl Branch {
 
     fn has_passed_fork_of(&self, other: &Branch) -> bool {
         other.forks.iter().any(|(side, &fork)| {
-            let is_lacking = self.unknown_before <= fork && self.forks.get(side).is_none_or(|&own| own < fork);
-            // An observer that is the last to change sides gives up the writes that it has received meanwhile.
+            let is_lacking =
+                self.unknown_before <= fork && self.forks.get(side).is_none_or(|&own| own < fork);
+            // An observer that is the last to change sides gives up the writes that it has received
+            // meanwhile.
             let has_own_writes = self.written > fork && self.leaving.is_none();
             // A later epoch wins an election even if it has no transactions.
             let would_win = self.served > fork && self.served.epoch > other.served.epoch;
@@ -57,9 +65,12 @@ impl Branch {
         })
     }
 
-    /// Whether one of two servers is configured for a side that omits the other. Zab then keeps them apart, and needs their
-    /// notifications to stop a majority that was removed.
-    pub fn are_configured_apart(one: (NodeId, &Configuration), other: (NodeId, &Configuration)) -> bool {
+    /// Whether one of two servers is configured for a side that omits the other. Zab then keeps
+    /// them apart, and needs their notifications to stop a majority that was removed.
+    pub fn are_configured_apart(
+        one: (NodeId, &Configuration),
+        other: (NodeId, &Configuration),
+    ) -> bool {
         let omits = |own: &Configuration, (peer, theirs): (NodeId, &Configuration)| {
             !own.contains(peer) && !theirs.is_quorum(|id| own.contains(id))
         };
@@ -102,24 +113,40 @@ impl Branch {
         branch
     }
 
-    /// Takes the forks of the leader whose history this server now has. Returns whether they differ.
+    /// Takes the forks of the leader whose history this server now has. Returns whether they
+    /// differ.
     pub fn follow(&mut self, leader: &Branch) -> bool {
-        let has_changed = self.leaving.is_some() || self.forks != leader.forks || self.unknown_before != leader.unknown_before;
-        *self = Branch { served: self.served, written: self.written, leaving: None, ..leader.clone() };
+        let has_changed = self.leaving.is_some()
+            || self.forks != leader.forks
+            || self.unknown_before != leader.unknown_before;
+        *self =
+            Branch { served: self.served, written: self.written, leaving: None, ..leader.clone() };
         has_changed
     }
 
-    /// Encodes the branch as `served,written,unknown_before,leaving`, followed by `,side:fork` for each fork.
+    /// Encodes the branch as `served,written,unknown_before,leaving`, followed by `,side:fork` for
+    /// each fork.
     pub(crate) fn encode(&self) -> String {
         let leaving = self.leaving.map(|end| format!("{:x}", end.zxid())).unwrap_or_default();
-        let text = format!("{:x},{:x},{:x},{leaving}", self.served.zxid(), self.written.zxid(), self.unknown_before.zxid());
-        self.forks.iter().fold(text, |text, (side, fork)| format!("{text},{:x}:{:x}", side.0, fork.zxid()))
+        let text = format!(
+            "{:x},{:x},{:x},{leaving}",
+            self.served.zxid(),
+            self.written.zxid(),
+            self.unknown_before.zxid()
+        );
+        self.forks
+            .iter()
+            .fold(text, |text, (side, fork)| format!("{text},{:x}:{:x}", side.0, fork.zxid()))
     }
 
     pub(crate) fn decode(text: &str) -> Option<Branch> {
         let hex = |digits: &str| u64::from_str_radix(digits, 16).ok();
         let position = |digits: &str| hex(digits).map(Position::from_zxid);
-        let fork = |field: &str| field.split_once(':').and_then(|(side, fork)| Some((NodeId(hex(side)?), position(fork)?)));
+        let fork = |field: &str| {
+            field
+                .split_once(':')
+                .and_then(|(side, fork)| Some((NodeId(hex(side)?), position(fork)?)))
+        };
 
         let mut fields = text.split(',');
         Some(Branch {
@@ -157,11 +184,18 @@ mod tests {
     #[test]
     fn omitted_server_conflicts_only_if_it_has_continued() {
         let side = split(served(3, FORK), 4);
-        for behind in [served(3, FORK), served(2, Position::new(2, 50)), served(4, FORK), Branch::default()] {
+        for behind in
+            [served(3, FORK), served(2, Position::new(2, 50)), served(4, FORK), Branch::default()]
+        {
             assert!(!side.conflicts_with(&behind), "{behind:?}");
         }
-        for continued in [served(3, Position::new(3, 10)), served(5, FORK), split(served(3, FORK), 1)] {
-            assert!(side.conflicts_with(&continued) && continued.conflicts_with(&side), "{continued:?}");
+        for continued in
+            [served(3, Position::new(3, 10)), served(5, FORK), split(served(3, FORK), 1)]
+        {
+            assert!(
+                side.conflicts_with(&continued) && continued.conflicts_with(&side),
+                "{continued:?}"
+            );
         }
     }
 
@@ -211,7 +245,9 @@ mod tests {
     #[test]
     fn only_a_side_without_a_quorum_of_the_other_is_configured_apart() {
         let list = |ids: &[u64]| Configuration::of(ids.iter().copied().map(NodeId));
-        let are_apart = |one, four| Branch::are_configured_apart((NodeId(1), &list(one)), (NodeId(4), &list(four)));
+        let are_apart = |one, four| {
+            Branch::are_configured_apart((NodeId(1), &list(one)), (NodeId(4), &list(four)))
+        };
         let all = &[1, 2, 3, 4, 5][..];
         assert!(are_apart(all, &[4, 5][..]) && are_apart(&[1, 2, 3], &[4, 5]));
         assert!(!are_apart(all, all) && !are_apart(&[1, 2, 3], all));

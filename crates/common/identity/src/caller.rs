@@ -1,14 +1,16 @@
-//! Distinguishes an etcd member from a process that runs on a copy of its data directory. Both send a valid claim.
+//! Distinguishes an etcd member from a process that runs on a copy of its data directory. Both send
+//! a valid claim.
 //!
-//! A member may connect from any address, so only two *live* processes prove that one of them is a copy. The connected process,
-//! the *incumbent*, therefore stays accepted for as long as it sends data, and other processes are rejected meanwhile. The exception
-//! is a process that responds when this member dials the member's own address: it always becomes the incumbent.
+//! A member may connect from any address, so only two *live* processes prove that one of them is a
+//! copy. The connected process, the *incumbent*, therefore stays accepted for as long as it sends
+//! data, and other processes are rejected meanwhile. The exception is a process that responds when
+//! this member dials the member's own address: it always becomes the incumbent.
 
 use consensus::Instant;
 use core::time::Duration;
 
-/// Maximum time for which a silent incumbent keeps other processes out. A live member sends a probe every four seconds, even if
-/// it cannot be dialed.
+/// Maximum time for which a silent incumbent keeps other processes out. A live member sends a probe
+/// every four seconds, even if it cannot be dialed.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// The process that is, or last was, connected as one member.
@@ -18,7 +20,8 @@ pub struct Incumbent {
     process: u64,
     /// When the process last sent data. `None` once it may have exited.
     heard_at: Option<Instant>,
-    /// The last other process that connected as this member, and whether the incumbent has sent data since its first attempt.
+    /// The last other process that connected as this member, and whether the incumbent has sent
+    /// data since its first attempt.
     challenger: Option<(u64, bool)>,
 }
 
@@ -54,8 +57,14 @@ impl Incumbent {
         self.challenger = None;
     }
 
-    /// Accepts or rejects a request from `process`. See [`PodName::has_member`](crate::PodName::has_member) for `is_outside_pod`.
-    pub fn admit(&mut self, now: Instant, process: u64, is_outside_pod: bool) -> Result<(), CallerRejection> {
+    /// Accepts or rejects a request from `process`. See
+    /// [`PodName::has_member`](crate::PodName::has_member) for `is_outside_pod`.
+    pub fn admit(
+        &mut self,
+        now: Instant,
+        process: u64,
+        is_outside_pod: bool,
+    ) -> Result<(), CallerRejection> {
         if process == self.process && self.heard_at.is_some() {
             self.on_heard(now);
         }
@@ -70,7 +79,8 @@ impl Incumbent {
             return Ok(());
         }
 
-        // Data that the incumbent sent after the caller's first attempt proves that both were running at the same time.
+        // Data that the incumbent sent after the caller's first attempt proves that both were
+        // running at the same time.
         if self.challenger == Some((process, true)) {
             return Err(CallerRejection::Duplicate(self.process));
         }

@@ -1,4 +1,5 @@
-//! The handshake in which one end of a connection identifies itself, and names the member that it expects at the other end.
+//! The handshake in which one end of a connection identifies itself, and names the member that it
+//! expects at the other end.
 //!
 //! etcd sends the fields as HTTP headers. ZooKeeper sends them as one line of text:
 //!
@@ -50,7 +51,8 @@ impl Claim {
         ];
 
         let mut text = format!("member={:x}", member.0);
-        for word in words.into_iter().filter_map(|(key, value)| Some(format!(" {key}={}", value?))) {
+        for word in words.into_iter().filter_map(|(key, value)| Some(format!(" {key}={}", value?)))
+        {
             if text.len() + word.len() <= TEXT_BYTES_MAX {
                 text += &word;
             }
@@ -61,7 +63,9 @@ impl Claim {
     /// Returns `None` if `text` is not a claim. An invalid optional field counts as absent.
     pub fn decode(text: &[u8]) -> Option<Claim> {
         let text = core::str::from_utf8(text).ok()?;
-        let value = |key: &str| text.split_whitespace().find_map(|word| word.strip_prefix(key)?.strip_prefix('='));
+        let value = |key: &str| {
+            text.split_whitespace().find_map(|word| word.strip_prefix(key)?.strip_prefix('='))
+        };
 
         let member = NodeId(hex(value("member")?)?);
         let history = History {

@@ -1,4 +1,5 @@
-//! Identifies the cluster that a member's data belongs to, and the bootstrap or recovery from which the data descends.
+//! Identifies the cluster that a member's data belongs to, and the bootstrap or recovery from which
+//! the data descends.
 
 use crate::Stranger;
 use consensus::{DirId, DirIds, NodeId};
@@ -10,13 +11,15 @@ pub(crate) const STANDALONE: NodeId = NodeId(u64::MAX);
 /// What a member knows about the origin of its data. Any field may be unknown.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct History {
-    /// etcd's cluster id. It is derived from the configuration, so a second bootstrap has the same one.
+    /// etcd's cluster id. It is derived from the configuration, so a second bootstrap has the same
+    /// one.
     pub cluster: Option<u64>,
-    /// The directory ids of etcd's members. A member never changes its directory, so a single mismatch proves that two histories
-    /// differ.
+    /// The directory ids of etcd's members. A member never changes its directory, so a single
+    /// mismatch proves that two histories differ.
     pub dir_ids: DirIds,
-    /// The directory ids of a ZooKeeper ensemble's [founders](crate::Founding). A server may get a new directory under its old
-    /// server id, so a mismatch proves nothing. A single match proves that two histories are the same.
+    /// The directory ids of a ZooKeeper ensemble's [founders](crate::Founding). A server may get a
+    /// new directory under its old server id, so a mismatch proves nothing. A single match proves
+    /// that two histories are the same.
     pub founders: DirIds,
     /// The id of the bootstrap or recovery. Known only under `quorate pod`.
     pub lineage: Option<Lineage>,
@@ -31,16 +34,24 @@ impl History {
         self.dir_ids.merge(&other.dir_ids).map_err(Stranger::Diverged)?;
 
         match self.lineage.zip(other.lineage) {
-            Some((own, theirs)) if !own.is_compatible(theirs) => return Err(Stranger::OtherCluster),
+            Some((own, theirs)) if !own.is_compatible(theirs) => {
+                return Err(Stranger::OtherCluster);
+            }
             Some((own, theirs)) if own.id == theirs.id && own.id != 0 => return Ok(()),
             _ => {}
         }
 
-        // Unrelated standalone servers have the same mark, so it counts only for a server that has nothing else.
+        // Unrelated standalone servers have the same mark, so it counts only for a server that has
+        // nothing else.
         let counts = |member| member != STANDALONE || self.has_only_mark() || other.has_only_mark();
-        let is_common = |(member, dir_id)| counts(member) && other.founders.get(member) == Some(dir_id);
+        let is_common =
+            |(member, dir_id)| counts(member) && other.founders.get(member) == Some(dir_id);
         let has_common_founder = self.founders.iter().any(is_common);
-        if self.is_founded() && other.is_founded() && !has_common_founder { Err(Stranger::OtherCluster) } else { Ok(()) }
+        if self.is_founded() && other.is_founded() && !has_common_founder {
+            Err(Stranger::OtherCluster)
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether the founders are known.
@@ -48,7 +59,8 @@ impl History {
         self.founders.iter().next().is_some()
     }
 
-    /// Records that the data includes what a standalone server wrote in `epoch`. Older copies of that data get the same mark.
+    /// Records that the data includes what a standalone server wrote in `epoch`. Older copies of
+    /// that data get the same mark.
     pub fn mark_standalone(&mut self, epoch: u64) {
         if let Some(mark) = DirId::new(epoch.saturating_add(1)) {
             self.founders = self.founders.clone().with_dir_id(STANDALONE, mark);
@@ -60,11 +72,13 @@ impl History {
         self.founders.iter().map(|(member, _)| member).eq([STANDALONE])
     }
 
-    /// Leaves the former ensemble if its `leader` was elected without this standalone data. Both may have used the same zxids, and
-    /// either could overwrite the other. Returns whether the founders have changed.
+    /// Leaves the former ensemble if its `leader` was elected without this standalone data. Both
+    /// may have used the same zxids, and either could overwrite the other. Returns whether the
+    /// founders have changed.
     pub fn separate_from(&mut self, leader: &History) -> bool {
         let Some(mark) = self.founders.get(STANDALONE) else { return false };
-        let is_former_ensemble = !self.has_only_mark() && leader.is_founded() && self.compare(leader).is_ok();
+        let is_former_ensemble =
+            !self.has_only_mark() && leader.is_founded() && self.compare(leader).is_ok();
         let must_separate = is_former_ensemble && leader.founders.get(STANDALONE) != Some(mark);
         if must_separate {
             self.founders = DirIds::of(STANDALONE, mark);
@@ -93,7 +107,11 @@ impl Lineage {
     /// The lineage of a cluster that is recovered from this one, and gets the new `id`.
     #[must_use]
     pub fn recovered_as(self, id: u64) -> Lineage {
-        Lineage { id, parent: Some(self.id), earlier: [self.parent, self.earlier[0], self.earlier[1]] }
+        Lineage {
+            id,
+            parent: Some(self.id),
+            earlier: [self.parent, self.earlier[0], self.earlier[1]],
+        }
     }
 
     /// Whether this lineage was recovered from `other`, directly or through other recoveries.
@@ -101,8 +119,8 @@ impl Lineage {
         self.ancestors().any(|id| id == other.id)
     }
 
-    /// Whether members with these lineages may be in one cluster. An id of 0 matches any other, unless a recovery lies between
-    /// them.
+    /// Whether members with these lineages may be in one cluster. An id of 0 matches any other,
+    /// unless a recovery lies between them.
     pub fn is_compatible(self, other: Lineage) -> bool {
         let is_unknown = self.id == 0 || other.id == 0;
         self.id == other.id || is_unknown && !self.supersedes(other) && !other.supersedes(self)

@@ -1,8 +1,9 @@
 //! Decides whether a process is the member of this cluster that it claims to be (DESIGN: identity).
 //!
-//! **An address is never evidence of identity.** DNS records are stale, addresses are reused, and data directories are copied. So
-//! each end of a peer connection first describes itself in a [`Claim`]. The other end passes that claim to [`Identity::verify`]
-//! before it reads a vote or a membership.
+//! **An address is never evidence of identity.** DNS records are stale, addresses are reused, and
+//! data directories are copied. So each end of a peer connection first describes itself in a
+//! [`Claim`]. The other end passes that claim to [`Identity::verify`] before it reads a vote or a
+//! membership.
 //!
 //! | Question | Evidence |
 //! |---|---|
@@ -11,8 +12,9 @@
 //! | Has each end reached the member that it expects? | The member ids in the claim |
 //! | Is the peer that member, or a process on a copy of its data directory? | [`PodName`], and for etcd also [`Incumbent`] |
 //!
-//! Missing evidence never rejects a peer, because Go etcd, Java ZooKeeper and earlier releases send little or none. A rejected peer
-//! counts as unreachable, and nothing that it sent is stored. [`Stranger`] is the reason for the rejection.
+//! Missing evidence never rejects a peer, because Go etcd, Java ZooKeeper and earlier releases send
+//! little or none. A rejected peer counts as unreachable, and nothing that it sent is stored.
+//! [`Stranger`] is the reason for the rejection.
 //!
 //! # Terms
 //!

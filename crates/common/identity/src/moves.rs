@@ -1,7 +1,8 @@
 //! The addresses that members have moved to (DESIGN: moves).
 //!
-//! A change of all addresses leaves no quorum that could commit it, so moves are not log entries. Each member counts its own moves
-//! in its data directory, and peers exchange the latest that they know. The count also exposes a copy that a move has left behind.
+//! A change of all addresses leaves no quorum that could commit it, so moves are not log entries.
+//! Each member counts its own moves in its data directory, and peers exchange the latest that they
+//! know. The count also exposes a copy that a move has left behind.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -11,7 +12,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Moves(BTreeMap<u64, Move>);
 
-/// If two copies of a directory have both moved, the address decides between them, so that all peers accept the same one.
+/// If two copies of a directory have both moved, the address decides between them, so that all
+/// peers accept the same one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 struct Move {
     count: u64,
@@ -33,7 +35,8 @@ impl Moves {
         self.0.insert(member, Move { count, address });
     }
 
-    /// Whether `other` knows a later move of `member`. If these are that member's own moves, its directory is an outdated copy.
+    /// Whether `other` knows a later move of `member`. If these are that member's own moves, its
+    /// directory is an outdated copy.
     pub fn is_behind(&self, other: &Moves, member: u64) -> bool {
         self.0.get(&member) < other.0.get(&member)
     }

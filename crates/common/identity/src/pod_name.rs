@@ -1,4 +1,5 @@
-//! The DNS name of a StatefulSet's pod. It is not stored on the volume, so a process on a copy of the volume has another name or none.
+//! The DNS name of a StatefulSet's pod. It is not stored on the volume, so a process on a copy of
+//! the volume has another name or none.
 
 use alloc::string::String;
 use core::fmt;
@@ -18,12 +19,15 @@ impl PodName {
         (is_dns_name(name) && labels(name).count() > 1).then(|| PodName(name.to_ascii_lowercase()))
     }
 
-    /// Finds the pod's name in its `/etc/hosts`. Returns `None` outside Kubernetes, where a host name proves nothing: the clone
-    /// of a machine has the same one.
+    /// Finds the pod's name in its `/etc/hosts`. Returns `None` outside Kubernetes, where a host
+    /// name proves nothing: the clone of a machine has the same one.
     pub fn from_hosts_file(text: &str) -> Option<PodName> {
         // The user's host aliases follow another comment.
         let entries = text.strip_prefix(KUBELET_HEADER)?.split('#').next()?;
-        entries.split_whitespace().find(|name| labels(name).nth(3) == Some("svc")).and_then(PodName::parse)
+        entries
+            .split_whitespace()
+            .find(|name| labels(name).nth(3) == Some("svc"))
+            .and_then(PodName::parse)
     }
 
     /// The pod's `spec.hostname`.
@@ -31,14 +35,14 @@ impl PodName {
         labels(&self.0).next().unwrap_or_default()
     }
 
-    /// Whether all of a member's `hosts` name pods of this pod's Service. If so, a process that claims to be that member and has
-    /// no pod name runs on a copy of its data.
+    /// Whether all of a member's `hosts` name pods of this pod's Service. If so, a process that
+    /// claims to be that member and has no pod name runs on a copy of its data.
     pub fn has_member(&self, hosts: &[&str]) -> bool {
         !hosts.is_empty() && hosts.iter().all(|host| self.is_neighbor(host))
     }
 
-    /// Whether the pod `other` cannot be at `host`: the host is in this pod's Service, and `other` is not. A host outside the
-    /// Service may be an alias of any pod.
+    /// Whether the pod `other` cannot be at `host`: the host is in this pod's Service, and `other`
+    /// is not. A host outside the Service may be an alias of any pod.
     pub(crate) fn excludes(&self, host: &str, other: &PodName) -> bool {
         self.is_neighbor(host) && !self.is_neighbor(&other.0)
     }
@@ -56,7 +60,8 @@ impl fmt::Display for PodName {
 }
 
 pub(crate) fn is_dns_name(name: &str) -> bool {
-    name.len() <= NAME_BYTES_MAX && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte))
+    name.len() <= NAME_BYTES_MAX
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte))
 }
 
 /// Whether two DNS names have equal labels, from index `first` to the end of the shorter name.

@@ -28,11 +28,13 @@ pub enum Stranger {
 }
 
 impl Identity {
-    /// Checks that `claim` comes from `peer`, whose addresses have these `hosts`, and that it is meant for this process.
+    /// Checks that `claim` comes from `peer`, whose addresses have these `hosts`, and that it is
+    /// meant for this process.
     pub fn verify(&self, claim: &Claim, peer: NodeId, hosts: &[&str]) -> Result<(), Stranger> {
         let Claim { sender, recipient, recipient_host, .. } = claim;
 
-        // Compare the pods first. Callers act on a mismatch of histories, and a copy of a member must not trigger that.
+        // Compare the pods first. Callers act on a mismatch of histories, and a copy of a member
+        // must not trigger that.
         if let Some((own, theirs)) = self.pod.as_ref().zip(sender.pod.as_ref()) {
             if recipient_host.as_deref().is_some_and(|host| theirs.excludes(host, own)) {
                 return Err(Stranger::Misdirected);
@@ -50,40 +52,60 @@ impl Identity {
         if sender.member != peer { Err(Stranger::OtherMember(sender.member)) } else { Ok(()) }
     }
 
-    /// Checks a ZooKeeper server that sends no claim, by the `hosts` in its membership. Under `quorate pod`, every membership
-    /// names pods of this pod's Service. Elsewhere the check passes, because each server may have its own addresses for its
-    /// peers.
-    pub fn verify_membership<'a>(&self, mut hosts: impl Iterator<Item = &'a str>) -> Result<(), Stranger> {
+    /// Checks a ZooKeeper server that sends no claim, by the `hosts` in its membership. Under
+    /// `quorate pod`, every membership names pods of this pod's Service. Elsewhere the check
+    /// passes, because each server may have its own addresses for its peers.
+    pub fn verify_membership<'a>(
+        &self,
+        mut hosts: impl Iterator<Item = &'a str>,
+    ) -> Result<(), Stranger> {
         let pod = self.pod.as_ref().filter(|_| self.history.lineage.is_some());
-        if pod.is_some_and(|pod| !hosts.any(|host| pod.is_neighbor(host) || host == pod.hostname())) {
+        if pod.is_some_and(|pod| !hosts.any(|host| pod.is_neighbor(host) || host == pod.hostname()))
+        {
             Err(Stranger::OtherCluster)
         } else {
             Ok(())
         }
     }
 
-    /// Selects the directory ids from `peer` that this member must compare and store. `is_founder` selects the initial members.
+    /// Selects the directory ids from `peer` that this member must compare and store. `is_founder`
+    /// selects the initial members.
     ///
-    /// A member that joined later may have lost its disk after it contacted this member, and before it contacted `peer`. The two
-    /// then know different ids for it, which must not make them reject each other.
+    /// A member that joined later may have lost its disk after it contacted this member, and before
+    /// it contacted `peer`. The two then know different ids for it, which must not make them reject
+    /// each other.
     pub fn relevant_dir_ids(&self, peer: &Identity, is_founder: impl Fn(NodeId) -> bool) -> DirIds {
-        let is_relevant = |id| is_founder(id) || id == self.member || id == peer.member || self.history.dir_ids.get(id).is_none();
+        let is_relevant = |id| {
+            is_founder(id)
+                || id == self.member
+                || id == peer.member
+                || self.history.dir_ids.get(id).is_none()
+        };
         peer.history.dir_ids.clone().filtered(is_relevant)
     }
 
-    /// Whether this member was wiped: `peer` knows it under another directory id, and no member has accepted the current one.
+    /// Whether this member was wiped: `peer` knows it under another directory id, and no member has
+    /// accepted the current one.
     pub fn has_lost_data(&self, peer: &Identity) -> bool {
         let own = &self.history.dir_ids;
-        let differs = peer.history.dir_ids.get(self.member).is_some_and(|known| Some(known) != own.get(self.member));
+        let differs = peer
+            .history
+            .dir_ids
+            .get(self.member)
+            .is_some_and(|known| Some(known) != own.get(self.member));
         let is_peer = self.history.cluster == peer.history.cluster && peer.member != self.member;
         is_peer && differs && own.iter().all(|(id, _)| id == self.member)
     }
 
-    /// Whether `peer`, which reports that it has removed this member, was recovered from this member's history. A recovery
-    /// replaces the surviving member's directory id and keeps the others' ids, whereas a new bootstrap never learns them.
+    /// Whether `peer`, which reports that it has removed this member, was recovered from this
+    /// member's history. A recovery replaces the surviving member's directory id and keeps the
+    /// others' ids, whereas a new bootstrap never learns them.
     pub fn is_superseded_by(&self, peer: &Identity) -> bool {
-        let agree = |member| Some(self.history.dir_ids.get(member)? == peer.history.dir_ids.get(member)?);
-        self.history.cluster == peer.history.cluster && agree(self.member) == Some(true) && agree(peer.member) == Some(false)
+        let agree =
+            |member| Some(self.history.dir_ids.get(member)? == peer.history.dir_ids.get(member)?);
+        self.history.cluster == peer.history.cluster
+            && agree(self.member) == Some(true)
+            && agree(peer.member) == Some(false)
     }
 }
 
@@ -93,7 +115,9 @@ impl fmt::Display for Stranger {
             Stranger::OtherCluster => write!(f, "its data belongs to another cluster"),
             Stranger::Diverged(_) => write!(f, "it has a different history of this cluster"),
             Stranger::OtherMember(member) => write!(f, "it is member {member}"),
-            Stranger::OtherPod(pod) => write!(f, "it runs in the pod {pod}, but the member's address names another"),
+            Stranger::OtherPod(pod) => {
+                write!(f, "it runs in the pod {pod}, but the member's address names another")
+            }
             Stranger::Misdirected => write!(f, "it expects another member at this address"),
         }
     }

@@ -13,13 +13,19 @@ fn member(id: u64, dir_ids: &str) -> Identity {
 
 #[test]
 fn member_that_would_bootstrap_alone_has_no_peers() {
-    assert_eq!([1, 2].map(|founders| FirstStart::Bootstrap { founders }.may_have_peers()), [false, true]);
+    assert_eq!(
+        [1, 2].map(|founders| FirstStart::Bootstrap { founders }.may_have_peers()),
+        [false, true]
+    );
     assert!(FirstStart::Join.may_have_peers());
 }
 
 #[test]
 fn bootstrap_tolerates_a_foreign_minority() {
-    assert_eq!([2, 3].map(|founders| FirstStart::Bootstrap { founders }.tolerates(1)), [false, true]);
+    assert_eq!(
+        [2, 3].map(|founders| FirstStart::Bootstrap { founders }.tolerates(1)),
+        [false, true]
+    );
     assert!(!FirstStart::Join.tolerates(1));
 }
 
@@ -29,7 +35,8 @@ fn committed_directory_takes_precedence_within_one_bootstrap() {
     assert_eq!(member(1, "1=a,4=e").with_committed(&committed), member(1, "1=a,4=d"));
     assert_eq!(member(4, "1=a,4=e").with_committed(&committed), member(4, "1=a,4=e"));
 
-    let is_displaced = |own| member(4, own).is_displaced(&member(1, "1=a,4=d"), &committed, |id| id == NodeId(1));
+    let is_displaced =
+        |own| member(4, own).is_displaced(&member(1, "1=a,4=d"), &committed, |id| id == NodeId(1));
     assert_eq!(["1=a,4=e", "1=a,4=d", "1=b,4=e"].map(is_displaced), [true, false, false]);
 }
 
@@ -56,6 +63,13 @@ fn later_move_wins_and_exposes_the_copy_that_it_left_behind() {
     let mut second = first.clone();
     second.record(1, "a:1".into());
 
-    assert!(Moves::default().is_behind(&first, 1) && first.is_behind(&second, 1) && !second.is_behind(&first, 1));
-    assert_eq!([first.merge(&second, |_| true), second.merge(&first, |_| true)], [second.clone(), second]);
+    assert!(
+        Moves::default().is_behind(&first, 1)
+            && first.is_behind(&second, 1)
+            && !second.is_behind(&first, 1)
+    );
+    assert_eq!(
+        [first.merge(&second, |_| true), second.merge(&first, |_| true)],
+        [second.clone(), second]
+    );
 }

@@ -27,18 +27,30 @@ fn claim(founders: &str) -> Claim {
 
 #[test]
 fn claim_round_trips() {
-    let text = "member=1a to=10 dir=1a=9c founders=2=77,1a=9c lineage=e4,d0,0 pod=zk-2.zk host=zk-0.zk";
+    let text =
+        "member=1a to=10 dir=1a=9c founders=2=77,1a=9c lineage=e4,d0,0 pod=zk-2.zk host=zk-0.zk";
     assert_eq!(claim("2=77,1a=9c").encode(), text);
     assert_eq!(Claim::decode(text.as_bytes()), Some(claim("2=77,1a=9c")));
 }
 
 #[test]
 fn claim_needs_a_member_and_ignores_invalid_words() {
-    for text in [&b""[..], b"member", b"member=", b"member=x", b"members=1", b"member=10000000000000000", b"member=1 \xff"] {
+    for text in [
+        &b""[..],
+        b"member",
+        b"member=",
+        b"member=x",
+        b"members=1",
+        b"member=10000000000000000",
+        b"member=1 \xff",
+    ] {
         assert_eq!(Claim::decode(text), None, "{text:?}");
     }
     let bare = Claim::new(Identity { member: NodeId(1), history: History::default(), pod: None });
-    assert_eq!(Claim::decode(b"new=1 to=-1 dir=2=9c founders=1=0 lineage=1,,2 pod=a/b.c member=1\n"), Some(bare));
+    assert_eq!(
+        Claim::decode(b"new=1 to=-1 dir=2=9c founders=1=0 lineage=1,,2 pod=a/b.c member=1\n"),
+        Some(bare)
+    );
 }
 
 #[test]
@@ -51,11 +63,18 @@ fn claim_omits_oversized_founders_and_an_invalid_host() {
 #[test]
 fn only_the_kubelet_names_a_pod() {
     let header = "# Kubernetes-managed hosts file.";
-    let parse = |start: &str| PodName::from_hosts_file(&format!("{start}\n127.0.0.1\tlocalhost\n10.0.0.7\t{POD}\tetcd-1\n"));
+    let parse = |start: &str| {
+        PodName::from_hosts_file(&format!(
+            "{start}\n127.0.0.1\tlocalhost\n10.0.0.7\t{POD}\tetcd-1\n"
+        ))
+    };
     assert_eq!(parse(header), Some(pod(POD)));
     assert_eq!(parse(""), None);
     assert_eq!(parse("# Kubernetes-managed hosts file (host network)."), None);
-    assert_eq!(parse(&format!("{header}\n10.0.0.8\tdebug\n\n# Entries added by HostAliases.")), None);
+    assert_eq!(
+        parse(&format!("{header}\n10.0.0.8\tdebug\n\n# Entries added by HostAliases.")),
+        None
+    );
 }
 
 #[test]
@@ -112,16 +131,24 @@ fn process_outside_the_pod_is_accepted_only_once_it_was_dialed() {
 fn only_a_recovery_supersedes_a_member() {
     let member = |member, cluster, dir_ids| Identity {
         member: NodeId(member),
-        history: History { cluster: Some(cluster), dir_ids: DirIds::parse(dir_ids).unwrap(), ..History::default() },
+        history: History {
+            cluster: Some(cluster),
+            dir_ids: DirIds::parse(dir_ids).unwrap(),
+            ..History::default()
+        },
         pod: None,
     };
     let old = member(1, 7, "1=a,2=b");
     let recovered = member(2, 7, "1=a,2=c");
     assert!(old.is_superseded_by(&recovered) && !recovered.is_superseded_by(&old));
 
-    for other in
-        [member(2, 7, "1=a,2=b"), member(2, 7, "2=c"), member(2, 7, "1=d,2=c"), member(2, 8, "1=a,2=c"), member(3, 7, "1=a,3=e")]
-    {
+    for other in [
+        member(2, 7, "1=a,2=b"),
+        member(2, 7, "2=c"),
+        member(2, 7, "1=d,2=c"),
+        member(2, 8, "1=a,2=c"),
+        member(3, 7, "1=a,3=e"),
+    ] {
         assert!(!old.is_superseded_by(&other), "{other:?}");
     }
 }
@@ -130,7 +157,10 @@ fn only_a_recovery_supersedes_a_member() {
 fn recovery_separates_histories_with_common_founders() {
     let history = |lineage| History { lineage: Some(lineage), ..claim("1=a").sender.history };
     for old in [0, 1].map(Lineage::new) {
-        assert_eq!(history(old).compare(&history(old.recovered_as(2))), Err(Stranger::OtherCluster));
+        assert_eq!(
+            history(old).compare(&history(old.recovered_as(2))),
+            Err(Stranger::OtherCluster)
+        );
         assert_eq!(history(old).compare(&history(Lineage::new(1))), Ok(()));
     }
 }
@@ -138,7 +168,10 @@ fn recovery_separates_histories_with_common_founders() {
 #[test]
 fn lineage_remembers_four_recoveries() {
     let latest = (2..=6).fold(Lineage::new(1), Lineage::recovered_as);
-    assert_eq!([1, 2, 5, 6].map(|id| latest.supersedes(Lineage::new(id))), [false, true, true, false]);
+    assert_eq!(
+        [1, 2, 5, 6].map(|id| latest.supersedes(Lineage::new(id))),
+        [false, true, true, false]
+    );
 }
 
 #[test]

@@ -1,5 +1,6 @@
-//! Runs two clusters, and a copy of the first, on one network. Addresses are reused, DNS records are stale or missing, and volumes
-//! are wiped or rolled back. Each connection is checked as in the servers, and the invariants concern the replicated data.
+//! Runs two clusters, and a copy of the first, on one network. Addresses are reused, DNS records
+//! are stale or missing, and volumes are wiped or rolled back. Each connection is checked as in the
+//! servers, and the invariants concern the replicated data.
 //!
 //! `QUORATE_IDENTITY_SEEDS` sets the number of seeds, and `QUORATE_IDENTITY_FIRST_SEED` the first.
 
@@ -13,11 +14,19 @@ use world::{Product, World};
 const SEEDS: u64 = 40;
 
 /// Events that the seeds must reach, or the invariants would hold trivially.
-const COVERED: [&str; 6] =
-    ["rejected copy", "rejected neighbor", "accepted other release", "wipe", "roll back", "interrupted election"];
+const COVERED: [&str; 6] = [
+    "rejected copy",
+    "rejected neighbor",
+    "accepted other release",
+    "wipe",
+    "roll back",
+    "interrupted election",
+];
 
 fn simulate(product: Product) {
-    let setting = |name, default: u64| std::env::var(name).map_or(default, |value| value.parse().expect(name));
+    let setting = |name, default: u64| {
+        std::env::var(name).map_or(default, |value| value.parse().expect(name))
+    };
     let first = setting("QUORATE_IDENTITY_FIRST_SEED", 0);
     let seeds = setting("QUORATE_IDENTITY_SEEDS", SEEDS);
 

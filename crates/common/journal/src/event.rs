@@ -7,12 +7,14 @@ use std::time::Duration;
 
 /// A decision or observation of one member.
 ///
-/// Fields identify a ZooKeeper server by its decimal id. They identify an etcd member by its hexadecimal id in the status, and
-/// by its name, if known, in the journal. `term` is a Raft term or a Zab epoch.
+/// Fields identify a ZooKeeper server by its decimal id. They identify an etcd member by its
+/// hexadecimal id in the status, and by its name, if known, in the journal. `term` is a Raft term
+/// or a Zab epoch.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Event {
-    /// The process started. The timeout is etcd's election timeout or ZooKeeper's sync limit. ZooKeeper has no cluster id.
+    /// The process started. The timeout is etcd's election timeout or ZooKeeper's sync limit.
+    /// ZooKeeper has no cluster id.
     Started { cluster: Option<String>, timeout_ms: u64 },
     /// The process exited during startup.
     StartFailed { error: String },
@@ -149,14 +151,22 @@ pub enum Event {
     TlsFailureEnded { peer: String },
     /// The round-trip time to a peer is too high for the election timeout.
     PeerSlow { peer: String, round_trip_ms: u64, timeout_ms: u64 },
-    /// The failure detector suspects the leader, after this silence and these failed connection attempts. `disconnected` means
-    /// that the link to the leader had closed.
-    LeaderSuspected { leader: String, elapsed_ms: u64, unanswered: u32, refused: u32, disconnected: bool },
+    /// The failure detector suspects the leader, after this silence and these failed connection
+    /// attempts. `disconnected` means that the link to the leader had closed.
+    LeaderSuspected {
+        leader: String,
+        elapsed_ms: u64,
+        unanswered: u32,
+        refused: u32,
+        disconnected: bool,
+    },
     /// No message has arrived from the leader, or at the leader from a follower, for this time.
     ContactLost { peer: String, elapsed_ms: u64 },
-    /// The first message after [`Event::ContactLost`] or a suspicion, and the length of the silence. TCP may have delayed it.
+    /// The first message after [`Event::ContactLost`] or a suspicion, and the length of the
+    /// silence. TCP may have delayed it.
     ContactRestored { peer: String, elapsed_ms: u64 },
-    /// Probed a silent peer. `inbound` is whether an unreachable peer's own connection attempts arrive, if known.
+    /// Probed a silent peer. `inbound` is whether an unreachable peer's own connection attempts
+    /// arrive, if known.
     PeerProbed {
         peer: String,
         result: ProbeResult,
@@ -195,7 +205,13 @@ impl Event {
     /// The event for a suspicion. `leader` is the id in the product's notation.
     pub fn leader_suspected(leader: String, suspicion: consensus::Suspicion) -> Event {
         let consensus::Suspicion { silence, unanswered, refused, disconnected, .. } = suspicion;
-        Event::LeaderSuspected { leader, elapsed_ms: millis(silence), unanswered, refused, disconnected }
+        Event::LeaderSuspected {
+            leader,
+            elapsed_ms: millis(silence),
+            unanswered,
+            refused,
+            disconnected,
+        }
     }
 
     /// The reason, for the kinds that have one.
@@ -220,7 +236,9 @@ impl Event {
             Event::VoteGranted { candidate, .. }
             | Event::VoteChanged { candidate }
             | Event::Looking { candidate: Some(candidate), .. } => Some((candidate, true)),
-            Event::VoteRejected { candidate, .. } | Event::VoteDeferred { candidate } => Some((candidate, false)),
+            Event::VoteRejected { candidate, .. } | Event::VoteDeferred { candidate } => {
+                Some((candidate, false))
+            }
             _ => None,
         }
     }
@@ -238,15 +256,21 @@ impl Event {
         )
     }
 
-    /// Whether the event accompanies any Raft election without explaining it. The status page dims these.
+    /// Whether the event accompanies any Raft election without explaining it. The status page dims
+    /// these.
     pub fn is_routine(&self) -> bool {
-        self.is_reaction() || matches!(self, Event::VoteDeferred { .. } | Event::Started { .. } | Event::ScrubFinished { .. })
+        self.is_reaction()
+            || matches!(
+                self,
+                Event::VoteDeferred { .. } | Event::Started { .. } | Event::ScrubFinished { .. }
+            )
     }
 
     /// Replaces every reference to a member, for example an id with a name.
     #[must_use]
     pub fn map_members(&self, rename: &dyn Fn(&str) -> String) -> Event {
-        const MEMBER_FIELDS: [&str; 7] = ["leader", "candidate", "peer", "to", "voters", "outgoing", "learners"];
+        const MEMBER_FIELDS: [&str; 7] =
+            ["leader", "candidate", "peer", "to", "voters", "outgoing", "learners"];
         self.map_fields(&|name, value| match value {
             Value::String(member) if MEMBER_FIELDS.contains(&name) => *member = rename(member),
             _ => {}
@@ -277,7 +301,9 @@ impl Event {
 
 fn visit_scalars(name: &str, value: &mut Value, edit: &dyn Fn(&str, &mut Value)) {
     match value {
-        Value::Object(fields) => fields.iter_mut().for_each(|(name, field)| visit_scalars(name, field, edit)),
+        Value::Object(fields) => {
+            fields.iter_mut().for_each(|(name, field)| visit_scalars(name, field, edit))
+        }
         Value::Array(items) => items.iter_mut().for_each(|item| visit_scalars(name, item, edit)),
         scalar => edit(name, scalar),
     }
@@ -300,10 +326,29 @@ mod tests {
         for kind in [raft::VoteKind::Real, raft::VoteKind::Pre] {
             for (decision, granted) in [
                 (raft::Decision::Voted { candidate, kind, term }, true),
-                (raft::Decision::RejectedVote { candidate, kind, term, because: raft::VoteRejection::Leads }, false),
-                (raft::Decision::PreVoteDeferred { candidate, leader: NodeId(1), left: Duration::ZERO }, false),
+                (
+                    raft::Decision::RejectedVote {
+                        candidate,
+                        kind,
+                        term,
+                        because: raft::VoteRejection::Leads,
+                    },
+                    false,
+                ),
+                (
+                    raft::Decision::PreVoteDeferred {
+                        candidate,
+                        leader: NodeId(1),
+                        left: Duration::ZERO,
+                    },
+                    false,
+                ),
             ] {
-                assert_eq!(Event::from(&decision).vote(), Some(("8e9e05c5", granted)), "{decision}");
+                assert_eq!(
+                    Event::from(&decision).vote(),
+                    Some(("8e9e05c5", granted)),
+                    "{decision}"
+                );
             }
         }
         assert_eq!(Event::from(&raft::Decision::Won { term, votes: 2, of: 3 }).vote(), None);
@@ -314,19 +359,34 @@ mod tests {
         ] {
             assert_eq!(Event::from(&decision).vote(), Some(("12", true)), "{decision}");
         }
-        assert_eq!(Event::from(&zab::Decision::Leads { epoch: 1, last: Position::ZERO, have: 2, of: 3 }).vote(), None);
+        assert_eq!(
+            Event::from(&zab::Decision::Leads { epoch: 1, last: Position::ZERO, have: 2, of: 3 })
+                .vote(),
+            None
+        );
     }
 
     #[test]
     fn members_are_renamed_in_reasons_and_lists() {
         let events = |member: &str| {
             [
-                Event::Campaigned { term: 1, pre_vote: true, reason: Reason::LeaderDown { leader: member.into() } },
-                Event::MembershipChanged { voters: vec![member.into()], outgoing: vec![], learners: vec![member.into()] },
+                Event::Campaigned {
+                    term: 1,
+                    pre_vote: true,
+                    reason: Reason::LeaderDown { leader: member.into() },
+                },
+                Event::MembershipChanged {
+                    voters: vec![member.into()],
+                    outgoing: vec![],
+                    learners: vec![member.into()],
+                },
                 Event::Leading { term: 1, votes: 1, voters: 1 },
                 Event::Failed { error: "1".into() },
             ]
         };
-        assert_eq!(events("1").map(|event| event.map_members(&|id| format!("m{id}"))), events("m1"));
+        assert_eq!(
+            events("1").map(|event| event.map_members(&|id| format!("m{id}"))),
+            events("m1")
+        );
     }
 }

@@ -5,9 +5,11 @@
 //!   journal.old    the previous file; replaced when `journal` reaches 512 KiB
 //! ```
 //!
-//! In a directory shared with other programs, the file has a different name that identifies its owner.
+//! In a directory shared with other programs, the file has a different name that identifies its
+//! owner.
 //!
-//! Syncing is best effort. A power failure may tear the last line or lose the last few; nothing depends on them.
+//! Syncing is best effort. A power failure may tear the last line or lose the last few; nothing
+//! depends on them.
 
 use std::{fmt, io};
 use storage::{Disk, DiskError, DiskOperation, File, disk_error, escape_controls};
@@ -59,7 +61,15 @@ impl Journal {
         };
         let file = file.map_err(disk_error(disk, DiskOperation::Open, name))?;
         let length = file.len().map_err(disk_error(disk, DiskOperation::Read, name))?;
-        let mut journal = Journal { disk: disk.clone(), name, file, unsynced: None, length, header: None, needs_dir_sync };
+        let mut journal = Journal {
+            disk: disk.clone(),
+            name,
+            file,
+            unsynced: None,
+            length,
+            header: None,
+            needs_dir_sync,
+        };
         if length > 0 {
             // Terminate the last line, which may be torn.
             journal.write(b"\n")?;
@@ -67,14 +77,21 @@ impl Journal {
         Ok(journal)
     }
 
-    /// Appends a line to the journal of a stopped member, for example to record a startup failure. Does nothing if there is no
-    /// journal or the directory is locked. Skips a duplicate of the last line, so that a restart loop cannot fill the journal.
+    /// Appends a line to the journal of a stopped member, for example to record a startup failure.
+    /// Does nothing if there is no journal or the directory is locked. Skips a duplicate of the
+    /// last line, so that a restart loop cannot fill the journal.
     pub fn append_offline(disk: &Disk, time: &str, text: &str) -> Result<(), DiskError> {
         Journal::append_offline_as(disk, LOCK, FILE, time, text)
     }
 
     /// Like [`Journal::append_offline`], with custom lock and journal file names.
-    pub fn append_offline_as(disk: &Disk, lock: &str, name: &'static str, time: &str, text: &str) -> Result<(), DiskError> {
+    pub fn append_offline_as(
+        disk: &Disk,
+        lock: &str,
+        name: &'static str,
+        time: &str,
+        text: &str,
+    ) -> Result<(), DiskError> {
         let Some(last) = Journal::tail_of(disk, name, 1)?.pop() else { return Ok(()) };
         let Ok(_lock) = disk.lock(lock) else { return Ok(()) };
         if last.text != one_line(text) {
@@ -93,7 +110,11 @@ impl Journal {
                 DiskOperation::Rename,
                 self.name,
             ))?;
-            let file = self.disk.create(self.name).map_err(disk_error(&self.disk, DiskOperation::Create, self.name))?;
+            let file = self.disk.create(self.name).map_err(disk_error(
+                &self.disk,
+                DiskOperation::Create,
+                self.name,
+            ))?;
             self.unsynced = Some(std::mem::replace(&mut self.file, file));
             self.length = 0;
             self.needs_dir_sync = true;
@@ -104,7 +125,8 @@ impl Journal {
         self.write(line(time, text).as_bytes())
     }
 
-    /// Appends a line that also begins each later file, so that the newest file alone identifies its member.
+    /// Appends a line that also begins each later file, so that the newest file alone identifies
+    /// its member.
     pub fn append_header(&mut self, time: &str, text: &str) -> Result<(), DiskError> {
         self.append(time, text)?;
         self.header = Some(line(time, text));
@@ -114,7 +136,11 @@ impl Journal {
     /// Makes all appended lines durable.
     pub fn sync(&mut self) -> Result<(), DiskError> {
         if let Some(file) = self.unsynced.take() {
-            file.sync().map_err(disk_error(&self.disk, DiskOperation::Sync, &rotated_name(self.name)))?;
+            file.sync().map_err(disk_error(
+                &self.disk,
+                DiskOperation::Sync,
+                &rotated_name(self.name),
+            ))?;
         }
         self.file.sync().map_err(disk_error(&self.disk, DiskOperation::Sync, self.name))?;
         if self.needs_dir_sync {
@@ -124,7 +150,8 @@ impl Journal {
         Ok(())
     }
 
-    /// The last `count` lines of a member's journal, oldest first. Needs no lock: the member may be running.
+    /// The last `count` lines of a member's journal, oldest first. Needs no lock: the member may be
+    /// running.
     pub fn tail(disk: &Disk, count: usize) -> Result<Vec<JournalLine>, DiskError> {
         Journal::tail_of(disk, FILE, count)
     }
@@ -150,7 +177,11 @@ impl Journal {
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), DiskError> {
-        self.file.write_at(self.length, bytes).map_err(disk_error(&self.disk, DiskOperation::Write, self.name))?;
+        self.file.write_at(self.length, bytes).map_err(disk_error(
+            &self.disk,
+            DiskOperation::Write,
+            self.name,
+        ))?;
         self.length += bytes.len() as u64;
         Ok(())
     }

@@ -1,13 +1,15 @@
 //! Reads the sentences that releases up to 4d11ca59 wrote instead of events.
 //!
-//! FROZEN: the phrases in this file are an on-disk format. Do not reword them or add phrases for new events.
+//! FROZEN: the phrases in this file are an on-disk format. Do not reword them or add phrases for
+//! new events.
 
 use crate::record::{is_member_id, split_at_address, without_addresses};
 use crate::{Event, JournalLine, Source};
 use serde_json::{Value, json};
 
-/// A kind or code, optionally followed by a constant `field=value`, and the pattern that the sentence starts with.
-/// `{field}` captures text, `{#field}` a number and `{*field}` a list; `{_}` is ignored. The first match applies.
+/// A kind or code, optionally followed by a constant `field=value`, and the pattern that the
+/// sentence starts with. `{field}` captures text, `{#field}` a number and `{*field}` a list; `{_}`
+/// is ignored. The first match applies.
 type Phrase = (&'static str, &'static str);
 
 const EVENTS: &[Phrase] = &[
@@ -49,13 +51,21 @@ const EVENTS: &[Phrase] = &[
     ("looking", "looks for a leader in round {#round}, "),
     ("looking", "looks for a leader in round {#round}"),
     ("vote_changed", "{candidate} is better than "),
-    ("election_ended", "{leader} is elected in round {#round}: {#votes} of {#voters} vote{_} voted, {#down} not running"),
+    (
+        "election_ended",
+        "{leader} is elected in round {#round}: {#votes} of {#voters} vote{_} voted, {#down} not \
+         running",
+    ),
     ("election_ended", "{leader} is elected in round {#round}: {#votes} of {#voters} vote"),
     ("leader_found", "joins {leader}: it leads since round {#round}, "),
     ("leader_left", "left {leader}: {reason}"),
     ("learner_dropped", "closed the link of {peer}: {reason}"),
     ("peer_down", "misses {peer}: no process listens there"),
-    ("peer_slow", "a word to {peer} and back takes {round_trip_ms}: too long for an election timeout of {timeout_ms}"),
+    (
+        "peer_slow",
+        "a word to {peer} and back takes {round_trip_ms}: too long for an election timeout of \
+         {timeout_ms}",
+    ),
     ("peer_probed result=responded", "looked for {peer}: it answered"),
     ("peer_probed result=connected", "looked for {peer}: its machine takes connections"),
     ("peer_probed result=refused", "looked for {peer}: no process listens there"),
@@ -85,9 +95,13 @@ pub(crate) fn line(line: &str) -> Option<(Source, Event, String)> {
     let (source, text) = match (first, split_at_address(line)) {
         ("server", _) if second.parse::<u64>().is_ok() => (Source::Server(second.to_owned()), tail),
         // An unnamed member: `member ID at URLS`.
-        ("member", _) if is_member_id(second) => (Source::Member(second.to_owned()), tail.splitn(3, ' ').nth(2)?),
+        ("member", _) if is_member_id(second) => {
+            (Source::Member(second.to_owned()), tail.splitn(3, ' ').nth(2)?)
+        }
         // A name may contain spaces.
-        (_, Some((name, text))) if name == first || (!is_member_id(first) && !name.contains(": ")) => {
+        (_, Some((name, text)))
+            if name == first || (!is_member_id(first) && !name.contains(": ")) =>
+        {
             (Source::Member(name.to_owned()), text)
         }
         _ => (Source::Member(first.to_owned()), rest),
@@ -98,7 +112,8 @@ pub(crate) fn line(line: &str) -> Option<(Source, Event, String)> {
 
 /// Converts a sentence without its subject.
 fn event(sentence: &str) -> Event {
-    let repeated = sentence.strip_suffix(" times by now)").and_then(|rest| rest.rsplit_once(" (said "));
+    let repeated =
+        sentence.strip_suffix(" times by now)").and_then(|rest| rest.rsplit_once(" (said "));
     Event::from_json(&look_up(EVENTS, "kind", repeated.map_or(sentence, |(sentence, _)| sentence)))
 }
 
@@ -141,11 +156,15 @@ fn milliseconds(text: &str) -> Option<u64> {
     }
 }
 
-/// Whether the member was the only voter since its last start. A miss could drop members, so this does not rely on parsing member names.
+/// Whether the member was the only voter since its last start. A miss could drop members, so this
+/// does not rely on parsing member names.
 pub fn legacy_started_as_only_voter(lines: &[JournalLine]) -> bool {
     // Each journal file repeats the start line.
     let start = lines.iter().rfind(|line| line.text.contains(" began in cluster "));
-    lines.iter().skip_while(|line| Some(*line) != start).any(|line| line.text.ends_with("it is the only voter"))
+    lines
+        .iter()
+        .skip_while(|line| Some(*line) != start)
+        .any(|line| line.text.ends_with("it is the only voter"))
 }
 
 #[cfg(test)]
@@ -166,11 +185,16 @@ mod tests {
     fn every_phrase_yields_its_kind_or_code() {
         for (name, pattern) in EVENTS {
             for suffix in ["", " (said 32 times by now)"] {
-                assert_eq!(json!(event(&(example(pattern) + suffix)))["kind"].as_str(), name.split(' ').next(), "{pattern}");
+                assert_eq!(
+                    json!(event(&(example(pattern) + suffix)))["kind"].as_str(),
+                    name.split(' ').next(),
+                    "{pattern}"
+                );
             }
         }
         for (code, pattern) in REASONS {
-            let reason: Reason = serde_json::from_value(look_up(REASONS, "code", &example(pattern))).unwrap();
+            let reason: Reason =
+                serde_json::from_value(look_up(REASONS, "code", &example(pattern))).unwrap();
             assert_eq!(json!(reason)["code"], *code);
         }
     }
@@ -184,8 +208,12 @@ mod tests {
             (ID.into(), ID),
             (format!("1700000000001 ({ID} at http://a:1)"), "1700000000001"),
         ] {
-            let (source, event, _) = line(&format!("{subject} follows m2 (ac04 at http://b:1) in term 3")).unwrap();
-            assert_eq!((source, event), (Source::Member(name.into()), Event::Following { leader: "m2".into(), term: 3 }));
+            let (source, event, _) =
+                line(&format!("{subject} follows m2 (ac04 at http://b:1) in term 3")).unwrap();
+            assert_eq!(
+                (source, event),
+                (Source::Member(name.into()), Event::Following { leader: "m2".into(), term: 3 })
+            );
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The reason for an [`Event`](crate::Event). `from_raft` and `from_zab` map the protocols' documented reasons to these codes.
+/// The reason for an [`Event`](crate::Event). `from_raft` and `from_zab` map the protocols'
+/// documented reasons to these codes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "code", rename_all = "snake_case")]
 pub enum Reason {

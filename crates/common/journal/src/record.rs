@@ -6,7 +6,8 @@ use serde_json::Value;
 use std::fmt;
 use storage::escape_controls;
 
-/// The start of a line's JSON. Readers search for this because copying from a terminal turns the tab into spaces.
+/// The start of a line's JSON. Readers search for this because copying from a terminal turns the
+/// tab into spaces.
 const EVENT_START: &str = r#"{"kind":"#;
 
 /// The writer of a line.
@@ -67,14 +68,16 @@ pub fn encode(source: &Source, event: &Event, sentence: &str) -> String {
     format!("{}\t{}", escape_controls(&sentence, &[]), escape_controls(&json, &[]))
 }
 
-/// Parses one member's journal, written by any sequence of releases. Skips torn lines and repeated file headings.
+/// Parses one member's journal, written by any sequence of releases. Skips torn lines and repeated
+/// file headings.
 pub fn parse(journal: &str) -> Vec<Record> {
     let mut records: Vec<Record> = Vec::new();
     let mut after_blank = false;
     let mut process_is_typed = false;
     for line in journal.lines().flat_map(|line| line.trim().split('\r')) {
         if line.is_empty() {
-            // Every process first writes an empty line. The oldest journals have no other sign of a restart.
+            // Every process first writes an empty line. The oldest journals have no other sign of a
+            // restart.
             after_blank = true;
             process_is_typed = false;
             continue;
@@ -92,7 +95,11 @@ pub fn parse(journal: &str) -> Vec<Record> {
             // The line was torn before its JSON.
             continue;
         }
-        if is_start && records.iter().any(|known| known.time == time && known.source == source && known.event == event) {
+        if is_start
+            && records
+                .iter()
+                .any(|known| known.time == time && known.source == source && known.event == event)
+        {
             continue;
         }
         let is_first = is_start || records.is_empty() || (after_blank && !is_typed);
@@ -168,7 +175,11 @@ mod tests {
     fn a_line_torn_at_any_byte_is_skipped() {
         let line = line(&following(), LEGACY_FOLLOWING);
         for length in 0..line.len() - 1 {
-            assert_eq!(events(&format!("{line}{}\n{line}", &line[..length])), [following(), following()], "{length}");
+            assert_eq!(
+                events(&format!("{line}{}\n{line}", &line[..length])),
+                [following(), following()],
+                "{length}"
+            );
         }
     }
 
@@ -187,9 +198,13 @@ mod tests {
             (r#""future","detail":{"kind":1}"#, Event::Unknown),
             (r#""following","leader":"m2","term":12,"extra":[]"#, following()),
             (r#""peer_probed","peer":"m2","result":"future""#, Event::Unknown),
-            (r#""stepped_down","reason":{"code":"future","x":1}"#, Event::SteppedDown { term: None, reason: Reason::Unknown }),
+            (
+                r#""stepped_down","reason":{"code":"future","x":1}"#,
+                Event::SteppedDown { term: None, reason: Reason::Unknown },
+            ),
         ] {
-            let records = parse(&format!("{TIME} m1 text\t{EVENT_START}{fields},\"member\":\"m1\"}}"));
+            let records =
+                parse(&format!("{TIME} m1 text\t{EVENT_START}{fields},\"member\":\"m1\"}}"));
             assert_eq!((&records[0].event, records[0].text.as_str()), (&expected, "text"));
         }
     }

@@ -35,9 +35,10 @@ mod tests {
 
     #[test]
     fn event_of_a_later_release_is_unknown() {
-        for (event, expected) in
-            [(r#"{"kind":"paused","elapsed_ms":7}"#, Event::Paused { elapsed_ms: 7 }), (r#"{"kind":"future"}"#, Event::Unknown)]
-        {
+        for (event, expected) in [
+            (r#"{"kind":"paused","elapsed_ms":7}"#, Event::Paused { elapsed_ms: 7 }),
+            (r#"{"kind":"future"}"#, Event::Unknown),
+        ] {
             let json = format!(r#"{{"wall_ms":1,"text":"","event":{event}}}"#);
             assert_eq!(serde_json::from_str::<StatusEvent>(&json).unwrap().event, expected);
         }

@@ -1,4 +1,5 @@
-//! The audit log writer. A product defines the records and their format. The ordinary log also uses it for pipes.
+//! The audit log writer. A product defines the records and their format. The ordinary log also uses
+//! it for pipes.
 //!
 //! ```text
 //!   record ──▶ bounded queue ──▶ thread: format, write in batches ──▶ output
@@ -7,7 +8,8 @@
 //!             dropped                    failed
 //! ```
 //!
-//! A slow or full disk never blocks or stops the server. Lost records are counted, and reported in the server's log.
+//! A slow or full disk never blocks or stops the server. Lost records are counted, and reported in
+//! the server's log.
 
 use crate::{FollowedFile, RotatingFile, Rotation};
 use std::fmt;
@@ -39,7 +41,8 @@ pub trait AuditRecord: Send + 'static {
     /// Approximate size of the record's variable-length fields.
     fn text_bytes(&self) -> usize;
 
-    /// Appends one line, without its line break. Text from clients must be escaped. Runs on the writer's thread.
+    /// Appends one line, without its line break. Text from clients must be escaped. Runs on the
+    /// writer's thread.
     fn format(&self, line: &mut String);
 }
 
@@ -67,7 +70,9 @@ impl AuditOutput {
             AuditOutput::Stdout => Box::new(io::stdout()),
             AuditOutput::Stderr => Box::new(io::stderr()),
             AuditOutput::SharedFile(path) => Box::new(FollowedFile::open(path)?),
-            AuditOutput::RotatedFile(path, rotation) => Box::new(RotatingFile::open(path, rotation)?),
+            AuditOutput::RotatedFile(path, rotation) => {
+                Box::new(RotatingFile::open(path, rotation)?)
+            }
         })
     }
 }
@@ -77,7 +82,9 @@ impl fmt::Display for AuditOutput {
         match self {
             AuditOutput::Stdout => f.write_str("stdout"),
             AuditOutput::Stderr => f.write_str("stderr"),
-            AuditOutput::SharedFile(path) | AuditOutput::RotatedFile(path, _) => write!(f, "{}", path.display()),
+            AuditOutput::SharedFile(path) | AuditOutput::RotatedFile(path, _) => {
+                write!(f, "{}", path.display())
+            }
         }
     }
 }
@@ -92,7 +99,8 @@ pub struct AuditCounts {
     pub failed: u64,
 }
 
-/// Writes records in order on its own thread. Dropping the writer waits up to five seconds for the queue and a sync of the file.
+/// Writes records in order on its own thread. Dropping the writer waits up to five seconds for the
+/// queue and a sync of the file.
 pub struct AuditWriter<R> {
     queue: Sender<Message<R>>,
     thread_id: ThreadId,
@@ -122,7 +130,10 @@ impl<R: AuditRecord> AuditWriter<R> {
     }
 
     /// Starts the thread on an open output. The file at `path` is synced at shutdown.
-    pub fn start_with(output: Box<dyn Write + Send>, path: Option<PathBuf>) -> io::Result<AuditWriter<R>> {
+    pub fn start_with(
+        output: Box<dyn Write + Send>,
+        path: Option<PathBuf>,
+    ) -> io::Result<AuditWriter<R>> {
         let (queue, messages) = channel();
         let counters = Arc::new(Counters::default());
         let thread = WriterThread {
@@ -134,16 +145,20 @@ impl<R: AuditRecord> AuditWriter<R> {
             reported: 0,
             reported_at: None,
         };
-        let handle = std::thread::Builder::new().name(R::LOG_NAME.to_owned()).spawn(move || thread.run(&messages))?;
+        let handle = std::thread::Builder::new()
+            .name(R::LOG_NAME.to_owned())
+            .spawn(move || thread.run(&messages))?;
         Ok(AuditWriter { queue, thread_id: handle.thread().id(), counters })
     }
 
     /// Queues a record, or drops it if the queue is full. Never blocks.
     pub fn record(&self, record: R) {
         let bytes = queued_size(&record);
-        // The ordinary log's thread reports its losses through this queue, which is likely to be full then.
+        // The ordinary log's thread reports its losses through this queue, which is likely to be
+        // full then.
         let is_loss_report = || std::thread::current().id() == self.thread_id;
-        let reserve = |queued| (queued < R::QUEUE_BYTES_MAX || is_loss_report()).then_some(queued + bytes);
+        let reserve =
+            |queued| (queued < R::QUEUE_BYTES_MAX || is_loss_report()).then_some(queued + bytes);
         if self.counters.queued_bytes.fetch_update(Relaxed, Relaxed, reserve).is_err()
             || self.queue.send(Message::Record(record)).is_err()
         {
@@ -211,7 +226,9 @@ impl WriterThread {
             let mut flushes = Vec::new();
             batch.clear();
             batch.extend(self.may_be_torn.then_some('\n'));
-            for message in messages.recv_timeout(REPORT_INTERVAL).into_iter().chain(messages.try_iter()) {
+            for message in
+                messages.recv_timeout(REPORT_INTERVAL).into_iter().chain(messages.try_iter())
+            {
                 match message {
                     Message::Record(record) => {
                         record.format(&mut batch);
@@ -230,7 +247,9 @@ impl WriterThread {
                 self.write(&batch, count);
             }
             drop(flushes);
-            if closing.is_some() || self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
+            if closing.is_some()
+                || self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL)
+            {
                 self.report_losses(R::LOG_NAME);
             }
         }
@@ -253,7 +272,10 @@ impl WriterThread {
         let AuditCounts { dropped, failed, .. } = self.counters.counts();
         let lost = dropped + failed - self.reported;
         if lost > 0 {
-            let reason = self.last_error.take().map_or("its output is too slow".to_owned(), |error| error.to_string());
+            let reason = self
+                .last_error
+                .take()
+                .map_or("its output is too slow".to_owned(), |error| error.to_string());
             error!(lost, "the {log_name} lost records: {reason}; check its disk or reader");
             self.reported = dropped + failed;
             self.reported_at = Some(Instant::now());
@@ -296,10 +318,18 @@ mod tests {
     fn queued_records_are_written_in_order_at_shutdown() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("audit.log");
-        let writer = AuditWriter::start(&AuditOutput::RotatedFile(path.clone(), Rotation::default())).unwrap();
+        let writer =
+            AuditWriter::start(&AuditOutput::RotatedFile(path.clone(), Rotation::default()))
+                .unwrap();
         (0..20_000).for_each(|number| writer.record(Numbered(number, 0)));
         drop(writer);
-        assert!(std::fs::read_to_string(path).unwrap().lines().map(|line| line.parse::<u32>().unwrap()).eq(0..20_000));
+        assert!(
+            std::fs::read_to_string(path)
+                .unwrap()
+                .lines()
+                .map(|line| line.parse::<u32>().unwrap())
+                .eq(0..20_000)
+        );
     }
 
     #[test]
@@ -316,7 +346,9 @@ mod tests {
     fn stalled_or_full_disk_loses_counted_records_and_recovers() {
         let (write_sender, writes) = channel();
         let (results, result_receiver) = channel();
-        let writer = AuditWriter::start_with(Box::new(ScriptedDisk(write_sender, result_receiver)), None).unwrap();
+        let writer =
+            AuditWriter::start_with(Box::new(ScriptedDisk(write_sender, result_receiver)), None)
+                .unwrap();
         writer.record(Numbered(1, 0));
         assert_eq!(writes.recv().unwrap(), b"1\n");
         (2..=6).for_each(|number| writer.record(Numbered(number, Numbered::QUEUE_BYTES_MAX / 2)));

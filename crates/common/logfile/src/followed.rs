@@ -1,11 +1,13 @@
-//! A log file that is identified by its path, so that `logrotate` or a deletion loses no later line.
+//! A log file that is identified by its path, so that `logrotate` or a deletion loses no later
+//! line.
 
 use std::fs::{self, DirBuilder, File, Metadata};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// Appends to the file that is at a path at the time of each write, and creates it if it is missing.
+/// Appends to the file that is at a path at the time of each write, and creates it if it is
+/// missing.
 pub struct FollowedFile {
     path: PathBuf,
     file: File,
@@ -26,14 +28,20 @@ impl FollowedFile {
         &self.path
     }
 
-    /// Reopens the path if it leads to another file or to none. Returns the metadata of the file that takes the next write.
+    /// Reopens the path if it leads to another file or to none. Returns the metadata of the file
+    /// that takes the next write.
     pub(crate) fn follow(&mut self) -> io::Result<Metadata> {
         let open = self.file.metadata()?;
-        if fs::metadata(&self.path).is_ok_and(|current| (current.dev(), current.ino()) == (open.dev(), open.ino())) {
+        if fs::metadata(&self.path)
+            .is_ok_and(|current| (current.dev(), current.ino()) == (open.dev(), open.ino()))
+        {
             return Ok(open);
         }
-        let directory = DirBuilder::new().recursive(true).mode(self.modes.1).create(directory(&self.path));
-        match directory.and_then(|()| File::options().create(true).append(true).mode(self.modes.0).open(&self.path)) {
+        let directory =
+            DirBuilder::new().recursive(true).mode(self.modes.1).create(directory(&self.path));
+        match directory.and_then(|()| {
+            File::options().create(true).append(true).mode(self.modes.0).open(&self.path)
+        }) {
             Ok(file) => self.file = file,
             // A renamed file still keeps its lines.
             Err(_) if open.nlink() > 0 => {}
@@ -81,7 +89,10 @@ mod tests {
             file.write_all(number.to_string().as_bytes()).unwrap();
             assert_eq!(fs::read_to_string(&log).unwrap(), number.to_string());
         }
-        assert_eq!([&log, &dir].map(|path| fs::metadata(path).unwrap().mode() & 0o777), [0o600, 0o700]);
+        assert_eq!(
+            [&log, &dir].map(|path| fs::metadata(path).unwrap().mode() & 0o777),
+            [0o600, 0o700]
+        );
     }
 
     #[test]

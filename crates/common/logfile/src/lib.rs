@@ -1,5 +1,5 @@
-//! Log files for both products: a [`FollowedFile`], a [`RotatingFile`], and an [`AuditWriter`] that never blocks a server.
-//! The slow request logs share a [`RateLimit`] and a [`Timeline`].
+//! Log files for both products: a [`FollowedFile`], a [`RotatingFile`], and an [`AuditWriter`] that
+//! never blocks a server. The slow request logs share a [`RateLimit`] and a [`Timeline`].
 
 #![forbid(unsafe_code)]
 

@@ -34,10 +34,12 @@ impl RateLimit {
         Some(std::mem::take(&mut window.suppressed))
     }
 
-    /// Returns the number of lines suppressed at the end of a burst, which no later line has reported. Call it periodically.
+    /// Returns the number of lines suppressed at the end of a burst, which no later line has
+    /// reported. Call it periodically.
     pub fn take_suppressed(&self, now: Instant) -> Option<u64> {
         let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        (window.suppressed > 0 && window.end.is_some_and(|end| now >= end)).then(|| std::mem::take(&mut window.suppressed))
+        (window.suppressed > 0 && window.end.is_some_and(|end| now >= end))
+            .then(|| std::mem::take(&mut window.suppressed))
     }
 }
 
@@ -53,6 +55,9 @@ mod tests {
         assert_eq!(burst(start, 13), [0; 10]);
         assert_eq!(limit.take_suppressed(start), None);
         assert_eq!(burst(start + WINDOW, 15)[..2], [3, 0]);
-        assert_eq!([2, 3].map(|windows| limit.take_suppressed(start + WINDOW * windows)), [Some(5), None]);
+        assert_eq!(
+            [2, 3].map(|windows| limit.take_suppressed(start + WINDOW * windows)),
+            [Some(5), None]
+        );
     }
 }

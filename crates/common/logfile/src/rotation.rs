@@ -4,11 +4,12 @@
 //!   etcd.log ──▶ etcd-2026-11-21T21-13-06.875.log ──▶ etcd-2026-11-21T21-13-06.875.log.gz ──▶ deleted
 //! ```
 //!
-//! A thread that logs only renames the file. The other steps run in the background, because compressing 100 MiB takes longer than
-//! an election timeout. A file that cannot be renamed, such as a mount point, keeps growing, as with Java's Logback.
+//! A thread that logs only renames the file. The other steps run in the background, because
+//! compressing 100 MiB takes longer than an election timeout. A file that cannot be renamed, such
+//! as a mount point, keeps growing, as with Java's Logback.
 //!
-//! Rotation libraries name their files differently, so they would not delete etcd's old logs, and operators' patterns would not
-//! match.
+//! Rotation libraries name their files differently, so they would not delete etcd's old logs, and
+//! operators' patterns would not match.
 
 use crate::followed::{FollowedFile, directory};
 use flate2::write::GzEncoder;
@@ -42,7 +43,13 @@ pub struct Rotation {
 
 impl Default for Rotation {
     fn default() -> Rotation {
-        Rotation { bytes_max: 100 << 20, days_max: None, backups_max: None, zone: TimeZone::UTC, compress: false }
+        Rotation {
+            bytes_max: 100 << 20,
+            days_max: None,
+            backups_max: None,
+            zone: TimeZone::UTC,
+            compress: false,
+        }
     }
 }
 
@@ -53,8 +60,13 @@ impl Rotation {
         for (position, backup) in Backup::list(log)?.into_iter().rev().enumerate() {
             let days = usize::try_from(now.duration_since(backup.0).as_hours() / 24).unwrap_or(0);
             let [plain, compressed] = backup.paths(log);
-            if self.backups_max.is_some_and(|max| position >= max) || self.days_max.is_some_and(|max| days >= max) {
-                [plain, compressed].iter().filter(|path| path.exists()).try_for_each(fs::remove_file)?;
+            if self.backups_max.is_some_and(|max| position >= max)
+                || self.days_max.is_some_and(|max| days >= max)
+            {
+                [plain, compressed]
+                    .iter()
+                    .filter(|path| path.exists())
+                    .try_for_each(fs::remove_file)?;
             } else if self.compress && plain.exists() {
                 let output = options_like(&plain).write(true).truncate(true).open(compressed)?;
                 let mut encoder = GzEncoder::new(output, flate2::Compression::default());
@@ -96,20 +108,28 @@ impl RotatingFile {
                     Ok(Err(error)) => tracing::warn!(%error, "cannot compress or delete the backups of {}", log.display()),
                     Err::<_, io::Error>(error) => tracing::warn!(
                         %error,
-                        "cannot rotate {}, so it keeps growing; mount its directory instead of the file, and make that writable",
+                        "cannot rotate {}, so it keeps growing; mount its directory instead of the \
+                         file, and make that writable",
                         log.display()
                     ),
                 }
             }
         })?;
-        Ok(RotatingFile { file, rotation: rotation.clone(), last_backup: None, is_overdue: false, cleaner })
+        Ok(RotatingFile {
+            file,
+            rotation: rotation.clone(),
+            last_backup: None,
+            is_overdue: false,
+            cleaner,
+        })
     }
 
     fn rotate(&mut self) -> io::Result<()> {
         let log = self.file.path();
         let now = Backup(self.rotation.zone.to_datetime(Timestamp::now()));
         let mut backup = now.max(self.last_backup.unwrap_or(now));
-        while self.last_backup == Some(backup) || backup.paths(log).iter().any(|path| path.exists()) {
+        while self.last_backup == Some(backup) || backup.paths(log).iter().any(|path| path.exists())
+        {
             backup.0 += SignedDuration::from_millis(1);
         }
         let [plain, _] = backup.paths(log);
@@ -139,7 +159,9 @@ impl Write for RotatingFile {
 /// Options that create a file with the permissions of `path`, or else for its owner only.
 fn options_like(path: &Path) -> OpenOptions {
     let mut options = OpenOptions::new();
-    options.create(true).mode(fs::metadata(path).map_or(0o600, |metadata| metadata.permissions().mode()));
+    options
+        .create(true)
+        .mode(fs::metadata(path).map_or(0o600, |metadata| metadata.permissions().mode()));
     options
 }
 
@@ -151,10 +173,17 @@ impl Backup {
     fn list(log: &Path) -> io::Result<BTreeSet<Backup>> {
         let (prefix, extension) = name_parts(log);
         let parse = |name: &str| {
-            let time = name.strip_suffix(".gz").unwrap_or(name).strip_prefix(&prefix)?.strip_suffix(&extension)?;
+            let time = name
+                .strip_suffix(".gz")
+                .unwrap_or(name)
+                .strip_prefix(&prefix)?
+                .strip_suffix(&extension)?;
             DateTime::strptime(TIME_FORMAT, time).ok().map(Backup)
         };
-        Ok(fs::read_dir(directory(log))?.flatten().filter_map(|entry| parse(entry.file_name().to_str()?)).collect())
+        Ok(fs::read_dir(directory(log))?
+            .flatten()
+            .filter_map(|entry| parse(entry.file_name().to_str()?))
+            .collect())
     }
 
     /// The paths before and after compression.
@@ -184,11 +213,16 @@ mod tests {
     fn rotation_keeps_every_line_whole_and_in_order() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("new/etcd.log");
-        let mut file = RotatingFile::open(&log, &Rotation { bytes_max: 3, ..Rotation::default() }).unwrap();
+        let mut file =
+            RotatingFile::open(&log, &Rotation { bytes_max: 3, ..Rotation::default() }).unwrap();
         for number in 1..=7 {
             file.write_all(format!("{number}\n").as_bytes()).unwrap();
         }
-        let paths = Backup::list(&log).unwrap().into_iter().map(|backup| backup.paths(&log)[0].clone()).chain([log.clone()]);
+        let paths = Backup::list(&log)
+            .unwrap()
+            .into_iter()
+            .map(|backup| backup.paths(&log)[0].clone())
+            .chain([log.clone()]);
         assert_eq!(
             paths.map(|path| fs::read_to_string(path).unwrap()).collect::<Vec<_>>(),
             ["1\n2\n", "3\n4\n", "5\n6\n", "7\n"]
@@ -198,8 +232,16 @@ mod tests {
     #[test]
     fn backups_of_go_etcd_are_compressed_and_deleted() {
         let dir = tempfile::tempdir().unwrap();
-        let path = |year: u32, extension: &str| dir.path().join(format!("etcd-{year}-01-02T03-04-05.060.{extension}"));
-        let files = [path(2001, "log.gz"), path(2002, "log"), path(9000, "log.gz"), path(2001, "txt"), path(2002, "log.gz")];
+        let path = |year: u32, extension: &str| {
+            dir.path().join(format!("etcd-{year}-01-02T03-04-05.060.{extension}"))
+        };
+        let files = [
+            path(2001, "log.gz"),
+            path(2002, "log"),
+            path(9000, "log.gz"),
+            path(2001, "txt"),
+            path(2002, "log.gz"),
+        ];
         files[..4].iter().for_each(|path| fs::write(path, "line").unwrap());
         let remaining_after = |rotation: Rotation| {
             rotation.clean_up(&dir.path().join("etcd.log")).unwrap();
@@ -207,11 +249,22 @@ mod tests {
         };
         assert_eq!(remaining_after(Rotation::default()), [true, true, true, true, false]);
         assert_eq!(
-            remaining_after(Rotation { backups_max: Some(2), compress: true, ..Rotation::default() }),
+            remaining_after(Rotation {
+                backups_max: Some(2),
+                compress: true,
+                ..Rotation::default()
+            }),
             [false, false, true, true, true]
         );
-        assert_eq!(io::read_to_string(flate2::read::GzDecoder::new(File::open(&files[4]).unwrap())).unwrap(), "line");
-        assert_eq!(remaining_after(Rotation { days_max: Some(7), ..Rotation::default() }), [false, false, true, true, false]);
+        assert_eq!(
+            io::read_to_string(flate2::read::GzDecoder::new(File::open(&files[4]).unwrap()))
+                .unwrap(),
+            "line"
+        );
+        assert_eq!(
+            remaining_after(Rotation { days_max: Some(7), ..Rotation::default() }),
+            [false, false, true, true, false]
+        );
     }
 
     #[test]
@@ -219,7 +272,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         // The name of a backup would exceed the file system's limit.
         let log = dir.path().join("n".repeat(250));
-        let mut file = RotatingFile::open(&log, &Rotation { bytes_max: 1, ..Rotation::default() }).unwrap();
+        let mut file =
+            RotatingFile::open(&log, &Rotation { bytes_max: 1, ..Rotation::default() }).unwrap();
         ["1\n", "2\n", "3\n"].iter().for_each(|line| file.write_all(line.as_bytes()).unwrap());
         assert_eq!(fs::read_to_string(log).unwrap(), "1\n2\n3\n");
     }

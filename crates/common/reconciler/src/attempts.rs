@@ -1,10 +1,12 @@
-//! A leader's memory of its membership changes, so that one that is stuck does not block the others.
+//! A leader's memory of its membership changes, so that one that is stuck does not block the
+//! others.
 
 use crate::{Change, Member};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-/// Time for which a learner that is not connected keeps the only place for one, while another pod waits.
+/// Time for which a learner that is not connected keeps the only place for one, while another pod
+/// waits.
 const INACTIVE_LEARNER_TIMEOUT: Duration = Duration::from_secs(20);
 /// The same for a learner that is connected, and may be receiving a snapshot.
 const ACTIVE_LEARNER_TIMEOUT: Duration = Duration::from_secs(900);
@@ -18,7 +20,8 @@ pub(crate) struct Attempts {
     /// The latest is last.
     tried: Vec<Change>,
     learner: Option<Learner>,
-    /// The learners that have timed out. Each doubles the timeouts, so that two slow ones cannot displace each other forever.
+    /// The learners that have timed out. Each doubles the timeouts, so that two slow ones cannot
+    /// displace each other forever.
     timeouts: u32,
 }
 
@@ -33,7 +36,9 @@ struct Learner {
 impl Attempts {
     /// Takes the first candidate that has not been tried, or else the one that has waited longest.
     pub(crate) fn choose(&mut self, candidates: impl Iterator<Item = Change>) -> Option<Change> {
-        let change = candidates.min_by_key(|change| self.tried.iter().position(|tried| is_repetition(tried, change)))?;
+        let change = candidates.min_by_key(|change| {
+            self.tried.iter().position(|tried| is_repetition(tried, change))
+        })?;
         self.tried.retain(|tried| !is_repetition(tried, &change));
         if self.tried.len() == TRIED_MAX {
             self.tried.remove(0);
@@ -44,10 +49,19 @@ impl Attempts {
 
     /// Whether `member` has been catching up for too long.
     pub(crate) fn is_overdue(&mut self, now: Duration, member: &Member) -> bool {
-        if self.learner.take_if(|learner| learner.id != member.id).is_some_and(|previous| previous.is_overdue) {
+        if self
+            .learner
+            .take_if(|learner| learner.id != member.id)
+            .is_some_and(|previous| previous.is_overdue)
+        {
             self.timeouts += 1;
         }
-        let learner = self.learner.get_or_insert(Learner { id: member.id, since: now, active_at: now, is_overdue: false });
+        let learner = self.learner.get_or_insert(Learner {
+            id: member.id,
+            since: now,
+            active_at: now,
+            is_overdue: false,
+        });
         if member.is_active {
             learner.active_at = now;
         }

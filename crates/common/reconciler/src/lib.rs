@@ -1,7 +1,9 @@
-//! Keeps a cluster's membership equal to the pods of a StatefulSet, for either product. `quorate pod` runs these decisions.
+//! Keeps a cluster's membership equal to the pods of a StatefulSet, for either product.
+//! `quorate pod` runs these decisions.
 //!
-//! Each pod publishes a [`Report`]. In every round, it polls the other pods' reports, observes its own server, and passes both to
-//! [`Pod::step`]. No pod sends a request to another, so only a process that responds at a pod's DNS name has any influence.
+//! Each pod publishes a [`Report`]. In every round, it polls the other pods' reports, observes its
+//! own server, and passes both to [`Pod::step`]. No pod sends a request to another, so only a
+//! process that responds at a pod's DNS name has any influence.
 //!
 //! ```text
 //!   empty volume ── pod 0, and every pod is empty ──────────────────────────▶ bootstrap a cluster of one
@@ -12,11 +14,13 @@
 //!   volume with data ───────────────────────────────────────────────────────▶ start
 //! ```
 //!
-//! **Silence is never evidence.** A voter is removed only if its pod reports an empty volume or its ordinal exceeds the desired
-//! size, and a cluster is bootstrapped or recovered only on reports of empty volumes.
+//! **Silence is never evidence.** A voter is removed only if its pod reports an empty volume or its
+//! ordinal exceeds the desired size, and a cluster is bootstrapped or recovered only on reports of
+//! empty volumes.
 //!
-//! A *ticket* is a random number that one process draws and never stores. An admission names a ticket, so no later process on an
-//! empty volume can use it to vote in the place of a member that lost its data (DESIGN: identity).
+//! A *ticket* is a random number that one process draws and never stores. An admission names a
+//! ticket, so no later process on an empty volume can use it to vote in the place of a member that
+//! lost its data (DESIGN: identity).
 
 #![no_std]
 #![forbid(unsafe_code)]

@@ -7,8 +7,8 @@ use crate::recovery::best_survivor;
 use crate::rivals::{Rival, has_no_rival};
 use crate::traffic::{Drain, Gate};
 use crate::{
-    Admission, Change, Joining, Lineage, Member, PodNames, Poll, RecoveryRejection, Report, SIZE_MAX, ServerState, Sizes, Volume,
-    Wait,
+    Admission, Change, Joining, Lineage, Member, PodNames, Poll, RecoveryRejection, Report,
+    SIZE_MAX, ServerState, Sizes, Volume, Wait,
 };
 use alloc::format;
 use alloc::string::String;
@@ -76,7 +76,14 @@ pub struct Pod {
 
 impl Pod {
     /// `marks` apply only to a volume with data.
-    pub fn new(names: PodNames, ordinal: u8, joining: Joining, sizes: Sizes, volume: Volume, marks: Marks) -> Pod {
+    pub fn new(
+        names: PodNames,
+        ordinal: u8,
+        joining: Joining,
+        sizes: Sizes,
+        volume: Volume,
+        marks: Marks,
+    ) -> Pod {
         let marks = if matches!(volume, Volume::Data(_)) { marks } else { Marks::default() };
         let poll = Poll::default();
         let is_new = matches!(volume, Volume::Empty { .. });
@@ -96,7 +103,11 @@ impl Pod {
             attempts: Attempts::default(),
             obstacle: None,
             failure: None,
-            gate: if is_new { Gate::Open } else { Gate::Closed { wait: Wait::Starting, since: None, newer_pod_seen: None } },
+            gate: if is_new {
+                Gate::Open
+            } else {
+                Gate::Closed { wait: Wait::Starting, since: None, newer_pod_seen: None }
+            },
             drain: Drain::NotStarted,
         }
     }
@@ -109,7 +120,13 @@ impl Pod {
     pub fn observe(&mut self, now: Duration, server: Option<ServerState>) {
         self.server = server;
         if let (Volume::Data(lineage), Some(server)) = (self.volume, &self.server) {
-            let comparison = Comparison { names: &self.names, lineage, server, poll: &self.poll, freshness: &self.freshness };
+            let comparison = Comparison {
+                names: &self.names,
+                lineage,
+                server,
+                poll: &self.poll,
+                freshness: &self.freshness,
+            };
             self.gate.update(now, self.sizes, &comparison);
         }
     }
@@ -119,7 +136,8 @@ impl Pod {
         matches!(self.gate, Gate::Open) && !self.must_stop()
     }
 
-    /// Whether the server must send its clients to other pods, because its member is about to be removed.
+    /// Whether the server must send its clients to other pods, because its member is about to be
+    /// removed.
     pub fn dismisses_clients(&self) -> bool {
         matches!(self.drain, Drain::Disconnecting(_) | Drain::Complete)
     }
@@ -129,21 +147,34 @@ impl Pod {
         self.failure = Some(reason);
     }
 
-    /// Whether the next round needs the pods' reports, and a leader's confirmation. A settled cluster causes no traffic.
+    /// Whether the next round needs the pods' reports, and a leader's confirmation. A settled
+    /// cluster causes no traffic.
     pub fn needs_poll(&self) -> bool {
         let Some(server) = &self.server else { return true };
-        let is_settled =
-            |ordinal| server.member_of(&self.names, ordinal).is_some_and(|member| member.is_voter && member.is_active);
-        let has_work =
-            !(0..self.sizes.desired).all(is_settled) || server.surplus(&self.names, self.sizes.desired).next().is_some();
+        let is_settled = |ordinal| {
+            server
+                .member_of(&self.names, ordinal)
+                .is_some_and(|member| member.is_voter && member.is_active)
+        };
+        let has_work = !(0..self.sizes.desired).all(is_settled)
+            || server.surplus(&self.names, self.sizes.desired).next().is_some();
         self.wait().is_some() || self.ordinal >= self.sizes.desired || server.is_leader && has_work
     }
 
-    /// Completes a round. `server` must have been observed after `poll`, which includes this pod's own report.
-    /// `now` is monotonic.
-    pub fn step(&mut self, now: Duration, sizes: Sizes, poll: Poll, server: Option<ServerState>) -> Option<Action> {
+    /// Completes a round. `server` must have been observed after `poll`, which includes this pod's
+    /// own report. `now` is monotonic.
+    pub fn step(
+        &mut self,
+        now: Duration,
+        sizes: Sizes,
+        poll: Poll,
+        server: Option<ServerState>,
+    ) -> Option<Action> {
         let earlier_poll = core::mem::replace(&mut self.poll, poll);
-        let earlier_server = core::mem::replace(&mut self.confirmed, server.clone().filter(|server| server.is_confirmed));
+        let earlier_server = core::mem::replace(
+            &mut self.confirmed,
+            server.clone().filter(|server| server.is_confirmed),
+        );
         self.sizes = sizes;
         self.admission = None;
         self.obstacle = None;
@@ -154,7 +185,11 @@ impl Pod {
         if self.poll.is_empty() {
             self.attempts = Attempts::default();
         }
-        if self.server.as_ref().is_some_and(|server| server.voters().count() >= usize::from(sizes.desired)) {
+        if self
+            .server
+            .as_ref()
+            .is_some_and(|server| server.voters().count() >= usize::from(sizes.desired))
+        {
             self.marks.is_forming = false;
         }
 
@@ -173,7 +208,8 @@ impl Pod {
             admission: self.admission,
             is_forming: self.marks.is_forming,
             is_excluded: self.is_excluded(),
-            // An unready pod counts too: the Service notices an election or a restart late, and the pod may be ready again by then.
+            // An unready pod counts too: the Service notices an election or a restart late, and the
+            // pod may be ready again by then.
             is_in_service: matches!(self.volume, Volume::Data(_)) && self.drain != Drain::Complete,
             obstacle: self.obstacle.clone(),
             problem: self.problem(),
@@ -185,7 +221,9 @@ impl Pod {
         let wait = self.wait()?;
         let text = wait.describe(&self.names);
         Some(match (wait, self.poll.obstacle()) {
-            (Wait::Admission { .. } | Wait::CatchingUp | Wait::Forming { .. }, Some(obstacle)) => format!("{text}; {obstacle}"),
+            (Wait::Admission { .. } | Wait::CatchingUp | Wait::Forming { .. }, Some(obstacle)) => {
+                format!("{text}; {obstacle}")
+            }
             _ => text,
         })
     }
@@ -201,8 +239,12 @@ impl Pod {
         if self.is_serving_voter() && !self.marks.is_foreign {
             return match &self.gate {
                 Gate::Closed { wait, .. } => Some(wait.clone()),
-                Gate::Open if self.drain != Drain::NotStarted => Some(Wait::Draining { size: self.sizes.desired }),
-                Gate::Open => self.marks.is_forming.then_some(Wait::Forming { size: self.sizes.desired }),
+                Gate::Open if self.drain != Drain::NotStarted => {
+                    Some(Wait::Draining { size: self.sizes.desired })
+                }
+                Gate::Open => {
+                    self.marks.is_forming.then_some(Wait::Forming { size: self.sizes.desired })
+                }
             };
         }
         if let Volume::Data(lineage) = self.volume {
@@ -214,7 +256,9 @@ impl Pod {
                 _ if self.marks.is_foreign => return Some(Wait::ForeignData),
                 (None, _) => return Some(Wait::Starting),
                 (Some(server), _) if server.is_serving => return Some(Wait::CatchingUp),
-                (Some(server), _) if !server.members.is_empty() && !server.members.iter().any(is_pod) => {
+                (Some(server), _)
+                    if !server.members.is_empty() && !server.members.iter().any(is_pod) =>
+                {
                     return Some(Wait::Relocated { host: server.members[0].host.clone() });
                 }
                 _ if self.poll.is_empty() => return Some(Wait::NoLeader { silent: Vec::new() }),
@@ -223,39 +267,62 @@ impl Pod {
         }
         let is_empty = matches!(self.volume, Volume::Empty { .. });
         let has_data = self.poll.lineages().next().is_some();
-        Some(match (self.poll.leaders().next(), best_survivor(&self.names, self.sizes, &self.poll, &self.poll)) {
-            (Some((leader, ..)), _) if is_empty => Wait::Admission { leader },
-            (Some(_), _) => Wait::CatchingUp,
-            (None, Ok(survivor)) => Wait::MajorityLost { survivor },
-            (None, Err(_)) if is_empty && !has_data => Wait::Bootstrap { silent: self.poll.silent(self.sizes).collect() },
-            (None, Err(RecoveryRejection::DeletedPod(ordinal))) => Wait::DeletedPod { ordinal },
-            (None, Err(RecoveryRejection::MixedHistories)) if !is_empty => Wait::ForeignData,
-            (None, Err(RecoveryRejection::MixedHistories)) if self.has_only_joiners() => Wait::NoMemberLeft,
-            (None, Err(RecoveryRejection::NoSurvivor)) => Wait::NoMemberLeft,
-            (None, Err(_)) => Wait::NoLeader { silent: self.poll.silent(self.sizes).collect() },
-        })
+        Some(
+            match (
+                self.poll.leaders().next(),
+                best_survivor(&self.names, self.sizes, &self.poll, &self.poll),
+            ) {
+                (Some((leader, ..)), _) if is_empty => Wait::Admission { leader },
+                (Some(_), _) => Wait::CatchingUp,
+                (None, Ok(survivor)) => Wait::MajorityLost { survivor },
+                (None, Err(_)) if is_empty && !has_data => {
+                    Wait::Bootstrap { silent: self.poll.silent(self.sizes).collect() }
+                }
+                (None, Err(RecoveryRejection::DeletedPod(ordinal))) => Wait::DeletedPod { ordinal },
+                (None, Err(RecoveryRejection::MixedHistories)) if !is_empty => Wait::ForeignData,
+                (None, Err(RecoveryRejection::MixedHistories)) if self.has_only_joiners() => {
+                    Wait::NoMemberLeft
+                }
+                (None, Err(RecoveryRejection::NoSurvivor)) => Wait::NoMemberLeft,
+                (None, Err(_)) => Wait::NoLeader { silent: self.poll.silent(self.sizes).collect() },
+            },
+        )
     }
 
     fn on_empty(&mut self, ticket: u64, earlier: &Poll) -> Option<Start> {
         let admission = Some(Admission { ordinal: self.ordinal, ticket });
-        let leader = self.poll.reports().map(|(_, report)| report).find(|report| report.admission == admission);
-        let (start, lineage) = if let Some(Report { host, volume: Volume::Data(lineage), server, is_forming, .. }) = leader {
-            let others = server.iter().flat_map(|server| &server.members).map(|member| &member.host);
-            let is_other = |other: &&String| {
-                self.names.ordinal(other).is_none_or(|ordinal| ordinal != self.ordinal && self.names.host(ordinal) != *host)
+        let leader = self
+            .poll
+            .reports()
+            .map(|(_, report)| report)
+            .find(|report| report.admission == admission);
+        let (start, lineage) =
+            if let Some(Report {
+                host, volume: Volume::Data(lineage), server, is_forming, ..
+            }) = leader
+            {
+                let others =
+                    server.iter().flat_map(|server| &server.members).map(|member| &member.host);
+                let is_other = |other: &&String| {
+                    self.names.ordinal(other).is_none_or(|ordinal| {
+                        ordinal != self.ordinal && self.names.host(ordinal) != *host
+                    })
+                };
+                self.marks.is_forming = *is_forming;
+                (
+                    Start::Join {
+                        lineage: *lineage,
+                        hosts: [host].into_iter().chain(others.filter(is_other)).cloned().collect(),
+                    },
+                    *lineage,
+                )
+            } else if self.may_bootstrap(earlier) {
+                let lineage = Lineage::new(ticket);
+                self.marks.is_forming = true;
+                (Start::Bootstrap(lineage), lineage)
+            } else {
+                return None;
             };
-            self.marks.is_forming = *is_forming;
-            (
-                Start::Join { lineage: *lineage, hosts: [host].into_iter().chain(others.filter(is_other)).cloned().collect() },
-                *lineage,
-            )
-        } else if self.may_bootstrap(earlier) {
-            let lineage = Lineage::new(ticket);
-            self.marks.is_forming = true;
-            (Start::Bootstrap(lineage), lineage)
-        } else {
-            return None;
-        };
         self.volume = Volume::Data(lineage);
         self.is_started = true;
         Some(start)
@@ -265,12 +332,21 @@ impl Pod {
     fn may_bootstrap(&self, earlier: &Poll) -> bool {
         self.ordinal == 0
             && self.poll.silent(self.sizes).next().is_none()
-            && (0..SIZE_MAX).all(|ordinal| self.poll.report(ordinal).is_none() || self.poll.stayed_empty(earlier, ordinal))
+            && (0..SIZE_MAX).all(|ordinal| {
+                self.poll.report(ordinal).is_none() || self.poll.stayed_empty(earlier, ordinal)
+            })
     }
 
-    fn on_data(&mut self, now: Duration, lineage: Lineage, earlier: Option<&ServerState>) -> Option<Action> {
+    fn on_data(
+        &mut self,
+        now: Duration,
+        lineage: Lineage,
+        earlier: Option<&ServerState>,
+    ) -> Option<Action> {
         match Rival::find(lineage, &self.poll) {
-            Some(Rival::RecoveredLeader(_)) if !self.is_started => return Some(Action::SetDataAside),
+            Some(Rival::RecoveredLeader(_)) if !self.is_started => {
+                return Some(Action::SetDataAside);
+            }
             // This stops even a quorum: the operator has chosen the other history.
             Some(Rival::RecoveredLeader(_) | Rival::Recovered(_)) => self.marks.is_foreign = true,
             Some(Rival::Leader(_)) if !self.is_serving_voter() => self.marks.is_foreign = true,
@@ -290,35 +366,59 @@ impl Pod {
         if !self.admits_clients() {
             return None;
         }
-        let identity = |server: &ServerState| (server.version, server.members.iter().map(|member| member.id).collect::<Vec<_>>());
+        let identity = |server: &ServerState| {
+            (server.version, server.members.iter().map(|member| member.id).collect::<Vec<_>>())
+        };
         earlier.filter(|earlier| identity(earlier) == identity(server))?;
-        let leader =
-            Leader { names: &self.names, joining: self.joining, size: self.sizes.desired, lineage, server, poll: &self.poll };
+        let leader = Leader {
+            names: &self.names,
+            joining: self.joining,
+            size: self.sizes.desired,
+            lineage,
+            server,
+            poll: &self.poll,
+        };
         self.admission = leader.admission(now);
         self.obstacle = self.failure.take().or_else(|| leader.obstacle());
-        leader.change(now, &mut self.attempts).map(|change| Action::Change { change, version: server.version })
+        leader
+            .change(now, &mut self.attempts)
+            .map(|change| Action::Change { change, version: server.version })
     }
 
     fn outdated_by(&self, lineage: Lineage) -> Option<u8> {
         if let Some(server) = &self.confirmed {
-            // A cluster that was rolled back on purpose must survive a scale-up onto one retained volume.
-            let comparison = Comparison { names: &self.names, lineage, server, poll: &self.poll, freshness: &self.freshness };
+            // A cluster that was rolled back on purpose must survive a scale-up onto one retained
+            // volume.
+            let comparison = Comparison {
+                names: &self.names,
+                lineage,
+                server,
+                poll: &self.poll,
+                freshness: &self.freshness,
+            };
             let newer = comparison.newer_pod()?;
             let is_outdated = !matches!(self.gate, Gate::Open) || comparison.has_later_quorum();
             return is_outdated.then_some(newer);
         }
-        // The server starts again, behind its closed ports, once the operator has deleted the newer pod or its volume.
-        let mut remaining = self.poll.silent(self.sizes).chain(self.poll.lineages().map(|(ordinal, ..)| ordinal));
+        // The server starts again, behind its closed ports, once the operator has deleted the newer
+        // pod or its volume.
+        let mut remaining =
+            self.poll.silent(self.sizes).chain(self.poll.lineages().map(|(ordinal, ..)| ordinal));
         remaining.find(|&ordinal| Some(ordinal) == self.marks.outdated_by)
     }
 
     /// Whether all pods respond, and each one with data is outside its own membership.
     fn has_only_joiners(&self) -> bool {
         let is_joiner = |server: &ServerState| {
-            !server.members.is_empty() && server.pending.is_empty() && server.voters().all(|voter| voter.id != server.id)
+            !server.members.is_empty()
+                && server.pending.is_empty()
+                && server.voters().all(|voter| voter.id != server.id)
         };
         self.poll.silent(self.sizes).next().is_none()
-            && self.poll.lineages().all(|(_, _, report)| report.server.as_ref().is_some_and(is_joiner))
+            && self
+                .poll
+                .lineages()
+                .all(|(_, _, report)| report.server.as_ref().is_some_and(is_joiner))
     }
 
     fn must_stop(&self) -> bool {
@@ -330,6 +430,8 @@ impl Pod {
     }
 
     fn is_serving_voter(&self) -> bool {
-        self.server.as_ref().is_some_and(|server| server.is_serving && server.voters().any(|member| member.id == server.id))
+        self.server.as_ref().is_some_and(|server| {
+            server.is_serving && server.voters().any(|member| member.id == server.id)
+        })
     }
 }

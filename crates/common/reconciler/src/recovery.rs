@@ -25,7 +25,8 @@ pub enum RecoveryRejection {
     BetterSurvivor(u8),
 }
 
-/// Checks a recovery on the pod `ordinal` against two consecutive polls. Returns the history that the recovery continues.
+/// Checks a recovery on the pod `ordinal` against two consecutive polls. Returns the history that
+/// the recovery continues.
 pub fn check_recovery(
     names: &PodNames,
     ordinal: u8,
@@ -37,16 +38,24 @@ pub fn check_recovery(
     own.map(|(_, lineage, _)| lineage).ok_or(RecoveryRejection::BetterSurvivor(survivor))
 }
 
-pub(crate) fn best_survivor(names: &PodNames, sizes: Sizes, earlier: &Poll, poll: &Poll) -> Result<u8, RecoveryRejection> {
+pub(crate) fn best_survivor(
+    names: &PodNames,
+    sizes: Sizes,
+    earlier: &Poll,
+    poll: &Poll,
+) -> Result<u8, RecoveryRejection> {
     if let Some((ordinal, ..)) = poll.servers().find(|(_, _, server)| server.is_serving) {
         return Err(RecoveryRejection::HasLeader(ordinal));
     }
     let is_starting = |server: &ServerState| server.members.is_empty() && server.position != (0, 0);
-    let starting = poll.lineages().filter(|(_, _, report)| !report.is_excluded && report.server.as_ref().is_none_or(is_starting));
+    let starting = poll.lineages().filter(|(_, _, report)| {
+        !report.is_excluded && report.server.as_ref().is_none_or(is_starting)
+    });
     if let Some(ordinal) = poll.silent(sizes).chain(starting.map(|(ordinal, ..)| ordinal)).next() {
         return Err(RecoveryRejection::Silent(ordinal));
     }
-    // A server that has just joined knows no member. One that follows from outside the membership may have the latest data.
+    // A server that has just joined knows no member. One that follows from outside the membership
+    // may have the latest data.
     let candidates = poll.servers().filter(|(_, _, server)| !server.members.is_empty());
     let best = candidates.max_by_key(|&(ordinal, _, server)| (server.position, Reverse(ordinal)));
     let (survivor, lineage, server) = best.ok_or(RecoveryRejection::NoSurvivor)?;
@@ -61,12 +70,19 @@ pub(crate) fn best_survivor(names: &PodNames, sizes: Sizes, earlier: &Poll, poll
     };
     let can_have_quorum = |members: &Vec<Member>| {
         let voters = || members.iter().filter(|member| member.is_voter);
-        2 * voters().filter(|member| names.ordinal(&member.host).is_some_and(is_lost)).count() < voters().count()
+        2 * voters().filter(|member| names.ordinal(&member.host).is_some_and(is_lost)).count()
+            < voters().count()
     };
-    // A pending membership differs by one member, so if it has no quorum, the current one has none without this survivor.
+    // A pending membership differs by one member, so if it has no quorum, the current one has none
+    // without this survivor.
     if [&server.members].into_iter().chain(&server.pending).all(can_have_quorum) {
-        let deleted = server.surplus(names, 0).map(|(ordinal, _)| ordinal).filter(|&ordinal| poll.report(ordinal).is_none());
-        return Err(deleted.max().map_or(RecoveryRejection::QuorumPossible, RecoveryRejection::DeletedPod));
+        let deleted = server
+            .surplus(names, 0)
+            .map(|(ordinal, _)| ordinal)
+            .filter(|&ordinal| poll.report(ordinal).is_none());
+        return Err(deleted
+            .max()
+            .map_or(RecoveryRejection::QuorumPossible, RecoveryRejection::DeletedPod));
     }
     Ok(survivor)
 }
@@ -76,13 +92,17 @@ impl RecoveryRejection {
         match self {
             RecoveryRejection::HasLeader(ordinal) => {
                 format!(
-                    "{} has a leader, so the cluster has a quorum and replaces lost members automatically",
+                    "{} has a leader, so the cluster has a quorum and replaces lost members \
+                     automatically",
                     names.pod(ordinal)
                 )
             }
-            RecoveryRejection::NoSurvivor => "no running member has data. Start one, or restore a backup".into(),
+            RecoveryRejection::NoSurvivor => {
+                "no running member has data. Start one, or restore a backup".into()
+            }
             RecoveryRejection::Silent(ordinal) => format!(
-                "{} does not report its data, which may be the latest. Start it. If its volume is lost, name the pod with --lost",
+                "{} does not report its data, which may be the latest. Start it. If its volume is \
+                 lost, name the pod with --lost",
                 names.pod(ordinal)
             ),
             RecoveryRejection::QuorumPossible => {
@@ -91,12 +111,13 @@ impl RecoveryRejection {
                     .into()
             }
             RecoveryRejection::MixedHistories => {
-                "the pods have the data of different clusters. Decide which to keep, and delete the \
-                 volume claims and pods that have the other"
+                "the pods have the data of different clusters. Decide which to keep, and delete \
+                 the volume claims and pods that have the other"
                     .into()
             }
             RecoveryRejection::DeletedPod(ordinal) => format!(
-                "{} is a member, but its pod does not exist. Scale to {} replicas, and scale down only through `quorate pod wait`",
+                "{} is a member, but its pod does not exist. Scale to {} replicas, and scale down \
+                 only through `quorate pod wait`",
                 names.pod(ordinal),
                 ordinal + 1
             ),

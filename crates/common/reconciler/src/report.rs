@@ -1,4 +1,5 @@
-//! The inputs of a decision. Pods of different releases exchange a [`Report`] as JSON, so a new field needs a default.
+//! The inputs of a decision. Pods of different releases exchange a [`Report`] as JSON, so a new
+//! field needs a default.
 
 use crate::{Lineage, PodNames, SIZE_MAX};
 use alloc::string::String;
@@ -10,7 +11,8 @@ use serde::{Deserialize, Serialize};
 pub struct Report {
     /// The pod's DNS name. A stale DNS record can lead to any other pod.
     pub host: String,
-    /// The desired size as this pod knows it. Kubernetes updates each pod's copy at a different time.
+    /// The desired size as this pod knows it. Kubernetes updates each pod's copy at a different
+    /// time.
     pub size: u8,
     pub volume: Volume,
     /// `None` until the server runs, and while it does not respond.
@@ -21,7 +23,8 @@ pub struct Report {
     pub is_forming: bool,
     /// Whether the pod keeps its server stopped, because another history has replaced its data.
     pub is_excluded: bool,
-    /// Whether the Service may still send clients to this pod, so that its member must not be removed.
+    /// Whether the Service may still send clients to this pod, so that its member must not be
+    /// removed.
     #[serde(default)]
     pub is_in_service: bool,
     /// What delays this leader's next membership change, for operators.
@@ -61,7 +64,8 @@ pub struct ServerState {
     /// Whether the server has a leader, and serves clients.
     pub is_serving: bool,
     pub is_leader: bool,
-    /// Whether a quorum has confirmed, during this observation, that this server leads and that `members` is committed.
+    /// Whether a quorum has confirmed, during this observation, that this server leads and that
+    /// `members` is committed.
     pub is_confirmed: bool,
 }
 
@@ -71,7 +75,8 @@ pub struct Member {
     /// The host in the member's peer address.
     pub host: String,
     pub is_voter: bool,
-    /// Whether the member is the reporting server, or replicates from it. Meaningful only on a leader.
+    /// Whether the member is the reporting server, or replicates from it. Meaningful only on a
+    /// leader.
     pub is_active: bool,
 }
 
@@ -85,8 +90,13 @@ impl ServerState {
     }
 
     /// The members of the pods from `size` on.
-    pub(crate) fn surplus<'a>(&'a self, names: &'a PodNames, size: u8) -> impl Iterator<Item = (u8, &'a Member)> {
-        let pods = self.members.iter().filter_map(|member| Some((names.ordinal(&member.host)?, member)));
+    pub(crate) fn surplus<'a>(
+        &'a self,
+        names: &'a PodNames,
+        size: u8,
+    ) -> impl Iterator<Item = (u8, &'a Member)> {
+        let pods =
+            self.members.iter().filter_map(|member| Some((names.ordinal(&member.host)?, member)));
         pods.filter(move |&(ordinal, _)| ordinal >= size)
     }
 }
@@ -127,9 +137,12 @@ impl Poll {
         Poll((0..SIZE_MAX).zip(probes).map(verify).collect())
     }
 
-    /// Takes an operator's word that a silent pod has lost its volume. A pod that responds speaks for itself.
+    /// Takes an operator's word that a silent pod has lost its volume. A pod that responds speaks
+    /// for itself.
     pub fn assume_lost(&mut self, names: &PodNames, ordinal: u8) {
-        if let Some(probe @ (Probe::Absent | Probe::Unreachable(_))) = self.0.get_mut(usize::from(ordinal)) {
+        if let Some(probe @ (Probe::Absent | Probe::Unreachable(_))) =
+            self.0.get_mut(usize::from(ordinal))
+        {
             *probe = Probe::Responded(Report {
                 host: names.host(ordinal),
                 size: 0,
@@ -183,7 +196,9 @@ impl Poll {
 
     /// The pods that have data and a running server.
     pub(crate) fn servers(&self) -> impl Iterator<Item = (u8, Lineage, &ServerState)> {
-        self.lineages().filter_map(|(ordinal, lineage, report)| Some((ordinal, lineage, report.server.as_ref()?)))
+        self.lineages().filter_map(|(ordinal, lineage, report)| {
+            Some((ordinal, lineage, report.server.as_ref()?))
+        })
     }
 
     pub(crate) fn ticket(&self, ordinal: u8) -> Option<u64> {
@@ -193,14 +208,19 @@ impl Poll {
         }
     }
 
-    /// Whether a pod was empty from `earlier` until this poll. A poll is not atomic, but all such pods were empty at one instant.
+    /// Whether a pod was empty from `earlier` until this poll. A poll is not atomic, but all such
+    /// pods were empty at one instant.
     pub(crate) fn stayed_empty(&self, earlier: &Poll, ordinal: u8) -> bool {
         self.ticket(ordinal).is_some() && self.ticket(ordinal) == earlier.ticket(ordinal)
     }
 
-    /// The pods that may exist but did not respond. DNS can be stale, so a missing name excuses only a pod beyond all sizes.
+    /// The pods that may exist but did not respond. DNS can be stale, so a missing name excuses
+    /// only a pod beyond all sizes.
     pub(crate) fn silent(&self, sizes: Sizes) -> impl Iterator<Item = u8> {
-        let expected = self.reports().map(|(_, report)| report.size).fold(sizes.desired.max(sizes.replicas), u8::max);
+        let expected = self
+            .reports()
+            .map(|(_, report)| report.size)
+            .fold(sizes.desired.max(sizes.replicas), u8::max);
         (0..SIZE_MAX).filter(move |&ordinal| match self.probe(ordinal) {
             Probe::Absent => ordinal < expected,
             Probe::Unreachable(_) => true,

@@ -1,5 +1,6 @@
-//! Runs real `Pod`s against a model of Kubernetes and of a consensus protocol. Each probe, observation and action is a step of its
-//! own, so crashes, lost volumes, partitions, stale DNS records and size changes fall between any two.
+//! Runs real `Pod`s against a model of Kubernetes and of a consensus protocol. Each probe,
+//! observation and action is a step of its own, so crashes, lost volumes, partitions, stale DNS
+//! records and size changes fall between any two.
 //!
 //! `QUORATE_POD_SEEDS` sets the number of seeds, and `QUORATE_POD_FIRST_SEED` the first.
 
@@ -34,7 +35,9 @@ const COVERED: [&str; 14] = [
 ];
 
 fn simulate(joining: Joining) {
-    let setting = |name, default: u64| std::env::var(name).map_or(default, |value| value.parse().expect(name));
+    let setting = |name, default: u64| {
+        std::env::var(name).map_or(default, |value| value.parse().expect(name))
+    };
     let first = setting("QUORATE_POD_FIRST_SEED", 0);
     let seeds = setting("QUORATE_POD_SEEDS", SEEDS);
 

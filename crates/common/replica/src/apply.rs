@@ -1,9 +1,13 @@
 //! Applies committed entries to the state machine.
 //!
-//! A long-running command is applied incrementally, one step per loop iteration ([`StateMachine::begin_apply`]). Reads run
-//! between steps, as does the protocol if it shares the thread.
+//! A long-running command is applied incrementally, one step per loop iteration
+//! ([`StateMachine::begin_apply`]). Reads run between steps, as does the protocol if it shares the
+//! thread.
 
-use crate::{Codec, DecodedEntry, Effect, Effects, ProtocolCommand, Replica, RequestId, RequestToken, Undecodable};
+use crate::{
+    Codec, DecodedEntry, Effect, Effects, ProtocolCommand, Replica, RequestId, RequestToken,
+    Undecodable,
+};
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::vec::Vec;
@@ -28,10 +32,13 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.apply_entries(effects);
     }
 
-    /// Runs the next step of a partially applied command. If that completes it, applies the queued entries.
+    /// Runs the next step of a partially applied command. If that completes it, applies the queued
+    /// entries.
     pub(crate) fn continue_applying(&mut self, effects: &mut Effects<M>) {
         let Some(mut command) = self.applier.resume() else { return };
-        let Some(response) = self.machine.continue_apply(&mut command.events) else { return self.applier.suspend(command) };
+        let Some(response) = self.machine.continue_apply(&mut command.events) else {
+            return self.applier.suspend(command);
+        };
         self.finish(command, response, effects);
         self.apply_entries(effects);
     }
@@ -42,7 +49,10 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             // Skipping the entry would make this member diverge.
             if let Err(error) = self.apply(&entry, effects) {
                 self.stopped = true;
-                return effects.push(Effect::Stop(format!("cannot apply log entry {}: {error}", entry.position)));
+                return effects.push(Effect::Stop(format!(
+                    "cannot apply log entry {}: {error}",
+                    entry.position
+                )));
             }
         }
 
@@ -55,14 +65,21 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     fn apply(&mut self, entry: &Entry, effects: &mut Effects<M>) -> Result<(), Undecodable> {
         let before = self.machine.applied();
         let position = entry.position;
-        assert!(position.index == before.index + 1 || position.epoch > before.epoch, "applied {position} after {before}");
+        assert!(
+            position.index == before.index + 1 || position.epoch > before.epoch,
+            "applied {position} after {before}"
+        );
 
         let DecodedEntry { id, command } = self.codec.decode(entry)?;
         self.snapshots.on_applied(entry);
         match command {
             None => {
                 self.machine.skip(position);
-                assert_eq!(self.machine.applied(), position, "the state machine did not record a skipped entry");
+                assert_eq!(
+                    self.machine.applied(),
+                    position,
+                    "the state machine did not record a skipped entry"
+                );
             }
             Some(command) => self.begin_command(entry, id, command, effects),
         }
@@ -80,7 +97,13 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     /// Runs the first step of a command.
-    fn begin_command(&mut self, entry: &Entry, id: Option<RequestId>, command: M::Command, effects: &mut Effects<M>) {
+    fn begin_command(
+        &mut self,
+        entry: &Entry,
+        id: Option<RequestId>,
+        command: M::Command,
+        effects: &mut Effects<M>,
+    ) {
         if let Some(observer) = &mut *self.observer {
             observer.on_begin(&self.machine, entry, id, &command);
         }
@@ -93,9 +116,19 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     /// Emits the events and the response of a completed command.
-    fn finish(&mut self, command: RunningCommand<M::Event>, response: M::Response, effects: &mut Effects<M>) {
-        // Snapshots are labeled with the applied position. With a wrong one, a restart would repeat or omit commands.
-        assert_eq!(self.machine.applied(), command.position, "the state machine did not record a completed command");
+    fn finish(
+        &mut self,
+        command: RunningCommand<M::Event>,
+        response: M::Response,
+        effects: &mut Effects<M>,
+    ) {
+        // Snapshots are labeled with the applied position. With a wrong one, a restart would repeat
+        // or omit commands.
+        assert_eq!(
+            self.machine.applied(),
+            command.position,
+            "the state machine did not record a completed command"
+        );
 
         if let Some(observer) = &mut *self.observer {
             observer.on_end(&response);
@@ -132,7 +165,8 @@ pub(crate) struct Applier<E> {
     unfinished: Option<RunningCommand<E>>,
     /// Whether an incremental step has run in this loop iteration.
     stepped: bool,
-    /// Applied, but reported only with the next event, so that other work runs while the machine catches up.
+    /// Applied, but reported only with the next event, so that other work runs while the machine
+    /// catches up.
     deferred_report: Option<Position>,
     /// Bytes of entries and responses since the last deferred report.
     bytes_since_yield: usize,
@@ -148,7 +182,13 @@ struct RunningCommand<E> {
 
 impl<E> Default for Applier<E> {
     fn default() -> Self {
-        Applier { entries: VecDeque::new(), unfinished: None, stepped: false, deferred_report: None, bytes_since_yield: 0 }
+        Applier {
+            entries: VecDeque::new(),
+            unfinished: None,
+            stepped: false,
+            deferred_report: None,
+            bytes_since_yield: 0,
+        }
     }
 }
 
@@ -191,7 +231,11 @@ impl<E> Applier<E> {
 
     /// Keeps a command until the next loop iteration.
     fn suspend(&mut self, command: RunningCommand<E>) {
-        assert!(!self.is_unfinished(), "the command at {} began before the previous one completed", command.position);
+        assert!(
+            !self.is_unfinished(),
+            "the command at {} began before the previous one completed",
+            command.position
+        );
         self.unfinished = Some(command);
         self.stepped = true;
     }

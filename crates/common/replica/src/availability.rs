@@ -1,15 +1,18 @@
-//! Decides when a member that cannot serve *withdraws*: it disconnects its clients and closes its client ports, so that clients and
-//! load balancers treat it like a process that has exited. Its peer and monitoring ports stay open, and report the reason.
+//! Decides when a member that cannot serve *withdraws*: it disconnects its clients and closes its
+//! client ports, so that clients and load balancers treat it like a process that has exited. Its
+//! peer and monitoring ports stay open, and report the reason.
 //!
 //! ```text
 //!   available ── impaired, and the others can serve, for the grace period ──▶ withdrawn
 //!       ▲──────────── no longer impaired, or the others cannot serve either ──────┘
 //! ```
 //!
-//! A member withdraws only where the original would have exited. A slow or lagging member keeps serving what it can.
+//! A member withdraws only where the original would have exited. A slow or lagging member keeps
+//! serving what it can.
 //!
-//! Clients gain nothing if no other member can serve them. A fault that all members share therefore disconnects no client.
-//! Withdrawal does not affect votes or replication, so it cannot cost the quorum.
+//! Clients gain nothing if no other member can serve them. A fault that all members share therefore
+//! disconnects no client. Withdrawal does not affect votes or replication, so it cannot cost the
+//! quorum.
 
 use consensus::Instant;
 use core::time::Duration;
@@ -47,7 +50,8 @@ pub struct Availability {
 }
 
 impl Impairment {
-    /// Whether a restart would undo the member's progress. Its liveness probes must then pass, or it might never recover.
+    /// Whether a restart would undo the member's progress. Its liveness probes must then pass, or
+    /// it might never recover.
     pub fn is_recovery(self) -> bool {
         matches!(self, Impairment::Repairing | Impairment::CatchingUp)
     }
@@ -56,9 +60,15 @@ impl Impairment {
     pub fn reason(self) -> &'static str {
         match self {
             Impairment::Removed => "this member was removed from the cluster",
-            Impairment::Repairing => "this member is repairing its data file: it is waiting for a snapshot from a peer",
-            Impairment::DiskFull => "this member's disk is full: it serves again when it has room and has caught up",
-            Impairment::CatchingUp => "this member is catching up with the leader after it ran out of disk space",
+            Impairment::Repairing => {
+                "this member is repairing its data file: it is waiting for a snapshot from a peer"
+            }
+            Impairment::DiskFull => {
+                "this member's disk is full: it serves again when it has room and has caught up"
+            }
+            Impairment::CatchingUp => {
+                "this member is catching up with the leader after it ran out of disk space"
+            }
         }
     }
 }
@@ -77,7 +87,12 @@ impl Availability {
     }
 
     /// Returns the reason for which the member is withdrawn, if it is. Call this periodically.
-    pub fn decide(&mut self, now: Instant, impairment: Option<Impairment>, peers: PeerAbility) -> Option<Impairment> {
+    pub fn decide(
+        &mut self,
+        now: Instant,
+        impairment: Option<Impairment>,
+        peers: PeerAbility,
+    ) -> Option<Impairment> {
         let has_quorum = peers.has_quorum();
         let (others_can_serve, grace) = match impairment {
             None => (false, Duration::ZERO),
@@ -89,7 +104,8 @@ impl Availability {
         };
 
         self.since = others_can_serve.then(|| self.since.unwrap_or(now));
-        let is_due = self.since.is_some_and(|since| self.withdrawal.is_some() || now.since(since) >= grace);
+        let is_due =
+            self.since.is_some_and(|since| self.withdrawal.is_some() || now.since(since) >= grace);
         self.withdrawal = if is_due { impairment } else { None };
         self.withdrawal
     }
@@ -105,20 +121,28 @@ mod tests {
     use super::Impairment::{CatchingUp, DiskFull, Removed, Repairing};
     use super::*;
 
-    /// Whether one voter of three is withdrawn in each second, given its impairment and the number of able peers.
+    /// Whether one voter of three is withdrawn in each second, given its impairment and the number
+    /// of able peers.
     fn withdrawals<const N: usize>(samples: [(Option<Impairment>, usize); N]) -> [bool; N] {
         let mut availability = Availability::new(Duration::from_secs(2));
         let mut now = Instant::ZERO;
         samples.map(|(impairment, able_other_voters)| {
             now = now + Duration::from_secs(1);
-            let peers = PeerAbility { voters: 3, able_other_voters, has_able_leader: able_other_voters > 0 };
+            let peers = PeerAbility {
+                voters: 3,
+                able_other_voters,
+                has_able_leader: able_other_voters > 0,
+            };
             availability.decide(now, impairment, peers).is_some()
         })
     }
 
     #[test]
     fn full_member_withdraws_at_once_and_until_it_has_caught_up() {
-        assert_eq!(withdrawals([(Some(DiskFull), 2), (Some(CatchingUp), 2), (None, 2)]), [true, true, false]);
+        assert_eq!(
+            withdrawals([(Some(DiskFull), 2), (Some(CatchingUp), 2), (None, 2)]),
+            [true, true, false]
+        );
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! Ties a write to the client's call.
 //!
-//! A client whose call has ended continues on another member. If its write were sent later, it would overwrite newer ones. So a
-//! [`CallHandle`] accompanies the write through all queues of its member, and each queue checks it when the write is dequeued.
-//! A write that is in the log or on the network cannot be recalled.
+//! A client whose call has ended continues on another member. If its write were sent later, it
+//! would overwrite newer ones. So a [`CallHandle`] accompanies the write through all queues of its
+//! member, and each queue checks it when the write is dequeued. A write that is in the log or on
+//! the network cannot be recalled.
 
 use alloc::sync::Arc;
 use core::sync::atomic::{AtomicBool, Ordering};

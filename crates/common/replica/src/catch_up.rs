@@ -1,7 +1,8 @@
 //! Decides when a new member has caught up enough to vote (Raft thesis §4.2.1).
 //!
-//! Replication to the member is split into rounds. A round ends when the member has all entries that the leader had at its start.
-//! If that took less than an election timeout, the member's vote will not delay commits for longer.
+//! Replication to the member is split into rounds. A round ends when the member has all entries
+//! that the leader had at its start. If that took less than an election timeout, the member's vote
+//! will not delay commits for longer.
 
 use consensus::Instant;
 use core::time::Duration;
@@ -21,7 +22,8 @@ pub struct CatchUp {
 struct Round {
     target: u64,
     deadline: Instant,
-    /// The round was still incomplete at or after its deadline. Infrequent samples alone do not make it slow.
+    /// The round was still incomplete at or after its deadline. Infrequent samples alone do not
+    /// make it slow.
     is_slow: bool,
 }
 
@@ -31,7 +33,8 @@ impl CatchUp {
         CatchUp { election_timeout, since: now, round: None }
     }
 
-    /// Takes a sample at the leader, whose log ends at `last`. Returns whether to promote the member.
+    /// Takes a sample at the leader, whose log ends at `last`. Returns whether to promote the
+    /// member.
     pub fn on_progress(&mut self, now: Instant, matched: u64, last: u64) -> bool {
         if let Some(round) = self.round.as_mut().filter(|round| matched < round.target) {
             round.is_slow |= now >= round.deadline;

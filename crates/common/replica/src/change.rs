@@ -1,4 +1,5 @@
-//! Membership changes. They go into the log one at a time, and take effect when they are applied (as in etcd).
+//! Membership changes. They go into the log one at a time, and take effect when they are applied
+//! (as in etcd).
 
 use crate::context::Context;
 use crate::respond::reject;
@@ -12,7 +13,8 @@ use consensus::{DropReason, Instant, Position};
 pub(crate) struct PendingMemberChanges<R> {
     pub(crate) waiting: UnsentRequests<R>,
     submitted: Option<SubmittedChange<R>>,
-    /// The applied position when the protocol rejected the first queued change because an earlier one was still unapplied.
+    /// The applied position when the protocol rejected the first queued change because an earlier
+    /// one was still unapplied.
     rejected_at: Option<Position>,
 }
 
@@ -41,7 +43,11 @@ pub(crate) enum ChangeOutcome<R> {
 
 impl<R> Default for PendingMemberChanges<R> {
     fn default() -> Self {
-        PendingMemberChanges { waiting: UnsentRequests::default(), submitted: None, rejected_at: None }
+        PendingMemberChanges {
+            waiting: UnsentRequests::default(),
+            submitted: None,
+            rejected_at: None,
+        }
     }
 }
 
@@ -54,14 +60,21 @@ impl<R> PendingMemberChanges<R> {
         self.waiting.deadline()
     }
 
-    /// Hands the waiting changes back to the queue of all writes, because this member accepts no proposals.
+    /// Hands the waiting changes back to the queue of all writes, because this member accepts no
+    /// proposals.
     pub(crate) fn move_to(&mut self, unsent: &mut UnsentRequests<R>) {
         self.rejected_at = None;
         unsent.append(&mut self.waiting);
     }
 
     /// Submits the next change, unless an earlier one is undecided or unapplied.
-    pub(crate) fn submit<T, E>(&mut self, ctx: &Context, epoch: u64, applied: Position, effects: &mut Vec<Effect<T, E>>) {
+    pub(crate) fn submit<T, E>(
+        &mut self,
+        ctx: &Context,
+        epoch: u64,
+        applied: Position,
+        effects: &mut Vec<Effect<T, E>>,
+    ) {
         if self.submitted.is_some() || self.rejected_at.is_some_and(|at| applied <= at) {
             return;
         }
@@ -69,21 +82,33 @@ impl<R> PendingMemberChanges<R> {
 
         let change = request.encoded.clone();
         let call = request.call.clone();
-        effects.push(Effect::Command(ProtocolCommand::Reconfigure { leadership: ctx.leadership, change, call }));
+        effects.push(Effect::Command(ProtocolCommand::Reconfigure {
+            leadership: ctx.leadership,
+            change,
+            call,
+        }));
         self.rejected_at = None;
         self.submitted = Some(SubmittedChange { request, epoch, applied });
     }
 
     /// Handles the protocol's decision on the submitted change.
-    pub(crate) fn on_result(&mut self, ctx: &Context, result: Result<(), DropReason>) -> ChangeOutcome<R> {
-        let SubmittedChange { request, epoch, applied } = self.submitted.take().expect("a membership change was submitted");
+    pub(crate) fn on_result(
+        &mut self,
+        ctx: &Context,
+        result: Result<(), DropReason>,
+    ) -> ChangeOutcome<R> {
+        let SubmittedChange { request, epoch, applied } =
+            self.submitted.take().expect("a membership change was submitted");
         match result {
             Ok(()) => ChangeOutcome::Appended { request, epoch },
-            // Before the protocol received the change, the call ended, or the leader stepped down or suspended its proposals.
-            Err(DropReason::NotLeader) if request.from == ctx.me || epoch == ctx.epoch => ChangeOutcome::Requeue(request),
+            // Before the protocol received the change, the call ended, or the leader stepped down
+            // or suspended its proposals.
+            Err(DropReason::NotLeader) if request.from == ctx.me || epoch == ctx.epoch => {
+                ChangeOutcome::Requeue(request)
+            }
             Err(DropReason::NotLeader) => ChangeOutcome::SendBack(request.into_encoded(epoch)),
-            // Retry if a new leader is still applying inherited entries. Otherwise a concurrent change may have invalidated the
-            // request, so the client must check again.
+            // Retry if a new leader is still applying inherited entries. Otherwise a concurrent
+            // change may have invalidated the request, so the client must check again.
             Err(DropReason::Busy) if applied.epoch < epoch => {
                 self.rejected_at = Some(applied);
                 self.waiting.push_front(request);

@@ -5,7 +5,8 @@ use bytes::Bytes;
 use consensus::{Entry, EntryKind, StateMachine};
 use core::fmt;
 
-/// The id of a client's write in the log. It is unique in the cluster and never reused. etcd: the 64-bit request id. ZooKeeper: session and cxid.
+/// The id of a client's write in the log. It is unique in the cluster and never reused. etcd: the
+/// 64-bit request id. ZooKeeper: session and cxid.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct RequestId(pub u128);
 
@@ -17,8 +18,8 @@ pub trait Codec {
     /// Assigns the id that identifies `request` in the log.
     fn id(&mut self, request: &<Self::Machine as StateMachine>::Request) -> RequestId;
 
-    /// Whether this member issued the id, in this or an earlier process. `None` if ids do not identify their origin; forwarded
-    /// requests are then never returned to their sender.
+    /// Whether this member issued the id, in this or an earlier process. `None` if ids do not
+    /// identify their origin; forwarded requests are then never returned to their sender.
     fn is_local_id(&self, _id: RequestId) -> Option<bool> {
         None
     }
@@ -28,14 +29,18 @@ pub trait Codec {
         EntryKind::Command
     }
 
-    /// Whether `request` does no harm if it is applied twice, or after its rejection. It is then rejected as soon as the leader
-    /// changes, so that its sender can repeat it.
+    /// Whether `request` does no harm if it is applied twice, or after its rejection. It is then
+    /// rejected as soon as the leader changes, so that its sender can repeat it.
     fn is_repeatable(&self, _request: &<Self::Machine as StateMachine>::Request) -> bool {
         false
     }
 
     /// Encodes a request for forwarding to the leader.
-    fn encode_request(&self, id: RequestId, request: &<Self::Machine as StateMachine>::Request) -> Bytes;
+    fn encode_request(
+        &self,
+        id: RequestId,
+        request: &<Self::Machine as StateMachine>::Request,
+    ) -> Bytes;
 
     /// Decodes a forwarded request of the given entry kind.
     fn decode_request(
@@ -44,12 +49,21 @@ pub trait Codec {
         data: &Bytes,
     ) -> Result<(RequestId, <Self::Machine as StateMachine>::Request), Undecodable>;
 
-    /// Encodes a command for the log. `request` is the original request, encoded by `encode_request` or by a peer. Its bytes are
-    /// reused if the command is identical.
-    fn encode(&self, id: RequestId, command: &<Self::Machine as StateMachine>::Command, request: Bytes) -> Bytes;
+    /// Encodes a command for the log. `request` is the original request, encoded by
+    /// `encode_request` or by a peer. Its bytes are reused if the command is identical.
+    fn encode(
+        &self,
+        id: RequestId,
+        command: &<Self::Machine as StateMachine>::Command,
+        request: Bytes,
+    ) -> Bytes;
 
-    /// Decodes a log entry. With [cancelable requests](crate::Event::CancelableRequests), an empty one must be a no-op.
-    fn decode(&self, entry: &Entry) -> Result<DecodedEntry<<Self::Machine as StateMachine>::Command>, Undecodable>;
+    /// Decodes a log entry. With [cancelable requests](crate::Event::CancelableRequests), an empty
+    /// one must be a no-op.
+    fn decode(
+        &self,
+        entry: &Entry,
+    ) -> Result<DecodedEntry<<Self::Machine as StateMachine>::Command>, Undecodable>;
 }
 
 /// A decoded log entry.
@@ -61,7 +75,8 @@ pub struct DecodedEntry<C> {
     pub command: Option<C>,
 }
 
-/// The data cannot be decoded by this version. Fatal for a log entry, because skipping it would make members diverge.
+/// The data cannot be decoded by this version. Fatal for a log entry, because skipping it would
+/// make members diverge.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Undecodable(pub String);
 

@@ -1,9 +1,11 @@
-//! The state that every part of a replica reads. Only [`Replica`](crate::Replica) itself changes it.
+//! The state that every part of a replica reads. Only [`Replica`](crate::Replica) itself changes
+//! it.
 
 use crate::{Options, OverloadPolicy, ProtocolState};
 use consensus::{Configuration, Instant, NodeId, Role, SmallSet, WallTime};
 
-/// A replica's settings, its time, and its view of the cluster. The view lags behind the protocol ([`crate::messages`]).
+/// A replica's settings, its time, and its view of the cluster. The view lags behind the protocol
+/// ([`crate::messages`]).
 #[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) me: NodeId,
@@ -27,7 +29,12 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    pub(crate) fn new(me: NodeId, options: Options, protocol: ProtocolState, configuration: Configuration) -> Context {
+    pub(crate) fn new(
+        me: NodeId,
+        options: Options,
+        protocol: ProtocolState,
+        configuration: Configuration,
+    ) -> Context {
         Context {
             me,
             options,
@@ -57,12 +64,14 @@ impl Context {
         self.now + self.options.request_timeout
     }
 
-    /// The deadline for sending a write that is queued now. An ordered write has none, or later ones would overtake it.
+    /// The deadline for sending a write that is queued now. An ordered write has none, or later
+    /// ones would overtake it.
     pub(crate) fn queue_deadline(&self) -> Instant {
         if self.is_ordered() { Instant::NEVER } else { self.request_deadline() }
     }
 
-    /// When a client stops waiting for a write that is proposed or forwarded now. The write itself stays in flight.
+    /// When a client stops waiting for a write that is proposed or forwarded now. The write itself
+    /// stays in flight.
     pub(crate) fn response_deadline(&self, queue_deadline: Instant) -> Instant {
         queue_deadline.min(self.request_deadline())
     }

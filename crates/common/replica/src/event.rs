@@ -6,35 +6,39 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use consensus::{Configuration, NodeId, Position, SessionMessage, Snapshot};
 
-/// Correlates a request or query with its response. Chosen by the driver and unique within a process.
+/// Correlates a request or query with its response. Chosen by the driver and unique within a
+/// process.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct RequestToken(pub u64);
 
 /// An input to a replica.
 #[derive(Clone, Debug)]
 pub enum Event<Machine, Request, Query> {
-    /// The deadline has passed. The driver delivers this last in a batch, so that messages that arrived in time are handled
-    /// first.
+    /// The deadline has passed. The driver delivers this last in a batch, so that messages that
+    /// arrived in time are handled first.
     Timeout,
     /// A message from the protocol runner.
     Report(ProtocolReport),
     /// Client writes, proposed as a batch.
     Requests(Vec<(RequestToken, Request)>),
-    /// Like `Requests`, but a write is dropped if its call ends before it leaves this member. Not for
-    /// [ordered](crate::OverloadPolicy::Backpressure) writes.
+    /// Like `Requests`, but a write is dropped if its call ends before it leaves this member. Not
+    /// for [ordered](crate::OverloadPolicy::Backpressure) writes.
     CancelableRequests(Vec<(RequestToken, Request, CallHandle)>),
-    /// No write that is in doubt can be applied any more. Submits these again, in this order, and rejects the others.
+    /// No write that is in doubt can be applied any more. Submits these again, in this order, and
+    /// rejects the others.
     Resubmit(Vec<RequestToken>),
     /// Linearizable reads, confirmed as a batch.
     Queries(Vec<(RequestToken, Query)>),
     /// A serializable read, served from the locally applied state.
     LocalQuery(RequestToken, Query),
-    /// Requests a snapshot of the applied state. Ignored while one is [in progress](crate::Replica::is_snapshotting).
+    /// Requests a snapshot of the applied state. Ignored while one is [in
+    /// progress](crate::Replica::is_snapshotting).
     TakeSnapshot,
     /// The snapshot that this replica took is durable and can be found after a restart.
     SnapshotSaved(Snapshot),
-    /// A disk-backed state machine is durable up to this position, which is equivalent to a snapshot. Carries the result of
-    /// [`crate::Replica::snapshot_metadata`] from when the data was submitted for writing.
+    /// A disk-backed state machine is durable up to this position, which is equivalent to a
+    /// snapshot. Carries the result of [`crate::Replica::snapshot_metadata`] from when the data was
+    /// submitted for writing.
     Durable(Snapshot),
     /// A received snapshot has been installed on disk.
     Installed {
@@ -43,7 +47,8 @@ pub enum Event<Machine, Request, Query> {
         /// The restored machine.
         machine: Box<Machine>,
     },
-    /// Sends a session message to the leader, which may be this member. Dropped if there is no leader.
+    /// Sends a session message to the leader, which may be this member. Dropped if there is no
+    /// leader.
     SendSessionMessage(SessionMessage),
     /// Transfers leadership. The response is sent when the outcome is known.
     TransferLeadership {
@@ -107,7 +112,8 @@ pub enum Rejection {
     ConnectionLost,
     /// The request timed out. It may have been applied, or may be applied later.
     TimedOut,
-    /// No leader was available before the timeout or the end of the call. The request was not executed.
+    /// No leader was available before the timeout or the end of the call. The request was not
+    /// executed.
     NeverSent,
     /// Only the leader can transfer leadership.
     NotLeader,

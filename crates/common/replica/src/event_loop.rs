@@ -1,5 +1,5 @@
-//! The protocol's event loop, which the etcd server, the ZooKeeper server and the simulator share. They differ only in their
-//! [`ProtocolIo`].
+//! The protocol's event loop, which the etcd server, the ZooKeeper server and the simulator share.
+//! They differ only in their [`ProtocolIo`].
 //!
 //! ```text
 //!   ProtocolLoop::reads_peers ──▶ the driver waits for an InputBatch ──▶ run_iteration
@@ -7,7 +7,8 @@
 //!                                                                          effects: messages at once, log writes as one batch
 //! ```
 //!
-//! All inputs are handled before any effect is executed, which batches the log writes and the messages to each peer.
+//! All inputs are handled before any effect is executed, which batches the log writes and the
+//! messages to each peer.
 
 use crate::protocol_io::{Diagnostic, NetworkOp, Notice, ProtocolIo, StorageOp};
 use crate::{PriorityView, ProtocolCommand, ProtocolEffect, ProtocolEffects, ProtocolRunner};
@@ -29,7 +30,8 @@ pub struct ProtocolLoop<C: Consensus> {
 
 /// The inputs of one iteration.
 pub struct InputBatch<Peer, Disk, Replica> {
-    /// A message from the replica that was too unimportant to start an iteration. It is older than all other inputs.
+    /// A message from the replica that was too unimportant to start an iteration. It is older than
+    /// all other inputs.
     pub deferred: Option<Replica>,
     pub disk: Vec<Disk>,
     pub peers: Vec<Peer>,
@@ -40,7 +42,13 @@ pub struct InputBatch<Peer, Disk, Replica> {
 
 impl<Peer, Disk, Replica> Default for InputBatch<Peer, Disk, Replica> {
     fn default() -> Self {
-        InputBatch { deferred: None, disk: Vec::new(), peers: Vec::new(), replica: Vec::new(), timeout: false }
+        InputBatch {
+            deferred: None,
+            disk: Vec::new(),
+            peers: Vec::new(),
+            replica: Vec::new(),
+            timeout: false,
+        }
     }
 }
 
@@ -55,7 +63,8 @@ pub fn run_iteration<Io: ProtocolIo>(
     batch.deferred.take().into_iter().for_each(|message| io.on_replica(message));
     // Disk completions come early, because they release output that the protocol has withheld.
     batch.disk.drain(..).try_for_each(|event| io.on_disk(event))?;
-    // Peer messages may determine where the replica's requests are routed, and may make a timeout unnecessary.
+    // Peer messages may determine where the replica's requests are routed, and may make a timeout
+    // unnecessary.
     batch.peers.drain(..).for_each(|event| io.on_peer(event));
     batch.replica.drain(..).for_each(|message| io.on_replica(message));
 
@@ -90,16 +99,26 @@ fn execute_effects<Io: ProtocolIo>(io: &mut Io) -> Result<(), Io::Error> {
                 io.storage(StorageOp::InstallSnapshot { snapshot, entries })?;
             }
             ProtocolEffect::Fetch(fetch) => io.storage(StorageOp::Fetch(fetch))?,
-            ProtocolEffect::SaveSnapshot { snapshot, chunks } => io.storage(StorageOp::SaveSnapshot { snapshot, chunks })?,
+            ProtocolEffect::SaveSnapshot { snapshot, chunks } => {
+                io.storage(StorageOp::SaveSnapshot { snapshot, chunks })?
+            }
             ProtocolEffect::DiscardSnapshot => io.storage(StorageOp::DiscardSnapshot)?,
 
             ProtocolEffect::Report(report) => io.report(report),
             ProtocolEffect::Send { to, message } => io.network(NetworkOp::Send { to, message })?,
-            ProtocolEffect::SendSnapshot { to, message } => io.network(NetworkOp::SendSnapshot { to, message })?,
-            ProtocolEffect::Connect { peer, link } => io.network(NetworkOp::Connect { peer, link })?,
-            ProtocolEffect::Disconnect { peer, link } => io.network(NetworkOp::Disconnect { peer, link })?,
+            ProtocolEffect::SendSnapshot { to, message } => {
+                io.network(NetworkOp::SendSnapshot { to, message })?
+            }
+            ProtocolEffect::Connect { peer, link } => {
+                io.network(NetworkOp::Connect { peer, link })?
+            }
+            ProtocolEffect::Disconnect { peer, link } => {
+                io.network(NetworkOp::Disconnect { peer, link })?
+            }
             ProtocolEffect::ProbeHost(probe) => io.network(NetworkOp::ProbeHost(probe))?,
-            ProtocolEffect::AnnouncePriority(announcement) => io.network(NetworkOp::AnnouncePriority(announcement))?,
+            ProtocolEffect::AnnouncePriority(announcement) => {
+                io.network(NetworkOp::AnnouncePriority(announcement))?
+            }
 
             ProtocolEffect::ChangeRole { epoch, role } => {
                 // The metrics attribute each write to a role.
@@ -107,10 +126,18 @@ fn execute_effects<Io: ProtocolIo>(io: &mut Io) -> Result<(), Io::Error> {
                 io.diagnose(Diagnostic::Role { epoch, role });
             }
             ProtocolEffect::Explain(decision) => io.diagnose(Diagnostic::Decision(decision)),
-            ProtocolEffect::LeaderSuspected(suspicion) => io.diagnose(Diagnostic::Notice(Notice::LeaderSuspected(suspicion))),
-            ProtocolEffect::PriorityTransfer(transfer) => io.diagnose(Diagnostic::Notice(Notice::PriorityTransfer(transfer))),
-            ProtocolEffect::ReplicaUnresponsive(elapsed) => io.diagnose(Diagnostic::Notice(Notice::ReplicaUnresponsive(elapsed))),
-            ProtocolEffect::ApplyStalled(elapsed) => io.diagnose(Diagnostic::Notice(Notice::ApplyStalled(elapsed))),
+            ProtocolEffect::LeaderSuspected(suspicion) => {
+                io.diagnose(Diagnostic::Notice(Notice::LeaderSuspected(suspicion)))
+            }
+            ProtocolEffect::PriorityTransfer(transfer) => {
+                io.diagnose(Diagnostic::Notice(Notice::PriorityTransfer(transfer)))
+            }
+            ProtocolEffect::ReplicaUnresponsive(elapsed) => {
+                io.diagnose(Diagnostic::Notice(Notice::ReplicaUnresponsive(elapsed)))
+            }
+            ProtocolEffect::ApplyStalled(elapsed) => {
+                io.diagnose(Diagnostic::Notice(Notice::ApplyStalled(elapsed)))
+            }
         }
     }
 
@@ -128,13 +155,21 @@ fn write<Io: ProtocolIo>(io: &mut Io, writes: &mut Vec<Persist>) -> Result<(), I
 
 impl<C: Consensus> ProtocolLoop<C> {
     pub fn new(runner: ProtocolRunner<C>, now: Instant) -> Self {
-        ProtocolLoop { runner, now, effects: Vec::new(), storage_lags: false, awaits_new_replica: false }
+        ProtocolLoop {
+            runner,
+            now,
+            effects: Vec::new(),
+            storage_lags: false,
+            awaits_new_replica: false,
+        }
     }
 
-    /// Decides whether the next batch may contain peer events. While the replica or a disk lags too far, they would pile up in
-    /// memory, so they wait in the network.
+    /// Decides whether the next batch may contain peer events. While the replica or a disk lags too
+    /// far, they would pile up in memory, so they wait in the network.
     pub fn reads_peers(&mut self) -> bool {
-        let has_backpressure = self.storage_lags || self.runner.is_full() || self.runner.consensus().needs_backpressure();
+        let has_backpressure = self.storage_lags
+            || self.runner.is_full()
+            || self.runner.consensus().needs_backpressure();
         self.runner.consensus_mut().set_backpressure(has_backpressure);
         !has_backpressure
     }
@@ -172,11 +207,15 @@ impl<C: Consensus> ProtocolLoop<C> {
     }
 
     /// Calls another method of the runner as part of this iteration.
-    pub fn step(&mut self, call: impl FnOnce(&mut ProtocolRunner<C>, Instant, &mut ProtocolEffects<C>)) {
+    pub fn step(
+        &mut self,
+        call: impl FnOnce(&mut ProtocolRunner<C>, Instant, &mut ProtocolEffects<C>),
+    ) {
         call(&mut self.runner, self.now, &mut self.effects);
     }
 
-    /// Continues with a new protocol between two iterations. Commands are ignored until [`Self::on_replica_replaced`].
+    /// Continues with a new protocol between two iterations. Commands are ignored until
+    /// [`Self::on_replica_replaced`].
     pub fn restart(&mut self, runner: ProtocolRunner<C>) {
         self.runner = runner;
         self.awaits_new_replica = true;

@@ -2,16 +2,20 @@
 //!
 //! **A connection may take more if at least as much then stays free as it then holds.**
 //!
-//! This is the dynamic threshold of shared-memory switches (Choudhury and Hahne), applied to the state after the step.
+//! This is the dynamic threshold of shared-memory switches (Choudhury and Hahne), applied to the
+//! state after the step.
 //!
-//! - Nothing waits while the resource is plentiful. As it fills, the connection that holds the most waits first.
-//! - One connection gets at most half of the limit, and each of `n` greedy ones about `1 / (n + 1)`. The rest is for smaller ones.
+//! - Nothing waits while the resource is plentiful. As it fills, the connection that holds the most
+//!   waits first.
+//! - One connection gets at most half of the limit, and each of `n` greedy ones about
+//!   `1 / (n + 1)`. The rest is for smaller ones.
 //! - A connection that holds little never waits, even beyond the limit.
-//! - Partial uploads cannot deadlock. Only received bytes count as held, but an upload asks for all the rest of its message before
-//!   each read. Its own progress does not change the answer, so the upload that was admitted last can always finish (the banker's
-//!   algorithm).
+//! - Partial uploads cannot deadlock. Only received bytes count as held, but an upload asks for all
+//!   the rest of its message before each read. Its own progress does not change the answer, so the
+//!   upload that was admitted last can always finish (the banker's algorithm).
 //!
-//! The rule has no state. The caller counts what each connection holds, and asks again when the counts have fallen.
+//! The rule has no state. The caller counts what each connection holds, and asks again when the
+//! counts have fallen.
 
 use core::time::Duration;
 
@@ -31,15 +35,21 @@ pub struct FairShare {
 }
 
 impl FairShare {
-    /// A connection is *prompt* if it collected its last large response within this time, or has had none.
+    /// A connection is *prompt* if it collected its last large response within this time, or has
+    /// had none.
     pub const PROMPT_TIME: Duration = Duration::from_secs(1);
 
-    /// Shares `limit` bytes. The limit is raised if a request of `request_bytes_max` could not otherwise be received.
+    /// Shares `limit` bytes. The limit is raised if a request of `request_bytes_max` could not
+    /// otherwise be received.
     pub fn bytes(limit: usize, request_bytes_max: usize) -> FairShare {
-        FairShare { limit: limit.max(request_bytes_max.saturating_mul(STEPS_MIN)), small: SMALL_BYTES }
+        FairShare {
+            limit: limit.max(request_bytes_max.saturating_mul(STEPS_MIN)),
+            small: SMALL_BYTES,
+        }
     }
 
-    /// Shares `limit` request slots. A request may take several. A connection without a request in flight never waits.
+    /// Shares `limit` request slots. A request may take several. A connection without a request in
+    /// flight never waits.
     pub fn slots(limit: usize) -> FairShare {
         FairShare { limit, small: SMALL_SLOTS }
     }
@@ -50,7 +60,8 @@ impl FairShare {
         FairShare { limit: self.limit.saturating_add(headroom), ..self }
     }
 
-    /// The same resource for a prompt connection. Many slow ones that each hold one response would otherwise make it wait as they do.
+    /// The same resource for a prompt connection. Many slow ones that each hold one response would
+    /// otherwise make it wait as they do.
     #[must_use]
     pub fn for_prompt_holder(self) -> FairShare {
         self.raised_by(self.limit / 2)
@@ -61,7 +72,8 @@ impl FairShare {
         self.limit
     }
 
-    /// Whether a connection that holds `held` may take `wanted` more. `total` is what all connections hold, including `held`.
+    /// Whether a connection that holds `held` may take `wanted` more. `total` is what all
+    /// connections hold, including `held`.
     ///
     /// A step counts as at most a quarter of the limit, so that a response of any size can be sent.
     pub fn admits(self, total: usize, held: usize, wanted: usize) -> bool {
@@ -129,7 +141,10 @@ mod tests {
     fn small_holder_proceeds_beyond_the_limit() {
         let bytes = FairShare::bytes(MIB, 0);
         let slots = FairShare::slots(10);
-        assert!(bytes.admits(usize::MAX, SMALL_BYTES - 1, 1) && !bytes.admits(usize::MAX, SMALL_BYTES, 1));
+        assert!(
+            bytes.admits(usize::MAX, SMALL_BYTES - 1, 1)
+                && !bytes.admits(usize::MAX, SMALL_BYTES, 1)
+        );
         assert!(slots.admits(99, 0, 5) && !slots.admits(99, 1, 1));
     }
 

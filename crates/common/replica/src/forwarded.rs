@@ -1,4 +1,5 @@
-//! Admits the writes that other members forward, and returns those that this member will never propose.
+//! Admits the writes that other members forward, and returns those that this member will never
+//! propose.
 
 use crate::context::Context;
 use crate::{Codec, Effect, EncodedRequest, ProtocolCommand, RequestId};
@@ -7,7 +8,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{EntryKind, NodeId, Role, SmallSet};
 
-/// Maximum number of requests returned to their forwarders per epoch. Members learn of a new leader long before it is reached.
+/// Maximum number of requests returned to their forwarders per epoch. Members learn of a new leader
+/// long before it is reached.
 const RETURNED_REQUESTS_MAX: usize = 100_000;
 
 /// Minimum number of ids that [`RecentIds`] remembers.
@@ -18,7 +20,8 @@ const RECENT_IDS_MIN: usize = 1 << 15;
 pub(crate) struct ForwardedWrites {
     /// Writes that were forwarded to this leader in the current epoch.
     received: RecentIds,
-    /// Requests that this member returned in the current epoch. Go members resend them while they still consider it the leader.
+    /// Requests that this member returned in the current epoch. Go members resend them while they
+    /// still consider it the leader.
     returned: BTreeSet<RequestId>,
     /// Peers whose forwarded writes are dropped until they reconnect.
     closing_links: SmallSet<NodeId>,
@@ -34,7 +37,8 @@ impl ForwardedWrites {
         self.closing_links.remove(&peer);
     }
 
-    /// Whether a write that `peer` has forwarded may join a queue of `queued_bytes`. Otherwise it is dropped.
+    /// Whether a write that `peer` has forwarded may join a queue of `queued_bytes`. Otherwise it
+    /// is dropped.
     pub(crate) fn admit<T, E>(
         &mut self,
         ctx: &Context,
@@ -56,8 +60,8 @@ impl ForwardedWrites {
         !may_be_duplicate || self.received.insert(id)
     }
 
-    /// Handles a dropped write from `peer`. If order matters, closes the link and drops its later writes. Otherwise the request
-    /// times out on the peer.
+    /// Handles a dropped write from `peer`. If order matters, closes the link and drops its later
+    /// writes. Otherwise the request times out on the peer.
     pub(crate) fn on_dropped<T, E>(
         &mut self,
         ctx: &Context,
@@ -66,11 +70,16 @@ impl ForwardedWrites {
         effects: &mut Vec<Effect<T, E>>,
     ) {
         if ctx.is_ordered() && self.closing_links.insert(peer) {
-            effects.push(Effect::Command(ProtocolCommand::CloseLink { leadership: ctx.leadership, peer, reason }));
+            effects.push(Effect::Command(ProtocolCommand::CloseLink {
+                leadership: ctx.leadership,
+                peer,
+                reason,
+            }));
         }
     }
 
-    /// Returns unproposed requests to the members that forwarded them, which can retry with the next leader.
+    /// Returns unproposed requests to the members that forwarded them, which can retry with the
+    /// next leader.
     pub(crate) fn send_back<T, E>(
         &mut self,
         ctx: &Context,
@@ -82,7 +91,8 @@ impl ForwardedWrites {
         for EncodedRequest { id, from, kind, encoded, .. } in requests {
             // The forwarder must be able to recognize its own request by the id.
             let can_return = codec.is_local_id(id).is_some() && ctx.connected_peers.contains(&from);
-            if can_return && self.returned.len() < RETURNED_REQUESTS_MAX && self.returned.insert(id) {
+            if can_return && self.returned.len() < RETURNED_REQUESTS_MAX && self.returned.insert(id)
+            {
                 by_member.entry(from).or_default().push((kind, encoded));
             }
         }

@@ -1,9 +1,10 @@
-//! A cluster member, split into a [`ProtocolRunner`], which runs a consensus protocol, and a [`Replica`], which runs a
-//! [`StateMachine`].
+//! A cluster member, split into a [`ProtocolRunner`], which runs a consensus protocol, and a
+//! [`Replica`], which runs a [`StateMachine`].
 //!
-//! The two communicate only through a pair of message queues, so they can run on separate threads and a slow command cannot delay
-//! heartbeats or votes. Neither performs I/O, reads a clock or spawns threads. A driver (the server or the simulator) feeds them
-//! events and executes their effects in order, with any delay.
+//! The two communicate only through a pair of message queues, so they can run on separate threads
+//! and a slow command cannot delay heartbeats or votes. Neither performs I/O, reads a clock or
+//! spawns threads. A driver (the server or the simulator) feeds them events and executes their
+//! effects in order, with any delay.
 //!
 //! ```text
 //!                Replica                                   ProtocolRunner
@@ -12,19 +13,27 @@
 //! ```
 //!
 //! - `messages` defines the queue messages, and `protocol` runs the protocol.
-//! - [`event_loop`] orders the protocol's inputs and effects for every driver, and `shutdown` the steps of a graceful shutdown.
-//! - `replica` dispatches each event to the replica's parts. Each part owns its state, and reads the shared `context`.
-//! - `request` proposes or forwards the writes in `unsent`, `apply` applies the committed entry, and `respond` routes the response
-//!   to its client. `forwarded` admits the writes of other members, and `change` submits membership changes.
-//! - `resubmit` repeats the writes that an election has lost, and `call` drops those whose clients have given up.
+//! - [`event_loop`] orders the protocol's inputs and effects for every driver, and `shutdown` the
+//!   steps of a graceful shutdown.
+//! - `replica` dispatches each event to the replica's parts. Each part owns its state, and reads
+//!   the shared `context`.
+//! - `request` proposes or forwards the writes in `unsent`, `apply` applies the committed entry,
+//!   and `respond` routes the response to its client. `forwarded` admits the writes of other
+//!   members, and `change` submits membership changes.
+//! - `resubmit` repeats the writes that an election has lost, and `call` drops those whose clients
+//!   have given up.
 //! - `read` serves reads, and `transfer` reports the outcome of a leadership transfer.
-//! - `timers` handles timer-generated commands, such as expirations, and `sessions` reports client activity to the leader.
+//! - `timers` handles timer-generated commands, such as expirations, and `sessions` reports client
+//!   activity to the leader.
 //! - `snapshot` triggers snapshots, and `stall` detects a stalled replica.
-//! - `batching` groups proposals into replication rounds, and `overload` implements admission control.
+//! - `batching` groups proposals into replication rounds, and `overload` implements admission
+//!   control.
 //! - `fair_share` decides which client connection waits when memory or request slots run out.
-//! - `roster` is the membership of a state machine that has none of its own, and `catch_up` decides when a learner may vote.
+//! - `roster` is the membership of a state machine that has none of its own, and `catch_up` decides
+//!   when a learner may vote.
 //! - `priority` moves leadership to the preferred member.
-//! - `space` classifies the free disk space, and `availability` decides when a member must look down to clients.
+//! - `space` classifies the free disk space, and `availability` decides when a member must look
+//!   down to clients.
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -95,7 +104,8 @@ use core::time::Duration;
 pub struct Options {
     /// Timeout for a request or query. etcd: 5 s plus two election timeouts.
     pub request_timeout: Duration,
-    /// Whether to run a [`consensus::FailureDetector`]. The driver must then execute [`ProtocolEffect::ProbeHost`].
+    /// Whether to run a [`consensus::FailureDetector`]. The driver must then execute
+    /// [`ProtocolEffect::ProbeHost`].
     pub failure_detector: bool,
     /// This member's preference as leader. Takes effect through [`ProtocolRunner::poll_priority`].
     pub leader_priority: LeaderPriority,
@@ -103,17 +113,21 @@ pub struct Options {
     pub overload: OverloadPolicy,
     /// Maximum size of pending requests under [`OverloadPolicy::Shed`].
     pub waiting_bytes_max: usize,
-    /// Maximum size of the entries and peer messages queued for the replica. Above it, reading from peers pauses.
+    /// Maximum size of the entries and peer messages queued for the replica. Above it, reading from
+    /// peers pauses.
     pub backlog_bytes_max: usize,
-    /// Maximum size of the entries that wait for the local disk while committed ones are applied regardless.
+    /// Maximum size of the entries that wait for the local disk while committed ones are applied
+    /// regardless.
     pub early_apply_bytes_max: usize,
-    /// Base interval for stall detection. A leader probes its replica twice per interval, and suspends expirations for one
-    /// interval if a probe is half an interval late. After 20 intervals (at least 20 s) without a response, it transfers
-    /// leadership. A non-leader logs a warning if its replica applies nothing for that long.
+    /// Base interval for stall detection. A leader probes its replica twice per interval, and
+    /// suspends expirations for one interval if a probe is half an interval late. After 20
+    /// intervals (at least 20 s) without a response, it transfers leadership. A non-leader logs a
+    /// warning if its replica applies nothing for that long.
     pub stall_timeout: Duration,
     /// Maximum size of the commands in one proposal or forwarded message.
     pub batch_bytes_max: usize,
-    /// Maximum time that a leader batches proposals while earlier ones are uncommitted. Zero disables the delay.
+    /// Maximum time that a leader batches proposals while earlier ones are uncommitted. Zero
+    /// disables the delay.
     pub batch_delay_max: Duration,
     /// Number of applied entries that triggers a snapshot.
     pub snapshot_entries: u64,

@@ -1,16 +1,18 @@
-//! The messages between the [`Replica`](crate::Replica) and the [`ProtocolRunner`](crate::ProtocolRunner).
+//! The messages between the [`Replica`](crate::Replica) and the
+//! [`ProtocolRunner`](crate::ProtocolRunner).
 //!
-//! The driver delivers them reliably and in order, but with arbitrary delay, so the replica's view may be stale. `leadership`
-//! acts as a fencing token: the protocol increments it on each change of epoch or leader, and the replica echoes the last value
-//! that it received. Commands with a stale value are never proposed or sent.
+//! The driver delivers them reliably and in order, but with arbitrary delay, so the replica's view
+//! may be stale. `leadership` acts as a fencing token: the protocol increments it on each change of
+//! epoch or leader, and the replica echoes the last value that it received. Commands with a stale
+//! value are never proposed or sent.
 
 use crate::overload::{BOOKKEEPING_BYTES, weight};
 use crate::{CallHandle, RequestId};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{
-    Configuration, DetachedSnapshot, DropReason, Entry, EntryKind, Instant, NodeId, Position, ReadId, Role, SessionMessage,
-    SideMessage, Snapshot,
+    Configuration, DetachedSnapshot, DropReason, Entry, EntryKind, Instant, NodeId, Position,
+    ReadId, Role, SessionMessage, SideMessage, Snapshot,
 };
 
 /// A message from the replica to the protocol.
@@ -78,17 +80,20 @@ pub enum ProtocolCommand {
     MembersChanged(Configuration),
     /// See [`ProtocolEffect::SaveSnapshot`](crate::ProtocolEffect::SaveSnapshot).
     SaveSnapshot(Snapshot, DetachedSnapshot),
-    /// Requests [`ProtocolReport::Synced`] once the local log is durable up to this applied position.
+    /// Requests [`ProtocolReport::Synced`] once the local log is durable up to this applied
+    /// position.
     AwaitSync(Position),
     /// The machine is durable up to this snapshot.
     Durable(Snapshot),
     /// Like `Durable`, but keeps no entries for slow followers.
     TrimLog(Snapshot),
-    /// The machine is durable up to this snapshot, and a member with an empty log must get a snapshot instead of the whole log.
+    /// The machine is durable up to this snapshot, and a member with an empty log must get a
+    /// snapshot instead of the whole log.
     RequireSnapshot(Snapshot),
     /// The state machine was replaced with a peer's snapshot.
     Installed(Snapshot),
-    /// Before anything expires, the protocol checks its own timers. A lost leadership is reported before [`ProtocolReport::TimersChecked`].
+    /// Before anything expires, the protocol checks its own timers. A lost leadership is reported
+    /// before [`ProtocolReport::TimersChecked`].
     CheckTimers,
     /// The response to [`ProtocolReport::Probe`].
     ProbeResponse,
@@ -129,8 +134,8 @@ pub enum ProtocolReport {
     ReadDropped(ReadId, DropReason),
     /// The leadership transfer was rejected.
     TransferDropped(DropReason),
-    /// These requests were not proposed or sent, because of a leader change, a disconnect or the end of their calls. They have
-    /// had no effect.
+    /// These requests were not proposed or sent, because of a leader change, a disconnect or the
+    /// end of their calls. They have had no effect.
     NotSent(Vec<EncodedRequest>),
     /// The protocol rejected these requests instead of forwarding them.
     ForwardRejected(Vec<RequestId>, DropReason),
@@ -146,21 +151,26 @@ pub enum ProtocolReport {
     Probe(Instant),
     /// A peer's message waits until the requests that were reported before it are proposed.
     Barrier,
-    /// The leader has requested the touched sessions. ZooKeeper only; `zookeeper_member` collects them.
+    /// The leader has requested the touched sessions. ZooKeeper only; `zookeeper_member` collects
+    /// them.
     Pinged,
 }
 
 impl ProtocolReport {
-    /// The memory that this report uses while queued, or 0 if peers cannot generate an unbounded number of its kind.
+    /// The memory that this report uses while queued, or 0 if peers cannot generate an unbounded
+    /// number of its kind.
     pub(crate) fn backlog_bytes(&self) -> usize {
         match self {
             ProtocolReport::SideMessage(_, SideMessage::Request(requests)) => {
                 requests.iter().map(|(_, encoded)| weight(encoded)).sum()
             }
-            ProtocolReport::SideMessage(_, SideMessage::Sessions(SessionMessage::Touched(sessions))) => {
-                BOOKKEEPING_BYTES + size_of_val(sessions.as_slice())
-            }
-            ProtocolReport::SideMessage(..) | ProtocolReport::Link { .. } | ProtocolReport::Pinged => BOOKKEEPING_BYTES,
+            ProtocolReport::SideMessage(
+                _,
+                SideMessage::Sessions(SessionMessage::Touched(sessions)),
+            ) => BOOKKEEPING_BYTES + size_of_val(sessions.as_slice()),
+            ProtocolReport::SideMessage(..)
+            | ProtocolReport::Link { .. }
+            | ProtocolReport::Pinged => BOOKKEEPING_BYTES,
             _ => 0,
         }
     }
@@ -169,7 +179,8 @@ impl ProtocolReport {
 /// The replica's view of the protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ProtocolState {
-    /// The position of the first proposal, while proposals are accepted. The replica derives later positions from it.
+    /// The position of the first proposal, while proposals are accepted. The replica derives later
+    /// positions from it.
     pub accepts_from: Option<Position>,
     /// See [`consensus::Consensus::epoch`].
     pub epoch: u64,
@@ -177,7 +188,8 @@ pub struct ProtocolState {
     pub committed: Position,
     /// See [`consensus::Consensus::serving`].
     pub serving: bool,
-    /// Whether the state machine's timers may fire. See [`consensus::Consensus::is_role_confirmed`].
+    /// Whether the state machine's timers may fire. See
+    /// [`consensus::Consensus::is_role_confirmed`].
     pub timers_enabled: bool,
     /// See [`consensus::Consensus::keeps_sessions_alive`].
     pub keeps_sessions_alive: bool,

@@ -1,4 +1,5 @@
-//! The protocol half of a member: log, links, heartbeats and votes. Never blocks on the state machine.
+//! The protocol half of a member: log, links, heartbeats and votes. Never blocks on the state
+//! machine.
 
 mod priority;
 
@@ -8,19 +9,20 @@ use crate::overload::{BOOKKEEPING_BYTES, weight};
 use crate::priority::PriorityPolicy;
 use crate::stall::{ApplyWait, ProbeAction, ReplicaProbes};
 use crate::{
-    CallHandle, EncodedRequest, Options, OverloadPolicy, ProtocolCommand, ProtocolEffect, ProtocolEffects, ProtocolReport,
-    ProtocolState, RequestId,
+    CallHandle, EncodedRequest, Options, OverloadPolicy, ProtocolCommand, ProtocolEffect,
+    ProtocolEffects, ProtocolReport, ProtocolState, RequestId,
 };
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{
-    Consensus, DetectorAction, DropReason, Dropped, Entry, EntryKind, FailureDetector, HostProbe, Input, Instant, LinkKind,
-    LinkLoss, NodeId, Output, Persist, Position, ProbeOutcome, Role, SideMessage, SmallSet, Snapshot,
+    Consensus, DetectorAction, DropReason, Dropped, Entry, EntryKind, FailureDetector, HostProbe,
+    Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Position, ProbeOutcome, Role,
+    SideMessage, SmallSet, Snapshot,
 };
 
-/// A replica command that is waiting for log capacity, for the previous [round](crate::batching), or behind another queued
-/// command.
+/// A replica command that is waiting for log capacity, for the previous [round](crate::batching),
+/// or behind another queued command.
 #[derive(Clone)]
 enum QueuedCommand {
     Propose(Vec<Bytes>, Vec<EncodedRequest>),
@@ -31,7 +33,8 @@ type EffectOf<C> = ProtocolEffect<<C as Consensus>::Message, <C as Consensus>::D
 
 /// Runs a consensus protocol for a [`Replica`](crate::Replica), which may be on another thread.
 ///
-/// A clone lacks the pending [`ProtocolCommand::SaveSnapshot`] and [`ProtocolCommand::AwaitSync`] commands.
+/// A clone lacks the pending [`ProtocolCommand::SaveSnapshot`] and [`ProtocolCommand::AwaitSync`]
+/// commands.
 #[derive(Clone)]
 pub struct ProtocolRunner<C: Consensus> {
     me: NodeId,
@@ -49,10 +52,11 @@ pub struct ProtocolRunner<C: Consensus> {
     reported: ProtocolState,
     queued: VecDeque<QueuedCommand>,
     round: ReplicationRound,
-    /// Messages that each wait for a [`ProtocolCommand::BarrierPassed`]. Set to `None` when the link closes or leadership
-    /// changes.
+    /// Messages that each wait for a [`ProtocolCommand::BarrierPassed`]. Set to `None` when the
+    /// link closes or leadership changes.
     deferred: VecDeque<Option<(NodeId, C::Message)>>,
-    /// Effects that store applied state, which must not get ahead of the log. Each waits until its position is synced.
+    /// Effects that store applied state, which must not get ahead of the log. Each waits until its
+    /// position is synced.
     awaiting_sync: NotCloned<VecDeque<(Position, EffectOf<C>)>>,
     detector: FailureDetector,
     priority: PriorityPolicy,
@@ -60,7 +64,8 @@ pub struct ProtocolRunner<C: Consensus> {
     apply_wait: ApplyWait,
     /// Why the protocol rejected the side message or membership change in the last step.
     drop_reason: Option<DropReason>,
-    /// A peer's snapshot is being installed, so the replica's commands about local snapshots are stale.
+    /// A peer's snapshot is being installed, so the replica's commands about local snapshots are
+    /// stale.
     installing: bool,
 
     /// The last entry delivered to the replica, until it has been applied.
@@ -71,7 +76,8 @@ pub struct ProtocolRunner<C: Consensus> {
     pending_reads: usize,
     /// Bytes that were logged while the replica was busy, and not yet sent to it.
     undelivered_bytes: usize,
-    /// Total [`ProtocolReport::backlog_bytes`] of the reports that the replica has not consumed yet.
+    /// Total [`ProtocolReport::backlog_bytes`] of the reports that the replica has not consumed
+    /// yet.
     unconsumed_bytes: usize,
 }
 
@@ -123,7 +129,12 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     /// Handles a network, disk or timer input.
-    pub fn handle(&mut self, now: Instant, input: Input<C::Message>, effects: &mut ProtocolEffects<C>) {
+    pub fn handle(
+        &mut self,
+        now: Instant,
+        input: Input<C::Message>,
+        effects: &mut ProtocolEffects<C>,
+    ) {
         match input {
             Input::Connected { peer, link, .. } => self.on_link(peer, link, true, effects),
             Input::Disconnected { peer, link, .. } => self.on_link(peer, link, false, effects),
@@ -136,23 +147,35 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     /// Handles an outcome of [`ProtocolEffect::ProbeHost`].
-    pub fn on_host_probed(&mut self, now: Instant, probe: HostProbe, outcome: ProbeOutcome, effects: &mut ProtocolEffects<C>) {
+    pub fn on_host_probed(
+        &mut self,
+        now: Instant,
+        probe: HostProbe,
+        outcome: ProbeOutcome,
+        effects: &mut ProtocolEffects<C>,
+    ) {
         self.detector.on_probe(now, probe, outcome);
         self.flush(now, effects);
     }
 
-    /// Handles a message that must stay ordered with the peer's forwarded requests. Those pass through the replica before they
-    /// are proposed, so the message is deferred behind a barrier.
-    pub fn receive_in_order(&mut self, from: NodeId, message: C::Message, effects: &mut ProtocolEffects<C>) {
+    /// Handles a message that must stay ordered with the peer's forwarded requests. Those pass
+    /// through the replica before they are proposed, so the message is deferred behind a barrier.
+    pub fn receive_in_order(
+        &mut self,
+        from: NodeId,
+        message: C::Message,
+        effects: &mut ProtocolEffects<C>,
+    ) {
         self.deferred.push_back(Some((from, message)));
         effects.push(ProtocolEffect::Report(ProtocolReport::Barrier));
     }
 
-    /// Proposes commands that `from` has forwarded in `epoch`, without waiting for a busy replica. They are dropped unless this
-    /// member leads that epoch.
+    /// Proposes commands that `from` has forwarded in `epoch`, without waiting for a busy replica.
+    /// They are dropped unless this member leads that epoch.
     ///
-    /// The driver may call this instead of [`Self::handle`] only if a request is its own log entry, the state machine ignores
-    /// the position in [`prepare`](consensus::StateMachine::prepare), and the transport repeats no message.
+    /// The driver may call this instead of [`Self::handle`] only if a request is its own log entry,
+    /// the state machine ignores the position in [`prepare`](consensus::StateMachine::prepare), and
+    /// the transport repeats no message.
     pub fn propose_forwarded(
         &mut self,
         now: Instant,
@@ -166,14 +189,24 @@ impl<C: Consensus> ProtocolRunner<C> {
         }
 
         let kind = EntryKind::Command;
-        let request = |(id, encoded)| EncodedRequest { id, from, epoch, kind, encoded, call: CallHandle::default() };
+        let request = |(id, encoded)| EncodedRequest {
+            id,
+            from,
+            epoch,
+            kind,
+            encoded,
+            call: CallHandle::default(),
+        };
         let requests: Vec<EncodedRequest> = commands.into_iter().map(request).collect();
-        self.queued.push_back(QueuedCommand::Propose(requests.iter().map(|request| request.encoded.clone()).collect(), requests));
+        self.queued.push_back(QueuedCommand::Propose(
+            requests.iter().map(|request| request.encoded.clone()).collect(),
+            requests,
+        ));
         self.flush(now, effects);
     }
 
-    /// Records that the replica has completed a command or a query. A driver whose commands may be slow calls this, so that a long
-    /// batch of them does not count as a hang.
+    /// Records that the replica has completed a command or a query. A driver whose commands may be
+    /// slow calls this, so that a long batch of them does not count as a hang.
     pub fn on_replica_progress(&mut self, now: Instant) {
         self.probes.on_progress(now, self.options.stall_timeout);
         self.apply_wait.restart(now);
@@ -185,29 +218,53 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     /// Handles a command from the replica.
-    pub fn on_command(&mut self, now: Instant, command: ProtocolCommand, effects: &mut ProtocolEffects<C>) {
+    pub fn on_command(
+        &mut self,
+        now: Instant,
+        command: ProtocolCommand,
+        effects: &mut ProtocolEffects<C>,
+    ) {
         match command {
-            ProtocolCommand::Propose { leadership, commands, requests } if self.is_current(leadership) => {
+            ProtocolCommand::Propose { leadership, commands, requests }
+                if self.is_current(leadership) =>
+            {
                 self.queued.push_back(QueuedCommand::Propose(commands, requests));
             }
-            ProtocolCommand::Propose { requests, .. } => effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests))),
+            ProtocolCommand::Propose { requests, .. } => {
+                effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests)))
+            }
             ProtocolCommand::Forward { leadership, is_bound, requests } => {
                 self.forward(now, leadership, is_bound, requests, effects)
             }
             ProtocolCommand::ReturnToForwarder { to, requests } => {
-                self.step(now, Input::SendSideMessage { to, note: SideMessage::Request(requests) }, effects);
+                self.step(
+                    now,
+                    Input::SendSideMessage { to, note: SideMessage::Request(requests) },
+                    effects,
+                );
             }
             ProtocolCommand::Reconfigure { leadership, change, call } => {
                 self.reconfigure(now, leadership, change, &call, effects)
             }
 
-            ProtocolCommand::SendSessionMessage { leadership, to, note } if self.is_current(leadership) => {
-                self.step(now, Input::SendSideMessage { to, note: SideMessage::Sessions(note) }, effects);
+            ProtocolCommand::SendSessionMessage { leadership, to, note }
+                if self.is_current(leadership) =>
+            {
+                self.step(
+                    now,
+                    Input::SendSideMessage { to, note: SideMessage::Sessions(note) },
+                    effects,
+                );
             }
             ProtocolCommand::CloseLink { leadership, peer, .. } if self.is_current(leadership) => {
                 effects.push(ProtocolEffect::Disconnect { peer, link: LinkKind::Quorum });
-                // Disconnect immediately: a later SYNC on this link would imply that the write succeeded.
-                self.handle(now, Input::Disconnected { peer, link: LinkKind::Quorum, cause: LinkLoss::Lost }, effects);
+                // Disconnect immediately: a later SYNC on this link would imply that the write
+                // succeeded.
+                self.handle(
+                    now,
+                    Input::Disconnected { peer, link: LinkKind::Quorum, cause: LinkLoss::Lost },
+                    effects,
+                );
             }
             ProtocolCommand::SendSessionMessage { .. } | ProtocolCommand::CloseLink { .. } => {}
 
@@ -238,10 +295,16 @@ impl<C: Consensus> ProtocolRunner<C> {
             | ProtocolCommand::RequireSnapshot(_)
                 if self.installing => {}
             ProtocolCommand::SaveSnapshot(snapshot, chunks) => {
-                self.awaiting_sync.push_back((snapshot.position, ProtocolEffect::SaveSnapshot { snapshot, chunks }));
+                self.awaiting_sync.push_back((
+                    snapshot.position,
+                    ProtocolEffect::SaveSnapshot { snapshot, chunks },
+                ));
             }
             ProtocolCommand::AwaitSync(position) => {
-                self.awaiting_sync.push_back((position, ProtocolEffect::Report(ProtocolReport::Synced(position))));
+                self.awaiting_sync.push_back((
+                    position,
+                    ProtocolEffect::Report(ProtocolReport::Synced(position)),
+                ));
             }
             ProtocolCommand::Durable(snapshot) => {
                 let upto = snapshot.position.index.saturating_sub(self.options.entries_kept);
@@ -273,7 +336,13 @@ impl<C: Consensus> ProtocolRunner<C> {
         self.flush(now, effects);
     }
 
-    fn compact_log(&mut self, now: Instant, snapshot: Snapshot, upto: u64, effects: &mut ProtocolEffects<C>) {
+    fn compact_log(
+        &mut self,
+        now: Instant,
+        snapshot: Snapshot,
+        upto: u64,
+        effects: &mut ProtocolEffects<C>,
+    ) {
         // Entries that the protocol still needs are left for a later compaction.
         let cut = upto.min(self.consensus.log_held_after());
         effects.push(ProtocolEffect::CompactLog { upto: cut });
@@ -282,26 +351,41 @@ impl<C: Consensus> ProtocolRunner<C> {
 
     /// The time at which the next [`Input::Timeout`] is due.
     pub fn deadline(&self) -> Instant {
-        // Under backpressure, steps are so rare that `ApplyWait` would mistake each gap for a process pause.
-        let apply_check_at = if self.is_full() { self.apply_wait.deadline(self.options.stall_timeout) } else { Instant::NEVER };
+        // Under backpressure, steps are so rare that `ApplyWait` would mistake each gap for a
+        // process pause.
+        let apply_check_at = if self.is_full() {
+            self.apply_wait.deadline(self.options.stall_timeout)
+        } else {
+            Instant::NEVER
+        };
         let waits_for_round = !self.queued.is_empty() && self.consensus.next().is_some();
         let round_deadline = if waits_for_round { self.round.deadline } else { Instant::NEVER };
-        self.consensus.deadline().min(self.detector.deadline()).min(apply_check_at).min(round_deadline)
+        self.consensus
+            .deadline()
+            .min(self.detector.deadline())
+            .min(apply_check_at)
+            .min(round_deadline)
     }
 
-    /// Whether the replica's backlog exceeds its limit. If so, the driver must stop reading from peers to bound memory use.
+    /// Whether the replica's backlog exceeds its limit. If so, the driver must stop reading from
+    /// peers to bound memory use.
     pub fn is_full(&self) -> bool {
         let unapplied = if self.applying.is_some() { self.undelivered_bytes } else { 0 };
         let deferred = self.deferred.len() * BOOKKEEPING_BYTES;
         unapplied + self.unconsumed_bytes + deferred > self.options.backlog_bytes_max
     }
 
-    /// Whether any work may be waiting for [`ProtocolCommand::Applied`]. If not, the driver may defer that command until just
-    /// before the next input.
+    /// Whether any work may be waiting for [`ProtocolCommand::Applied`]. If not, the driver may
+    /// defer that command until just before the next input.
     pub fn awaits_applied(&self) -> bool {
         let ProtocolState { accepts_from, committed, serving, .. } = self.reported;
-        let is_established = if self.role == Role::Leader { accepts_from.is_some() } else { self.role.leader(self.me).is_some() };
-        let blocks_entries = self.applying.is_some_and(|last| last != committed || self.applies_control_entry);
+        let is_established = if self.role == Role::Leader {
+            accepts_from.is_some()
+        } else {
+            self.role.leader(self.me).is_some()
+        };
+        let blocks_entries =
+            self.applying.is_some_and(|last| last != committed || self.applies_control_entry);
         !serving || !is_established || blocks_entries || self.pending_reads > 0 || self.is_full()
     }
 
@@ -335,14 +419,23 @@ impl<C: Consensus> ProtocolRunner<C> {
         leadership == self.leadership
     }
 
-    fn on_link(&mut self, peer: NodeId, link: LinkKind, is_up: bool, effects: &mut ProtocolEffects<C>) {
+    fn on_link(
+        &mut self,
+        peer: NodeId,
+        link: LinkKind,
+        is_up: bool,
+        effects: &mut ProtocolEffects<C>,
+    ) {
         // ZooKeeper's election port carries no requests.
         if link == LinkKind::Election {
             return;
         }
 
-        // A deferred message belongs to the old link. Its slot stays, because its barrier is still on the way.
-        self.deferred.iter_mut().for_each(|message| drop(message.take_if(|(from, _)| *from == peer)));
+        // A deferred message belongs to the old link. Its slot stays, because its barrier is still
+        // on the way.
+        self.deferred
+            .iter_mut()
+            .for_each(|message| drop(message.take_if(|(from, _)| *from == peer)));
         self.priority.on_link_changed(peer);
 
         if is_up {
@@ -364,21 +457,46 @@ impl<C: Consensus> ProtocolRunner<C> {
         self.fire_expired_timers(now, effects);
 
         // Forward only over an established link: unsent requests can still go to the next leader.
-        let is_as_expected = self.is_current(leadership) && is_bound == self.consensus.binds_forwarded_writes();
-        let leader = self.role.leader(self.me).filter(|leader| is_as_expected && self.connected_peers.contains(leader));
-        let Some(to) = leader else { return effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests))) };
+        let is_as_expected =
+            self.is_current(leadership) && is_bound == self.consensus.binds_forwarded_writes();
+        let leader = self
+            .role
+            .leader(self.me)
+            .filter(|leader| is_as_expected && self.connected_peers.contains(leader));
+        let Some(to) = leader else {
+            return effects.push(ProtocolEffect::Report(ProtocolReport::NotSent(requests)));
+        };
 
-        Self::report_not_sent(requests.extract_if(.., |request| request.call.has_ended()).collect(), effects);
-        let (ids, proposals): (Vec<RequestId>, _) = requests.into_iter().map(|it| (it.id, (it.kind, it.encoded))).unzip();
-        if let Err(reason) = self.try_step(now, Input::SendSideMessage { to, note: SideMessage::Request(proposals) }, effects) {
+        Self::report_not_sent(
+            requests.extract_if(.., |request| request.call.has_ended()).collect(),
+            effects,
+        );
+        let (ids, proposals): (Vec<RequestId>, _) =
+            requests.into_iter().map(|it| (it.id, (it.kind, it.encoded))).unzip();
+        if let Err(reason) = self.try_step(
+            now,
+            Input::SendSideMessage { to, note: SideMessage::Request(proposals) },
+            effects,
+        ) {
             effects.push(ProtocolEffect::Report(ProtocolReport::ForwardRejected(ids, reason)));
         }
     }
 
-    fn reconfigure(&mut self, now: Instant, leadership: u64, change: Bytes, call: &CallHandle, effects: &mut ProtocolEffects<C>) {
-        // The replica has already assigned positions to its earlier proposals, so the change must not overtake them.
+    fn reconfigure(
+        &mut self,
+        now: Instant,
+        leadership: u64,
+        change: Bytes,
+        call: &CallHandle,
+        effects: &mut ProtocolEffects<C>,
+    ) {
+        // The replica has already assigned positions to its earlier proposals, so the change must
+        // not overtake them.
         self.propose_without_delay(now, effects);
-        let result = if self.is_current(leadership) && self.reported.accepts_from.is_some() && !call.has_ended() {
+        let result = if self.is_current(leadership)
+            && self.reported.accepts_from.is_some()
+            && !call.has_ended()
+        {
             self.try_step(now, Input::Reconfigure { change }, effects)
         } else {
             Err(DropReason::NotLeader)
@@ -387,7 +505,12 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     /// Steps with an input that the protocol may reject immediately.
-    fn try_step(&mut self, now: Instant, input: Input<C::Message>, effects: &mut ProtocolEffects<C>) -> Result<(), DropReason> {
+    fn try_step(
+        &mut self,
+        now: Instant,
+        input: Input<C::Message>,
+        effects: &mut ProtocolEffects<C>,
+    ) -> Result<(), DropReason> {
         self.drop_reason = None;
         self.step(now, input, effects);
         match self.drop_reason.take() {
@@ -396,7 +519,8 @@ impl<C: Consensus> ProtocolRunner<C> {
         }
     }
 
-    /// A paused member may have to step down. `next()` is accurate only after expired timers have fired.
+    /// A paused member may have to step down. `next()` is accurate only after expired timers have
+    /// fired.
     fn fire_expired_timers(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         if self.consensus.deadline() <= now {
             self.step(now, Input::Timeout, effects);
@@ -410,7 +534,11 @@ impl<C: Consensus> ProtocolRunner<C> {
             self.propose_queued(now, effects);
         }
 
-        while self.awaiting_sync.front().is_some_and(|(position, _)| *position <= self.consensus.durable()) {
+        while self
+            .awaiting_sync
+            .front()
+            .is_some_and(|(position, _)| *position <= self.consensus.durable())
+        {
             effects.extend(self.awaiting_sync.pop_front().map(|(_, effect)| effect));
         }
 
@@ -443,7 +571,9 @@ impl<C: Consensus> ProtocolRunner<C> {
     fn monitor_replica(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         if self.role == Role::Leader {
             match self.probes.poll(now, self.options.stall_timeout) {
-                Some(ProbeAction::Send) => effects.push(ProtocolEffect::Report(ProtocolReport::Probe(now))),
+                Some(ProbeAction::Send) => {
+                    effects.push(ProtocolEffect::Report(ProtocolReport::Probe(now)))
+                }
                 Some(ProbeAction::TransferLeadership(unresponsive_for)) => {
                     effects.push(ProtocolEffect::ReplicaUnresponsive(unresponsive_for));
                     self.resign(now, None, effects);
@@ -456,7 +586,11 @@ impl<C: Consensus> ProtocolRunner<C> {
         if self.role == Role::Leader || self.applying.is_none() {
             self.apply_wait.restart(now);
         } else {
-            effects.extend(self.apply_wait.poll(now, self.options.stall_timeout).map(ProtocolEffect::ApplyStalled));
+            effects.extend(
+                self.apply_wait
+                    .poll(now, self.options.stall_timeout)
+                    .map(ProtocolEffect::ApplyStalled),
+            );
         }
     }
 
@@ -469,11 +603,18 @@ impl<C: Consensus> ProtocolRunner<C> {
 
         while let Some(command) = self.queued.pop_front() {
             match (command, self.consensus.next()) {
-                (command @ QueuedCommand::Propose(..), None) => return self.queued.push_front(command),
+                (command @ QueuedCommand::Propose(..), None) => {
+                    return self.queued.push_front(command);
+                }
                 (QueuedCommand::Propose(mut commands, mut requests), Some(first)) => {
                     self.merge_queued(&mut commands, &mut requests);
                     Self::erase_abandoned(&mut commands, requests, effects);
-                    self.round = ReplicationRound::begin(first, commands.len(), now, self.options.batch_delay_max);
+                    self.round = ReplicationRound::begin(
+                        first,
+                        commands.len(),
+                        now,
+                        self.options.batch_delay_max,
+                    );
                     self.step(now, Input::Propose { commands }, effects);
                 }
                 (QueuedCommand::Barrier, _) => {
@@ -500,9 +641,18 @@ impl<C: Consensus> ProtocolRunner<C> {
         }
     }
 
-    /// Replaces the commands of ended calls with no-ops, because the replica has already assigned the later positions.
-    fn erase_abandoned(commands: &mut [Bytes], requests: Vec<EncodedRequest>, effects: &mut ProtocolEffects<C>) {
-        assert_eq!(commands.len(), requests.len(), "each command needs its request, or another client's write is erased");
+    /// Replaces the commands of ended calls with no-ops, because the replica has already assigned
+    /// the later positions.
+    fn erase_abandoned(
+        commands: &mut [Bytes],
+        requests: Vec<EncodedRequest>,
+        effects: &mut ProtocolEffects<C>,
+    ) {
+        assert_eq!(
+            commands.len(),
+            requests.len(),
+            "each command needs its request, or another client's write is erased"
+        );
         let mut abandoned = Vec::new();
         for (command, request) in commands.iter_mut().zip(requests) {
             if request.call.has_ended() {
@@ -523,8 +673,12 @@ impl<C: Consensus> ProtocolRunner<C> {
         let next = self.consensus.next();
         let state = ProtocolState {
             // The replica tracks positions itself, so a proposal needs no report.
-            accepts_from: next
-                .map(|next| self.reported.accepts_from.filter(|reported| reported.epoch == next.epoch).unwrap_or(next)),
+            accepts_from: next.map(|next| {
+                self.reported
+                    .accepts_from
+                    .filter(|reported| reported.epoch == next.epoch)
+                    .unwrap_or(next)
+            }),
             epoch: self.consensus.epoch(),
             committed: self.consensus.committed(),
             serving: self.consensus.serving(),
@@ -558,9 +712,11 @@ impl<C: Consensus> ProtocolRunner<C> {
                 Output::Send { to, message } => ProtocolEffect::Send { to, message },
                 Output::Apply { entries } => {
                     self.applying = entries.last().map(|entry| entry.position);
-                    self.applies_control_entry =
-                        entries.iter().any(|entry| entry.kind != EntryKind::Command || entry.data.is_empty());
-                    self.undelivered_bytes = self.undelivered_bytes.saturating_sub(total_weight(&entries));
+                    self.applies_control_entry = entries
+                        .iter()
+                        .any(|entry| entry.kind != EntryKind::Command || entry.data.is_empty());
+                    self.undelivered_bytes =
+                        self.undelivered_bytes.saturating_sub(total_weight(&entries));
                     report(ProtocolReport::Apply(entries))
                 }
                 Output::ReadReady { id } => {
@@ -578,7 +734,9 @@ impl<C: Consensus> ProtocolRunner<C> {
                     }
                     Dropped::Snapshot => ProtocolEffect::DiscardSnapshot,
                     // `flush` proposes only if `next()` is `Some`, which guarantees acceptance.
-                    Dropped::Proposal => unreachable!("a proposal was dropped although next() was Some: {reason:?}"),
+                    Dropped::Proposal => {
+                        unreachable!("a proposal was dropped although next() was Some: {reason:?}")
+                    }
                     Dropped::Note | Dropped::Reconfiguration => {
                         self.drop_reason = Some(reason);
                         continue;
@@ -587,14 +745,18 @@ impl<C: Consensus> ProtocolRunner<C> {
                 Output::Fetch(fetch) => ProtocolEffect::Fetch(fetch),
                 Output::Connect { peer, link } => ProtocolEffect::Connect { peer, link },
                 Output::Disconnect { peer, link, .. } => ProtocolEffect::Disconnect { peer, link },
-                Output::SendSnapshot { to, message } => ProtocolEffect::SendSnapshot { to, message },
+                Output::SendSnapshot { to, message } => {
+                    ProtocolEffect::SendSnapshot { to, message }
+                }
                 Output::InstallSnapshot { snapshot, entries } => {
                     self.installing = true;
                     self.awaiting_sync.clear();
                     effects.push(report(ProtocolReport::Installing));
                     ProtocolEffect::InstallSnapshot { snapshot, entries }
                 }
-                Output::SideMessageReceived { from, note } => self.track_backlog(ProtocolReport::SideMessage(from, note)),
+                Output::SideMessageReceived { from, note } => {
+                    self.track_backlog(ProtocolReport::SideMessage(from, note))
+                }
                 Output::ChangeRole { epoch, role } => {
                     self.on_role(epoch, role, effects);
                     ProtocolEffect::ChangeRole { epoch, role }
@@ -614,19 +776,26 @@ impl<C: Consensus> ProtocolRunner<C> {
         if self.applying.is_none() {
             self.undelivered_bytes = 0;
         }
-        self.undelivered_bytes += persist.append.as_ref().map_or(0, |append| total_weight(&append.entries));
+        self.undelivered_bytes +=
+            persist.append.as_ref().map_or(0, |append| total_weight(&append.entries));
     }
 
     fn on_role(&mut self, epoch: u64, role: Role, effects: &mut ProtocolEffects<C>) {
-        // A ZooKeeper follower that becomes an observer, or the reverse, reconnects to the same leader. Writes may be lost with the old link.
+        // A ZooKeeper follower that becomes an observer, or the reverse, reconnects to the same
+        // leader. Writes may be lost with the old link.
         let is_ordered = self.options.overload != OverloadPolicy::Shed;
         let reconnects = is_ordered && role != self.role;
-        let leadership_changed = reconnects || epoch != self.epoch || role.leader(self.me) != self.role.leader(self.me);
+        let leadership_changed =
+            reconnects || epoch != self.epoch || role.leader(self.me) != self.role.leader(self.me);
 
         self.epoch = epoch;
         self.role = role;
         self.leadership += u64::from(leadership_changed);
-        effects.push(ProtocolEffect::Report(ProtocolReport::Role { leadership: self.leadership, epoch, role }));
+        effects.push(ProtocolEffect::Report(ProtocolReport::Role {
+            leadership: self.leadership,
+            epoch,
+            role,
+        }));
 
         if leadership_changed {
             // The replica resets its copy too.
@@ -634,7 +803,8 @@ impl<C: Consensus> ProtocolRunner<C> {
             self.reported.serving &= !is_ordered;
             self.round = ReplicationRound::NONE;
 
-            // Nothing that was queued under the old leadership may reach the protocol under the new one.
+            // Nothing that was queued under the old leadership may reach the protocol under the new
+            // one.
             self.deferred.iter_mut().for_each(|message| *message = None);
             for command in self.queued.drain(..) {
                 match command {

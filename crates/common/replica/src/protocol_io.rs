@@ -2,11 +2,15 @@
 
 use crate::{PriorityAnnouncement, PriorityTransfer, ProtocolLoop, ProtocolReport};
 use alloc::vec::Vec;
-use consensus::{Consensus, DetachedSnapshot, Entry, Fetch, HostProbe, LinkKind, NodeId, Persist, Role, Snapshot, Suspicion};
+use consensus::{
+    Consensus, DetachedSnapshot, Entry, Fetch, HostProbe, LinkKind, NodeId, Persist, Role,
+    Snapshot, Suspicion,
+};
 use core::fmt;
 use core::time::Duration;
 
-/// A member's sockets, disk threads and journal. The `on_*` methods translate an event into calls on the [`ProtocolLoop`].
+/// A member's sockets, disk threads and journal. The `on_*` methods translate an event into calls
+/// on the [`ProtocolLoop`].
 pub trait ProtocolIo {
     type Core: Consensus;
     type PeerEvent;
@@ -27,7 +31,10 @@ pub trait ProtocolIo {
     /// Queues a report for the replica.
     fn report(&mut self, report: ProtocolReport);
     fn storage(&mut self, op: StorageOp) -> Result<(), Self::Error>;
-    fn network(&mut self, op: NetworkOp<<Self::Core as Consensus>::Message>) -> Result<(), Self::Error>;
+    fn network(
+        &mut self,
+        op: NetworkOp<<Self::Core as Consensus>::Message>,
+    ) -> Result<(), Self::Error>;
     fn diagnose(&mut self, diagnostic: Diagnostic<<Self::Core as Consensus>::Decision>);
 }
 
@@ -92,10 +99,18 @@ impl fmt::Display for Notice {
             Notice::LeaderSuspected(suspicion) => suspicion.fmt(f),
             Notice::PriorityTransfer(transfer) => transfer.fmt(f),
             Notice::ReplicaUnresponsive(elapsed) => {
-                write!(f, "trying to transfer leadership: the state machine has not responded for {} s", elapsed.as_secs())
+                write!(
+                    f,
+                    "trying to transfer leadership: the state machine has not responded for {} s",
+                    elapsed.as_secs()
+                )
             }
             Notice::ApplyStalled(elapsed) => {
-                write!(f, "the state machine has applied no entries for {} s although some are pending", elapsed.as_secs())
+                write!(
+                    f,
+                    "the state machine has applied no entries for {} s although some are pending",
+                    elapsed.as_secs()
+                )
             }
         }
     }

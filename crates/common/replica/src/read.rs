@@ -1,17 +1,20 @@
-//! The read path. Reads that arrive together share one quorum check. They are served in order, with a byte budget per loop
-//! iteration.
+//! The read path. Reads that arrive together share one quorum check. They are served in order, with
+//! a byte budget per loop iteration.
 //!
 //! ```text
 //!   Queries ──▶ batches ──ReadReady──▶ ready ──▶ response
 //!   LocalQuery ───────────────────────▶
 //! ```
 //!
-//! Serving a confirmed read later is safe, because the state machine only advances. An expensive read runs incrementally, one
-//! step per iteration, and cheap reads overtake it ([`StateMachine::begin_read`]).
+//! Serving a confirmed read later is safe, because the state machine only advances. An expensive
+//! read runs incrementally, one step per iteration, and cheap reads overtake it
+//! ([`StateMachine::begin_read`]).
 
 use crate::context::Context;
 use crate::overload::BOOKKEEPING_BYTES;
-use crate::{Effect, Effects, OverloadPolicy, ProtocolCommand, Rejection, RequestResult, RequestToken};
+use crate::{
+    Effect, Effects, OverloadPolicy, ProtocolCommand, Rejection, RequestResult, RequestToken,
+};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use consensus::{DropReason, Instant, LongQueryId, Position, ReadId, StateMachine};
@@ -19,11 +22,12 @@ use consensus::{DropReason, Instant, LongQueryId, Position, ReadId, StateMachine
 /// Maximum number of pending reads. Further reads are rejected.
 const READS_MAX: usize = 65_536;
 
-/// Approximate response bytes after which the replica yields to the driver. A leader that serves reads for longer than an
-/// election timeout is deposed.
+/// Approximate response bytes after which the replica yields to the driver. A leader that serves
+/// reads for longer than an election timeout is deposed.
 const RESPONSE_BYTES_PER_ITERATION: usize = 4 << 20;
 
-/// Maximum number of concurrent incremental reads, since each holds its partial result. At the limit, other reads wait.
+/// Maximum number of concurrent incremental reads, since each holds its partial result. At the
+/// limit, other reads wait.
 const LONG_READS_MAX: usize = 8;
 
 /// All reads in progress on this member.
@@ -109,8 +113,10 @@ impl<Q> PendingReads<Q> {
         queries: Vec<(RequestToken, Q)>,
         effects: &mut Effects<M>,
     ) {
-        let reads: Vec<PendingRead<Q>> =
-            queries.into_iter().filter_map(|(token, query)| self.admit::<M>(ctx, token, query, effects)).collect();
+        let reads: Vec<PendingRead<Q>> = queries
+            .into_iter()
+            .filter_map(|(token, query)| self.admit::<M>(ctx, token, query, effects))
+            .collect();
         if reads.is_empty() {
             return;
         }
@@ -149,7 +155,12 @@ impl<Q> PendingReads<Q> {
         self.serve_ready(ctx, machine, effects);
     }
 
-    pub(crate) fn on_dropped<T, E>(&mut self, id: ReadId, reason: DropReason, effects: &mut Vec<Effect<T, E>>) {
+    pub(crate) fn on_dropped<T, E>(
+        &mut self,
+        id: ReadId,
+        reason: DropReason,
+        effects: &mut Vec<Effect<T, E>>,
+    ) {
         let rejection = match reason {
             DropReason::Busy => Rejection::TooManyRequests,
             DropReason::TimedOut => Rejection::TimedOut,
@@ -159,9 +170,16 @@ impl<Q> PendingReads<Q> {
     }
 
     /// Serves ready reads until this iteration's budget is spent.
-    pub(crate) fn serve_ready<M: StateMachine<Query = Q>>(&mut self, ctx: &Context, machine: &mut M, effects: &mut Effects<M>) {
+    pub(crate) fn serve_ready<M: StateMachine<Query = Q>>(
+        &mut self,
+        ctx: &Context,
+        machine: &mut M,
+        effects: &mut Effects<M>,
+    ) {
         self.step_long_read(machine, effects);
-        while self.response_bytes < RESPONSE_BYTES_PER_ITERATION && self.long_reads.len() < LONG_READS_MAX {
+        while self.response_bytes < RESPONSE_BYTES_PER_ITERATION
+            && self.long_reads.len() < LONG_READS_MAX
+        {
             let Some(read) = self.ready.pop_front() else { return };
             if read.deadline <= ctx.now {
                 self.reject(read, Rejection::TimedOut, effects);
@@ -179,8 +197,13 @@ impl<Q> PendingReads<Q> {
         }
     }
 
-    /// Includes confirmed reads: a member that has stopped serving may be about to roll back its state.
-    pub(crate) fn reject_all<M: StateMachine>(&mut self, machine: &mut M, effects: &mut Effects<M>) {
+    /// Includes confirmed reads: a member that has stopped serving may be about to roll back its
+    /// state.
+    pub(crate) fn reject_all<M: StateMachine>(
+        &mut self,
+        machine: &mut M,
+        effects: &mut Effects<M>,
+    ) {
         self.abort_long_reads(machine, effects);
         while let Some(read) = self.ready.pop_front() {
             self.reject(read, Rejection::LeaderChanged, effects);
@@ -191,10 +214,17 @@ impl<Q> PendingReads<Q> {
     }
 
     /// Aborts incremental reads before the state machine is replaced or rolled back.
-    pub(crate) fn abort_long_reads<M: StateMachine>(&mut self, machine: &mut M, effects: &mut Effects<M>) {
+    pub(crate) fn abort_long_reads<M: StateMachine>(
+        &mut self,
+        machine: &mut M,
+        effects: &mut Effects<M>,
+    ) {
         for LongRead { token, query, .. } in core::mem::take(&mut self.long_reads) {
             machine.end_read(query);
-            effects.push(Effect::Respond { token, result: RequestResult::Rejected(Rejection::LeaderChanged) });
+            effects.push(Effect::Respond {
+                token,
+                result: RequestResult::Rejected(Rejection::LeaderChanged),
+            });
         }
     }
 
@@ -207,7 +237,10 @@ impl<Q> PendingReads<Q> {
     ) -> Option<PendingRead<Q>> {
         let is_full = self.count >= READS_MAX || self.bytes > ctx.options.waiting_bytes_max;
         if is_full && ctx.options.overload == OverloadPolicy::Shed {
-            effects.push(Effect::Respond { token, result: RequestResult::Rejected(Rejection::TooManyRequests) });
+            effects.push(Effect::Respond {
+                token,
+                result: RequestResult::Rejected(Rejection::TooManyRequests),
+            });
             return None;
         }
 
@@ -218,11 +251,25 @@ impl<Q> PendingReads<Q> {
     }
 
     /// Queries with small responses bypass the queue, so that heavy reads cannot delay keep-alives.
-    fn make_ready<M: StateMachine<Query = Q>>(&mut self, machine: &mut M, read: PendingRead<Q>, effects: &mut Effects<M>) {
-        if M::is_queued(&read.query) { self.ready.push_back(read) } else { self.serve(machine, read, effects) }
+    fn make_ready<M: StateMachine<Query = Q>>(
+        &mut self,
+        machine: &mut M,
+        read: PendingRead<Q>,
+        effects: &mut Effects<M>,
+    ) {
+        if M::is_queued(&read.query) {
+            self.ready.push_back(read)
+        } else {
+            self.serve(machine, read, effects)
+        }
     }
 
-    fn serve<M: StateMachine<Query = Q>>(&mut self, machine: &mut M, read: PendingRead<Q>, effects: &mut Effects<M>) {
+    fn serve<M: StateMachine<Query = Q>>(
+        &mut self,
+        machine: &mut M,
+        read: PendingRead<Q>,
+        effects: &mut Effects<M>,
+    ) {
         self.untrack(&read);
         let token = read.token;
         let applied = machine.applied();
@@ -256,15 +303,28 @@ impl<Q> PendingReads<Q> {
         effects.push(Effect::Respond { token, result: RequestResult::Read(applied, response) });
     }
 
-    fn reject_batch<T, E>(&mut self, id: ReadId, rejection: Rejection, effects: &mut Vec<Effect<T, E>>) {
+    fn reject_batch<T, E>(
+        &mut self,
+        id: ReadId,
+        rejection: Rejection,
+        effects: &mut Vec<Effect<T, E>>,
+    ) {
         for read in self.remove(id) {
             self.reject(read, rejection, effects);
         }
     }
 
-    fn reject<T, E>(&mut self, read: PendingRead<Q>, rejection: Rejection, effects: &mut Vec<Effect<T, E>>) {
+    fn reject<T, E>(
+        &mut self,
+        read: PendingRead<Q>,
+        rejection: Rejection,
+        effects: &mut Vec<Effect<T, E>>,
+    ) {
         self.untrack(&read);
-        effects.push(Effect::Respond { token: read.token, result: RequestResult::Rejected(rejection) });
+        effects.push(Effect::Respond {
+            token: read.token,
+            result: RequestResult::Rejected(rejection),
+        });
     }
 
     fn track(&mut self, read: &PendingRead<Q>) {

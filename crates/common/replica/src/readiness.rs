@@ -1,6 +1,7 @@
 //! Decides whether voters are ready to serve after a membership change or a leadership transfer.
 //!
-//! A response is not enough, because a member with a stalled disk or state machine responds too. It must also be up to date.
+//! A response is not enough, because a member with a stalled disk or state machine responds too. It
+//! must also be up to date.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -16,10 +17,17 @@ pub enum Readiness {
 }
 
 impl Readiness {
-    /// `index` was committed when the operation began. `applied` has the responses so far, and `None` for an unavailable member.
-    pub fn of(voters: &BTreeSet<u64>, index: u64, applied: &BTreeMap<u64, Option<u64>>) -> Readiness {
+    /// `index` was committed when the operation began. `applied` has the responses so far, and
+    /// `None` for an unavailable member.
+    pub fn of(
+        voters: &BTreeSet<u64>,
+        index: u64,
+        applied: &BTreeMap<u64, Option<u64>>,
+    ) -> Readiness {
         let is_majority = |count: usize| count > voters.len() / 2;
-        let ready = voters.iter().filter_map(|id| Some((applied.get(id)?.filter(|&applied| applied >= index)?, *id)));
+        let ready = voters
+            .iter()
+            .filter_map(|id| Some((applied.get(id)?.filter(|&applied| applied >= index)?, *id)));
         let possible = voters.iter().filter(|&id| applied.get(id) != Some(&None));
         match ready.clone().max() {
             Some((_, successor)) if is_majority(ready.count()) => Readiness::Ready { successor },

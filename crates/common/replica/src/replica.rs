@@ -1,4 +1,5 @@
-//! The state machine's half of a member. It dispatches each event to the parts that the event concerns.
+//! The state machine's half of a member. It dispatches each event to the parts that the event
+//! concerns.
 
 use crate::apply::Applier;
 use crate::context::Context;
@@ -11,15 +12,18 @@ use crate::timers::Timers;
 use crate::transfer::LeaderTransfer;
 use crate::unsent::WriteRequest;
 use crate::{
-    ApplyObserver, CallHandle, Codec, Effect, Event, Options, ProtocolCommand, ProtocolReport, ProtocolState, Rejection,
-    RequestResult, RequestToken,
+    ApplyObserver, CallHandle, Codec, Effect, Event, Options, ProtocolCommand, ProtocolReport,
+    ProtocolState, Rejection, RequestResult, RequestToken,
 };
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use consensus::{Configuration, Instant, NodeId, Position, Role, SideMessage, Snapshot, StateMachine, WallTime};
+use consensus::{
+    Configuration, Instant, NodeId, Position, Role, SideMessage, Snapshot, StateMachine, WallTime,
+};
 use core::mem::{replace, take};
 
-/// Number of acknowledgements per `backlog_bytes_max` of consumed reports. Avoids one message per report.
+/// Number of acknowledgements per `backlog_bytes_max` of consumed reports. Avoids one message per
+/// report.
 const ACKS_PER_BACKLOG: usize = 256;
 
 /// The status of a replica, for status pages and metrics.
@@ -37,7 +41,8 @@ pub struct Status {
     pub applied: Position,
     /// The number of pending requests.
     pub pending: usize,
-    /// When a write of this member last timed out under the current leader. `None` once a write has completed.
+    /// When a write of this member last timed out under the current leader. `None` once a write has
+    /// completed.
     pub write_timed_out_at: Option<Instant>,
 }
 
@@ -65,8 +70,9 @@ pub struct Replica<M: StateMachine, K: Codec<Machine = M>> {
 }
 
 impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
-    /// Creates a replica from recovered state. `machine` is restored from the newest snapshot, if any. `protocol` is the state of
-    /// a new [`ProtocolRunner`], and `configuration` is the membership at `machine.applied()`.
+    /// Creates a replica from recovered state. `machine` is restored from the newest snapshot, if
+    /// any. `protocol` is the state of a new [`ProtocolRunner`], and `configuration` is the
+    /// membership at `machine.applied()`.
     pub fn new(
         me: NodeId,
         protocol: ProtocolState,
@@ -97,7 +103,13 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     /// Handles one event and appends its effects to `effects`.
-    pub fn handle(&mut self, now: Instant, wall: WallTime, event: Event<M, M::Request, M::Query>, effects: &mut Effects<M>) {
+    pub fn handle(
+        &mut self,
+        now: Instant,
+        wall: WallTime,
+        event: Event<M, M::Request, M::Query>,
+        effects: &mut Effects<M>,
+    ) {
         if self.stopped {
             return;
         }
@@ -141,7 +153,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         if self.applier.has_deferred_report() || self.applier.is_unfinished() {
             return Instant::ZERO;
         }
-        let clients = self.writes.deadline().min(self.reads.deadline()).min(self.transfer.deadline());
+        let clients =
+            self.writes.deadline().min(self.reads.deadline()).min(self.transfer.deadline());
         self.timers.deadline(&self.ctx, &self.machine).min(clients)
     }
 
@@ -164,8 +177,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.ctx.protocol.serving
     }
 
-    /// A position that the local log is known to have synced. The state machine may be ahead of it, but what it stores must not be.
-    /// Advances on [`ProtocolCommand::AwaitSync`].
+    /// A position that the local log is known to have synced. The state machine may be ahead of it,
+    /// but what it stores must not be. Advances on [`ProtocolCommand::AwaitSync`].
     pub fn durable(&self) -> Position {
         self.snapshots.durable()
     }
@@ -180,8 +193,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         &self.machine
     }
 
-    /// Returns the state machine for maintenance that commands and clients cannot observe. Only [`StateMachine::apply`] may
-    /// change replicated state.
+    /// Returns the state machine for maintenance that commands and clients cannot observe. Only
+    /// [`StateMachine::apply`] may change replicated state.
     pub fn machine_mut(&mut self) -> &mut M {
         &mut self.machine
     }
@@ -191,8 +204,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         &mut self.codec
     }
 
-    /// The bytes of local writes that [`OverloadPolicy::Shed`](crate::OverloadPolicy::Shed) still admits. The last write may exceed
-    /// them. `None` if it admits none.
+    /// The bytes of local writes that [`OverloadPolicy::Shed`](crate::OverloadPolicy::Shed) still
+    /// admits. The last write may exceed them. `None` if it admits none.
     pub fn write_capacity(&self) -> Option<usize> {
         self.ctx.options.write_capacity(self.writes.bytes())
     }
@@ -222,7 +235,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.snapshots.abandon(snapshot);
     }
 
-    /// Stops this replica so that another can replace it. Rejects all pending requests and ignores later events.
+    /// Stops this replica so that another can replace it. Rejects all pending requests and ignores
+    /// later events.
     pub fn stop(&mut self, effects: &mut Effects<M>) {
         self.writes.reject_all(effects);
         self.reads.reject_all(&mut self.machine, effects);
@@ -238,58 +252,90 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         match event {
             Event::Timeout => {}
             Event::Report(report) => self.on_report(report, effects),
-            Event::Requests(requests) => {
-                requests.into_iter().for_each(|(token, request)| self.on_request(token, request, CallHandle::default(), effects))
-            }
-            Event::CancelableRequests(requests) => {
-                requests.into_iter().for_each(|(token, request, call)| self.on_request(token, request, call, effects))
-            }
+            Event::Requests(requests) => requests.into_iter().for_each(|(token, request)| {
+                self.on_request(token, request, CallHandle::default(), effects)
+            }),
+            Event::CancelableRequests(requests) => requests
+                .into_iter()
+                .for_each(|(token, request, call)| self.on_request(token, request, call, effects)),
             Event::Resubmit(tokens) => self.writes.on_resubmit(ctx, &self.codec, tokens, effects),
             Event::Queries(queries) => self.reads.on_queries::<M>(ctx, queries, effects),
-            Event::LocalQuery(token, query) => self.reads.on_local_query(ctx, &mut self.machine, token, query, effects),
+            Event::LocalQuery(token, query) => {
+                self.reads.on_local_query(ctx, &mut self.machine, token, query, effects)
+            }
             Event::TakeSnapshot => self.snapshots.begin(ctx, &mut self.machine, effects),
             Event::SnapshotSaved(snapshot) => self.snapshots.on_saved(snapshot, effects),
-            Event::Durable(snapshot) => effects.push(Effect::Command(ProtocolCommand::Durable(snapshot))),
-            Event::Installed { snapshot, machine } => self.on_installed(snapshot, *machine, effects),
+            Event::Durable(snapshot) => {
+                effects.push(Effect::Command(ProtocolCommand::Durable(snapshot)))
+            }
+            Event::Installed { snapshot, machine } => {
+                self.on_installed(snapshot, *machine, effects)
+            }
             Event::SendSessionMessage(message) => self.report_sessions(message, effects),
-            Event::TransferLeadership { token, to } => self.transfer.on_request(ctx, token, to, effects),
+            Event::TransferLeadership { token, to } => {
+                self.transfer.on_request(ctx, token, to, effects)
+            }
         }
     }
 
     fn on_report(&mut self, report: ProtocolReport, effects: &mut Effects<M>) {
         self.consumed_bytes += report.backlog_bytes();
         if self.consumed_bytes > self.ctx.options.backlog_bytes_max / ACKS_PER_BACKLOG {
-            effects.push(Effect::Command(ProtocolCommand::BacklogConsumed(take(&mut self.consumed_bytes))));
+            effects.push(Effect::Command(ProtocolCommand::BacklogConsumed(take(
+                &mut self.consumed_bytes,
+            ))));
         }
 
         let ctx = &self.ctx;
         let codec = &self.codec;
         match report {
             ProtocolReport::State(state) => self.on_state(state, effects),
-            ProtocolReport::Role { leadership, epoch, role } => self.on_role(leadership, epoch, role, effects),
+            ProtocolReport::Role { leadership, epoch, role } => {
+                self.on_role(leadership, epoch, role, effects)
+            }
             ProtocolReport::Link { peer, is_up } => self.on_link(peer, is_up),
             ProtocolReport::Synced(position) => self.snapshots.on_synced(position),
             ProtocolReport::Apply(entries) => self.on_apply(entries, effects),
-            ProtocolReport::ReadReady(id) => self.reads.on_confirmed(ctx, &mut self.machine, id, effects),
+            ProtocolReport::ReadReady(id) => {
+                self.reads.on_confirmed(ctx, &mut self.machine, id, effects)
+            }
             ProtocolReport::ReadDropped(id, reason) => self.reads.on_dropped(id, reason, effects),
             ProtocolReport::TransferDropped(reason) => self.transfer.on_dropped(reason, effects),
-            ProtocolReport::NotSent(requests) => self.writes.on_not_sent(ctx, codec, requests, effects),
-            ProtocolReport::ForwardRejected(ids, reason) => self.writes.pending.on_forward_rejected(ctx, ids, reason, effects),
-            ProtocolReport::ReconfigureResult(result) => self.writes.on_reconfigure_result(ctx, codec, result, effects),
+            ProtocolReport::NotSent(requests) => {
+                self.writes.on_not_sent(ctx, codec, requests, effects)
+            }
+            ProtocolReport::ForwardRejected(ids, reason) => {
+                self.writes.pending.on_forward_rejected(ctx, ids, reason, effects)
+            }
+            ProtocolReport::ReconfigureResult(result) => {
+                self.writes.on_reconfigure_result(ctx, codec, result, effects)
+            }
             ProtocolReport::SideMessage(from, SideMessage::Request(requests)) => {
                 self.writes.on_peer_requests(ctx, codec, from, requests, effects)
             }
-            ProtocolReport::SideMessage(from, SideMessage::Sessions(message)) => self.on_session_message(from, message, effects),
+            ProtocolReport::SideMessage(from, SideMessage::Sessions(message)) => {
+                self.on_session_message(from, message, effects)
+            }
             ProtocolReport::Installing => self.snapshots.on_installing(),
             ProtocolReport::TimersChecked => self.on_timers_checked(effects),
-            ProtocolReport::Probe(sent_at) => self.timers.on_probe(ctx, &mut self.machine, sent_at, effects),
+            ProtocolReport::Probe(sent_at) => {
+                self.timers.on_probe(ctx, &mut self.machine, sent_at, effects)
+            }
             ProtocolReport::Barrier => self.writes.unsent.push_barrier(),
             ProtocolReport::Pinged => self.keep_sessions_alive(effects),
         }
     }
 
-    fn on_request(&mut self, token: RequestToken, request: M::Request, call: CallHandle, effects: &mut Effects<M>) {
-        if let Some(rejection) = self.ctx.options.write_rejection(self.writes.bytes(), self.serving()) {
+    fn on_request(
+        &mut self,
+        token: RequestToken,
+        request: M::Request,
+        call: CallHandle,
+        effects: &mut Effects<M>,
+    ) {
+        if let Some(rejection) =
+            self.ctx.options.write_rejection(self.writes.bytes(), self.serving())
+        {
             return reject(Some(token), rejection, effects);
         }
         let request = WriteRequest { call, ..self.begin_request(Some(token), request) };
@@ -331,7 +377,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             self.writes.forwarded.on_new_epoch();
         }
 
-        // No write may reach the next leader before those in doubt, even if the protocol already serves under it.
+        // No write may reach the next leader before those in doubt, even if the protocol already
+        // serves under it.
         let is_new_leadership = leadership != self.ctx.leadership;
         if is_new_leadership && self.ctx.is_ordered() {
             self.on_state(ProtocolState { serving: false, ..self.ctx.protocol }, effects);
@@ -365,7 +412,11 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
 
     /// Replaces the state machine with one that was restored from a peer's snapshot.
     fn on_installed(&mut self, snapshot: Snapshot, machine: M, effects: &mut Effects<M>) {
-        assert_eq!(machine.applied(), snapshot.position, "snapshot data does not match its metadata");
+        assert_eq!(
+            machine.applied(),
+            snapshot.position,
+            "snapshot data does not match its metadata"
+        );
 
         self.reads.abort_long_reads(&mut self.machine, effects);
         self.machine = machine;
@@ -380,12 +431,24 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     /// Proposes or forwards the queued writes, if a leader can accept them.
     fn dispatch_writes(&mut self, effects: &mut Effects<M>) {
         self.maybe_start_leading();
-        self.writes.dispatch(&self.ctx, &mut self.machine, &self.codec, &mut self.timers.commands, effects);
-        self.writes.submit_change(&self.ctx, self.machine.applied(), self.applier.has_deferred_report(), effects);
+        self.writes.dispatch(
+            &self.ctx,
+            &mut self.machine,
+            &self.codec,
+            &mut self.timers.commands,
+            effects,
+        );
+        self.writes.submit_change(
+            &self.ctx,
+            self.machine.applied(),
+            self.applier.has_deferred_report(),
+            effects,
+        );
     }
 
-    /// Notifies the state machine of leadership once all entries of earlier epochs are applied. In Raft, that is when the
-    /// leader's no-op is applied. A Zab epoch has no such entry, so there it is when the epoch's first proposal is allowed.
+    /// Notifies the state machine of leadership once all entries of earlier epochs are applied. In
+    /// Raft, that is when the leader's no-op is applied. A Zab epoch has no such entry, so there it
+    /// is when the epoch's first proposal is allowed.
     fn maybe_start_leading(&mut self) {
         if self.ctx.is_leading || self.ctx.role != Role::Leader {
             return;
@@ -398,7 +461,11 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     /// Assigns an id to a request of this member, and encodes it.
-    pub(crate) fn begin_request(&mut self, token: Option<RequestToken>, request: M::Request) -> WriteRequest<M::Request> {
+    pub(crate) fn begin_request(
+        &mut self,
+        token: Option<RequestToken>,
+        request: M::Request,
+    ) -> WriteRequest<M::Request> {
         let id = self.codec.id(&request);
         if let Some(observer) = &mut *self.observer {
             observer.on_request(token, id);
@@ -407,6 +474,15 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         let encoded = self.codec.encode_request(id, &request);
         let deadline = self.ctx.queue_deadline();
         let kind = self.codec.kind(&request);
-        WriteRequest { id, token, from: self.ctx.me, deadline, encoded, kind, request, call: CallHandle::default() }
+        WriteRequest {
+            id,
+            token,
+            from: self.ctx.me,
+            deadline,
+            encoded,
+            kind,
+            request,
+            call: CallHandle::default(),
+        }
     }
 }

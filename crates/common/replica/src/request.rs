@@ -68,7 +68,8 @@ impl<M: StateMachine> Writes<M> {
         self.pending.clear_timeout();
     }
 
-    /// Handles writes forwarded to this leader, or local writes returned by a former leader that will never propose them.
+    /// Handles writes forwarded to this leader, or local writes returned by a former leader that
+    /// will never propose them.
     pub(crate) fn on_peer_requests(
         &mut self,
         ctx: &Context,
@@ -88,12 +89,22 @@ impl<M: StateMachine> Writes<M> {
             } else if self.forwarded.admit(ctx, from, id, self.unsent.bytes(), effects) {
                 let deadline = ctx.queue_deadline();
                 let call = CallHandle::default();
-                self.unsent.push(WriteRequest { id, token: None, from, deadline, encoded, kind, request, call });
+                self.unsent.push(WriteRequest {
+                    id,
+                    token: None,
+                    from,
+                    deadline,
+                    encoded,
+                    kind,
+                    request,
+                    call,
+                });
             }
         }
     }
 
-    /// Proposes or forwards the timer commands and the unsent requests, if a leader can accept them.
+    /// Proposes or forwards the timer commands and the unsent requests, if a leader can accept
+    /// them.
     pub(crate) fn dispatch(
         &mut self,
         ctx: &Context,
@@ -112,8 +123,11 @@ impl<M: StateMachine> Writes<M> {
         while !timer_commands.is_empty() || self.unsent.len() > 0 {
             match (self.next_position(ctx), ctx.leader()) {
                 (Some(next), _) => self.propose(ctx, machine, codec, timer_commands, next, effects),
-                // Forward only over an established link: unsent requests can still go to the next leader.
-                (None, Some(leader)) if leader != ctx.me && ctx.connected_peers.contains(&leader) => {
+                // Forward only over an established link: unsent requests can still go to the next
+                // leader.
+                (None, Some(leader))
+                    if leader != ctx.me && ctx.connected_peers.contains(&leader) =>
+                {
                     self.forward(ctx, leader, effects)
                 }
                 _ => break,
@@ -149,14 +163,17 @@ impl<M: StateMachine> Writes<M> {
         match self.changes.on_result(ctx, result) {
             ChangeOutcome::Appended { request, epoch } => {
                 let WriteRequest { id, token, deadline, encoded, kind, call, .. } = request;
-                let submission = Submission { epoch, to: None, kind, deadline, retry: Retry::Never, call };
+                let submission =
+                    Submission { epoch, to: None, kind, deadline, retry: Retry::Never, call };
                 self.pending.insert(id, token, &encoded, submission);
                 if let Some(next) = self.next_position(ctx) {
                     self.proposed_until = Position::new(next.epoch, next.index + 1);
                 }
             }
             ChangeOutcome::Requeue(request) => self.unsent.push(request),
-            ChangeOutcome::SendBack(request) => self.forwarded.send_back(ctx, codec, Vec::from([request]), effects),
+            ChangeOutcome::SendBack(request) => {
+                self.forwarded.send_back(ctx, codec, Vec::from([request]), effects)
+            }
             ChangeOutcome::Reject(token) => reject(token, Rejection::TooManyRequests, effects),
             ChangeOutcome::Postponed => {}
         }
@@ -165,8 +182,10 @@ impl<M: StateMachine> Writes<M> {
     pub(crate) fn reject_expired(&mut self, ctx: &Context, effects: &mut Effects<M>) {
         self.pending.reject_expired(ctx, effects);
 
-        // A client may give up before the request timeout. That counts once its write has waited for a stall timeout.
-        let stalled_deadline = ctx.now + ctx.options.request_timeout.saturating_sub(ctx.options.stall_timeout);
+        // A client may give up before the request timeout. That counts once its write has waited
+        // for a stall timeout.
+        let stalled_deadline =
+            ctx.now + ctx.options.request_timeout.saturating_sub(ctx.options.stall_timeout);
         if self.unsent.has_expired_local(ctx.now, stalled_deadline) {
             self.pending.record_timeout(ctx);
         }
@@ -200,7 +219,9 @@ impl<M: StateMachine> Writes<M> {
         while bytes < ctx.options.batch_bytes_max && !self.unsent.is_at_barrier() {
             self.unsent.reject_expired(ctx.now, effects);
             // Timer-generated requests take priority over client requests.
-            let Some(request) = timer_commands.pop_front().or_else(|| self.unsent.pop()) else { break };
+            let Some(request) = timer_commands.pop_front().or_else(|| self.unsent.pop()) else {
+                break;
+            };
             if request.kind == EntryKind::Configuration {
                 self.changes.waiting.push(request);
                 continue;
@@ -214,14 +235,25 @@ impl<M: StateMachine> Writes<M> {
             commands.push(command);
 
             let deadline = ctx.response_deadline(deadline);
-            let submission = Submission { epoch: next.epoch, to: None, kind, deadline, retry: Retry::IfLost, call: call.clone() };
+            let submission = Submission {
+                epoch: next.epoch,
+                to: None,
+                kind,
+                deadline,
+                retry: Retry::IfLost,
+                call: call.clone(),
+            };
             self.pending.insert(id, token, &encoded, submission);
             requests.push(EncodedRequest { id, from, epoch: next.epoch, kind, encoded, call });
         }
 
         if !commands.is_empty() {
             self.proposed_until = Position::new(next.epoch, next.index + commands.len() as u64);
-            effects.push(Effect::Command(ProtocolCommand::Propose { leadership: ctx.leadership, commands, requests }));
+            effects.push(Effect::Command(ProtocolCommand::Propose {
+                leadership: ctx.leadership,
+                commands,
+                requests,
+            }));
         }
     }
 
@@ -232,19 +264,39 @@ impl<M: StateMachine> Writes<M> {
         let mut bytes = 0;
         while bytes < ctx.options.batch_bytes_max {
             self.unsent.reject_expired(ctx.now, effects);
-            let Some(WriteRequest { id, token, from, deadline, encoded, kind, call, .. }) = self.unsent.pop() else { break };
+            let Some(WriteRequest { id, token, from, deadline, encoded, kind, call, .. }) =
+                self.unsent.pop()
+            else {
+                break;
+            };
             bytes += encoded.len();
 
-            // A membership change was checked against the health of the members before the election.
-            let retry = if is_bound && kind == EntryKind::Command { Retry::IfLost } else { Retry::IfReturned };
+            // A membership change was checked against the health of the members before the
+            // election.
+            let retry = if is_bound && kind == EntryKind::Command {
+                Retry::IfLost
+            } else {
+                Retry::IfReturned
+            };
             let deadline = ctx.response_deadline(deadline);
-            let submission = Submission { epoch: ctx.epoch, to: Some(leader), kind, deadline, retry, call: call.clone() };
+            let submission = Submission {
+                epoch: ctx.epoch,
+                to: Some(leader),
+                kind,
+                deadline,
+                retry,
+                call: call.clone(),
+            };
             self.pending.insert(id, token, &encoded, submission);
             requests.push(EncodedRequest { id, from, epoch: ctx.epoch, kind, encoded, call });
         }
 
         if !requests.is_empty() {
-            effects.push(Effect::Command(ProtocolCommand::Forward { leadership: ctx.leadership, is_bound, requests }));
+            effects.push(Effect::Command(ProtocolCommand::Forward {
+                leadership: ctx.leadership,
+                is_bound,
+                requests,
+            }));
         }
     }
 }

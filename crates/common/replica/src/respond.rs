@@ -1,8 +1,9 @@
 //! Routes the response to an applied write to its client, and decides when to give up on a write.
 //!
-//! A client takes an error as the end of its write, and sends the next one. So a write that may still be applied is not rejected
-//! before the request timeout, as in Go etcd. Neither a lost connection nor an election ends an unbound write: a former leader that
-//! runs Go etcd passes it on to its successor.
+//! A client takes an error as the end of its write, and sends the next one. So a write that may
+//! still be applied is not rejected before the request timeout, as in Go etcd. Neither a lost
+//! connection nor an election ends an unbound write: a former leader that runs Go etcd passes it on
+//! to its successor.
 
 use crate::context::Context;
 use crate::overload::weight;
@@ -42,8 +43,8 @@ pub(crate) enum Retry {
     Never,
     /// If the leader returns it unproposed. Otherwise a copy may still be in flight.
     IfReturned,
-    /// If it is lost with the epoch to which it is bound, or in which it was returned. A returned copy is ignored, because it may
-    /// be from an earlier attempt.
+    /// If it is lost with the epoch to which it is bound, or in which it was returned. A returned
+    /// copy is ignored, because it may be from an earlier attempt.
     IfLost,
 }
 
@@ -69,12 +70,19 @@ impl PendingWrites {
         self.deadlines.first().map_or(Instant::NEVER, |&(deadline, _)| deadline)
     }
 
-    pub(crate) fn insert(&mut self, id: RequestId, token: Option<RequestToken>, encoded: &Bytes, submission: Submission) {
+    pub(crate) fn insert(
+        &mut self,
+        id: RequestId,
+        token: Option<RequestToken>,
+        encoded: &Bytes,
+        submission: Submission,
+    ) {
         // The originating member responds to its own clients.
         let Some(token) = token else { return };
         self.bytes += weight(encoded);
         self.deadlines.insert((submission.deadline, id));
-        let pending = PendingWrite { token, encoded: encoded.clone(), submission, is_in_doubt: false };
+        let pending =
+            PendingWrite { token, encoded: encoded.clone(), submission, is_in_doubt: false };
         assert!(self.pending.insert(id, pending).is_none(), "duplicate request id {id:?}");
     }
 
@@ -99,7 +107,10 @@ impl PendingWrites {
 
     /// The writes in doubt, in the order of their ids.
     pub(crate) fn in_doubt(&self) -> impl Iterator<Item = (RequestToken, RequestId)> {
-        self.pending.iter().filter(|(_, pending)| pending.is_in_doubt).map(|(&id, pending)| (pending.token, id))
+        self.pending
+            .iter()
+            .filter(|(_, pending)| pending.is_in_doubt)
+            .map(|(&id, pending)| (pending.token, id))
     }
 
     /// See [`Status::write_timed_out_at`](crate::Status::write_timed_out_at).
@@ -117,33 +128,60 @@ impl PendingWrites {
     }
 
     /// Responds to request `id` after its entry was applied.
-    pub(crate) fn respond<T, E>(&mut self, id: RequestId, applied: Position, response: T, effects: &mut Vec<Effect<T, E>>) {
+    pub(crate) fn respond<T, E>(
+        &mut self,
+        id: RequestId,
+        applied: Position,
+        response: T,
+        effects: &mut Vec<Effect<T, E>>,
+    ) {
         if let Some(PendingWrite { token, .. }) = self.remove(id) {
             self.clear_timeout();
-            effects.push(Effect::Respond { token, result: RequestResult::Applied(applied, response) });
+            effects
+                .push(Effect::Respond { token, result: RequestResult::Applied(applied, response) });
         }
     }
 
     /// Called when a snapshot replaces entries up to `epoch`, whose ids this member has not seen.
-    pub(crate) fn on_installed<T, E>(&mut self, ctx: &Context, codec: &impl Codec, epoch: u64, effects: &mut Vec<Effect<T, E>>) {
-        // Requests submitted to earlier leaders are either in the snapshot or lost. This member cannot determine which.
+    pub(crate) fn on_installed<T, E>(
+        &mut self,
+        ctx: &Context,
+        codec: &impl Codec,
+        epoch: u64,
+        effects: &mut Vec<Effect<T, E>>,
+    ) {
+        // Requests submitted to earlier leaders are either in the snapshot or lost. This member
+        // cannot determine which.
         for id in self.settled_before_epoch(ctx, codec, epoch) {
             self.reject(id, effects);
         }
 
-        // The others may still be applied. If they are not, that no longer proves that they are lost.
+        // The others may still be applied. If they are not, that no longer proves that they are
+        // lost.
         let submissions = self.pending.values_mut().map(|pending| &mut pending.submission);
-        submissions.filter(|it| it.epoch <= epoch && it.retry == Retry::IfLost).for_each(|it| it.retry = Retry::Never);
+        submissions
+            .filter(|it| it.epoch <= epoch && it.retry == Retry::IfLost)
+            .for_each(|it| it.retry = Retry::Never);
     }
 
     /// The writes of earlier epochs that no later leader can append, or only without harm.
-    pub(crate) fn settled_before_epoch(&self, ctx: &Context, codec: &impl Codec, epoch: u64) -> Vec<RequestId> {
+    pub(crate) fn settled_before_epoch(
+        &self,
+        ctx: &Context,
+        codec: &impl Codec,
+        epoch: u64,
+    ) -> Vec<RequestId> {
         let is_repeatable = |encoded: &Bytes| {
-            codec.decode_request(EntryKind::Command, encoded).is_ok_and(|(_, request)| codec.is_repeatable(&request))
+            codec
+                .decode_request(EntryKind::Command, encoded)
+                .is_ok_and(|(_, request)| codec.is_repeatable(&request))
         };
         let earlier = self.pending.iter().filter(|(_, pending)| pending.submission.epoch < epoch);
-        let settled =
-            earlier.filter(|(_, it)| ctx.is_ordered() || it.submission.retry != Retry::IfReturned || is_repeatable(&it.encoded));
+        let settled = earlier.filter(|(_, it)| {
+            ctx.is_ordered()
+                || it.submission.retry != Retry::IfReturned
+                || is_repeatable(&it.encoded)
+        });
         settled.map(|(&id, _)| id).collect()
     }
 
@@ -167,12 +205,17 @@ impl PendingWrites {
         reason: DropReason,
         effects: &mut Vec<Effect<T, E>>,
     ) {
-        // `NoLeader`: the leader was just elected and is not active yet. Ordered writes are in doubt by now.
+        // `NoLeader`: the leader was just elected and is not active yet. Ordered writes are in
+        // doubt by now.
         if reason == DropReason::NoLeader && ctx.is_ordered() {
             return;
         }
 
-        let rejection = if reason == DropReason::NoLeader { Rejection::LeaderChanged } else { Rejection::TooManyRequests };
+        let rejection = if reason == DropReason::NoLeader {
+            Rejection::LeaderChanged
+        } else {
+            Rejection::TooManyRequests
+        };
         for id in ids {
             if let Some(pending) = self.remove(id) {
                 reject(Some(pending.token), rejection, effects);
@@ -184,13 +227,19 @@ impl PendingWrites {
         while let Some(&(deadline, id)) = self.deadlines.first()
             && deadline <= ctx.now
         {
-            let PendingWrite { token, submission, .. } = self.remove(id).expect("every deadline has a pending request");
-            // The client now gets an error, so a copy that is still queued on this member must not be sent.
+            let PendingWrite { token, submission, .. } =
+                self.remove(id).expect("every deadline has a pending request");
+            // The client now gets an error, so a copy that is still queued on this member must not
+            // be sent.
             submission.call.end();
 
-            let is_connected = ctx.leader().is_none_or(|leader| leader == ctx.me || ctx.connected_peers.contains(&leader));
+            let is_connected = ctx
+                .leader()
+                .is_none_or(|leader| leader == ctx.me || ctx.connected_peers.contains(&leader));
             let rejection = match submission.to {
-                Some(_) if submission.epoch < ctx.epoch && !ctx.is_ordered() => Rejection::LeaderChanged,
+                Some(_) if submission.epoch < ctx.epoch && !ctx.is_ordered() => {
+                    Rejection::LeaderChanged
+                }
                 Some(_) if !is_connected => Rejection::ConnectionLost,
                 _ => Rejection::TimedOut,
             };
@@ -203,7 +252,11 @@ impl PendingWrites {
     }
 }
 
-pub(crate) fn reject<R, E>(token: Option<RequestToken>, rejection: Rejection, effects: &mut Vec<Effect<R, E>>) {
+pub(crate) fn reject<R, E>(
+    token: Option<RequestToken>,
+    rejection: Rejection,
+    effects: &mut Vec<Effect<R, E>>,
+) {
     if let Some(token) = token {
         effects.push(Effect::Respond { token, result: RequestResult::Rejected(rejection) });
     }

@@ -4,7 +4,8 @@
 //!   transfer leadership ──▶ close the client ports and drain ──▶ flush ──▶ exit
 //! ```
 //!
-//! The transfer comes first, while this member still serves: its pending writes then complete, and no election timeout passes.
+//! The transfer comes first, while this member still serves: its pending writes then complete, and
+//! no election timeout passes.
 
 use consensus::Instant;
 use core::time::Duration;
@@ -69,26 +70,45 @@ impl Shutdown {
 
     /// Returns the next step, if the current one is over.
     pub fn poll(&mut self, now: Instant, view: ShutdownView) -> Option<ShutdownStep> {
-        if !view.is_step_finished && self.step.is_some_and(|(step, start)| now < self.deadline(now, step, start, view)) {
+        if !view.is_step_finished
+            && self.step.is_some_and(|(step, start)| now < self.deadline(now, step, start, view))
+        {
             return None;
         }
 
         let next = match self.step() {
-            None if view.is_leader && self.plan.transfer_timeout.is_some() => ShutdownStep::TransferLeadership,
+            None if view.is_leader && self.plan.transfer_timeout.is_some() => {
+                ShutdownStep::TransferLeadership
+            }
             None | Some(ShutdownStep::TransferLeadership) => ShutdownStep::DrainClients,
-            Some(ShutdownStep::DrainClients) if self.plan.flush_timeout.is_some() => ShutdownStep::Flush,
+            Some(ShutdownStep::DrainClients) if self.plan.flush_timeout.is_some() => {
+                ShutdownStep::Flush
+            }
             Some(_) => ShutdownStep::Exit,
         };
         self.step = Some((next, now));
         Some(next)
     }
 
-    fn deadline(&mut self, now: Instant, step: ShutdownStep, start: Instant, view: ShutdownView) -> Instant {
-        let ShutdownPlan { transfer_timeout, successor_timeout, drain_timeout, pending_timeout, flush_timeout } = self.plan;
+    fn deadline(
+        &mut self,
+        now: Instant,
+        step: ShutdownStep,
+        start: Instant,
+        view: ShutdownView,
+    ) -> Instant {
+        let ShutdownPlan {
+            transfer_timeout,
+            successor_timeout,
+            drain_timeout,
+            pending_timeout,
+            flush_timeout,
+        } = self.plan;
         match step {
             ShutdownStep::TransferLeadership => {
                 self.stepped_down_at = self.stepped_down_at.or((!view.is_leader).then_some(now));
-                let for_successor = self.stepped_down_at.map_or(Instant::NEVER, |at| at + successor_timeout);
+                let for_successor =
+                    self.stepped_down_at.map_or(Instant::NEVER, |at| at + successor_timeout);
                 for_successor.min(start + transfer_timeout.unwrap_or_default())
             }
             ShutdownStep::DrainClients => {
@@ -96,7 +116,8 @@ impl Shutdown {
                 if view.has_pending_requests && now < start + pending_timeout {
                     self.pending_at = now;
                 }
-                (start.max(self.pending_at) + drain_timeout).min(start + pending_timeout.max(drain_timeout))
+                (start.max(self.pending_at) + drain_timeout)
+                    .min(start + pending_timeout.max(drain_timeout))
             }
             ShutdownStep::Flush => start + flush_timeout.unwrap_or_default(),
             ShutdownStep::Exit => start,
@@ -110,7 +131,8 @@ mod tests {
     use super::*;
     use alloc::vec::Vec;
 
-    /// The second at which each step starts, if none finishes, and the member leads and has requests until these seconds.
+    /// The second at which each step starts, if none finishes, and the member leads and has
+    /// requests until these seconds.
     fn steps(leads_until: u64, pending_until: u64) -> Vec<(u64, ShutdownStep)> {
         let seconds = Duration::from_secs;
         let mut shutdown = Shutdown::new(ShutdownPlan {
@@ -136,7 +158,13 @@ mod tests {
     #[test]
     fn every_step_ends_at_its_timeout() {
         assert_eq!(steps(0, 0), [(0, DrainClients), (2, Flush), (5, Exit)]);
-        assert_eq!(steps(2, 0), [(0, TransferLeadership), (3, DrainClients), (5, Flush), (8, Exit)]);
-        assert_eq!(steps(99, 99), [(0, TransferLeadership), (5, DrainClients), (12, Flush), (15, Exit)]);
+        assert_eq!(
+            steps(2, 0),
+            [(0, TransferLeadership), (3, DrainClients), (5, Flush), (8, Exit)]
+        );
+        assert_eq!(
+            steps(99, 99),
+            [(0, TransferLeadership), (5, DrainClients), (12, Flush), (15, Exit)]
+        );
     }
 }

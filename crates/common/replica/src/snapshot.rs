@@ -46,7 +46,12 @@ impl Snapshots {
     }
 
     /// Starts a snapshot once the entry or byte threshold is reached.
-    pub(crate) fn begin_if_due<M: StateMachine>(&mut self, ctx: &Context, machine: &mut M, effects: &mut Effects<M>) {
+    pub(crate) fn begin_if_due<M: StateMachine>(
+        &mut self,
+        ctx: &Context,
+        machine: &mut M,
+        effects: &mut Effects<M>,
+    ) {
         let SinceSnapshot { entries, bytes } = self.since_last;
         if entries >= ctx.options.snapshot_entries || bytes >= ctx.options.snapshot_bytes {
             self.begin(ctx, machine, effects);
@@ -54,7 +59,12 @@ impl Snapshots {
     }
 
     /// Starts a snapshot unless one is in progress.
-    pub(crate) fn begin<M: StateMachine>(&mut self, ctx: &Context, machine: &mut M, effects: &mut Effects<M>) {
+    pub(crate) fn begin<M: StateMachine>(
+        &mut self,
+        ctx: &Context,
+        machine: &mut M,
+        effects: &mut Effects<M>,
+    ) {
         if self.is_saving() {
             return;
         }
@@ -67,7 +77,8 @@ impl Snapshots {
         effects.push(Effect::Command(ProtocolCommand::SaveSnapshot(snapshot, chunks)));
     }
 
-    /// Lets the protocol compact the log up to the snapshot, except for a tail kept for lagging followers.
+    /// Lets the protocol compact the log up to the snapshot, except for a tail kept for lagging
+    /// followers.
     pub(crate) fn on_saved<T, E>(&mut self, snapshot: Snapshot, effects: &mut Vec<Effect<T, E>>) {
         if self.saving.take_if(|saving| *saving == snapshot).is_some() {
             effects.push(Effect::Command(ProtocolCommand::Durable(snapshot)));

@@ -8,8 +8,8 @@
 //!   H, the headroom:  1/8 of the disk, at most 128 MiB
 //! ```
 //!
-//! The headroom absorbs the writes in flight, and the deletes and compactions that free space. On a large disk, `Low` is about what
-//! Go etcd needs for its preallocated log files.
+//! The headroom absorbs the writes in flight, and the deletes and compactions that free space. On a
+//! large disk, `Low` is about what Go etcd needs for its preallocated log files.
 
 use core::time::Duration;
 
@@ -46,8 +46,13 @@ pub struct SpaceLimits {
 
 impl SpaceLevel {
     /// All levels, in order.
-    pub const ALL: [SpaceLevel; 5] =
-        [SpaceLevel::Enough, SpaceLevel::Scarce, SpaceLevel::Low, SpaceLevel::Full, SpaceLevel::Exhausted];
+    pub const ALL: [SpaceLevel; 5] = [
+        SpaceLevel::Enough,
+        SpaceLevel::Scarce,
+        SpaceLevel::Low,
+        SpaceLevel::Full,
+        SpaceLevel::Exhausted,
+    ];
 
     /// The stable name in the status and in peer requests.
     pub fn name(self) -> &'static str {
@@ -73,8 +78,12 @@ impl SpaceLimits {
     /// The level that follows `previous`. It improves only by a margin, so that it does not flap.
     pub fn level(self, available_bytes: u64, previous: SpaceLevel) -> SpaceLevel {
         let margin = |level| if level <= previous { self.headroom_bytes / 8 } else { 0 };
-        let is_reached = |&(level, threshold): &(SpaceLevel, u64)| available_bytes <= threshold + margin(level);
-        self.thresholds().into_iter().find(is_reached).map_or(SpaceLevel::Enough, |(level, _)| level)
+        let is_reached =
+            |&(level, threshold): &(SpaceLevel, u64)| available_bytes <= threshold + margin(level);
+        self.thresholds()
+            .into_iter()
+            .find(is_reached)
+            .map_or(SpaceLevel::Enough, |(level, _)| level)
     }
 
     /// The space that must be freed for the disk to be well above [`SpaceLevel::Full`].
@@ -84,9 +93,13 @@ impl SpaceLimits {
 
     /// The time in which writes could reach the next threshold.
     pub fn check_interval(self, available_bytes: u64) -> Duration {
-        let distances = self.thresholds().into_iter().filter_map(|(_, threshold)| available_bytes.checked_sub(threshold));
+        let distances = self
+            .thresholds()
+            .into_iter()
+            .filter_map(|(_, threshold)| available_bytes.checked_sub(threshold));
         let distance = distances.min().unwrap_or(self.headroom_bytes);
-        Duration::from_millis(distance / BYTES_PER_MILLISECOND_MAX).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)
+        Duration::from_millis(distance / BYTES_PER_MILLISECOND_MAX)
+            .clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)
     }
 
     fn thresholds(self) -> [(SpaceLevel, u64); 4] {
@@ -134,7 +147,8 @@ mod tests {
     #[test]
     fn checks_are_more_frequent_near_a_threshold() {
         let limits = SpaceLimits::new(1 << 40);
-        let intervals = [1 << 20, 420, 193].map(|mebibytes: u64| limits.check_interval(mebibytes << 20).as_millis());
+        let intervals = [1 << 20, 420, 193]
+            .map(|mebibytes: u64| limits.check_interval(mebibytes << 20).as_millis());
         assert_eq!(intervals, [1000, 100, 20]);
     }
 }

@@ -1,18 +1,18 @@
 //! Detects a stalled replica.
 //!
-//! Heartbeats do not involve the replica, so peers cannot detect a stall. The leader therefore probes its own replica
-//! periodically.
+//! Heartbeats do not involve the replica, so peers cannot detect a stall. The leader therefore
+//! probes its own replica periodically.
 //!
-//! - A delayed probe shows that the replica was not processing client messages. Expiry is briefly suspended, and leases are
-//!   extended by the delay.
-//! - If a probe stays unacknowledged much longer, the leader transfers leadership, because a hung replica blocks all writes. It
-//!   repeats a transfer that fails.
+//! - A delayed probe shows that the replica was not processing client messages. Expiry is briefly
+//!   suspended, and leases are extended by the delay.
+//! - If a probe stays unacknowledged much longer, the leader transfers leadership, because a hung
+//!   replica blocks all writes. It repeats a transfer that fails.
 //!
-//! A non-leader can only warn the operator. It does so if its replica applies none of its pending entries within
-//! [`hang_timeout`].
+//! A non-leader can only warn the operator. It does so if its replica applies none of its pending
+//! entries within [`hang_timeout`].
 //!
-//! The hang timeout is 20 election timeouts (etcd) or 10 × `tickTime` (ZooKeeper), and at least 20 s. The transfer and the
-//! warning both require a thread for each loop.
+//! The hang timeout is 20 election timeouts (etcd) or 10 × `tickTime` (ZooKeeper), and at least 20
+//! s. The transfer and the warning both require a thread for each loop.
 
 use consensus::Instant;
 use core::time::Duration;
@@ -21,14 +21,15 @@ use core::time::Duration;
 const PROBES_PER_STALL: u32 = 2;
 /// Gap between steps, in stall timeouts, above which the process is considered to have been paused.
 const PAUSE_THRESHOLD_FACTOR: u32 = 4;
-/// Minimum gap between delayed probes, in stall timeouts, to count as a new stall. Without it, nothing would expire under
-/// sustained load.
+/// Minimum gap between delayed probes, in stall timeouts, to count as a new stall. Without it,
+/// nothing would expire under sustained load.
 const STALL_GAP_FACTOR: u32 = 2;
 /// Time, in stall timeouts, after which a stalled replica is considered hung.
 const HANG_TIMEOUT_FACTOR: u32 = 20;
 /// Minimum hang timeout. Short configured timeouts do not make commands any faster.
 const HANG_TIMEOUT_MIN: Duration = Duration::from_secs(20);
-/// Time between two transfers of a leader with a hung replica, in stall timeouts. A transfer is aborted before that.
+/// Time between two transfers of a leader with a hung replica, in stall timeouts. A transfer is
+/// aborted before that.
 const TRANSFER_RETRY_FACTOR: u32 = 2;
 
 /// The leader's probe state.
@@ -103,14 +104,22 @@ pub(crate) struct LateProbes {
 
 impl LateProbes {
     /// Returns the duration of the stall, if the probe reveals a new one.
-    pub(crate) fn on_probe(&mut self, now: Instant, sent_at: Instant, stall_timeout: Duration) -> Option<Duration> {
+    pub(crate) fn on_probe(
+        &mut self,
+        now: Instant,
+        sent_at: Instant,
+        stall_timeout: Duration,
+    ) -> Option<Duration> {
         let probe_interval = stall_timeout / PROBES_PER_STALL;
         let delay = now.since(sent_at);
         if delay < probe_interval {
             return None;
         }
 
-        let is_new_stall = self.last_at.replace(now).is_none_or(|at| at + stall_timeout * STALL_GAP_FACTOR <= sent_at);
+        let is_new_stall = self
+            .last_at
+            .replace(now)
+            .is_none_or(|at| at + stall_timeout * STALL_GAP_FACTOR <= sent_at);
         // The stall may have begun right after the previous probe.
         is_new_stall.then(|| delay + probe_interval)
     }
@@ -128,8 +137,8 @@ pub(crate) struct ApplyWait {
 }
 
 impl ApplyWait {
-    /// Called after each step while entries are pending. Returns the wait so far, first at the hang timeout and then each time it
-    /// doubles.
+    /// Called after each step while entries are pending. Returns the wait so far, first at the hang
+    /// timeout and then each time it doubles.
     pub(crate) fn poll(&mut self, now: Instant, stall_timeout: Duration) -> Option<Duration> {
         let gap = now.since(core::mem::replace(&mut self.polled_at, now));
         if gap <= stall_timeout * PAUSE_THRESHOLD_FACTOR {
@@ -147,7 +156,8 @@ impl ApplyWait {
         self.polled_at + stall_timeout
     }
 
-    /// Called when the replica makes progress, is idle, or belongs to a leader, which uses probes instead.
+    /// Called when the replica makes progress, is idle, or belongs to a leader, which uses probes
+    /// instead.
     pub(crate) fn restart(&mut self, now: Instant) {
         *self = ApplyWait { polled_at: now, ..ApplyWait::default() };
     }

@@ -13,7 +13,8 @@ pub(crate) struct LeaderTransfer(Option<TransferRequest>);
 struct TransferRequest {
     token: RequestToken,
     to: Option<NodeId>,
-    /// The election that the target starts may never produce a leader, so the transfer needs a timeout.
+    /// The election that the target starts may never produce a leader, so the transfer needs a
+    /// timeout.
     deadline: Instant,
 }
 
@@ -30,9 +31,14 @@ impl LeaderTransfer {
         effects: &mut Vec<Effect<T, E>>,
     ) {
         match (ctx.role == Role::Leader, to == Some(ctx.me)) {
-            (true, true) => return effects.push(Effect::Respond { token, result: RequestResult::Transferred }),
+            (true, true) => {
+                return effects.push(Effect::Respond { token, result: RequestResult::Transferred });
+            }
             (false, false) => {
-                return effects.push(Effect::Respond { token, result: RequestResult::Rejected(Rejection::NotLeader) });
+                return effects.push(Effect::Respond {
+                    token,
+                    result: RequestResult::Rejected(Rejection::NotLeader),
+                });
             }
             // A follower may request leadership for itself, if the protocol can forward that.
             (true, false) | (false, true) => {}
@@ -48,7 +54,11 @@ impl LeaderTransfer {
     pub(crate) fn on_role_changed<T, E>(&mut self, ctx: &Context, effects: &mut Vec<Effect<T, E>>) {
         let (Some(request), Some(leader)) = (&self.0, ctx.leader()) else { return };
         let succeeded = request.to.map_or(leader != ctx.me, |to| to == leader);
-        let result = if succeeded { RequestResult::Transferred } else { RequestResult::Rejected(Rejection::TimedOut) };
+        let result = if succeeded {
+            RequestResult::Transferred
+        } else {
+            RequestResult::Rejected(Rejection::TimedOut)
+        };
         self.end(result, effects);
     }
 

@@ -2,22 +2,24 @@
 
 use crate::overload::weight;
 use crate::respond::reject;
-use crate::{CallHandle, Effect, EncodedRequest, ProtocolCommand, Rejection, RequestId, RequestToken};
+use crate::{
+    CallHandle, Effect, EncodedRequest, ProtocolCommand, Rejection, RequestId, RequestToken,
+};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{EntryKind, Instant, NodeId, Role};
 
-/// Requests that were not sent yet: there is no leader, the link to the leader is down, or the log is full for now. They have had no effect, so they
-/// may wait for the next leader.
+/// Requests that were not sent yet: there is no leader, the link to the leader is down, or the log
+/// is full for now. They have had no effect, so they may wait for the next leader.
 #[derive(Clone)]
 pub(crate) struct UnsentRequests<R> {
     queue: VecDeque<WriteRequest<R>>,
     bytes: usize,
     /// Total number of requests dequeued.
     popped: usize,
-    /// For each pending [`ProtocolReport::Barrier`](crate::ProtocolReport::Barrier), the value of `popped` at which it is
-    /// released.
+    /// For each pending [`ProtocolReport::Barrier`](crate::ProtocolReport::Barrier), the value of
+    /// `popped` at which it is released.
     barriers: VecDeque<usize>,
 }
 
@@ -25,7 +27,8 @@ pub(crate) struct UnsentRequests<R> {
 #[derive(Clone)]
 pub(crate) struct WriteRequest<R> {
     pub(crate) id: RequestId,
-    /// Identifies the local caller. `None` for requests that another member forwarded or a timer generated.
+    /// Identifies the local caller. `None` for requests that another member forwarded or a timer
+    /// generated.
     pub(crate) token: Option<RequestToken>,
     /// The member that received the request from its client.
     pub(crate) from: NodeId,
@@ -39,7 +42,14 @@ pub(crate) struct WriteRequest<R> {
 
 impl<R> WriteRequest<R> {
     pub(crate) fn into_encoded(self, epoch: u64) -> EncodedRequest {
-        EncodedRequest { id: self.id, from: self.from, epoch, kind: self.kind, encoded: self.encoded, call: self.call }
+        EncodedRequest {
+            id: self.id,
+            from: self.from,
+            epoch,
+            kind: self.kind,
+            encoded: self.encoded,
+            call: self.call,
+        }
     }
 
     fn has_expired(&self, now: Instant) -> bool {
@@ -62,7 +72,8 @@ impl<R> UnsentRequests<R> {
         self.bytes
     }
 
-    /// The oldest request's deadline. It is the earliest, because all requests have the same timeout.
+    /// The oldest request's deadline. It is the earliest, because all requests have the same
+    /// timeout.
     pub(crate) fn deadline(&self) -> Instant {
         self.queue.front().map_or(Instant::NEVER, |request| request.deadline)
     }
@@ -94,9 +105,11 @@ impl<R> UnsentRequests<R> {
         self.barriers.push_back(self.popped + self.queue.len());
     }
 
-    /// Releases the barriers with no request ahead of them, or all barriers if this member is no longer the leader.
+    /// Releases the barriers with no request ahead of them, or all barriers if this member is no
+    /// longer the leader.
     pub(crate) fn release_barriers<T, E>(&mut self, role: Role, effects: &mut Vec<Effect<T, E>>) {
-        while (role != Role::Leader || self.is_at_barrier()) && self.barriers.pop_front().is_some() {
+        while (role != Role::Leader || self.is_at_barrier()) && self.barriers.pop_front().is_some()
+        {
             effects.push(Effect::Command(ProtocolCommand::BarrierPassed));
         }
     }
@@ -105,9 +118,12 @@ impl<R> UnsentRequests<R> {
         self.barriers.front().is_some_and(|&after| after <= self.popped)
     }
 
-    /// Whether the oldest request is a local one that has expired, and whose deadline is not after `deadline_max`.
+    /// Whether the oldest request is a local one that has expired, and whose deadline is not after
+    /// `deadline_max`.
     pub(crate) fn has_expired_local(&self, now: Instant, deadline_max: Instant) -> bool {
-        self.queue.front().is_some_and(|it| it.token.is_some() && it.has_expired(now) && it.deadline <= deadline_max)
+        self.queue.front().is_some_and(|it| {
+            it.token.is_some() && it.has_expired(now) && it.deadline <= deadline_max
+        })
     }
 
     pub(crate) fn pop_expired(&mut self, now: Instant) -> Option<WriteRequest<R>> {
@@ -121,13 +137,16 @@ impl<R> UnsentRequests<R> {
         }
     }
 
-    /// Removes the requests forwarded by other members. They must not be forwarded again, because their origin tracks them.
+    /// Removes the requests forwarded by other members. They must not be forwarded again, because
+    /// their origin tracks them.
     pub(crate) fn take_remote(&mut self, epoch: u64) -> Vec<EncodedRequest> {
         if self.queue.iter().all(|request| request.token.is_some()) {
             return Vec::new();
         }
 
-        let (local, remote) = core::mem::take(&mut self.queue).into_iter().partition(|request| request.token.is_some());
+        let (local, remote) = core::mem::take(&mut self.queue)
+            .into_iter()
+            .partition(|request| request.token.is_some());
         self.queue = local;
         self.bytes = self.queue.iter().map(|request| weight(&request.encoded)).sum();
         remote.into_iter().map(|request| request.into_encoded(epoch)).collect()

@@ -16,7 +16,10 @@ fn write_that_waits_for_a_leader_is_dropped_with_its_call() {
     cluster.blocked_links.clear();
     cluster.advance(SETTLE);
     assert_eq!(cluster.items(leader), ["before", "after"]);
-    assert_eq!(cluster.response(follower, token), Some(&RequestResult::Rejected(Rejection::NeverSent)));
+    assert_eq!(
+        cluster.response(follower, token),
+        Some(&RequestResult::Rejected(Rejection::NeverSent))
+    );
 }
 
 #[test]
@@ -26,13 +29,17 @@ fn write_that_waits_for_the_protocol_is_dropped_with_its_call() {
         let member = members[role];
         let call = CallGuard::begin();
         let now = cluster.now;
-        let event = Event::CancelableRequests(vec![(RequestToken(99), "abandoned".into(), call.handle())]);
+        let event =
+            Event::CancelableRequests(vec![(RequestToken(99), "abandoned".into(), call.handle())]);
         cluster.member(member).run_replica(now, event);
         drop(call);
 
         cluster.write(member, "after");
         cluster.advance(SETTLE);
         assert_eq!(cluster.items(member), ["after"]);
-        assert_eq!(cluster.response(member, RequestToken(99)), Some(&RequestResult::Rejected(Rejection::NeverSent)));
+        assert_eq!(
+            cluster.response(member, RequestToken(99)),
+            Some(&RequestResult::Rejected(Rejection::NeverSent))
+        );
     }
 }

@@ -42,7 +42,8 @@ fn first_two_writes_are_sent_immediately_and_rest_on_commit() {
 fn queued_writes_are_sent_in_bounded_batches_after_delay() {
     // Each command is 17 bytes.
     for (batch_bytes_max, expected) in [(1 << 20, &[1, 1, 3][..]), (34, &[1, 1, 2, 1])] {
-        let (mut cluster, leader, _) = with_five_writes(Options { batch_bytes_max, ..Options::default() });
+        let (mut cluster, leader, _) =
+            with_five_writes(Options { batch_bytes_max, ..Options::default() });
         cluster.now = cluster.now + DELAY;
         assert_eq!(cluster.members[&leader].protocol.deadline(), cluster.now);
         cluster.step(leader, Input::Timeout);
@@ -58,18 +59,27 @@ fn membership_change_does_not_overtake_queued_writes() {
     let mut effects = Vec::new();
     let member = cluster.member(leader);
     member.run_replica(now, Event::Requests(vec![(RequestToken(99), "f".into())]));
-    let Some(write @ ProtocolCommand::Propose { leadership, .. }) = member.commands.pop_back() else { panic!("no proposal") };
+    let Some(write @ ProtocolCommand::Propose { leadership, .. }) = member.commands.pop_back()
+    else {
+        panic!("no proposal")
+    };
     member.protocol.on_command(now, write, &mut effects);
     member.protocol.on_command(
         now,
-        ProtocolCommand::Reconfigure { leadership, change: "change".into(), call: replica::CallHandle::default() },
+        ProtocolCommand::Reconfigure {
+            leadership,
+            change: "change".into(),
+            call: replica::CallHandle::default(),
+        },
         &mut effects,
     );
-    let logged = effects
-        .into_iter()
-        .filter_map(|effect| if let ProtocolEffect::Persist(persist) = effect { persist.append } else { None });
-    let is_change: Vec<bool> =
-        logged.flat_map(|append| append.entries).map(|entry| entry.kind == EntryKind::Configuration).collect();
+    let logged = effects.into_iter().filter_map(|effect| {
+        if let ProtocolEffect::Persist(persist) = effect { persist.append } else { None }
+    });
+    let is_change: Vec<bool> = logged
+        .flat_map(|append| append.entries)
+        .map(|entry| entry.kind == EntryKind::Configuration)
+        .collect();
     assert_eq!(is_change, [false, false, false, false, true]);
 }
 
@@ -77,7 +87,10 @@ fn membership_change_does_not_overtake_queued_writes() {
 fn transfer_does_not_overtake_queued_writes() {
     let (mut cluster, leader, tokens) = with_five_writes(Options::default());
     let successor = cluster.follower();
-    cluster.send_event(leader, Event::TransferLeadership { token: RequestToken(99), to: Some(successor) });
+    cluster.send_event(
+        leader,
+        Event::TransferLeadership { token: RequestToken(99), to: Some(successor) },
+    );
     assert_eq!(append_sizes(&mut cluster)[..3], [1, 1, 3]);
     cluster.advance(Duration::from_millis(500));
     assert_eq!(cluster.leader(), successor);
@@ -89,7 +102,10 @@ fn deposed_leader_forwards_queued_writes() {
     let (mut cluster, leader, _) = with_five_writes(Options::default());
     let from = cluster.follower();
     let term = cluster.members[&leader].protocol.state().epoch + 1;
-    cluster.step(leader, Input::Receive { from, message: Message { term, body: Body::Appended { upto: 0 } } });
+    cluster.step(
+        leader,
+        Input::Receive { from, message: Message { term, body: Body::Appended { upto: 0 } } },
+    );
     cluster.advance(Duration::from_secs(5));
     for id in ids() {
         assert_eq!(cluster.items(id), ITEMS);

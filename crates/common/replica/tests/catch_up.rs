@@ -13,7 +13,9 @@ fn at(ms: u64) -> Instant {
 /// The leader starts with 100,000 entries and appends one per millisecond.
 fn promoted_at(matched: impl Fn(u64) -> u64) -> Option<u64> {
     let mut catch_up = CatchUp::new(at(0), TIMEOUT);
-    (0..200_000).step_by(200).find(|&ms| catch_up.on_progress(at(ms), matched(ms).min(100_000 + ms), 100_000 + ms))
+    (0..200_000)
+        .step_by(200)
+        .find(|&ms| catch_up.on_progress(at(ms), matched(ms).min(100_000 + ms), 100_000 + ms))
 }
 
 #[test]

@@ -21,7 +21,8 @@ fn resume_disk(cluster: &mut Cluster, member: NodeId) {
 
 #[test]
 fn leader_responds_during_a_stall_but_stores_no_snapshot() {
-    let (mut cluster, leader) = stall_leader(&Options { snapshot_entries: 4, ..Options::default() });
+    let (mut cluster, leader) =
+        stall_leader(&Options { snapshot_entries: 4, ..Options::default() });
     for _ in 0..6 {
         let token = cluster.write(leader, "x");
         cluster.deliver();
@@ -35,7 +36,8 @@ fn leader_responds_during_a_stall_but_stores_no_snapshot() {
 
 #[test]
 fn backlog_above_the_limit_makes_clients_wait_and_moves_leadership() {
-    let (mut cluster, leader) = stall_leader(&Options { early_apply_bytes_max: 1_000, ..Options::default() });
+    let (mut cluster, leader) =
+        stall_leader(&Options { early_apply_bytes_max: 1_000, ..Options::default() });
     let tokens = [600, 600].map(|bytes| {
         let token = cluster.write(leader, vec![0; bytes]);
         cluster.deliver();
@@ -73,7 +75,12 @@ fn nothing_is_acknowledged_before_a_quorum_has_synced() {
 #[test]
 fn queued_proposals_survive_the_transfer_that_their_backlog_causes() {
     let batch_delay_max = Duration::from_millis(10);
-    let options = Options { early_apply_bytes_max: 1_000, batch_bytes_max: 100, batch_delay_max, ..Options::default() };
+    let options = Options {
+        early_apply_bytes_max: 1_000,
+        batch_bytes_max: 100,
+        batch_delay_max,
+        ..Options::default()
+    };
     let (mut cluster, leader) = stall_leader(&options);
     cluster.write(leader, "x");
     cluster.advance(Duration::from_secs(3));

@@ -2,19 +2,19 @@
 
 use bytes::Bytes;
 use consensus::{
-    Append, Configuration, Entry, EntryKind, Input, Instant, LinkKind, LinkLoss, LongQueryId, NodeId, Persist, Position,
-    ProbeOutcome, Restore, RestoreError, Role, StateMachine, WallTime,
+    Append, Configuration, Entry, EntryKind, Input, Instant, LinkKind, LinkLoss, LongQueryId,
+    NodeId, Persist, Position, ProbeOutcome, Restore, RestoreError, Role, StateMachine, WallTime,
 };
 use raft::{Config, Message, Raft, Recovered};
 use replica::{
-    CallGuard, Codec, DecodedEntry, Effect, Event, Options, ProtocolCommand, ProtocolEffect, ProtocolRunner, Replica, RequestId,
-    RequestResult, RequestToken, Undecodable,
+    CallGuard, Codec, DecodedEntry, Effect, Event, Options, ProtocolCommand, ProtocolEffect,
+    ProtocolRunner, Replica, RequestId, RequestResult, RequestToken, Undecodable,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// A state machine that appends each command to a list and responds with the list. At `alarm_at`, the leader proposes "ring".
-/// Applying "long" takes [`STEPS`] steps.
+/// A state machine that appends each command to a list and responds with the list. At `alarm_at`,
+/// the leader proposes "ring". Applying "long" takes [`STEPS`] steps.
 #[derive(Debug)]
 pub(crate) struct List {
     /// Remaining steps and log position of the "long" command being applied.
@@ -66,12 +66,22 @@ impl StateMachine for List {
     fn prepare(&mut self, _: Position, _: WallTime, _: NodeId, request: Bytes) -> Bytes {
         request
     }
-    fn apply(&mut self, position: Position, command: Bytes, _: &mut Vec<Self::Event>) -> Vec<Bytes> {
+    fn apply(
+        &mut self,
+        position: Position,
+        command: Bytes,
+        _: &mut Vec<Self::Event>,
+    ) -> Vec<Bytes> {
         self.applied = position;
         self.items.push(command);
         self.items.clone()
     }
-    fn begin_apply(&mut self, position: Position, command: Bytes, events: &mut Vec<Self::Event>) -> Option<Vec<Bytes>> {
+    fn begin_apply(
+        &mut self,
+        position: Position,
+        command: Bytes,
+        events: &mut Vec<Self::Event>,
+    ) -> Option<Vec<Bytes>> {
         if command == "long" {
             self.long_apply = Some((STEPS, position));
             return self.continue_apply(events);
@@ -79,7 +89,8 @@ impl StateMachine for List {
         Some(self.apply(position, command, events))
     }
     fn continue_apply(&mut self, events: &mut Vec<Self::Event>) -> Option<Vec<Bytes>> {
-        let (remaining, position) = self.long_apply.take().expect("incremental apply is in progress");
+        let (remaining, position) =
+            self.long_apply.take().expect("incremental apply is in progress");
         if remaining > 1 {
             self.long_apply = Some((remaining - 1, position));
             return None;
@@ -144,7 +155,8 @@ impl Restore for List {
     }
 }
 
-/// Encodes a 16-byte id followed by the item. Decoding the item "poison" fails. The item "change" is a membership change.
+/// Encodes a 16-byte id followed by the item. Decoding the item "poison" fails. The item "change"
+/// is a membership change.
 pub(crate) struct ListCodec {
     pub(crate) next: u128,
 }
@@ -168,8 +180,13 @@ impl Codec for ListCodec {
     fn encode_request(&self, id: RequestId, request: &Bytes) -> Bytes {
         [&id.0.to_be_bytes()[..], request].concat().into()
     }
-    fn decode_request(&self, _: EntryKind, data: &Bytes) -> Result<(RequestId, Bytes), Undecodable> {
-        let (id, item) = data.split_at_checked(16).ok_or_else(|| Undecodable("too short".into()))?;
+    fn decode_request(
+        &self,
+        _: EntryKind,
+        data: &Bytes,
+    ) -> Result<(RequestId, Bytes), Undecodable> {
+        let (id, item) =
+            data.split_at_checked(16).ok_or_else(|| Undecodable("too short".into()))?;
         let id = RequestId(u128::from_be_bytes(id.try_into().expect("16 bytes")));
         Ok((id, Bytes::copy_from_slice(item)))
     }
@@ -256,11 +273,19 @@ impl Cluster {
     pub(crate) fn new(options: &Options) -> Cluster {
         let configuration = Configuration::of(ids());
         let members = ids().map(|id| {
-            let recovered = Recovered { configuration: configuration.clone(), ..Recovered::default() };
+            let recovered =
+                Recovered { configuration: configuration.clone(), ..Recovered::default() };
             let raft = Raft::new(Config::new(id), recovered, id.0, Instant::ZERO);
             let codec = ListCodec { next: u128::from(id.0) << 64 };
             let protocol = ProtocolRunner::new(id, raft, options.clone());
-            let replica = Replica::new(id, protocol.state(), List::default(), codec, configuration.clone(), options.clone());
+            let replica = Replica::new(
+                id,
+                protocol.state(),
+                List::default(),
+                codec,
+                configuration.clone(),
+                options.clone(),
+            );
             let log = Vec::new();
             let chunks = Vec::new();
             let outgoing_snapshots = Vec::new();
@@ -338,7 +363,9 @@ impl Cluster {
             }
             for effect in effects {
                 match effect {
-                    ProtocolEffect::Report(report) => member.events.push_back(Event::Report(report)),
+                    ProtocolEffect::Report(report) => {
+                        member.events.push_back(Event::Report(report))
+                    }
                     ProtocolEffect::Persist(Persist { ticket, append, .. }) => {
                         if let Some(Append { after, entries }) = append {
                             member.log.truncate(after.index as usize);
@@ -349,17 +376,27 @@ impl Cluster {
                             None => inputs.push_back(Input::Persisted { ticket }),
                         }
                     }
-                    ProtocolEffect::Send { to, message } => self.in_flight.push_back((id, to, message)),
+                    ProtocolEffect::Send { to, message } => {
+                        self.in_flight.push_back((id, to, message))
+                    }
                     ProtocolEffect::SaveSnapshot { snapshot, chunks } => {
                         member.chunks.extend(chunks);
                         member.events.push_back(Event::SnapshotSaved(snapshot));
                     }
                     ProtocolEffect::CompactLog { upto } => member.compacted = upto,
-                    ProtocolEffect::SendSnapshot { to, message } => member.outgoing_snapshots.push((to, message)),
-                    ProtocolEffect::ApplyStalled(waited) => member.apply_stalls.push(waited.as_secs()),
+                    ProtocolEffect::SendSnapshot { to, message } => {
+                        member.outgoing_snapshots.push((to, message))
+                    }
+                    ProtocolEffect::ApplyStalled(waited) => {
+                        member.apply_stalls.push(waited.as_secs())
+                    }
                     ProtocolEffect::ProbeHost(probe) => {
                         let is_dead = self.dead.contains(&probe.peer);
-                        let outcome = if is_dead { ProbeOutcome::Unanswered } else { ProbeOutcome::Accepted(Duration::ZERO) };
+                        let outcome = if is_dead {
+                            ProbeOutcome::Unanswered
+                        } else {
+                            ProbeOutcome::Accepted(Duration::ZERO)
+                        };
                         probe_outcomes.push_back((probe, outcome));
                     }
                     ProtocolEffect::ChangeRole { .. }
@@ -375,7 +412,10 @@ impl Cluster {
 
     pub(crate) fn deliver(&mut self) {
         while let Some((from, to, message)) = self.in_flight.pop_front() {
-            if !self.dead.contains(&from) && !self.dead.contains(&to) && !self.blocked_links.contains(&(from, to)) {
+            if !self.dead.contains(&from)
+                && !self.dead.contains(&to)
+                && !self.blocked_links.contains(&(from, to))
+            {
                 self.step(to, Input::Receive { from, message });
             }
         }
@@ -387,8 +427,10 @@ impl Cluster {
         self.deliver();
         loop {
             let alive = self.members.iter().filter(|(id, _)| !self.dead.contains(id));
-            let ((due, is_replica_timer), id) =
-                alive.map(|(&id, member)| (member.deadline(), id)).min().expect("a member is alive");
+            let ((due, is_replica_timer), id) = alive
+                .map(|(&id, member)| (member.deadline(), id))
+                .min()
+                .expect("a member is alive");
             if due > end {
                 break;
             }
@@ -405,7 +447,9 @@ impl Cluster {
 
     pub(crate) fn leader(&mut self) -> NodeId {
         for _ in 0..100 {
-            let is_leader = |id: &NodeId| self.members[id].replica.status().role == Role::Leader && !self.dead.contains(id);
+            let is_leader = |id: &NodeId| {
+                self.members[id].replica.status().role == Role::Leader && !self.dead.contains(id)
+            };
             if let Some(leader) = ids().into_iter().find(is_leader) {
                 return leader;
             }
@@ -416,13 +460,23 @@ impl Cluster {
 
     pub(crate) fn follower(&mut self) -> NodeId {
         let leader = self.leader();
-        ids().into_iter().find(|&id| id != leader && !self.dead.contains(&id)).expect("a follower is alive")
+        ids()
+            .into_iter()
+            .find(|&id| id != leader && !self.dead.contains(&id))
+            .expect("a follower is alive")
     }
 
     pub(crate) fn kill(&mut self, victim: NodeId) {
         self.dead.insert(victim);
         for id in ids().into_iter().filter(|&id| id != victim) {
-            self.step(id, Input::Disconnected { peer: victim, link: LinkKind::Peer, cause: LinkLoss::Refused });
+            self.step(
+                id,
+                Input::Disconnected {
+                    peer: victim,
+                    link: LinkKind::Peer,
+                    cause: LinkLoss::Refused,
+                },
+            );
         }
     }
 
@@ -436,9 +490,17 @@ impl Cluster {
         self.members.get_mut(&id).expect("member exists").replica.machine_mut().alarm_at = alarm_at;
     }
 
-    pub(crate) fn write_in_call(&mut self, id: NodeId, item: &'static str, call: &CallGuard) -> RequestToken {
+    pub(crate) fn write_in_call(
+        &mut self,
+        id: NodeId,
+        item: &'static str,
+        call: &CallGuard,
+    ) -> RequestToken {
         self.token += 1;
-        self.send_event(id, Event::CancelableRequests(vec![(RequestToken(self.token), item.into(), call.handle())]));
+        self.send_event(
+            id,
+            Event::CancelableRequests(vec![(RequestToken(self.token), item.into(), call.handle())]),
+        );
         RequestToken(self.token)
     }
 
@@ -448,7 +510,11 @@ impl Cluster {
         RequestToken(self.token)
     }
 
-    pub(crate) fn response(&self, id: NodeId, token: RequestToken) -> Option<&RequestResult<Vec<Bytes>>> {
+    pub(crate) fn response(
+        &self,
+        id: NodeId,
+        token: RequestToken,
+    ) -> Option<&RequestResult<Vec<Bytes>>> {
         self.members[&id].responses.get(&token)
     }
 

@@ -4,7 +4,8 @@ use crate::harness::{List, ListCodec, ids};
 use bytes::Bytes;
 use consensus::{Configuration, EntryKind, Instant, NodeId, Position, Role, SideMessage, WallTime};
 use replica::{
-    Effect, Effects, Event, Options, OverloadPolicy, ProtocolCommand, ProtocolReport, ProtocolState, Replica, RequestToken,
+    Effect, Effects, Event, Options, OverloadPolicy, ProtocolCommand, ProtocolReport,
+    ProtocolState, Replica, RequestToken,
 };
 use std::time::Duration;
 
@@ -27,10 +28,19 @@ struct Leader {
 
 impl Leader {
     fn new(queued_bytes_max: usize) -> Leader {
-        let options =
-            Options { overload: OverloadPolicy::Backpressure { queued_bytes_max }, waiting_bytes_max: 0, ..Options::default() };
-        let replica =
-            Replica::new(NodeId(1), LOG_FULL, List::default(), ListCodec { next: 1 << 64 }, Configuration::of(ids()), options);
+        let options = Options {
+            overload: OverloadPolicy::Backpressure { queued_bytes_max },
+            waiting_bytes_max: 0,
+            ..Options::default()
+        };
+        let replica = Replica::new(
+            NodeId(1),
+            LOG_FULL,
+            List::default(),
+            ListCodec { next: 1 << 64 },
+            Configuration::of(ids()),
+            options,
+        );
         let mut leader = Leader { replica, now: Instant::ZERO, effects: Vec::new() };
         leader.report(ProtocolReport::Role { leadership: 1, epoch: 1, role: Role::Leader });
         leader.report(ProtocolReport::State(LOG_FULL));
@@ -39,11 +49,19 @@ impl Leader {
     }
 
     fn report(&mut self, report: ProtocolReport) {
-        self.replica.handle(self.now, WallTime::default(), Event::Report(report), &mut self.effects);
+        self.replica.handle(
+            self.now,
+            WallTime::default(),
+            Event::Report(report),
+            &mut self.effects,
+        );
     }
 
     fn forward_bytes(&mut self, from: u64, request: Bytes) {
-        self.report(ProtocolReport::SideMessage(NodeId(from), SideMessage::Request(vec![(EntryKind::Command, request)])));
+        self.report(ProtocolReport::SideMessage(
+            NodeId(from),
+            SideMessage::Request(vec![(EntryKind::Command, request)]),
+        ));
     }
 
     fn forward(&mut self, from: u64, item: &str) {
@@ -51,16 +69,22 @@ impl Leader {
     }
 
     fn open_log(&mut self) {
-        self.report(ProtocolReport::State(ProtocolState { accepts_from: Some(Position::new(1, 1)), ..LOG_FULL }));
+        self.report(ProtocolReport::State(ProtocolState {
+            accepts_from: Some(Position::new(1, 1)),
+            ..LOG_FULL
+        }));
     }
 
     /// The proposed items and the closed links, in order.
     fn actions(&self) -> Vec<String> {
         let describe = |effect: &Effect<_, _>| match effect {
-            Effect::Command(ProtocolCommand::Propose { commands, .. }) => {
-                commands.iter().map(|command| String::from_utf8_lossy(&command[16..]).into_owned()).collect()
+            Effect::Command(ProtocolCommand::Propose { commands, .. }) => commands
+                .iter()
+                .map(|command| String::from_utf8_lossy(&command[16..]).into_owned())
+                .collect(),
+            Effect::Command(ProtocolCommand::CloseLink { peer, .. }) => {
+                vec![format!("close {peer}")]
             }
-            Effect::Command(ProtocolCommand::CloseLink { peer, .. }) => vec![format!("close {peer}")],
             other => panic!("unexpected effect: {other:?}"),
         };
         self.effects.iter().flat_map(describe).collect()
@@ -97,12 +121,24 @@ fn dropped_write_blocks_later_writes_from_same_link() {
 #[test]
 fn writes_in_doubt_reach_the_next_leadership_only_when_the_driver_submits_them() {
     let mut leader = Leader::new(1 << 20);
-    let writes = ["a", "b", "c"].into_iter().zip(1..).map(|(item, token)| (RequestToken(token), item.into()));
-    leader.replica.handle(leader.now, WallTime::default(), Event::Requests(writes.collect()), &mut leader.effects);
+    let writes = ["a", "b", "c"]
+        .into_iter()
+        .zip(1..)
+        .map(|(item, token)| (RequestToken(token), item.into()));
+    leader.replica.handle(
+        leader.now,
+        WallTime::default(),
+        Event::Requests(writes.collect()),
+        &mut leader.effects,
+    );
     leader.forward(2, "from the earlier epoch");
     leader.report(ProtocolReport::Role { leadership: 2, epoch: 2, role: Role::Leader });
     leader.open_log();
-    assert!(matches!(leader.effects[..], [Effect::Serving(false), Effect::Serving(true)]), "{:?}", leader.effects);
+    assert!(
+        matches!(leader.effects[..], [Effect::Serving(false), Effect::Serving(true)]),
+        "{:?}",
+        leader.effects
+    );
     leader.effects.clear();
     let resubmit = Event::Resubmit(vec![RequestToken(1), RequestToken(3)]);
     leader.replica.handle(leader.now, WallTime::default(), resubmit, &mut leader.effects);

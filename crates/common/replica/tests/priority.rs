@@ -1,9 +1,14 @@
-//! The leader priority policy, on a stub protocol whose state the tests control. The simulator runs it on Raft and Zab.
+//! The leader priority policy, on a stub protocol whose state the tests control. The simulator runs
+//! it on Raft and Zab.
 
 use consensus::{
-    Configuration, Consensus, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Position, Role, SmallSet, Ticket,
+    Configuration, Consensus, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist,
+    Position, Role, SmallSet, Ticket,
 };
-use replica::{LeaderPriority, Options, PriorityAnnouncement, PriorityView, ProtocolCommand, ProtocolEffect, ProtocolRunner};
+use replica::{
+    LeaderPriority, Options, PriorityAnnouncement, PriorityView, ProtocolCommand, ProtocolEffect,
+    ProtocolRunner,
+};
 use std::time::Duration;
 
 const STEP: Duration = Duration::from_millis(100);
@@ -24,7 +29,11 @@ fn leader_transfers_only_to_a_higher_priority() {
 #[test]
 fn unready_or_partitioned_peer_is_skipped() {
     for text in ["100", "100 ready=2", "100 ready=x", "101 ready=3", "-1 ready=3", ""] {
-        assert_eq!(Member::leader(0, [Some("10 future=1 ready=3"), Some(text)]).run(60), Some((2, 5)), "{text}");
+        assert_eq!(
+            Member::leader(0, [Some("10 future=1 ready=3"), Some(text)]).run(60),
+            Some((2, 5)),
+            "{text}"
+        );
     }
 }
 
@@ -93,7 +102,9 @@ fn restore_postpones_the_transfer() {
 
 #[test]
 fn shutdown_prefers_a_healthy_successor_of_high_priority() {
-    for (text, target) in [("60 ready=3", Some(3)), ("40 ready=3", Some(2)), ("50 ready=3", None), ("60", None)] {
+    for (text, target) in
+        [("60 ready=3", Some(3)), ("40 ready=3", Some(2)), ("50 ready=3", None), ("60", None)]
+    {
         let mut member = Member::leader(100, [None, Some(text)]);
         member.run(1);
         member.command(ProtocolCommand::TransferLeadership(None));
@@ -130,12 +141,20 @@ fn follower_announces_apply_lag_slow_disk_and_lost_links() {
     member.applied_max = u64::MAX;
     assert_eq!(member.announcement_after(1), "100 ready=3");
     for (ticket, seconds, announcement) in [(Ticket(1), 2, "100"), (Ticket(2), 1, "100 ready=3")] {
-        member.protocol.consensus_mut().outputs.push(Output::Persist(Persist { ticket, hard_state: None, append: None }));
+        member.protocol.consensus_mut().outputs.push(Output::Persist(Persist {
+            ticket,
+            hard_state: None,
+            append: None,
+        }));
         member.run(seconds);
         member.handle(Input::Persisted { ticket });
         assert_eq!(member.announcement_after(60), announcement);
     }
-    member.handle(Input::Disconnected { peer: NodeId(3), link: LinkKind::Peer, cause: LinkLoss::Lost });
+    member.handle(Input::Disconnected {
+        peer: NodeId(3),
+        link: LinkKind::Peer,
+        cause: LinkLoss::Lost,
+    });
     assert_eq!(member.announcement_after(1), "100 ready=2");
 }
 
@@ -191,8 +210,15 @@ struct Member {
 
 impl Member {
     fn leader(priority: u32, peers: [Option<&str>; 2]) -> Member {
-        let stub = StubProtocol { configuration: Configuration::of([1, 2, 3].map(NodeId)), outputs: Vec::new(), transfer: None };
-        let options = Options { leader_priority: LeaderPriority::new(priority).expect("valid priority"), ..Options::default() };
+        let stub = StubProtocol {
+            configuration: Configuration::of([1, 2, 3].map(NodeId)),
+            outputs: Vec::new(),
+            transfer: None,
+        };
+        let options = Options {
+            leader_priority: LeaderPriority::new(priority).expect("valid priority"),
+            ..Options::default()
+        };
         let mut member = Member {
             protocol: ProtocolRunner::new(NodeId(1), stub, options),
             now: Instant::ZERO,
@@ -206,7 +232,10 @@ impl Member {
         };
         for (id, text) in (2..).zip(peers) {
             member.reconnect(id);
-            member.protocol.on_peer_priority(NodeId(id), text.map(|text| PriorityAnnouncement::parse(text.as_bytes())));
+            member.protocol.on_peer_priority(
+                NodeId(id),
+                text.map(|text| PriorityAnnouncement::parse(text.as_bytes())),
+            );
         }
         member.set_role(Role::Leader);
         member
@@ -229,7 +258,10 @@ impl Member {
             }
             self.poll();
             if let Some(to) = self.protocol.consensus_mut().transfer.take() {
-                return Some((to.expect("the transfer has a target").0, self.now.since(start).as_secs()));
+                return Some((
+                    to.expect("the transfer has a target").0,
+                    self.now.since(start).as_secs(),
+                ));
             }
         }
         None
@@ -237,8 +269,11 @@ impl Member {
 
     fn poll(&mut self) {
         let followers = (2..=3).filter(|_| self.protocol.role() == Role::Leader);
-        let successors =
-            followers.map(|id| (NodeId(id), self.committed - self.ack_delay, self.now.min(self.silent_since))).collect();
+        let successors = followers
+            .map(|id| {
+                (NodeId(id), self.committed - self.ack_delay, self.now.min(self.silent_since))
+            })
+            .collect();
         let mut effects = Vec::new();
         self.protocol.poll_priority(
             self.now,

@@ -85,12 +85,18 @@ fn small_response_bypasses_queue() {
     cluster.send_event(follower, Event::LocalQuery(RequestToken(2000), ListQuery::Ping));
     cluster.send_event(
         follower,
-        Event::Queries(vec![(RequestToken(2001), ListQuery::Ping), (RequestToken(2002), ListQuery::Items)]),
+        Event::Queries(vec![
+            (RequestToken(2001), ListQuery::Ping),
+            (RequestToken(2002), ListQuery::Items),
+        ]),
     );
     cluster.deliver();
     let read_results = read_results(&cluster, follower);
-    let late: Vec<RequestToken> =
-        read_results.iter().map(|&(token, _)| token).filter(|&token| token >= RequestToken(2000)).collect();
+    let late: Vec<RequestToken> = read_results
+        .iter()
+        .map(|&(token, _)| token)
+        .filter(|&token| token >= RequestToken(2000))
+        .collect();
     assert_eq!(late, [RequestToken(2000), RequestToken(2001)]);
     assert_eq!(read_results.len(), RESPONSES_PER_ITERATION + late.len());
 }
@@ -123,11 +129,19 @@ fn cheap_reads_overtake_incremental_read() {
     cluster.send_event(follower, Event::LocalQuery(RequestToken(2001), ListQuery::Incremental));
     // The second query has already advanced the first by one step.
     for iteration in 2..=2 * STEPS as u64 {
-        assert_eq!(cluster.members[&follower].replica.deadline(), Instant::ZERO, "work should be pending");
+        assert_eq!(
+            cluster.members[&follower].replica.deadline(),
+            Instant::ZERO,
+            "work should be pending"
+        );
         cluster.now = cluster.now + Duration::from_millis(1);
-        cluster.send_event(follower, Event::LocalQuery(RequestToken(3000 + iteration), ListQuery::Items));
+        cluster.send_event(
+            follower,
+            Event::LocalQuery(RequestToken(3000 + iteration), ListQuery::Items),
+        );
         assert!(cluster.response(follower, RequestToken(3000 + iteration)).is_some());
-        let done = [2000, 2001].map(|token| cluster.response(follower, RequestToken(token)).is_some());
+        let done =
+            [2000, 2001].map(|token| cluster.response(follower, RequestToken(token)).is_some());
         assert_eq!(
             done,
             [iteration >= STEPS as u64, iteration == 2 * STEPS as u64],
@@ -143,7 +157,10 @@ fn snapshot_install_aborts_incremental_read() {
     let snapshot = cluster.members[&follower].replica.snapshot_metadata();
     let machine = List { applied: snapshot.position, ..List::default() };
     cluster.send_event(follower, Event::Installed { snapshot, machine: Box::new(machine) });
-    assert_eq!(cluster.response(follower, RequestToken(2000)), Some(&RequestResult::Rejected(Rejection::LeaderChanged)));
+    assert_eq!(
+        cluster.response(follower, RequestToken(2000)),
+        Some(&RequestResult::Rejected(Rejection::LeaderChanged))
+    );
 }
 
 #[test]
@@ -160,7 +177,10 @@ fn deposed_leader_serves_confirmed_reads() {
     cluster.step(leader, Input::Timeout);
     cluster.send_event(leader, Event::Timeout);
     assert_ne!(cluster.members[&leader].replica.status().role, Role::Leader);
-    assert!(read_results(&cluster, leader).iter().map(|&(_, items)| items).eq([Ok(1); 6]), "confirmed reads remain valid");
+    assert!(
+        read_results(&cluster, leader).iter().map(|&(_, items)| items).eq([Ok(1); 6]),
+        "confirmed reads remain valid"
+    );
 }
 
 #[test]
@@ -168,13 +188,16 @@ fn queued_reads_see_installed_snapshot() {
     let (mut cluster, follower) = cluster(&Options::default());
     let leader = cluster.leader();
     submit_reads(&mut cluster, follower, 6);
-    let snapshot = Snapshot { position: Position::new(9, 50), configuration: Configuration::of(ids()) };
+    let snapshot =
+        Snapshot { position: Position::new(9, 50), configuration: Configuration::of(ids()) };
     let message = Message { term: 9, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
     cluster.step(follower, Input::SnapshotArrived { from: leader, message });
-    let machine = List { items: vec!["a".into(), "b".into()], applied: snapshot.position, ..List::default() };
+    let machine =
+        List { items: vec!["a".into(), "b".into()], applied: snapshot.position, ..List::default() };
     cluster.send_event(follower, Event::Installed { snapshot, machine: Box::new(machine) });
     cluster.send_event(follower, Event::Timeout);
-    let items: Vec<_> = read_results(&cluster, follower).into_iter().map(|(_, items)| items).collect();
+    let items: Vec<_> =
+        read_results(&cluster, follower).into_iter().map(|(_, items)| items).collect();
     assert_eq!(items, [Ok(1), Ok(1), Ok(1), Ok(1), Ok(2), Ok(2)]);
 }
 
@@ -184,32 +207,45 @@ fn queued_read_times_out() {
     submit_reads(&mut cluster, follower, 6);
     cluster.now = cluster.now + Options::default().request_timeout;
     cluster.send_event(follower, Event::Timeout);
-    let late: Vec<_> =
-        read_results(&cluster, follower).into_iter().skip(RESPONSES_PER_ITERATION).map(|(_, items)| items).collect();
+    let late: Vec<_> = read_results(&cluster, follower)
+        .into_iter()
+        .skip(RESPONSES_PER_ITERATION)
+        .map(|(_, items)| items)
+        .collect();
     assert_eq!(late, [Err(Rejection::TimedOut); 2]);
 }
 
 #[test]
 fn pending_query_memory_is_bounded() {
-    let (mut cluster, follower) = cluster(&Options { waiting_bytes_max: 1000, ..Options::default() });
+    let (mut cluster, follower) =
+        cluster(&Options { waiting_bytes_max: 1000, ..Options::default() });
     let queries = |first: u64| {
         let large_query = |token| (RequestToken(token), ListQuery::Large(vec![b'?'; 400].into()));
         Event::Queries((first..first + 3).map(large_query).collect())
     };
     cluster.send_event(follower, queries(1000));
-    assert_eq!(read_results(&cluster, follower), [(RequestToken(1002), Err(Rejection::TooManyRequests))]);
+    assert_eq!(
+        read_results(&cluster, follower),
+        [(RequestToken(1002), Err(Rejection::TooManyRequests))]
+    );
     cluster.deliver();
     // The completed reads have released their memory.
     cluster.send_event(follower, queries(2000));
     cluster.deliver();
-    assert_eq!(read_results(&cluster, follower).iter().filter(|(_, items)| items.is_ok()).count(), 4);
+    assert_eq!(
+        read_results(&cluster, follower).iter().filter(|(_, items)| items.is_ok()).count(),
+        4
+    );
 }
 
 #[test]
 fn at_most_65_536_reads_wait() {
     let (mut cluster, follower) = cluster(&Options::default());
     cluster.send_event(follower, item_queries(65_537));
-    assert_eq!(read_results(&cluster, follower), [(RequestToken(1000 + 65_536), Err(Rejection::TooManyRequests))]);
+    assert_eq!(
+        read_results(&cluster, follower),
+        [(RequestToken(1000 + 65_536), Err(Rejection::TooManyRequests))]
+    );
 }
 
 #[test]
@@ -218,7 +254,13 @@ fn reads_are_rejected_once_more_than_64_mib_wait() {
         let (mut cluster, follower) = cluster(&Options::default());
         // Each read counts 256 bytes more than its query.
         let large = ListQuery::Large(vec![0; (64 << 20) - 256 + excess].into());
-        cluster.send_event(follower, Event::Queries(tokens(2).zip([large, ListQuery::Items]).collect()));
-        assert_eq!(read_results(&cluster, follower), vec![(RequestToken(1001), Err(Rejection::TooManyRequests)); excess]);
+        cluster.send_event(
+            follower,
+            Event::Queries(tokens(2).zip([large, ListQuery::Items]).collect()),
+        );
+        assert_eq!(
+            read_results(&cluster, follower),
+            vec![(RequestToken(1001), Err(Rejection::TooManyRequests)); excess]
+        );
     }
 }

@@ -25,7 +25,10 @@ fn paused_leader_proposes_a_forwarded_change_when_it_resumes() {
     let write = cluster.write(follower, "later");
     cluster.advance(Duration::from_millis(500));
     assert_eq!(cluster.member(leader).replica.status().epoch, epoch);
-    assert!(is_applied(cluster.response(follower, change)) && is_applied(cluster.response(follower, write)));
+    assert!(
+        is_applied(cluster.response(follower, change))
+            && is_applied(cluster.response(follower, write))
+    );
 }
 
 /// A leader of release 0.3.0 returns a change after a pause, and keeps leading.
@@ -74,7 +77,10 @@ fn canceled_write_counts_as_a_timeout_only_after_a_long_wait() {
         let leader = cluster.leader();
         let follower = cluster.follower();
         cluster.advance(Duration::from_millis(500));
-        cluster.step(follower, Input::Disconnected { peer: leader, link: LinkKind::Peer, cause: LinkLoss::Lost });
+        cluster.step(
+            follower,
+            Input::Disconnected { peer: leader, link: LinkKind::Peer, cause: LinkLoss::Lost },
+        );
 
         let call = CallGuard::begin();
         cluster.write_in_call(follower, "unsent", &call);

@@ -1,4 +1,5 @@
-//! The protocol and the replica run on separate threads, so one makes progress while the other is busy.
+//! The protocol and the replica run on separate threads, so one makes progress while the other is
+//! busy.
 
 use crate::harness::{Cluster, ListQuery, ids, is_applied};
 use consensus::{Input, Instant, LinkKind, Role};
@@ -39,8 +40,14 @@ fn stale_proposal_is_forwarded_once() {
             cluster.advance(lag);
         }
         let now = cluster.now;
-        assert_eq!(cluster.members[&old].replica.status().role, Role::Leader, "replica's role should be stale");
-        cluster.member(old).run_replica(now, Event::Requests(vec![(RequestToken(2000), "late".into())]));
+        assert_eq!(
+            cluster.members[&old].replica.status().role,
+            Role::Leader,
+            "replica's role should be stale"
+        );
+        cluster
+            .member(old)
+            .run_replica(now, Event::Requests(vec![(RequestToken(2000), "late".into())]));
         cluster.member(old).is_busy = false;
         cluster.run(old, VecDeque::new());
         cluster.advance(Duration::from_millis(500));
@@ -97,7 +104,8 @@ fn process_pause_does_not_trigger_transfer() {
 
 #[test]
 fn hung_replica_triggers_transfer_after_minimum_timeout() {
-    let mut cluster = Cluster::new(&Options { stall_timeout: Duration::from_millis(50), ..Options::default() });
+    let mut cluster =
+        Cluster::new(&Options { stall_timeout: Duration::from_millis(50), ..Options::default() });
     let leader = cluster.leader();
     let follower = cluster.follower();
     cluster.member(leader).is_busy = true;
@@ -133,7 +141,8 @@ fn follower_reports_hung_replica_until_it_recovers() {
 #[test]
 fn follower_under_backpressure_detects_hung_replica() {
     let stall_timeout = Duration::from_millis(50);
-    let mut cluster = Cluster::new(&Options { backlog_bytes_max: 1 << 20, stall_timeout, ..Options::default() });
+    let mut cluster =
+        Cluster::new(&Options { backlog_bytes_max: 1 << 20, stall_timeout, ..Options::default() });
     let leader = cluster.leader();
     let follower = cluster.follower();
     cluster.member(follower).is_busy = true;
@@ -171,7 +180,11 @@ fn apply_backlog_triggers_backpressure() {
     cluster.advance(Duration::from_millis(500));
     cluster.member(follower).is_busy = true;
     for written in 0..6 {
-        assert_eq!(cluster.members[&follower].protocol.is_full(), written > 3, "after {written} writes");
+        assert_eq!(
+            cluster.members[&follower].protocol.is_full(),
+            written > 3,
+            "after {written} writes"
+        );
         cluster.write(leader, vec![0; 900 << 10]);
         cluster.advance(Duration::from_millis(200));
     }
@@ -240,7 +253,10 @@ fn barrier_stays_ordered_while_log_is_full() {
         ProtocolCommand::Propose { commands, .. } => format!("{} proposals", commands.len()),
         other => format!("{other:?}"),
     };
-    assert_eq!(member.commands.iter().map(describe).collect::<Vec<_>>(), ["2 proposals", "BarrierPassed", "1 proposals"]);
+    assert_eq!(
+        member.commands.iter().map(describe).collect::<Vec<_>>(),
+        ["2 proposals", "BarrierPassed", "1 proposals"]
+    );
 }
 
 #[test]
@@ -256,7 +272,9 @@ fn applied_report_is_awaited_only_if_a_write_or_read_waits_for_it() {
         assert!(!cluster.members[&follower].protocol.awaits_applied());
         if reads {
             let now = cluster.now;
-            cluster.member(follower).run_replica(now, Event::Queries(vec![(RequestToken(9000), ListQuery::Items)]));
+            cluster
+                .member(follower)
+                .run_replica(now, Event::Queries(vec![(RequestToken(9000), ListQuery::Items)]));
             cluster.run(follower, VecDeque::new());
         } else {
             cluster.write(leader, "second");

@@ -1,7 +1,8 @@
 //! Connects to the first address that accepts, with staggered attempts (RFC 8305).
 //!
-//! The next attempt starts when the earlier ones have failed, or have been unanswered for [`ATTEMPT_DELAY`]. While a lookup or an
-//! attempt is pending, the addresses that have failed are tried again, because their process may be starting.
+//! The next attempt starts when the earlier ones have failed, or have been unanswered for
+//! [`ATTEMPT_DELAY`]. While a lookup or an attempt is pending, the addresses that have failed are
+//! tried again, because their process may be starting.
 
 use crate::lookups::{Lookup, LookupError};
 use crate::names::{Resolver, with_port};
@@ -25,7 +26,8 @@ struct Target {
 
 struct Candidate {
     address: SocketAddr,
-    /// Whether DNS denies the name that once had this address. A dial does not wait for it, or it would miss the name's return.
+    /// Whether DNS denies the name that once had this address. A dial does not wait for it, or it
+    /// would miss the name's return.
     is_denied: bool,
 }
 
@@ -41,15 +43,22 @@ impl Resolver {
         self.connect_any(&[(host, port)], TcpStream::connect).await
     }
 
-    /// Calls `attempt` with the addresses of `targets`, which are hosts and ports in order of preference, until one call succeeds.
+    /// Calls `attempt` with the addresses of `targets`, which are hosts and ports in order of
+    /// preference, until one call succeeds.
     ///
-    /// Fails once all lookups have finished and all addresses have failed. The error is `ConnectionRefused` only if every
-    /// lookup succeeded, and every address that this host can use refused the connection.
-    pub async fn connect_any<T, F>(&self, targets: &[(&str, u16)], attempt: impl Fn(SocketAddr) -> F) -> Result<T>
+    /// Fails once all lookups have finished and all addresses have failed. The error is
+    /// `ConnectionRefused` only if every lookup succeeded, and every address that this host can use
+    /// refused the connection.
+    pub async fn connect_any<T, F>(
+        &self,
+        targets: &[(&str, u16)],
+        attempt: impl Fn(SocketAddr) -> F,
+    ) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {
-        let targets: Vec<Target> = targets.iter().map(|&(host, port)| Target { lookup: self.start(host), port }).collect();
+        let targets: Vec<Target> =
+            targets.iter().map(|&(host, port)| Target { lookup: self.start(host), port }).collect();
         let mut lookups = FuturesUnordered::new();
         for target in &targets {
             lookups.push(target.lookup.wait());
@@ -68,12 +77,22 @@ impl Resolver {
         loop {
             let now = Instant::now();
             let candidates = candidates(&targets, now);
-            let unanswered = |candidate: &Candidate| tried.get(&candidate.address).filter(|it| it.last_error.is_none());
-            let next_attempt_at = candidates.iter().filter_map(unanswered).map(|it| it.started_at + ATTEMPT_DELAY).max();
+            let unanswered = |candidate: &Candidate| {
+                tried.get(&candidate.address).filter(|it| it.last_error.is_none())
+            };
+            let next_attempt_at = candidates
+                .iter()
+                .filter_map(unanswered)
+                .map(|it| it.started_at + ATTEMPT_DELAY)
+                .max();
 
             if next_attempt_at.is_none_or(|at| at <= now) {
-                let is_awaited = candidates.iter().any(|candidate| !candidate.is_denied && unanswered(candidate).is_some());
-                if let Some(next) = candidates.iter().find(|candidate| !tried.contains_key(&candidate.address)) {
+                let is_awaited = candidates
+                    .iter()
+                    .any(|candidate| !candidate.is_denied && unanswered(candidate).is_some());
+                if let Some(next) =
+                    candidates.iter().find(|candidate| !tried.contains_key(&candidate.address))
+                {
                     tried.insert(next.address, Attempts { started_at: now, last_error: None });
                     running.push(run(next.address, false));
                     continue;
@@ -83,7 +102,8 @@ impl Resolver {
                 }
             }
 
-            let deadlines = targets.iter().map(|target| target.lookup.overdue_at()).chain(next_attempt_at);
+            let deadlines =
+                targets.iter().map(|target| target.lookup.overdue_at()).chain(next_attempt_at);
             let deadline = deadlines.filter(|at| *at > now).min();
             tokio::select! {
                 biased;
@@ -114,11 +134,16 @@ pub async fn connect_from(source: Option<IpAddr>, address: SocketAddr) -> Result
 
 /// Splits `host:port` or `[address]:port`.
 pub fn split_host_port(text: &str) -> Result<(&str, u16)> {
-    let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)));
-    parts.ok_or_else(|| Error::new(ErrorKind::InvalidInput, format!("invalid address {text:?}: expected HOST:PORT")))
+    let parts = text
+        .rsplit_once(':')
+        .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)));
+    parts.ok_or_else(|| {
+        Error::new(ErrorKind::InvalidInput, format!("invalid address {text:?}: expected HOST:PORT"))
+    })
 }
 
-/// Whether an error shows that this host cannot use the address at all, for example because it has no IPv6.
+/// Whether an error shows that this host cannot use the address at all, for example because it has
+/// no IPv6.
 pub(crate) fn is_unavailable(error: &Error) -> bool {
     error.kind() == ErrorKind::AddrNotAvailable || error.raw_os_error() == Some(libc::EAFNOSUPPORT)
 }
@@ -138,7 +163,9 @@ fn candidates(targets: &[Target], now: Instant) -> Vec<Candidate> {
 
         let is_denied = matches!(result, Some(Err(LookupError::Denied(_))));
         let addresses = addresses.map(|addresses| with_port(addresses, *port)).unwrap_or_default();
-        list.extend(interleave(addresses).into_iter().map(|address| Candidate { address, is_denied }));
+        list.extend(
+            interleave(addresses).into_iter().map(|address| Candidate { address, is_denied }),
+        );
     }
     current.append(&mut stale);
     current
@@ -147,22 +174,33 @@ fn candidates(targets: &[Target], now: Instant) -> Vec<Candidate> {
 /// Alternates the address families, starting with the one that the system prefers (RFC 8305 §4).
 fn interleave(addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     let prefers_ipv6 = addresses.first().is_some_and(SocketAddr::is_ipv6);
-    let (mut ordered, others): (Vec<_>, Vec<_>) = addresses.into_iter().partition(|address| address.is_ipv6() == prefers_ipv6);
+    let (mut ordered, others): (Vec<_>, Vec<_>) =
+        addresses.into_iter().partition(|address| address.is_ipv6() == prefers_ipv6);
     for (index, address) in others.into_iter().enumerate() {
         ordered.insert(ordered.len().min(2 * index + 1), address);
     }
     ordered
 }
 
-/// Selects the error to report. A refusal yields to any error that leaves open whether a process listens.
-fn failure(targets: &[Target], candidates: &[Candidate], mut tried: HashMap<SocketAddr, Attempts>) -> Error {
+/// Selects the error to report. A refusal yields to any error that leaves open whether a process
+/// listens.
+fn failure(
+    targets: &[Target],
+    candidates: &[Candidate],
+    mut tried: HashMap<SocketAddr, Attempts>,
+) -> Error {
     if let Some(error) = targets.iter().find_map(|target| target.lookup.result()?.as_ref().err()) {
         return error.clone().into();
     }
 
-    let errors = candidates.iter().filter_map(|it| Some((it.address, tried.remove(&it.address)?.last_error?)));
+    let errors = candidates
+        .iter()
+        .filter_map(|it| Some((it.address, tried.remove(&it.address)?.last_error?)));
     let selected = errors.min_by_key(|(address, error)| {
         (address.is_ipv6() && is_unavailable(error), error.kind() == ErrorKind::ConnectionRefused)
     });
-    selected.map_or_else(|| Error::new(ErrorKind::NotFound, "no address to connect to"), |(_, error)| error)
+    selected.map_or_else(
+        || Error::new(ErrorKind::NotFound, "no address to connect to"),
+        |(_, error)| error,
+    )
 }

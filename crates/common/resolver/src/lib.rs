@@ -1,10 +1,13 @@
-//! Resolves host names, connects to their addresses, and selects those to bind. All of Quorate uses [`Resolver::system`].
+//! Resolves host names, connects to their addresses, and selects those to bind. All of Quorate uses
+//! [`Resolver::system`].
 //!
-//! The system's resolver blocks, for 10 s per silent name server by default, and cannot be cancelled. So each name has at most one
-//! lookup in flight, on a thread of its own. Callers share that lookup, and its answer is kept even if they have all given up.
+//! The system's resolver blocks, for 10 s per silent name server by default, and cannot be
+//! cancelled. So each name has at most one lookup in flight, on a thread of its own. Callers share
+//! that lookup, and its answer is kept even if they have all given up.
 //!
-//! Nothing else is cached: each call waits for a lookup, so a name that moves is followed at once. The last good answer only
-//! replaces a lookup that is slow or fails, and proves nothing about the host.
+//! Nothing else is cached: each call waits for a lookup, so a name that moves is followed at once.
+//! The last good answer only replaces a lookup that is slow or fails, and proves nothing about the
+//! host.
 //!
 //! | Purpose | Function | Uses the last good answer |
 //! |---|---|---|

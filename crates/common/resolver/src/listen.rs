@@ -7,7 +7,8 @@ use std::net::SocketAddr;
 use std::task::Poll;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
-/// Selects the addresses to bind among those of a name, IPv4 first. If none is local, one remains, so that binding reports the error.
+/// Selects the addresses to bind among those of a name, IPv4 first. If none is local, one remains,
+/// so that binding reports the error.
 pub fn local_addresses(mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
     addresses.sort_by_key(SocketAddr::is_ipv6);
     if addresses.len() > 1 {
@@ -27,7 +28,14 @@ pub fn local_addresses(mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
 
 /// Accepts the next connection on any of `listeners`. Cancellation loses no connection.
 pub async fn accept_any(listeners: &[TcpListener]) -> Result<(TcpStream, SocketAddr)> {
-    poll_fn(|context| listeners.iter().map(|it| it.poll_accept(context)).find(Poll::is_ready).unwrap_or(Poll::Pending)).await
+    poll_fn(|context| {
+        listeners
+            .iter()
+            .map(|it| it.poll_accept(context))
+            .find(Poll::is_ready)
+            .unwrap_or(Poll::Pending)
+    })
+    .await
 }
 
 fn is_local(mut address: SocketAddr) -> bool {

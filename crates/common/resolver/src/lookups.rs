@@ -11,9 +11,11 @@ use tokio::time::{Instant, timeout_at};
 
 /// Age of a pending lookup from which the last good answer is used.
 const ANSWER_DELAY: Duration = Duration::from_millis(250);
-/// Age from which a pending lookup counts as failed. It exceeds the default timeout for one name server.
+/// Age from which a pending lookup counts as failed. It exceeds the default timeout for one name
+/// server.
 const SILENCE_MAX: Duration = Duration::from_secs(6);
-/// Time for which the last good answer is kept while DNS denies the name. Its addresses may be reassigned.
+/// Time for which the last good answer is kept while DNS denies the name. Its addresses may be
+/// reassigned.
 const DENIED_RETENTION: Duration = Duration::from_secs(300);
 /// Maximum number of names that are remembered.
 pub(crate) const NAMES_MAX: usize = 1024;
@@ -67,7 +69,9 @@ where
     K: Clone + Eq + Hash + Send + 'static,
     V: Clone + Default + Send + Sync + 'static,
 {
-    pub(crate) fn new(query: impl Fn(&K) -> Result<V, LookupError> + Send + Sync + 'static) -> Self {
+    pub(crate) fn new(
+        query: impl Fn(&K) -> Result<V, LookupError> + Send + Sync + 'static,
+    ) -> Self {
         Lookups { query: Arc::new(query), latest: Mutex::default() }
     }
 
@@ -80,10 +84,14 @@ where
             None => History::default(),
         };
 
-        // Peers and their certificates can supply names. Those must not displace the names that are in use.
-        let is_overloaded = history.last_good.is_none() && latest.values().filter(|it| it.is_pending()).count() >= PENDING_MAX;
+        // Peers and their certificates can supply names. Those must not displace the names that are
+        // in use.
+        let is_overloaded = history.last_good.is_none()
+            && latest.values().filter(|it| it.is_pending()).count() >= PENDING_MAX;
         if is_overloaded || !(latest.contains_key(&key) || Self::make_room(&mut latest)) {
-            return Lookup::finished(Err(LookupError::Failed("too many DNS lookups are pending".to_owned())));
+            return Lookup::finished(Err(LookupError::Failed(
+                "too many DNS lookups are pending".to_owned(),
+            )));
         }
 
         let lookup = Lookup::pending(history);
@@ -92,19 +100,27 @@ where
 
         let query = self.query.clone();
         let running = lookup.clone();
-        if let Err(error) = thread::Builder::new().name("lookup".to_owned()).spawn(move || running.finish(query(&key))) {
-            lookup.finish(Err(LookupError::Failed(format!("cannot start a thread for a DNS lookup: {error}"))));
+        if let Err(error) = thread::Builder::new()
+            .name("lookup".to_owned())
+            .spawn(move || running.finish(query(&key)))
+        {
+            lookup.finish(Err(LookupError::Failed(format!(
+                "cannot start a thread for a DNS lookup: {error}"
+            ))));
         }
         lookup
     }
 
-    /// Forgets the least recently used name, preferably one without an answer. Returns whether another name fits.
+    /// Forgets the least recently used name, preferably one without an answer. Returns whether
+    /// another name fits.
     fn make_room(latest: &mut HashMap<K, Arc<Lookup<V>>>) -> bool {
         if latest.len() < NAMES_MAX {
             return true;
         }
         let finished = latest.iter().filter(|(_, lookup)| !lookup.is_pending());
-        let oldest = finished.min_by_key(|(_, lookup)| (lookup.has_answer(), lookup.started_at)).map(|(key, _)| key.clone());
+        let oldest = finished
+            .min_by_key(|(_, lookup)| (lookup.has_answer(), lookup.started_at))
+            .map(|(key, _)| key.clone());
         oldest.is_some_and(|key| latest.remove(&key).is_some())
     }
 }
@@ -133,9 +149,15 @@ impl<V: Clone + Default> Lookup<V> {
         self.result.wait().clone()
     }
 
-    /// Like [`Self::wait`], but falls back to the last good answer if that is `usable`, and has not been denied since.
-    pub(crate) async fn wait_or_last_good(&self, usable: impl Fn(&V) -> bool) -> Result<V, LookupError> {
-        let Some(last_good) = self.last_good().filter(|answer| self.history.denied_at.is_none() && usable(answer)) else {
+    /// Like [`Self::wait`], but falls back to the last good answer if that is `usable`, and has not
+    /// been denied since.
+    pub(crate) async fn wait_or_last_good(
+        &self,
+        usable: impl Fn(&V) -> bool,
+    ) -> Result<V, LookupError> {
+        let Some(last_good) =
+            self.last_good().filter(|answer| self.history.denied_at.is_none() && usable(answer))
+        else {
             return self.wait().await;
         };
         match timeout_at(self.overdue_at(), self.wait()).await {
@@ -154,7 +176,8 @@ impl<V: Clone + Default> Lookup<V> {
         self.started_at + ANSWER_DELAY
     }
 
-    /// Waits for this lookup until it is `age_max` old. If it is still pending, the previous one decides.
+    /// Waits for this lookup until it is `age_max` old. If it is still pending, the previous one
+    /// decides.
     pub(crate) async fn is_failing(&self, age_max: Duration) -> bool {
         match timeout_at(self.started_at + age_max, self.wait()).await {
             Ok(result) => result.is_err(),
@@ -163,7 +186,12 @@ impl<V: Clone + Default> Lookup<V> {
     }
 
     fn pending(history: History<V>) -> Arc<Self> {
-        Arc::new(Lookup { started_at: Instant::now(), history, result: OnceLock::new(), finished: Notify::new() })
+        Arc::new(Lookup {
+            started_at: Instant::now(),
+            history,
+            result: OnceLock::new(),
+            finished: Notify::new(),
+        })
     }
 
     fn finish(&self, result: Result<V, LookupError>) {
@@ -181,7 +209,13 @@ impl<V: Clone + Default> Lookup<V> {
 
     fn next_history(&self) -> History<V> {
         let denied_at = match self.result() {
-            Some(Ok(answer)) => return History { last_good: Some(answer.clone()), has_failed: false, denied_at: None },
+            Some(Ok(answer)) => {
+                return History {
+                    last_good: Some(answer.clone()),
+                    has_failed: false,
+                    denied_at: None,
+                };
+            }
             Some(Err(LookupError::Denied(_))) => self.history.denied_at.or(Some(self.started_at)),
             _ => self.history.denied_at,
         };

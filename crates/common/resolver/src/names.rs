@@ -27,8 +27,13 @@ impl Resolver {
         &SYSTEM
     }
 
-    pub(crate) fn new(query: impl Fn(&str) -> Result<Vec<SocketAddr>, LookupError> + Send + Sync + 'static) -> Resolver {
-        Resolver { forward: Lookups::new(move |host: &String| query(host)), reverse: Lookups::new(system_name) }
+    pub(crate) fn new(
+        query: impl Fn(&str) -> Result<Vec<SocketAddr>, LookupError> + Send + Sync + 'static,
+    ) -> Resolver {
+        Resolver {
+            forward: Lookups::new(move |host: &String| query(host)),
+            reverse: Lookups::new(system_name),
+        }
     }
 
     /// Returns the current addresses of `host`, at least one. The caller applies a timeout.
@@ -48,10 +53,13 @@ impl Resolver {
 
     /// Whether any of `hosts` resolves to `ip`. A silent name delays only a negative result.
     pub async fn resolves_to(&self, hosts: &[String], ip: IpAddr) -> bool {
-        let has_ip = |addresses: &Vec<SocketAddr>| addresses.iter().any(|address| address.ip() == ip);
+        let has_ip =
+            |addresses: &Vec<SocketAddr>| addresses.iter().any(|address| address.ip() == ip);
         let mut checks = FuturesUnordered::new();
         for host in hosts {
-            checks.push(async move { self.start(host).wait_or_last_good(has_ip).await.as_ref().is_ok_and(has_ip) });
+            checks.push(async move {
+                self.start(host).wait_or_last_good(has_ip).await.as_ref().is_ok_and(has_ip)
+            });
         }
 
         while let Some(is_match) = checks.next().await {
@@ -101,17 +109,24 @@ fn system_addresses(host: &str) -> Result<Vec<SocketAddr>, LookupError> {
     let hints = AddrInfoHints { socktype: libc::SOCK_STREAM, ..AddrInfoHints::default() };
     let found = getaddrinfo(Some(host), None, Some(hints)).map_err(classify)?;
     let addresses: Vec<SocketAddr> = found.flatten().map(|info| info.sockaddr).collect();
-    if addresses.is_empty() { Err(LookupError::Denied(format!("{host} has no IP address"))) } else { Ok(addresses) }
+    if addresses.is_empty() {
+        Err(LookupError::Denied(format!("{host} has no IP address")))
+    } else {
+        Ok(addresses)
+    }
 }
 
 fn system_name(ip: &IpAddr) -> Result<String, LookupError> {
-    let (name, _) = getnameinfo(&SocketAddr::new(*ip, 0), libc::NI_NUMERICSERV | libc::NI_NAMEREQD).map_err(classify)?;
+    let (name, _) = getnameinfo(&SocketAddr::new(*ip, 0), libc::NI_NUMERICSERV | libc::NI_NAMEREQD)
+        .map_err(classify)?;
     Ok(name.trim_end_matches('.').to_owned())
 }
 
 fn classify(error: dns_lookup::LookupError) -> LookupError {
     match error.kind() {
-        LookupErrorKind::NoName | LookupErrorKind::NoData => LookupError::Denied(io::Error::from(error).to_string()),
+        LookupErrorKind::NoName | LookupErrorKind::NoData => {
+            LookupError::Denied(io::Error::from(error).to_string())
+        }
         _ => LookupError::Failed(io::Error::from(error).to_string()),
     }
 }

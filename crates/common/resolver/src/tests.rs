@@ -30,7 +30,10 @@ impl Dns {
         let server = dns.clone();
         let resolver = Resolver::new(move |host| {
             server.queries.lock().unwrap().push(host.to_owned());
-            server.changed.wait_while(server.answers.lock().unwrap(), |answers| !answers.contains_key(host)).unwrap()[host]
+            server
+                .changed
+                .wait_while(server.answers.lock().unwrap(), |answers| !answers.contains_key(host))
+                .unwrap()[host]
                 .clone()
         });
         (dns, resolver)
@@ -66,12 +69,15 @@ fn denied() -> Answer {
     Err(LookupError::Denied("denied".to_owned()))
 }
 
-/// Dials "peer", and returns the IP address that accepted. `respond` returns `None` for a silent address.
+/// Dials "peer", and returns the IP address that accepted. `respond` returns `None` for a silent
+/// address.
 async fn dial(resolver: &Resolver, respond: impl Fn(&str) -> Option<Result<()>>) -> Result<String> {
     let attempt = |address: SocketAddr| {
         let ip = address.ip().to_string();
         let response = respond(&ip);
-        async move { if let Some(response) = response { response.map(|()| ip) } else { pending().await } }
+        async move {
+            if let Some(response) = response { response.map(|()| ip) } else { pending().await }
+        }
     };
     resolver.connect_any(&[("peer", 1)], attempt).await
 }
@@ -112,7 +118,10 @@ async fn last_good_answer_is_dialed_but_its_refusal_is_not_reported() {
         assert!(resolver.lookup("peer", 1).await.is_err());
         assert!(resolver.is_failing("peer").await);
     }
-    assert!(dial(&resolver, |_| None).await.is_err(), "a denied name's silent address must not hold up the dial");
+    assert!(
+        dial(&resolver, |_| None).await.is_err(),
+        "a denied name's silent address must not hold up the dial"
+    );
 
     dns.set("peer", Ok(addresses(&[OLD])));
     assert_eq!(dial(&resolver, refuse).await.unwrap_err().kind(), ErrorKind::ConnectionRefused);
@@ -153,9 +162,10 @@ async fn families_alternate_past_silent_addresses_and_refused_ones_are_retried()
 async fn refusal_needs_every_usable_address() {
     let (dns, resolver) = Dns::start();
     dns.set("peer", Ok(addresses(&[IPV6, OLD])));
-    for (ipv6_error, expected) in
-        [(ErrorKind::TimedOut, ErrorKind::TimedOut), (ErrorKind::AddrNotAvailable, ErrorKind::ConnectionRefused)]
-    {
+    for (ipv6_error, expected) in [
+        (ErrorKind::TimedOut, ErrorKind::TimedOut),
+        (ErrorKind::AddrNotAvailable, ErrorKind::ConnectionRefused),
+    ] {
         let respond = |ip: &str| if ip == IPV6 { Some(Err(ipv6_error.into())) } else { refuse(ip) };
         assert_eq!(dial(&resolver, respond).await.unwrap_err().kind(), expected);
     }
@@ -164,7 +174,8 @@ async fn refusal_needs_every_usable_address() {
 #[tokio::test]
 async fn silent_name_does_not_block_the_next_target() {
     let (_dns, resolver) = Dns::start();
-    let connected = resolver.connect_any(&[("peer", 1), (NEW, 1)], |address| async move { Ok(address) }).await;
+    let connected =
+        resolver.connect_any(&[("peer", 1), (NEW, 1)], |address| async move { Ok(address) }).await;
     assert_eq!([connected.unwrap()], addresses(&[NEW])[..]);
 }
 
@@ -195,7 +206,8 @@ async fn flood_of_names_is_bounded_and_spares_known_ones() {
     }
     assert!(!resolver.is_failing("name0").await, "the oldest failure is forgotten");
 
-    let started = (0..2 * PENDING_MAX).filter(|number| resolver.start(&format!("silent{number}")).result().is_none());
+    let started = (0..2 * PENDING_MAX)
+        .filter(|number| resolver.start(&format!("silent{number}")).result().is_none());
     assert_eq!(started.count(), PENDING_MAX - 1);
     dns.set("peer", failed());
     assert_eq!(dial(&resolver, accept).await.unwrap(), OLD);
@@ -207,12 +219,18 @@ async fn every_local_address_is_selected_and_served() {
     assert_eq!(selected, addresses(&["127.0.0.1", "127.0.0.2"]));
     assert_eq!(local_addresses(addresses(&[IPV6, OLD])), addresses(&[OLD]));
 
-    let listeners = [TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap()];
+    let listeners = [
+        TcpListener::bind("127.0.0.1:0").await.unwrap(),
+        TcpListener::bind("127.0.0.1:0").await.unwrap(),
+    ];
     let client = TcpStream::connect(listeners[1].local_addr().unwrap()).await.unwrap();
     assert_eq!(accept_any(&listeners).await.unwrap().1, client.local_addr().unwrap());
 }
 
 #[test]
 fn host_and_port_are_split() {
-    assert_eq!(["peer:1", "[::1]:2", "peer"].map(|text| split_host_port(text).ok()), [Some(("peer", 1)), Some(("::1", 2)), None]);
+    assert_eq!(
+        ["peer:1", "[::1]:2", "peer"].map(|text| split_host_port(text).ok()),
+        [Some(("peer", 1)), Some(("::1", 2)), None]
+    );
 }

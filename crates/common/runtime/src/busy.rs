@@ -28,7 +28,11 @@ pub fn log_if_slow<T>(description: impl Display, work: impl FnOnce() -> T) -> T 
 }
 
 /// Runs `work`. Until it completes, calls `report` after `delay` and then periodically.
-fn with_progress_reports<T>(delay: Duration, report: impl Fn() + Send + 'static, work: impl FnOnce() -> T) -> T {
+fn with_progress_reports<T>(
+    delay: Duration,
+    report: impl Fn() + Send + 'static,
+    work: impl FnOnce() -> T,
+) -> T {
     let (done, done_rx) = channel::<()>();
     let reporter = move || {
         let mut delay = delay;

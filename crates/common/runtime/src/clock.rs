@@ -35,7 +35,9 @@ impl Clock {
         if at == Instant::NEVER {
             return None;
         }
-        self.start.checked_add(Duration::from_nanos(at.as_nanos())).map(tokio::time::Instant::from_std)
+        self.start
+            .checked_add(Duration::from_nanos(at.as_nanos()))
+            .map(tokio::time::Instant::from_std)
     }
 }
 
@@ -57,7 +59,8 @@ pub fn random_u64() -> u64 {
     RandomState::new().build_hasher().finish().max(1)
 }
 
-/// Detects jumps of the system clock. No logic depends on that clock, but recorded timestamps come from it.
+/// Detects jumps of the system clock. No logic depends on that clock, but recorded timestamps come
+/// from it.
 #[derive(Debug)]
 pub struct ClockJumpDetector {
     clock: Clock,
@@ -74,8 +77,8 @@ impl ClockJumpDetector {
         ClockJumpDetector { clock, offset_nanos: offset_nanos(clock.now(), wall()) }
     }
 
-    /// Returns an event and its message if the wall clock has jumped since the last check. `now` and `wall` must be read back to
-    /// back.
+    /// Returns an event and its message if the wall clock has jumped since the last check. `now`
+    /// and `wall` must be read back to back.
     pub fn check(&mut self, now: Instant, wall: WallTime) -> Option<(Event, String)> {
         let offset = offset_nanos(now, wall);
         if (offset - self.offset_nanos).abs() < JUMP_THRESHOLD_NANOS {
@@ -93,8 +96,18 @@ impl ClockJumpDetector {
         self.offset_nanos += jump;
         let direction = if jump > 0 { "forward" } else { "back" };
         let millis = jump.unsigned_abs() / 1_000_000;
-        let event = Event::ClockJumped { forward: jump > 0, by_ms: u64::try_from(millis).unwrap_or(u64::MAX) };
-        Some((event, format!("detected that the system clock jumped {direction} by {}.{:03} s", millis / 1_000, millis % 1_000)))
+        let event = Event::ClockJumped {
+            forward: jump > 0,
+            by_ms: u64::try_from(millis).unwrap_or(u64::MAX),
+        };
+        Some((
+            event,
+            format!(
+                "detected that the system clock jumped {direction} by {}.{:03} s",
+                millis / 1_000,
+                millis % 1_000
+            ),
+        ))
     }
 }
 
@@ -123,7 +136,10 @@ mod tests {
         // Simulate that the system clock was set back since the last check.
         detector.offset_nanos += 3_600 * 1_000_000_000;
         let (event, _) = detector.check(clock.now(), wall()).expect("jump is detected");
-        assert!(matches!(event, Event::ClockJumped { forward: false, by_ms: 3_599_900..3_600_100 }), "{event:?}");
+        assert!(
+            matches!(event, Event::ClockJumped { forward: false, by_ms: 3_599_900..3_600_100 }),
+            "{event:?}"
+        );
         assert_eq!(detector.check(clock.now(), wall()), None, "once");
     }
 }

@@ -1,5 +1,5 @@
-//! Records when a leader and a follower stop receiving from each other, as evidence for `quorate why`. No protocol decision
-//! depends on it.
+//! Records when a leader and a follower stop receiving from each other, as evidence for
+//! `quorate why`. No protocol decision depends on it.
 //!
 //! ```text
 //!   last message       silence limit            one second later           next message
@@ -7,8 +7,9 @@
 //!                       ContactLost               PeerProbed             ContactRestored
 //! ```
 //!
-//! Both ends of a link follow this timeline, so their probes overlap, which reveals a link that works in only one direction. An
-//! election may be over before the limit, so a former leader or follower is probed too.
+//! Both ends of a link follow this timeline, so their probes overlap, which reveals a link that
+//! works in only one direction. An election may be over before the limit, so a former leader or
+//! follower is probed too.
 
 mod half_open;
 mod probe;
@@ -80,21 +81,29 @@ impl ContactTracker {
     pub fn on_message(&mut self, now: Instant, peer: NodeId, role: Role) {
         let previous = if exchanges_heartbeats(role, peer) {
             self.deadline = self.deadline.min(now + self.silence_limit);
-            self.contacts.insert(peer, Contact { last_message_at: now, state: ContactState::Active })
+            self.contacts
+                .insert(peer, Contact { last_message_at: now, state: ContactState::Active })
         } else {
             self.contacts.remove(&peer)
         };
-        if let Some(Contact { last_message_at, state: ContactState::Suspected | ContactState::Lost }) = previous {
+        if let Some(Contact {
+            last_message_at,
+            state: ContactState::Suspected | ContactState::Lost,
+        }) = previous
+        {
             let peer = (self.name)(peer);
             let elapsed_ms = millis(now.since(last_message_at));
             let text = format!("received a message from {peer} after {elapsed_ms} ms of silence");
-            self.actions.push(ContactAction::Record(Event::ContactRestored { peer, elapsed_ms }, text));
+            self.actions
+                .push(ContactAction::Record(Event::ContactRestored { peer, elapsed_ms }, text));
         }
     }
 
     /// Notes that this member gave up its leader because of silence. Ensures that a probe follows.
     pub fn on_leader_silent(&mut self, now: Instant, leader: NodeId) {
-        if let Some(contact) = self.contacts.get_mut(&leader).filter(|contact| contact.state != ContactState::Lost) {
+        if let Some(contact) =
+            self.contacts.get_mut(&leader).filter(|contact| contact.state != ContactState::Lost)
+        {
             contact.state = ContactState::Suspected;
         } else if self.admit_probe(now) {
             self.probe(leader, true);
@@ -109,9 +118,17 @@ impl ContactTracker {
                 Event::leader_suspected((self.name)(suspicion.leader), suspicion)
             }
             Notice::PriorityTransfer(PriorityTransfer { peer, peer_priority, priority }) => {
-                Event::TransferNeeded { reason: Reason::HigherPriority { peer: (self.name)(peer), peer_priority, priority } }
+                Event::TransferNeeded {
+                    reason: Reason::HigherPriority {
+                        peer: (self.name)(peer),
+                        peer_priority,
+                        priority,
+                    },
+                }
             }
-            Notice::ReplicaUnresponsive(elapsed) => Event::StateMachineHung { elapsed_ms: millis(elapsed) },
+            Notice::ReplicaUnresponsive(elapsed) => {
+                Event::StateMachineHung { elapsed_ms: millis(elapsed) }
+            }
             Notice::ApplyStalled(elapsed) => Event::ApplyStalled { elapsed_ms: millis(elapsed) },
         }
     }
@@ -122,8 +139,13 @@ impl ContactTracker {
         for (peer, reason) in failures.take_changes() {
             let peer = (self.name)(NodeId(peer));
             let (text, event) = match reason {
-                Some(error) => (format!("cannot establish TLS with {peer}: {error}"), Event::TlsFailed { peer, error }),
-                None => (format!("TLS with {peer} no longer fails"), Event::TlsFailureEnded { peer }),
+                Some(error) => (
+                    format!("cannot establish TLS with {peer}: {error}"),
+                    Event::TlsFailed { peer, error },
+                ),
+                None => {
+                    (format!("TLS with {peer} no longer fails"), Event::TlsFailureEnded { peer })
+                }
             };
             self.actions.push(ContactAction::Record(event, text));
         }
@@ -140,15 +162,21 @@ impl ContactTracker {
             // After backpressure or a pause, the peers' messages are still unread.
             self.deadline = now + self.silence_limit / 2;
         } else if self.deadline <= now {
-            let silent: Vec<NodeId> = self.deadlines().filter(|&(_, deadline)| deadline <= now).map(|(peer, _)| peer).collect();
+            let silent: Vec<NodeId> = self
+                .deadlines()
+                .filter(|&(_, deadline)| deadline <= now)
+                .map(|(peer, _)| peer)
+                .collect();
             silent.into_iter().for_each(|peer| self.on_silence(now, peer, role));
-            self.deadline = self.deadlines().map(|(_, deadline)| deadline).min().unwrap_or(Instant::NEVER);
+            self.deadline =
+                self.deadlines().map(|(_, deadline)| deadline).min().unwrap_or(Instant::NEVER);
         }
         std::mem::take(&mut self.actions)
     }
 
     fn deadlines(&self) -> impl Iterator<Item = (NodeId, Instant)> {
-        let pending = self.contacts.iter().filter(|(_, contact)| contact.state != ContactState::Lost);
+        let pending =
+            self.contacts.iter().filter(|(_, contact)| contact.state != ContactState::Lost);
         pending.map(|(&peer, contact)| (peer, contact.last_message_at + self.silence_limit))
     }
 
@@ -157,12 +185,14 @@ impl ContactTracker {
         if !self.admit_probe(now) {
             return;
         }
-        let is_overdue = exchanges_heartbeats(role, peer) || contact.state == ContactState::Suspected;
+        let is_overdue =
+            exchanges_heartbeats(role, peer) || contact.state == ContactState::Suspected;
         if is_overdue {
             let name = (self.name)(peer);
             let elapsed_ms = millis(now.since(contact.last_message_at));
             let text = format!("received no message from {name} for {elapsed_ms} ms");
-            self.actions.push(ContactAction::Record(Event::ContactLost { peer: name, elapsed_ms }, text));
+            self.actions
+                .push(ContactAction::Record(Event::ContactLost { peer: name, elapsed_ms }, text));
             self.contacts.insert(peer, Contact { state: ContactState::Lost, ..contact });
         }
         self.probe(peer, is_overdue);
@@ -178,7 +208,12 @@ impl ContactTracker {
     }
 
     fn probe(&mut self, peer: NodeId, is_overdue: bool) {
-        let probe = PeerProbe { peer, name: (self.name)(peer), is_overdue, connect_timeout: self.silence_limit / 2 };
+        let probe = PeerProbe {
+            peer,
+            name: (self.name)(peer),
+            is_overdue,
+            connect_timeout: self.silence_limit / 2,
+        };
         self.actions.push(ContactAction::Probe(probe));
     }
 }
@@ -209,7 +244,10 @@ mod tests {
     }
 
     fn is_loss(actions: &[ContactAction]) -> bool {
-        matches!(actions, [ContactAction::Record(Event::ContactLost { .. }, _), ContactAction::Probe(_)])
+        matches!(
+            actions,
+            [ContactAction::Record(Event::ContactLost { .. }, _), ContactAction::Probe(_)]
+        )
     }
 
     #[test]
@@ -222,7 +260,10 @@ mod tests {
             assert_eq!(tracker.deadline(), Instant::NEVER);
             tracker.on_message(at(9_100), PEER, Role::Candidate);
             let actions = tracker.poll(at(9_100), role, true);
-            assert!(matches!(actions[..], [ContactAction::Record(Event::ContactRestored { elapsed_ms: 9_000, .. }, _)]));
+            assert!(matches!(
+                actions[..],
+                [ContactAction::Record(Event::ContactRestored { elapsed_ms: 9_000, .. }, _)]
+            ));
         }
     }
 
@@ -241,7 +282,10 @@ mod tests {
         let mut tracker = tracker(FOLLOWER);
         tracker.on_leader_silent(at(200), PEER);
         tracker.on_message(at(300), PEER, FOLLOWER);
-        assert!(matches!(tracker.poll(at(300), FOLLOWER, true)[..], [ContactAction::Record(Event::ContactRestored { .. }, _)]));
+        assert!(matches!(
+            tracker.poll(at(300), FOLLOWER, true)[..],
+            [ContactAction::Record(Event::ContactRestored { .. }, _)]
+        ));
     }
 
     #[test]

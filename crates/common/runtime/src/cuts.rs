@@ -1,15 +1,16 @@
 //! Simulated network partitions between members, for `quorate dev`.
 //!
-//! A cut link is a black hole in both directions: no data arrives, and no connection is refused or closed. Members dial each
-//! other, and each one stalls the traffic on its own outbound connections.
+//! A cut link is a black hole in both directions: no data arrives, and no connection is refused or
+//! closed. Members dial each other, and each one stalls the traffic on its own outbound
+//! connections.
 //!
 //! ```text
 //!   quorate dev ── "cut 127.0.0.1:2480" ──▶ member's stdin ──▶ connections to that address stall
 //!                  "heal 127.0.0.1:2480" ─▶                    they resume, and abandoned ones are closed
 //! ```
 //!
-//! Enabled only if the parent process sets [`CUT_ENV_VAR`] and connects a pipe to stdin. Otherwise links cannot be cut, and the
-//! only overhead is one `Option` check.
+//! Enabled only if the parent process sets [`CUT_ENV_VAR`] and connects a pipe to stdin. Otherwise
+//! links cannot be cut, and the only overhead is one `Option` check.
 
 use consensus::SmallMap;
 use std::any::Any;
@@ -25,7 +26,8 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-/// Environment variable that enables link commands. Its value is a space-separated list of addresses that are cut at startup.
+/// Environment variable that enables link commands. Its value is a space-separated list of
+/// addresses that are cut at startup.
 pub const CUT_ENV_VAR: &str = "QUORATE_DEV_CUT";
 
 static SWITCHES: LazyLock<Option<CutSwitches>> = LazyLock::new(CutSwitches::from_env);
@@ -42,8 +44,8 @@ pub async fn wait_until_reachable(to: SocketAddr) {
     }
 }
 
-/// Relays the connection through a task if simulated partitions are enabled. For low-traffic callers that need a plain
-/// `TcpStream`.
+/// Relays the connection through a task if simulated partitions are enabled. For low-traffic
+/// callers that need a plain `TcpStream`.
 pub fn relayed(socket: TcpStream) -> io::Result<TcpStream> {
     let Some(switch) = switch(socket.peer_addr()?) else { return Ok(socket) };
     let mut remote = switch.wrap(socket);
@@ -68,8 +70,13 @@ impl CutSwitches {
         cut.split_whitespace().for_each(|address| switches.execute(&format!("cut {address}")));
         let shared = switches.clone();
         let reader = thread::Builder::new().name("cuts".to_owned());
-        let reader =
-            reader.spawn(move || io::stdin().lock().lines().map_while(Result::ok).for_each(|command| shared.execute(&command)));
+        let reader = reader.spawn(move || {
+            io::stdin()
+                .lock()
+                .lines()
+                .map_while(Result::ok)
+                .for_each(|command| shared.execute(&command))
+        });
         reader.ok().map(|_| switches)
     }
 
@@ -88,7 +95,9 @@ impl CutSwitches {
                 info!(%address, "link to peer healed by `quorate dev`");
                 self.to(address).heal();
             }
-            _ => warn!(command, "invalid link command: expected \"cut ADDRESS\" or \"heal ADDRESS\""),
+            _ => {
+                warn!(command, "invalid link command: expected \"cut ADDRESS\" or \"heal ADDRESS\"")
+            }
         }
     }
 }
@@ -100,7 +109,8 @@ pub struct CutSwitch(Arc<CutState>);
 #[derive(Debug)]
 struct CutState {
     is_cut: watch::Sender<bool>,
-    /// Connections dropped during the partition. They stay open until it heals, so that the peer does not see them close.
+    /// Connections dropped during the partition. They stay open until it heals, so that the peer
+    /// does not see them close.
     abandoned: Mutex<Vec<Box<dyn Any + Send>>>,
 }
 
@@ -180,7 +190,8 @@ impl CuttableDirection {
     fn poll_open(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         while self.healing.is_some() || self.switch.is_cut() {
             let switch = self.switch.clone();
-            let healing = self.healing.get_or_insert_with(|| Box::pin(async move { switch.healed().await }));
+            let healing =
+                self.healing.get_or_insert_with(|| Box::pin(async move { switch.healed().await }));
             ready!(healing.as_mut().poll(cx));
             self.healing = None;
         }
@@ -203,14 +214,22 @@ impl<S: Send + 'static> Drop for CuttableStream<S> {
 }
 
 impl<S: AsyncRead + Unpin + Send + 'static> AsyncRead for CuttableStream<S> {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         ready!(self.reads.poll_open(cx));
         self.socket()?.poll_read(cx, buffer)
     }
 }
 
 impl<S: AsyncWrite + Unpin + Send + 'static> AsyncWrite for CuttableStream<S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         ready!(self.writes.poll_open(cx));
         self.socket()?.poll_write(cx, bytes)
     }
@@ -222,7 +241,11 @@ impl<S: AsyncWrite + Unpin + Send + 'static> AsyncWrite for CuttableStream<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         // Closing a connection does not wait for the network.
-        if self.writes.switch.is_cut() { Poll::Ready(Ok(())) } else { self.socket()?.poll_shutdown(cx) }
+        if self.writes.switch.is_cut() {
+            Poll::Ready(Ok(()))
+        } else {
+            self.socket()?.poll_shutdown(cx)
+        }
     }
 }
 
@@ -244,8 +267,14 @@ mod tests {
         local.write_all(b"a").await.expect("write before cut");
         switch.cut();
         remote.write_all(b"b").await.expect("write from peer");
-        assert!(timeout(SHORT_WAIT, local.read_u8()).await.is_err() && timeout(SHORT_WAIT, local.write_u8(b'c')).await.is_err());
-        assert!(timeout(SHORT_WAIT, switch.healed()).await.is_err(), "new connections must block too");
+        assert!(
+            timeout(SHORT_WAIT, local.read_u8()).await.is_err()
+                && timeout(SHORT_WAIT, local.write_u8(b'c')).await.is_err()
+        );
+        assert!(
+            timeout(SHORT_WAIT, switch.healed()).await.is_err(),
+            "new connections must block too"
+        );
         switch.heal();
         assert_eq!(local.read_u8().await.expect("read after heal"), b'b');
         local.write_u8(b'd').await.expect("write after heal");
@@ -264,14 +293,21 @@ mod tests {
         drop(local);
         assert!(timeout(SHORT_WAIT, remote.read_u8()).await.is_err());
         switch.heal();
-        assert!(remote.read_u8().await.is_err_and(|error| error.kind() == ErrorKind::UnexpectedEof));
+        assert!(
+            remote.read_u8().await.is_err_and(|error| error.kind() == ErrorKind::UnexpectedEof)
+        );
     }
 
     #[test]
     fn command_requires_verb_and_address() {
         let switches = CutSwitches::default();
         let address: SocketAddr = "127.0.0.1:2480".parse().expect("valid address");
-        for (command, is_cut) in [("cut 127.0.0.1:2480", true), ("heal m1", true), ("", true), ("heal 127.0.0.1:2480", false)] {
+        for (command, is_cut) in [
+            ("cut 127.0.0.1:2480", true),
+            ("heal m1", true),
+            ("", true),
+            ("heal 127.0.0.1:2480", false),
+        ] {
             switches.execute(command);
             assert_eq!(switches.to(address).is_cut(), is_cut, "{command}");
         }

@@ -6,7 +6,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{Builder, JoinHandle};
 use storage::{LogSchedule, LogStep};
 
-/// A thread that executes commands in order. Once all senders are dropped, it drains its queue and exits.
+/// A thread that executes commands in order. Once all senders are dropped, it drains its queue and
+/// exits.
 pub struct DiskThread<Command> {
     /// The thread's command queue.
     pub commands: Sender<Command>,
@@ -15,8 +16,8 @@ pub struct DiskThread<Command> {
 }
 
 impl<Command: Send + 'static> DiskThread<Command> {
-    /// Spawns the thread. Calls `on_failure` with the error if `work` fails, or with `None` if it panics, so that the server does
-    /// not wait for the disk forever.
+    /// Spawns the thread. Calls `on_failure` with the error if `work` fails, or with `None` if it
+    /// panics, so that the server does not wait for the disk forever.
     pub fn start<E>(
         name: String,
         on_failure: impl Fn(Option<E>) + Send + 'static,
@@ -62,7 +63,10 @@ pub trait LogWriter {
 }
 
 /// Runs the log writer until all command senders are dropped.
-pub fn write_log<W: LogWriter>(writer: &mut W, commands: &Receiver<W::Command>) -> Result<(), W::Error> {
+pub fn write_log<W: LogWriter>(
+    writer: &mut W,
+    commands: &Receiver<W::Command>,
+) -> Result<(), W::Error> {
     let mut schedule = LogSchedule::default();
     loop {
         if !step(writer, &mut schedule, commands)? {
@@ -97,11 +101,13 @@ mod tests {
         static FAILURES: Mutex<Vec<Option<u32>>> = Mutex::new(Vec::new());
         let on_failure = |error| FAILURES.lock().expect("lock is not poisoned").push(error);
         for result in [Ok(()), Err(7)] {
-            let thread = DiskThread::<()>::start("test".to_owned(), on_failure, move |_| result).expect("spawn thread");
+            let thread = DiskThread::<()>::start("test".to_owned(), on_failure, move |_| result)
+                .expect("spawn thread");
             thread.handle.join().expect("join thread");
         }
         let thread =
-            DiskThread::<()>::start("test".to_owned(), on_failure, |_| panic!("intentional panic")).expect("spawn thread");
+            DiskThread::<()>::start("test".to_owned(), on_failure, |_| panic!("intentional panic"))
+                .expect("spawn thread");
         assert!(thread.handle.join().is_err());
         assert_eq!(*FAILURES.lock().expect("lock is not poisoned"), [Some(7), None]);
     }

@@ -10,12 +10,15 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout;
 use tracing::debug;
 
-/// Time to wait for an answer after the timeout. A late answer shows that the round-trip time has grown.
+/// Time to wait for an answer after the timeout. A late answer shows that the round-trip time has
+/// grown.
 const LATE_ANSWER_TIMEOUT: Duration = Duration::from_millis(900);
 
-/// Opens and closes one connection, and reports the outcome. A local error says nothing about the peer and is not reported.
+/// Opens and closes one connection, and reports the outcome. A local error says nothing about the
+/// peer and is not reported.
 ///
-/// `received_bytes` counts the peer's bytes on its other connections. While it grows, a timeout only shows that the link is congested.
+/// `received_bytes` counts the peer's bytes on its other connections. While it grows, a timeout
+/// only shows that the link is congested.
 pub async fn probe_host(
     address: SocketAddr,
     probe_timeout: Duration,
@@ -32,7 +35,9 @@ pub async fn probe_host(
         Ok(Ok(_)) => report(ProbeOutcome::Accepted(started.elapsed())),
         Ok(Err(error)) => match error.kind() {
             ErrorKind::ConnectionRefused => report(ProbeOutcome::Refused),
-            ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => report(ProbeOutcome::Unanswered),
+            ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => {
+                report(ProbeOutcome::Unanswered)
+            }
             _ => debug!(%address, %error, "cannot probe the leader's host"),
         },
         Err(_) => {
@@ -54,7 +59,13 @@ mod tests {
 
     async fn outcomes(address: SocketAddr) -> Vec<ProbeOutcome> {
         let outcomes = RefCell::new(Vec::new());
-        probe_host(address, Duration::from_secs(30), || 0, |outcome| outcomes.borrow_mut().push(outcome)).await;
+        probe_host(
+            address,
+            Duration::from_secs(30),
+            || 0,
+            |outcome| outcomes.borrow_mut().push(outcome),
+        )
+        .await;
         outcomes.take()
     }
 
@@ -70,7 +81,10 @@ mod tests {
             let received = RefCell::new(0);
             let outcomes = RefCell::new(Vec::new());
             let received_bytes = || received.replace_with(|bytes| *bytes + growth);
-            probe_host(address, Duration::from_millis(10), received_bytes, |outcome| outcomes.borrow_mut().push(outcome)).await;
+            probe_host(address, Duration::from_millis(10), received_bytes, |outcome| {
+                outcomes.borrow_mut().push(outcome)
+            })
+            .await;
             assert_eq!(outcomes.take(), expected);
         }
     }

@@ -24,8 +24,8 @@ pub enum GetError {
     Failed(String),
 }
 
-/// Fetches `path` over a new connection to the first of `addresses` that accepts one. With `tls`, the server's certificate must be
-/// valid for `host`.
+/// Fetches `path` over a new connection to the first of `addresses` that accepts one. With `tls`,
+/// the server's certificate must be valid for `host`.
 pub async fn get_once(
     host: &str,
     addresses: Vec<SocketAddr>,
@@ -34,14 +34,20 @@ pub async fn get_once(
     bytes_max: usize,
 ) -> Result<Bytes, GetError> {
     let server_name = host.to_owned();
-    let connector = tower::service_fn(move |_: Uri| connect(server_name.clone(), addresses.clone(), tls.clone()).boxed());
+    let connector = tower::service_fn(move |_: Uri| {
+        connect(server_name.clone(), addresses.clone(), tls.clone()).boxed()
+    });
     let client = Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector);
     // The connector ignores the scheme.
     get(&client, &format!("http://{host}{path}"), bytes_max).await
 }
 
 /// Returns the body of a successful response.
-pub(crate) async fn get<C>(client: &Client<C, Empty<Bytes>>, url: &str, bytes_max: usize) -> Result<Bytes, GetError>
+pub(crate) async fn get<C>(
+    client: &Client<C, Empty<Bytes>>,
+    url: &str,
+    bytes_max: usize,
+) -> Result<Bytes, GetError>
 where
     C: Connect + Clone + Send + Sync + 'static,
 {
@@ -51,13 +57,21 @@ where
         return Err(GetError::Status(response.status()));
     }
 
-    let body = Limited::new(response.into_body(), bytes_max).collect().await.map_err(|error| root_cause(&*error))?;
+    let body = Limited::new(response.into_body(), bytes_max)
+        .collect()
+        .await
+        .map_err(|error| root_cause(&*error))?;
     Ok(body.to_bytes())
 }
 
-async fn connect(host: String, addresses: Vec<SocketAddr>, tls: Option<Connector>) -> io::Result<TokioIo<Stream>> {
+async fn connect(
+    host: String,
+    addresses: Vec<SocketAddr>,
+    tls: Option<Connector>,
+) -> io::Result<TokioIo<Stream>> {
     let ips: Vec<String> = addresses.iter().map(|address| address.ip().to_string()).collect();
-    let targets: Vec<(&str, u16)> = ips.iter().zip(&addresses).map(|(ip, address)| (ip.as_str(), address.port())).collect();
+    let targets: Vec<(&str, u16)> =
+        ips.iter().zip(&addresses).map(|(ip, address)| (ip.as_str(), address.port())).collect();
     let socket = Resolver::system().connect_any(&targets, TcpStream::connect).await?;
     socket.set_nodelay(true)?;
 

@@ -1,4 +1,5 @@
-//! The state of a running member's storage: new damage, repairs, the progress of the scrub, and the disk space.
+//! The state of a running member's storage: new damage, repairs, the progress of the scrub, and the
+//! disk space.
 
 use crate::clock::wall;
 use health::BackupFacts;
@@ -26,21 +27,53 @@ pub const METRICS: [Metric; 11] = [
         "0 with enough disk space, 1 when it runs low, 2 or more when the disk is full",
         |status| status.space_level,
     ),
-    ("quorate_storage_repairs_total", "counter", "repairs in the lifetime of the data directory", |status| status.repairs_total),
-    ("quorate_storage_recent_repairs", "gauge", "repairs in the last 24 hours", |status| status.repairs.len() as u64),
-    ("quorate_storage_repairing", "gauge", "1 while a repair is in progress", |status| status.repairing.into()),
-    ("quorate_scrub_passes_total", "counter", "complete passes of the scrub", |status| status.scrub.passes),
-    ("quorate_scrub_bytes_total", "counter", "bytes that count toward the scrub's rate limit", |status| status.scrub.bytes),
-    ("quorate_scrub_failing", "gauge", "1 if the last pass was incomplete", |status| status.scrub.error.is_some().into()),
-    ("quorate_scrub_last_pass_timestamp_seconds", "gauge", "end of the last complete pass, or 0", |status| {
-        status.scrub.last_pass_unix_seconds.unwrap_or(0)
+    (
+        "quorate_storage_repairs_total",
+        "counter",
+        "repairs in the lifetime of the data directory",
+        |status| status.repairs_total,
+    ),
+    ("quorate_storage_recent_repairs", "gauge", "repairs in the last 24 hours", |status| {
+        status.repairs.len() as u64
     }),
-    ("quorate_backup_newest_write_age_seconds", "gauge", "age of the newest archived write, or 0 if none is known", |status| {
-        status.backup.and_then(|backup| backup.newest_write_age_ms).map_or(0, |age_ms| age_ms.div_ceil(1000))
+    ("quorate_storage_repairing", "gauge", "1 while a repair is in progress", |status| {
+        status.repairing.into()
     }),
-    ("quorate_backup_lag_seconds", "gauge", "age of the oldest write that is not known to be restorable, or 0", |status| {
-        status.backup.map_or(0, |backup| backup.lag_ms / 1000)
+    ("quorate_scrub_passes_total", "counter", "complete passes of the scrub", |status| {
+        status.scrub.passes
     }),
+    (
+        "quorate_scrub_bytes_total",
+        "counter",
+        "bytes that count toward the scrub's rate limit",
+        |status| status.scrub.bytes,
+    ),
+    ("quorate_scrub_failing", "gauge", "1 if the last pass was incomplete", |status| {
+        status.scrub.error.is_some().into()
+    }),
+    (
+        "quorate_scrub_last_pass_timestamp_seconds",
+        "gauge",
+        "end of the last complete pass, or 0",
+        |status| status.scrub.last_pass_unix_seconds.unwrap_or(0),
+    ),
+    (
+        "quorate_backup_newest_write_age_seconds",
+        "gauge",
+        "age of the newest archived write, or 0 if none is known",
+        |status| {
+            status
+                .backup
+                .and_then(|backup| backup.newest_write_age_ms)
+                .map_or(0, |age_ms| age_ms.div_ceil(1000))
+        },
+    ),
+    (
+        "quorate_backup_lag_seconds",
+        "gauge",
+        "age of the oldest write that is not known to be restorable, or 0",
+        |status| status.backup.map_or(0, |backup| backup.lag_ms / 1000),
+    ),
     ("quorate_backup_failing", "gauge", "1 if the member cannot use the archive", |status| {
         status.backup.is_some_and(|backup| backup.is_failing).into()
     }),
@@ -114,12 +147,15 @@ pub enum RestartError {
     Refused(Arc<RepairError>),
     #[error("{0}. A restart did not repair it: check the disk, and replace this member")]
     NotRepaired(Damage),
-    #[error("{damage}. Cannot schedule the repair: {error}; check the disk, and restart this member")]
+    #[error(
+        "{damage}. Cannot schedule the repair: {error}; check the disk, and restart this member"
+    )]
     NotScheduled { damage: Damage, error: Box<DiskError> },
 }
 
 impl Integrity {
-    /// Makes the member transfer leadership and restart, so that startup repairs the damage. Only the first report applies.
+    /// Makes the member transfer leadership and restart, so that startup repairs the damage. Only
+    /// the first report applies.
     pub fn report(&self, damage: Damage) {
         self.damage.send_modify(|first| {
             first.get_or_insert(damage);
@@ -133,7 +169,8 @@ impl Integrity {
         damage.clone().expect("waited for a report")
     }
 
-    /// Records a file that was rewritten from memory. Stops the member if it has needed too many repairs.
+    /// Records a file that was rewritten from memory. Stops the member if it has needed too many
+    /// repairs.
     pub fn record_rewrite(&self, disk: &Disk, damage: &Damage) -> Result<(), ScrubError> {
         match repair::rewritten(disk, damage, wall().0) {
             Ok(()) => Ok(()),
@@ -145,7 +182,8 @@ impl Integrity {
         }
     }
 
-    /// Records the damage that stopped a member for its next startup. The error explains why a restart would not help.
+    /// Records the damage that stopped a member for its next startup. The error explains why a
+    /// restart would not help.
     pub fn prepare_restart(&self, disk: &Disk, damage: &Damage) -> Result<(), RestartError> {
         if let Some(error) = self.exhausted.get() {
             return Err(RestartError::Refused(error.clone()));
@@ -154,7 +192,9 @@ impl Integrity {
             Ok(true) => repair::check_limit(disk, &repair::history(disk), damage, wall().0)
                 .map_err(|error| RestartError::Refused(Arc::new(error))),
             Ok(false) => Err(RestartError::NotRepaired(damage.clone())),
-            Err(error) => Err(RestartError::NotScheduled { damage: damage.clone(), error: Box::new(error) }),
+            Err(error) => {
+                Err(RestartError::NotScheduled { damage: damage.clone(), error: Box::new(error) })
+            }
         }
     }
 
@@ -163,7 +203,8 @@ impl Integrity {
         StorageStatus { backup, ..self.lock().clone() }
     }
 
-    /// Returns the function with which a [`SpaceMonitor`](crate::space::SpaceMonitor) updates the status.
+    /// Returns the function with which a [`SpaceMonitor`](crate::space::SpaceMonitor) updates the
+    /// status.
     pub fn space_reporter(&self) -> impl Fn(SpaceLevel) + Send + use<> {
         let integrity = self.clone();
         move |level| integrity.lock().space_level = level as u64
@@ -174,19 +215,27 @@ impl Integrity {
         let _ = self.backup.set(BackupReporter(Box::new(facts)));
     }
 
-    /// Publishes the repair history, and passes its changes to `record`. `known` is the history before startup.
+    /// Publishes the repair history, and passes its changes to `record`. `known` is the history
+    /// before startup.
     pub async fn monitor(self, disk: Disk, mut known: Vec<Record>, record: impl Fn(Event, String)) {
         // Every process announces the repairs that it resumes.
         known.retain(|repair| repair.state == State::Repaired);
         loop {
             let disk = disk.clone();
-            let Ok(mut history) = tokio::task::spawn_blocking(move || repair::history(&disk)).await else { return };
+            let Ok(mut history) = tokio::task::spawn_blocking(move || repair::history(&disk)).await
+            else {
+                return;
+            };
             history.retain(|repair| repair.state != State::Reported);
             for repair in history.iter().filter(|repair| !known.contains(repair)) {
                 let Damage { component, file, detail } = repair.damage.clone();
                 let component = component.name().to_owned();
                 if !known.contains(&Record { state: State::Repairing, ..repair.clone() }) {
-                    let event = Event::RepairStarted { component: component.clone(), file: file.clone(), detail };
+                    let event = Event::RepairStarted {
+                        component: component.clone(),
+                        file: file.clone(),
+                        detail,
+                    };
                     record(event, format!("is repairing its {}", repair.damage));
                 }
                 if repair.state == State::Repaired {
@@ -202,7 +251,9 @@ impl Integrity {
 
     fn publish(&self, history: &[Record]) {
         let now = wall().0;
-        let shown = history.iter().filter(|repair| repair.state == State::Repairing || repair.is_recent_repair(now));
+        let shown = history
+            .iter()
+            .filter(|repair| repair.state == State::Repairing || repair.is_recent_repair(now));
         let mut status = self.lock();
         status.repairing = history.iter().any(|repair| repair.state == State::Repairing);
         status.repairs_total = history.last().map_or(0, |repair| repair.number);
@@ -227,7 +278,9 @@ impl StorageStatus {
             _ if self.has_reached(SpaceLevel::Low) => "disk full".to_owned(),
             ScrubStatus { enabled: false, .. } => "scrub off".to_owned(),
             ScrubStatus { error: Some(_), .. } => "scrub failing".to_owned(),
-            ScrubStatus { current_pass_bytes: Some(bytes), .. } => format!("scrubbing, {} MiB read", bytes >> 20),
+            ScrubStatus { current_pass_bytes: Some(bytes), .. } => {
+                format!("scrubbing, {} MiB read", bytes >> 20)
+            }
             ScrubStatus { passes: 0, .. } => "scrub pending".to_owned(),
             ScrubStatus { .. } => "scrubbed".to_owned(),
         };
@@ -243,7 +296,13 @@ impl RepairStatus {
         let Damage { component, file, detail } = repair.damage.clone();
         let component = component.name().to_owned();
         let finished = repair.state == State::Repaired;
-        RepairStatus { started_unix_seconds: repair.unix_seconds, component, file, detail, finished }
+        RepairStatus {
+            started_unix_seconds: repair.unix_seconds,
+            component,
+            file,
+            detail,
+            finished,
+        }
     }
 }
 

@@ -15,7 +15,8 @@ use storage::{Disk, DiskError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::warn;
 
-/// Maximum number of pending entries. If the disk stalls, further events appear only in the server log.
+/// Maximum number of pending entries. If the disk stalls, further events appear only in the server
+/// log.
 const BACKLOG_MAX: usize = 1024;
 /// Number of repeats of a message that are recorded before throttling starts.
 const UNTHROTTLED_REPEATS: u32 = 16;
@@ -23,7 +24,8 @@ const UNTHROTTLED_REPEATS: u32 = 16;
 const QUIET_PERIOD: Duration = Duration::from_secs(600);
 /// Maximum number of distinct messages tracked.
 const KINDS_MAX: usize = 512;
-/// The delay between writing and syncing the journal. A member that has just lost its leader needs the disk for its vote.
+/// The delay between writing and syncing the journal. A member that has just lost its leader needs
+/// the disk for its vote.
 const SYNC_DELAY: Duration = Duration::from_secs(2);
 
 /// Limits the number of pending entries and throttles repeats.
@@ -48,20 +50,34 @@ impl JournalLimiter {
         JournalLimiter { permits: Arc::new(Semaphore::new(BACKLOG_MAX)), repeats: Mutex::default() }
     }
 
-    /// Returns the text to record, or `None` if it is throttled. A member without a quorum repeats a message thousands of times
-    /// overnight, which would otherwise rotate the start of the outage out of the journal.
+    /// Returns the text to record, or `None` if it is throttled. A member without a quorum repeats
+    /// a message thousands of times overnight, which would otherwise rotate the start of the outage
+    /// out of the journal.
     pub fn throttle(&self, event: &Event, text: &str) -> Option<String> {
-        self.repeats.lock().unwrap_or_else(PoisonError::into_inner).throttle(event, text, Instant::now())
+        self.repeats.lock().unwrap_or_else(PoisonError::into_inner).throttle(
+            event,
+            text,
+            Instant::now(),
+        )
     }
 
     /// Creates an entry with timestamp `wall`. Returns `None` if the backlog is full.
     pub fn entry(&self, wall: Duration, text: impl FnOnce() -> String) -> Option<JournalEntry> {
         let permit = self.permits.clone().try_acquire_owned().ok()?;
-        Some(JournalEntry { time: format_timestamp(wall), text: text(), is_header: false, _permit: permit })
+        Some(JournalEntry {
+            time: format_timestamp(wall),
+            text: text(),
+            is_header: false,
+            _permit: permit,
+        })
     }
 
     /// Like [`Self::entry`], for the header line that identifies the member in each journal file.
-    pub fn header_entry(&self, wall: Duration, text: impl FnOnce() -> String) -> Option<JournalEntry> {
+    pub fn header_entry(
+        &self,
+        wall: Duration,
+        text: impl FnOnce() -> String,
+    ) -> Option<JournalEntry> {
         self.entry(wall, text).map(|entry| JournalEntry { is_header: true, ..entry })
     }
 }
@@ -72,7 +88,8 @@ struct RepeatCounter(HashMap<String, (u32, Instant)>);
 
 impl RepeatCounter {
     fn throttle(&mut self, event: &Event, text: &str, now: Instant) -> Option<String> {
-        let kind: String = format!("{event:?}{text}").chars().filter(|c| !c.is_ascii_digit()).collect();
+        let kind: String =
+            format!("{event:?}{text}").chars().filter(|c| !c.is_ascii_digit()).collect();
         if self.0.len() >= KINDS_MAX && !self.0.contains_key(&kind) {
             self.0.clear();
         }
@@ -99,7 +116,8 @@ pub enum ReadError {
     ShuttingDown,
 }
 
-/// Reads the journal in `dir` with `tail`, for operators without file system access. Does not complete while the disk is stalled.
+/// Reads the journal in `dir` with `tail`, for operators without file system access. Does not
+/// complete while the disk is stalled.
 pub async fn read<F>(dir: &Path, tail: F) -> Result<String, ReadError>
 where
     F: FnOnce(&Disk, usize) -> Result<Vec<JournalLine>, DiskError> + Send + 'static,
@@ -139,7 +157,8 @@ impl JournalWriter {
         }
     }
 
-    /// Waits for the next command, syncing the journal when due. Returns `None` once all senders are dropped.
+    /// Waits for the next command, syncing the journal when due. Returns `None` once all senders
+    /// are dropped.
     pub fn next<Command>(&mut self, commands: &Receiver<Command>) -> Option<Command> {
         self.next_before(commands, None).ok()
     }
@@ -153,7 +172,9 @@ impl JournalWriter {
         loop {
             let sync_at = self.unsynced_since.map(|since| since + SYNC_DELAY);
             let received = match sync_at.into_iter().chain(deadline).min() {
-                Some(until) => commands.recv_timeout(until.saturating_duration_since(Instant::now())),
+                Some(until) => {
+                    commands.recv_timeout(until.saturating_duration_since(Instant::now()))
+                }
                 None => Ok(commands.recv()?),
             };
             let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= Instant::now());
@@ -166,8 +187,8 @@ impl JournalWriter {
         }
     }
 
-    /// Keeps writing journal entries after the thread's other work has failed, so that the member can record why it is stopping.
-    /// `entry` extracts the journal entry from a command.
+    /// Keeps writing journal entries after the thread's other work has failed, so that the member
+    /// can record why it is stopping. `entry` extracts the journal entry from a command.
     pub fn drain_after_failure<Command>(
         &mut self,
         commands: &Receiver<Command>,
@@ -202,16 +223,27 @@ mod tests {
         };
         // Every two seconds, for ten hours.
         let lines: Vec<String> = (0..18_000)
-            .filter_map(|n| record(&mut repeats, &format!("started a pre-vote for term 3: no leader for {n} s"), 2 * n))
+            .filter_map(|n| {
+                record(
+                    &mut repeats,
+                    &format!("started a pre-vote for term 3: no leader for {n} s"),
+                    2 * n,
+                )
+            })
             .collect();
         assert_eq!(lines.len(), 16 + 10);
-        assert!(lines.last().is_some_and(|line| line.ends_with("(seen 16384 times so far)")), "{lines:?}");
         assert!(
-            record(&mut repeats, "lost the pre-vote of term 3: 2 of 3 voters rejected it", 36_000).is_some(),
+            lines.last().is_some_and(|line| line.ends_with("(seen 16384 times so far)")),
+            "{lines:?}"
+        );
+        assert!(
+            record(&mut repeats, "lost the pre-vote of term 3: 2 of 3 voters rejected it", 36_000)
+                .is_some(),
             "a different message must not be throttled"
         );
         assert!(
-            record(&mut repeats, "started a pre-vote for term 4: no leader for 1 s", 40_000).is_some(),
+            record(&mut repeats, "started a pre-vote for term 4: no leader for 1 s", 40_000)
+                .is_some(),
             "the count must reset after a quiet period"
         );
     }
@@ -223,7 +255,9 @@ mod tests {
         disk.create_dir("").expect("create directory");
         let mut writer = JournalWriter::new(Journal::open(&disk).expect("open journal"));
         let limiter = JournalLimiter::new();
-        writer.write(limiter.entry(Duration::ZERO, || "m1 led".to_owned()).expect("backlog has capacity"));
+        writer.write(
+            limiter.entry(Duration::ZERO, || "m1 led".to_owned()).expect("backlog has capacity"),
+        );
         let (commands, received) = channel();
         let (contents, next) = std::thread::scope(|scope| {
             let next = scope.spawn(move || writer.next::<u8>(&received));

@@ -1,7 +1,9 @@
-//! Runtime support for a member: clocks, disk threads, the journal queue, slow-startup logging, panic detection, client and event
-//! loop threads, process metrics, disk space, peer sockets, and simulated network partitions.
+//! Runtime support for a member: clocks, disk threads, the journal queue, slow-startup logging,
+//! panic detection, client and event loop threads, process metrics, disk space, peer sockets, and
+//! simulated network partitions.
 //!
-//! The feature `servers` adds what only the etcd and ZooKeeper servers need, such as the status page, the scrub and DNS SRV lookups.
+//! The feature `servers` adds what only the etcd and ZooKeeper servers need, such as the status
+//! page, the scrub and DNS SRV lookups.
 
 pub mod busy;
 pub mod clock;

@@ -1,4 +1,5 @@
-//! The channel through which `quorate pod` observes the server in its own process, and changes the membership.
+//! The channel through which `quorate pod` observes the server in its own process, and changes the
+//! membership.
 
 use reconciler::{Change, ServerState};
 use std::error::Error;
@@ -11,7 +12,8 @@ use tokio::time::timeout;
 /// Timeout for an observation. A server that exceeds it is hung.
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Timeout for a quorum to confirm a leader, given the election timeout or the tick. It ends before the server counts as hung.
+/// Timeout for a quorum to confirm a leader, given the election timeout or the tick. It ends before
+/// the server counts as hung.
 pub fn confirm_timeout(timer: Duration) -> Duration {
     timer.clamp(Duration::from_secs(3), OBSERVE_TIMEOUT * 2 / 3)
 }
@@ -35,10 +37,15 @@ pub trait ManagedServer {
     /// Why a membership change failed.
     type Error: Error + Send + Sync + 'static;
 
-    /// With `confirm`, a leader first confirms its membership with a quorum. Returns `None` while the server does not know its data.
+    /// With `confirm`, a leader first confirms its membership with a quorum. Returns `None` while
+    /// the server does not know its data.
     fn observe(&mut self, confirm: bool) -> impl Future<Output = Option<ServerState>>;
     /// Returns once the outcome is known, or a timeout has passed.
-    fn change(&mut self, change: Change, version: u64) -> impl Future<Output = Result<(), Self::Error>>;
+    fn change(
+        &mut self,
+        change: Change,
+        version: u64,
+    ) -> impl Future<Output = Result<(), Self::Error>>;
 }
 
 /// Why a membership change failed.
@@ -64,12 +71,14 @@ pub struct Management {
 }
 
 impl Management {
-    /// Waits until the pod has [compared](reconciler::Pod::admits_clients) the server's data with the other pods'.
+    /// Waits until the pod has [compared](reconciler::Pod::admits_clients) the server's data with
+    /// the other pods'.
     pub async fn clients_admitted(&self) {
         let _ = self.admits_clients.subscribe().wait_for(|&is_admitted| is_admitted).await;
     }
 
-    /// Waits until the pod admits no clients. Only etcd needs this: a removed ZooKeeper server still serves its clients.
+    /// Waits until the pod admits no clients. Only etcd needs this: a removed ZooKeeper server
+    /// still serves its clients.
     pub async fn clients_dismissed(&self) {
         let _ = self.admits_clients.subscribe().wait_for(|&is_admitted| !is_admitted).await;
     }
@@ -79,10 +88,13 @@ impl Management {
         let mut requests = self.requests.lock().await;
         while let Some(request) = requests.recv().await {
             match request {
-                Request::Observe { confirm, reply } => drop(reply.send(server.observe(confirm).await)),
+                Request::Observe { confirm, reply } => {
+                    drop(reply.send(server.observe(confirm).await))
+                }
                 Request::Change { change, version, reply } => {
                     let result = server.change(change, version).await;
-                    let _ = reply.send(result.map_err(|error| ChangeError::Failed(Box::new(error))));
+                    let _ =
+                        reply.send(result.map_err(|error| ChangeError::Failed(Box::new(error))));
                 }
             }
         }
@@ -101,7 +113,8 @@ pub struct ServerHandle {
 
 impl ServerHandle {
     pub fn admit_clients(&self, is_admitted: bool) {
-        self.admits_clients.send_if_modified(|current| std::mem::replace(current, is_admitted) != is_admitted);
+        self.admits_clients
+            .send_if_modified(|current| std::mem::replace(current, is_admitted) != is_admitted);
     }
 
     /// Returns `None` if the server is starting, stopping or hung.
@@ -117,7 +130,8 @@ impl ServerHandle {
         };
         let response = timeout(limit, request).await;
         // Loading or repairing the data may take any time.
-        let has_responded = self.has_responded.fetch_or(matches!(response, Ok(Some(_))), Ordering::Relaxed);
+        let has_responded =
+            self.has_responded.fetch_or(matches!(response, Ok(Some(_))), Ordering::Relaxed);
         self.is_hung.store(has_responded && response.is_err(), Ordering::Relaxed);
         response.ok().flatten()
     }
@@ -154,11 +168,19 @@ mod tests {
     #[tokio::test]
     async fn only_a_server_that_has_started_can_be_hung() {
         let (handle, management) = channel();
-        let observe = async |limit| (handle.observe_within(limit, false).await.is_some(), handle.is_hung.load(Ordering::Relaxed));
+        let observe = async |limit| {
+            (
+                handle.observe_within(limit, false).await.is_some(),
+                handle.is_hung.load(Ordering::Relaxed),
+            )
+        };
         assert_eq!(observe(Duration::ZERO).await, (false, false));
         // Discard the request that timed out.
         management.requests.lock().await.recv().await;
         tokio::spawn(management.serve(Hanging(Some(ServerState::default()))));
-        assert_eq!([observe(OBSERVE_TIMEOUT).await, observe(Duration::ZERO).await], [(true, false), (false, true)]);
+        assert_eq!(
+            [observe(OBSERVE_TIMEOUT).await, observe(Duration::ZERO).await],
+            [(true, false), (false, true)]
+        );
     }
 }

@@ -14,13 +14,21 @@ pub fn open_files_max() -> Option<u64> {
     getrlimit(Resource::Nofile).current
 }
 
-/// Raises the soft limit on open files as far as possible, and returns the resulting limit. `None` means unlimited.
+/// Raises the soft limit on open files as far as possible, and returns the resulting limit. `None`
+/// means unlimited.
 pub fn raise_open_files_max() -> Option<u64> {
-    /// `OPEN_MAX` of macOS, which reports an unlimited hard limit but does not honor an unlimited soft limit.
+    /// `OPEN_MAX` of macOS, which reports an unlimited hard limit but does not honor an unlimited
+    /// soft limit.
     const MACOS_OPEN_MAX: u64 = 10_240;
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let target = if cfg!(target_os = "macos") { maximum.or(current.map(|limit| limit.max(MACOS_OPEN_MAX))) } else { maximum };
-    if current != target && setrlimit(Resource::Nofile, Rlimit { current: target, maximum }).is_err() {
+    let target = if cfg!(target_os = "macos") {
+        maximum.or(current.map(|limit| limit.max(MACOS_OPEN_MAX)))
+    } else {
+        maximum
+    };
+    if current != target
+        && setrlimit(Resource::Nofile, Rlimit { current: target, maximum }).is_err()
+    {
         tracing::debug!(?current, ?maximum, "cannot raise the limit on open files");
     }
     open_files_max()

@@ -1,7 +1,7 @@
 //! The cluster status page.
 //!
-//! `quorate dev` serves it with controls. Each member serves a read-only version at [`PATH`], showing its own view of the
-//! cluster.
+//! `quorate dev` serves it with controls. Each member serves a read-only version at [`PATH`],
+//! showing its own view of the cluster.
 
 mod events;
 mod leader_history;
@@ -21,8 +21,8 @@ pub const PATH: &str = "/quorate/";
 pub const HEADERS: [(&str, &str); 4] = [
     (
         "content-security-policy",
-        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; \
-         frame-ancestors 'none'",
+        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src \
+         data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
     ),
     ("x-content-type-options", "nosniff"),
     ("referrer-policy", "no-referrer"),
@@ -67,9 +67,11 @@ pub fn file(name: &str) -> Option<PageResource> {
     Some(PageResource { content_type, text: Cow::Borrowed(text) })
 }
 
-/// Returns the resource at `path`, if it belongs to the status page. Calls `view` only for the event stream.
+/// Returns the resource at `path`, if it belongs to the status page. Calls `view` only for the
+/// event stream.
 ///
-/// Each response carries one event, after which the browser reconnects, so it never ties up a connection on a monitoring port.
+/// Each response carries one event, after which the browser reconnects, so it never ties up a
+/// connection on a monitoring port.
 pub async fn route(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<PageResource> {
     let name = path.strip_prefix(PATH)?;
     if name != "events" {
@@ -86,11 +88,17 @@ mod tests {
 
     #[tokio::test]
     async fn every_problem_links_to_its_section() {
-        assert!(file("verdict.js").expect("script exists").text.contains("`problems.html#${section}`"));
-        let page = route("/quorate/problems.html", async || ClusterView::default()).await.expect("manual exists").text;
+        assert!(
+            file("verdict.js").expect("script exists").text.contains("`problems.html#${section}`")
+        );
+        let page = route("/quorate/problems.html", async || ClusterView::default())
+            .await
+            .expect("manual exists")
+            .text;
         for kind in health::Kind::ALL {
             let reference = kind.manual();
-            let section = reference.strip_prefix("docs/problems.md#").expect("only this page is embedded");
+            let section =
+                reference.strip_prefix("docs/problems.md#").expect("only this page is embedded");
             assert!(page.contains(&format!("<h3 id=\"{section}\">")), "{reference}");
         }
     }
@@ -102,10 +110,17 @@ mod tests {
         for (name, ..) in FILES.iter().filter(|(name, ..)| !name.is_empty()) {
             assert!(page.contains(name) || scripts.contains(&format!("\"./{name}\"")), "{name}");
         }
-        let event = route("/quorate/events", async || ClusterView { title: "m1".to_owned(), ..ClusterView::default() })
-            .await
-            .expect("event stream exists");
-        assert!(event.text.starts_with("retry: 250\ndata: {\"title\":\"m1\"") && event.text.ends_with("}\n\n"), "{event:?}");
+        let event = route("/quorate/events", async || ClusterView {
+            title: "m1".to_owned(),
+            ..ClusterView::default()
+        })
+        .await
+        .expect("event stream exists");
+        assert!(
+            event.text.starts_with("retry: 250\ndata: {\"title\":\"m1\"")
+                && event.text.ends_with("}\n\n"),
+            "{event:?}"
+        );
         for other in ["/quorate/status", "/quorate", "/metrics", "/quorate/../etc/passwd"] {
             assert_eq!(route(other, async || ClusterView::default()).await, None, "{other}");
         }

@@ -1,7 +1,8 @@
-//! Monitors essential tasks. A panic in one stops the server, like a panic in an event loop or a disk thread.
+//! Monitors essential tasks. A panic in one stops the server, like a panic in an event loop or a
+//! disk thread.
 //!
-//! tokio confines a panic to its task. That suits a connection, whose client reconnects, but nothing restarts a task that must
-//! run for the server's lifetime.
+//! tokio confines a panic to its task. That suits a connection, whose client reconnects, but
+//! nothing restarts a task that must run for the server's lifetime.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -65,7 +66,9 @@ mod tests {
         let waiter = tokio::spawn(async move { waiter.panicked().await });
         tokio::task::yield_now().await;
         assert!(!waiter.is_finished());
-        assert!(tokio::spawn(panic_watch.task(async { panic!("intentional panic") })).await.is_err());
+        assert!(
+            tokio::spawn(panic_watch.task(async { panic!("intentional panic") })).await.is_err()
+        );
         waiter.await.expect("panic is reported");
     }
 }

@@ -1,8 +1,9 @@
 //! TCP connections between members, tuned to recover quickly from packet loss.
 //!
-//! Peer traffic is sparse, so a lost packet is usually recovered by the retransmission timeout (RTO), not by duplicate
-//! acknowledgements. Linux's RTO starts at 200 ms and doubles up to two minutes, and a lost SYN costs a second. With these
-//! defaults, a few losses in a row look like a failed leader, and a repaired link stays idle for about as long as it was down.
+//! Peer traffic is sparse, so a lost packet is usually recovered by the retransmission timeout
+//! (RTO), not by duplicate acknowledgements. Linux's RTO starts at 200 ms and doubles up to two
+//! minutes, and a lost SYN costs a second. With these defaults, a few losses in a row look like a
+//! failed leader, and a repaired link stays idle for about as long as it was down.
 
 #[cfg(target_os = "linux")]
 mod retransmission;
@@ -23,7 +24,8 @@ const PROXY_CLOSE_TIMEOUT: Duration = Duration::from_millis(50);
 
 static SOURCE_ADDRESS: OnceLock<IpAddr> = OnceLock::new();
 
-/// Sets the source address of this process's peer connections and probes. Only the first call has an effect.
+/// Sets the source address of this process's peer connections and probes. Only the first call has
+/// an effect.
 pub fn set_source_address(address: IpAddr) {
     let _ = SOURCE_ADDRESS.set(address);
 }
@@ -67,7 +69,8 @@ pub fn configure(socket: &TcpStream) {
     retransmission::shorten_timeouts(socket);
 }
 
-/// Whether [`is_refused`] holds for each of `addresses`, which must be current. The caller applies a timeout.
+/// Whether [`is_refused`] holds for each of `addresses`, which must be current. The caller applies
+/// a timeout.
 pub async fn all_refuse(addresses: &[SocketAddr]) -> bool {
     for &address in addresses {
         if !is_refused(connect(address)).await {
@@ -77,8 +80,9 @@ pub async fn all_refuse(addresses: &[SocketAddr]) -> bool {
     !addresses.is_empty()
 }
 
-/// Whether `attempt` shows that no process serves its address: the connection is refused, or it is accepted and closed at once,
-/// as by a proxy whose backend has exited. A member would wait for a request.
+/// Whether `attempt` shows that no process serves its address: the connection is refused, or it is
+/// accepted and closed at once, as by a proxy whose backend has exited. A member would wait for a
+/// request.
 pub async fn is_refused(attempt: impl Future<Output = Result<TcpStream>>) -> bool {
     let started = Instant::now();
     match attempt.await {
@@ -86,7 +90,9 @@ pub async fn is_refused(attempt: impl Future<Output = Result<TcpStream>>) -> boo
             let close_timeout = PROXY_CLOSE_TIMEOUT + 2 * started.elapsed();
             matches!(timeout(close_timeout, socket.peek(&mut [0])).await, Ok(Ok(0) | Err(_)))
         }
-        Err(error) => matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset),
+        Err(error) => {
+            matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset)
+        }
     }
 }
 

@@ -1,4 +1,5 @@
-//! This process's resource usage, from the operating system. It is read on demand; a value that cannot be read is absent.
+//! This process's resource usage, from the operating system. It is read on demand; a value that
+//! cannot be read is absent.
 
 use procfs_core::FromRead;
 use procfs_core::process::Stat;
@@ -49,13 +50,17 @@ mod tests {
 
     #[test]
     fn parses_command_name_with_parentheses() {
-        let stat = "4711 (a) b (c) S 1 4711 4711 0 -1 4194304 2000 0 0 0 250 50 0 0 20 0 3 0 12345 104857600 2560 184467 \
-                    0 0 0 0 0 0 0 0 0 0 0 0";
-        let stat = ProcessUsage::parse(stat, boot_time("cpu 1 2 3\nbtime 1000000\n")).expect("valid stat line");
+        let stat = "4711 (a) b (c) S 1 4711 4711 0 -1 4194304 2000 0 0 0 250 50 0 0 20 0 3 0 12345 \
+             104857600 2560 184467 0 0 0 0 0 0 0 0 0 0 0 0";
+        let stat = ProcessUsage::parse(stat, boot_time("cpu 1 2 3\nbtime 1000000\n"))
+            .expect("valid stat line");
         let ticks_per_second = clock_ticks_per_second() as f64;
         assert_eq!(stat.cpu_seconds, 300.0 / ticks_per_second);
         assert_eq!(stat.started, Some(1_000_000.0 + 12345.0 / ticks_per_second));
-        assert_eq!((stat.virtual_bytes, stat.resident_bytes), (104_857_600.0, 2560.0 * page_size() as f64));
+        assert_eq!(
+            (stat.virtual_bytes, stat.resident_bytes),
+            (104_857_600.0, 2560.0 * page_size() as f64)
+        );
         assert!(ProcessUsage::parse("4711 (short) S 1", None).is_none());
     }
 

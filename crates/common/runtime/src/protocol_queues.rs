@@ -20,8 +20,9 @@ pub struct ProtocolInputQueues<Peer, Disk, Replica> {
 }
 
 impl<Peer, Disk, Replica> ProtocolInputQueues<Peer, Disk, Replica> {
-    /// Waits for any input, then adds everything that is ready to `batch`. Peer messages stay queued unless `reads_peers` is set.
-    /// A deferrable message counts as input only if the protocol `awaits_applied`.
+    /// Waits for any input, then adds everything that is ready to `batch`. Peer messages stay
+    /// queued unless `reads_peers` is set. A deferrable message counts as input only if the
+    /// protocol `awaits_applied`.
     pub async fn fill(
         &mut self,
         batch: &mut InputBatch<Peer, Disk, Replica>,

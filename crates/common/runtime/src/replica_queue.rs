@@ -1,7 +1,8 @@
 //! The queue from the replica loop to the protocol loop.
 //!
-//! Every batch of entries ends with a report that it was applied. Under light load nothing waits for that report, and waking the
-//! protocol's thread costs more than applying the entries did. The report is then deferred until the thread wakes anyway.
+//! Every batch of entries ends with a report that it was applied. Under light load nothing waits
+//! for that report, and waking the protocol's thread costs more than applying the entries did. The
+//! report is then deferred until the thread wakes anyway.
 
 use crate::task::BATCH_MAX;
 use std::collections::VecDeque;
@@ -25,7 +26,13 @@ struct State<T> {
 
 /// Creates an empty queue.
 pub fn channel<T>() -> (Sender<T>, Receiver<T>) {
-    let state = State { deferred: None, messages: VecDeque::new(), may_defer: false, is_closed: false, waker: None };
+    let state = State {
+        deferred: None,
+        messages: VecDeque::new(),
+        may_defer: false,
+        is_closed: false,
+        waker: None,
+    };
     let state = Arc::new(Mutex::new(state));
     (Sender(state.clone()), Receiver(state))
 }
@@ -37,7 +44,8 @@ impl<T> Sender<T> {
         if state.is_closed {
             return;
         }
-        if is_deferrable && state.may_defer && state.deferred.is_none() && state.messages.is_empty() {
+        if is_deferrable && state.may_defer && state.deferred.is_none() && state.messages.is_empty()
+        {
             state.deferred = Some(message);
             return;
         }
@@ -108,11 +116,20 @@ mod tests {
             let waker = Waker::from(woken.clone());
             let cx = Context::from_waker(&waker);
             assert!(!receiver.poll_ready(&cx, may_defer));
-            sent.iter().enumerate().for_each(|(number, &is_deferrable)| sender.send(number, is_deferrable));
-            assert_eq!((woken.0.load(Ordering::Relaxed), receiver.poll_ready(&cx, may_defer)), (wakes, wakes), "{sent:?}");
+            sent.iter()
+                .enumerate()
+                .for_each(|(number, &is_deferrable)| sender.send(number, is_deferrable));
+            assert_eq!(
+                (woken.0.load(Ordering::Relaxed), receiver.poll_ready(&cx, may_defer)),
+                (wakes, wakes),
+                "{sent:?}"
+            );
             assert!(receiver.poll_ready(&cx, false), "the receiver can withdraw its permission");
             let mut batch = Vec::new();
-            assert!(receiver.take(&mut batch).into_iter().chain(batch).eq(0..sent.len()), "{sent:?}");
+            assert!(
+                receiver.take(&mut batch).into_iter().chain(batch).eq(0..sent.len()),
+                "{sent:?}"
+            );
         }
     }
 }

@@ -23,7 +23,8 @@ const RECORD_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// The schedule of the background scrub.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ScrubSettings {
-    /// The pause between passes. `None` scales it with the duration of a pass, and zero disables the scrub.
+    /// The pause between passes. `None` scales it with the duration of a pass, and zero disables
+    /// the scrub.
     pub interval: Option<Duration>,
     /// Maximum read rate.
     pub bytes_per_second: NonZeroU64,
@@ -35,7 +36,10 @@ impl ScrubSettings {
 
     fn pause_after(self, pass: Duration, has_failed: bool) -> Duration {
         let automatic = (pass * AUTO_INTERVAL_RATIO).clamp(AUTO_INTERVAL_MIN, AUTO_INTERVAL_MAX);
-        self.interval.map_or(automatic, |interval| if has_failed { interval.min(automatic) } else { interval })
+        self.interval.map_or(
+            automatic,
+            |interval| if has_failed { interval.min(automatic) } else { interval },
+        )
     }
 
     fn read_time(self, bytes: u64) -> Duration {
@@ -45,7 +49,10 @@ impl ScrubSettings {
 
 impl Default for ScrubSettings {
     fn default() -> ScrubSettings {
-        ScrubSettings { interval: None, bytes_per_second: NonZeroU64::new(8 << 20).expect("the rate is nonzero") }
+        ScrubSettings {
+            interval: None,
+            bytes_per_second: NonZeroU64::new(8 << 20).expect("the rate is nonzero"),
+        }
     }
 }
 
@@ -54,7 +61,8 @@ pub struct ScrubHandle {
     _stop: Sender<Infallible>,
 }
 
-/// Runs `pass` on a new thread until it finds damage, which is reported to `integrity`. `record` writes to the journal.
+/// Runs `pass` on a new thread until it finds damage, which is reported to `integrity`. `record`
+/// writes to the journal.
 pub fn start(
     settings: ScrubSettings,
     integrity: Integrity,
@@ -65,7 +73,9 @@ pub fn start(
     if settings.interval != Some(Duration::ZERO) {
         integrity.lock().scrub.enabled = true;
         let thread = ScrubThread { settings, integrity, stop };
-        std::thread::Builder::new().name("scrub".to_owned()).spawn(move || storage::paced(|| thread.run(&record, &mut pass)))?;
+        std::thread::Builder::new()
+            .name("scrub".to_owned())
+            .spawn(move || storage::paced(|| thread.run(&record, &mut pass)))?;
     }
     Ok(ScrubHandle { _stop })
 }
@@ -77,8 +87,13 @@ struct ScrubThread {
 }
 
 impl ScrubThread {
-    fn run(&self, record: &dyn Fn(Event, String), pass: &mut dyn FnMut(&mut Scrubber<'_>) -> Result<(), ScrubError>) {
-        let mut pause = self.settings.interval.map_or(START_DELAY, |interval| interval.min(START_DELAY));
+    fn run(
+        &self,
+        record: &dyn Fn(Event, String),
+        pass: &mut dyn FnMut(&mut Scrubber<'_>) -> Result<(), ScrubError>,
+    ) {
+        let mut pause =
+            self.settings.interval.map_or(START_DELAY, |interval| interval.min(START_DELAY));
         let mut recorded_at: Option<Instant> = None;
         while self.sleep(pause) {
             let started_at = Instant::now();
@@ -90,7 +105,8 @@ impl ScrubThread {
                 Ok(()) => {
                     let had_failed = self.count_pass();
                     let elapsed_ms = millis(started_at.elapsed());
-                    let text = format!("scrubbed its storage: read {bytes} bytes in {elapsed_ms} ms");
+                    let text =
+                        format!("scrubbed its storage: read {bytes} bytes in {elapsed_ms} ms");
                     if had_failed || recorded_at.is_none_or(|at| at.elapsed() >= RECORD_INTERVAL) {
                         recorded_at = Some(Instant::now());
                         record(Event::ScrubFinished { bytes, elapsed_ms }, text);
@@ -141,9 +157,15 @@ mod tests {
     fn pauses_follow_the_settings() {
         let automatic = ScrubSettings::default();
         let seconds = Duration::from_secs;
-        assert_eq!([0, 60, 10_000].map(|pass| automatic.pause_after(seconds(pass), false)), [30, 1200, 86_400].map(seconds));
+        assert_eq!(
+            [0, 60, 10_000].map(|pass| automatic.pause_after(seconds(pass), false)),
+            [30, 1200, 86_400].map(seconds)
+        );
         let hourly = ScrubSettings { interval: Some(seconds(3600)), ..automatic };
-        assert_eq!([false, true].map(|has_failed| hourly.pause_after(seconds(1), has_failed)), [3600, 30].map(seconds));
+        assert_eq!(
+            [false, true].map(|has_failed| hourly.pause_after(seconds(1), has_failed)),
+            [3600, 30].map(seconds)
+        );
         assert_eq!(automatic.read_time(16 << 20), seconds(2));
     }
 }

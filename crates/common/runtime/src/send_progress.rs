@@ -1,10 +1,11 @@
-//! Asks the kernel whether a TCP peer still accepts data. A full socket does not show that: it becomes writable only after megabytes
-//! have drained.
+//! Asks the kernel whether a TCP peer still accepts data. A full socket does not show that: it
+//! becomes writable only after megabytes have drained.
 
 use std::os::fd::RawFd;
 use std::time::Duration;
 
-/// The time since the socket last sent data. Zero if that is unknown, or if data is in flight: the network is then the cause.
+/// The time since the socket last sent data. Zero if that is unknown, or if data is in flight: the
+/// network is then the cause.
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "rustix and socket2 have no function for TCP_INFO")]
 pub fn idle_time(socket: RawFd) -> Duration {
@@ -14,9 +15,22 @@ pub fn idle_time(socket: RawFd) -> Duration {
 
     let mut info = [0_u32; LAST_DATA_SENT_MS + 1];
     let mut length = size_of_val(&info) as libc::socklen_t;
-    // SAFETY: the kernel writes at most `length` bytes to `info`, and none if the descriptor is not a TCP socket.
-    unsafe { libc::getsockopt(socket, libc::IPPROTO_TCP, libc::TCP_INFO, info.as_mut_ptr().cast(), &raw mut length) };
-    Duration::from_millis(if info[UNACKNOWLEDGED] == 0 { info[LAST_DATA_SENT_MS].into() } else { 0 })
+    // SAFETY: the kernel writes at most `length` bytes to `info`, and none if the descriptor is not
+    // a TCP socket.
+    unsafe {
+        libc::getsockopt(
+            socket,
+            libc::IPPROTO_TCP,
+            libc::TCP_INFO,
+            info.as_mut_ptr().cast(),
+            &raw mut length,
+        )
+    };
+    Duration::from_millis(if info[UNACKNOWLEDGED] == 0 {
+        info[LAST_DATA_SENT_MS].into()
+    } else {
+        0
+    })
 }
 
 /// Unknown on this system.

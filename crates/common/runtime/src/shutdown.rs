@@ -7,12 +7,20 @@ use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
 /// Returns when the process may exit. The future from `execute` is dropped if its step times out.
-pub async fn run<F: Future<Output = ()>>(plan: ShutdownPlan, status: impl Fn() -> Status, execute: impl Fn(ShutdownStep) -> F) {
+pub async fn run<F: Future<Output = ()>>(
+    plan: ShutdownPlan,
+    status: impl Fn() -> Status,
+    execute: impl Fn(ShutdownStep) -> F,
+) {
     let mut shutdown = Shutdown::new(plan);
     let start = Instant::now();
     let mut poll = |is_step_finished| {
         let Status { role, pending, .. } = status();
-        let view = ShutdownView { is_leader: role == Role::Leader, has_pending_requests: pending > 0, is_step_finished };
+        let view = ShutdownView {
+            is_leader: role == Role::Leader,
+            has_pending_requests: pending > 0,
+            is_step_finished,
+        };
         shutdown.poll(consensus::Instant::ZERO + start.elapsed(), view)
     };
     let mut next = poll(true);

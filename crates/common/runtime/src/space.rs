@@ -16,7 +16,8 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum ratio of the space that a value takes in the data file to its size.
 const BACKLOG_FACTOR: u64 = 2;
 
-/// A handle that all threads of a member share. The default one has no directories, and always enough space.
+/// A handle that all threads of a member share. The default one has no directories, and always
+/// enough space.
 #[derive(Clone, Default)]
 pub struct SpaceMonitor(Arc<MonitorState>);
 
@@ -40,7 +41,11 @@ pub struct SpaceMonitorGuard {
 impl SpaceMonitor {
     /// Opens the reserves of the data directory, and of a separate log directory.
     pub fn new(data_dir: &Path, log_dir: Option<&Path>) -> SpaceMonitor {
-        let dirs = [data_dir].into_iter().chain(log_dir).map(|dir| (dir.into(), Reserve::open(dir))).collect();
+        let dirs = [data_dir]
+            .into_iter()
+            .chain(log_dir)
+            .map(|dir| (dir.into(), Reserve::open(dir)))
+            .collect();
         SpaceMonitor(Arc::new(MonitorState { dirs, ..MonitorState::default() }))
     }
 
@@ -54,14 +59,17 @@ impl SpaceMonitor {
         self.0.dirs[self.0.dirs.len() - 1].1.protect(disk)
     }
 
-    /// Ends startup, and starts the thread. `on_level` gets each new level, and `record` writes to the journal.
+    /// Ends startup, and starts the thread. `on_level` gets each new level, and `record` writes to
+    /// the journal.
     pub fn start(
         &self,
         on_level: impl Fn(SpaceLevel) + Send + 'static,
         record: impl Fn(Event, String) + Send + 'static,
     ) -> io::Result<SpaceMonitorGuard> {
         let monitor = self.clone();
-        let thread = thread::Builder::new().name("disk-space".to_owned()).spawn(move || monitor.run(&on_level, &record))?;
+        let thread = thread::Builder::new()
+            .name("disk-space".to_owned())
+            .spawn(move || monitor.run(&on_level, &record))?;
         let thread = thread.thread().clone();
         for (_, reserve) in &self.0.dirs {
             let thread = thread.clone();
@@ -104,23 +112,31 @@ impl SpaceMonitor {
         while !self.is_stopped() {
             let mut interval = IDLE_INTERVAL;
             let mut fullest = None;
-            for (number, ((dir, reserve), level)) in self.0.dirs.iter().zip(&mut levels).enumerate() {
+            for (number, ((dir, reserve), level)) in self.0.dirs.iter().zip(&mut levels).enumerate()
+            {
                 let Some(before) = reserve.measure() else { continue };
                 let limits = SpaceLimits::new(before.total_bytes);
                 reserve.refill(limits.reserve_bytes);
                 let mut available = reserve.measure().unwrap_or(before).available_bytes;
                 if number == 0 {
-                    available = available.saturating_sub(self.0.backlog_bytes.load(Ordering::Relaxed));
+                    available =
+                        available.saturating_sub(self.0.backlog_bytes.load(Ordering::Relaxed));
                     self.0.shortfall_bytes.store(limits.shortfall(available), Ordering::Relaxed);
-                    self.0.spare_bytes.store(available.saturating_sub(limits.reserve_bytes), Ordering::Relaxed);
+                    self.0
+                        .spare_bytes
+                        .store(available.saturating_sub(limits.reserve_bytes), Ordering::Relaxed);
                 }
                 *level = limits.level(available, *level);
                 interval = interval.min(limits.check_interval(available));
                 fullest = fullest.max(Some((*level, dir, available)));
             }
-            if let Some((level, dir, available)) = fullest.filter(|&(level, ..)| level != self.level()) {
+            if let Some((level, dir, available)) =
+                fullest.filter(|&(level, ..)| level != self.level())
+            {
                 on_level(level);
-                if let Some((event, text)) = describe(self.0.level.send_replace(level), level, dir, available) {
+                if let Some((event, text)) =
+                    describe(self.0.level.send_replace(level), level, dir, available)
+                {
                     record(event, text);
                 }
             }
@@ -138,13 +154,21 @@ impl Drop for SpaceMonitorGuard {
 }
 
 /// The journal entry for a change of the level, if it needs one.
-fn describe(before: SpaceLevel, level: SpaceLevel, dir: &Path, available_bytes: u64) -> Option<(Event, String)> {
+fn describe(
+    before: SpaceLevel,
+    level: SpaceLevel,
+    dir: &Path,
+    available_bytes: u64,
+) -> Option<(Event, String)> {
     let left = format!("{} left for {}", format_size(available_bytes), dir.display());
     if level >= SpaceLevel::Low {
-        (before < SpaceLevel::Low).then(|| (Event::DiskFull { available_bytes }, format!("has a full disk: {left}")))
+        (before < SpaceLevel::Low)
+            .then(|| (Event::DiskFull { available_bytes }, format!("has a full disk: {left}")))
     } else if before >= SpaceLevel::Low {
         Some((Event::DiskFreed { available_bytes }, format!("has disk space again: {left}")))
     } else {
-        (level > before).then(|| (Event::DiskLow { available_bytes }, format!("is running out of disk space: {left}")))
+        (level > before).then(|| {
+            (Event::DiskLow { available_bytes }, format!("is running out of disk space: {left}"))
+        })
     }
 }

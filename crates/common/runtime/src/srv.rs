@@ -1,6 +1,8 @@
-//! Looks up DNS SRV records (RFC 2782) under etcd's naming scheme: `_SERVICE[-ssl][-SUFFIX]._tcp.DOMAIN`.
+//! Looks up DNS SRV records (RFC 2782) under etcd's naming scheme:
+//! `_SERVICE[-ssl][-SUFFIX]._tcp.DOMAIN`.
 //!
-//! The C library's resolver sends the queries. Like Go's, it follows resolv.conf, and asks the name servers in order.
+//! The C library's resolver sends the queries. Like Go's, it follows resolv.conf, and asks the name
+//! servers in order.
 
 #[allow(unsafe_code, reason = "FFI to the C library")]
 mod resolver;
@@ -35,13 +37,16 @@ impl Record {
     }
 }
 
-/// Returns the TLS records and then the plaintext records of `service`, each ordered by priority. `suffix` is the value of
-/// `--discovery-srv-name`, and may be empty. As in etcd, the lookup fails only if it finds no record of either kind.
+/// Returns the TLS records and then the plaintext records of `service`, each ordered by priority.
+/// `suffix` is the value of `--discovery-srv-name`, and may be empty. As in etcd, the lookup fails
+/// only if it finds no record of either kind.
 pub async fn lookup(service: &str, suffix: &str, domain: &str) -> Result<Vec<Record>> {
     let separator = if suffix.is_empty() { "" } else { "-" };
     let name = |ssl: &str| format!("_{service}{ssl}{separator}{suffix}._tcp.{domain}");
     match tokio::join!(query(name("-ssl"), true), query(name(""), false)) {
-        (Err(secure), Err(plain)) => Err(Error::other(format!("error querying DNS SRV records for {secure}, and for {plain}"))),
+        (Err(secure), Err(plain)) => Err(Error::other(format!(
+            "error querying DNS SRV records for {secure}, and for {plain}"
+        ))),
         (secure, plain) => Ok(secure.into_iter().chain(plain).flatten().collect()),
     }
 }
@@ -55,13 +60,22 @@ async fn query(name: String, is_secure: bool) -> Result<Vec<Record>> {
 }
 
 fn parse(response: &[u8], is_secure: bool) -> Result<Vec<Record>> {
-    let packet = Packet::parse(response).map_err(|error| Error::other(format!("invalid DNS response: {error}")))?;
+    let packet = Packet::parse(response)
+        .map_err(|error| Error::other(format!("invalid DNS response: {error}")))?;
     let records = packet.answers.into_iter().filter_map(|answer| {
         let RData::SRV(srv) = answer.rdata else { return None };
         let host = srv.target.to_string().trim_end_matches('.').to_owned();
-        // The target "." means that the service is not available. Go also skips a target that is not a host name.
-        let is_host = !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
-        is_host.then_some(Record { host, port: srv.port, priority: srv.priority, weight: srv.weight, is_secure })
+        // The target "." means that the service is not available. Go also skips a target that is
+        // not a host name.
+        let is_host = !host.is_empty()
+            && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+        is_host.then_some(Record {
+            host,
+            port: srv.port,
+            priority: srv.priority,
+            weight: srv.weight,
+            is_secure,
+        })
     });
     let mut records: Vec<Record> = records.collect();
     records.sort_by_key(|record| record.priority);
@@ -73,11 +87,35 @@ mod tests {
     use super::*;
 
     fn urls(answers: &[(u8, &str)]) -> Result<Vec<String>> {
-        let mut response = vec![0, 1, 0x85, 0x80, 0, 1, 0, answers.len() as u8, 0, 0, 0, 0, 1, b'q', 0, 0, 33, 0, 1];
+        let mut response = vec![
+            0,
+            1,
+            0x85,
+            0x80,
+            0,
+            1,
+            0,
+            answers.len() as u8,
+            0,
+            0,
+            0,
+            0,
+            1,
+            b'q',
+            0,
+            0,
+            33,
+            0,
+            1,
+        ];
         for (priority, target) in answers {
-            let name = target.split('.').flat_map(|label| [label.len() as u8].into_iter().chain(label.bytes()));
+            let name = target
+                .split('.')
+                .flat_map(|label| [label.len() as u8].into_iter().chain(label.bytes()));
             let data: Vec<u8> = [0, *priority, 0, 7, 0, 80].into_iter().chain(name).collect();
-            response.extend([0xc0, 12, 0, 33, 0, 1, 0, 0, 0, 60, 0, data.len() as u8].into_iter().chain(data));
+            response.extend(
+                [0xc0, 12, 0, 33, 0, 1, 0, 0, 0, 60, 0, data.len() as u8].into_iter().chain(data),
+            );
         }
         parse(&response, true).map(|records| records.iter().map(Record::url).collect())
     }

@@ -93,7 +93,10 @@ pub struct StatusClient {
 
 impl StatusClient {
     pub fn new(tls: Connector) -> StatusClient {
-        StatusClient { client: Client::builder(TokioExecutor::new()).build(HttpConnector::new(tls, CONNECT_TIMEOUT)) }
+        StatusClient {
+            client: Client::builder(TokioExecutor::new())
+                .build(HttpConnector::new(tls, CONNECT_TIMEOUT)),
+        }
     }
 
     /// Fetches a member's status. Returns `None` on error or timeout.
@@ -102,7 +105,11 @@ impl StatusClient {
     }
 
     /// Like [`Self::status`], with the reason for a failure.
-    pub async fn try_status(&self, client_url: &str, timeout: Duration) -> Result<MemberReport, StatusError> {
+    pub async fn try_status(
+        &self,
+        client_url: &str,
+        timeout: Duration,
+    ) -> Result<MemberReport, StatusError> {
         let body = self.try_get(client_url, "/quorate/status", timeout).await?;
         serde_json::from_slice(&body).map_err(|_| StatusError::InvalidResponse)
     }
@@ -119,7 +126,10 @@ impl StatusClient {
             requests: Vec<RequestPoint>,
         }
         let event = self.get(client_url, "/quorate/events", timeout).await?;
-        let json = std::str::from_utf8(&event).ok()?.lines().find_map(|line| line.strip_prefix("data: "))?;
+        let json = std::str::from_utf8(&event)
+            .ok()?
+            .lines()
+            .find_map(|line| line.strip_prefix("data: "))?;
         Some(serde_json::from_str::<View>(json).ok()?.requests)
     }
 
@@ -137,10 +147,16 @@ impl StatusClient {
         self.try_get(client_url, path, timeout).await.ok()
     }
 
-    async fn try_get(&self, client_url: &str, path: &str, timeout: Duration) -> Result<Bytes, StatusError> {
+    async fn try_get(
+        &self,
+        client_url: &str,
+        path: &str,
+        timeout: Duration,
+    ) -> Result<Bytes, StatusError> {
         let url = format!("{client_url}{path}");
         let request = http_client::get(&self.client, &url, usize::MAX);
-        let result = tokio::time::timeout(timeout, request).await.map_err(|_| StatusError::Timeout)?;
+        let result =
+            tokio::time::timeout(timeout, request).await.map_err(|_| StatusError::Timeout)?;
         Ok(result?)
     }
 }

@@ -9,7 +9,11 @@ use tokio::task::JoinHandle;
 pub(crate) const BATCH_MAX: usize = 1024;
 
 /// Moves ready messages from `queue` to `batch`. Returns whether there were any.
-pub fn poll_batch<T>(queue: &mut UnboundedReceiver<T>, cx: &mut Context<'_>, batch: &mut Vec<T>) -> bool {
+pub fn poll_batch<T>(
+    queue: &mut UnboundedReceiver<T>,
+    cx: &mut Context<'_>,
+    batch: &mut Vec<T>,
+) -> bool {
     // A closed queue is always ready, with zero messages.
     matches!(queue.poll_recv_many(cx, batch, BATCH_MAX), Poll::Ready(count) if count > 0)
 }

@@ -1,7 +1,8 @@
 //! The threads that serve client connections.
 //!
-//! A connection and all its calls are pinned to one thread, so no work moves between threads. A new connection goes to the thread
-//! with the fewest connections. Threads are started on demand, while file descriptors are plentiful.
+//! A connection and all its calls are pinned to one thread, so no work moves between threads. A new
+//! connection goes to the thread with the fewest connections. Threads are started on demand, while
+//! file descriptors are plentiful.
 //!
 //! | threads | clients are served by |
 //! |---|---|
@@ -21,13 +22,19 @@ use tracing::warn;
 /// Maximum blocking threads per client thread, for encoding large responses and reading files.
 const BLOCKING_MAX: usize = 4;
 
-/// Maximum default number of threads. One thread applies all writes, so more only cost memory and descriptors.
+/// Maximum default number of threads. One thread applies all writes, so more only cost memory and
+/// descriptors.
 const DEFAULT_COUNT_MAX: NonZeroUsize = NonZeroUsize::new(16).unwrap();
 
-/// The default number of server threads: one per available core. With two cores the default is one, because the disk threads and
-/// the kernel need the other core, and a second thread costs more CPU time per request.
+/// The default number of server threads: one per available core. With two cores the default is one,
+/// because the disk threads and the kernel need the other core, and a second thread costs more CPU
+/// time per request.
 pub fn default_count() -> NonZeroUsize {
-    std::thread::available_parallelism().ok().filter(|cores| cores.get() > 2).unwrap_or(NonZeroUsize::MIN).min(DEFAULT_COUNT_MAX)
+    std::thread::available_parallelism()
+        .ok()
+        .filter(|cores| cores.get() > 2)
+        .unwrap_or(NonZeroUsize::MIN)
+        .min(DEFAULT_COUNT_MAX)
 }
 
 /// The client thread pool. Dropping it closes the connections on its threads.
@@ -48,14 +55,21 @@ struct ClientThread {
 }
 
 impl ClientThreads {
-    /// Creates the pool for a server with `threads` threads in total. Must be called on the server's main thread.
+    /// Creates the pool for a server with `threads` threads in total. Must be called on the
+    /// server's main thread.
     pub fn new(name: &str, threads: NonZeroUsize) -> ClientThreads {
-        let main_thread = ClientThread { runtime: Handle::current(), connections: Arc::default(), _thread: None };
+        let main_thread =
+            ClientThread { runtime: Handle::current(), connections: Arc::default(), _thread: None };
         let (threads_max, started) = match threads.get() {
             few @ ..=2 => (few, vec![main_thread]),
             many => (many - 1, Vec::new()),
         };
-        ClientThreads { name: name.to_owned(), threads_max, started: Mutex::new(started), descriptors: ClientDescriptors::new(0) }
+        ClientThreads {
+            name: name.to_owned(),
+            threads_max,
+            started: Mutex::new(started),
+            descriptors: ClientDescriptors::new(0),
+        }
     }
 
     /// Moves a connection to a thread, and serves it there.
@@ -72,17 +86,25 @@ impl ClientThreads {
         });
     }
 
-    /// Waits until every thread has read the data that was pending on its sockets at the time of the call.
+    /// Waits until every thread has read the data that was pending on its sockets at the time of
+    /// the call.
     pub async fn catch_up(&self) {
         let barrier = |thread: &ClientThread| {
-            // The first yield resumes after the runtime has polled for I/O, and the second after the woken tasks have run.
+            // The first yield resumes after the runtime has polled for I/O, and the second after
+            // the woken tasks have run.
             let barrier: Task = Box::pin(async {
                 tokio::task::yield_now().await;
                 tokio::task::yield_now().await;
             });
             thread.runtime.spawn(barrier)
         };
-        let barriers: Vec<_> = self.started.lock().unwrap_or_else(PoisonError::into_inner).iter().map(barrier).collect();
+        let barriers: Vec<_> = self
+            .started
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .iter()
+            .map(barrier)
+            .collect();
         for barrier in barriers {
             let _ = barrier.await;
         }
@@ -91,8 +113,15 @@ impl ClientThreads {
     fn choose(&self, may_start: bool) -> (Handle, Arc<()>) {
         let mut started = self.started.lock().unwrap_or_else(PoisonError::into_inner);
         let load = |thread: &ClientThread| Arc::strong_count(&thread.connections) - 1;
-        if may_start && started.len() < self.threads_max && started.iter().all(|thread| load(thread) > 0) {
-            match RuntimeThread::start(format!("{}-clients-{}", self.name, started.len() + 1), BLOCKING_MAX, None) {
+        if may_start
+            && started.len() < self.threads_max
+            && started.iter().all(|thread| load(thread) > 0)
+        {
+            match RuntimeThread::start(
+                format!("{}-clients-{}", self.name, started.len() + 1),
+                BLOCKING_MAX,
+                None,
+            ) {
                 Ok(thread) => started.push(ClientThread {
                     runtime: thread.runtime.clone(),
                     connections: Arc::default(),
@@ -126,7 +155,10 @@ mod tests {
             let name_tx = name_tx.clone();
             threads.serve(listener.accept().await.unwrap().0, |mut socket| {
                 Box::pin(async move {
-                    let name = std::thread::current().name().and_then(|name| name.strip_prefix("m-clients-")).map(str::to_owned);
+                    let name = std::thread::current()
+                        .name()
+                        .and_then(|name| name.strip_prefix("m-clients-"))
+                        .map(str::to_owned);
                     name_tx.send(name.unwrap_or("own".to_owned())).unwrap();
                     let _ = socket.read_u8().await;
                 })
@@ -138,7 +170,9 @@ mod tests {
 
     #[tokio::test]
     async fn connections_are_balanced_across_client_threads() {
-        for (count, expected) in [(1, ["own"; 4]), (2, ["own", "2", "own", "2"]), (4, ["1", "2", "3", "1"])] {
+        for (count, expected) in
+            [(1, ["own"; 4]), (2, ["own", "2", "own", "2"]), (4, ["1", "2", "3", "1"])]
+        {
             let threads = ClientThreads::new("m", NonZeroUsize::new(count).unwrap());
             assert_eq!(served_by(&threads, 4).await.0, expected);
         }

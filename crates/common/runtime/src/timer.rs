@@ -30,8 +30,8 @@ impl LoopTimer {
         }
     }
 
-    /// Returns true, once, when the deadline has passed. [`Instant::ZERO`] fires immediately, without waiting for tokio's next
-    /// millisecond tick.
+    /// Returns true, once, when the deadline has passed. [`Instant::ZERO`] fires immediately,
+    /// without waiting for tokio's next millisecond tick.
     pub fn has_fired(&mut self, cx: &mut Context<'_>) -> bool {
         let has_fired = match self.at {
             None | Some(Instant::NEVER) => false,

@@ -1,5 +1,5 @@
-//! The HTTP server for the built-in web pages and a pod's port. Each page has its own local address and loads no external
-//! resources.
+//! The HTTP server for the built-in web pages and a pod's port. Each page has its own local address
+//! and loads no external resources.
 
 use crate::page::HEADERS;
 use bytes::Bytes;
@@ -42,8 +42,8 @@ pub trait HttpHandler: Send + Sync + 'static {
 pub enum ConnectionPolicy {
     /// Connections stay open between requests. At the limit, a new connection waits.
     Persistent,
-    /// A connection serves one request within `timeout`, which includes the TLS handshake. At the limit, a new connection closes
-    /// the oldest.
+    /// A connection serves one request within `timeout`, which includes the TLS handshake. At the
+    /// limit, a new connection closes the oldest.
     SingleRequest { timeout: Duration },
 }
 
@@ -57,12 +57,20 @@ pub struct PortSettings {
 
 /// Accepts connections and serves the page on each.
 pub async fn accept(listener: TcpListener, page: Arc<impl HttpHandler>) {
-    let settings = PortSettings { tls: None, connections_max: PAGE_CONNECTIONS_MAX, policy: ConnectionPolicy::Persistent };
+    let settings = PortSettings {
+        tls: None,
+        connections_max: PAGE_CONNECTIONS_MAX,
+        policy: ConnectionPolicy::Persistent,
+    };
     accept_with(listener, settings, page).await;
 }
 
 /// Accepts connections and passes their requests to `handler`.
-pub async fn accept_with(listener: TcpListener, settings: PortSettings, handler: Arc<impl HttpHandler>) {
+pub async fn accept_with(
+    listener: TcpListener,
+    settings: PortSettings,
+    handler: Arc<impl HttpHandler>,
+) {
     let permits = Arc::new(Semaphore::new(settings.connections_max));
     let mut evictable: VecDeque<JoinHandle<_>> = VecDeque::new();
     loop {
@@ -75,7 +83,8 @@ pub async fn accept_with(listener: TcpListener, settings: PortSettings, handler:
         let connection = serve(socket, peer.ip(), settings.clone(), handler.clone());
         match settings.policy {
             ConnectionPolicy::Persistent => {
-                let permit = permits.clone().acquire_owned().await.expect("semaphore is never closed");
+                let permit =
+                    permits.clone().acquire_owned().await.expect("semaphore is never closed");
                 tokio::spawn(async move {
                     connection.await;
                     drop(permit);
@@ -92,7 +101,12 @@ pub async fn accept_with(listener: TcpListener, settings: PortSettings, handler:
     }
 }
 
-async fn serve(socket: TcpStream, peer: IpAddr, settings: PortSettings, handler: Arc<impl HttpHandler>) {
+async fn serve(
+    socket: TcpStream,
+    peer: IpAddr,
+    settings: PortSettings,
+    handler: Arc<impl HttpHandler>,
+) {
     let stream = match settings.tls {
         Some(tls) => {
             let Ok((stream, _)) = tls.accept(socket, peer, |socket| socket).await else { return };
@@ -101,21 +115,28 @@ async fn serve(socket: TcpStream, peer: IpAddr, settings: PortSettings, handler:
         None => Stream::plain(socket),
     };
 
-    let service = service_fn(|request| async { Ok::<_, Infallible>(handler.handle(request).await) });
+    let service =
+        service_fn(|request| async { Ok::<_, Infallible>(handler.handle(request).await) });
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).keep_alive(matches!(settings.policy, ConnectionPolicy::Persistent));
+    http.timer(TokioTimer::new())
+        .keep_alive(matches!(settings.policy, ConnectionPolicy::Persistent));
     // A client that disconnects causes an error, which can be ignored.
     let _ = http.serve_connection(TokioIo::new(stream), service).await;
 }
 
 /// Whether the `Host` header names the local page at `port`. Guards against DNS rebinding.
 pub fn has_local_host(port: u16, headers: &HeaderMap) -> bool {
-    headers.get(HOST).and_then(|host| host.to_str().ok()).is_some_and(|host| is_local_authority(port, host))
+    headers
+        .get(HOST)
+        .and_then(|host| host.to_str().ok())
+        .is_some_and(|host| is_local_authority(port, host))
 }
 
 /// Whether a request is same-origin, or has no `Origin` header because the client is not a browser.
 pub fn is_same_origin(port: u16, headers: &HeaderMap) -> bool {
-    let origin = headers.get(ORIGIN).map(|origin| origin.to_str().unwrap_or_default().trim_start_matches("http://"));
+    let origin = headers
+        .get(ORIGIN)
+        .map(|origin| origin.to_str().unwrap_or_default().trim_start_matches("http://"));
     origin.is_none_or(|origin| is_local_authority(port, origin))
 }
 
@@ -130,7 +151,11 @@ pub fn text_response(status: StatusCode, text: &str) -> Response<Body> {
 
 /// Builds a text response with the given content type.
 pub fn full_response(status: StatusCode, content_type: &'static str, text: &str) -> Response<Body> {
-    http_response(status, content_type, Full::new(Bytes::copy_from_slice(text.as_bytes())).boxed_unsync())
+    http_response(
+        status,
+        content_type,
+        Full::new(Bytes::copy_from_slice(text.as_bytes())).boxed_unsync(),
+    )
 }
 
 /// Builds a response with the given content type and the security headers.
@@ -165,21 +190,31 @@ mod tests {
     async fn start(timeout: Duration) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let settings = PortSettings { tls: None, connections_max: 1, policy: ConnectionPolicy::SingleRequest { timeout } };
+        let settings = PortSettings {
+            tls: None,
+            connections_max: 1,
+            policy: ConnectionPolicy::SingleRequest { timeout },
+        };
         tokio::spawn(accept_with(listener, settings, Arc::new(EchoPath)));
         address
     }
 
     /// Waits for less than hyper's own timeout of 30 s for a request's headers.
     async fn assert_closed(mut socket: TcpStream) {
-        tokio::time::timeout(Duration::from_secs(20), socket.read_u8()).await.expect("connection is closed").unwrap_err();
+        tokio::time::timeout(Duration::from_secs(20), socket.read_u8())
+            .await
+            .expect("connection is closed")
+            .unwrap_err();
     }
 
     #[tokio::test]
     async fn new_connection_closes_the_oldest_at_the_limit() {
         let address = start(LONG_TIMEOUT).await;
         let oldest = TcpStream::connect(address).await.unwrap();
-        let (body, ()) = tokio::join!(get_once("localhost", vec![address], None, "/abc", 4), assert_closed(oldest));
+        let (body, ()) = tokio::join!(
+            get_once("localhost", vec![address], None, "/abc", 4),
+            assert_closed(oldest)
+        );
         assert_eq!(body.unwrap(), "/abc");
     }
 

@@ -13,12 +13,16 @@ const REOPEN_INTERVAL: Duration = Duration::from_secs(1);
 pub fn log_change(before: Option<Impairment>, after: Option<Impairment>) {
     match after {
         _ if before == after => {}
-        Some(impairment) => warn!("disconnecting all clients, so that they use other members; {}", impairment.reason()),
+        Some(impairment) => warn!(
+            "disconnecting all clients, so that they use other members; {}",
+            impairment.reason()
+        ),
         None => info!("accepting clients again"),
     }
 }
 
-/// Binds a closed port without listening. Connections are refused, and no outgoing connection takes the port.
+/// Binds a closed port without listening. Connections are refused, and no outgoing connection takes
+/// the port.
 pub fn reserve_port(address: SocketAddr, reuse_port: bool) -> Option<tokio::net::TcpSocket> {
     // Other systems drop connection attempts to such a port silently.
     if !cfg!(target_os = "linux") {

@@ -1,5 +1,5 @@
-//! Measures the cost of persisting entries. The in-memory disk isolates the WAL's own overhead; the real disk shows how batching
-//! amortizes the fsync.
+//! Measures the cost of persisting entries. The in-memory disk isolates the WAL's own overhead; the
+//! real disk shows how batching amortizes the fsync.
 
 #[path = "../tests/memory/mod.rs"]
 mod memory;
@@ -27,16 +27,31 @@ impl Writer {
     fn new(disk: &Disk) -> Writer {
         disk.create_dir("").expect("create directory");
         let identity = Identity::of(1, NodeId(1));
-        let log = Log::create(disk, LogOptions::default(), identity, Position::ZERO, HardState::default()).expect("create log");
+        let log = Log::create(
+            disk,
+            LogOptions::default(),
+            identity,
+            Position::ZERO,
+            HardState::default(),
+        )
+        .expect("create log");
         Writer { log, last: 0, data: Bytes::from(vec![7; ENTRY_BYTES]) }
     }
 
     /// Writes a batch and makes it durable.
     fn write(&mut self, count: u64) {
-        let entry = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: self.data.clone() };
+        let entry = |index| Entry {
+            position: Position::new(1, index),
+            kind: EntryKind::Command,
+            data: self.data.clone(),
+        };
         let after = Position::new(u64::from(self.last > 0), self.last);
         let entries = (self.last + 1..=self.last + count).map(entry).collect();
-        let persist = Persist { ticket: Ticket(1), hard_state: None, append: Some(Append { after, entries }) };
+        let persist = Persist {
+            ticket: Ticket(1),
+            hard_state: None,
+            append: Some(Append { after, entries }),
+        };
         self.log.write(&[persist]).expect("write");
         self.log.sync().expect("sync");
         self.last += count;

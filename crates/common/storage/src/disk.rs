@@ -1,8 +1,9 @@
 //! The only interface between a member and its disk.
 //!
-//! All persistent state goes through a [`Disk`], which wraps a [`FileSystem`]: a small, synchronous interface without policy.
-//! Production uses the operating system's files ([`Disk::real`]), process tests use files for which `kill -9` acts as a power
-//! failure (`Disk::lossy`), and the simulator has its own. `Disk` is a concrete type, so its callers are compiled only once.
+//! All persistent state goes through a [`Disk`], which wraps a [`FileSystem`]: a small, synchronous
+//! interface without policy. Production uses the operating system's files ([`Disk::real`]), process
+//! tests use files for which `kill -9` acts as a power failure (`Disk::lossy`), and the simulator
+//! has its own. `Disk` is a concrete type, so its callers are compiled only once.
 //!
 //! An implementation guarantees only the following:
 //!
@@ -15,8 +16,8 @@
 //!   sync_dir   all earlier creates, renames and removes in this directory survive a power failure
 //! ```
 //!
-//! A 512-byte sector is written atomically, without affecting adjacent sectors. A write to part of a sector leaves the rest
-//! unchanged, even if the write is torn.
+//! A 512-byte sector is written atomically, without affecting adjacent sectors. A write to part of
+//! a sector leaves the rest unchanged, even if the write is torn.
 //!
 //! Paths are `/`-separated and relative to the member's directory, whose own path is `""`.
 
@@ -60,27 +61,32 @@ impl Disk {
         Disk(Arc::new(files))
     }
 
-    /// A disk backed by the OS directory `root`, which need not exist yet. New files are [private](crate::permissions).
+    /// A disk backed by the OS directory `root`, which need not exist yet. New files are
+    /// [private](crate::permissions).
     pub fn real(root: &Path) -> Disk {
         Disk::new(RealFiles::new(root))
     }
 
-    /// Like [`Disk::real`], for a working copy of `original`. Error messages name the files in `original`.
+    /// Like [`Disk::real`], for a working copy of `original`. Error messages name the files in
+    /// `original`.
     pub fn working_copy(root: &Path, original: &Path) -> Disk {
         Disk::new(RealFiles::copy(root, original))
     }
 
-    /// A disk that cannot be modified, and that works on a read-only mount. Its locks exclude a member, but not another reader.
+    /// A disk that cannot be modified, and that works on a read-only mount. Its locks exclude a
+    /// member, but not another reader.
     pub fn read_only(root: &Path) -> Disk {
         Disk::new(read_only::ReadOnlyDir::new(root))
     }
 
-    /// Like [`Disk::read_only`], but accepts changes and keeps them in memory. Recovery can thus run without an effect.
+    /// Like [`Disk::read_only`], but accepts changes and keeps them in memory. Recovery can thus
+    /// run without an effect.
     pub fn preview(root: &Path) -> Disk {
         Disk::new(overlay::Overlay::new(Disk::read_only(root), false))
     }
 
-    /// The constructor that `QUORATE_TEST_DISK` selects. Always `None` without the `test-hooks` feature.
+    /// The constructor that `QUORATE_TEST_DISK` selects. Always `None` without the `test-hooks`
+    /// feature.
     pub fn test_override() -> Option<fn(&Path) -> Disk> {
         #[cfg(feature = "test-hooks")]
         if std::env::var_os("QUORATE_TEST_DISK").is_some_and(|disk| disk == "lossy") {
@@ -115,17 +121,19 @@ pub trait FileSystem: Send + Sync + 'static {
     /// Opens an existing file for reading and writing.
     fn open(&self, path: &str) -> io::Result<File>;
 
-    /// Creates a file for reading and writing. Fails with [`io::ErrorKind::AlreadyExists`] if it exists.
+    /// Creates a file for reading and writing. Fails with [`io::ErrorKind::AlreadyExists`] if it
+    /// exists.
     fn create(&self, path: &str) -> io::Result<File>;
 
-    /// Returns the sorted names of a directory's entries. Fails with [`io::ErrorKind::NotFound`] if the directory does not exist.
+    /// Returns the sorted names of a directory's entries. Fails with [`io::ErrorKind::NotFound`] if
+    /// the directory does not exist.
     fn list(&self, dir: &str) -> io::Result<Vec<String>>;
 
     /// Renames a file within its directory, replacing `to` if it exists.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Hard-links an immutable file, or copies it if hard links are unsupported. `to` must not exist. The contents remain as
-    /// durable as before.
+    /// Hard-links an immutable file, or copies it if hard links are unsupported. `to` must not
+    /// exist. The contents remain as durable as before.
     fn link(&self, from: &str, to: &str) -> io::Result<()> {
         copy(self, from, to)
     }
@@ -133,20 +141,21 @@ pub trait FileSystem: Send + Sync + 'static {
     /// Removes a file. Open handles remain readable.
     fn remove(&self, path: &str) -> io::Result<()>;
 
-    /// Like [`FileSystem::remove`], but may return before the space is free. Freeing the blocks and cached pages of a log segment
-    /// takes as long as hundreds of syncs.
+    /// Like [`FileSystem::remove`], but may return before the space is free. Freeing the blocks and
+    /// cached pages of a log segment takes as long as hundreds of syncs.
     fn remove_large(&self, path: &str) -> io::Result<()> {
         self.remove(path)
     }
 
-    /// Creates a directory and any missing parents; `""` creates the root. Succeeds if the directory exists.
+    /// Creates a directory and any missing parents; `""` creates the root. Succeeds if the
+    /// directory exists.
     fn create_dir(&self, path: &str) -> io::Result<()>;
 
     /// Makes all earlier creates, renames and removes in a directory durable.
     fn sync_dir(&self, dir: &str) -> io::Result<()>;
 
-    /// Opens or creates a file and locks it exclusively, until the returned lock is dropped or the process ends. Fails with
-    /// [`io::ErrorKind::WouldBlock`] if the file is locked already.
+    /// Opens or creates a file and locks it exclusively, until the returned lock is dropped or the
+    /// process ends. Fails with [`io::ErrorKind::WouldBlock`] if the file is locked already.
     fn lock(&self, path: &str) -> io::Result<Lock>;
 
     /// Formats `path` for user-facing messages.
@@ -154,14 +163,14 @@ pub trait FileSystem: Send + Sync + 'static {
         path.to_owned()
     }
 
-    /// Opens another directory, given a path returned by [`FileSystem::describe`]. Returns `None` if the implementation is
-    /// confined to its root.
+    /// Opens another directory, given a path returned by [`FileSystem::describe`]. Returns `None`
+    /// if the implementation is confined to its root.
     fn open_other(&self, _dir: &str) -> Option<Disk> {
         None
     }
 
-    /// Returns a unique, path-independent id of a file or directory. Fails with [`io::ErrorKind::NotFound`] if it does not
-    /// exist.
+    /// Returns a unique, path-independent id of a file or directory. Fails with
+    /// [`io::ErrorKind::NotFound`] if it does not exist.
     fn inode(&self, dir: &str) -> io::Result<String> {
         Ok(self.describe(dir))
     }
@@ -190,23 +199,26 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Makes all earlier writes durable (fdatasync).
     fn sync(&self) -> io::Result<()>;
 
-    /// Returns the first range at or after `offset` that may contain data. Skipped bytes read as zeros, as does the rest of the
-    /// file if the range is empty. The default implementation reports no holes.
+    /// Returns the first range at or after `offset` that may contain data. Skipped bytes read as
+    /// zeros, as does the rest of the file if the range is empty. The default implementation
+    /// reports no holes.
     fn next_data_range(&self, offset: u64) -> io::Result<Range<u64>> {
         let length = self.len()?;
         Ok(offset.min(length)..length)
     }
 
-    /// Like [`DiskFile::read_at`], but bypasses the OS cache where possible. No other thread may use this handle.
+    /// Like [`DiskFile::read_at`], but bypasses the OS cache where possible. No other thread may
+    /// use this handle.
     fn read_uncached(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         self.read_at(offset, buffer)
     }
 
-    /// Drops the unmodified pages of a range from the OS cache, where possible, so that the next read reaches the device.
+    /// Drops the unmodified pages of a range from the OS cache, where possible, so that the next
+    /// read reaches the device.
     fn evict(&self, _range: Range<u64>) {}
 
-    /// Deallocates a byte range without changing the file length. The caller must not read the range until it is rewritten. The
-    /// default implementation writes zeros.
+    /// Deallocates a byte range without changing the file length. The caller must not read the
+    /// range until it is rewritten. The default implementation writes zeros.
     fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {
         let length = range.end.min(self.len()?).saturating_sub(range.start);
         if length == 0 { Ok(()) } else { self.write_at(range.start, &vec![0; length as usize]) }
@@ -243,24 +255,36 @@ pub fn copy_unsynced(from: &File, to: &File) -> io::Result<()> {
 }
 
 /// Returns a `map_err` adapter that adds the operation and path to an I/O error.
-pub fn disk_error(disk: &Disk, operation: DiskOperation, path: &str) -> impl FnOnce(io::Error) -> DiskError {
+pub fn disk_error(
+    disk: &Disk,
+    operation: DiskOperation,
+    path: &str,
+) -> impl FnOnce(io::Error) -> DiskError {
     move |source| DiskError { operation, path: disk.describe(path), source }
 }
 
 /// Atomically and durably creates or replaces the file `name`, via the temporary file `temp_name`.
-pub fn replace_file(disk: &Disk, temp_name: &str, name: &str, bytes: &[u8]) -> Result<(), DiskError> {
+pub fn replace_file(
+    disk: &Disk,
+    temp_name: &str,
+    name: &str,
+    bytes: &[u8],
+) -> Result<(), DiskError> {
     remove_if_exists(disk, temp_name)?;
-    let file = disk.create(temp_name).map_err(disk_error(disk, DiskOperation::Create, temp_name))?;
+    let file =
+        disk.create(temp_name).map_err(disk_error(disk, DiskOperation::Create, temp_name))?;
     file.write_at(0, bytes).map_err(disk_error(disk, DiskOperation::Write, temp_name))?;
     file.sync().map_err(disk_error(disk, DiskOperation::Sync, temp_name))?;
     disk.rename(temp_name, name).map_err(disk_error(disk, DiskOperation::Rename, temp_name))?;
     disk.sync_dir("").map_err(disk_error(disk, DiskOperation::Sync, ""))
 }
 
-/// Whether a read failed because of a bad block, as opposed to the state of the process or the system.
+/// Whether a read failed because of a bad block, as opposed to the state of the process or the
+/// system.
 ///
-/// A buffered read reports `EIO`. A direct read reports the block layer's own error: `ENODATA` for a medium error, and `EILSEQ` for a
-/// failed integrity check. File systems report a wrong checksum as `EBADMSG` or `EUCLEAN`.
+/// A buffered read reports `EIO`. A direct read reports the block layer's own error: `ENODATA` for
+/// a medium error, and `EILSEQ` for a failed integrity check. File systems report a wrong checksum
+/// as `EBADMSG` or `EUCLEAN`.
 pub fn is_unreadable(error: &io::Error) -> bool {
     match Errno::from_io_error(error) {
         Some(Errno::IO | Errno::NODATA | Errno::ILSEQ | Errno::BADMSG) => true,
@@ -281,7 +305,11 @@ pub(crate) fn remove_if_exists(disk: &Disk, path: &str) -> Result<bool, DiskErro
 /// Lists a directory. Returns `None` if it does not exist or is a file.
 pub fn list_dir(disk: &Disk, path: &str) -> Result<Option<Vec<String>>, DiskError> {
     match disk.list(path) {
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+        Err(error)
+            if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) =>
+        {
+            Ok(None)
+        }
         result => result.map(Some).map_err(disk_error(disk, DiskOperation::List, path)),
     }
 }

@@ -5,8 +5,8 @@ use std::io;
 
 /// A failed disk operation. The error is fatal: the process reports it and stops.
 ///
-/// In particular, a failed sync is never retried. The kernel may have dropped the dirty pages that it could not write, so a retry
-/// could falsely report success.
+/// In particular, a failed sync is never retried. The kernel may have dropped the dirty pages that
+/// it could not write, so a retry could falsely report success.
 #[derive(Debug, thiserror::Error)]
 #[error("could not {operation} {path}: {source}")]
 pub struct DiskError {
@@ -14,7 +14,8 @@ pub struct DiskError {
     pub operation: DiskOperation,
     /// The path, formatted for display.
     pub path: String,
-    /// The underlying I/O error. The message includes it, so the raw name keeps `thiserror` from returning it as a source too.
+    /// The underlying I/O error. The message includes it, so the raw name keeps `thiserror` from
+    /// returning it as a source too.
     pub r#source: io::Error,
 }
 
@@ -22,7 +23,10 @@ impl DiskError {
     /// Whether this is a permission or file type error, which persists until the operator fixes it.
     pub fn is_permanent(&self) -> bool {
         use io::ErrorKind::{IsADirectory, NotADirectory, PermissionDenied, ReadOnlyFilesystem};
-        matches!(self.source.kind(), IsADirectory | NotADirectory | PermissionDenied | ReadOnlyFilesystem)
+        matches!(
+            self.source.kind(),
+            IsADirectory | NotADirectory | PermissionDenied | ReadOnlyFilesystem
+        )
     }
 }
 

@@ -5,7 +5,8 @@ pub fn needs_escape(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Escapes the characters of [`needs_escape`], except those in `keep`. The escapes are JSON's, so compact JSON keeps its value.
+/// Escapes the characters of [`needs_escape`], except those in `keep`. The escapes are JSON's, so
+/// compact JSON keeps its value.
 pub fn escape_controls(text: &str, keep: &[char]) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {

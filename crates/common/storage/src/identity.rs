@@ -3,7 +3,8 @@
 use consensus::NodeId;
 use std::fmt;
 
-/// Identifies the owner of a data directory. Every file records it, so another member's files are always detected.
+/// Identifies the owner of a data directory. Every file records it, so another member's files are
+/// always detected.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Identity(pub [u8; 16]);
 

@@ -1,7 +1,7 @@
 //! A small file that may lag its owner, or be lost. It keeps frequent changes off the write path.
 //!
-//! The file has one line of text and its checksum. It is overwritten in place, so an update needs no disk space, and a tool that copies
-//! the directory meets no temporary file.
+//! The file has one line of text and its checksum. It is overwritten in place, so an update needs
+//! no disk space, and a tool that copies the directory meets no temporary file.
 
 use crate::{Disk, File, without_reserve};
 use std::io::{self, ErrorKind};
@@ -15,7 +15,8 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(20);
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 const BYTES_MAX: usize = 64 << 10;
 
-/// Writes a file in the background. Its thread syncs the last change and exits once this is dropped.
+/// Writes a file in the background. Its thread syncs the last change and exits once this is
+/// dropped.
 pub struct LazyFile {
     writer: Arc<Writer>,
     changes: SyncSender<()>,
@@ -39,8 +40,13 @@ impl LazyFile {
     }
 
     /// Starts the thread. It drops `guard`, such as the directory's lock, after its last write.
-    pub fn start(disk: Disk, name: &'static str, guard: impl Send + 'static) -> io::Result<(LazyFile, JoinHandle<()>)> {
-        let writer = Arc::new(Writer { disk, name, line: Mutex::default(), writing: Mutex::default() });
+    pub fn start(
+        disk: Disk,
+        name: &'static str,
+        guard: impl Send + 'static,
+    ) -> io::Result<(LazyFile, JoinHandle<()>)> {
+        let writer =
+            Arc::new(Writer { disk, name, line: Mutex::default(), writing: Mutex::default() });
         let (changes, changed) = sync_channel(1);
         let file = LazyFile { writer: writer.clone(), changes };
 

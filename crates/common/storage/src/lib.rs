@@ -1,9 +1,10 @@
 //! The disk abstraction, the write-ahead log (WAL) and I/O pacing.
 //!
 //! - [`Disk`] is a directory on any [`FileSystem`]. All persistent state goes through it.
-//! - [`Log`] is the WAL. One thread writes it, in the order that a [`LogSchedule`] decides; a [`LogReader`] reads it from any
-//!   thread.
-//! - [`repair`] records repairs and sets corrupt files aside. [`scrub`] finds them while a member runs.
+//! - [`Log`] is the WAL. One thread writes it, in the order that a [`LogSchedule`] decides; a
+//!   [`LogReader`] reads it from any thread.
+//! - [`repair`] records repairs and sets corrupt files aside. [`scrub`] finds them while a member
+//!   runs.
 //! - [`origin`] distinguishes a data directory from its copies.
 //! - [`permissions`] keeps new files and directories private.
 //! - [`Reserve`] holds back space for the case that the disk fills up.
@@ -14,9 +15,12 @@
 //!
 //! # Invariants
 //!
-//! - After [`Log::sync`] returns, all earlier writes survive a power failure. Corruption is reported as a [`RecoveryError`].
-//! - The WAL is compacted only up to a position that is durable elsewhere: [`Log::compact`] requires a [`DurablePosition`].
-//! - A snapshot is durable before the entries that it replaces are discarded ([`Log::install_snapshot`]).
+//! - After [`Log::sync`] returns, all earlier writes survive a power failure. Corruption is
+//!   reported as a [`RecoveryError`].
+//! - The WAL is compacted only up to a position that is durable elsewhere: [`Log::compact`]
+//!   requires a [`DurablePosition`].
+//! - A snapshot is durable before the entries that it replaces are discarded
+//!   ([`Log::install_snapshot`]).
 
 mod disk;
 mod error;
@@ -34,8 +38,9 @@ mod wal;
 mod zero_fill;
 
 pub use disk::{
-    AvailableSpace, Disk, DiskFile, File, FileLock, FileSystem, Lock, ReadBuffer, Reserve, copy_unsynced, disk_error,
-    is_unreadable, list_dir, replace_file, rewrite_range, without_reserve, write_zeros,
+    AvailableSpace, Disk, DiskFile, File, FileLock, FileSystem, Lock, ReadBuffer, Reserve,
+    copy_unsynced, disk_error, is_unreadable, list_dir, replace_file, rewrite_range,
+    without_reserve, write_zeros,
 };
 pub use error::{DiskError, DiskOperation};
 pub use escape::{escape_controls, needs_escape};
@@ -45,8 +50,8 @@ pub use pacing::{pace, paced};
 pub use size::format_size;
 pub use torn::has_unwritten_sector;
 pub use wal::{
-    DurablePosition, LOG_SUMMARY, Log, LogOptions, LogReader, LogRepair, LogSchedule, LogScrub, LogStep, LogSurvey,
-    RecoveredLogMetadata, RecoveryError, remove_segments,
+    DurablePosition, LOG_SUMMARY, Log, LogOptions, LogReader, LogRepair, LogSchedule, LogScrub,
+    LogStep, LogSurvey, RecoveredLogMetadata, RecoveryError, remove_segments,
 };
 pub use zero_fill::ZeroFill;
 

@@ -1,8 +1,9 @@
 //! Distinguishes a data directory from its copies, which may lack writes that clients have seen.
 //!
-//! An *origin file* contains the birth times of itself and of its directory. No copy preserves those, so a file that does not describe
-//! itself belongs to a copy. Every start replaces the file, so a copy that is written over the original files is detected too.
-//! A snapshot of a whole volume is not detected.
+//! An *origin file* contains the birth times of itself and of its directory. No copy preserves
+//! those, so a file that does not describe itself belongs to a copy. Every start replaces the file,
+//! so a copy that is written over the original files is detected too. A snapshot of a whole volume
+//! is not detected.
 
 use crate::disk::remove_if_exists;
 use crate::{Disk, DiskError, DiskOperation, disk_error};
@@ -15,7 +16,8 @@ use std::time::UNIX_EPOCH;
 /// Maximum number of bytes to read, far above the length of a description.
 const BYTES_MAX: u64 = 256;
 
-/// Whether the origin file at `path` does not describe itself. A missing or unreadable file proves nothing.
+/// Whether the origin file at `path` does not describe itself. A missing or unreadable file proves
+/// nothing.
 pub fn is_copy(path: &Path) -> bool {
     let differs = || {
         let mut recorded = Vec::new();
@@ -25,8 +27,14 @@ pub fn is_copy(path: &Path) -> bool {
     differs().unwrap_or(false)
 }
 
-/// Durably replaces the origin file `name` with one that describes itself. `disk` must be backed by the directory `root`.
-pub fn mark_original(disk: &Disk, root: &Path, temp_name: &str, name: &str) -> Result<(), DiskError> {
+/// Durably replaces the origin file `name` with one that describes itself. `disk` must be backed by
+/// the directory `root`.
+pub fn mark_original(
+    disk: &Disk,
+    root: &Path,
+    temp_name: &str,
+    name: &str,
+) -> Result<(), DiskError> {
     remove_if_exists(disk, temp_name)?;
     let write = || {
         let file = disk.create(temp_name)?;
@@ -45,7 +53,8 @@ fn describe(file: &Path) -> io::Result<String> {
     Ok(format!("{} {}\n", birth(&fs::metadata(file)?), birth(&fs::metadata(dir)?)))
 }
 
-/// The birth time, or else the inode number. That number may be reused for the copy, and may change with a mount.
+/// The birth time, or else the inode number. That number may be reused for the copy, and may change
+/// with a mount.
 fn birth(metadata: &Metadata) -> u128 {
     let since_epoch = metadata.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     since_epoch.filter(|time| !time.is_zero()).map_or(metadata.ino().into(), |time| time.as_nanos())

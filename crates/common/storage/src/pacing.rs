@@ -1,18 +1,20 @@
 //! Cooperative CPU yielding for long reads.
 //!
-//! Linux lets a running thread finish its time slice regardless of its nice value, and preempts it only at the next tick. That
-//! takes milliseconds, and a write must be scheduled several times. Long reads therefore yield voluntarily at points where they
-//! hold no lock. On an uncontended core, a yield costs one system call.
+//! Linux lets a running thread finish its time slice regardless of its nice value, and preempts it
+//! only at the next tick. That takes milliseconds, and a write must be scheduled several times.
+//! Long reads therefore yield voluntarily at points where they hold no lock. On an uncontended
+//! core, a yield costs one system call.
 //!
-//! `SCHED_IDLE` is unsuitable: it could suspend the thread indefinitely while it holds a data file lock that the state machine
-//! needs.
+//! `SCHED_IDLE` is unsuitable: it could suspend the thread indefinitely while it holds a data file
+//! lock that the state machine needs.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 /// Minimum run time between two yields.
 const TIME_SLICE: Duration = Duration::from_micros(150);
-/// After a yield, a read runs for the time it waited divided by this ratio, so that CPU-bound threads cannot starve it.
+/// After a yield, a read runs for the time it waited divided by this ratio, so that CPU-bound
+/// threads cannot starve it.
 const WAIT_TO_WORK_RATIO: u32 = 8;
 /// Bytes of work between clock reads.
 const CLOCK_CHECK_BYTES: usize = 16 << 10;
@@ -33,8 +35,8 @@ pub fn paced<T>(work: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Accounts for `bytes` of work and yields if the time slice has elapsed. A no-op outside [`paced`]. The caller must not hold a
-/// lock.
+/// Accounts for `bytes` of work and yields if the time slice has elapsed. A no-op outside
+/// [`paced`]. The caller must not hold a lock.
 pub fn pace(bytes: usize) {
     pace_with(bytes, Instant::now, std::thread::yield_now);
 }

@@ -8,7 +8,8 @@
 //! | 750 | An operator, for a backup agent | 750 | 640 |
 //! | 770, 775, or setgid as in 2777 | An operator, or Kubernetes' `fsGroup` | 770 | 660 |
 //!
-//! The mode applies from the creation on, and no `chmod` has to succeed: some volumes have fixed modes, and refuse it.
+//! The mode applies from the creation on, and no `chmod` has to succeed: some volumes have fixed
+//! modes, and refuse it.
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, ErrorKind};
@@ -55,19 +56,24 @@ pub fn create_dir(path: &Path) -> io::Result<()> {
 
 /// Like [`fs::create_dir_all`].
 pub fn create_dir_all(path: &Path) -> io::Result<()> {
-    let missing: Vec<&Path> = path.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists()).collect();
+    let missing: Vec<&Path> =
+        path.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists()).collect();
     missing.into_iter().rev().try_for_each(|dir| match create_dir(dir) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
         result => result,
     })
 }
 
-/// Removes other users' access to the server's entries in `dir`, which Java, an earlier release or `cp` may have created. The
-/// directory itself is the operator's, and keeps its mode.
+/// Removes other users' access to the server's entries in `dir`, which Java, an earlier release or
+/// `cp` may have created. The directory itself is the operator's, and keeps its mode.
 pub fn restrict_entries(dir: &Path, is_own: impl Fn(&str) -> bool) -> Vec<LoosePermissions> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    let paths = entries.filter(|entry| is_own(&entry.file_name().to_string_lossy())).map(|entry| entry.path());
-    paths.filter_map(|path| restrict(&path).err().map(|source| LoosePermissions { path, source })).collect()
+    let paths = entries
+        .filter(|entry| is_own(&entry.file_name().to_string_lossy()))
+        .map(|entry| entry.path());
+    paths
+        .filter_map(|path| restrict(&path).err().map(|source| LoosePermissions { path, source }))
+        .collect()
 }
 
 fn restrict(path: &Path) -> io::Result<()> {
@@ -84,7 +90,8 @@ fn restrict(path: &Path) -> io::Result<()> {
 fn new_dir_mode(path: &Path) -> u32 {
     let Ok(dir) = fs::metadata(parent(path)) else { return OWNER };
     // Otherwise the permissions would go to the process's group, which the operator has not chosen.
-    let inherits_group = dir.mode() & SETGID != 0 || dir.gid() == rustix::process::getegid().as_raw();
+    let inherits_group =
+        dir.mode() & SETGID != 0 || dir.gid() == rustix::process::getegid().as_raw();
     if inherits_group && is_shared(dir.mode()) { OWNER | (dir.mode() & GROUP) } else { OWNER }
 }
 
@@ -93,8 +100,9 @@ fn is_shared(mode: u32) -> bool {
     mode & SETGID != 0 || ((mode & GROUP) >> 3) & !(mode & OTHERS) != 0
 }
 
-/// Adds the bits of `mode` that the umask has cleared, if any. With umask 022, a pod that gets another uid could not write its
-/// files. A umask that excludes the group altogether is deliberate, and applies.
+/// Adds the bits of `mode` that the umask has cleared, if any. With umask 022, a pod that gets
+/// another uid could not write its files. A umask that excludes the group altogether is deliberate,
+/// and applies.
 fn undo_umask(created: &Metadata, mode: u32) -> Option<Permissions> {
     let actual = created.mode() & MODE_BITS;
     let wanted = if actual & GROUP == 0 { mode & OWNER } else { mode };
@@ -144,15 +152,26 @@ mod tests {
             disk.create("log").unwrap();
             disk.lock("lock").unwrap();
 
-            let modes = ["", "data", "data/member", "data/member/log", "data/member/lock"].map(|path| mode(&volume.join(path)));
-            assert_eq!(modes, [volume_mode, dir_mode, dir_mode, file_mode, file_mode], "{volume_mode:o}");
+            let modes = ["", "data", "data/member", "data/member/log", "data/member/lock"]
+                .map(|path| mode(&volume.join(path)));
+            assert_eq!(
+                modes,
+                [volume_mode, dir_mode, dir_mode, file_mode, file_mode],
+                "{volume_mode:o}"
+            );
         }
     }
 
     #[test]
     fn group_of_the_process_gets_nothing_that_is_meant_for_another() {
         let root = tempfile::tempdir().unwrap();
-        if std::os::unix::fs::chown(root.path(), None, Some(rustix::process::getegid().as_raw() + 1)).is_err() {
+        if std::os::unix::fs::chown(
+            root.path(),
+            None,
+            Some(rustix::process::getegid().as_raw() + 1),
+        )
+        .is_err()
+        {
             return skip("only root can give a directory to another group");
         }
         chmod(root.path(), 0o770);
@@ -175,9 +194,12 @@ mod tests {
 
     #[test]
     fn existing_data_is_closed_to_others_but_not_to_a_chosen_group() {
-        for (dir_mode, before, after) in
-            [(0o755, 0o755, 0o700), (0o755, 0o750, 0o750), (0o750, 0o755, 0o750), (0o755, 0o2775, 0o2770)]
-        {
+        for (dir_mode, before, after) in [
+            (0o755, 0o755, 0o700),
+            (0o755, 0o750, 0o750),
+            (0o750, 0o755, 0o750),
+            (0o755, 0o2775, 0o2770),
+        ] {
             let root = tempfile::tempdir().unwrap();
             let paths = ["", "member", "unrelated"].map(|name| root.path().join(name));
             for (path, mode) in paths.iter().zip([dir_mode, before, before]) {
@@ -186,7 +208,11 @@ mod tests {
             }
 
             assert!(restrict_entries(root.path(), |name| name == "member").is_empty());
-            assert_eq!(paths.map(|path| mode(&path)), [dir_mode, after, before], "{before:o} in {dir_mode:o}");
+            assert_eq!(
+                paths.map(|path| mode(&path)),
+                [dir_mode, after, before],
+                "{before:o} in {dir_mode:o}"
+            );
         }
     }
 }

@@ -6,8 +6,9 @@
 //!   startup: recovery finds damage ┘
 //! ```
 //!
-//! The history carries a report across the restart, limits the number of repairs, and feeds the status and the metrics. Safety
-//! never depends on it: it is on the failing disk too, so corrupt lines are dropped.
+//! The history carries a report across the restart, limits the number of repairs, and feeds the
+//! status and the metrics. Safety never depends on it: it is on the failing disk too, so corrupt
+//! lines are dropped.
 
 mod record;
 mod set_aside;
@@ -36,18 +37,27 @@ pub enum RepairError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     #[error(
-        "{damage}. This member already needed {REPAIRS_MAX} repairs in 24 hours, so its disk or memory is probably failing: \
-         replace the hardware. To repair it again anyway, delete {history} and restart it"
+        "{damage}. This member already needed {REPAIRS_MAX} repairs in 24 hours, so its disk or \
+         memory is probably failing: replace the hardware. To repair it again anyway, delete \
+         {history} and restart it"
     )]
     TooMany { damage: Damage, history: String },
 }
 
-/// Records damage that a running member found, for the next startup. Returns false if the file was reported already.
+/// Records damage that a running member found, for the next startup. Returns false if the file was
+/// reported already.
 pub fn report(disk: &Disk, damage: &Damage, now: Duration) -> Result<bool, DiskError> {
     update(disk, |records| {
-        let is_new = !records.iter().any(|record| record.state == State::Reported && record.damage.file == damage.file);
+        let is_new = !records
+            .iter()
+            .any(|record| record.state == State::Reported && record.damage.file == damage.file);
         if is_new {
-            records.push(Record { number: 0, unix_seconds: now.as_secs(), state: State::Reported, damage: damage.clone() });
+            records.push(Record {
+                number: 0,
+                unix_seconds: now.as_secs(),
+                state: State::Reported,
+                damage: damage.clone(),
+            });
         }
         Ok(is_new)
     })
@@ -55,11 +65,15 @@ pub fn report(disk: &Disk, damage: &Damage, now: Duration) -> Result<bool, DiskE
 
 /// Returns the reported damage whose repair has not begun.
 pub fn reported(disk: &Disk) -> Vec<Damage> {
-    history(disk).into_iter().filter(|record| record.state == State::Reported).map(|record| record.damage).collect()
+    history(disk)
+        .into_iter()
+        .filter(|record| record.state == State::Reported)
+        .map(|record| record.damage)
+        .collect()
 }
 
-/// Records the start of a repair, and consumes the reports of its component. Resuming an unfinished repair does not count toward
-/// the limit, unless new damage was reported meanwhile.
+/// Records the start of a repair, and consumes the reports of its component. Resuming an unfinished
+/// repair does not count toward the limit, unless new damage was reported meanwhile.
 pub fn begin(disk: &Disk, damage: &Damage, now: Duration) -> Result<(), RepairError> {
     update(disk, |records| {
         let has = |state| records.iter().any(|record| record.is(damage.component, state));
@@ -76,7 +90,13 @@ pub fn rewritten(disk: &Disk, damage: &Damage, now: Duration) -> Result<(), Repa
     update(disk, |records| add(disk, records, damage, State::Repaired, now))
 }
 
-fn add(disk: &Disk, records: &mut Vec<Record>, damage: &Damage, state: State, now: Duration) -> Result<(), RepairError> {
+fn add(
+    disk: &Disk,
+    records: &mut Vec<Record>,
+    damage: &Damage,
+    state: State,
+    now: Duration,
+) -> Result<(), RepairError> {
     check_limit(disk, records, damage, now)?;
     let number = next_number(records);
     records.push(Record { number, unix_seconds: now.as_secs(), state, damage: damage.clone() });
@@ -84,7 +104,12 @@ fn add(disk: &Disk, records: &mut Vec<Record>, damage: &Damage, state: State, no
 }
 
 /// Fails if the history in `records` allows no further repair.
-pub fn check_limit(disk: &Disk, records: &[Record], damage: &Damage, now: Duration) -> Result<(), RepairError> {
+pub fn check_limit(
+    disk: &Disk,
+    records: &[Record],
+    damage: &Damage,
+    now: Duration,
+) -> Result<(), RepairError> {
     if records.iter().filter(|record| record.is_recent_repair(now)).count() >= REPAIRS_MAX {
         return Err(RepairError::TooMany { damage: damage.clone(), history: disk.describe(FILE) });
     }
@@ -95,8 +120,8 @@ fn next_number(records: &[Record]) -> u64 {
     records.iter().map(|record| record.number).max().unwrap_or(0).saturating_add(1)
 }
 
-/// Records that a component is intact. A report that startup could not reproduce counts as a repair, so that an intermittent fault
-/// cannot restart the member forever.
+/// Records that a component is intact. A report that startup could not reproduce counts as a
+/// repair, so that an intermittent fault cannot restart the member forever.
 pub fn finish(disk: &Disk, component: Component) -> Result<(), DiskError> {
     update(disk, |records| {
         let report = records.extract_if(.., |record| record.is(component, State::Reported)).last();
@@ -118,7 +143,10 @@ pub fn history(disk: &Disk) -> Vec<Record> {
     String::from_utf8_lossy(&bytes.unwrap_or_default()).lines().filter_map(Record::decode).collect()
 }
 
-fn update<T, E: From<DiskError>>(disk: &Disk, edit: impl FnOnce(&mut Vec<Record>) -> Result<T, E>) -> Result<T, E> {
+fn update<T, E: From<DiskError>>(
+    disk: &Disk,
+    edit: impl FnOnce(&mut Vec<Record>) -> Result<T, E>,
+) -> Result<T, E> {
     // Any of a member's threads may update the file.
     static UPDATE: Mutex<()> = Mutex::new(());
     let _guard = UPDATE.lock().unwrap_or_else(PoisonError::into_inner);
@@ -126,7 +154,10 @@ fn update<T, E: From<DiskError>>(disk: &Disk, edit: impl FnOnce(&mut Vec<Record>
     let mut records = before.clone();
     let result = edit(&mut records)?;
     if records != before {
-        let text: String = records[records.len().saturating_sub(RECORDS_MAX)..].iter().map(Record::encode).collect();
+        let text: String = records[records.len().saturating_sub(RECORDS_MAX)..]
+            .iter()
+            .map(Record::encode)
+            .collect();
         replace_file(disk, TEMP_FILE, FILE, text.as_bytes())?;
     }
     Ok(result)

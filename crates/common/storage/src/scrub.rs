@@ -1,4 +1,5 @@
-//! Support for verifying a running member's files: metered reads that bypass the OS cache, and a copy of the small files.
+//! Support for verifying a running member's files: metered reads that bypass the OS cache, and a
+//! copy of the small files.
 
 mod mirror;
 
@@ -34,18 +35,24 @@ impl From<DiskError> for ScrubError {
 }
 
 impl ScrubError {
-    /// Classifies a failure to open or read a file that must exist. A lack of permissions or resources is not damage.
+    /// Classifies a failure to open or read a file that must exist. A lack of permissions or
+    /// resources is not damage.
     pub fn of_read(component: Component, disk: &Disk, path: &str, error: io::Error) -> ScrubError {
         if is_damage(&error) {
-            Damage::new(component, path, format!("cannot read {}: {error}", disk.describe(path))).into()
+            Damage::new(component, path, format!("cannot read {}: {error}", disk.describe(path)))
+                .into()
         } else {
             disk_error(disk, DiskOperation::Read, path)(error).into()
         }
     }
 }
 
-/// Combines the results of two parts of a pass. A part that is incomplete does not keep the next one from running.
-pub fn and_then_scrub(first: Result<(), ScrubError>, next: impl FnOnce() -> Result<(), ScrubError>) -> Result<(), ScrubError> {
+/// Combines the results of two parts of a pass. A part that is incomplete does not keep the next
+/// one from running.
+pub fn and_then_scrub(
+    first: Result<(), ScrubError>,
+    next: impl FnOnce() -> Result<(), ScrubError>,
+) -> Result<(), ScrubError> {
     match first {
         Ok(()) | Err(ScrubError::Incomplete(_)) => next().and(first),
         Err(_) => first,
@@ -65,7 +72,8 @@ pub struct Scrubber<'a> {
 }
 
 impl<'a> Scrubber<'a> {
-    /// `wait` receives the cost in bytes of the reads since its last call, and returns whether to continue.
+    /// `wait` receives the cost in bytes of the reads since its last call, and returns whether to
+    /// continue.
     pub fn new(wait: impl FnMut(u64) -> bool + 'a) -> Scrubber<'a> {
         Scrubber { cost: Arc::default(), wait: Box::new(wait) }
     }
@@ -75,14 +83,16 @@ impl<'a> Scrubber<'a> {
         Ok(Box::new(UncachedFile { file: disk.open(path)?, cost: Arc::clone(&self.cost) }))
     }
 
-    /// Waits as long as the rate limit requires. The caller must not hold a lock or a read transaction.
+    /// Waits as long as the rate limit requires. The caller must not hold a lock or a read
+    /// transaction.
     pub fn pause(&mut self) -> Result<(), ScrubError> {
         let cost = self.cost.swap(0, Ordering::Relaxed);
         if cost == 0 || (self.wait)(cost) { Ok(()) } else { Err(ScrubError::Stopped) }
     }
 }
 
-/// Drops a corrupt file from the OS cache, where an intact copy could hide the damage from the repair.
+/// Drops a corrupt file from the OS cache, where an intact copy could hide the damage from the
+/// repair.
 pub fn evict(disk: &Disk, path: &str) {
     let _ = disk.open(path).and_then(|file| file.len().map(|length| file.evict(0..length)));
 }

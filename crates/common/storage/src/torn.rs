@@ -1,7 +1,8 @@
 //! Decides whether an interrupted write explains an invalid record at the end of a log.
 //!
-//! Sectors are written atomically, so a torn record has a sector that still holds its earlier contents: zeros, after at most one sync
-//! mark. Any other invalid record was complete once, and may have been acknowledged (etcd: `isTornEntry`).
+//! Sectors are written atomically, so a torn record has a sector that still holds its earlier
+//! contents: zeros, after at most one sync mark. Any other invalid record was complete once, and
+//! may have been acknowledged (etcd: `isTornEntry`).
 
 use crate::{File, ReadBuffer};
 use std::io;
@@ -9,7 +10,8 @@ use std::ops::Range;
 
 const SECTOR: u64 = 512;
 
-/// Whether a sector of `record` was never written. `is_mark` tests whether the sector at an offset starts with a sync mark.
+/// Whether a sector of `record` was never written. `is_mark` tests whether the sector at an offset
+/// starts with a sync mark.
 pub fn has_unwritten_sector(
     file: &File,
     record: Range<u64>,

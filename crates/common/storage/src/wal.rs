@@ -10,14 +10,16 @@
 //! ```
 //!
 //! A segment ([`header`]) contains records ([`record`]) and ends with zeros ([`ZeroFill`]). The log
-//! is append-only: a truncation is an ordinary record, and truncated entries stay on disk until their segment is removed. Durable
-//! records are never overwritten.
+//! is append-only: a truncation is an ordinary record, and truncated entries stay on disk until
+//! their segment is removed. Durable records are never overwritten.
 //!
-//! Each record stores the number of the last record that was durable when it was written. Recovery uses this to distinguish a
-//! torn tail, which it truncates, from corruption, which is an error ([`recovery`], [`tail_scan`]). [`Log::write`] coalesces a
-//! batch of [`Persist`]s into one write, and [`Log::sync`] makes all earlier writes durable.
+//! Each record stores the number of the last record that was durable when it was written. Recovery
+//! uses this to distinguish a torn tail, which it truncates, from corruption, which is an error
+//! ([`recovery`], [`tail_scan`]). [`Log::write`] coalesces a batch of [`Persist`]s into one write,
+//! and [`Log::sync`] makes all earlier writes durable.
 //!
-//! A [`summary`] repeats the hard state and the end of the log, so that a corrupt log can be replaced safely ([`rebuild`]).
+//! A [`summary`] repeats the hard state and the end of the log, so that a corrupt log can be
+//! replaced safely ([`rebuild`]).
 
 mod compaction;
 mod header;
@@ -76,13 +78,18 @@ pub struct LogOptions {
     pub segment_bytes: u64,
     /// The step in which a segment is filled with zeros while syncs are small. Default: 32 KiB.
     pub preallocate_bytes: u64,
-    /// Size above which an append is split into several records. A crash may preserve only a prefix of them. Default: 256 KiB.
+    /// Size above which an append is split into several records. A crash may preserve only a prefix
+    /// of them. Default: 256 KiB.
     pub record_bytes: usize,
 }
 
 impl Default for LogOptions {
     fn default() -> LogOptions {
-        LogOptions { segment_bytes: 64 << 20, preallocate_bytes: ZeroFill::DEFAULT_STEP_BYTES, record_bytes: 256 << 10 }
+        LogOptions {
+            segment_bytes: 64 << 20,
+            preallocate_bytes: ZeroFill::DEFAULT_STEP_BYTES,
+            record_bytes: 256 << 10,
+        }
     }
 }
 
@@ -105,8 +112,8 @@ pub struct RecoveredLogMetadata {
 
 /// A member's WAL. A single thread alternates between writing and syncing it.
 ///
-/// Entry indexes are contiguous, as in Raft. After any failure all later calls fail, because the on-disk state is unknown until
-/// recovery runs.
+/// Entry indexes are contiguous, as in Raft. After any failure all later calls fail, because the
+/// on-disk state is unknown until recovery runs.
 pub struct Log {
     disk: Disk,
     options: LogOptions,
@@ -131,7 +138,8 @@ pub struct Log {
     created: bool,
     failed: bool,
     lost: Option<Position>,
-    /// `None` until the first sync if there was no valid summary: the caller may yet find that the log has lost its end.
+    /// `None` until the first sync if there was no valid summary: the caller may yet find that the
+    /// log has lost its end.
     summary: Option<SummaryFile>,
     /// The lock on a separate WAL directory.
     _lock: Option<Lock>,
@@ -172,7 +180,11 @@ impl Log {
             history: EpochHistory::after(base),
             hard_state,
             index: Arc::new(Mutex::new(Index::after(base.index))),
-            pending: PendingRecords { offset: 0, bytes: GatherBuffer::default(), appends: Vec::new() },
+            pending: PendingRecords {
+                offset: 0,
+                bytes: GatherBuffer::default(),
+                appends: Vec::new(),
+            },
             allocated: 0,
             zero_fill: ZeroFill::new(options.preallocate_bytes),
             next_record: 1,
@@ -191,7 +203,11 @@ impl Log {
     }
 
     /// Opens the log and truncates any torn tail.
-    pub fn open(disk: &Disk, options: LogOptions, identity: Identity) -> Result<Log, RecoveryError> {
+    pub fn open(
+        disk: &Disk,
+        options: LogOptions,
+        identity: Identity,
+    ) -> Result<Log, RecoveryError> {
         let stored = StoredSummary::read(disk, identity)?.valid();
         let recovered = recover(disk, identity, stored)?;
         let mut log = Log {
@@ -203,7 +219,11 @@ impl Log {
             history: recovered.history,
             hard_state: recovered.hard_state,
             index: Arc::new(Mutex::new(recovered.index)),
-            pending: PendingRecords { offset: recovered.tail, bytes: GatherBuffer::default(), appends: Vec::new() },
+            pending: PendingRecords {
+                offset: recovered.tail,
+                bytes: GatherBuffer::default(),
+                appends: Vec::new(),
+            },
             allocated: recovered.allocated,
             zero_fill: ZeroFill::new(options.preallocate_bytes),
             next_record: recovered.next,
@@ -245,7 +265,10 @@ impl Log {
             }
             // Sync in order, so that a crash leaves a prefix.
             for number in std::mem::take(&mut log.dirty) {
-                log.segment(number).file.sync().map_err(log.segment_error(DiskOperation::Sync, number))?;
+                log.segment(number)
+                    .file
+                    .sync()
+                    .map_err(log.segment_error(DiskOperation::Sync, number))?;
             }
             if std::mem::take(&mut log.created) {
                 log.disk.sync_dir(DIR).map_err(disk_error(&log.disk, DiskOperation::Sync, DIR))?;
@@ -258,8 +281,9 @@ impl Log {
         })
     }
 
-    /// Installs a peer's snapshot that ends at `position`: syncs the WAL, calls `publish`, which must make the snapshot durable, and
-    /// resets the WAL to `position`. The hard state is kept unless the snapshot has a later epoch.
+    /// Installs a peer's snapshot that ends at `position`: syncs the WAL, calls `publish`, which
+    /// must make the snapshot durable, and resets the WAL to `position`. The hard state is kept
+    /// unless the snapshot has a later epoch.
     ///
     /// After a crash between the last two steps, recovery must call [`Log::reset_to`].
     pub fn install_snapshot<T>(
@@ -267,7 +291,8 @@ impl Log {
         position: Position,
         publish: impl FnOnce() -> Result<T, DiskError>,
     ) -> Result<T, DiskError> {
-        // Sync first: if recovery has to complete the installation, it must not see a stale hard state.
+        // Sync first: if recovery has to complete the installation, it must not see a stale hard
+        // state.
         self.sync()?;
         self.unless_failed(|log| {
             let published = publish()?;
@@ -291,7 +316,8 @@ impl Log {
         })
     }
 
-    /// Returns the current metadata, including unsynced writes. Directly after [`Log::open`], this is the recovered state.
+    /// Returns the current metadata, including unsynced writes. Directly after [`Log::open`], this
+    /// is the recovered state.
     pub fn metadata(&self) -> RecoveredLogMetadata {
         RecoveredLogMetadata {
             identity: self.identity,
@@ -333,7 +359,10 @@ impl Log {
         LogReader::new(self.disk.clone(), self.identity, Arc::clone(&self.index))
     }
 
-    fn unless_failed<T>(&mut self, work: impl FnOnce(&mut Log) -> Result<T, DiskError>) -> Result<T, DiskError> {
+    fn unless_failed<T>(
+        &mut self,
+        work: impl FnOnce(&mut Log) -> Result<T, DiskError>,
+    ) -> Result<T, DiskError> {
         if self.failed {
             let source = io::Error::other("an earlier write or sync failed");
             return Err(disk_error(&self.disk, DiskOperation::Continue, DIR)(source));
@@ -351,7 +380,11 @@ impl Log {
                 None => Ok(()),
             };
         };
-        assert!(self.history.contains(*after), "log ends at {} and does not contain {after}", self.history.last());
+        assert!(
+            self.history.contains(*after),
+            "log ends at {} and does not contain {after}",
+            self.history.last()
+        );
         let mut hard_state = persist.hard_state.as_ref();
         let mut after = *after;
         let mut rest = &entries[..];
@@ -376,10 +409,16 @@ impl Log {
         fits.count().max(1).min(entries.len())
     }
 
-    fn add_record(&mut self, hard_state: Option<&HardState>, append: Option<(Position, &[Entry])>) -> Result<(), DiskError> {
+    fn add_record(
+        &mut self,
+        hard_state: Option<&HardState>,
+        append: Option<(Position, &[Entry])>,
+    ) -> Result<(), DiskError> {
         let entries = append.map_or(&[][..], |append| append.1);
         let size_max = 2 * RECORD_HEADER + 64 + entries.iter().map(entry_bytes).sum::<usize>();
-        if self.pending.end() > HEADER_BYTES && self.pending.end() + size_max as u64 > self.options.segment_bytes {
+        if self.pending.end() > HEADER_BYTES
+            && self.pending.end() + size_max as u64 > self.options.segment_bytes
+        {
             self.flush()?;
             self.begin_segment(false)?;
         }
@@ -408,10 +447,18 @@ impl Log {
 
     /// Creates the next segment and buffers its header with the pending records.
     fn begin_segment(&mut self, is_reset: bool) -> Result<(), DiskError> {
-        debug_assert_eq!(self.pending.bytes.written(), 0, "pending records must be flushed before rolling over");
+        debug_assert_eq!(
+            self.pending.bytes.written(),
+            0,
+            "pending records must be flushed before rolling over"
+        );
         let number = self.segments.last().map_or(1, |last| last.number + 1);
         let path = segment::path(number);
-        let file = Arc::new(self.disk.create(&path).map_err(disk_error(&self.disk, DiskOperation::Create, &path))?);
+        let file = Arc::new(self.disk.create(&path).map_err(disk_error(
+            &self.disk,
+            DiskOperation::Create,
+            &path,
+        ))?);
         let base = self.history.last();
         self.index.lock().expect("index lock poisoned").add_segment(number, Arc::clone(&file));
         self.segments.push(Segment { number, base, file });
@@ -450,7 +497,8 @@ impl Log {
         let Segment { number, file, .. } = self.last_segment();
         let number = *number;
         let slices: Vec<&[u8]> = self.pending.bytes.slices(0).collect();
-        file.write_vectored_at(from, &slices).map_err(self.segment_error(DiskOperation::Write, number))?;
+        file.write_vectored_at(from, &slices)
+            .map_err(self.segment_error(DiskOperation::Write, number))?;
         if self.dirty.last() != Some(&number) {
             self.dirty.push(number);
         }
@@ -476,11 +524,19 @@ impl Log {
 
     fn summarize(&self, is_closed: bool) -> Summary {
         let Log { next_record: next, lost, hard_state, .. } = *self;
-        Summary { segment: self.last_segment().number, next, last: self.last(), lost, hard_state, is_closed }
+        Summary {
+            segment: self.last_segment().number,
+            next,
+            last: self.last(),
+            lost,
+            hard_state,
+            is_closed,
+        }
     }
 
-    /// Writes a sync mark to the next sector, recording that all preceding records are durable. It prevents corruption of the
-    /// last records from being mistaken for a torn tail. The mark is not synced, so it is cheap.
+    /// Writes a sync mark to the next sector, recording that all preceding records are durable. It
+    /// prevents corruption of the last records from being mistaken for a torn tail. The mark is not
+    /// synced, so it is cheap.
     fn write_mark(&mut self) -> Result<(), DiskError> {
         let Segment { number, file, .. } = self.last_segment();
         let offset = self.pending.offset.next_multiple_of(SECTOR as u64);
@@ -488,14 +544,20 @@ impl Log {
             return Ok(());
         }
         let seed = ChecksumSeed::of(self.identity, *number);
-        let mark = encode_mark(RecordContext { seed, offset, number: self.next_record, synced: self.synced });
+        let mark = encode_mark(RecordContext {
+            seed,
+            offset,
+            number: self.next_record,
+            synced: self.synced,
+        });
         file.write_at(offset, &mark).map_err(self.segment_error(DiskOperation::Write, *number))
     }
 
     fn reset(&mut self, base: Position) -> Result<(), DiskError> {
         self.history = EpochHistory::after(base);
         if self.hard_state.epoch < base.epoch {
-            // Votes are persisted before they are granted, so this member has not voted in that epoch.
+            // Votes are persisted before they are granted, so this member has not voted in that
+            // epoch.
             self.hard_state = HardState { epoch: base.epoch, vote: None, ..self.hard_state };
         }
         self.hard_state.committed = self.hard_state.committed.max(base.index);
@@ -507,15 +569,27 @@ impl Log {
         self.flush()?;
         self.sync()?;
         let last = self.segments.len() - 1;
-        for number in self.pending_removal.drain(..).chain(self.segments.drain(..last).map(|obsolete| obsolete.number)) {
+        for number in self
+            .pending_removal
+            .drain(..)
+            .chain(self.segments.drain(..last).map(|obsolete| obsolete.number))
+        {
             let path = segment::path(number);
-            self.disk.remove(&path).map_err(disk_error(&self.disk, DiskOperation::Remove, &path))?;
+            self.disk.remove(&path).map_err(disk_error(
+                &self.disk,
+                DiskOperation::Remove,
+                &path,
+            ))?;
         }
         self.disk.sync_dir(DIR).map_err(disk_error(&self.disk, DiskOperation::Sync, DIR))
     }
 
     /// Like [`disk_error`], but formats the segment path lazily because this is on the write path.
-    fn segment_error(&self, operation: DiskOperation, number: u64) -> impl FnOnce(std::io::Error) -> DiskError {
+    fn segment_error(
+        &self,
+        operation: DiskOperation,
+        number: u64,
+    ) -> impl FnOnce(std::io::Error) -> DiskError {
         move |error| disk_error(&self.disk, operation, &segment::path(number))(error)
     }
 

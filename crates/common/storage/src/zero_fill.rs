@@ -1,7 +1,8 @@
 //! Decides how far ahead of its records a log is filled with zeros.
 //!
-//! A sync that reaches a new block also writes file system metadata, which takes another round trip to the device. Zeros ahead of
-//! the records avoid that, but then every block is written twice. That pays only while syncs are small.
+//! A sync that reaches a new block also writes file system metadata, which takes another round trip
+//! to the device. Zeros ahead of the records avoid that, but then every block is written twice.
+//! That pays only while syncs are small.
 
 const SECTOR: u64 = 512;
 
@@ -23,8 +24,8 @@ pub struct ZeroFill {
 }
 
 impl ZeroFill {
-    /// The default step, which is all that a small record waits for. Linux may cache a fill as a single folio, and then visits all
-    /// of its blocks on every later write and sync.
+    /// The default step, which is all that a small record waits for. Linux may cache a fill as a
+    /// single folio, and then visits all of its blocks on every later write and sync.
     pub const DEFAULT_STEP_BYTES: u64 = 32 << 10;
 
     /// Fills up to multiples of `step_bytes`, while a sync covers at most half a step.
@@ -40,7 +41,8 @@ impl ZeroFill {
     /// Counts a sync.
     pub fn record_sync(&mut self) {
         let synced_bytes = std::mem::take(&mut self.unsynced_bytes);
-        self.mean_sync_bytes = (self.mean_sync_bytes * (SMOOTHING_SYNCS - 1) + synced_bytes) / SMOOTHING_SYNCS;
+        self.mean_sync_bytes =
+            (self.mean_sync_bytes * (SMOOTHING_SYNCS - 1) + synced_bytes) / SMOOTHING_SYNCS;
     }
 
     /// The offset at which the zeros should end, if they must reach `needed_end`.
@@ -59,7 +61,8 @@ impl ZeroFill {
 mod tests {
     use super::*;
 
-    /// Returns the share of the log that was filled in advance, and the share of the syncs that extended the file.
+    /// Returns the share of the log that was filled in advance, and the share of the syncs that
+    /// extended the file.
     fn append(sync_sizes: impl Iterator<Item = u64>) -> (f64, f64) {
         let mut fill = ZeroFill::new(ZeroFill::DEFAULT_STEP_BYTES);
         let mut end = 0;

@@ -20,7 +20,8 @@ fn create_log(disk: &MemoryDisk) -> Log {
 
 fn append(log: &mut Log, index: u64) {
     let append = Append { after: log.last(), entries: vec![entry(index)] };
-    log.write(&[Persist { ticket: Ticket(index), hard_state: None, append: Some(append) }]).unwrap();
+    log.write(&[Persist { ticket: Ticket(index), hard_state: None, append: Some(append) }])
+        .unwrap();
 }
 
 /// Creates a log with entries `1..=last`.
@@ -43,7 +44,8 @@ fn reset_is_crash_atomic() {
         let disk = MemoryDisk::new();
         let mut log = log_with_entries(&disk, 100);
         let hard_state = HardState { epoch: 4, vote: Some(NodeId(2)), ..HARD_STATE };
-        log.write(&[Persist { ticket: Ticket(1), hard_state: Some(hard_state), append: None }]).unwrap();
+        log.write(&[Persist { ticket: Ticket(1), hard_state: Some(hard_state), append: None }])
+            .unwrap();
         log.sync().unwrap();
         disk.crash_after(operations);
         let completed = log.reset_to(snapshot).is_ok();
@@ -58,7 +60,10 @@ fn reset_is_crash_atomic() {
                 assert_eq!(recovered.hard_state, HardState { committed: 500, ..hard_state });
             } else {
                 assert!(!completed, "completed reset was lost");
-                assert_eq!((recovered.base, recovered.last, recovered.hard_state), (Position::ZERO, 100, hard_state));
+                assert_eq!(
+                    (recovered.base, recovered.last, recovered.hard_state),
+                    (Position::ZERO, 100, hard_state)
+                );
             }
         }
         if completed {
@@ -89,9 +94,15 @@ fn large_compaction_does_not_block_writes() {
             assert_eq!(disk.operations(), before);
             break;
         }
-        assert_eq!((log.pending_removals(), disk.operations()), (pending - 1, before + 2), "one removal and one sync");
+        assert_eq!(
+            (log.pending_removals(), disk.operations()),
+            (pending - 1, before + 2),
+            "one removal and one sync"
+        );
         // A power failure at any point leaves a contiguous suffix of the segments.
-        let recovered = Log::open(&disk.after_the_worst_power_failure().disk(), SMALL, IDENTITY).unwrap().metadata();
+        let recovered = Log::open(&disk.after_the_worst_power_failure().disk(), SMALL, IDENTITY)
+            .unwrap()
+            .metadata();
         assert_eq!((recovered.last, recovered.hard_state), (index, HARD_STATE));
         assert!(recovered.base <= log.base());
     }
@@ -116,13 +127,15 @@ fn interrupted_compaction_preserves_later_entries() {
         let mut log = log_with_entries(&disk, 300);
         let segments = disk.files("log").len();
         disk.crash_after(operations);
-        let completed = log.compact(200, &durable_at(250)).and_then(|()| remove_compacted(&mut log)).is_ok();
+        let completed =
+            log.compact(200, &durable_at(250)).and_then(|()| remove_compacted(&mut log)).is_ok();
         if completed {
             assert!(log.base().index <= 200 && disk.files("log").len() < segments);
             assert!(log.reader().read(1, 10, 100).unwrap().is_empty());
         }
         for _ in 0..20 {
-            let log = Log::open(&disk.after_power_failure(&mut rng).disk(), SMALL, IDENTITY).unwrap();
+            let log =
+                Log::open(&disk.after_power_failure(&mut rng).disk(), SMALL, IDENTITY).unwrap();
             assert!(log.base().index <= 200 && log.hard_state() == HARD_STATE);
             let expected: Vec<Entry> = (log.base().index + 1..=300).map(entry).collect();
             assert_eq!(State::of(&log).entries, expected);
@@ -150,7 +163,11 @@ fn failed_sync_poisons_log() {
     disk.fail_syncs();
     assert!(log.sync().is_err());
     let error = log.sync().unwrap_err();
-    assert_eq!(error.operation, storage::DiskOperation::Continue, "a failed sync must not be retried");
+    assert_eq!(
+        error.operation,
+        storage::DiskOperation::Continue,
+        "a failed sync must not be retried"
+    );
     assert!(log.write(&[persist]).is_err());
 }
 
@@ -159,7 +176,9 @@ fn is_compaction_of(state: &State, recovered: &State, checkpoint: Position) -> b
     let State { hard_state, base, entries } = state;
     let contains = |position: Position| {
         position == *base
-            || (position.index > base.index && position.index <= state.last().index && state.at(position.index) == position)
+            || (position.index > base.index
+                && position.index <= state.last().index
+                && state.at(position.index) == position)
     };
     *hard_state == recovered.hard_state
         && contains(recovered.base)
@@ -189,9 +208,13 @@ fn run_scenario(seed: u64) {
                         if high > low && state.at(high) == durable.at(high) {
                             checkpoint = state.at(high);
                             let base = log.base();
-                            log.compact(high - rng.below(high - low), &DurablePosition::assume_durable(checkpoint))?;
+                            log.compact(
+                                high - rng.below(high - low),
+                                &DurablePosition::assume_durable(checkpoint),
+                            )?;
                             if log.base() != base {
-                                // Compaction syncs the retained segments so that the hard state is not lost.
+                                // Compaction syncs the retained segments so that the hard state is
+                                // not lost.
                                 durable = state.clone();
                                 possible = vec![durable.clone()];
                             }
@@ -200,9 +223,11 @@ fn run_scenario(seed: u64) {
                     1 => {
                         // Install a snapshot that is ahead of the log.
                         log.sync()?;
-                        checkpoint = Position::new(state.hard_state.epoch + 1, state.last().index + 10);
+                        checkpoint =
+                            Position::new(state.hard_state.epoch + 1, state.last().index + 10);
                         state = State { base: checkpoint, entries: Vec::new(), ..state.clone() };
-                        state.hard_state.committed = state.hard_state.committed.max(checkpoint.index);
+                        state.hard_state.committed =
+                            state.hard_state.committed.max(checkpoint.index);
                         state.hard_state.epoch = checkpoint.epoch;
                         state.hard_state.vote = None;
                         durable = state.clone();
@@ -216,7 +241,9 @@ fn run_scenario(seed: u64) {
                         possible = vec![durable.clone()];
                     }
                     _ => {
-                        let committed = checkpoint.index.max(durable.last().index.min(state.last().index).saturating_sub(3));
+                        let committed = checkpoint
+                            .index
+                            .max(durable.last().index.min(state.last().index).saturating_sub(3));
                         let persist = writer.next(&state, committed);
                         possible.extend(state.partial_states(&persist));
                         state.apply(&persist);
@@ -228,7 +255,11 @@ fn run_scenario(seed: u64) {
         })();
         assert!(outcome.is_err());
         log = loop {
-            disk = if rng.one_in(1, 5) { disk.after_crash() } else { disk.after_power_failure(&mut rng) };
+            disk = if rng.one_in(1, 5) {
+                disk.after_crash()
+            } else {
+                disk.after_power_failure(&mut rng)
+            };
             if rng.one_in(1, 2) {
                 disk.crash_after(rng.below(12));
             }
@@ -243,8 +274,12 @@ fn run_scenario(seed: u64) {
             }
         };
         let recovered = State::of(&log);
-        let Some(state) = possible.iter().find(|state| is_compaction_of(state, &recovered, checkpoint)) else {
-            panic!("seed {seed}: checkpoint {checkpoint}, log {recovered:?}; possible {possible:#?}");
+        let Some(state) =
+            possible.iter().find(|state| is_compaction_of(state, &recovered, checkpoint))
+        else {
+            panic!(
+                "seed {seed}: checkpoint {checkpoint}, log {recovered:?}; possible {possible:#?}"
+            );
         };
         durable = State { hard_state: recovered.hard_state, ..state.clone() };
         disk.crash_after(u64::MAX);

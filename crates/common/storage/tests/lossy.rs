@@ -8,7 +8,8 @@ struct TestDir(PathBuf);
 
 impl TestDir {
     fn new(name: &str) -> TestDir {
-        let path = std::env::temp_dir().join(format!("quorate-lossy-{name}-{}", std::process::id()));
+        let path =
+            std::env::temp_dir().join(format!("quorate-lossy-{name}-{}", std::process::id()));
         let _ = std::fs::remove_dir_all(&path);
         TestDir(path)
     }
@@ -65,7 +66,10 @@ fn directory_changes_are_durable_only_after_sync_dir() {
     assert_eq!(read(&dir.disk(), "log/1").unwrap(), b"one");
 
     disk.rename("log/1", "log/2").unwrap();
-    assert_eq!((disk.list("log").unwrap(), dir.disk().list("log").unwrap()), (vec!["2".into()], vec!["1".into()]));
+    assert_eq!(
+        (disk.list("log").unwrap(), dir.disk().list("log").unwrap()),
+        (vec!["2".into()], vec!["1".into()])
+    );
     disk.sync_dir("log").unwrap();
     assert_eq!(dir.disk().list("log").unwrap(), ["2"]);
 
@@ -107,6 +111,9 @@ fn lock_is_exclusive() {
     let disk = dir.disk();
     disk.create_dir("").unwrap();
     let lock = disk.lock("lock").unwrap();
-    assert_eq!(dir.disk().lock("lock").map(|_| ()).unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+    assert_eq!(
+        dir.disk().lock("lock").map(|_| ()).unwrap_err().kind(),
+        std::io::ErrorKind::WouldBlock
+    );
     drop(lock);
 }

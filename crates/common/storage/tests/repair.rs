@@ -43,7 +43,10 @@ fn intermittent_damage_counts_toward_the_limit() {
     let disk = Disk::real(dir.path());
     for count in 0..=REPAIRS_MAX {
         assert!(repair::report(&disk, &damage(), NOW).unwrap());
-        assert_eq!(repair::check_limit(&disk, &repair::history(&disk), &damage(), NOW).is_ok(), count < REPAIRS_MAX);
+        assert_eq!(
+            repair::check_limit(&disk, &repair::history(&disk), &damage(), NOW).is_ok(),
+            count < REPAIRS_MAX
+        );
         repair::finish(&disk, Component::Log).unwrap();
     }
 }
@@ -62,7 +65,11 @@ fn a_corrupt_history_yields_only_genuine_records() {
     for at in 0..bytes.len() {
         fs::write(&path, [&bytes[..at], &[bytes[at] ^ 1], &bytes[at + 1..]].concat()).unwrap();
         let records = repair::history(&disk);
-        assert!((1..3).contains(&records.len()) && records.iter().all(|record| genuine.contains(record)), "byte {at}");
+        assert!(
+            (1..3).contains(&records.len())
+                && records.iter().all(|record| genuine.contains(record)),
+            "byte {at}"
+        );
     }
 }
 

@@ -29,7 +29,9 @@ fn uncached_reads_need_no_alignment() {
     let bytes: Vec<u8> = (0..10_000).map(|number| (number % 251) as u8).collect();
     fs::write(dir.path().join("file"), &bytes).unwrap();
     let file = scrubber().open(&Disk::real(dir.path()), "file").unwrap();
-    for (offset, length) in [(0, 0), (0, 4096), (4095, 2), (7, 20_000), (9_999, 5), (10_000, 5), (50_000, 5)] {
+    for (offset, length) in
+        [(0, 0), (0, 4096), (4095, 2), (7, 20_000), (9_999, 5), (10_000, 5), (50_000, 5)]
+    {
         let mut buffer = vec![0; length];
         let count = file.read_at(offset as u64, &mut buffer).unwrap();
         assert_eq!(buffer[..count], bytes[offset.min(10_000)..(offset + length).min(10_000)]);
@@ -61,7 +63,9 @@ fn mirror_never_modifies_a_backup_that_replaced_its_files() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Disk::real(dir.path());
     for path in ["live/a", "live/b", "backup/a", "backup/b"] {
-        disk.create_dir(&path[..path.len() - 2]).and_then(|()| fs::write(dir.path().join(path), path)).unwrap();
+        disk.create_dir(&path[..path.len() - 2])
+            .and_then(|()| fs::write(dir.path().join(path), path))
+            .unwrap();
     }
     let mirror = Mirror::new(disk.clone(), &["live/a", "live/b"]);
     mirror.load();
@@ -81,10 +85,16 @@ fn scrub_finds_a_corrupt_truncated_or_missing_segment() {
         let path = dir.path().join("log").join(&name);
         let bytes = fs::read(&path).unwrap();
         let flipped = |at: usize| Some([&bytes[..at], &[bytes[at] ^ 1], &bytes[at + 1..]].concat());
-        for damaged in [flipped(40), flipped(519), flipped(540), Some(bytes[..512].to_vec()), None] {
-            damaged.map_or_else(|| fs::remove_file(&path), |bytes| fs::write(&path, bytes)).unwrap();
+        for damaged in [flipped(40), flipped(519), flipped(540), Some(bytes[..512].to_vec()), None]
+        {
+            damaged
+                .map_or_else(|| fs::remove_file(&path), |bytes| fs::write(&path, bytes))
+                .unwrap();
             let result = log.plan_scrub().run(&mut scrubber());
-            assert!(matches!(&result, Err(ScrubError::Damaged(damage)) if damage.file.ends_with(&name)), "{name}: {result:?}");
+            assert!(
+                matches!(&result, Err(ScrubError::Damaged(damage)) if damage.file.ends_with(&name)),
+                "{name}: {result:?}"
+            );
         }
         fs::write(&path, bytes).unwrap();
     }
@@ -121,10 +131,11 @@ fn scrub_ignores_segments_that_the_log_removes_meanwhile() {
 #[test]
 fn incomplete_part_does_not_skip_the_rest_of_a_pass() {
     let mut has_run = false;
-    let result = storage::scrub::and_then_scrub(Err(ScrubError::Incomplete("first".to_owned())), || {
-        has_run = true;
-        Ok(())
-    });
+    let result =
+        storage::scrub::and_then_scrub(Err(ScrubError::Incomplete("first".to_owned())), || {
+            has_run = true;
+            Ok(())
+        });
     assert!(has_run && matches!(result, Err(ScrubError::Incomplete(_))));
 }
 
@@ -132,5 +143,8 @@ fn incomplete_part_does_not_skip_the_rest_of_a_pass() {
 fn errors_of_direct_reads_count_as_unreadable() {
     use rustix::io::Errno;
     let errors = [Errno::IO, Errno::NODATA, Errno::ILSEQ, Errno::NOMEM];
-    assert_eq!(errors.map(|errno| storage::is_unreadable(&errno.into())), [true, true, true, false]);
+    assert_eq!(
+        errors.map(|errno| storage::is_unreadable(&errno.into())),
+        [true, true, true, false]
+    );
 }

@@ -34,7 +34,11 @@ fn writes_are_readable_before_and_after_reopen() {
             assert_eq!(State::of(&log), state, "seed {seed}");
         }
         drop(log);
-        assert_eq!(State::of(&Log::open(&disk.disk(), SMALL, IDENTITY).unwrap()), state, "seed {seed}");
+        assert_eq!(
+            State::of(&Log::open(&disk.disk(), SMALL, IDENTITY).unwrap()),
+            state,
+            "seed {seed}"
+        );
     }
 }
 
@@ -42,12 +46,22 @@ fn writes_are_readable_before_and_after_reopen() {
 fn large_entries_are_written_once_and_small_ones_wait_for_few_zeros() {
     let disk = MemoryDisk::new();
     disk.create_dir("").unwrap();
-    let mut log = Log::create(&disk.disk(), LogOptions::default(), IDENTITY, Position::ZERO, HardState::default()).unwrap();
+    let mut log = Log::create(
+        &disk.disk(),
+        LogOptions::default(),
+        IDENTITY,
+        Position::ZERO,
+        HardState::default(),
+    )
+    .unwrap();
     let mut append = |count: usize, bytes: usize| {
         for _ in 0..count {
             let after = log.last();
-            let entry =
-                Entry { position: Position::new(1, after.index + 1), kind: EntryKind::Command, data: vec![1; bytes].into() };
+            let entry = Entry {
+                position: Position::new(1, after.index + 1),
+                kind: EntryKind::Command,
+                data: vec![1; bytes].into(),
+            };
             let append = Some(Append { after, entries: vec![entry] });
             log.write(&[Persist { ticket: Ticket(1), hard_state: None, append }]).unwrap();
             log.sync().unwrap();
@@ -57,11 +71,16 @@ fn large_entries_are_written_once_and_small_ones_wait_for_few_zeros() {
 
     let written: usize = append(100, 20_000).iter().sum();
     assert!(written < 2_200_000, "{written}");
-    let filled: Vec<usize> = append(500, 200).into_iter().skip(100).filter(|bytes| *bytes > 1_000).collect();
-    assert!((1..10).contains(&filled.len()) && filled.iter().all(|bytes| *bytes < 40_000), "{filled:?}");
+    let filled: Vec<usize> =
+        append(500, 200).into_iter().skip(100).filter(|bytes| *bytes > 1_000).collect();
+    assert!(
+        (1..10).contains(&filled.len()) && filled.iter().all(|bytes| *bytes < 40_000),
+        "{filled:?}"
+    );
 }
 
-/// Injects power failures during writes and recovery. Recovery must return all synced data and nothing that was never written.
+/// Injects power failures during writes and recovery. Recovery must return all synced data and
+/// nothing that was never written.
 fn run_scenario(seed: u64, failures: usize) {
     let mut disk = MemoryDisk::new();
     let mut log = create(&disk);
@@ -94,7 +113,11 @@ fn run_scenario(seed: u64, failures: usize) {
             }
         }
         loop {
-            disk = if rng.one_in(1, 5) { disk.after_crash() } else { disk.after_power_failure(&mut rng) };
+            disk = if rng.one_in(1, 5) {
+                disk.after_crash()
+            } else {
+                disk.after_power_failure(&mut rng)
+            };
             if rng.one_in(1, 2) {
                 disk.crash_after(rng.below(6));
             }
@@ -113,7 +136,11 @@ fn run_scenario(seed: u64, failures: usize) {
             // The recovered state must be durable.
             let after = disk.after_power_failure(&mut rng);
             log = Log::open(&after.disk(), SMALL, IDENTITY).unwrap();
-            assert_eq!(State::of(&log), durable, "seed {seed}: recovered state was lost in a second power failure");
+            assert_eq!(
+                State::of(&log),
+                durable,
+                "seed {seed}: recovered state was lost in a second power failure"
+            );
             after
         };
     }
@@ -130,8 +157,10 @@ fn power_failure_neither_loses_nor_fabricates_data() {
 fn append(epoch: u64, index: u64) -> Persist {
     let position = Position::new(epoch, index);
     let after = Position::new(1, index - 1);
-    let entry = Entry { position, kind: EntryKind::Command, data: Bytes::from(format!("{epoch:06}")) };
-    let append = Append { after: if index == 1 { Position::ZERO } else { after }, entries: vec![entry] };
+    let entry =
+        Entry { position, kind: EntryKind::Command, data: Bytes::from(format!("{epoch:06}")) };
+    let append =
+        Append { after: if index == 1 { Position::ZERO } else { after }, entries: vec![entry] };
     Persist { ticket: Ticket(0), hard_state: None, append: Some(append) }
 }
 
@@ -168,7 +197,8 @@ fn recovered_state_is_durable_after_failed_sync() {
     log.write(&[append(1, 2), append(1, 3)]).unwrap();
     disk.fail_syncs();
     assert!(log.sync().is_err());
-    // The process restarts without a reboot, so the page cache still serves the data that failed to sync.
+    // The process restarts without a reboot, so the page cache still serves the data that failed to
+    // sync.
     let disk = disk.after_crash();
     let log = Log::open(&disk.disk(), SMALL, IDENTITY).unwrap();
     assert_eq!(log.last(), Position::new(1, 3));
@@ -180,7 +210,11 @@ fn recovered_state_is_durable_after_failed_sync() {
 fn oversized_entry_gets_its_own_segment() {
     let disk = MemoryDisk::new();
     let mut log = create(&disk);
-    let large = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::from(vec![7; 50_000]) };
+    let large = |index| Entry {
+        position: Position::new(1, index),
+        kind: EntryKind::Command,
+        data: Bytes::from(vec![7; 50_000]),
+    };
     for index in 1..=3 {
         let after = if index == 1 { Position::ZERO } else { Position::new(1, index - 1) };
         let append = Some(Append { after, entries: vec![large(index)] });
@@ -201,7 +235,8 @@ fn reader_sees_unsynced_but_not_truncated_entries() {
     log.write(&[append(1, 1), append(1, 2), append(1, 3)]).unwrap();
     assert_eq!(reader.read(1, 3, 10_000).unwrap().len(), 3);
     log.write(&[append(2, 2)]).unwrap();
-    let epochs: Vec<u64> = reader.read(1, 3, 10_000).unwrap().iter().map(|entry| entry.position.epoch).collect();
+    let epochs: Vec<u64> =
+        reader.read(1, 3, 10_000).unwrap().iter().map(|entry| entry.position.epoch).collect();
     assert_eq!(epochs, [1, 2]);
     assert!(reader.read(3, 3, 10_000).unwrap().is_empty());
 }

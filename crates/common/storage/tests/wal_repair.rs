@@ -1,4 +1,5 @@
-//! Tests that a repaired WAL either has all uncovered entries or bounds the lost ones, and never forgets a vote.
+//! Tests that a repaired WAL either has all uncovered entries or bounds the lost ones, and never
+//! forgets a vote.
 
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL, State};
@@ -8,10 +9,18 @@ use storage::{Disk, FileSystem, LOG_SUMMARY, Log, LogRepair, RecoveryError};
 
 fn append(log: &mut Log, after: Position, epoch: u64, committed: u64) {
     let position = Position::new(epoch, after.index + 1);
-    let entries =
-        vec![Entry { position, kind: EntryKind::Command, data: format!("<{epoch}.{}>", position.index).repeat(60).into() }];
+    let entries = vec![Entry {
+        position,
+        kind: EntryKind::Command,
+        data: format!("<{epoch}.{}>", position.index).repeat(60).into(),
+    }];
     let hard_state = Some(HardState { epoch, current: 0, vote: Some(NodeId(epoch)), committed });
-    log.write(&[Persist { ticket: Ticket(0), hard_state, append: Some(Append { after, entries }) }]).unwrap();
+    log.write(&[Persist {
+        ticket: Ticket(0),
+        hard_state,
+        append: Some(Append { after, entries }),
+    }])
+    .unwrap();
     log.sync().unwrap();
 }
 
@@ -19,7 +28,8 @@ fn append(log: &mut Log, after: Position, epoch: u64, committed: u64) {
 fn open_log() -> (MemoryDisk, Log) {
     let disk = MemoryDisk::new();
     disk.create_dir("").unwrap();
-    let mut log = Log::create(&disk.disk(), SMALL, IDENTITY, Position::ZERO, HardState::default()).unwrap();
+    let mut log =
+        Log::create(&disk.disk(), SMALL, IDENTITY, Position::ZERO, HardState::default()).unwrap();
     for (epoch, index) in (0..30).map(|index| (1, index)).chain((25..40).map(|index| (2, index))) {
         let after = State::of(&log).at(index);
         append(&mut log, after, epoch, if epoch == 1 { index.min(25) } else { index });
@@ -36,7 +46,9 @@ fn closed_log() -> (MemoryDisk, State) {
 
 fn corrupt_entry(disk: &MemoryDisk, text: &str) {
     for path in disk.files("log") {
-        if let Some(at) = disk.bytes(&path).windows(text.len()).position(|window| window == text.as_bytes()) {
+        if let Some(at) =
+            disk.bytes(&path).windows(text.len()).position(|window| window == text.as_bytes())
+        {
             disk.corrupt(&path, |bytes| bytes[at] ^= 1);
         }
     }
@@ -68,15 +80,28 @@ fn any_corrupt_block_loses_nothing_or_leaves_the_exact_bound() {
     ];
     for path in intact.files("log") {
         for at in (0..intact.bytes(&path).len()).step_by(512) {
-            for (corrupt, covered) in corruptions.into_iter().flat_map(|corrupt| [0, 20, 33, 40].map(|index| (corrupt, index))) {
+            for (corrupt, covered) in corruptions
+                .into_iter()
+                .flat_map(|corrupt| [0, 20, 33, 40].map(|index| (corrupt, index)))
+            {
                 let disk = intact.copy();
                 disk.corrupt(&path, |bytes| corrupt(bytes, at));
                 let log = open(&disk, state.at(covered));
                 let found = State::of(&log);
-                assert!(state.entries[found.base.index as usize..].starts_with(&found.entries), "{path} at {at}: {found:?}");
-                let expected =
-                    if log.last() == state.last() { (None, 2, Some(NodeId(2))) } else { (Some(state.last()), 3, None) };
-                assert_eq!((log.lost(), found.hard_state.epoch, found.hard_state.vote), expected, "{path} at {at}");
+                assert!(
+                    state.entries[found.base.index as usize..].starts_with(&found.entries),
+                    "{path} at {at}: {found:?}"
+                );
+                let expected = if log.last() == state.last() {
+                    (None, 2, Some(NodeId(2)))
+                } else {
+                    (Some(state.last()), 3, None)
+                };
+                assert_eq!(
+                    (log.lost(), found.hard_state.epoch, found.hard_state.vote),
+                    expected,
+                    "{path} at {at}"
+                );
             }
         }
     }
@@ -89,7 +114,10 @@ fn covered_or_truncated_entry_blocks_nothing_even_without_a_summary() {
         disk.remove(LOG_SUMMARY).unwrap();
         corrupt_entry(&disk, entry);
         let log = open(&disk, state.at(20));
-        assert_eq!((log.base(), log.last(), log.hard_state(), log.lost()), (state.at(20), state.last(), state.hard_state, None));
+        assert_eq!(
+            (log.base(), log.last(), log.hard_state(), log.lost()),
+            (state.at(20), state.last(), state.hard_state, None)
+        );
     }
 }
 
@@ -98,7 +126,10 @@ fn lost_truncation_does_not_revive_replaced_entries() {
     let (disk, state) = closed_log();
     corrupt_entry(&disk, "<2.26>");
     let log = open(&disk, state.at(20));
-    assert_eq!((log.last(), log.hard_state().committed, log.lost()), (state.at(25), 25, Some(state.last())));
+    assert_eq!(
+        (log.last(), log.hard_state().committed, log.lost()),
+        (state.at(25), 25, Some(state.last()))
+    );
 }
 
 #[test]
@@ -131,10 +162,14 @@ fn repair_survives_a_power_failure_at_every_step() {
     for operations in 0.. {
         let disk = corrupt.copy();
         disk.crash_after(operations);
-        let is_done = plan(&disk, state.at(20)).unwrap().execute().is_ok() && Log::open(&disk.disk(), SMALL, IDENTITY).is_ok();
+        let is_done = plan(&disk, state.at(20)).unwrap().execute().is_ok()
+            && Log::open(&disk.disk(), SMALL, IDENTITY).is_ok();
         for seed in 0..8 {
             let log = open(&disk.after_power_failure(&mut Rng::new(seed)), state.at(20));
-            assert_eq!((log.last(), log.lost(), log.hard_state().epoch), (state.at(33), Some(state.last()), 3));
+            assert_eq!(
+                (log.last(), log.lost(), log.hard_state().epoch),
+                (state.at(33), Some(state.last()), 3)
+            );
         }
         if is_done {
             break;
@@ -174,7 +209,11 @@ fn entries_after_the_corruption_can_be_salvaged_until_they_are_recovered() {
     let (disk, state) = closed_log();
     corrupt_entry(&disk, "<1.3>");
     let mut log = open(&disk, Position::ZERO);
-    assert!(storage::LogSurvey::set_aside_entries(&disk.disk(), IDENTITY).unwrap().ends_with(&state.entries[3..]));
+    assert!(
+        storage::LogSurvey::set_aside_entries(&disk.disk(), IDENTITY)
+            .unwrap()
+            .ends_with(&state.entries[3..])
+    );
     log.reset_to(state.last()).unwrap();
     assert_eq!(disk.files("log").len(), 2, "the new segment and the copy of the corrupt one");
 }
@@ -195,7 +234,10 @@ fn flipped_bit_in_the_last_record_is_no_torn_write() {
             Ok(log) => assert_eq!(log.last().index, 41, "bit {bit}"),
             Err(_) => {
                 let plan = LogRepair::plan(&disk.disk(), IDENTITY, Position::ZERO, false).unwrap();
-                assert!(plan.is_none_or(|plan| plan.lost() >= Some(Position::new(2, 41))), "bit {bit}");
+                assert!(
+                    plan.is_none_or(|plan| plan.lost() >= Some(Position::new(2, 41))),
+                    "bit {bit}"
+                );
             }
         }
     }
@@ -205,7 +247,8 @@ fn flipped_bit_in_the_last_record_is_no_torn_write() {
 fn volume_that_loses_unsynced_writes_without_a_reboot_hides_no_corrupt_record() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Disk::real(dir.path());
-    let mut log = Log::create(&disk, SMALL, IDENTITY, Position::ZERO, HardState::default()).unwrap();
+    let mut log =
+        Log::create(&disk, SMALL, IDENTITY, Position::ZERO, HardState::default()).unwrap();
     append(&mut log, Position::ZERO, 1, 0);
     let summary = fs::read(dir.path().join(LOG_SUMMARY)).unwrap();
     append(&mut log, Position::new(1, 1), 1, 0);
@@ -214,7 +257,10 @@ fn volume_that_loses_unsynced_writes_without_a_reboot_hides_no_corrupt_record() 
     // The last summary and the sync mark were not synced.
     fs::write(dir.path().join(LOG_SUMMARY), summary).unwrap();
     let files = fs::read_dir(dir.path().join("log")).unwrap().map(|entry| entry.unwrap().path());
-    let segment = files.filter(|path| path.extension().is_some_and(|extension| extension == "log")).max().unwrap();
+    let segment = files
+        .filter(|path| path.extension().is_some_and(|extension| extension == "log"))
+        .max()
+        .unwrap();
     let mut bytes = fs::read(&segment).unwrap();
     let data = bytes.windows(5).rposition(|window| window == b"<1.2>").unwrap();
     bytes[(data + 5).next_multiple_of(512)..].fill(0);

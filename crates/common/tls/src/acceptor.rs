@@ -50,11 +50,15 @@ pub struct ClientCertificateIdentity {
 
 impl Acceptor {
     /// Loads the configured files and starts monitoring certificate expiry.
-    pub fn new(settings: Settings, thread: HandshakeThread) -> std::result::Result<Acceptor, TlsSetupError> {
+    pub fn new(
+        settings: Settings,
+        thread: HandshakeThread,
+    ) -> std::result::Result<Acceptor, TlsSetupError> {
         let context = Arc::new(Reloading::new(settings, TlsPaths::for_server, ServerContext::new)?);
         let (expiry, task) = ExpiryMonitor::new(context.clone())?;
         thread.spawn(task);
-        let connections = OpenConnections::monitor(&context, |context| context.tls.verifier.clone(), &thread);
+        let connections =
+            OpenConnections::monitor(&context, |context| context.tls.verifier.clone(), &thread);
         Ok(Acceptor { context, thread, expiry, connections })
     }
 
@@ -69,7 +73,8 @@ impl Acceptor {
         &self.expiry
     }
 
-    /// Runs the TLS handshake with the client. The returned stream uses the transport that `wrap_socket` builds from the socket.
+    /// Runs the TLS handshake with the client. The returned stream uses the transport that
+    /// `wrap_socket` builds from the socket.
     pub async fn accept<S: Socket + 'static>(
         &self,
         socket: TcpStream,
@@ -77,8 +82,17 @@ impl Acceptor {
         wrap_socket: impl FnOnce(TcpStream) -> S,
     ) -> Result<(Stream, ClientCertificateIdentity)> {
         let (session, socket, client) = self.handshake(socket, peer_ip).await?;
-        let stream = Stream::secure(session, wrap_socket(TcpStream::from_std(socket)?), LastAlert::default());
-        Ok((stream, ClientCertificateIdentity { common_name: client.and_then(|client| client.common_name()) }))
+        let stream = Stream::secure(
+            session,
+            wrap_socket(TcpStream::from_std(socket)?),
+            LastAlert::default(),
+        );
+        Ok((
+            stream,
+            ClientCertificateIdentity {
+                common_name: client.and_then(|client| client.common_name()),
+            },
+        ))
     }
 
     /// Like `accept`, but returns the client's certificate, and only if `trust` accepts it too.
@@ -96,13 +110,25 @@ impl Acceptor {
         Ok((Stream::secure(session, TcpStream::from_std(socket)?, LastAlert::default()), client))
     }
 
-    /// Like `accept`, for callers that use non-blocking writes. Also returns the client's certificate.
-    pub async fn secure(&self, socket: TcpStream, peer_ip: IpAddr) -> Result<(EncryptedSocket, Option<VerifiedPeerCertificate>)> {
+    /// Like `accept`, for callers that use non-blocking writes. Also returns the client's
+    /// certificate.
+    pub async fn secure(
+        &self,
+        socket: TcpStream,
+        peer_ip: IpAddr,
+    ) -> Result<(EncryptedSocket, Option<VerifiedPeerCertificate>)> {
         let (session, socket, client) = self.handshake(socket, peer_ip).await?;
-        Ok((EncryptedSocket::new(TcpStream::from_std(socket)?, session), client.map(VerifiedPeerCertificate)))
+        Ok((
+            EncryptedSocket::new(TcpStream::from_std(socket)?, session),
+            client.map(VerifiedPeerCertificate),
+        ))
     }
 
-    async fn handshake(&self, socket: TcpStream, peer_ip: IpAddr) -> Result<(Session, StdStream, Option<Certificate>)> {
+    async fn handshake(
+        &self,
+        socket: TcpStream,
+        peer_ip: IpAddr,
+    ) -> Result<(Session, StdStream, Option<Certificate>)> {
         let (mut session, socket, client) =
             self.thread.run(handshake(self.context.clone(), socket.into_std()?, peer_ip)).await??;
         self.connections.add(&mut session);
@@ -118,15 +144,24 @@ async fn handshake(
 ) -> Result<(Session, StdStream, Option<Certificate>)> {
     let (mut ssl, verification) = context.get().tls.connection(None)?;
     ssl.set_accept_state();
-    let result = timeout(HANDSHAKE_TIMEOUT, Session::handshake(ssl, verification, TcpStream::from_std(socket)?)).await;
-    let (session, socket, client) = result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))??;
+    let result = timeout(
+        HANDSHAKE_TIMEOUT,
+        Session::handshake(ssl, verification, TcpStream::from_std(socket)?),
+    )
+    .await;
+    let (session, socket, client) =
+        result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))??;
     let settings = context.settings();
     if settings.check_client_addresses
         && let Some(client) = &client
-        && !settings.known_peers.as_ref().is_some_and(|peers| peers.contains(settings.policy, client, &session))
+        && !settings
+            .known_peers
+            .as_ref()
+            .is_some_and(|peers| peers.contains(settings.policy, client, &session))
         && !check_address(settings, client, peer_ip).await?
     {
-        let remark = if settings.known_peers.is_some() { ", and no member has such a host" } else { "" };
+        let remark =
+            if settings.known_peers.is_some() { ", and no member has such a host" } else { "" };
         let reason = format!(
             "peer certificate is valid for {}, but the connection comes from {}{remark}",
             settings.policy.describe_hosts(client),

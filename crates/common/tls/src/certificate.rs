@@ -49,17 +49,19 @@ impl Certificate {
     }
 }
 
-/// Unlike OpenSSL's test, this ignores the serial number in the authority key identifier, which changes when a CA is renewed.
+/// Unlike OpenSSL's test, this ignores the serial number in the authority key identifier, which
+/// changes when a CA is renewed.
 pub(crate) fn is_issuer_candidate(issuer: &X509Ref, child: &X509Ref) -> bool {
     issuer.subject_name().try_cmp(child.issuer_name()).is_ok_and(|order| order.is_eq())
-        && issuer
-            .subject_key_id()
-            .zip(child.authority_key_id())
-            .is_none_or(|(subject_id, authority_id)| subject_id.as_slice() == authority_id.as_slice())
+        && issuer.subject_key_id().zip(child.authority_key_id()).is_none_or(
+            |(subject_id, authority_id)| subject_id.as_slice() == authority_id.as_slice(),
+        )
 }
 
 fn address(bytes: &[u8]) -> Option<IpAddr> {
-    let address = <[u8; 4]>::try_from(bytes).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from));
+    let address = <[u8; 4]>::try_from(bytes)
+        .map(IpAddr::from)
+        .or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from));
     address.ok().map(|address| address.to_canonical())
 }
 

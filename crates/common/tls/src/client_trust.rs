@@ -1,4 +1,5 @@
-//! A second trust store, for a port on which one set of CAs admits clients and another vouches for their identities.
+//! A second trust store, for a port on which one set of CAs admits clients and another vouches for
+//! their identities.
 
 use super::disconnect::OpenConnections;
 use super::error::TlsSetupError;
@@ -24,8 +25,9 @@ pub struct ClientTrust {
 impl ClientTrust {
     /// Loads the trust store and the revocation list of `settings`.
     pub fn new(settings: Settings) -> Result<ClientTrust, TlsSetupError> {
-        let verifier =
-            Reloading::new(settings, TlsPaths::for_server, |settings, files| Verifier::new(settings, files, Usage::Client))?;
+        let verifier = Reloading::new(settings, TlsPaths::for_server, |settings, files| {
+            Verifier::new(settings, files, Usage::Client)
+        })?;
         Ok(ClientTrust { verifier: Arc::new(verifier), connections: Arc::default() })
     }
 
@@ -35,14 +37,16 @@ impl ClientTrust {
         session: &mut Session,
         thread: &HandshakeThread,
     ) -> io::Result<Option<VerifiedPeerCertificate>> {
-        let connections =
-            self.connections.get_or_init(|| OpenConnections::monitor(&self.verifier, |verifier| Some(verifier.clone()), thread));
+        let connections = self.connections.get_or_init(|| {
+            OpenConnections::monitor(&self.verifier, |verifier| Some(verifier.clone()), thread)
+        });
 
         let verifier = self.verifier.clone();
         let chain = session.peer_chain();
         let verify = async move {
             let result = verifier.get().verify(chain, None);
-            // Clear the errors from failed candidate paths, so they are not mistaken for connection errors.
+            // Clear the errors from failed candidate paths, so they are not mistaken for connection
+            // errors.
             drop(ErrorStack::get());
             result.ok().map(VerifiedPeerCertificate)
         };

@@ -46,11 +46,21 @@ impl fmt::Debug for Connector {
 }
 
 impl Connector {
-    /// Creates a connector. Files are read on `thread`, if given. The system CA bundle is loaded lazily.
-    pub fn new(settings: Settings, thread: Option<HandshakeThread>) -> std::result::Result<Connector, TlsSetupError> {
-        let has_files = settings.identity.is_some() || settings.client_identity.is_some() || settings.ca_file.is_some();
-        let connector =
-            Connector { settings: Arc::new(settings), config: Arc::default(), thread, last_alert: LastAlert::default() };
+    /// Creates a connector. Files are read on `thread`, if given. The system CA bundle is loaded
+    /// lazily.
+    pub fn new(
+        settings: Settings,
+        thread: Option<HandshakeThread>,
+    ) -> std::result::Result<Connector, TlsSetupError> {
+        let has_files = settings.identity.is_some()
+            || settings.client_identity.is_some()
+            || settings.ca_file.is_some();
+        let connector = Connector {
+            settings: Arc::new(settings),
+            config: Arc::default(),
+            thread,
+            last_alert: LastAlert::default(),
+        };
         if has_files {
             connector.config()?;
         }
@@ -62,8 +72,13 @@ impl Connector {
         if let Some(loaded) = self.config.get() {
             return Ok(loaded.context.get());
         }
-        let context = Arc::new(Reloading::new(Settings::clone(&self.settings), TlsPaths::for_client, TlsContext::for_client)?);
-        let monitor = |thread| OpenConnections::monitor(&context, |context| context.verifier.clone(), thread);
+        let context = Arc::new(Reloading::new(
+            Settings::clone(&self.settings),
+            TlsPaths::for_client,
+            TlsContext::for_client,
+        )?);
+        let monitor =
+            |thread| OpenConnections::monitor(&context, |context| context.verifier.clone(), thread);
         let connections = self.thread.as_ref().map(monitor);
         Ok(self.config.get_or_init(|| LoadedConfig { context, connections }).context.get())
     }
@@ -75,14 +90,19 @@ impl Connector {
 
     /// Runs the TLS handshake and verifies the server against `host`, a DNS name or IP address.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> Result<Stream> {
-        let host = Some(self.settings.server_name.as_deref().unwrap_or(host).trim_matches(['[', ']']));
+        let host =
+            Some(self.settings.server_name.as_deref().unwrap_or(host).trim_matches(['[', ']']));
         let (session, socket, _) = self.handshake(socket, host, host).await?;
         Ok(Stream::secure(session, socket, self.last_alert.clone()))
     }
 
-    /// Like `connect`, for ZooKeeper's servers, which use non-blocking writes. With `hosts`, the certificate must be for one of
-    /// them or for the socket's address (`ZKTrustManager`).
-    pub async fn secure(&self, socket: TcpStream, hosts: Option<&[&str]>) -> Result<EncryptedSocket> {
+    /// Like `connect`, for ZooKeeper's servers, which use non-blocking writes. With `hosts`, the
+    /// certificate must be for one of them or for the socket's address (`ZKTrustManager`).
+    pub async fn secure(
+        &self,
+        socket: TcpStream,
+        hosts: Option<&[&str]>,
+    ) -> Result<EncryptedSocket> {
         let (session, socket, server) = self.handshake(socket, None, None).await?;
         let server = self.unless_known(server, &session);
         self.check_hosts(&socket, server, hosts).await?;
@@ -90,7 +110,12 @@ impl Connector {
     }
 
     /// Like `connect`, but verifies `hosts` as `secure` does. `server_name` is only sent as SNI.
-    pub async fn connect_to_any(&self, socket: TcpStream, server_name: &str, hosts: Option<&[&str]>) -> Result<Stream> {
+    pub async fn connect_to_any(
+        &self,
+        socket: TcpStream,
+        server_name: &str,
+        hosts: Option<&[&str]>,
+    ) -> Result<Stream> {
         let (session, socket, server) = self.handshake(socket, Some(server_name), None).await?;
         let server = self.unless_known(server, &session);
         self.check_hosts(&socket, server, hosts).await?;
@@ -103,7 +128,12 @@ impl Connector {
         server.filter(|server| !peers.contains(self.settings.policy, server, session))
     }
 
-    async fn check_hosts(&self, socket: &TcpStream, server: Option<Certificate>, hosts: Option<&[&str]>) -> Result<()> {
+    async fn check_hosts(
+        &self,
+        socket: &TcpStream,
+        server: Option<Certificate>,
+        hosts: Option<&[&str]>,
+    ) -> Result<()> {
         if let (Some(hosts), Some(server)) = (hosts, server) {
             let policy = self.settings.policy;
             let is_match = hosts.iter().any(|host| policy.matches_host(&server, host))
@@ -136,24 +166,34 @@ impl Connector {
         let config = match &self.thread {
             Some(thread) => {
                 let this = self.clone();
-                let read = timeout(HANDSHAKE_TIMEOUT, thread.run(async move { this.config() })).await;
-                read.map_err(|_| Error::new(ErrorKind::TimedOut, "timed out reading the certificate files"))??
+                let read =
+                    timeout(HANDSHAKE_TIMEOUT, thread.run(async move { this.config() })).await;
+                read.map_err(|_| {
+                    Error::new(ErrorKind::TimedOut, "timed out reading the certificate files")
+                })??
             }
             None => self.config(),
         };
-        let (mut ssl, verification) = config.map_err(Error::other)?.connection(host.map(str::to_owned))?;
+        let (mut ssl, verification) =
+            config.map_err(Error::other)?.connection(host.map(str::to_owned))?;
         ssl.set_connect_state();
-        // RFC 6066 §3: no addresses, and no trailing dot. A name that Java would reject is not sent.
+        // RFC 6066 §3: no addresses, and no trailing dot. A name that Java would reject is not
+        // sent.
         let is_name = |name: &&str| {
-            !name.is_empty() && name.parse::<IpAddr>().is_err() && Policy::Java.accepts_server_name(name.as_bytes())
+            !name.is_empty()
+                && name.parse::<IpAddr>().is_err()
+                && Policy::Java.accepts_server_name(name.as_bytes())
         };
         if let Some(name) = server_name.map(|name| name.trim_end_matches('.')).filter(is_name) {
             ssl.set_hostname(name)?;
         }
-        let result = timeout(HANDSHAKE_TIMEOUT, Session::handshake(ssl, verification, socket)).await;
-        let (mut session, socket, server) = result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))??;
+        let result =
+            timeout(HANDSHAKE_TIMEOUT, Session::handshake(ssl, verification, socket)).await;
+        let (mut session, socket, server) =
+            result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))??;
 
-        if let Some(connections) = self.config.get().and_then(|loaded| loaded.connections.as_ref()) {
+        if let Some(connections) = self.config.get().and_then(|loaded| loaded.connections.as_ref())
+        {
             connections.add(&mut session);
         }
         Ok((session, socket, server))

@@ -8,8 +8,8 @@ use super::validity::ChainValidity;
 use super::verifier::{VerificationResult, Verifier};
 use openssl::error::ErrorStack;
 use openssl::ssl::{
-    AlpnError, NameType, SniError, Ssl, SslContext, SslContextBuilder, SslMethod, SslMode, SslOptions, SslSessionCacheMode,
-    select_next_proto,
+    AlpnError, NameType, SniError, Ssl, SslContext, SslContextBuilder, SslMethod, SslMode,
+    SslOptions, SslSessionCacheMode, select_next_proto,
 };
 use std::sync::Arc;
 
@@ -21,8 +21,8 @@ const GROUPS: &str = "*X25519MLKEM768:*X25519:P-256:P-384:P-521";
 const CLASSIC_GROUPS: &str = "X25519:P-256:P-384:P-521";
 const OPENSSL_3_5: i64 = 0x3050_0000;
 
-/// Maximum size of the list of CA names that helps a client choose its certificate. A longer list is omitted, which lets it choose
-/// any: Java rejects a handshake message above 32 KiB.
+/// Maximum size of the list of CA names that helps a client choose its certificate. A longer list
+/// is omitted, which lets it choose any: Java rejects a handshake message above 32 KiB.
 const CA_NAMES_BYTES_MAX: usize = 30 << 10;
 
 /// Configuration shared by all connections of an acceptor or connector.
@@ -38,19 +38,32 @@ pub(crate) struct ServerContext {
 }
 
 impl ServerContext {
-    pub(crate) fn new(settings: &Settings, files: &LoadedTlsFiles) -> Result<ServerContext, TlsSetupError> {
-        Ok(ServerContext { validity: ChainValidity::of(files)?, tls: TlsContext::for_server(settings, files)? })
+    pub(crate) fn new(
+        settings: &Settings,
+        files: &LoadedTlsFiles,
+    ) -> Result<ServerContext, TlsSetupError> {
+        Ok(ServerContext {
+            validity: ChainValidity::of(files)?,
+            tls: TlsContext::for_server(settings, files)?,
+        })
     }
 }
 
 impl TlsContext {
-    fn for_server(settings: &Settings, files: &LoadedTlsFiles) -> Result<TlsContext, TlsSetupError> {
+    fn for_server(
+        settings: &Settings,
+        files: &LoadedTlsFiles,
+    ) -> Result<TlsContext, TlsSetupError> {
         let mut builder = builder(SslMethod::tls_server(), settings, files)?;
-        let verifier =
-            settings.requests_client_certificate().then(|| Verifier::new(settings, files, Usage::Client)).transpose()?;
+        let verifier = settings
+            .requests_client_certificate()
+            .then(|| Verifier::new(settings, files, Usage::Client))
+            .transpose()?;
         if let Some(verifier) = &verifier {
             let trusted = verifier.trust.certificates();
-            if trusted.iter().map(|ca| 2 + ca.fields().subject().as_raw().len()).sum::<usize>() <= CA_NAMES_BYTES_MAX {
+            if trusted.iter().map(|ca| 2 + ca.fields().subject().as_raw().len()).sum::<usize>()
+                <= CA_NAMES_BYTES_MAX
+            {
                 trusted.iter().try_for_each(|ca| builder.add_client_ca(&ca.x509))?;
             }
             // A resumed session would skip the verification, and a ticket does not hold the chain.
@@ -59,39 +72,65 @@ impl TlsContext {
         }
         let policy = settings.policy;
         let protocols = settings.application_protocols;
-        builder.set_servername_callback(move |ssl, _| match ssl.servername_raw(NameType::HOST_NAME) {
-            Some(name) if !policy.accepts_server_name(name) => Err(SniError::ALERT_FATAL),
-            _ => Ok(()),
+        builder.set_servername_callback(move |ssl, _| {
+            match ssl.servername_raw(NameType::HOST_NAME) {
+                Some(name) if !policy.accepts_server_name(name) => Err(SniError::ALERT_FATAL),
+                _ => Ok(()),
+            }
         });
         if !protocols.is_empty() {
             let supported = alpn_list(protocols);
             builder.set_alpn_select_callback(move |_, offered| {
                 let selected = select_next_proto(&supported, offered);
-                protocols.iter().map(|name| name.as_bytes()).find(|name| Some(*name) == selected).ok_or(AlpnError::ALERT_FATAL)
+                protocols
+                    .iter()
+                    .map(|name| name.as_bytes())
+                    .find(|name| Some(*name) == selected)
+                    .ok_or(AlpnError::ALERT_FATAL)
             });
         }
         Ok(TlsContext { ssl: builder.build(), verifier: verifier.map(Arc::new) })
     }
 
-    pub(crate) fn for_client(settings: &Settings, files: &LoadedTlsFiles) -> Result<TlsContext, TlsSetupError> {
+    pub(crate) fn for_client(
+        settings: &Settings,
+        files: &LoadedTlsFiles,
+    ) -> Result<TlsContext, TlsSetupError> {
         let mut builder = builder(SslMethod::tls_client(), settings, files)?;
         builder.set_alpn_protos(&alpn_list(settings.application_protocols))?;
-        let verifier = (!settings.insecure_skip_verify).then(|| Verifier::new(settings, files, Usage::Server)).transpose()?;
+        let verifier = (!settings.insecure_skip_verify)
+            .then(|| Verifier::new(settings, files, Usage::Server))
+            .transpose()?;
         Ok(TlsContext { ssl: builder.build(), verifier: verifier.map(Arc::new) })
     }
 
     /// The state for a new connection. See [`Verifier::attach`] for `host`.
-    pub(crate) fn connection(&self, host: Option<String>) -> Result<(Ssl, VerificationResult), ErrorStack> {
+    pub(crate) fn connection(
+        &self,
+        host: Option<String>,
+    ) -> Result<(Ssl, VerificationResult), ErrorStack> {
         let mut ssl = Ssl::new(&self.ssl)?;
-        let verification = self.verifier.clone().map(|verifier| verifier.attach(&mut ssl, host)).unwrap_or_default();
+        let verification = self
+            .verifier
+            .clone()
+            .map(|verifier| verifier.attach(&mut ssl, host))
+            .unwrap_or_default();
         Ok((ssl, verification))
     }
 }
 
-fn builder(method: SslMethod, settings: &Settings, files: &LoadedTlsFiles) -> Result<SslContextBuilder, TlsSetupError> {
+fn builder(
+    method: SslMethod,
+    settings: &Settings,
+    files: &LoadedTlsFiles,
+) -> Result<SslContextBuilder, TlsSetupError> {
     let mut builder = SslContext::builder(method)?;
     builder.set_security_level(SECURITY_LEVEL);
-    builder.set_groups_list(if openssl::version::number() < OPENSSL_3_5 { CLASSIC_GROUPS } else { GROUPS })?;
+    builder.set_groups_list(if openssl::version::number() < OPENSSL_3_5 {
+        CLASSIC_GROUPS
+    } else {
+        GROUPS
+    })?;
     builder.set_options(SslOptions::NO_RENEGOTIATION | SslOptions::NO_COMPRESSION);
     builder.set_mode(SslMode::AUTO_RETRY | SslMode::RELEASE_BUFFERS | SslMode::NO_AUTO_CHAIN);
     builder.set_session_cache_mode(SslSessionCacheMode::OFF);
@@ -100,7 +139,9 @@ fn builder(method: SslMethod, settings: &Settings, files: &LoadedTlsFiles) -> Re
     if let Some(identity) = files.identity()? {
         builder.set_certificate(&identity.chain[0].x509)?;
         builder.set_private_key(&identity.key)?;
-        identity.chain[1..].iter().try_for_each(|issuer| builder.add_extra_chain_cert(issuer.x509.clone()))?;
+        identity.chain[1..]
+            .iter()
+            .try_for_each(|issuer| builder.add_extra_chain_cert(issuer.x509.clone()))?;
     }
     Ok(builder)
 }

@@ -1,4 +1,5 @@
-//! Hashes, random bytes and signatures for uses other than TLS, so that the binary needs only one cryptography library.
+//! Hashes, random bytes and signatures for uses other than TLS, so that the binary needs only one
+//! cryptography library.
 
 use crate::pem;
 use openssl::bn::BigNum;
@@ -53,7 +54,8 @@ impl Hash {
         }
     }
 
-    /// The curve that ECDSA pairs with this hash, and the length of its integers in bytes (RFC 7518 §3.4).
+    /// The curve that ECDSA pairs with this hash, and the length of its integers in bytes (RFC 7518
+    /// §3.4).
     fn curve(self) -> (Nid, u8) {
         match self {
             Hash::Sha256 => (Nid::X9_62_PRIME256V1, 32),
@@ -76,7 +78,9 @@ impl Scheme {
     fn accepts(self, key: &PKeyRef<impl HasPublic>) -> bool {
         match self {
             Scheme::Rsa(_) | Scheme::RsaPss(_) => key.id() == Id::RSA && key.bits() >= RSA_BITS_MIN,
-            Scheme::Ecdsa(hash) => key.ec_key().is_ok_and(|key| key.group().curve_name() == Some(hash.curve().0)),
+            Scheme::Ecdsa(hash) => {
+                key.ec_key().is_ok_and(|key| key.group().curve_name() == Some(hash.curve().0))
+            }
             Scheme::Ed25519 => key.id() == Id::ED25519,
         }
     }
@@ -91,18 +95,26 @@ pub struct SigningKey {
 impl SigningKey {
     /// Returns `None` unless the file has an unencrypted key for `scheme`.
     pub fn from_pem(scheme: Scheme, file: &[u8]) -> Option<SigningKey> {
-        let key = SigningKey { scheme, key: pem::private_key(file, "").ok().filter(|key| scheme.accepts(key))? };
+        let key = SigningKey {
+            scheme,
+            key: pem::private_key(file, "").ok().filter(|key| scheme.accepts(key))?,
+        };
         // OpenSSL does not check that the file's public and private parts belong together.
         key.verifying_key().ok()?.verifies(b"check", &key.sign(b"check").ok()?).then_some(key)
     }
 
     pub fn verifying_key(&self) -> Result<VerifyingKey, ErrorStack> {
-        Ok(VerifyingKey { scheme: self.scheme, key: PKey::public_key_from_der(&self.key.public_key_to_der()?)? })
+        Ok(VerifyingKey {
+            scheme: self.scheme,
+            key: PKey::public_key_from_der(&self.key.public_key_to_der()?)?,
+        })
     }
 
     pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, ErrorStack> {
         let mut signer = match self.scheme {
-            Scheme::Rsa(hash) | Scheme::RsaPss(hash) | Scheme::Ecdsa(hash) => Signer::new(hash.digest(), &self.key)?,
+            Scheme::Rsa(hash) | Scheme::RsaPss(hash) | Scheme::Ecdsa(hash) => {
+                Signer::new(hash.digest(), &self.key)?
+            }
             Scheme::Ed25519 => Signer::new_without_digest(&self.key)?,
         };
         if let Scheme::RsaPss(_) = self.scheme {
@@ -126,7 +138,9 @@ pub struct VerifyingKey {
 impl VerifyingKey {
     /// Returns `None` unless the file has a public key or a certificate for `scheme`.
     pub fn from_pem(scheme: Scheme, file: &[u8]) -> Option<VerifyingKey> {
-        pem::public_key(file).filter(|key| scheme.accepts(key)).map(|key| VerifyingKey { scheme, key })
+        pem::public_key(file)
+            .filter(|key| scheme.accepts(key))
+            .map(|key| VerifyingKey { scheme, key })
     }
 
     pub fn is_same_key(&self, other: &VerifyingKey) -> bool {
@@ -139,19 +153,24 @@ impl VerifyingKey {
 
     fn verify(&self, message: &[u8], signature: &[u8]) -> Result<bool, ErrorStack> {
         let mut verifier = match self.scheme {
-            Scheme::Rsa(hash) | Scheme::RsaPss(hash) | Scheme::Ecdsa(hash) => Verifier::new(hash.digest(), &self.key)?,
+            Scheme::Rsa(hash) | Scheme::RsaPss(hash) | Scheme::Ecdsa(hash) => {
+                Verifier::new(hash.digest(), &self.key)?
+            }
             Scheme::Ed25519 => Verifier::new_without_digest(&self.key)?,
         };
         // Like Go, OpenSSL detects the length of the salt.
         if let Scheme::RsaPss(_) = self.scheme {
             verifier.set_rsa_padding(Padding::PKCS1_PSS)?;
         }
-        let Scheme::Ecdsa(hash) = self.scheme else { return verifier.verify_oneshot(signature, message) };
+        let Scheme::Ecdsa(hash) = self.scheme else {
+            return verifier.verify_oneshot(signature, message);
+        };
         if signature.len() != 2 * usize::from(hash.curve().1) {
             return Ok(false);
         }
         let (r, s) = signature.split_at(signature.len() / 2);
-        let pair = EcdsaSig::from_private_components(BigNum::from_slice(r)?, BigNum::from_slice(s)?)?;
+        let pair =
+            EcdsaSig::from_private_components(BigNum::from_slice(r)?, BigNum::from_slice(s)?)?;
         verifier.verify_oneshot(&pair.to_der()?, message)
     }
 }

@@ -78,9 +78,13 @@ async fn run<T>(
     loop {
         sleep(CHECK_INTERVAL).await;
         let Some(files) = files.upgrade() else { return };
-        let Some(verifier) = verifier_of(&files.reload(&[Part::Authorities, Part::RevocationList])) else { return };
+        let Some(verifier) = verifier_of(&files.reload(&[Part::Authorities, Part::RevocationList]))
+        else {
+            return;
+        };
 
-        // A bundle that is still being written lacks some CAs, so it counts only when it has been read twice.
+        // A bundle that is still being written lacks some CAs, so it counts only when it has been
+        // read twice.
         let is_unchanged = Arc::ptr_eq(&verifier, &previous);
         let has_news = !is_unchanged || !is_settled;
         if is_unchanged && !is_settled {
@@ -95,14 +99,22 @@ async fn run<T>(
 
         let is_distrusted = |connection: &mut Connection| {
             let chain = &connection.chain;
-            verifier.is_revoked(chain) || authorities.has_withdrawn_issuer(chain) && !verifier.has_trusted_path(chain)
+            verifier.is_revoked(chain)
+                || authorities.has_withdrawn_issuer(chain) && !verifier.has_trusted_path(chain)
         };
-        let ended = connections.extract_if(unchecked.., is_distrusted).filter_map(|ended| ended.disconnect.send(()).ok()).count();
+        let ended = connections
+            .extract_if(unchecked.., is_distrusted)
+            .filter_map(|ended| ended.disconnect.send(()).ok())
+            .count();
         if ended > 0 {
-            warn!(connections = ended, "closing TLS connections: their certificates were revoked, or their CA was removed");
+            warn!(
+                connections = ended,
+                "closing TLS connections: their certificates were revoked, or their CA was removed"
+            );
         }
 
-        // Clear the errors from failed candidate paths, so they are not mistaken for connection errors.
+        // Clear the errors from failed candidate paths, so they are not mistaken for connection
+        // errors.
         drop(ErrorStack::get());
         previous = verifier;
     }
@@ -121,7 +133,8 @@ struct Authorities {
 impl Authorities {
     fn update(&mut self, current: &[Certificate]) {
         self.version += 1;
-        let removed: Vec<_> = self.trusted.extract_if(.., |(ca, _)| !current.contains(ca)).collect();
+        let removed: Vec<_> =
+            self.trusted.extract_if(.., |(ca, _)| !current.contains(ca)).collect();
         for ca in current {
             if self.trusted.iter().all(|(known, _)| known != ca) {
                 self.trusted.push((ca.clone(), self.version));
@@ -130,11 +143,14 @@ impl Authorities {
 
         let newest = self.trusted.iter().map(|(_, added)| *added).max().unwrap_or_default();
         self.withdrawn.retain(|ca| !current.contains(ca));
-        self.withdrawn.extend(removed.into_iter().filter(|(_, added)| *added >= newest).map(|(ca, _)| ca));
+        self.withdrawn
+            .extend(removed.into_iter().filter(|(_, added)| *added >= newest).map(|(ca, _)| ca));
     }
 
     fn has_withdrawn_issuer(&self, chain: &[X509]) -> bool {
-        self.withdrawn.iter().any(|ca| chain.iter().any(|sent| *sent == ca.x509 || is_issuer_candidate(&ca.x509, sent)))
+        self.withdrawn.iter().any(|ca| {
+            chain.iter().any(|sent| *sent == ca.x509 || is_issuer_candidate(&ca.x509, sent))
+        })
     }
 }
 
@@ -150,10 +166,13 @@ mod tests {
             Certificate::new(X509::from_pem(pem.as_bytes()).unwrap()).unwrap()
         };
         let cas = ["a", "b"].map(generate);
-        let select =
-            |names: &str| -> Vec<Certificate> { names.bytes().map(|name| cas[usize::from(name - b'a')].clone()).collect() };
+        let select = |names: &str| -> Vec<Certificate> {
+            names.bytes().map(|name| cas[usize::from(name - b'a')].clone()).collect()
+        };
 
-        for (versions, withdrawn) in [("a ab b", ""), ("a b", ""), ("ab b", "a"), ("a ab a", "b"), ("ab b ab", "")] {
+        for (versions, withdrawn) in
+            [("a ab b", ""), ("a b", ""), ("ab b", "a"), ("a ab a", "b"), ("ab b ab", "")]
+        {
             let mut authorities = Authorities::default();
             versions.split(' ').for_each(|names| authorities.update(&select(names)));
             assert!(authorities.withdrawn == select(withdrawn), "{versions}");

@@ -1,7 +1,8 @@
 //! A TLS socket with non-blocking reads and writes, used like a plain socket.
 //!
-//! Written data is encrypted immediately. Data that the socket does not accept is buffered, and further writes return
-//! `WouldBlock` until it is sent. [`EncryptedSocket::flush_loop`] sends the buffered data if the caller does not write again.
+//! Written data is encrypted immediately. Data that the socket does not accept is buffered, and
+//! further writes return `WouldBlock` until it is sent. [`EncryptedSocket::flush_loop`] sends the
+//! buffered data if the caller does not write again.
 
 use super::session::{Session, Transport};
 use std::cell::{Cell, RefCell};
@@ -55,8 +56,8 @@ impl EncryptedSocket {
         &self.socket
     }
 
-    /// Starts a new record for every frame that is written from now on. A frame starts with its length, as a big-endian `u32`.
-    /// The records of one write are still sent in one system call.
+    /// Starts a new record for every frame that is written from now on. A frame starts with its
+    /// length, as a big-endian `u32`. The records of one write are still sent in one system call.
     pub fn align_records_with_frames(&self) {
         self.session.borrow_mut().align_records_with_frames();
     }
@@ -123,7 +124,8 @@ impl EncryptedSocket {
         self.wake.notify_one();
     }
 
-    /// Flushes buffered data in the background. The owner must keep this running while the connection is in use.
+    /// Flushes buffered data in the background. The owner must keep this running while the
+    /// connection is in use.
     pub async fn flush_loop(&self) {
         loop {
             self.wake.notified().await;

@@ -67,10 +67,17 @@ impl Rejection {
     }
 
     /// Rejects the certificate at `depth` in a path. The leaf has depth 0.
-    pub(crate) fn at_depth(certificate: &Certificate, depth: usize, problem: &(impl Display + ?Sized)) -> Rejection {
+    pub(crate) fn at_depth(
+        certificate: &Certificate,
+        depth: usize,
+        problem: &(impl Display + ?Sized),
+    ) -> Rejection {
         Rejection::new(match depth {
             0 => format!("peer certificate {problem}"),
-            _ => format!("CA certificate {:?} in the peer's chain {problem}", certificate.common_name().unwrap_or_default()),
+            _ => format!(
+                "CA certificate {:?} in the peer's chain {problem}",
+                certificate.common_name().unwrap_or_default()
+            ),
         })
     }
 }

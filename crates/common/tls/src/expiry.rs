@@ -1,4 +1,5 @@
-//! Reports on the certificates in use: when they expire, and which of their files cannot be reloaded.
+//! Reports on the certificates in use: when they expire, and which of their files cannot be
+//! reloaded.
 
 use super::context::ServerContext;
 use super::error::TlsSetupError;
@@ -31,7 +32,8 @@ struct Monitored {
 }
 
 impl ExpiryMonitor {
-    /// Returns the monitor and its task, which ends after the monitor is dropped. The task reads files.
+    /// Returns the monitor and its task, which ends after the monitor is dropped. The task reads
+    /// files.
     pub(crate) fn new(
         server: Arc<Reloading<ServerContext>>,
     ) -> Result<(ExpiryMonitor, impl Future<Output = ()> + Send), TlsSetupError> {
@@ -43,7 +45,11 @@ impl ExpiryMonitor {
                 |_, files| ChainValidity::of(files),
             )
         });
-        let monitor = ExpiryMonitor(Arc::new(Monitored { client: client.transpose()?, server, read_at: Mutex::default() }));
+        let monitor = ExpiryMonitor(Arc::new(Monitored {
+            client: client.transpose()?,
+            server,
+            read_at: Mutex::default(),
+        }));
         let shared = Arc::downgrade(&monitor.0);
         // The initial warnings are logged with the configuration warnings.
         let mut logged = monitor.0.warnings();
@@ -69,7 +75,8 @@ impl ExpiryMonitor {
         self.0.validities().map(|validity| validity.not_after.timestamp()).min().unwrap_or_default()
     }
 
-    /// Returns the expiry of the local certificates and of the configured CA. Blocks, because it reloads the files.
+    /// Returns the expiry of the local certificates and of the configured CA. Blocks, because it
+    /// reloads the files.
     pub fn current(&self) -> (Option<i64>, Option<i64>) {
         let mut read_at = self.0.read_at.lock().unwrap_or_else(PoisonError::into_inner);
         if read_at.is_none_or(|at| at.elapsed() >= READ_INTERVAL_MIN) {
@@ -81,7 +88,8 @@ impl ExpiryMonitor {
 
     /// Names the files that the last reload could not use, such as "trusted CAs".
     pub fn unusable_files(&self) -> Vec<&'static str> {
-        let parts = self.0.client.iter().flat_map(Reloading::unusable).chain(self.0.server.unusable());
+        let parts =
+            self.0.client.iter().flat_map(Reloading::unusable).chain(self.0.server.unusable());
         parts.collect::<BTreeSet<_>>().into_iter().map(Part::name).collect()
     }
 }
@@ -108,11 +116,14 @@ impl Monitored {
     }
 }
 
-/// Returns a warning for each local certificate that is not currently valid or expires within 14 days. Unreadable files produce
-/// no warning.
+/// Returns a warning for each local certificate that is not currently valid or expires within 14
+/// days. Unreadable files produce no warning.
 pub fn expiry_warnings(settings: &Settings) -> Vec<String> {
-    let warning =
-        |paths| ChainValidity::of(&LoadedTlsFiles::read(settings, &only(Some(paths)), Part::KeyPair).ok()?).ok()?.warning();
+    let warning = |paths| {
+        ChainValidity::of(&LoadedTlsFiles::read(settings, &only(Some(paths)), Part::KeyPair).ok()?)
+            .ok()?
+            .warning()
+    };
     settings.identity.iter().chain(&settings.client_identity).filter_map(warning).collect()
 }
 

@@ -11,16 +11,20 @@ const ALERT_OFFSET: c_int = 1000;
 #[error("{0}")]
 pub(crate) struct ProtocolError(String);
 
-/// Whether a connection failed because either side rejected the other's certificate or settings, or the peer does not use TLS.
-/// A server may report the rejection only after the handshake.
+/// Whether a connection failed because either side rejected the other's certificate or settings, or
+/// the peer does not use TLS. A server may report the rejection only after the handshake.
 pub fn is_rejection(error: &Error) -> bool {
-    error.kind() == ErrorKind::PermissionDenied || error.get_ref().is_some_and(|cause| cause.is::<ProtocolError>())
+    error.kind() == ErrorKind::PermissionDenied
+        || error.get_ref().is_some_and(|cause| cause.is::<ProtocolError>())
 }
 
 pub(crate) fn explain(error: openssl::ssl::Error) -> Error {
     error.into_io_error().unwrap_or_else(|error| {
         let first = error.ssl_error().and_then(|stack| stack.errors().first());
-        Error::new(ErrorKind::InvalidData, ProtocolError(first.map_or_else(|| error.to_string(), describe_error)))
+        Error::new(
+            ErrorKind::InvalidData,
+            ProtocolError(first.map_or_else(|| error.to_string(), describe_error)),
+        )
     })
 }
 
@@ -29,16 +33,24 @@ fn describe_error(error: &openssl::error::Error) -> String {
         return describe_alert(alert);
     }
     match error.reason().unwrap_or("unknown error") {
-        "peer did not return a certificate" => "client did not present the required certificate".to_owned(),
-        "http request" | "https proxy request" | "wrong version number" | "packet length too long" | "unexpected record" => {
-            "peer is not using TLS".to_owned()
+        "peer did not return a certificate" => {
+            "client did not present the required certificate".to_owned()
         }
+        "http request"
+        | "https proxy request"
+        | "wrong version number"
+        | "packet length too long"
+        | "unexpected record" => "peer is not using TLS".to_owned(),
         reason @ ("no shared cipher"
         | "unsupported protocol"
         | "version too low"
         | "no suitable key share"
-        | "no shared signature algorithms") => format!("no TLS version or cipher suite in common with the peer ({reason})"),
-        "no application protocol" => "no application protocol (ALPN) in common with the peer".to_owned(),
+        | "no shared signature algorithms") => {
+            format!("no TLS version or cipher suite in common with the peer ({reason})")
+        }
+        "no application protocol" => {
+            "no application protocol (ALPN) in common with the peer".to_owned()
+        }
         "callback failed" => "client sent an invalid server name (SNI)".to_owned(),
         reason => format!("TLS error: {reason}"),
     }
@@ -47,15 +59,25 @@ fn describe_error(error: &openssl::error::Error) -> String {
 /// Describes an alert (RFC 8446 §6) and appends Go's error text, which operators search for.
 fn describe_alert(alert: u8) -> String {
     let (reason, go_message) = match alert {
-        40 => ("peer requires a different cipher suite or a client certificate", "handshake failure"),
+        40 => {
+            ("peer requires a different cipher suite or a client certificate", "handshake failure")
+        }
         // Go does not distinguish these alerts.
         42 | 43 | 46 | 49 => ("peer rejected our certificate or received none", "bad certificate"),
         44 => ("peer rejected our certificate as revoked", "revoked certificate"),
         45 => ("peer rejected our certificate as expired or not yet valid", "expired certificate"),
-        48 => ("peer does not trust the CA that issued our certificate", "unknown certificate authority"),
+        48 => (
+            "peer does not trust the CA that issued our certificate",
+            "unknown certificate authority",
+        ),
         70 => ("peer supports none of the enabled TLS versions", "protocol version not supported"),
-        116 => ("server requires a client certificate, but none was presented", "certificate required"),
-        120 => ("peer uses a different application protocol; check the port", "no application protocol"),
+        116 => {
+            ("server requires a client certificate, but none was presented", "certificate required")
+        }
+        120 => (
+            "peer uses a different application protocol; check the port",
+            "no application protocol",
+        ),
         _ => return format!("peer closed the connection (remote error: tls: alert {alert})"),
     };
     format!("{reason} (remote error: tls: {go_message})")

@@ -1,4 +1,5 @@
-//! Finds the boundaries in a stream of frames, each of which starts with its length as a big-endian `u32`.
+//! Finds the boundaries in a stream of frames, each of which starts with its length as a big-endian
+//! `u32`.
 
 const PREFIX_BYTES: usize = 4;
 
@@ -12,10 +13,12 @@ pub(crate) struct FrameCursor {
 }
 
 impl FrameCursor {
-    /// Advances over `bytes`, but not beyond the end of the current frame. Returns the number of bytes passed.
+    /// Advances over `bytes`, but not beyond the end of the current frame. Returns the number of
+    /// bytes passed.
     pub(crate) fn advance(&mut self, bytes: &[u8]) -> usize {
         let prefix = &bytes[..bytes.len().min(PREFIX_BYTES.saturating_sub(self.offset))];
-        self.length = prefix.iter().fold(self.length, |length, &byte| length << 8 | usize::from(byte));
+        self.length =
+            prefix.iter().fold(self.length, |length, &byte| length << 8 | usize::from(byte));
 
         let remaining = self.length.saturating_add(PREFIX_BYTES) - self.offset;
         if remaining > bytes.len() {
@@ -33,7 +36,8 @@ mod tests {
 
     #[test]
     fn boundaries_do_not_depend_on_the_chunk_size() {
-        let frame = |length: u32| [&length.to_be_bytes()[..], &vec![0xff; length as usize]].concat();
+        let frame =
+            |length: u32| [&length.to_be_bytes()[..], &vec![0xff; length as usize]].concat();
         let stream = [3, 0, 300, 1].map(frame).concat();
         for chunk_bytes in 1..=stream.len() {
             let mut cursor = FrameCursor::default();

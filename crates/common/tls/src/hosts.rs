@@ -1,4 +1,5 @@
-//! Host name rules of Go and Java. OpenSSL's matcher fits neither: it rejects `*.etcd`, which Kubernetes services use.
+//! Host name rules of Go and Java. OpenSSL's matcher fits neither: it rejects `*.etcd`, which
+//! Kubernetes services use.
 
 use super::certificate::Certificate;
 use super::policy::Policy;
@@ -10,11 +11,16 @@ use std::net::IpAddr;
 use tokio::time::timeout;
 
 /// Whether a certificate matches the peer's address, directly or through DNS.
-pub(crate) async fn check_address(settings: &Settings, certificate: &Certificate, address: IpAddr) -> Result<bool> {
+pub(crate) async fn check_address(
+    settings: &Settings,
+    certificate: &Certificate,
+    address: IpAddr,
+) -> Result<bool> {
     let policy = settings.policy;
     let address = address.to_canonical();
     // In etcd, a certificate without hosts matches any address.
-    if policy == Policy::Go && certificate.hosts() == Default::default() || policy.matches_host(certificate, &address.to_string())
+    if policy == Policy::Go && certificate.hosts() == Default::default()
+        || policy.matches_host(certificate, &address.to_string())
     {
         return Ok(true);
     }
@@ -22,11 +28,14 @@ pub(crate) async fn check_address(settings: &Settings, certificate: &Certificate
         return Ok(false);
     }
     let lookup = timeout(IDLE_TIMEOUT, policy.resolves_to(certificate, address)).await;
-    lookup.map_err(|_| Error::new(ErrorKind::TimedOut, "DNS lookup to verify the peer certificate timed out"))
+    lookup.map_err(|_| {
+        Error::new(ErrorKind::TimedOut, "DNS lookup to verify the peer certificate timed out")
+    })
 }
 
 impl Policy {
-    /// Whether a certificate is valid for a host name or IP address (Go: `VerifyHostname`; Java: `ZKHostnameVerifier`).
+    /// Whether a certificate is valid for a host name or IP address (Go: `VerifyHostname`; Java:
+    /// `ZKHostnameVerifier`).
     pub(crate) fn matches_host(self, certificate: &Certificate, host: &str) -> bool {
         let (names, addresses) = certificate.hosts();
         if self == Policy::Java && names.is_empty() && addresses.is_empty() {
@@ -46,25 +55,36 @@ impl Policy {
         }
         let host = host.strip_suffix('.').unwrap_or(&host);
         let Some((prefix, suffix)) = pattern.split_once('*') else { return pattern == host };
-        let label = host.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix)).filter(|label| !label.contains('.'));
+        let label = host
+            .strip_prefix(prefix)
+            .and_then(|rest| rest.strip_suffix(suffix))
+            .filter(|label| !label.contains('.'));
         match self {
-            Policy::Go => prefix.is_empty() && suffix.starts_with('.') && label.is_some_and(|label| !label.is_empty()),
+            Policy::Go => {
+                prefix.is_empty()
+                    && suffix.starts_with('.')
+                    && label.is_some_and(|label| !label.is_empty())
+            }
             Policy::Java => label.is_some(),
         }
     }
 
-    /// Whether DNS links one of the certificate's names to the address (etcd: `isHostInDNS`; ZooKeeper: `ZKTrustManager`).
+    /// Whether DNS links one of the certificate's names to the address (etcd: `isHostInDNS`;
+    /// ZooKeeper: `ZKTrustManager`).
     async fn resolves_to(self, certificate: &Certificate, peer_ip: IpAddr) -> bool {
         let resolver = Resolver::system();
         // `InetAddress.getHostName` confirms a reverse lookup with a forward one.
         if self == Policy::Java {
             let Ok(name) = resolver.name_of(peer_ip).await else { return false };
-            return self.matches_host(certificate, &name) && resolver.resolves_to(&[name], peer_ip).await;
+            return self.matches_host(certificate, &name)
+                && resolver.resolves_to(&[name], peer_ip).await;
         }
 
         let (wildcards, exact): (Vec<String>, Vec<String>) =
             certificate.hosts().0.into_iter().partition(|name| name.starts_with("*."));
-        let is_listed = |name: String| exact.contains(&name) || wildcards.iter().any(|wildcard| name.ends_with(&wildcard[1..]));
+        let is_listed = |name: String| {
+            exact.contains(&name) || wildcards.iter().any(|wildcard| name.ends_with(&wildcard[1..]))
+        };
         // A silent name must not delay the reverse lookup.
         tokio::select! {
             true = resolver.resolves_to(&exact, peer_ip) => true,
@@ -75,7 +95,8 @@ impl Policy {
 
     /// Whether Go or Java accepts this server name indication. SNI never selects a certificate.
     pub(crate) fn accepts_server_name(self, name: &[u8]) -> bool {
-        let is_host_name = name.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(byte));
+        let is_host_name =
+            name.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(byte));
         !name.ends_with(b".") && (self == Policy::Go || is_host_name)
     }
 
@@ -86,7 +107,9 @@ impl Policy {
         let all: Vec<String> = names.chain(addresses.iter().map(ToString::to_string)).collect();
         match (self, certificate.common_name()) {
             _ if !all.is_empty() => all.join(", "),
-            (Policy::Java, Some(name)) => format!("{name:?} (common name; no subject alternative names)"),
+            (Policy::Java, Some(name)) => {
+                format!("{name:?} (common name; no subject alternative names)")
+            }
             _ => "no hosts (no subject alternative names)".to_owned(),
         }
     }
@@ -110,7 +133,11 @@ mod tests {
             ("a*a", "a", false, false),
             ("zk1\0.example.org", "zk1", false, false),
         ] {
-            assert_eq!([Policy::Go, Policy::Java].map(|policy| policy.matches(pattern, host)), [go, java], "{pattern} {host}");
+            assert_eq!(
+                [Policy::Go, Policy::Java].map(|policy| policy.matches(pattern, host)),
+                [go, java],
+                "{pattern} {host}"
+            );
         }
     }
 }

@@ -63,7 +63,8 @@ impl Service<Uri> for HttpConnector {
                 Some(socket_path) => connect_unix(&socket_path).await?,
                 None => tcp.connect(uri).await?.into_inner(),
             };
-            let stream = if secure { tls.connect(socket, &host).await? } else { Stream::plain(socket) };
+            let stream =
+                if secure { tls.connect(socket, &host).await? } else { Stream::plain(socket) };
             Ok(TokioIo::new(stream))
         })
     }
@@ -83,10 +84,17 @@ impl TcpConnector {
     }
 
     async fn connect(self, uri: Uri) -> io::Result<TokioIo<TcpStream>> {
-        let host = uri.host().ok_or_else(|| io::Error::new(ErrorKind::InvalidInput, "the URL has no host"))?;
-        let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
-        let attempt = |address| async move { timeout(self.connect_timeout, connect_from(self.source, address)).await? };
-        let socket = Resolver::system().connect_any(&[(host.trim_matches(['[', ']']), port)], attempt).await?;
+        let host = uri
+            .host()
+            .ok_or_else(|| io::Error::new(ErrorKind::InvalidInput, "the URL has no host"))?;
+        let port =
+            uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
+        let attempt = |address| async move {
+            timeout(self.connect_timeout, connect_from(self.source, address)).await?
+        };
+        let socket = Resolver::system()
+            .connect_any(&[(host.trim_matches(['[', ']']), port)], attempt)
+            .await?;
 
         socket.set_nodelay(true)?;
         set_socket_keepalive(&socket, true)?;

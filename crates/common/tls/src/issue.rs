@@ -9,7 +9,8 @@ use openssl::error::ErrorStack;
 use openssl::hash::MessageDigest;
 use openssl::pkey::{PKey, Private};
 use openssl::x509::extension::{
-    AuthorityKeyIdentifier, BasicConstraints, ExtendedKeyUsage, KeyUsage, SubjectAlternativeName, SubjectKeyIdentifier,
+    AuthorityKeyIdentifier, BasicConstraints, ExtendedKeyUsage, KeyUsage, SubjectAlternativeName,
+    SubjectKeyIdentifier,
 };
 use openssl::x509::{X509, X509Builder, X509Name};
 use std::fs::{DirBuilder, OpenOptions};
@@ -65,23 +66,31 @@ impl IssuedCertificate {
             move |source| TlsSetupError::Write { path, source }
         };
         DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(write_error(dir))?;
-        for (name, text, mode) in [(certificate, &self.certificate, 0o644), (key, &self.key, 0o600)] {
+        for (name, text, mode) in [(certificate, &self.certificate, 0o644), (key, &self.key, 0o600)]
+        {
             let path = dir.join(name);
-            let file = OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&path);
-            file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(write_error(&path))?;
+            let file =
+                OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&path);
+            file.and_then(|mut file| file.write_all(text.as_bytes()))
+                .map_err(write_error(&path))?;
         }
         Ok(Files { certificate: dir.join(certificate), key: dir.join(key) })
     }
 }
 
-/// Returns the self-signed certificate in `dir` (`cert.pem` and `key.pem`, as in etcd). Generates a new one if it is missing or
-/// no longer valid.
-pub fn ensure_self_signed(dir: &Path, params: CertificateParams<'_>) -> Result<Files, TlsSetupError> {
+/// Returns the self-signed certificate in `dir` (`cert.pem` and `key.pem`, as in etcd). Generates a
+/// new one if it is missing or no longer valid.
+pub fn ensure_self_signed(
+    dir: &Path,
+    params: CertificateParams<'_>,
+) -> Result<Files, TlsSetupError> {
     let files = Files { certificate: dir.join("cert.pem"), key: dir.join("key.pem") };
     let settings = Settings { identity: Some(files.clone()), ..Settings::default() };
-    let existing =
-        LoadedTlsFiles::read(&settings, &TlsPaths::for_server(&settings), Part::KeyPair).and_then(|existing| existing.identity());
-    if existing.is_ok_and(|existing| existing.is_some_and(|existing| existing.chain[0].fields().validity().is_valid())) {
+    let existing = LoadedTlsFiles::read(&settings, &TlsPaths::for_server(&settings), Part::KeyPair)
+        .and_then(|existing| existing.identity());
+    if existing.is_ok_and(|existing| {
+        existing.is_some_and(|existing| existing.chain[0].fields().validity().is_valid())
+    }) {
         return Ok(files);
     }
     issue(params, None)?.write_as(dir, "cert.pem", "key.pem")
@@ -105,7 +114,10 @@ impl Issuer {
 }
 
 /// Without an issuer, the certificate is self-signed.
-fn issue(params: CertificateParams<'_>, issuer: Option<&Issuer>) -> Result<IssuedCertificate, ErrorStack> {
+fn issue(
+    params: CertificateParams<'_>,
+    issuer: Option<&Issuer>,
+) -> Result<IssuedCertificate, ErrorStack> {
     let (mut builder, key) = template(params.common_name, params.validity)?;
     builder.append_extension(BasicConstraints::new().critical().build()?)?;
     builder.append_extension(KeyUsage::new().critical().digital_signature().build()?)?;
@@ -124,7 +136,9 @@ fn issue(params: CertificateParams<'_>, issuer: Option<&Issuer>) -> Result<Issue
     if let Some(Issuer { certificate, .. }) = issuer {
         builder.set_issuer_name(certificate.subject_name())?;
         builder.append_extension(
-            AuthorityKeyIdentifier::new().keyid(true).build(&builder.x509v3_context(Some(certificate), None))?,
+            AuthorityKeyIdentifier::new()
+                .keyid(true)
+                .build(&builder.x509v3_context(Some(certificate), None))?,
         )?;
     }
     builder.sign(issuer.map_or(&key, |issuer| &issuer.key), MessageDigest::sha256())?;
@@ -132,7 +146,10 @@ fn issue(params: CertificateParams<'_>, issuer: Option<&Issuer>) -> Result<Issue
 }
 
 /// A new key, and an unsigned self-issued certificate for it.
-fn template(common_name: &str, validity: Duration) -> Result<(X509Builder, PKey<Private>), ErrorStack> {
+fn template(
+    common_name: &str,
+    validity: Duration,
+) -> Result<(X509Builder, PKey<Private>), ErrorStack> {
     let key = PKey::ec_gen("P-256")?;
     let mut name = X509Name::builder()?;
     name.append_entry_by_text("O", "quorate")?;
@@ -149,13 +166,20 @@ fn template(common_name: &str, validity: Duration) -> Result<(X509Builder, PKey<
     builder.set_subject_name(&name)?;
     builder.set_issuer_name(&name)?;
     builder.set_not_before(&*Asn1Time::from_unix(now - BACKDATE_SECONDS)?)?;
-    builder.set_not_after(&*Asn1Time::from_unix(now.saturating_add_unsigned(validity.as_secs()).min(TIMESTAMP_MAX))?)?;
+    builder.set_not_after(&*Asn1Time::from_unix(
+        now.saturating_add_unsigned(validity.as_secs()).min(TIMESTAMP_MAX),
+    )?)?;
     builder.set_pubkey(&key)?;
-    builder.append_extension(SubjectKeyIdentifier::new().build(&builder.x509v3_context(None, None))?)?;
+    builder.append_extension(
+        SubjectKeyIdentifier::new().build(&builder.x509v3_context(None, None))?,
+    )?;
     Ok((builder, key))
 }
 
 fn encode(certificate: &X509, key: &PKey<Private>) -> Result<IssuedCertificate, ErrorStack> {
     let text = |pem: Vec<u8>| String::from_utf8_lossy(&pem).into_owned();
-    Ok(IssuedCertificate { certificate: text(certificate.to_pem()?), key: text(key.private_key_to_pem_pkcs8()?) })
+    Ok(IssuedCertificate {
+        certificate: text(certificate.to_pem()?),
+        key: text(key.private_key_to_pem_pkcs8()?),
+    })
 }

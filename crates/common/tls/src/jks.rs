@@ -21,7 +21,9 @@ pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, Key
     let password: Vec<u8> = password.encode_utf16().flat_map(u16::to_be_bytes).collect();
     let mut reader = JksReader(bytes);
     reader.read_u32(); // the magic number
-    let (body, digest) = bytes.split_at_checked(bytes.len().saturating_sub(DIGEST_BYTES)).ok_or(KeyStoreError::CorruptJks)?;
+    let (body, digest) = bytes
+        .split_at_checked(bytes.len().saturating_sub(DIGEST_BYTES))
+        .ok_or(KeyStoreError::CorruptJks)?;
     if !password.is_empty() && sha1(&[&password, b"Mighty Aphrodite", body]) != digest {
         return Err(KeyStoreError::WrongPassword);
     }
@@ -29,7 +31,10 @@ pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, Key
 }
 
 /// Returns `None` if the store is corrupt.
-fn read_entries(reader: &mut JksReader<'_>, password: &[u8]) -> Option<Result<KeyStoreContents, KeyStoreError>> {
+fn read_entries(
+    reader: &mut JksReader<'_>,
+    password: &[u8],
+) -> Option<Result<KeyStoreContents, KeyStoreError>> {
     let mut contents = KeyStoreContents::default();
     let version = reader.read_u32()?;
     for _ in 0..reader.read_u32()? {
@@ -40,12 +45,16 @@ fn read_entries(reader: &mut JksReader<'_>, password: &[u8]) -> Option<Result<Ke
             TAG_PRIVATE_KEY => {
                 let encrypted = reader.read_bytes()?;
                 let count = reader.read_u32()?;
-                let certificates = (0..count).map(|_| reader.read_certificate(version)).collect::<Option<Vec<_>>>()?;
+                let certificates = (0..count)
+                    .map(|_| reader.read_certificate(version))
+                    .collect::<Option<Vec<_>>>()?;
                 if password.is_empty() {
                     contents.has_locked_keys = true;
                     continue;
                 }
-                let Some(key) = decrypt_key(encrypted, password) else { return Some(Err(KeyStoreError::WrongPassword)) };
+                let Some(key) = decrypt_key(encrypted, password) else {
+                    return Some(Err(KeyStoreError::WrongPassword));
+                };
                 contents.keys.push((key, certificates));
             }
             TAG_TRUSTED_CERT => contents.trusted.push(reader.read_certificate(version)?),
@@ -55,8 +64,8 @@ fn read_entries(reader: &mut JksReader<'_>, password: &[u8]) -> Option<Result<Ke
     Some(Ok(contents))
 }
 
-/// Decrypts a key in the format of Java's `KeyProtector`: the salt, the key XORed with a SHA-1 keystream, and a digest of the
-/// key.
+/// Decrypts a key in the format of Java's `KeyProtector`: the salt, the key XORed with a SHA-1
+/// keystream, and a digest of the key.
 fn decrypt_key(encrypted: &[u8], password: &[u8]) -> Option<Vec<u8>> {
     let (_, info) = Sequence::from_der(encrypted).ok()?;
     let (data, _algorithm) = Any::from_der(&info.content).ok()?;

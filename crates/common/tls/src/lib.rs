@@ -1,4 +1,5 @@
-//! TLS as etcd and ZooKeeper use it: certificate files, peer verification and encrypted connections.
+//! TLS as etcd and ZooKeeper use it: certificate files, peer verification and encrypted
+//! connections.
 //!
 //! ```text
 //!   Settings ──▶ Acceptor    server certificate, client verification   accept(socket)  ──▶ Stream, ClientCertificateIdentity
@@ -12,10 +13,11 @@
 //!   verifier ──▶ trust: OpenSSL validates the path ──▶ policy, hosts: the rules of Go or Java
 //! ```
 //!
-//! OpenSSL provides TLS and path validation, and reads PKCS12 and encrypted keys. The alternatives do not
-//! fit: webpki lacks URI, email and directory name constraints, policies and version 1 certificates, and rustls rejects a server
-//! name with a port, which etcd's clients send. This crate implements the differences between Go and Java: the treatment of trust
-//! anchors (`trust`), additional checks (`policy`) and wildcards (`hosts`).
+//! OpenSSL provides TLS and path validation, and reads PKCS12 and encrypted keys. The alternatives
+//! do not fit: webpki lacks URI, email and directory name constraints, policies and version 1
+//! certificates, and rustls rejects a server name with a port, which etcd's clients send. This
+//! crate implements the differences between Go and Java: the treatment of trust anchors (`trust`),
+//! additional checks (`policy`) and wildcards (`hosts`).
 
 mod acceptor;
 mod algorithms;
@@ -69,7 +71,9 @@ pub use issue::{CertificateParams, IssuedCertificate, Issuer, ensure_self_signed
 pub use known_peers::{KnownPeers, mismatched_hosts};
 pub use policy::Policy;
 pub use settings::{AllowedNames, CertificateAndKeyPaths, Settings};
-pub use store::{KeyStoreContents, KeyStoreError, PasswordSource, StoreFormatAndPassword, StoreKind};
+pub use store::{
+    KeyStoreContents, KeyStoreError, PasswordSource, StoreFormatAndPassword, StoreKind,
+};
 pub use stream::{Socket, Stream};
 pub use subject::VerifiedPeerCertificate;
 pub use thread::HandshakeThread;

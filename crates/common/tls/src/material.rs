@@ -61,7 +61,11 @@ impl TlsPaths<'_> {
         TlsPaths {
             identity: settings.client_identity.as_ref().or(settings.identity.as_ref()),
             ca_file: if settings.insecure_skip_verify { None } else { settings.ca_file.as_deref() },
-            crl_file: if settings.check_server_revocation { settings.crl_file.as_deref() } else { None },
+            crl_file: if settings.check_server_revocation {
+                settings.crl_file.as_deref()
+            } else {
+                None
+            },
         }
     }
 }
@@ -80,9 +84,12 @@ impl Part {
 
 impl LoadedFile {
     fn read(path: &Path, store: &StoreFormatAndPassword) -> Result<LoadedFile, TlsSetupError> {
-        let bytes = fs::read(path).map_err(|source| TlsSetupError::Read { path: path.to_owned(), source })?;
-        // These bytes may stay in use after the password file has changed. Only a file that needs the password fails without it.
-        let password = store.password.read().map_or_else(|_| store.password.clone(), PasswordSource::Text);
+        let bytes = fs::read(path)
+            .map_err(|source| TlsSetupError::Read { path: path.to_owned(), source })?;
+        // These bytes may stay in use after the password file has changed. Only a file that needs
+        // the password fails without it.
+        let password =
+            store.password.read().map_or_else(|_| store.password.clone(), PasswordSource::Text);
         Ok(LoadedFile {
             path: path.to_owned(),
             bytes: bytes.into(),
@@ -97,19 +104,25 @@ impl LoadedFile {
         }
         let trusted = self.open_store()?.trusted;
         if trusted.is_empty() {
-            return Err(self.error("no trusted certificate found; add one with keytool -importcert"));
+            return Err(
+                self.error("no trusted certificate found; add one with keytool -importcert")
+            );
         }
         self.parse(&trusted)
     }
 
     fn open_store(&self) -> Result<KeyStoreContents, TlsSetupError> {
-        KeyStoreContents::read(&self.bytes, &self.store.password.read()?).map_err(|reason| self.error(reason))
+        KeyStoreContents::read(&self.bytes, &self.store.password.read()?)
+            .map_err(|reason| self.error(reason))
     }
 
     fn parse(&self, certificates: &[Vec<u8>]) -> Result<Vec<Certificate>, TlsSetupError> {
         certificates
             .iter()
-            .map(|der| Certificate::from_der(der).ok_or_else(|| self.error("key store contains a corrupt certificate")))
+            .map(|der| {
+                Certificate::from_der(der)
+                    .ok_or_else(|| self.error("key store contains a corrupt certificate"))
+            })
             .collect()
     }
 
@@ -120,7 +133,11 @@ impl LoadedFile {
 
 impl LoadedTlsFiles {
     /// Reads one part. The others stay empty.
-    pub(crate) fn read(settings: &Settings, paths: &TlsPaths<'_>, part: Part) -> Result<LoadedTlsFiles, TlsSetupError> {
+    pub(crate) fn read(
+        settings: &Settings,
+        paths: &TlsPaths<'_>,
+        part: Part,
+    ) -> Result<LoadedTlsFiles, TlsSetupError> {
         let mut files = LoadedTlsFiles::default();
         match (part, paths) {
             (Part::KeyPair, TlsPaths { identity: Some(identity), .. }) => {
@@ -128,7 +145,10 @@ impl LoadedTlsFiles {
                     Some(store) if settings.client_identity.as_ref() == Some(*identity) => store,
                     _ => &settings.key_store,
                 };
-                files.identity = Some((LoadedFile::read(&identity.certificate, store)?, LoadedFile::read(&identity.key, store)?));
+                files.identity = Some((
+                    LoadedFile::read(&identity.certificate, store)?,
+                    LoadedFile::read(&identity.key, store)?,
+                ));
             }
             (Part::Authorities, TlsPaths { ca_file: Some(path), .. }) => {
                 files.ca_file = Some(LoadedFile::read(path, &settings.trust_store)?);
@@ -157,35 +177,51 @@ impl LoadedTlsFiles {
         let identity = parse_identity(certificate, key)?;
         // Acceptance is up to the peer, so fail only on certificates that both policies reject.
         for (number, chain_cert) in (1..).zip(&identity.chain) {
-            let signature =
-                if chain_cert.has_issuer_name_of(chain_cert) { Ok(()) } else { check_signature(chain_cert, Policy::Java) };
+            let signature = if chain_cert.has_issuer_name_of(chain_cert) {
+                Ok(())
+            } else {
+                check_signature(chain_cert, Policy::Java)
+            };
             let checked = check_key(chain_cert, Policy::Java).and(signature);
-            checked.map_err(|problem| certificate.error(format!("certificate {number} {problem}")))?;
+            checked
+                .map_err(|problem| certificate.error(format!("certificate {number} {problem}")))?;
         }
         if !identity.chain[0].x509.public_key()?.public_eq(&identity.key) {
-            let hint = if identity.chain.len() > 1 { " (the first of several in that file)" } else { "" };
-            return Err(key.error(format!("private key does not match the certificate in {}{hint}", certificate.path.display())));
+            let hint =
+                if identity.chain.len() > 1 { " (the first of several in that file)" } else { "" };
+            return Err(key.error(format!(
+                "private key does not match the certificate in {}{hint}",
+                certificate.path.display()
+            )));
         }
         Ok(Some(identity))
     }
 }
 
-fn parse_identity(certificate: &LoadedFile, key: &LoadedFile) -> Result<LocalIdentity, TlsSetupError> {
+fn parse_identity(
+    certificate: &LoadedFile,
+    key: &LoadedFile,
+) -> Result<LocalIdentity, TlsSetupError> {
     if key.store.kind == StoreKind::Pem {
         return Ok(LocalIdentity {
-            key: pem::private_key(&key.bytes, &key.store.password.read()?).map_err(|reason| key.error(reason))?,
-            chain: pem::certificates(&certificate.bytes).map_err(|reason| certificate.error(reason))?,
+            key: pem::private_key(&key.bytes, &key.store.password.read()?)
+                .map_err(|reason| key.error(reason))?,
+            chain: pem::certificates(&certificate.bytes)
+                .map_err(|reason| certificate.error(reason))?,
         });
     }
     let store = key.open_store()?;
     if store.has_locked_keys {
-        return Err(
-            key.error("the private key is encrypted, but no password is set; set keyStore.password or keyStore.passwordPath")
-        );
+        return Err(key.error(
+            "the private key is encrypted, but no password is set; set keyStore.password or \
+                 keyStore.passwordPath",
+        ));
     }
     let entry = store.keys.into_iter().find(|(_, chain)| !chain.is_empty());
-    let (pkcs8, chain) =
-        entry.ok_or_else(|| key.error("no private key with a certificate found; create one with keytool -genkeypair"))?;
-    let private = PKey::private_key_from_pkcs8(&pkcs8).map_err(|_| key.error("private key is corrupt"))?;
+    let (pkcs8, chain) = entry.ok_or_else(|| {
+        key.error("no private key with a certificate found; create one with keytool -genkeypair")
+    })?;
+    let private =
+        PKey::private_key_from_pkcs8(&pkcs8).map_err(|_| key.error("private key is corrupt"))?;
     Ok(LocalIdentity { key: private, chain: key.parse(&chain)? })
 }

@@ -18,7 +18,8 @@ pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, Key
         "" => KeyStoreError::NoPassword,
         _ => KeyStoreError::WrongPassword,
     })?;
-    contents(parsed, &ffi::trusted_by_java(&store, &c_password)).map_err(KeyStoreError::CorruptEntry)
+    contents(parsed, &ffi::trusted_by_java(&store, &c_password))
+        .map_err(KeyStoreError::CorruptEntry)
 }
 
 /// Older tools encrypt stores and keys with RC2 or DES. No TLS cipher suite here uses them.
@@ -31,11 +32,14 @@ fn contents(parsed: ParsedPkcs12_2, trusted: &[X509]) -> Result<KeyStoreContents
     let others: Vec<X509> = parsed.ca.into_iter().flatten().collect();
     let mut chain: Vec<X509> = parsed.cert.into_iter().collect();
     while let Some(last) = chain.last().filter(|last| last.issued(last) != X509VerifyResult::OK)
-        && let Some(issuer) = others.iter().find(|other| is_issuer_candidate(other, last) && !chain.contains(other))
+        && let Some(issuer) =
+            others.iter().find(|other| is_issuer_candidate(other, last) && !chain.contains(other))
     {
         chain.push(issuer.clone());
     }
-    let encode = |certificates: &[X509]| certificates.iter().map(|certificate| certificate.to_der()).collect::<Result<_, _>>();
+    let encode = |certificates: &[X509]| {
+        certificates.iter().map(|certificate| certificate.to_der()).collect::<Result<_, _>>()
+    };
     let keys = match parsed.pkey {
         Some(key) => vec![(key.private_key_to_pkcs8()?, encode(&chain)?)],
         None => Vec::new(),

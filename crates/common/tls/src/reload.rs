@@ -11,7 +11,8 @@ use tracing::{info, warn};
 type SelectFn = fn(&Settings) -> TlsPaths<'_>;
 type BuildFn<T> = fn(&Settings, &LoadedTlsFiles) -> Result<T, TlsSetupError>;
 
-/// A value built from files, and rebuilt when they change. An unusable [`Part`] keeps its previous contents, and holds up no other.
+/// A value built from files, and rebuilt when they change. An unusable [`Part`] keeps its previous
+/// contents, and holds up no other.
 pub(crate) struct Reloading<T> {
     settings: Settings,
     select: SelectFn,
@@ -30,7 +31,11 @@ struct State<T> {
 }
 
 impl<T> Reloading<T> {
-    pub(crate) fn new(settings: Settings, select: SelectFn, build: BuildFn<T>) -> Result<Reloading<T>, TlsSetupError> {
+    pub(crate) fn new(
+        settings: Settings,
+        select: SelectFn,
+        build: BuildFn<T>,
+    ) -> Result<Reloading<T>, TlsSetupError> {
         let mut files = LoadedTlsFiles::default();
         for part in Part::ALL {
             files = files.with(LoadedTlsFiles::read(&settings, &select(&settings), part)?);
@@ -40,7 +45,12 @@ impl<T> Reloading<T> {
             settings,
             select,
             build,
-            state: Mutex::new(State { files, value, errors: BTreeMap::new(), rejected: BTreeMap::new() }),
+            state: Mutex::new(State {
+                files,
+                value,
+                errors: BTreeMap::new(),
+                rejected: BTreeMap::new(),
+            }),
         })
     }
 
@@ -59,16 +69,24 @@ impl<T> Reloading<T> {
             let read = LoadedTlsFiles::read(&self.settings, &(self.select)(&self.settings), part);
             let mut state = self.state();
             let read = read.map(|newer| state.files.with(newer));
-            // A build is slow, and holds the lock that an event loop takes for metrics and health checks.
+            // A build is slow, and holds the lock that an event loop takes for metrics and health
+            // checks.
             if read.as_ref().is_ok_and(|files| state.rejected.get(&part) == Some(files)) {
                 continue;
             }
             state.rejected.remove(&part);
-            match read.and_then(|files| self.replace(&mut state, part, files)).map_err(|error| error.to_string()) {
+            match read
+                .and_then(|files| self.replace(&mut state, part, files))
+                .map_err(|error| error.to_string())
+            {
                 Ok(()) => drop(state.errors.remove(&part)),
                 Err(error) if state.errors.get(&part) == Some(&error) => {}
                 Err(error) => {
-                    warn!(error, part = part.name(), "failed to reload TLS certificates; keeping the previous ones");
+                    warn!(
+                        error,
+                        part = part.name(),
+                        "failed to reload TLS certificates; keeping the previous ones"
+                    );
                     state.errors.insert(part, error);
                 }
             }
@@ -86,12 +104,22 @@ impl<T> Reloading<T> {
         self.state().errors.keys().copied().collect()
     }
 
-    fn replace(&self, state: &mut State<T>, part: Part, files: LoadedTlsFiles) -> Result<(), TlsSetupError> {
+    fn replace(
+        &self,
+        state: &mut State<T>,
+        part: Part,
+        files: LoadedTlsFiles,
+    ) -> Result<(), TlsSetupError> {
         if files != state.files {
-            let value = (self.build)(&self.settings, &files).inspect_err(|_| drop(state.rejected.insert(part, files.clone())))?;
+            let value = (self.build)(&self.settings, &files)
+                .inspect_err(|_| drop(state.rejected.insert(part, files.clone())))?;
             state.value = Arc::new(value);
             state.files = files;
-            let path = state.files.identity.as_ref().map_or(String::new(), |(own, _)| own.path.display().to_string());
+            let path = state
+                .files
+                .identity
+                .as_ref()
+                .map_or(String::new(), |(own, _)| own.path.display().to_string());
             info!(path, part = part.name(), "reloaded TLS certificates");
         }
         Ok(())

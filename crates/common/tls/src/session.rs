@@ -1,7 +1,7 @@
 //! One TLS connection on a non-blocking transport.
 //!
-//! OpenSSL reads from the transport and writes into a buffer, so an accepted write never has to be retried and several records
-//! are sent in one system call.
+//! OpenSSL reads from the transport and writes into a buffer, so an accepted write never has to be
+//! retried and several records are sent in one system call.
 
 use super::certificate::Certificate;
 use super::explain::explain;
@@ -70,7 +70,8 @@ struct BufferedTransport {
 }
 
 impl Session {
-    /// Runs the handshake. Returns a detached session, its socket, and the peer's certificate if one was verified.
+    /// Runs the handshake. Returns a detached session, its socket, and the peer's certificate if
+    /// one was verified.
     pub(crate) async fn handshake(
         mut ssl: Ssl,
         verification: VerificationResult,
@@ -93,7 +94,8 @@ impl Session {
             revocations: Vec::new(),
             is_revoked: false,
         };
-        let stalled = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out waiting for the peer");
+        let stalled =
+            |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out waiting for the peer");
         loop {
             let is_complete = match session.call(SslStream::do_handshake) {
                 Ok(()) => true,
@@ -102,7 +104,9 @@ impl Session {
                     // Send the alert on a best-effort basis.
                     let _ = session.send();
                     return Err(match verification.get() {
-                        Some(Err(rejection)) => Error::new(ErrorKind::PermissionDenied, rejection.reason.clone()),
+                        Some(Err(rejection)) => {
+                            Error::new(ErrorKind::PermissionDenied, rejection.reason.clone())
+                        }
                         _ => error,
                     });
                 }
@@ -125,7 +129,9 @@ impl Session {
         let ssl = self.ssl.ssl();
         // Only a server's chain includes the leaf.
         let leaf = if ssl.is_server() { ssl.peer_certificate() } else { None };
-        leaf.into_iter().chain(ssl.peer_cert_chain().into_iter().flatten().map(ToOwned::to_owned)).collect()
+        leaf.into_iter()
+            .chain(ssl.peer_cert_chain().into_iter().flatten().map(ToOwned::to_owned))
+            .collect()
     }
 
     /// Makes all reads and writes fail after this signal.
@@ -175,7 +181,8 @@ impl Session {
         }
     }
 
-    /// Decrypts available input into `buffer`, adding nothing at EOF. Returns whether the input was drained.
+    /// Decrypts available input into `buffer`, adding nothing at EOF. Returns whether the input was
+    /// drained.
     pub(crate) fn read(&mut self, buffer: &mut ReadBuf<'_>) -> Result<bool> {
         self.check_revoked()?;
         if let Some(error) = self.deferred_error.take() {
@@ -202,7 +209,8 @@ impl Session {
         Ok(false)
     }
 
-    /// Encrypts a prefix of the slices and starts to send it. Would block while earlier data is unsent.
+    /// Encrypts a prefix of the slices and starts to send it. Would block while earlier data is
+    /// unsent.
     pub(crate) fn write(&mut self, slices: &[IoSlice<'_>]) -> Result<usize> {
         self.check_revoked()?;
         if !self.send()? {
@@ -212,15 +220,19 @@ impl Session {
         let mut joined = Vec::new();
         let plaintext = slices.first().and_then(|first| first.get(..length)).unwrap_or_else(|| {
             joined.reserve_exact(length);
-            slices.iter().for_each(|slice| joined.extend_from_slice(&slice[..slice.len().min(length - joined.len())]));
+            slices.iter().for_each(|slice| {
+                joined.extend_from_slice(&slice[..slice.len().min(length - joined.len())])
+            });
             &joined
         });
 
-        // Limit the ciphertext too: the records of small frames are several times as large as their plaintext.
+        // Limit the ciphertext too: the records of small frames are several times as large as their
+        // plaintext.
         let mut written = 0;
         while written < length && self.ssl.get_ref().outgoing.len() < MAX_WRITE_BYTES {
             let rest = &plaintext[written..];
-            let chunk = &rest[..self.frames.as_mut().map_or(rest.len(), |frames| frames.advance(rest))];
+            let chunk =
+                &rest[..self.frames.as_mut().map_or(rest.len(), |frames| frames.advance(rest))];
             self.encrypt(chunk)?;
             written += chunk.len();
         }
@@ -233,8 +245,12 @@ impl Session {
         self.call(|ssl| ssl.ssl_write(plaintext)).map(drop).map_err(|error| {
             self.has_failed = true;
             match error.kind() {
-                // OpenSSL waits for input. The caller would wait for the socket, which is writable, and spin.
-                ErrorKind::WouldBlock => Error::new(ErrorKind::InvalidData, "peer sent an incomplete TLS handshake message"),
+                // OpenSSL waits for input. The caller would wait for the socket, which is writable,
+                // and spin.
+                ErrorKind::WouldBlock => Error::new(
+                    ErrorKind::InvalidData,
+                    "peer sent an incomplete TLS handshake message",
+                ),
                 _ => error,
             }
         })
@@ -270,19 +286,24 @@ impl Session {
 
     fn call<T>(
         &mut self,
-        operation: impl FnOnce(&mut SslStream<BufferedTransport>) -> std::result::Result<T, openssl::ssl::Error>,
+        operation: impl FnOnce(
+            &mut SslStream<BufferedTransport>,
+        ) -> std::result::Result<T, openssl::ssl::Error>,
     ) -> Result<T> {
         if self.has_failed {
             return Err(Error::new(ErrorKind::ConnectionAborted, "the TLS connection has failed"));
         }
-        // The error queue belongs to the thread, and must be empty before each call (SSL_get_error(3)).
+        // The error queue belongs to the thread, and must be empty before each call
+        // (SSL_get_error(3)).
         drop(ErrorStack::get());
         self.ssl.get_mut().received = 0;
         let result = operation(&mut self.ssl);
         self.ssl.get_mut().handshake_messages += ffi::take_handshake_messages();
         result.map_err(|error| match error.code() {
             ErrorCode::WANT_READ if !self.ssl.get_ref().is_eof => ErrorKind::WouldBlock.into(),
-            ErrorCode::WANT_READ | ErrorCode::ZERO_RETURN => Error::new(ErrorKind::UnexpectedEof, "peer closed the connection"),
+            ErrorCode::WANT_READ | ErrorCode::ZERO_RETURN => {
+                Error::new(ErrorKind::UnexpectedEof, "peer closed the connection")
+            }
             _ => {
                 self.has_failed = true;
                 explain(error)
@@ -297,7 +318,9 @@ impl Transport {
             Transport::Tcp(socket) => socket.try_read(buffer),
             Transport::Polled(socket, waker) => {
                 let mut buffer = ReadBuf::new(buffer);
-                or_would_block(Pin::new(&mut **socket).poll_read(&mut Context::from_waker(waker), &mut buffer))?;
+                or_would_block(
+                    Pin::new(&mut **socket).poll_read(&mut Context::from_waker(waker), &mut buffer),
+                )?;
                 Ok(buffer.filled().len())
             }
             Transport::Detached => Err(ErrorKind::NotConnected.into()),
@@ -307,9 +330,9 @@ impl Transport {
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
         match self {
             Transport::Tcp(socket) => socket.try_write(bytes),
-            Transport::Polled(socket, waker) => {
-                or_would_block(Pin::new(&mut **socket).poll_write(&mut Context::from_waker(waker), bytes))
-            }
+            Transport::Polled(socket, waker) => or_would_block(
+                Pin::new(&mut **socket).poll_write(&mut Context::from_waker(waker), bytes),
+            ),
             Transport::Detached => Err(ErrorKind::NotConnected.into()),
         }
     }
@@ -330,8 +353,13 @@ fn or_would_block<T>(poll: Poll<Result<T>>) -> Result<T> {
 impl Read for BufferedTransport {
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize> {
         self.handshake_messages += ffi::take_handshake_messages();
-        if self.received.max(self.outgoing.len()) > MAX_CONTROL_BYTES || self.handshake_messages > MAX_HANDSHAKE_MESSAGES {
-            return Err(Error::new(ErrorKind::InvalidData, "peer sent too many TLS records without application data"));
+        if self.received.max(self.outgoing.len()) > MAX_CONTROL_BYTES
+            || self.handshake_messages > MAX_HANDSHAKE_MESSAGES
+        {
+            return Err(Error::new(
+                ErrorKind::InvalidData,
+                "peer sent too many TLS records without application data",
+            ));
         }
         let length = self.transport.read(buffer)?;
         self.received += length;

@@ -9,7 +9,8 @@ use std::path::PathBuf;
 /// One side's TLS settings. Files are PEM unless another store format is set.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Settings {
-    /// The certificate presented to clients. It is also presented to servers, unless `client_identity` is set.
+    /// The certificate presented to clients. It is also presented to servers, unless
+    /// `client_identity` is set.
     pub identity: Option<CertificateAndKeyPaths>,
     /// Format and password of the certificate and key files.
     pub key_store: StoreFormatAndPassword,
@@ -37,7 +38,8 @@ pub struct Settings {
     pub check_client_addresses: bool,
     /// Check client addresses without DNS lookups.
     pub skip_dns_lookups: bool,
-    /// Certificates that pass `check_client_addresses`, and the check of `Connector::secure`, at any address.
+    /// Certificates that pass `check_client_addresses`, and the check of `Connector::secure`, at
+    /// any address.
     pub known_peers: Option<KnownPeers>,
     /// Skip verification of the server certificate.
     pub insecure_skip_verify: bool,
@@ -71,7 +73,8 @@ pub enum AllowedNames {
 }
 
 impl Settings {
-    /// Whether the server requests a client certificate. As in etcd, configuring a CA file implies this.
+    /// Whether the server requests a client certificate. As in etcd, configuring a CA file implies
+    /// this.
     pub fn requests_client_certificate(&self) -> bool {
         self.require_client_certificate || self.ca_file.is_some()
     }

@@ -71,7 +71,9 @@ impl PasswordSource {
                 let bytes = fs::read(path).map_err(read_error)?;
                 let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
                 if is_malformed {
-                    return Err(read_error(std::io::Error::other("stream did not contain valid UTF-8")));
+                    return Err(read_error(std::io::Error::other(
+                        "stream did not contain valid UTF-8",
+                    )));
                 }
                 Ok(text.lines().next().unwrap_or_default().to_owned())
             }
@@ -82,7 +84,9 @@ impl PasswordSource {
 /// Why a key store cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyStoreError {
-    #[error("file is neither JKS nor PKCS12; if it is PEM, set keyStore.type or trustStore.type to PEM")]
+    #[error(
+        "file is neither JKS nor PKCS12; if it is PEM, set keyStore.type or trustStore.type to PEM"
+    )]
     UnknownFormat,
     #[error("JCEKS key stores are not supported; convert to PKCS12 with keytool -importkeystore")]
     Jceks,
@@ -92,7 +96,10 @@ pub enum KeyStoreError {
     CorruptPkcs12,
     #[error("key store is corrupt: {0}")]
     CorruptEntry(ErrorStack),
-    #[error("the store is encrypted, but no password is set; set keyStore.password or trustStore.password")]
+    #[error(
+        "the store is encrypted, but no password is set; set keyStore.password or \
+         trustStore.password"
+    )]
     NoPassword,
     #[error("wrong password, or corrupt key store")]
     WrongPassword,

@@ -22,7 +22,8 @@ pub struct Stream {
     last_alert: LastAlert,
 }
 
-/// The TLS alert that the peer sent before it closed the connection. HTTP clients report a lost connection, but not always the reason.
+/// The TLS alert that the peer sent before it closed the connection. HTTP clients report a lost
+/// connection, but not always the reason.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastAlert(Arc<Mutex<Option<String>>>);
 
@@ -48,7 +49,11 @@ impl Stream {
         Stream { kind: PlainOrTls::Plain(Box::new(socket)), last_alert: LastAlert::default() }
     }
 
-    pub(crate) fn secure(mut session: Session, socket: impl Socket + 'static, last_alert: LastAlert) -> Stream {
+    pub(crate) fn secure(
+        mut session: Session,
+        socket: impl Socket + 'static,
+        last_alert: LastAlert,
+    ) -> Stream {
         session.attach(Transport::Polled(Box::new(socket), Waker::noop().clone()));
         Stream { kind: PlainOrTls::Secure(Box::new(session)), last_alert }
     }
@@ -73,21 +78,29 @@ impl Stream {
         error
     }
 
-    /// Looks for a TLS alert that explains a write error. In TLS 1.3, a server may reject a client that has already started
-    /// writing: it sends an alert and closes the connection.
+    /// Looks for a TLS alert that explains a write error. In TLS 1.3, a server may reject a client
+    /// that has already started writing: it sends an alert and closes the connection.
     fn poll_error_cause(&mut self, cx: &mut Context<'_>, error: Error) -> Poll<Error> {
         let mut bytes = [0; 1024];
         while let PlainOrTls::Secure(stream) = &mut self.kind {
             let mut buffer = ReadBuf::new(&mut bytes);
             match Pin::new(&mut **stream).poll_read(cx, &mut buffer) {
                 Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {}
-                Poll::Ready(Err(read_error)) if read_error.get_ref().is_some_and(|cause| cause.is::<ProtocolError>()) => {
+                Poll::Ready(Err(read_error))
+                    if read_error.get_ref().is_some_and(|cause| cause.is::<ProtocolError>()) =>
+                {
                     return Poll::Ready(self.record_alert(read_error));
                 }
                 Poll::Ready(_) => break,
-                // The socket's EOF is readable too, but the runtime has not noticed yet. When it does, the caller retries the write and fails again.
-                // After any other error, the socket may never become readable.
-                Poll::Pending if matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset) => {
+                // The socket's EOF is readable too, but the runtime has not noticed yet. When it
+                // does, the caller retries the write and fails again. After any other error, the
+                // socket may never become readable.
+                Poll::Pending
+                    if matches!(
+                        error.kind(),
+                        ErrorKind::BrokenPipe | ErrorKind::ConnectionReset
+                    ) =>
+                {
                     return Poll::Pending;
                 }
                 Poll::Pending => break,
@@ -96,7 +109,11 @@ impl Stream {
         Poll::Ready(error)
     }
 
-    fn map_write_error<T>(&mut self, cx: &mut Context<'_>, result: Poll<Result<T>>) -> Poll<Result<T>> {
+    fn map_write_error<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        result: Poll<Result<T>>,
+    ) -> Poll<Result<T>> {
         match result {
             Poll::Ready(Err(error)) => self.poll_error_cause(cx, error).map(Err),
             result => result,
@@ -105,18 +122,30 @@ impl Stream {
 }
 
 impl AsyncRead for Stream {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<Result<()>> {
         self.inner().poll_read(cx, buffer).map_err(|error| self.record_alert(error))
     }
 }
 
 impl AsyncWrite for Stream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<Result<usize>> {
         let result = self.inner().poll_write(cx, bytes);
         self.map_write_error(cx, result)
     }
 
-    fn poll_write_vectored(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[IoSlice<'_>]) -> Poll<Result<usize>> {
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[IoSlice<'_>],
+    ) -> Poll<Result<usize>> {
         let result = self.inner().poll_write_vectored(cx, bytes);
         self.map_write_error(cx, result)
     }
@@ -145,7 +174,11 @@ impl Connection for Stream {
 }
 
 impl AsyncRead for Session {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<Result<()>> {
         self.set_waker(cx.waker());
         let result = self.read(buffer).map(drop);
         or_pending(&mut self, cx, result)
@@ -157,7 +190,11 @@ impl AsyncWrite for Session {
         self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
     }
 
-    fn poll_write_vectored(mut self: Pin<&mut Self>, cx: &mut Context<'_>, slices: &[IoSlice<'_>]) -> Poll<Result<usize>> {
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<Result<usize>> {
         self.set_waker(cx.waker());
         let result = self.write(slices);
         or_pending(&mut self, cx, result)
@@ -178,7 +215,10 @@ impl AsyncWrite for Session {
 }
 
 /// Flushes all buffered records, then returns the session's socket.
-fn poll_drain<'a>(session: &'a mut Session, cx: &Context<'_>) -> Poll<Result<Pin<&'a mut dyn Socket>>> {
+fn poll_drain<'a>(
+    session: &'a mut Session,
+    cx: &Context<'_>,
+) -> Poll<Result<Pin<&'a mut dyn Socket>>> {
     session.set_waker(cx.waker());
     if !session.send()? {
         return Poll::Pending;
@@ -190,9 +230,15 @@ fn poll_drain<'a>(session: &'a mut Session, cx: &Context<'_>) -> Poll<Result<Pin
 }
 
 /// Waits for the transport, or for the revocation of the peer's certificate.
-fn or_pending<T>(session: &mut Session, cx: &mut Context<'_>, result: Result<T>) -> Poll<Result<T>> {
+fn or_pending<T>(
+    session: &mut Session,
+    cx: &mut Context<'_>,
+    result: Result<T>,
+) -> Poll<Result<T>> {
     match result {
-        Err(error) if error.kind() == ErrorKind::WouldBlock => session.poll_revoked(cx).map(|()| Err(revoked())),
+        Err(error) if error.kind() == ErrorKind::WouldBlock => {
+            session.poll_revoked(cx).map(|()| Err(revoked()))
+        }
         result => Poll::Ready(result),
     }
 }

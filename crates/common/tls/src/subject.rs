@@ -24,8 +24,13 @@ const KEYWORDS: [(&str, &str); 9] = [
 impl VerifiedPeerCertificate {
     /// The certificate's subject, as Java writes it: `CN=alice,OU=staff,O=example`.
     pub fn subject(&self) -> String {
-        let mut parts: Vec<String> =
-            self.0.fields().subject().iter().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+")).collect();
+        let mut parts: Vec<String> = self
+            .0
+            .fields()
+            .subject()
+            .iter()
+            .map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+"))
+            .collect();
         parts.reverse();
         parts.join(",")
     }
@@ -47,7 +52,8 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
         (Some(keyword), Some(text)) => format!("{keyword}={}", escape(&text)),
         // Any other value is written as its encoding (§2.4).
         (keyword, _) => {
-            let hex: Vec<String> = value.to_der_vec().iter().flatten().map(|byte| format!("{byte:02x}")).collect();
+            let hex: Vec<String> =
+                value.to_der_vec().iter().flatten().map(|byte| format!("{byte:02x}")).collect();
             format!("{}=#{}", keyword.unwrap_or(&id), hex.concat())
         }
     }
@@ -82,7 +88,10 @@ mod tests {
             ("1.2.840.113549.1.9.1", Tag::Ia5String, "a@b", "1.2.840.113549.1.9.1=#1603614062"),
         ] {
             let value = Any::from_tag_and_data(tag, value.as_bytes());
-            assert_eq!(attribute(&AttributeTypeAndValue::new(id.parse().unwrap(), value)), expected);
+            assert_eq!(
+                attribute(&AttributeTypeAndValue::new(id.parse().unwrap(), value)),
+                expected
+            );
         }
     }
 }

@@ -1,7 +1,8 @@
 //! A dedicated thread for TLS handshakes.
 //!
-//! An RSA handshake takes about a millisecond. After a failure, a thousand clients may reconnect at once, and a leader whose
-//! heartbeats queued behind their handshakes would be deposed. File reads also run on this thread, because the disk may be slow.
+//! An RSA handshake takes about a millisecond. After a failure, a thousand clients may reconnect at
+//! once, and a leader whose heartbeats queued behind their handshakes would be deposed. File reads
+//! also run on this thread, because the disk may be slow.
 
 use std::io::{Error, Result};
 use std::sync::Arc;
@@ -42,8 +43,12 @@ impl HandshakeThread {
         self.runtime.spawn(task);
     }
 
-    /// Runs `work` on the handshake thread and awaits the result. Dropping the future aborts the task.
-    pub(crate) async fn run<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> Result<T> {
+    /// Runs `work` on the handshake thread and awaits the result. Dropping the future aborts the
+    /// task.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T> {
         let task = self.runtime.spawn(work);
         let _abort_guard = AbortOnDrop(task.abort_handle());
         task.await.map_err(Error::other)

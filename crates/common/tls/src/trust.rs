@@ -1,7 +1,7 @@
 //! The trusted certificates, and path validation (RFC 5280 §6) by OpenSSL.
 //!
-//! OpenSSL tries only the first issuer with a matching name. Go and Java try all, which matters during CA rotation, so each
-//! candidate trust anchor is validated separately.
+//! OpenSSL tries only the first issuer with a matching name. Go and Java try all, which matters
+//! during CA rotation, so each candidate trust anchor is validated separately.
 
 use super::algorithms::{check_key, check_signature};
 use super::certificate::{Certificate, date, is_issuer_candidate};
@@ -40,9 +40,16 @@ impl TrustStore {
     }
 
     /// Validates the certificates that a peer presented, leaf first.
-    pub(crate) fn validate(&self, presented: &[Certificate], usage: Usage) -> Result<(), Rejection> {
+    pub(crate) fn validate(
+        &self,
+        presented: &[Certificate],
+        usage: Usage,
+    ) -> Result<(), Rejection> {
         if presented.is_empty() || presented.len() > MAX_PRESENTED {
-            return Err(Rejection::new(format!("peer sent {} certificates; the maximum is {MAX_PRESENTED}", presented.len())));
+            return Err(Rejection::new(format!(
+                "peer sent {} certificates; the maximum is {MAX_PRESENTED}",
+                presented.len()
+            )));
         }
         let leaf = &presented[0];
         check_key(leaf, self.policy).map_err(|problem| Rejection::at_depth(leaf, 0, &problem))?;
@@ -52,10 +59,15 @@ impl TrustStore {
                 return self.policy.check(&[leaf], usage);
             }
             // `PKIXValidator` compares the subject and the key, and checks nothing else.
-            Policy::Java if self.trusted.iter().any(|trusted| has_same_subject_and_key(trusted, leaf)) => return Ok(()),
+            Policy::Java
+                if self.trusted.iter().any(|trusted| has_same_subject_and_key(trusted, leaf)) =>
+            {
+                return Ok(());
+            }
             Policy::Go | Policy::Java => {}
         }
-        check_signature(leaf, self.policy).map_err(|problem| Rejection::at_depth(leaf, 0, &problem))?;
+        check_signature(leaf, self.policy)
+            .map_err(|problem| Rejection::at_depth(leaf, 0, &problem))?;
         let mut rejection = unknown_issuer();
         for child in presented {
             for trusted in self.trusted.iter().filter(|trusted| trusted.has_issuer_name_of(child)) {
@@ -86,14 +98,17 @@ impl TrustStore {
         } else {
             validate_path(&leaf.x509, &untrusted, &anchor)?
         };
-        let below_anchor = path[..path.len() - 1].iter().map(|x509| presented.iter().find(|sent| sent.x509 == *x509));
+        let below_anchor = path[..path.len() - 1]
+            .iter()
+            .map(|x509| presented.iter().find(|sent| sent.x509 == *x509));
         let path: Option<Vec<&Certificate>> = below_anchor.chain([Some(trusted)]).collect();
         self.policy.check(&path.ok_or_else(unknown_issuer)?, usage)
     }
 
     /// A trusted certificate, reduced to the fields that Go or Java uses.
     ///
-    /// Java ignores an anchor's validity and constraints. Go enforces them, but treats the authority key identifier as a hint.
+    /// Java ignores an anchor's validity and constraints. Go enforces them, but treats the
+    /// authority key identifier as a hint.
     fn anchor(&self, trusted: &Certificate, child: &Certificate) -> Result<X509, ErrorStack> {
         let original = &trusted.x509;
         let fields = trusted.fields();
@@ -121,11 +136,16 @@ impl TrustStore {
             anchor.append_extension(BasicConstraints::new().ca().build()?)?;
         }
         for extension in fields.extensions() {
-            let is_key_identifier = matches!(extension.parsed_extension(), ParsedExtension::SubjectKeyIdentifier(_));
+            let is_key_identifier =
+                matches!(extension.parsed_extension(), ParsedExtension::SubjectKeyIdentifier(_));
             if is_key_identifier == (self.policy == Policy::Java) {
                 let id = Asn1Object::from_str(&extension.oid.to_id_string())?;
                 let value = Asn1OctetString::new_from_bytes(extension.value)?;
-                anchor.append_extension(X509Extension::new_from_der(&id, extension.critical, &value)?)?;
+                anchor.append_extension(X509Extension::new_from_der(
+                    &id,
+                    extension.critical,
+                    &value,
+                )?)?;
             }
         }
         anchor.sign(&self.placeholder_key, MessageDigest::null())?;
@@ -134,7 +154,11 @@ impl TrustStore {
 }
 
 /// Returns the validated path, from `leaf` to `anchor`.
-fn validate_path(leaf: &X509, untrusted: &[&Certificate], anchor: &X509) -> Result<Vec<X509>, Rejection> {
+fn validate_path(
+    leaf: &X509,
+    untrusted: &[&Certificate],
+    anchor: &X509,
+) -> Result<Vec<X509>, Rejection> {
     let mut parameters = X509VerifyParam::new()?;
     parameters.set_flags(X509VerifyFlags::PARTIAL_CHAIN | X509VerifyFlags::POLICY_CHECK)?;
     ffi::accept_any_policy(&mut parameters)?;
@@ -146,23 +170,28 @@ fn validate_path(leaf: &X509, untrusted: &[&Certificate], anchor: &X509) -> Resu
     untrusted.iter().try_for_each(|certificate| intermediates.push(certificate.x509.clone()))?;
     X509StoreContext::new()?.init(&store.build(), leaf, &intermediates, |context| {
         let is_valid = context.verify_cert()?;
-        let path: Vec<X509> = context.chain().into_iter().flatten().map(ToOwned::to_owned).collect();
+        let path: Vec<X509> =
+            context.chain().into_iter().flatten().map(ToOwned::to_owned).collect();
         Ok(if is_valid && path.last() == Some(anchor) { Ok(path) } else { Err(explain(context)) })
     })?
 }
 
-/// OpenSSL treats a certificate as self-signed, and builds no path, if it has its CA's subject and no key identifiers. Go's tools
-/// issue such certificates.
+/// OpenSSL treats a certificate as self-signed, and builds no path, if it has its CA's subject and
+/// no key identifiers. Go's tools issue such certificates.
 fn resembles_self_signed(leaf: &Certificate, trusted: &Certificate) -> bool {
     let has_constraints = [leaf, trusted].iter().any(|certificate| {
         certificate.fields().extensions().iter().any(|extension| {
-            matches!(extension.parsed_extension(), ParsedExtension::NameConstraints(_) | ParsedExtension::PolicyConstraints(_))
+            matches!(
+                extension.parsed_extension(),
+                ParsedExtension::NameConstraints(_) | ParsedExtension::PolicyConstraints(_)
+            )
         })
     });
     is_issuer_candidate(&leaf.x509, &leaf.x509) && !has_constraints
 }
 
-/// Verifies the signature, then validates each certificate individually. Without constraints, this equals full path validation.
+/// Verifies the signature, then validates each certificate individually. Without constraints, this
+/// equals full path validation.
 fn validate_direct_issue(leaf: &X509, anchor: &X509) -> Result<Vec<X509>, Rejection> {
     if !leaf.verify(&*anchor.public_key()?).unwrap_or(false) {
         return Err(unknown_issuer());
@@ -182,7 +211,9 @@ fn unknown_issuer() -> Rejection {
 
 fn explain(context: &X509StoreContextRef) -> Rejection {
     let error = context.error();
-    let Some(certificate) = context.current_cert().and_then(|x509| Certificate::new(x509.to_owned())) else {
+    let Some(certificate) =
+        context.current_cert().and_then(|x509| Certificate::new(x509.to_owned()))
+    else {
         return Rejection::new(format!("peer certificate chain is invalid: {error}"));
     };
     let validity = certificate.fields().validity().clone();
@@ -191,11 +222,17 @@ fn explain(context: &X509StoreContextRef) -> Rejection {
         | codes::X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT
         | codes::X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN
         | codes::X509_V_ERR_CERT_SIGNATURE_FAILURE => return unknown_issuer(),
-        code @ codes::X509_V_ERR_CERT_HAS_EXPIRED => (code, format!("expired on {}", date(validity.not_after))),
-        codes::X509_V_ERR_CERT_NOT_YET_VALID => {
-            (codes::X509_V_ERR_CERT_HAS_EXPIRED, format!("is not valid before {}", date(validity.not_before)))
+        code @ codes::X509_V_ERR_CERT_HAS_EXPIRED => {
+            (code, format!("expired on {}", date(validity.not_after)))
         }
+        codes::X509_V_ERR_CERT_NOT_YET_VALID => (
+            codes::X509_V_ERR_CERT_HAS_EXPIRED,
+            format!("is not valid before {}", date(validity.not_before)),
+        ),
         _ => (codes::X509_V_ERR_CERT_REJECTED, format!("is invalid: {error}")),
     };
-    Rejection { code, ..Rejection::at_depth(&certificate, context.error_depth() as usize, &problem) }
+    Rejection {
+        code,
+        ..Rejection::at_depth(&certificate, context.error_depth() as usize, &problem)
+    }
 }

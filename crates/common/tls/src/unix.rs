@@ -1,4 +1,5 @@
-//! Wraps Unix sockets in `TcpStream`. Both use the same read and write system calls, so I/O code need not distinguish them.
+//! Wraps Unix sockets in `TcpStream`. Both use the same read and write system calls, so I/O code
+//! need not distinguish them.
 
 use std::io::Result;
 use std::os::fd::OwnedFd;

@@ -21,15 +21,24 @@ pub(crate) struct ChainValidity {
 impl ChainValidity {
     pub(crate) fn of(files: &LoadedTlsFiles) -> Result<ChainValidity, TlsSetupError> {
         let (Some((file, _)), Some(identity)) = (&files.identity, files.identity()?) else {
-            return Err(TlsSetupError::Settings("serving TLS requires a certificate and its private key".to_owned()));
+            return Err(TlsSetupError::Settings(
+                "serving TLS requires a certificate and its private key".to_owned(),
+            ));
         };
-        let periods = identity.chain.iter().map(|certificate| certificate.fields().validity().clone());
+        let periods =
+            identity.chain.iter().map(|certificate| certificate.fields().validity().clone());
         let (not_before, not_after) = periods
             .map(|period| (period.not_before, period.not_after))
             .reduce(|one, other| (one.0.max(other.0), one.1.min(other.1)))
             .expect("an identity has a certificate");
-        let trusted = files.ca_file.as_ref().map(|file| file.trusted()).transpose()?.unwrap_or_default();
-        Ok(ChainValidity { path: file.path.clone(), not_before, not_after, ca_expiry: ca_expiry(&identity.chain, &trusted) })
+        let trusted =
+            files.ca_file.as_ref().map(|file| file.trusted()).transpose()?.unwrap_or_default();
+        Ok(ChainValidity {
+            path: file.path.clone(),
+            not_before,
+            not_after,
+            ca_expiry: ca_expiry(&identity.chain, &trusted),
+        })
     }
 
     /// Describes a chain that is not currently valid, or that expires within 14 days.
@@ -39,7 +48,10 @@ impl ChainValidity {
         let problem = if *not_after < now {
             format!("expired on {}, so peers will reject it; renew it", date(*not_after))
         } else if *not_before > now {
-            format!("is not valid before {}, so peers will reject it; check the clock", date(*not_before))
+            format!(
+                "is not valid before {}, so peers will reject it; check the clock",
+                date(*not_before)
+            )
         } else if not_after.timestamp() - now.timestamp() < WARNING_SECONDS {
             format!("expires on {}; renew it", date(*not_after))
         } else {
@@ -49,12 +61,17 @@ impl ChainValidity {
     }
 }
 
-/// The first expiry among the trusted CAs above the local certificate. If there are none, the last expiry of any trusted CA.
-/// A bundle keeps the old CA during a rotation, so the other CAs are ignored.
+/// The first expiry among the trusted CAs above the local certificate. If there are none, the last
+/// expiry of any trusted CA. A bundle keeps the old CA during a rotation, so the other CAs are
+/// ignored.
 fn ca_expiry(chain: &[Certificate], trusted: &[Certificate]) -> Option<i64> {
     let expiry = |certificate: &Certificate| certificate.fields().validity().not_after.timestamp();
-    let issuer =
-        |child: &Certificate| trusted.iter().filter(|ca| is_issuer_candidate(&ca.x509, &child.x509)).max_by_key(|ca| expiry(ca));
+    let issuer = |child: &Certificate| {
+        trusted
+            .iter()
+            .filter(|ca| is_issuer_candidate(&ca.x509, &child.x509))
+            .max_by_key(|ca| expiry(ca))
+    };
     let next = |ca: &&Certificate| issuer(ca).filter(|next| next != ca);
     let issuers = std::iter::successors(chain.iter().find_map(issuer), next).take(trusted.len());
     issuers.map(expiry).min().or_else(|| trusted.iter().map(expiry).max())

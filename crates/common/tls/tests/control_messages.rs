@@ -11,7 +11,9 @@ use std::io::{ErrorKind, IoSlice, Result, Write};
 use std::net::TcpStream;
 use std::sync::mpsc;
 use std::time::Duration;
-use tls::{Acceptor, CertificateParams, EncryptedSocket, HandshakeThread, Settings, ensure_self_signed};
+use tls::{
+    Acceptor, CertificateParams, EncryptedSocket, HandshakeThread, Settings, ensure_self_signed,
+};
 
 const HANDSHAKE: u8 = 22;
 const DATA: u8 = 23;
@@ -27,9 +29,12 @@ struct RawClient {
 impl RawClient {
     /// HKDF-Expand-Label (RFC 8446 §7.1).
     fn expand(&self, label: &str, length: u8) -> Vec<u8> {
-        let info = [&[0, length, 6 + label.len() as u8][..], b"tls13 ", label.as_bytes(), &[0, 1]].concat();
+        let info = [&[0, length, 6 + label.len() as u8][..], b"tls13 ", label.as_bytes(), &[0, 1]]
+            .concat();
         let key = PKey::hmac(&self.secret).unwrap();
-        Signer::new(MessageDigest::sha256(), &key).unwrap().sign_oneshot_to_vec(&info).unwrap()[..length.into()].to_vec()
+        Signer::new(MessageDigest::sha256(), &key).unwrap().sign_oneshot_to_vec(&info).unwrap()
+            [..length.into()]
+            .to_vec()
     }
 
     fn record(&mut self, content_type: u8, content: &[u8]) -> Vec<u8> {
@@ -40,7 +45,9 @@ impl RawClient {
         self.sequence += 1;
         let header = [DATA, 3, 3, 0, content.len() as u8 + 17];
         let inner = [content, &[content_type]].concat();
-        let encrypted = encrypt_aead(Cipher::aes_128_gcm(), &key, Some(&nonce), &header, &inner, &mut tag).unwrap();
+        let encrypted =
+            encrypt_aead(Cipher::aes_128_gcm(), &key, Some(&nonce), &header, &inner, &mut tag)
+                .unwrap();
         if content == KEY_UPDATE {
             self.secret = self.expand("traffic upd", 32);
             self.sequence = 0;
@@ -49,15 +56,20 @@ impl RawClient {
     }
 
     fn send(&mut self, records: &[(u8, &[u8])]) {
-        let bytes: Vec<u8> = records.iter().flat_map(|(content_type, content)| self.record(*content_type, content)).collect();
+        let bytes: Vec<u8> = records
+            .iter()
+            .flat_map(|(content_type, content)| self.record(*content_type, content))
+            .collect();
         self.socket.write_all(&bytes).unwrap();
     }
 }
 
 async fn connect() -> (RawClient, EncryptedSocket) {
     let directory = tempfile::tempdir().unwrap();
-    let identity =
-        ensure_self_signed(directory.path(), CertificateParams { common_name: "", hosts: &[], validity: Duration::MAX });
+    let identity = ensure_self_signed(
+        directory.path(),
+        CertificateParams { common_name: "", hosts: &[], validity: Duration::MAX },
+    );
     let settings = Settings { identity: Some(identity.unwrap()), ..Settings::default() };
     let acceptor = Acceptor::new(settings, HandshakeThread::start("test").unwrap()).unwrap();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -69,8 +81,12 @@ async fn connect() -> (RawClient, EncryptedSocket) {
         context.set_ciphersuites("TLS_AES_128_GCM_SHA256").unwrap();
         context.set_keylog_callback(move |_, line| sender.send(line.to_owned()).unwrap());
         Ssl::new(&context.build()).unwrap().connect(&socket).unwrap();
-        let line = key_log.try_iter().find(|line| line.starts_with("CLIENT_TRAFFIC_SECRET_0")).unwrap();
-        let secret = BigNum::from_hex_str(line.rsplit(' ').next().unwrap()).unwrap().to_vec_padded(32).unwrap();
+        let line =
+            key_log.try_iter().find(|line| line.starts_with("CLIENT_TRAFFIC_SECRET_0")).unwrap();
+        let secret = BigNum::from_hex_str(line.rsplit(' ').next().unwrap())
+            .unwrap()
+            .to_vec_padded(32)
+            .unwrap();
         RawClient { socket, secret, sequence: 0 }
     });
     let (accepted, from) = listener.accept().await.unwrap();
@@ -106,5 +122,8 @@ async fn incomplete_handshake_message_fails_write() {
     let (mut client, server) = connect().await;
     client.send(&[(DATA, b"request"), (HANDSHAKE, &KEY_UPDATE[..4])]);
     assert_eq!(read(&server).await.unwrap(), 7);
-    assert_eq!(server.try_write_vectored(&[IoSlice::new(b"response")]).unwrap_err().kind(), ErrorKind::InvalidData);
+    assert_eq!(
+        server.try_write_vectored(&[IoSlice::new(b"response")]).unwrap_err().kind(),
+        ErrorKind::InvalidData
+    );
 }

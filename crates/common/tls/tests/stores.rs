@@ -5,8 +5,8 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use tls::{
-    Acceptor, CertificateAndKeyPaths, Connector, EncryptedSocket, HandshakeThread, PasswordSource, Settings,
-    StoreFormatAndPassword, StoreKind, TlsSetupError,
+    Acceptor, CertificateAndKeyPaths, Connector, EncryptedSocket, HandshakeThread, PasswordSource,
+    Settings, StoreFormatAndPassword, StoreKind, TlsSetupError,
 };
 use tokio::net::{TcpListener, TcpStream};
 
@@ -27,7 +27,10 @@ fn settings(key_store: &Path, trust_store: &Path, password: &str) -> Settings {
         password: PasswordSource::Text(password.to_owned()),
     };
     Settings {
-        identity: Some(CertificateAndKeyPaths { certificate: key_store.to_owned(), key: key_store.to_owned() }),
+        identity: Some(CertificateAndKeyPaths {
+            certificate: key_store.to_owned(),
+            key: key_store.to_owned(),
+        }),
         key_store: store(key_store),
         ca_file: Some(trust_store.to_owned()),
         trust_store: store(trust_store),
@@ -50,8 +53,12 @@ async fn connect(settings: &Settings) -> (EncryptedSocket, EncryptedSocket) {
         let (socket, from) = listener.accept().await.expect("accept");
         acceptor.secure(socket, from.ip()).await.expect("server handshake")
     };
-    let client_task =
-        async { connector.secure(TcpStream::connect(remote).await.expect("connect"), None).await.expect("client handshake") };
+    let client_task = async {
+        connector
+            .secure(TcpStream::connect(remote).await.expect("connect"), None)
+            .await
+            .expect("client handshake")
+    };
     let ((local, client), remote) = tokio::join!(server_task, client_task);
     assert_eq!(client.expect("client certificate").subject(), "CN=zk,O=Example");
     (local, remote)
@@ -59,8 +66,10 @@ async fn connect(settings: &Settings) -> (EncryptedSocket, EncryptedSocket) {
 
 #[tokio::test]
 async fn loads_every_store_format() {
-    // `openssl.p12` partly uses OpenSSL's current encryption schemes. The `old.*` files use only legacy ones.
-    for key_store in ["server.jks", "server.p12", "openssl.p12", "old.p12", "server.pem", "old.pem"] {
+    // `openssl.p12` partly uses OpenSSL's current encryption schemes. The `old.*` files use only
+    // legacy ones.
+    for key_store in ["server.jks", "server.p12", "openssl.p12", "old.p12", "server.pem", "old.pem"]
+    {
         for trust_store in ["trusted.jks", "trusted.p12"] {
             connect(&settings(&fixture(key_store), &fixture(trust_store), "secret")).await;
         }
@@ -80,7 +89,8 @@ async fn store_format_is_detected_by_content() {
 #[test]
 fn key_entry_chain_is_not_trusted() {
     for name in ["server.p12", "server.jks"] {
-        let error = acceptor(settings(&fixture(name), &fixture(name), "secret")).unwrap_err().to_string();
+        let error =
+            acceptor(settings(&fixture(name), &fixture(name), "secret")).unwrap_err().to_string();
         assert!(error.contains("no trusted certificate found"), "{error}");
     }
 }
@@ -91,16 +101,21 @@ fn store_errors_name_the_file() {
     let trust_store = fixture("trusted.jks");
     for name in ["server.jks", "server.p12", "openssl.p12", "old.p12", "server.pem", "old.pem"] {
         let key_store = fixture(name);
-        let message =
-            acceptor(settings(&key_store, &trust_store, "wrong")).err().map(|error| error.to_string()).unwrap_or_default();
+        let message = acceptor(settings(&key_store, &trust_store, "wrong"))
+            .err()
+            .map(|error| error.to_string())
+            .unwrap_or_default();
         assert!(message.contains(name) && message.contains("password"), "{name}: {message:?}");
         let bytes = std::fs::read(&key_store).expect("read fixture");
         for length in [0, 3, 30, bytes.len() / 2, bytes.len() - 1] {
             let truncated = dir.path().join(name);
             std::fs::write(&truncated, &bytes[..length]).expect("write truncated file");
-            let message = acceptor(settings(&truncated, &trust_store, "secret")).err().map(|error| error.to_string());
+            let message = acceptor(settings(&truncated, &trust_store, "secret"))
+                .err()
+                .map(|error| error.to_string());
             assert!(
-                name.ends_with(".pem") || message.as_ref().is_some_and(|message| message.contains(name)),
+                name.ends_with(".pem")
+                    || message.as_ref().is_some_and(|message| message.contains(name)),
                 "{name}: {message:?}"
             );
         }
@@ -117,11 +132,13 @@ fn missing_password_is_named() {
     }
 }
 
-/// Sends more than the socket buffers hold in both directions. The tail must arrive without another write.
+/// Sends more than the socket buffers hold in both directions. The tail must arrive without another
+/// write.
 #[tokio::test]
 async fn buffered_data_is_flushed_in_background() {
     const BYTES: usize = 20 << 20;
-    let (one, other) = connect(&settings(&fixture("server.p12"), &fixture("trusted.p12"), "secret")).await;
+    let (one, other) =
+        connect(&settings(&fixture("server.p12"), &fixture("trusted.p12"), "secret")).await;
     let ends = [Rc::new(one), Rc::new(other)];
     let local = tokio::task::LocalSet::new();
     for end in &ends {
@@ -132,7 +149,9 @@ async fn buffered_data_is_flushed_in_background() {
         let chunk = vec![7; 100_000];
         let mut remaining = BYTES;
         while remaining > 0 {
-            std::future::poll_fn(|context| end.poll_write_ready(context)).await.expect("socket is open");
+            std::future::poll_fn(|context| end.poll_write_ready(context))
+                .await
+                .expect("socket is open");
             match end.try_write_vectored(&[IoSlice::new(&chunk[..remaining.min(chunk.len())])]) {
                 Ok(written) => remaining -= written,
                 Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock),
@@ -144,7 +163,9 @@ async fn buffered_data_is_flushed_in_background() {
         let mut buffer = vec![0; 50_000];
         let mut read = 0;
         loop {
-            std::future::poll_fn(|context| end.poll_read_ready(context)).await.expect("socket is open");
+            std::future::poll_fn(|context| end.poll_read_ready(context))
+                .await
+                .expect("socket is open");
             match end.try_read(&mut buffer) {
                 Ok(0) => return read,
                 Ok(length) => read += length,
@@ -171,7 +192,8 @@ fn new_password_does_not_lock_the_store_that_stays_in_use() {
     let server = acceptor(settings).unwrap();
     let before = server.expiry().expires_at();
     let renewed = tls::Issuer::new("zk", std::time::Duration::from_secs(3600)).unwrap();
-    std::fs::write(key_store, format!("{}{}", renewed.issued.key, renewed.issued.certificate)).unwrap();
+    std::fs::write(key_store, format!("{}{}", renewed.issued.key, renewed.issued.certificate))
+        .unwrap();
     std::fs::write(password, "rotated").unwrap();
     assert_ne!(server.expiry().current().0, Some(before));
     assert_eq!(server.expiry().unusable_files(), ["trusted CAs"]);

@@ -1,4 +1,5 @@
-//! Caches expensive results, and limits the time spent on them: one job at a time, at intervals that grow with its cost.
+//! Caches expensive results, and limits the time spent on them: one job at a time, at intervals
+//! that grow with its cost.
 
 use crate::query::Response;
 use consensus::Instant;
@@ -85,13 +86,17 @@ impl<T> Cache<T> {
                 return (Response::current(result.clone()), None);
             }
             // A verdict must not rest on data that has since been deleted or outgrown.
-            let is_obsolete = record.version.bytes.abs_diff(version.bytes) > record.version.bytes / 4;
+            let is_obsolete =
+                record.version.bytes.abs_diff(version.bytes) > record.version.bytes / 4;
             let (interval_min_ms, cost_ratio) = match (requester, is_obsolete) {
                 (Requester::Top, _) | (Requester::Status, true) => (250, 5),
                 (Requester::Viewer, true) => (1_000, 20),
                 (Requester::Status | Requester::Viewer, false) => (5_000, 200),
             };
-            due = due.max(record.started + Duration::from_millis(interval_min_ms).max(record.cost * cost_ratio));
+            due = due.max(
+                record.started
+                    + Duration::from_millis(interval_min_ms).max(record.cost * cost_ratio),
+            );
             response.result = (requester == Requester::Top || !is_obsolete).then(|| result.clone());
             response.age_ms = now.since(record.started).as_millis() as u64;
         }
@@ -99,9 +104,13 @@ impl<T> Cache<T> {
         let job = (!state.is_running && now >= due).then(|| {
             state.is_running = true;
             state.is_awaited = false;
-            Job { state: self.0.clone(), record: JobRecord { key, version, started: now, cost: Duration::ZERO } }
+            Job {
+                state: self.0.clone(),
+                record: JobRecord { key, version, started: now, cost: Duration::ZERO },
+            }
         });
-        state.is_awaited |= requester == Requester::Top || requester == Requester::Status && response.result.is_none();
+        state.is_awaited |= requester == Requester::Top
+            || requester == Requester::Status && response.result.is_none();
         (response, job)
     }
 }

@@ -66,7 +66,10 @@ pub enum ReportError {
     InvalidEscape(String),
     #[error(transparent)]
     Query(#[from] QueryError),
-    #[error("load is recorded only for prefixes under {KEY_BYTES_MAX} bytes: shorten the prefix, or add --space")]
+    #[error(
+        "load is recorded only for prefixes under {KEY_BYTES_MAX} bytes: shorten the prefix, or \
+         add --space"
+    )]
     PrefixWithoutLoad,
     #[error("cannot get the usage{failures}")]
     Incomplete { failures: String },
@@ -75,7 +78,9 @@ pub enum ReportError {
 impl ClusterReport {
     /// Fails if the prefix is invalid.
     pub fn new(args: &TopArgs, syntax: KeySyntax) -> Result<ClusterReport, ReportError> {
-        if let Some(path) = args.prefix.as_ref().filter(|path| syntax == KeySyntax::Paths && !path.starts_with('/')) {
+        if let Some(path) =
+            args.prefix.as_ref().filter(|path| syntax == KeySyntax::Paths && !path.starts_with('/'))
+        {
             return Err(ReportError::RelativePath(path.clone()));
         }
         let text = args.prefix.as_deref().unwrap_or_default();
@@ -84,8 +89,18 @@ impl ClusterReport {
         if prefix.len() >= KEY_BYTES_MAX && !args.space {
             return Err(ReportError::PrefixWithoutLoad);
         }
-        let query = Query { subject: Subject::Load, prefix, limit: args.limit as usize, window_seconds: args.window };
-        Ok(ClusterReport { request: (args.clone(), query, syntax), space: None, members: Vec::new(), has_requested_space: false })
+        let query = Query {
+            subject: Subject::Load,
+            prefix,
+            limit: args.limit as usize,
+            window_seconds: args.window,
+        };
+        Ok(ClusterReport {
+            request: (args.clone(), query, syntax),
+            space: None,
+            members: Vec::new(),
+            has_requested_space: false,
+        })
     }
 
     /// Queries a member through `send`.
@@ -106,9 +121,15 @@ impl ClusterReport {
         }
         if !args.load && !self.has_requested_space {
             // Once a member has accepted the query, a timeout must not start scans on the others.
-            let mut send = async |query: &Query| send(query).await.inspect(|_| self.has_requested_space = true);
-            match poll(&Query { subject: Subject::Space, ..query.clone() }, timeout, &mut send).await {
-                Ok((report, age_ms)) => self.space = Some(MemberSpace { member: member.clone(), age_ms, report }),
+            let mut send = async |query: &Query| {
+                send(query).await.inspect(|_| self.has_requested_space = true)
+            };
+            match poll(&Query { subject: Subject::Space, ..query.clone() }, timeout, &mut send)
+                .await
+            {
+                Ok((report, age_ms)) => {
+                    self.space = Some(MemberSpace { member: member.clone(), age_ms, report })
+                }
                 Err(reason) => error = Some(reason.to_string()),
             }
         }
@@ -119,14 +140,24 @@ impl ClusterReport {
         self.members.push(MemberReport { member, load: None, error: Some(format!("{reason:#}")) });
     }
 
-    /// Prints the report, and warns about missing members. Fails if a requested part is missing entirely.
+    /// Prints the report, and warns about missing members. Fails if a requested part is missing
+    /// entirely.
     pub fn print(&self, as_json: bool) -> Result<(), ReportError> {
         if as_json {
             cli::println!("{}", serde_json::to_string(self).expect("a report is valid JSON"));
         } else {
-            cli::print!("{}", self.space_text().into_iter().chain(self.load_text()).collect::<Vec<_>>().join("\n"));
+            cli::print!(
+                "{}",
+                self.space_text()
+                    .into_iter()
+                    .chain(self.load_text())
+                    .collect::<Vec<_>>()
+                    .join("\n")
+            );
         }
-        let failure = |member: &MemberReport| Some(format!("\n  {}: {}", member.member, member.error.as_ref()?));
+        let failure = |member: &MemberReport| {
+            Some(format!("\n  {}: {}", member.member, member.error.as_ref()?))
+        };
         let failures = self.members.iter().filter_map(failure).collect::<String>();
         let args = &self.request.0;
         if !args.load && self.space.is_none() || !args.space && self.loads().next().is_none() {
@@ -139,20 +170,24 @@ impl ClusterReport {
             && self.loads().any(|(_, load)| load.clients.is_empty() && !load.prefixes.is_empty())
         {
             cli::eprintln!(
-                "Warning: to see the clients, connect as a superuser, or add cons to the servers' 4lw.commands.whitelist"
+                "Warning: to see the clients, connect as a superuser, or add cons to the servers' \
+                 4lw.commands.whitelist"
             );
         }
         Ok(())
     }
 
     fn space_text(&self) -> Option<String> {
-        let MemberSpace { member, age_ms, report: SpaceReport { total, prefixes } } = self.space.as_ref()?;
+        let MemberSpace { member, age_ms, report: SpaceReport { total, prefixes } } =
+            self.space.as_ref()?;
         let headings: &[&str] = match self.request.2 {
             KeySyntax::Bytes => &["prefix", "size", "share", "keys", "history", "revisions"],
             KeySyntax::Paths => &["path", "size", "share", "nodes"],
         };
         let mut table = Table::new(headings);
-        for (label, Space { bytes, history_bytes, keys, revisions }) in prefixes.iter().flat_map(lines) {
+        for (label, Space { bytes, history_bytes, keys, revisions }) in
+            prefixes.iter().flat_map(lines)
+        {
             table.row([
                 label,
                 size(bytes),
@@ -162,38 +197,62 @@ impl ClusterReport {
                 revisions.to_string(),
             ]);
         }
-        let age = if *age_ms >= 1000 { format!(", {} s ago", age_ms / 1000) } else { String::new() };
+        let age =
+            if *age_ms >= 1000 { format!(", {} s ago", age_ms / 1000) } else { String::new() };
         let table = if prefixes.is_empty() { String::new() } else { table.text() };
         let member = storage::escape_controls(member, &[]);
-        Some(format!("Space: {} in {} {} (on {member}{age})\n{table}", size(total.bytes), total.keys, headings[3]))
+        Some(format!(
+            "Space: {} in {} {} (on {member}{age})\n{table}",
+            size(total.bytes),
+            total.keys,
+            headings[3]
+        ))
     }
 
     fn load_text(&self) -> Option<String> {
         let seconds = self.loads().map(|(_, report)| report.seconds as u64).max()?;
         let total = Load {
-            requests: self.loads().map(|(_, report)| report.total.requests).fold(0, u64::saturating_add),
+            requests: self
+                .loads()
+                .map(|(_, report)| report.total.requests)
+                .fold(0, u64::saturating_add),
             bytes: self.loads().map(|(_, report)| report.total.bytes).fold(0, u64::saturating_add),
             ..Load::default()
         };
         let client_lines = |client: &ClientLoad| {
             let ClientLoad { client, user, connections, operation, prefix, load } = client.clone();
             let activity = format!("{operation} {}", prefix.unwrap_or_default());
-            vec![(client, load, vec![connections.to_string(), user.unwrap_or_else(|| "-".to_owned()), activity])]
+            vec![(
+                client,
+                load,
+                vec![connections.to_string(), user.unwrap_or_else(|| "-".to_owned()), activity],
+            )]
         };
-        let prefix_lines = |row: &Row<Load>| lines(row).map(|(label, load)| (label, load, Vec::new())).collect();
+        let prefix_lines =
+            |row: &Row<Load>| lines(row).map(|(label, load)| (label, load, Vec::new())).collect();
         let details = ["connections", "user", "mostly"];
         let prefix_heading = if self.request.2 == KeySyntax::Bytes { "prefix" } else { "path" };
         let has_shared_host = self.loads().any(|(_, report)| {
-            report.hosts.len() > 1 && report.hosts.iter().any(|host| host.connections > 1 && !report.clients.contains(host))
+            report.hosts.len() > 1
+                && report
+                    .hosts
+                    .iter()
+                    .any(|host| host.connections > 1 && !report.clients.contains(host))
         });
         let tables = [
-            self.load_table("client", &details, &total, &|report| report.clients.iter().map(client_lines).collect()),
+            self.load_table("client", &details, &total, &|report| {
+                report.clients.iter().map(client_lines).collect()
+            }),
             if has_shared_host {
-                self.load_table("host", &details, &total, &|report| report.hosts.iter().map(client_lines).collect())
+                self.load_table("host", &details, &total, &|report| {
+                    report.hosts.iter().map(client_lines).collect()
+                })
             } else {
                 None
             },
-            self.load_table(prefix_heading, &[], &total, &|report| report.prefixes.iter().map(prefix_lines).collect()),
+            self.load_table(prefix_heading, &[], &total, &|report| {
+                report.prefixes.iter().map(prefix_lines).collect()
+            }),
         ];
         let tables = tables.into_iter().flatten().collect::<Vec<_>>().join("\n");
         let members = format!("{} of {} members", self.loads().count(), self.members.len());
@@ -212,15 +271,28 @@ impl ClusterReport {
         total: &Load,
         rows: &dyn Fn(&LoadReport) -> Vec<LoadLines>,
     ) -> Option<String> {
-        let mut rows: Vec<_> =
-            self.loads().flat_map(|(member, report)| rows(report).into_iter().map(move |row| (member, row))).collect();
-        let weight = |row: &LoadLines| share(row[0].1.requests, total.requests) + share(row[0].1.bytes, total.bytes);
+        let mut rows: Vec<_> = self
+            .loads()
+            .flat_map(|(member, report)| rows(report).into_iter().map(move |row| (member, row)))
+            .collect();
+        let weight = |row: &LoadLines| {
+            share(row[0].1.requests, total.requests) + share(row[0].1.bytes, total.bytes)
+        };
         rows.sort_by(|(_, a), (_, b)| weight(b).total_cmp(&weight(a)));
-        let mut table = Table::new(&[&[heading, "member", "requests", "share", "bytes", "share"], details].concat());
-        let error =
-            |error, value| if error == 0 { String::new() } else { format!(" ±{}%", (100.0 * share(error, value)).ceil()) };
+        let mut table = Table::new(
+            &[&[heading, "member", "requests", "share", "bytes", "share"], details].concat(),
+        );
+        let error = |error, value| {
+            if error == 0 {
+                String::new()
+            } else {
+                format!(" ±{}%", (100.0 * share(error, value)).ceil())
+            }
+        };
         for (member, row) in rows.iter().take(self.request.1.limit) {
-            for (label, Load { requests, requests_error, bytes, bytes_error }, details) in row.iter().cloned() {
+            for (label, Load { requests, requests_error, bytes, bytes_error }, details) in
+                row.iter().cloned()
+            {
                 let cells = [
                     label,
                     (*member).to_owned(),
@@ -236,7 +308,9 @@ impl ClusterReport {
     }
 
     fn loads(&self) -> impl Iterator<Item = (&str, &LoadReport)> {
-        self.members.iter().filter_map(|member| Some((member.member.as_str(), member.load.as_ref()?)))
+        self.members
+            .iter()
+            .filter_map(|member| Some((member.member.as_str(), member.load.as_ref()?)))
     }
 }
 
@@ -245,8 +319,13 @@ type LoadLines = Vec<(String, Load, Vec<String>)>;
 
 /// The label and amount of a row and of its children.
 fn lines<M: Copy>(row: &Row<M>) -> impl Iterator<Item = (String, M)> {
-    let label = if row.remainder { format!("{} (other)", row.prefix).trim_start().to_owned() } else { row.prefix.clone() };
-    std::iter::once((label, row.amount)).chain(row.children.iter().map(|child| (format!("  {}", child.prefix), child.amount)))
+    let label = if row.remainder {
+        format!("{} (other)", row.prefix).trim_start().to_owned()
+    } else {
+        row.prefix.clone()
+    };
+    std::iter::once((label, row.amount))
+        .chain(row.children.iter().map(|child| (format!("  {}", child.prefix), child.amount)))
 }
 
 fn share(part: u64, total: u64) -> f64 {

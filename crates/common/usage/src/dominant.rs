@@ -38,11 +38,12 @@ pub(crate) fn huge_bytes_min(quota_bytes: Option<u64>) -> u64 {
 
 /// Whether [`name_dominants`] is worth a connection to this member.
 pub fn needs_names(facts: &MemberFacts, needs_prefix: bool) -> bool {
-    facts.busiest_client.is_some() || needs_prefix && facts.size_bytes >= Some(huge_bytes_min(facts.quota_bytes))
+    facts.busiest_client.is_some()
+        || needs_prefix && facts.size_bytes >= Some(huge_bytes_min(facts.quota_bytes))
 }
 
-/// Adds the names to a member's facts, if the member accepts the caller as an administrator. `needs_prefix` is cleared once a member
-/// has responded about the space, which is the same on all.
+/// Adds the names to a member's facts, if the member accepts the caller as an administrator.
+/// `needs_prefix` is cleared once a member has responded about the space, which is the same on all.
 pub async fn name_dominants<E: Display>(
     facts: &mut MemberFacts,
     needs_prefix: &mut bool,
@@ -50,17 +51,24 @@ pub async fn name_dominants<E: Display>(
     mut send: impl AsyncFnMut(&Query) -> Result<Vec<u8>, E>,
 ) {
     let named = |result: Result<(Vec<Dominant>, u64), PollError<E>>| {
-        result.ok()?.0.pop().map(|dominant| Share { name: Some(dominant.name.clone()), ..dominant.anonymous() })
+        result
+            .ok()?
+            .0
+            .pop()
+            .map(|dominant| Share { name: Some(dominant.name.clone()), ..dominant.anonymous() })
     };
     if facts.busiest_client.is_some()
-        && let Some(client) = named(poll(&Query::new(Subject::NoisyClient), timeout, &mut send).await)
+        && let Some(client) =
+            named(poll(&Query::new(Subject::NoisyClient), timeout, &mut send).await)
     {
         facts.busiest_client = Some(client);
     }
     // The facts lack the prefix until the first scan has finished, so ask in any case.
     if *needs_prefix {
         let mut send = async |query: &Query| send(query).await.inspect(|_| *needs_prefix = false);
-        if let Some(prefix) = named(poll(&Query::new(Subject::HugePrefix), timeout, &mut send).await) {
+        if let Some(prefix) =
+            named(poll(&Query::new(Subject::HugePrefix), timeout, &mut send).await)
+        {
             facts.largest_prefix = Some(prefix);
         }
     }

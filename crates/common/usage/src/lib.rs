@@ -6,8 +6,9 @@
 //!   keys ─────────▶ scan ──▶ space ──┘
 //! ```
 //!
-//! A server owns one [`Usage`]. It authorizes the caller and scans its own keys; everything else is shared by both products. No
-//! request waits for a computation: the caller repeats its [`Query`] until the result is ready.
+//! A server owns one [`Usage`]. It authorizes the caller and scans its own keys; everything else is
+//! shared by both products. No request waits for a computation: the caller repeats its [`Query`]
+//! until the result is ready.
 
 #![forbid(unsafe_code)]
 

@@ -2,7 +2,9 @@
 
 use crate::dominant::Dominant;
 use crate::names::escape;
-use crate::prefixes::{KeySyntax, Measure, PrefixTree, PrefixTreeBuilder, ROWS_MAX, Row, VisibleLength};
+use crate::prefixes::{
+    KeySyntax, Measure, PrefixTree, PrefixTreeBuilder, ROWS_MAX, Row, VisibleLength,
+};
 use crate::sampling::{Sample, WeightedSample};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -17,7 +19,8 @@ const CONNECTION_SHARE_MIN: f64 = 0.02;
 pub(crate) const NOISY_WINDOW_SECONDS: u64 = 15;
 const NOISY_REQUESTS_MIN: f64 = 500.0;
 const NOISY_BYTES_MIN: f64 = 20e6;
-/// Lower than the minimum of requests, because a script that starts a process for each request is slow.
+/// Lower than the minimum of requests, because a script that starts a process for each request is
+/// slow.
 const NOISY_CONNECTIONS_MIN: usize = 75;
 /// Minimum share of a noisy client. Above one half, so that neither of two equal clients is named.
 const NOISY_SHARE_MIN: f64 = 0.6;
@@ -91,9 +94,16 @@ type Entry<'a> = (&'a Sample, Estimate);
 type Group<'a> = Vec<&'a Entry<'a>>;
 
 impl LoadSummary {
-    pub(crate) fn new(samples: &[WeightedSample], seconds: f64, syntax: KeySyntax, base: &[u8]) -> LoadSummary {
+    pub(crate) fn new(
+        samples: &[WeightedSample],
+        seconds: f64,
+        syntax: KeySyntax,
+        base: &[u8],
+    ) -> LoadSummary {
         let is_unfiltered = syntax == KeySyntax::Paths && base == b"/";
-        let entries = estimate(samples.iter().filter(|(sample, _)| is_unfiltered || sample.key.starts_with(base)));
+        let entries = estimate(
+            samples.iter().filter(|(sample, _)| is_unfiltered || sample.key.starts_with(base)),
+        );
         let all: Group<'_> = entries.iter().collect();
         let hosts = hosts(&all);
         let clients = ranked(hosts.iter().flat_map(clients).collect());
@@ -111,9 +121,19 @@ impl LoadSummary {
         }
     }
 
-    pub(crate) fn report(&self, syntax: KeySyntax, limit: usize, visible: VisibleLength<'_>) -> LoadReport {
+    pub(crate) fn report(
+        &self,
+        syntax: KeySyntax,
+        limit: usize,
+        visible: VisibleLength<'_>,
+    ) -> LoadReport {
         fn round(Row { prefix, remainder, amount, children }: Row<Estimate>) -> Row<Load> {
-            Row { prefix, remainder, amount: amount.round(), children: children.into_iter().map(round).collect() }
+            Row {
+                prefix,
+                remainder,
+                amount: amount.round(),
+                children: children.into_iter().map(round).collect(),
+            }
         }
         let row = |ClientSummary { row, prefix }: &ClientSummary| ClientLoad {
             prefix: prefix.as_ref().map(|prefix| syntax.display(&prefix[..visible(prefix)])),
@@ -125,7 +145,13 @@ impl LoadSummary {
             total: self.total.round(),
             clients: self.clients.iter().take(limit).map(row).collect(),
             hosts: self.hosts.iter().take(limit).map(row).collect(),
-            prefixes: self.prefixes.redact(visible).rows(syntax, limit).into_iter().map(round).collect(),
+            prefixes: self
+                .prefixes
+                .redact(visible)
+                .rows(syntax, limit)
+                .into_iter()
+                .map(round)
+                .collect(),
         }
     }
 }
@@ -139,22 +165,31 @@ pub(crate) fn noisy_client(samples: &[WeightedSample]) -> Option<Dominant> {
     // The weights add up to 2, so no other host can reach the minimum share.
     hosts.truncate(3);
     let users = |host| group_by(host, |sample| &sample.user);
-    let candidates: Vec<_> = hosts.iter().flat_map(|host| [clients(host), users(host), vec![host.clone()]]).flatten().collect();
+    let candidates: Vec<_> = hosts
+        .iter()
+        .flat_map(|host| [clients(host), users(host), vec![host.clone()]])
+        .flatten()
+        .collect();
     candidates.iter().find_map(|group| {
         let own = sum(group);
-        let keyed_connections = || distinct(group, |sample| if sample.key.is_empty() { None } else { sample.client });
+        let keyed_connections =
+            || distinct(group, |sample| if sample.key.is_empty() { None } else { sample.client });
         let by_requests = own.requests >= NOISY_SHARE_MIN * total.requests
             && (own.requests >= NOISY_REQUESTS_MIN || keyed_connections() >= NOISY_CONNECTIONS_MIN);
         if !by_requests && own.bytes < NOISY_BYTES_MIN.max(NOISY_SHARE_MIN * total.bytes) {
             return None;
         }
-        let seconds = Some(distinct(group, Sample::second)).filter(|&seconds| seconds >= NOISY_SECONDS_MIN)? as f64;
+        let seconds = Some(distinct(group, Sample::second))
+            .filter(|&seconds| seconds >= NOISY_SECONDS_MIN)? as f64;
         let ClientLoad { client, user, connections, .. } = describe(group, true);
-        let amount = |estimate: Estimate| if by_requests { estimate.requests } else { estimate.bytes };
+        let amount =
+            |estimate: Estimate| if by_requests { estimate.requests } else { estimate.bytes };
         let operations = group_by(group, |sample| sample.operation);
-        let operation = operations.iter().max_by_key(|calls| amount(sum(calls)) as u64)?[0].0.operation;
+        let operation =
+            operations.iter().max_by_key(|calls| amount(sum(calls)) as u64)?[0].0.operation;
         let user = user.map(|user| format!("user {user}, ")).unwrap_or_default();
-        let connections = if connections > 1 { format!("{connections} connections, ") } else { String::new() };
+        let connections =
+            if connections > 1 { format!("{connections} connections, ") } else { String::new() };
         Some(Dominant {
             name: format!("{client} ({user}{connections}mostly {operation})"),
             amount: (amount(own) / seconds) as u64,
@@ -183,7 +218,8 @@ fn estimate<'a>(samples: impl Iterator<Item = &'a WeightedSample>) -> Vec<Entry<
         entries.push((&**sample, estimate));
     }
     for (_, estimate) in &mut entries {
-        estimate.weight = estimate.requests / total.requests.max(1.0) + estimate.bytes / total.bytes.max(1.0);
+        estimate.weight =
+            estimate.requests / total.requests.max(1.0) + estimate.bytes / total.bytes.max(1.0);
     }
     entries
 }
@@ -192,14 +228,19 @@ fn hosts<'a>(all: &Group<'a>) -> Vec<Group<'a>> {
     group_by(all, |sample| sample.client.map(|address| address.ip()))
 }
 
-/// Splits a host's samples by user and busy connection. A user's other connections form one client, which may be reconnecting.
+/// Splits a host's samples by user and busy connection. A user's other connections form one client,
+/// which may be reconnecting.
 fn clients<'a>(host: &Group<'a>) -> Vec<Group<'a>> {
     let mut clients = Vec::new();
     let weight_min = CONNECTION_SHARE_MIN * sum(host).weight;
     for user in group_by(host, |sample| &sample.user) {
-        let (busy, others): (Vec<_>, Vec<_>) = group_by(&user, |sample| sample.client.map(|address| address.port()))
-            .into_iter()
-            .partition(|connection| connection.len() >= CONNECTION_SAMPLES_MIN && sum(connection).weight >= weight_min);
+        let (busy, others): (Vec<_>, Vec<_>) =
+            group_by(&user, |sample| sample.client.map(|address| address.port()))
+                .into_iter()
+                .partition(|connection| {
+                    connection.len() >= CONNECTION_SAMPLES_MIN
+                        && sum(connection).weight >= weight_min
+                });
         clients.extend(busy);
         clients.extend((!others.is_empty()).then(|| others.concat()));
     }
@@ -209,7 +250,8 @@ fn clients<'a>(host: &Group<'a>) -> Vec<Group<'a>> {
 fn describe(group: &Group<'_>, with_port: bool) -> ClientLoad {
     let first = group[0].0;
     let connections = distinct(group, |sample| sample.client);
-    let has_one_user = !first.user.is_empty() && group.iter().all(|(sample, _)| sample.user == first.user);
+    let has_one_user =
+        !first.user.is_empty() && group.iter().all(|(sample, _)| sample.user == first.user);
     ClientLoad {
         client: match first.client {
             Some(address) if with_port && connections == 1 => address.to_string(),
@@ -225,7 +267,10 @@ fn describe(group: &Group<'_>, with_port: bool) -> ClientLoad {
 }
 
 fn prefixes(group: &Group<'_>, syntax: KeySyntax, base: &[u8]) -> PrefixTree<Estimate> {
-    let mut keyed: Vec<_> = group.iter().filter(|(sample, _)| !sample.key.is_empty() && sample.key.starts_with(base)).collect();
+    let mut keyed: Vec<_> = group
+        .iter()
+        .filter(|(sample, _)| !sample.key.is_empty() && sample.key.starts_with(base))
+        .collect();
     keyed.sort_unstable_by(|(a, _), (b, _)| a.key.cmp(&b.key));
     let mut builder = PrefixTreeBuilder::new(syntax, base);
     keyed.into_iter().for_each(|(sample, estimate)| builder.add(&sample.key, estimate));

@@ -43,7 +43,8 @@ impl Usage {
         lock(&self.samples).insert(sample);
     }
 
-    /// Responds to an administrator with a [`Response`] in JSON. The server must run the returned scan over the query's prefix.
+    /// Responds to an administrator with a [`Response`] in JSON. The server must run the returned
+    /// scan over the query's prefix.
     pub fn respond(
         &self,
         now: Instant,
@@ -52,28 +53,48 @@ impl Usage {
         visible: VisibleLength<'_>,
         names_clients: bool,
     ) -> (String, Option<SpaceScan>) {
-        let redact =
-            |report| if names_clients { report } else { LoadReport { clients: Vec::new(), hosts: Vec::new(), ..report } };
-        match query.subject {
-            Subject::Load => {
-                (self.load(now, query).map(|load| redact(load.report(self.syntax, query.limit, visible))).json(), None)
+        let redact = |report| {
+            if names_clients {
+                report
+            } else {
+                LoadReport { clients: Vec::new(), hosts: Vec::new(), ..report }
             }
+        };
+        match query.subject {
+            Subject::Load => (
+                self.load(now, query)
+                    .map(|load| redact(load.report(self.syntax, query.limit, visible)))
+                    .json(),
+                None,
+            ),
             Subject::NoisyClient => {
                 let client = self.noisy_client(now);
-                let visible_clients = if names_clients { Vec::from_iter(client) } else { Vec::new() };
+                let visible_clients =
+                    if names_clients { Vec::from_iter(client) } else { Vec::new() };
                 (Response::current(visible_clients).json(), None)
             }
             Subject::Space => {
                 let (response, scan) = self.space(now, &query.prefix, version, Requester::Top);
-                let rows = |tree: &PrefixTree<Space>| tree.redact(visible).rows(self.syntax, query.limit);
-                (response.map(|tree| SpaceReport { total: tree.total, prefixes: rows(&tree) }).json(), scan)
+                let rows =
+                    |tree: &PrefixTree<Space>| tree.redact(visible).rows(self.syntax, query.limit);
+                (
+                    response
+                        .map(|tree| SpaceReport { total: tree.total, prefixes: rows(&tree) })
+                        .json(),
+                    scan,
+                )
             }
             Subject::HugePrefix if version.bytes < self.huge_bytes_min => {
                 (Response::current(Vec::<Dominant>::new()).json(), None)
             }
             Subject::HugePrefix => {
                 let (response, scan) = self.space(now, &query.prefix, version, Requester::Status);
-                (response.map(|tree| Vec::from_iter(self.find_huge(&tree.redact(visible)))).json(), scan)
+                (
+                    response
+                        .map(|tree| Vec::from_iter(self.find_huge(&tree.redact(visible))))
+                        .json(),
+                    scan,
+                )
             }
         }
     }
@@ -88,9 +109,13 @@ impl Usage {
         cached.0.clone()
     }
 
-    /// The huge prefix for the verdict, as of the last scan. Any viewer may cause this call. The server must run the returned scan
-    /// over all keys.
-    pub fn huge_prefix(&self, now: Instant, version: DataVersion) -> (Option<Dominant>, Option<SpaceScan>) {
+    /// The huge prefix for the verdict, as of the last scan. Any viewer may cause this call. The
+    /// server must run the returned scan over all keys.
+    pub fn huge_prefix(
+        &self,
+        now: Instant,
+        version: DataVersion,
+    ) -> (Option<Dominant>, Option<SpaceScan>) {
         if version.bytes < self.huge_bytes_min {
             return (None, None);
         }
@@ -118,7 +143,10 @@ impl Usage {
     ) -> (Response<Arc<PrefixTree<Space>>>, Option<SpaceScan>) {
         let base = self.base(prefix);
         let (response, job) = self.space.get(now, (base.clone(), 0), version, requester);
-        (response, job.map(|job| SpaceScan { builder: PrefixTreeBuilder::new(self.syntax, &base), job }))
+        (
+            response,
+            job.map(|job| SpaceScan { builder: PrefixTreeBuilder::new(self.syntax, &base), job }),
+        )
     }
 
     fn load(&self, now: Instant, query: &Query) -> Response<Arc<LoadSummary>> {
@@ -129,7 +157,8 @@ impl Usage {
         let (response, job) = self.load.get(now, (base.clone(), window), version, Requester::Top);
         if let Some(mut job) = job {
             let samples = self.samples.clone();
-            // If no thread is available, the job is dropped, and the caller's next poll tries again.
+            // If no thread is available, the job is dropped, and the caller's next poll tries
+            // again.
             let _ = std::thread::Builder::new().name("top-load".to_owned()).spawn(move || {
                 let started = std::time::Instant::now();
                 let (samples, seconds) = lock(&samples).recent(now, window);

@@ -22,7 +22,10 @@ pub(crate) fn unescape(text: &str) -> Option<Vec<u8>> {
     let mut parts = text.split('\\');
     let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
     for part in parts {
-        let digits = part.strip_prefix('x').and_then(|rest| rest.get(..2)).filter(|digits| !digits.starts_with('+'));
+        let digits = part
+            .strip_prefix('x')
+            .and_then(|rest| rest.get(..2))
+            .filter(|digits| !digits.starts_with('+'));
         bytes.push(u8::from_str_radix(digits?, 16).ok()?);
         bytes.extend_from_slice(&part.as_bytes()[3..]);
     }

@@ -1,7 +1,8 @@
 //! Sums a measure by prefix, in one pass and in memory that does not depend on the number of keys.
 //!
-//! Keys with a common prefix must arrive together. The builder keeps a stack of the last key's prefixes. When a prefix ends, its
-//! total is exact, and its parent keeps it only if it is among the largest. Only the largest child keeps a deep subtree.
+//! Keys with a common prefix must arrive together. The builder keeps a stack of the last key's
+//! prefixes. When a prefix ends, its total is exact, and its parent keeps it only if it is among
+//! the largest. Only the largest child keeps a deep subtree.
 
 use crate::names::escape;
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,8 @@ pub const KEY_BYTES_MAX: usize = 256;
 const DEPTH_MAX: usize = 16;
 /// Characters that end a prefix before a key's first inner slash.
 const SEPARATORS: &[u8] = b":._-|#,;@= ";
-/// Minimum share of the total, and minimum ratio to the next sibling, of a prefix that is named instead of its parent.
+/// Minimum share of the total, and minimum ratio to the next sibling, of a prefix that is named
+/// instead of its parent.
 const DOMINANT_SHARE_MIN: f64 = 1.0 / 3.0;
 const DOMINANT_LEAD_MIN: f64 = 1.25;
 /// Minimum share of a row for its largest child to replace it.
@@ -28,7 +30,8 @@ const LISTED_SHARE_MIN: f64 = 0.05;
 pub enum KeySyntax {
     /// etcd's keys, in sorted order.
     Bytes,
-    /// ZooKeeper's paths, in pre-order. Internally each ends with a slash, so that a subtree includes its root.
+    /// ZooKeeper's paths, in pre-order. Internally each ends with a slash, so that a subtree
+    /// includes its root.
     Paths,
 }
 
@@ -82,7 +85,12 @@ impl KeySyntax {
     }
 
     pub(crate) fn display(self, prefix: &[u8]) -> String {
-        escape(prefix.strip_suffix(b"/").filter(|path| self == KeySyntax::Paths && !path.is_empty()).unwrap_or(prefix))
+        escape(
+            prefix
+                .strip_suffix(b"/")
+                .filter(|path| self == KeySyntax::Paths && !path.is_empty())
+                .unwrap_or(prefix),
+        )
     }
 
     /// The length of the longest meaningful prefix within the bytes that two keys share.
@@ -91,10 +99,18 @@ impl KeySyntax {
         match shared.iter().rposition(|&byte| byte == b'/') {
             Some(slash) if slash > 0 => slash + 1,
             _ if self == KeySyntax::Paths => 0,
-            _ => shared.iter().rposition(|byte| SEPARATORS.contains(byte)).map(|at| at + 1).unwrap_or_else(|| {
-                let word = shared.split(u8::is_ascii_digit).next().unwrap_or_default();
-                if word.len() >= WORD_BYTES_MIN || !word.iter().all(u8::is_ascii_graphic) { word.len() } else { 0 }
-            }),
+            _ => shared
+                .iter()
+                .rposition(|byte| SEPARATORS.contains(byte))
+                .map(|at| at + 1)
+                .unwrap_or_else(|| {
+                    let word = shared.split(u8::is_ascii_digit).next().unwrap_or_default();
+                    if word.len() >= WORD_BYTES_MIN || !word.iter().all(u8::is_ascii_graphic) {
+                        word.len()
+                    } else {
+                        0
+                    }
+                }),
         }
     }
 }
@@ -103,19 +119,28 @@ impl<M: Measure> PrefixTreeBuilder<M> {
     /// `base` is the requested prefix in its internal form.
     pub(crate) fn new(syntax: KeySyntax, base: &[u8]) -> PrefixTreeBuilder<M> {
         let root = PrefixTree { prefix: base.to_vec(), ..PrefixTree::default() };
-        PrefixTreeBuilder { syntax, last_key: base.to_vec(), key: Vec::new(), open: vec![(base.len(), root)] }
+        PrefixTreeBuilder {
+            syntax,
+            last_key: base.to_vec(),
+            key: Vec::new(),
+            open: vec![(base.len(), root)],
+        }
     }
 
     /// Adds to a key below the requested prefix. A key may be repeated.
     pub(crate) fn add(&mut self, key: &[u8], amount: &M) {
         let base = self.open[0].0;
         let key = &key[..key.len().min(base + KEY_BYTES_MAX)];
-        let end = (base..key.len()).filter(|&at| key[at] == b'/').nth(DEPTH_MAX).map_or(key.len(), |at| at + 1);
+        let end = (base..key.len())
+            .filter(|&at| key[at] == b'/')
+            .nth(DEPTH_MAX)
+            .map_or(key.len(), |at| at + 1);
         self.key.clear();
         self.key.extend_from_slice(&key[..end]);
         self.syntax.terminate(&mut self.key);
         if self.key != self.last_key {
-            let shared = self.key.iter().zip(&self.last_key).skip(base).take_while(|(a, b)| a == b).count();
+            let shared =
+                self.key.iter().zip(&self.last_key).skip(base).take_while(|(a, b)| a == b).count();
             let boundary = base + self.syntax.boundary(&self.key[base..base + shared]);
             self.close_to(boundary);
             std::mem::swap(&mut self.key, &mut self.last_key);
@@ -157,7 +182,8 @@ impl<M: Measure> PrefixTreeBuilder<M> {
 }
 
 impl<M: Measure> PrefixTree<M> {
-    /// Copies the part of the tree that a caller may see. Hidden prefixes count toward their nearest visible ancestor.
+    /// Copies the part of the tree that a caller may see. Hidden prefixes count toward their
+    /// nearest visible ancestor.
     pub(crate) fn redact(&self, visible: VisibleLength<'_>) -> PrefixTree<M> {
         let mut copy = PrefixTree { prefix: self.prefix.clone(), children: Vec::new(), ..*self };
         for child in &self.children {
@@ -166,7 +192,12 @@ impl<M: Measure> PrefixTree<M> {
                 length if length <= self.prefix.len() => copy.rest.add(&child.total),
                 length => {
                     let prefix = child.prefix[..length].to_vec();
-                    copy.children.push(PrefixTree { prefix, total: child.total, rest: child.total, children: Vec::new() });
+                    copy.children.push(PrefixTree {
+                        prefix,
+                        total: child.total,
+                        rest: child.total,
+                        children: Vec::new(),
+                    });
                 }
             }
         }
@@ -175,7 +206,10 @@ impl<M: Measure> PrefixTree<M> {
 
     /// The longest prefix that dominates the total.
     pub(crate) fn dominant(&self) -> Option<&PrefixTree<M>> {
-        std::iter::successors(self.dominant_child(&self.total), |node| node.dominant_child(&self.total)).last()
+        std::iter::successors(self.dominant_child(&self.total), |node| {
+            node.dominant_child(&self.total)
+        })
+        .last()
     }
 
     /// The largest rows, after splitting every ancestor of the dominant prefix into its children.
@@ -183,7 +217,9 @@ impl<M: Measure> PrefixTree<M> {
         let mut parts = Vec::new();
         let mut next = Some(self);
         while let Some(node) = next {
-            next = node.dominant_child(&self.total).filter(|child| child.dominant_child(&self.total).is_some());
+            next = node
+                .dominant_child(&self.total)
+                .filter(|child| child.dominant_child(&self.total).is_some());
             let mut children = node.children.iter().skip(usize::from(next.is_some()));
             let mut rest = node.rest;
             for mut child in children.by_ref().take(limit) {
@@ -211,7 +247,13 @@ impl<M: Measure> PrefixTree<M> {
         };
         let with_children = |(node, remainder, amount): (&Self, bool, M)| {
             let is_split = !remainder && self.lists(node);
-            let children = node.children.iter().filter(|child| is_split && node.lists(child)).take(limit).map(row).collect();
+            let children = node
+                .children
+                .iter()
+                .filter(|child| is_split && node.lists(child))
+                .take(limit)
+                .map(row)
+                .collect();
             Row { remainder, amount, children, ..row(node) }
         };
         parts.into_iter().take(limit).map(with_children).collect()
@@ -227,10 +269,12 @@ impl<M: Measure> PrefixTree<M> {
         self.children.first().filter(|child| child.total.weight() >= weight_min)
     }
 
-    /// Whether this prefix only joins a few directories with similar names, as `/serv` joins `/servers/` and `/services/`.
+    /// Whether this prefix only joins a few directories with similar names, as `/serv` joins
+    /// `/servers/` and `/services/`.
     fn is_accidental(&self) -> bool {
         let is_directory = |child: &Self| child.prefix[self.prefix.len()..].contains(&b'/');
-        !self.prefix.ends_with(b"/") && self.children.first().is_some_and(|child| is_directory(child) && self.lists(child))
+        !self.prefix.ends_with(b"/")
+            && self.children.first().is_some_and(|child| is_directory(child) && self.lists(child))
     }
 
     fn adopt(&mut self, child: PrefixTree<M>) {

@@ -13,7 +13,9 @@ pub const ROUTE: &str = "/quorate/top";
 /// A ZooKeeper session reads this path, followed by the query.
 pub const VIRTUAL_NODE: &str = "/zookeeper/quorate/top?";
 /// The explanation of ZooKeeper's `NoAuth`.
-pub const NOT_AUTHORIZED: &str = "not authorized: authenticate as the super user, or with all permissions on / (if / is open to everyone, also read and admin on every protected node); a path must exist and be readable, like its ancestors";
+pub const NOT_AUTHORIZED: &str = "not authorized: authenticate as the super user, or with all permissions on / (if / is open to \
+     everyone, also read and admin on every protected node); a path must exist and be readable, \
+     like its ancestors";
 
 pub(crate) const DEFAULT_LIMIT: usize = 10;
 /// Maximum length of a requested prefix.
@@ -80,27 +82,43 @@ pub(crate) enum PollError<E: fmt::Display> {
     Timeout { seconds: f64 },
     #[error("invalid response: {0}")]
     InvalidResponse(serde_json::Error),
-    #[error("the member is still computing after {seconds} s: repeat the command, or raise --timeout")]
+    #[error(
+        "the member is still computing after {seconds} s: repeat the command, or raise --timeout"
+    )]
     StillComputing { seconds: f64 },
 }
 
 impl Query {
     pub fn new(subject: Subject) -> Query {
-        Query { subject, prefix: Vec::new(), limit: DEFAULT_LIMIT, window_seconds: WINDOW_SECONDS_MAX }
+        Query {
+            subject,
+            prefix: Vec::new(),
+            limit: DEFAULT_LIMIT,
+            window_seconds: WINDOW_SECONDS_MAX,
+        }
     }
 
     pub fn parse(text: &str) -> Result<Query, QueryError> {
         let mut query = Query::new(Subject::Space);
         for pair in text.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            let invalid = |expected: &str| QueryError::InvalidParameter { pair: pair.to_owned(), expected: expected.to_owned() };
+            let invalid = |expected: &str| QueryError::InvalidParameter {
+                pair: pair.to_owned(),
+                expected: expected.to_owned(),
+            };
             let number = |max: u64| {
-                value.parse().ok().filter(|number| (1..=max).contains(number)).ok_or_else(|| invalid(&format!("1 to {max}")))
+                value
+                    .parse()
+                    .ok()
+                    .filter(|number| (1..=max).contains(number))
+                    .ok_or_else(|| invalid(&format!("1 to {max}")))
             };
             match name {
                 "show" => {
                     let subject = SUBJECTS.iter().find(|(_, known)| *known == value);
-                    query.subject = subject.ok_or_else(|| invalid("space, load, huge-prefix or noisy-client"))?.0;
+                    query.subject = subject
+                        .ok_or_else(|| invalid("space, load, huge-prefix or noisy-client"))?
+                        .0;
                 }
                 "prefix" => query.prefix = check_prefix(percent_decode_str(value).collect())?,
                 "limit" => query.limit = number(ROWS_MAX as u64)? as usize,
@@ -121,9 +139,16 @@ pub(crate) fn check_prefix(prefix: Vec<u8>) -> Result<Vec<u8>, QueryError> {
 
 impl fmt::Display for Query {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let subject = SUBJECTS.iter().find(|(subject, _)| *subject == self.subject).map_or("", |(_, name)| name);
+        let subject = SUBJECTS
+            .iter()
+            .find(|(subject, _)| *subject == self.subject)
+            .map_or("", |(_, name)| name);
         let prefix = percent_encode(&self.prefix, NON_ALPHANUMERIC);
-        write!(f, "show={subject}&prefix={prefix}&limit={}&window={}", self.limit, self.window_seconds)
+        write!(
+            f,
+            "show={subject}&prefix={prefix}&limit={}&window={}",
+            self.limit, self.window_seconds
+        )
     }
 }
 
@@ -133,7 +158,11 @@ impl<T> Response<T> {
     }
 
     pub(crate) fn map<U>(self, convert: impl FnOnce(T) -> U) -> Response<U> {
-        Response { result: self.result.map(convert), age_ms: self.age_ms, refresh_in_ms: self.refresh_in_ms }
+        Response {
+            result: self.result.map(convert),
+            age_ms: self.age_ms,
+            refresh_in_ms: self.refresh_in_ms,
+        }
     }
 }
 
@@ -143,7 +172,8 @@ impl<T: Serialize> Response<T> {
     }
 }
 
-/// Repeats a query until its result is as recent as the rate limit and `timeout` permit. Returns it with its age in milliseconds.
+/// Repeats a query until its result is as recent as the rate limit and `timeout` permit. Returns it
+/// with its age in milliseconds.
 pub(crate) async fn poll<T: DeserializeOwned, E: fmt::Display>(
     query: &Query,
     timeout: Duration,
@@ -152,7 +182,9 @@ pub(crate) async fn poll<T: DeserializeOwned, E: fmt::Display>(
     let started = Instant::now();
     let seconds = timeout.as_secs_f64();
     loop {
-        let sent = tokio::time::timeout(timeout, send(query)).await.map_err(|_| PollError::<E>::Timeout { seconds })?;
+        let sent = tokio::time::timeout(timeout, send(query))
+            .await
+            .map_err(|_| PollError::<E>::Timeout { seconds })?;
         let body = sent.map_err(PollError::Send)?;
         let Response { result, age_ms, refresh_in_ms } =
             serde_json::from_slice(&body).map_err(PollError::<E>::InvalidResponse)?;

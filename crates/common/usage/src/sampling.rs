@@ -1,10 +1,11 @@
-//! A weighted random sample of the last minute's requests (Duffield, Lund and Thorup: "Priority sampling for estimation of
-//! arbitrary subset sums", 2007).
+//! A weighted random sample of the last minute's requests (Duffield, Lund and Thorup: "Priority
+//! sampling for estimation of arbitrary subset sums", 2007).
 //!
-//! A request's priority is its cost divided by a uniform random number. It must exceed two thresholds: that of its thread, which
-//! follows the thread's request rate and needs no shared memory, and that of its second, which keeps a fixed number of samples.
-//! A sample was therefore kept with probability `cost / threshold`, for the higher threshold, and stands for the inverse number of
-//! requests. Nothing is stored per client or key.
+//! A request's priority is its cost divided by a uniform random number. It must exceed two
+//! thresholds: that of its thread, which follows the thread's request rate and needs no shared
+//! memory, and that of its second, which keeps a fixed number of samples. A sample was therefore
+//! kept with probability `cost / threshold`, for the higher threshold, and stands for the inverse
+//! number of requests. Nothing is stored per client or key.
 
 use crate::prefixes::{KEY_BYTES_MAX, KeySyntax};
 use consensus::{Instant, Rng};
@@ -89,8 +90,14 @@ pub fn sample(now: Instant, bytes: usize) -> Option<Sampled> {
     SAMPLER.with_borrow_mut(|sampler| {
         // Requests of one batch share a clock reading, so time may step back slightly.
         if second != sampler.second && second + 1 != sampler.second {
-            let previous_cost = if second == sampler.second.wrapping_add(1) { sampler.cost } else { 0 };
-            *sampler = ThreadSampler { rng: Rng::new(sampler.rng.next_u64() ^ now.as_nanos()), second, cost: 0, previous_cost };
+            let previous_cost =
+                if second == sampler.second.wrapping_add(1) { sampler.cost } else { 0 };
+            *sampler = ThreadSampler {
+                rng: Rng::new(sampler.rng.next_u64() ^ now.as_nanos()),
+                second,
+                cost: 0,
+                previous_cost,
+            };
         }
         let cost = REQUEST_COST_BYTES + bytes;
         let threshold = sampler.cost.max(sampler.previous_cost) / SAMPLES_PER_SECOND as u64;
@@ -113,8 +120,16 @@ impl Sample {
         if !key.is_empty() {
             syntax.terminate(&mut key);
         }
-        let client = client.map(|address| SocketAddr::new(address.ip().to_canonical(), address.port()));
-        Sample { sampled, client, user: user[..user.len().min(USER_BYTES_MAX)].to_vec(), operation, key, is_continuation }
+        let client =
+            client.map(|address| SocketAddr::new(address.ip().to_canonical(), address.port()));
+        Sample {
+            sampled,
+            client,
+            user: user[..user.len().min(USER_BYTES_MAX)].to_vec(),
+            operation,
+            key,
+            is_continuation,
+        }
     }
 
     pub(crate) fn second(&self) -> u64 {
@@ -128,10 +143,11 @@ impl SampleWindow {
         while self.0.front().is_some_and(|oldest| oldest.number + WINDOW_SECONDS_MAX < number) {
             self.0.pop_front();
         }
-        let index = self.0.binary_search_by_key(&number, |second| second.number).unwrap_or_else(|index| {
-            self.0.insert(index, Second { number, samples: Vec::new(), threshold: 0.0 });
-            index
-        });
+        let index =
+            self.0.binary_search_by_key(&number, |second| second.number).unwrap_or_else(|index| {
+                self.0.insert(index, Second { number, samples: Vec::new(), threshold: 0.0 });
+                index
+            });
         let Second { samples, threshold, .. } = &mut self.0[index];
         let priority = sample.sampled.priority;
         samples.insert(samples.partition_point(|(other, _)| *other > priority), (priority, sample));
@@ -142,13 +158,18 @@ impl SampleWindow {
         }
     }
 
-    /// The samples of the current second and the `seconds` before it, oldest second first, and the time that they cover.
+    /// The samples of the current second and the `seconds` before it, oldest second first, and the
+    /// time that they cover.
     pub(crate) fn recent(&self, now: Instant, seconds: u64) -> (Vec<WeightedSample>, f64) {
         let first = (now.as_nanos() / NANOS_PER_SECOND).saturating_sub(seconds);
         let samples = self.0.iter().filter(|second| second.number >= first).flat_map(|second| {
             second.samples.iter().map(|(_, sample)| {
                 let Sampled { bytes, threshold, .. } = sample.sampled;
-                (sample.clone(), (threshold.max(second.threshold) / (REQUEST_COST_BYTES + bytes) as f64).max(1.0))
+                (
+                    sample.clone(),
+                    (threshold.max(second.threshold) / (REQUEST_COST_BYTES + bytes) as f64)
+                        .max(1.0),
+                )
             })
         });
         (samples.collect(), (now.as_nanos() / 1_000_000 - first * 1000).max(1000) as f64 / 1000.0)

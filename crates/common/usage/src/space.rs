@@ -23,16 +23,21 @@ pub struct SpaceReport {
     pub prefixes: Vec<Row<Space>>,
 }
 
-/// A scan that the server must run, off the threads that serve requests. Dropping it abandons the scan.
+/// A scan that the server must run, off the threads that serve requests. Dropping it abandons the
+/// scan.
 pub struct SpaceScan {
     pub(crate) builder: PrefixTreeBuilder<Space>,
     pub(crate) job: Job<PrefixTree<Space>>,
 }
 
 impl SpaceScan {
-    /// Runs one short step, which passes keys to its argument in the order of their [`crate::KeySyntax`] and returns whether more
-    /// remain. Returns the scan and the pause before its next step, or publishes the result.
-    pub fn step(mut self, step: impl FnOnce(&mut dyn FnMut(&[u8], Space)) -> bool) -> Option<(SpaceScan, Duration)> {
+    /// Runs one short step, which passes keys to its argument in the order of their
+    /// [`crate::KeySyntax`] and returns whether more remain. Returns the scan and the pause before
+    /// its next step, or publishes the result.
+    pub fn step(
+        mut self,
+        step: impl FnOnce(&mut dyn FnMut(&[u8], Space)) -> bool,
+    ) -> Option<(SpaceScan, Duration)> {
         let started = Instant::now();
         let has_more = step(&mut |key, space| self.builder.add(key, &space));
         let pause = self.job.account(started.elapsed());

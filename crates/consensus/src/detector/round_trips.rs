@@ -1,12 +1,13 @@
 //! Estimates the round-trip time from the latest probes.
 //!
-//! Samples are rare and include the local scheduling delay, so order statistics fit better than TCP's moving averages: one
-//! outlier does not slow down the detector for minutes.
+//! Samples are rare and include the local scheduling delay, so order statistics fit better than
+//! TCP's moving averages: one outlier does not slow down the detector for minutes.
 
 use core::time::Duration;
 
 const WINDOW: usize = 5;
-/// A longer sample may include TCP's retransmission of the SYN, and is ambiguous (RFC 6298 §2.1, §3).
+/// A longer sample may include TCP's retransmission of the SYN, and is ambiguous (RFC 6298 §2.1,
+/// §3).
 const SAMPLE_MAX: Duration = Duration::from_millis(950);
 
 #[derive(Clone, Debug, Default)]
@@ -34,8 +35,9 @@ impl RoundTrips {
         self.jitter = sorted[self.count.saturating_sub(2)] - sorted[0];
     }
 
-    /// Counts a probe, and returns the heartbeat intervals until the next measurement. The first few follow quickly, to fill the
-    /// window. Until one succeeds the detector is off, so they also stay more frequent.
+    /// Counts a probe, and returns the heartbeat intervals until the next measurement. The first
+    /// few follow quickly, to fill the window. Until one succeeds the detector is off, so they also
+    /// stay more frequent.
     pub(super) fn intervals_until_next(&mut self, steady_intervals: u32) -> u32 {
         self.attempts = self.attempts.saturating_add(1);
         if self.attempts < WINDOW {

@@ -26,7 +26,11 @@ impl Follower {
         Follower {
             detector: FailureDetector::default(),
             now: Instant::ZERO,
-            leader: MonitoredLeader { id: NodeId(1), last_contact: Instant::ZERO, interval: ms(interval) },
+            leader: MonitoredLeader {
+                id: NodeId(1),
+                last_contact: Instant::ZERO,
+                interval: ms(interval),
+            },
             rng: Rng::new(1),
             sends_heartbeats: true,
             is_connected: true,
@@ -54,16 +58,22 @@ impl Follower {
             self.now = self.now + ms(1);
             let now = self.now;
             let mut must_poll = step == 0 || self.detector.deadline() <= now;
-            let is_heartbeat_due = u128::from(now.as_nanos()).is_multiple_of(self.leader.interval.as_nanos());
+            let is_heartbeat_due =
+                u128::from(now.as_nanos()).is_multiple_of(self.leader.interval.as_nanos());
             if is_heartbeat_due && self.sends_heartbeats && self.delivers() {
                 self.leader.last_contact = now;
                 must_poll = true;
             }
-            for (_, probe, outcome) in self.outcomes.extract_if(.., |(at, ..)| *at <= now && self.reports_outcomes) {
+            for (_, probe, outcome) in
+                self.outcomes.extract_if(.., |(at, ..)| *at <= now && self.reports_outcomes)
+            {
                 self.detector.on_probe(now, probe, outcome);
                 must_poll = true;
             }
-            match must_poll.then(|| self.detector.poll(now, Some(self.leader), self.is_connected)).flatten() {
+            match must_poll
+                .then(|| self.detector.poll(now, Some(self.leader), self.is_connected))
+                .flatten()
+            {
                 Some(DetectorAction::Suspect(suspicion)) => return Some(suspicion),
                 Some(DetectorAction::Probe(probe)) => self.probe(probe),
                 None => {}
@@ -80,7 +90,11 @@ impl Follower {
             self.outcomes.push((self.now + probe.timeout, probe, ProbeOutcome::Unanswered));
         }
         if is_answered {
-            self.outcomes.push((self.now + self.round_trip, probe, ProbeOutcome::Accepted(self.round_trip)));
+            self.outcomes.push((
+                self.now + self.round_trip,
+                probe,
+                ProbeOutcome::Accepted(self.round_trip),
+            ));
         }
     }
 
@@ -97,7 +111,13 @@ impl Follower {
 fn dead_host_is_suspected_once() {
     let mut follower = Follower::settled(100, 1);
     follower.loss_percent = 100;
-    let suspicion = Suspicion { leader: NodeId(1), silence: ms(205), unanswered: 6, refused: 0, disconnected: false };
+    let suspicion = Suspicion {
+        leader: NodeId(1),
+        silence: ms(205),
+        unanswered: 6,
+        refused: 0,
+        disconnected: false,
+    };
     assert_eq!(follower.run(1_000), Some(suspicion));
     assert_eq!(follower.run(10_000), None);
 }
@@ -189,7 +209,13 @@ fn closed_link_is_suspected_although_a_proxy_accepts_probes() {
     let mut follower = Follower::settled(100, 1);
     follower.sends_heartbeats = false;
     follower.is_connected = false;
-    let suspicion = Suspicion { leader: NodeId(1), silence: ms(276), unanswered: 0, refused: 0, disconnected: true };
+    let suspicion = Suspicion {
+        leader: NodeId(1),
+        silence: ms(276),
+        unanswered: 0,
+        refused: 0,
+        disconnected: true,
+    };
     assert_eq!(follower.run(1_000), Some(suspicion));
 }
 

@@ -24,9 +24,11 @@ pub(crate) enum SharedCommand {
     /// Delete a key or a range of keys
     Del(kv::DelArgs),
     /// Run a transaction read from standard input
-    #[command(after_help = "The input has three sections, each ended by an empty line: comparisons, requests on success, \
-                            requests on failure.\n\n\
-                            Example: printf 'mod(\"k\") = \"0\"\\n\\nput k first\\n\\nget k\\n\\n' | quorate txn")]
+    #[command(
+        after_help = "The input has three sections, each ended by an empty line: comparisons, requests on \
+             success, requests on failure.\n\nExample: printf 'mod(\"k\") = \"0\"\\n\\nput k \
+             first\\n\\nget k\\n\\n' | quorate txn"
+    )]
     Txn {
         /// Prompt for each section
         #[arg(short, long)]
@@ -92,7 +94,10 @@ pub(crate) enum QuorateCommand {
     /// Recover from quorum loss by making one stopped member the only member
     Recover(snapshot::RecoverArgs),
     /// Convert a stopped member's data directory for Go etcd
-    #[command(after_help = "Start Go etcd with the same flags afterwards. Quorate's files are kept in a subdirectory.")]
+    #[command(
+        after_help = "Start Go etcd with the same flags afterwards. Quorate's files are kept in a \
+             subdirectory."
+    )]
     ToEtcd(snapshot::DataDirArgs),
 }
 
@@ -162,5 +167,8 @@ pub(crate) enum ToolCommand {
 
 /// Returns the arguments of `T`, to be listed after a command's own arguments.
 pub(crate) fn arguments_of<T: Args>() -> Vec<clap::Arg> {
-    T::augment_args(clap::Command::default()).get_arguments().map(|arg| arg.clone().display_order(None)).collect()
+    T::augment_args(clap::Command::default())
+        .get_arguments()
+        .map(|arg| arg.clone().display_order(None))
+        .collect()
 }

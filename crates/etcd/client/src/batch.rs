@@ -1,4 +1,5 @@
-//! A blocking client for tools that read and write many keys. It pipelines the requests, and retries them across elections.
+//! A blocking client for tools that read and write many keys. It pipelines the requests, and
+//! retries them across elections.
 
 use crate::args::kv::prefix_end;
 use crate::args::options::QuorateOptions;
@@ -7,7 +8,9 @@ use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
 use clap::{Args, FromArgMatches};
 use etcd_wire::pb::etcdserverpb::compare::{CompareTarget, TargetUnion};
-use etcd_wire::pb::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op, response_op};
+use etcd_wire::pb::etcdserverpb::{
+    Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op, response_op,
+};
 use etcd_wire::pb::mvccpb::KeyValue;
 use futures_util::future::join_all;
 use std::cell::OnceCell;
@@ -50,9 +53,15 @@ pub fn prefix_range(prefix: &[u8]) -> (Bytes, Bytes) {
 impl BatchClient {
     /// Connects with the options and the environment variables of `quorate get`.
     pub fn connect(arguments: &[String]) -> Result<BatchClient> {
-        let parser = QuorateOptions::augment_args(clap::Command::new("quorate").no_binary_name(true).disable_help_flag(true));
-        let parsed = parser.try_get_matches_from(arguments).and_then(|matches| QuorateOptions::from_arg_matches(&matches));
-        let mut options = parsed.map_err(|error| anyhow!("{}", error.to_string().trim_start_matches("error: ").trim_end()))?;
+        let parser = QuorateOptions::augment_args(
+            clap::Command::new("quorate").no_binary_name(true).disable_help_flag(true),
+        );
+        let parsed = parser
+            .try_get_matches_from(arguments)
+            .and_then(|matches| QuorateOptions::from_arg_matches(&matches));
+        let mut options = parsed.map_err(|error| {
+            anyhow!("{}", error.to_string().trim_start_matches("error: ").trim_end())
+        })?;
         options.apply_variables(true);
 
         let runtime = Builder::new_current_thread().enable_all().build();
@@ -65,7 +74,11 @@ impl BatchClient {
         };
         let mut client = runtime.block_on(connect)?;
 
-        client.policy = Policy { timeout: policy.timeout.max(BATCH_TIMEOUT), retry_unreachable: true, ..policy };
+        client.policy = Policy {
+            timeout: policy.timeout.max(BATCH_TIMEOUT),
+            retry_unreachable: true,
+            ..policy
+        };
         Ok(BatchClient { client, runtime })
     }
 
@@ -77,7 +90,9 @@ impl BatchClient {
     /// Counts the keys of a range.
     pub fn count(&self, key: Bytes, range_end: Bytes) -> Result<i64> {
         let request = RangeRequest { key, range_end, count_only: true, ..Default::default() };
-        let response = self.runtime.block_on(self.client.read(async |rpc| rpc.kv().range(request.clone()).await));
+        let response = self
+            .runtime
+            .block_on(self.client.read(async |rpc| rpc.kv().range(request.clone()).await));
         Ok(response?.count)
     }
 
@@ -87,17 +102,25 @@ impl BatchClient {
         result.map(|()| responses.into_iter().map(Option::flatten).collect())
     }
 
-    /// Writes each key in its own transaction, concurrently. After an error, the unconfirmed puts have no outcome.
+    /// Writes each key in its own transaction, concurrently. After an error, the unconfirmed puts
+    /// have no outcome.
     pub fn put_all(&self, puts: &[GuardedPut]) -> (Vec<Option<PutOutcome>>, Result<()>) {
         self.send_all(puts, put)
     }
 
-    /// The requests fail over together, so that a lost connection costs one authentication. They must be safe to repeat.
-    fn send_all<R, T>(&self, requests: &[R], send: impl AsyncFn(&Session, &R) -> RpcResult<T>) -> (Vec<Option<T>>, Result<()>) {
+    /// The requests fail over together, so that a lost connection costs one authentication. They
+    /// must be safe to repeat.
+    fn send_all<R, T>(
+        &self,
+        requests: &[R],
+        send: impl AsyncFn(&Session, &R) -> RpcResult<T>,
+    ) -> (Vec<Option<T>>, Result<()>) {
         let responses: Vec<OnceCell<T>> = requests.iter().map(|_| OnceCell::new()).collect();
         let result = self.runtime.block_on(self.client.read(async |session| {
-            let pending: Vec<usize> = (0..requests.len()).filter(|&index| responses[index].get().is_none()).collect();
-            let results = join_all(pending.iter().map(|&index| send(&session, &requests[index]))).await;
+            let pending: Vec<usize> =
+                (0..requests.len()).filter(|&index| responses[index].get().is_none()).collect();
+            let results =
+                join_all(pending.iter().map(|&index| send(&session, &requests[index]))).await;
 
             let mut failure = None;
             for (index, result) in pending.into_iter().zip(results) {
@@ -116,7 +139,8 @@ impl BatchClient {
 }
 
 async fn get(session: &Session, key: &Bytes) -> RpcResult<Option<KeyValue>> {
-    let response = session.kv().range(RangeRequest { key: key.clone(), ..Default::default() }).await?;
+    let response =
+        session.kv().range(RangeRequest { key: key.clone(), ..Default::default() }).await?;
     Ok(response.map(|mut range| range.kvs.pop()))
 }
 
@@ -126,16 +150,26 @@ async fn put(session: &Session, guarded: &GuardedPut) -> RpcResult<PutOutcome> {
     let write = PutRequest { key: key.clone(), value: value.clone(), ..Default::default() };
     let read = RangeRequest { key: key.clone(), ..Default::default() };
     let request = TxnRequest {
-        compare: vec![Compare { key: key.clone(), target: CompareTarget::Mod.into(), target_union, ..Default::default() }],
+        compare: vec![Compare {
+            key: key.clone(),
+            target: CompareTarget::Mod.into(),
+            target_union,
+            ..Default::default()
+        }],
         success: vec![RequestOp { request: Some(request_op::Request::RequestPut(write)) }],
         failure: vec![RequestOp { request: Some(request_op::Request::RequestRange(read)) }],
     };
 
     let mut response = match session.kv().txn(request).await {
         Ok(response) => response.into_inner(),
-        Err(status) if status.message() == TOO_LARGE => return Ok(Response::new(PutOutcome::TooLarge)),
+        Err(status) if status.message() == TOO_LARGE => {
+            return Ok(Response::new(PutOutcome::TooLarge));
+        }
         // An exceeded quota has the same code as overload, but retrying does not help.
-        Err(status) if status.code() == Code::ResourceExhausted && status.message() != TOO_MANY_REQUESTS => {
+        Err(status)
+            if status.code() == Code::ResourceExhausted
+                && status.message() != TOO_MANY_REQUESTS =>
+        {
             return Err(Status::failed_precondition(status.message()));
         }
         Err(status) => return Err(status),
@@ -143,7 +177,9 @@ async fn put(session: &Session, guarded: &GuardedPut) -> RpcResult<PutOutcome> {
 
     let is_written = match response.responses.pop().and_then(|op| op.response) {
         // The response to an earlier attempt may have been lost.
-        Some(response_op::Response::ResponseRange(range)) => range.kvs.iter().any(|kv| kv.value == *value && kv.lease == 0),
+        Some(response_op::Response::ResponseRange(range)) => {
+            range.kvs.iter().any(|kv| kv.value == *value && kv.lease == 0)
+        }
         _ => response.succeeded,
     };
     Ok(Response::new(if is_written { PutOutcome::Written } else { PutOutcome::Conflict }))

@@ -10,16 +10,28 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Writes a key. Retries even if an earlier attempt may have been applied.
-pub fn write_key(endpoints: Vec<String>, tls: TlsArgs, key: &str, value: &str) -> anyhow::Result<()> {
-    let request = PutRequest { key: key.to_owned().into(), value: value.to_owned().into(), ..Default::default() };
-    with_client(endpoints, tls, async |client| client.read(async |rpc| rpc.kv().put(request.clone()).await).await)
+pub fn write_key(
+    endpoints: Vec<String>,
+    tls: TlsArgs,
+    key: &str,
+    value: &str,
+) -> anyhow::Result<()> {
+    let request = PutRequest {
+        key: key.to_owned().into(),
+        value: value.to_owned().into(),
+        ..Default::default()
+    };
+    with_client(endpoints, tls, async |client| {
+        client.read(async |rpc| rpc.kv().put(request.clone()).await).await
+    })
 }
 
 /// Adds a voting member.
 pub fn add_member(endpoints: Vec<String>, tls: TlsArgs, peer_url: String) -> anyhow::Result<()> {
     let request = MemberAddRequest { peer_ur_ls: vec![peer_url], is_learner: false };
     with_client(endpoints, tls, async |client| {
-        member::reconfigure(&client, async |rpc| rpc.cluster().member_add(request.clone()).await).await
+        member::reconfigure(&client, async |rpc| rpc.cluster().member_add(request.clone()).await)
+            .await
     })
 }
 
@@ -27,11 +39,18 @@ pub fn add_member(endpoints: Vec<String>, tls: TlsArgs, peer_url: String) -> any
 pub fn remove_member(endpoints: Vec<String>, tls: TlsArgs, name: String) -> anyhow::Result<()> {
     with_client(endpoints, tls, async |client| {
         let id = member::find(&client, &name).await?;
-        member::reconfigure(&client, async |rpc| rpc.cluster().member_remove(MemberRemoveRequest { id }).await).await
+        member::reconfigure(&client, async |rpc| {
+            rpc.cluster().member_remove(MemberRemoveRequest { id }).await
+        })
+        .await
     })
 }
 
-fn with_client<T>(endpoints: Vec<String>, tls: TlsArgs, run: impl AsyncFnOnce(Client) -> Result<T>) -> anyhow::Result<()> {
+fn with_client<T>(
+    endpoints: Vec<String>,
+    tls: TlsArgs,
+    run: impl AsyncFnOnce(Client) -> Result<T>,
+) -> anyhow::Result<()> {
     let args = ConnectionArgs { endpoints, tls, ..Default::default() };
     let client = Client::new(&args, Policy { timeout: TIMEOUT, ..Policy::QUORATE })?;
     block_on(run(client))?;

@@ -36,7 +36,12 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    pub(crate) fn new(connection: ConnectionArgs, policy: Policy, format: Format, hex: bool) -> Context {
+    pub(crate) fn new(
+        connection: ConnectionArgs,
+        policy: Policy,
+        format: Format,
+        hex: bool,
+    ) -> Context {
         Context { connection, policy, printer: Printer::new(policy.dialect, format, hex) }
     }
 
@@ -75,7 +80,9 @@ pub(crate) fn run(ctx: &Context, command: SharedCommand) -> Result {
         SharedCommand::Snapshot(SnapshotCommand::Save { file, consistency }) => {
             block_on(snapshot::save(ctx, &file, consistency == "s"))
         }
-        SharedCommand::Snapshot(SnapshotCommand::File(SnapshotFileCommand::Status { file })) => snapshot::status(ctx, &file),
+        SharedCommand::Snapshot(SnapshotCommand::File(SnapshotFileCommand::Status { file })) => {
+            snapshot::status(ctx, &file)
+        }
         SharedCommand::Snapshot(SnapshotCommand::File(SnapshotFileCommand::Restore(args))) => {
             restore::run(&args, ctx.policy.dialect)
         }
@@ -84,7 +91,8 @@ pub(crate) fn run(ctx: &Context, command: SharedCommand) -> Result {
 
 pub(crate) fn block_on<T>(future: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Error::failed(format!("cannot start the async runtime: {error}")))?;
+    let runtime = runtime
+        .map_err(|error| Error::failed(format!("cannot start the async runtime: {error}")))?;
     let result = runtime.block_on(future);
     // Do not wait for the DNS lookup of an endpoint that was not needed.
     runtime.shutdown_background();

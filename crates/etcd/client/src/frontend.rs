@@ -26,7 +26,9 @@ fn run_tool_command(mut root: clap::Command, command: ToolCommand) -> Result {
         ToolCommand::Version => {
             let etcd = etcd_wire::version::SERVER;
             let quorate = cli::version::version();
-            output::write(format!("{program} version: {etcd}\nAPI version: {API_VERSION}\nquorate {quorate}\n"))
+            output::write(format!(
+                "{program} version: {etcd}\nAPI version: {API_VERSION}\nquorate {quorate}\n"
+            ))
         }
         ToolCommand::Completion { shell } => {
             let mut script = Vec::new();

@@ -1,4 +1,5 @@
-//! The etcd command-line client behind `quorate get` (and its sibling commands), `etcdctl` and `etcdutl`.
+//! The etcd command-line client behind `quorate get` (and its sibling commands), `etcdctl` and
+//! `etcdutl`.
 //!
 //! ```text
 //!   frontend ──▶ commands ──▶ connection    endpoints, TLS, authentication, retries
@@ -6,7 +7,8 @@
 //!      └──▶ args              clap definitions
 //! ```
 //!
-//! To add a command, define it in `args`, implement it in `commands` and format its response in `output`.
+//! To add a command, define it in `args`, implement it in `commands` and format its response in
+//! `output`.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! Prints responses in the formats of `--write-out`. [`Printer`] has a method for each kind of response.
+//! Prints responses in the formats of `--write-out`. [`Printer`] has a method for each kind of
+//! response.
 
 mod auth;
 mod endpoint;
@@ -55,7 +56,11 @@ impl Printer {
     }
 
     /// Prints `text` in the human-readable formats, and the encoded response in the others.
-    pub(crate) fn text(&self, response: &impl Response, text: &(impl AsRef<[u8]> + ?Sized)) -> Result {
+    pub(crate) fn text(
+        &self,
+        response: &impl Response,
+        text: &(impl AsRef<[u8]> + ?Sized),
+    ) -> Result {
         match self.format {
             Format::Simple | Format::Columns => self.print(text),
             _ => self.encoded(response),
@@ -63,7 +68,11 @@ impl Printer {
     }
 
     /// Prints the outcome of a request whose response has only a header.
-    pub(crate) fn confirmation(&self, response: &impl Response, line: &(impl AsRef<[u8]> + ?Sized)) -> Result {
+    pub(crate) fn confirmation(
+        &self,
+        response: &impl Response,
+        line: &(impl AsRef<[u8]> + ?Sized),
+    ) -> Result {
         match self.format {
             Format::Fields => self.print(self.fields(response)),
             _ => self.text(response, &[line.as_ref(), b"\n"].concat()),
@@ -100,7 +109,11 @@ impl Printer {
     }
 
     /// Prints rows as comma-separated lines or as a table, and rejects every other format.
-    fn rows<const N: usize>(&self, headings: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> Result {
+    fn rows<const N: usize>(
+        &self,
+        headings: [&str; N],
+        rows: impl IntoIterator<Item = [String; N]>,
+    ) -> Result {
         match self.format {
             Format::Simple => self.print(lines(rows.into_iter().map(|row| row.join(", ")))),
             Format::Table => self.print(table::bordered(headings, &Vec::from_iter(rows))),
@@ -109,7 +122,8 @@ impl Printer {
         }
     }
 
-    /// Prints several parts with a single write, so that a reader such as `head -1` cannot cause a broken pipe between them.
+    /// Prints several parts with a single write, so that a reader such as `head -1` cannot cause a
+    /// broken pipe between them.
     fn batch(&self, parts: impl FnOnce(&mut Printer) -> Result) -> Result {
         self.print(self.capture(parts)?)
     }
@@ -132,7 +146,11 @@ impl Printer {
 /// Writes to standard output and flushes it.
 pub(crate) fn write(bytes: impl AsRef<[u8]>) -> Result {
     cli::text::write_stdout(bytes.as_ref()).map_err(|error| {
-        let kind = if error.kind() == std::io::ErrorKind::BrokenPipe { ErrorKind::BrokenPipe } else { ErrorKind::Failed };
+        let kind = if error.kind() == std::io::ErrorKind::BrokenPipe {
+            ErrorKind::BrokenPipe
+        } else {
+            ErrorKind::Failed
+        };
         Error::new(kind, format!("cannot print: {error}"))
     })
 }

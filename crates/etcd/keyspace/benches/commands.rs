@@ -4,8 +4,8 @@ use bytes::Bytes;
 use consensus::{Position, StateMachine};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use keyspace::{
-    Command, Compare, CompareFieldAndValue, CompareOperator, Keyspace, MemoryValues, Op, PutRequest, Query, RangeRequest,
-    TxnRequest,
+    Command, Compare, CompareFieldAndValue, CompareOperator, Keyspace, MemoryValues, Op,
+    PutRequest, Query, RangeRequest, TxnRequest,
 };
 use std::hint::black_box;
 
@@ -32,7 +32,8 @@ fn scattered(number: u64) -> u64 {
 
 impl Store {
     fn populated() -> Store {
-        let mut store = Store { machine: Keyspace::new(), applied: 0, value: Bytes::from(vec![7; 256]) };
+        let mut store =
+            Store { machine: Keyspace::new(), applied: 0, value: Bytes::from(vec![7; 256]) };
         for number in 0..KEYS {
             store.apply(store.put(key(number)));
         }
@@ -84,8 +85,15 @@ fn commands(criterion: &mut Criterion) {
                 key: key.clone(),
                 range_end: Bytes::new(),
             };
-            let put = || Op::Put(PutRequest { key: key.clone(), value: store.value.clone(), ..PutRequest::default() });
-            let txn = TxnRequest { compare: vec![absent], success: vec![put()], failure: vec![put()] };
+            let put = || {
+                Op::Put(PutRequest {
+                    key: key.clone(),
+                    value: store.value.clone(),
+                    ..PutRequest::default()
+                })
+            };
+            let txn =
+                TxnRequest { compare: vec![absent], success: vec![put()], failure: vec![put()] };
             store.apply(Command::Txn(txn));
         });
     });
@@ -93,7 +101,10 @@ fn commands(criterion: &mut Criterion) {
     group.bench_function("range of one key", |bencher| {
         bencher.iter(|| {
             number += 1;
-            store.read(Query::Range(RangeRequest { key: key(scattered(number)), ..RangeRequest::default() }));
+            store.read(Query::Range(RangeRequest {
+                key: key(scattered(number)),
+                ..RangeRequest::default()
+            }));
         });
     });
     group.throughput(Throughput::Elements(100));
@@ -101,7 +112,11 @@ fn commands(criterion: &mut Criterion) {
         bencher.iter(|| {
             number += 1;
             let from = scattered(number).min(KEYS - 100);
-            let request = RangeRequest { key: key(from), range_end: key(from + 100), ..RangeRequest::default() };
+            let request = RangeRequest {
+                key: key(from),
+                range_end: key(from + 100),
+                ..RangeRequest::default()
+            };
             store.read(Query::Range(request));
         });
     });

@@ -5,7 +5,8 @@ use alloc::vec;
 use alloc::vec::Vec;
 use consensus::SmallSet;
 
-/// The active alarms. They affect how later commands are applied, so they are replicated through the log.
+/// The active alarms. They affect how later commands are applied, so they are replicated through
+/// the log.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Alarms {
     active: SmallSet<Alarm>,
@@ -33,7 +34,8 @@ pub(crate) struct AlarmRules {
     /// Otherwise the restriction depends on the order of alarm changes.
     pub(crate) most_severe_applies: bool,
     pub(crate) rejects_nested_puts: bool,
-    /// Whether a Go member that sees an alarm raised checks no permissions until the alarm is cleared or the member restarts.
+    /// Whether a Go member that sees an alarm raised checks no permissions until the alarm is
+    /// cleared or the member restarts.
     pub(crate) suspends_auth: bool,
 }
 
@@ -47,7 +49,8 @@ impl AlarmRestriction {
         }
     }
 
-    /// The restriction that a Go member derives at startup, when the activation order is no longer known (etcd's restoreAlarms).
+    /// The restriction that a Go member derives at startup, when the activation order is no longer
+    /// known (etcd's restoreAlarms).
     pub(crate) fn at_startup(active: &SmallSet<Alarm>) -> AlarmRestriction {
         let is_active = |kind| active.iter().any(|active| active.alarm == kind);
         if is_active(AlarmKind::Corrupt) {
@@ -84,21 +87,25 @@ impl Alarms {
         self.restriction != self.restriction.with_auth()
     }
 
-    /// Called when a member starts, or the membership changes. A Go member checks permissions again once it has restarted, and
-    /// the last one may have been replaced.
+    /// Called when a member starts, or the membership changes. A Go member checks permissions again
+    /// once it has restarted, and the last one may have been replaced.
     pub(crate) fn resume_auth(&mut self) {
         self.restriction = self.restriction.with_auth();
     }
 
-    /// Activates, deactivates or lists alarms. As in etcd 3.5, the first alarm of a kind replaces the current restriction,
-    /// and clearing the last one of a kind lifts it, even if an alarm of the other kind is active.
+    /// Activates, deactivates or lists alarms. As in etcd 3.5, the first alarm of a kind replaces
+    /// the current restriction, and clearing the last one of a kind lifts it, even if an alarm of
+    /// the other kind is active.
     pub(crate) fn apply(&mut self, request: AlarmRequest, rules: AlarmRules) -> Vec<Alarm> {
         let AlarmRequest { action, member, alarm } = request;
         let requested = Alarm { alarm, member };
         match action {
-            AlarmAction::Get => {
-                self.active.iter().filter(|active| alarm == AlarmKind::None || active.alarm == alarm).copied().collect()
-            }
+            AlarmAction::Get => self
+                .active
+                .iter()
+                .filter(|active| alarm == AlarmKind::None || active.alarm == alarm)
+                .copied()
+                .collect(),
             AlarmAction::Activate => {
                 let restriction = match alarm {
                     AlarmKind::None => return Vec::new(),
@@ -106,7 +113,8 @@ impl Alarms {
                     AlarmKind::Corrupt => AlarmRestriction::CorruptWithoutAuth,
                 };
                 if !self.is_active(alarm) {
-                    self.restriction = if rules.suspends_auth { restriction } else { restriction.with_auth() };
+                    self.restriction =
+                        if rules.suspends_auth { restriction } else { restriction.with_auth() };
                 }
                 self.active.insert(requested);
                 vec![requested]
@@ -124,9 +132,15 @@ impl Alarms {
     }
 
     /// Returns the error if the restriction forbids `command`.
-    pub(crate) fn rejection(&self, command: &Command, rules: impl FnOnce() -> AlarmRules) -> Option<KeyspaceError> {
+    pub(crate) fn rejection(
+        &self,
+        command: &Command,
+        rules: impl FnOnce() -> AlarmRules,
+    ) -> Option<KeyspaceError> {
         match (self.restriction.with_auth(), command) {
-            (AlarmRestriction::Capped, Command::Put(_) | Command::LeaseGrant(_)) => Some(KeyspaceError::NoSpace),
+            (AlarmRestriction::Capped, Command::Put(_) | Command::LeaseGrant(_)) => {
+                Some(KeyspaceError::NoSpace)
+            }
             (AlarmRestriction::Capped, Command::Txn(txn)) => {
                 let has_put = if rules().rejects_nested_puts {
                     txn.first_put_key().is_some()
@@ -172,7 +186,10 @@ mod tests {
         alarms.apply(alarm(AlarmAction::Activate, 1, AlarmKind::NoSpace), rules());
         alarms.apply(alarm(AlarmAction::Activate, 2, AlarmKind::NoSpace), rules());
         assert_eq!(alarms.rejection(&put, rules), Some(KeyspaceError::NoSpace));
-        assert_eq!(alarms.rejection(&Command::DeleteRange(DeleteRangeRequest::default()), rules), None);
+        assert_eq!(
+            alarms.rejection(&Command::DeleteRange(DeleteRangeRequest::default()), rules),
+            None
+        );
         assert_eq!(alarms.apply(alarm(AlarmAction::Get, 0, AlarmKind::None), rules()).len(), 2);
         alarms.apply(alarm(AlarmAction::Deactivate, 1, AlarmKind::NoSpace), rules());
         assert_eq!(alarms.rejection(&put, rules), Some(KeyspaceError::NoSpace));

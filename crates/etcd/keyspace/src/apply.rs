@@ -1,22 +1,25 @@
-//! Applies commands. A command that deletes or reads many keys is applied in steps, interleaved with other work.
+//! Applies commands. A command that deletes or reads many keys is applied in steps, interleaved
+//! with other work.
 //!
-//! All deletes in one iteration of the member's loop share one step's budget, so a burst of small commands is spread out too.
-//! Partial changes carry the revision being created, but the current revision advances only after the last step. Readers
-//! therefore never see a partially applied command. The exception is listing a lease's keys: as in etcd, they are detached one by
-//! one.
+//! All deletes in one iteration of the member's loop share one step's budget, so a burst of small
+//! commands is spread out too. Partial changes carry the revision being created, but the current
+//! revision advances only after the last step. Readers therefore never see a partially applied
+//! command. The exception is listing a lease's keys: as in etcd, they are detached one by one.
 //!
-//! A step deletes a few thousand keys. Until the last step, serializable reads see the previous revision and linearizable reads
-//! wait. Large reads within a command are left to the member that has its client (`deferred`).
+//! A step deletes a few thousand keys. Until the last step, serializable reads see the previous
+//! revision and linearizable reads wait. Large reads within a command are left to the member that
+//! has its client (`deferred`).
 
 use crate::txn::TxnCursor;
 use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
-    Caller, Command, DeleteRangeRequest, GoRelease, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint,
-    LeaseGrantRequest, Revision, ValueStore,
+    Caller, Command, DeleteRangeRequest, GoRelease, Keyspace, KeyspaceError, KeyspaceResponse,
+    KeyspaceResult, LeaseCheckpoint, LeaseGrantRequest, Revision, ValueStore,
 };
 use consensus::{Instant, Position};
 
-/// Default key budget per step. A step takes a few milliseconds, far less than any election timeout.
+/// Default key budget per step. A step takes a few milliseconds, far less than any election
+/// timeout.
 pub(crate) const KEYS_PER_STEP: usize = 4_096;
 
 /// A partially applied command.
@@ -47,10 +50,18 @@ impl<V: ValueStore> Keyspace<V> {
 
     pub(crate) fn assert_can_apply(&self, position: Position) {
         assert!(!self.is_unfinished(), "previous command is still being applied");
-        assert!(self.applied < position, "entry applied out of order: {position} after {}", self.applied);
+        assert!(
+            self.applied < position,
+            "entry applied out of order: {position} after {}",
+            self.applied
+        );
     }
 
-    pub(crate) fn begin_command(&mut self, position: Position, command: Command) -> Option<KeyspaceResult> {
+    pub(crate) fn begin_command(
+        &mut self,
+        position: Position,
+        command: Command,
+    ) -> Option<KeyspaceResult> {
         self.assert_can_apply(position);
         self.inline_read_keys_left = self.inline_read_keys_max;
         let (release, command) = match command {
@@ -69,7 +80,13 @@ impl<V: ValueStore> Keyspace<V> {
             Ok(work) => {
                 let key_count = self.index.live_keys();
                 let at = Revision::new(self.revision + 1, 0);
-                self.apply_step(UnfinishedCommand { position, key_count, started_at: self.expiry.now(), at, work })
+                self.apply_step(UnfinishedCommand {
+                    position,
+                    key_count,
+                    started_at: self.expiry.now(),
+                    at,
+                    work,
+                })
             }
             Err(error) => {
                 self.applied = position;
@@ -92,13 +109,15 @@ impl<V: ValueStore> Keyspace<V> {
         let mut write = WriteInProgress::resume(self, at);
         let response = match &mut work {
             RemainingWork::Done(_) => unreachable!("completed commands are not resumed"),
-            RemainingWork::DeleteRange(request, progress) => write
-                .delete_range(request, progress)
-                .map(|(response, read)| KeyspaceResponse::DeleteRange(response).with_deferred([read].into())),
-            RemainingWork::Txn(cursor) => write.txn(cursor),
-            RemainingWork::Revoke(id) => {
-                write.delete_lease_keys(*id).then(|| KeyspaceResponse::LeaseRevoke { revision: write.revision() })
+            RemainingWork::DeleteRange(request, progress) => {
+                write.delete_range(request, progress).map(|(response, read)| {
+                    KeyspaceResponse::DeleteRange(response).with_deferred([read].into())
+                })
             }
+            RemainingWork::Txn(cursor) => write.txn(cursor),
+            RemainingWork::Revoke(id) => write
+                .delete_lease_keys(*id)
+                .then(|| KeyspaceResponse::LeaseRevoke { revision: write.revision() }),
         };
         let Some(response) = response else {
             let at = write.at();
@@ -143,7 +162,9 @@ impl<V: ValueStore> Keyspace<V> {
                 write.finish();
                 KeyspaceResponse::Put(response)
             }
-            Command::DeleteRange(request) => return Ok(RemainingWork::DeleteRange(request, DeletionProgress::default())),
+            Command::DeleteRange(request) => {
+                return Ok(RemainingWork::DeleteRange(request, DeletionProgress::default()));
+            }
             Command::Txn(request) => return self.plan_txn(request).map(RemainingWork::Txn),
             Command::Range(request) => KeyspaceResponse::Range(self.view().range(&request)?),
             Command::Compact(request) => {
@@ -155,7 +176,9 @@ impl<V: ValueStore> Keyspace<V> {
                 self.expiry.on_granted(id, ttl);
                 KeyspaceResponse::LeaseGrant { revision: self.revision, id, ttl }
             }
-            Command::LeaseRevoke { id } if self.leases.contains(id) => return Ok(RemainingWork::Revoke(id)),
+            Command::LeaseRevoke { id } if self.leases.contains(id) => {
+                return Ok(RemainingWork::Revoke(id));
+            }
             Command::LeaseRevoke { .. } => return Err(KeyspaceError::LeaseNotFound),
             Command::LeaseCheckpoint(checkpoints) => {
                 for LeaseCheckpoint { id, remaining_ttl } in checkpoints {
@@ -176,8 +199,8 @@ impl<V: ValueStore> Keyspace<V> {
             }
             Command::MemberAttributes { id, name, client_urls } => {
                 self.members.set_attributes(id, name, client_urls);
-                // Go etcd 3.5 announces its start with a v2 request, which names no release. So this names one only if a Quorate
-                // member starts beside Go members.
+                // Go etcd 3.5 announces its start with a v2 request, which names no release. So
+                // this names one only if a Quorate member starts beside Go members.
                 if !self.alarm_rules(release).suspends_auth {
                     self.alarms.resume_auth();
                 }
@@ -202,7 +225,9 @@ impl<V: ValueStore> Keyspace<V> {
                 KeyspaceResponse::Auth { revision: self.revision, response }
             }
             Command::AsUser(..) | Command::AsRelease(..) => {
-                return Err(KeyspaceError::Unsupported("a command with two callers or releases".into()));
+                return Err(KeyspaceError::Unsupported(
+                    "a command with two callers or releases".into(),
+                ));
             }
             Command::Unsupported(name) => return Err(KeyspaceError::Unsupported(name)),
         };

@@ -1,8 +1,9 @@
 //! Users, roles and permissions.
 //!
-//! A *role* grants read or write access to keys and ranges, and a *user* has roles. The `root` role grants everything, and is
-//! required to manage users and roles. This state is replicated. Permissions are checked at apply time ([`authorize`]), based on
-//! the calling user and the *auth revision* at which that user authenticated. Each change to users or roles increments that
+//! A *role* grants read or write access to keys and ranges, and a *user* has roles. The `root` role
+//! grants everything, and is required to manage users and roles. This state is replicated.
+//! Permissions are checked at apply time ([`authorize`]), based on the calling user and the *auth
+//! revision* at which that user authenticated. Each change to users or roles increments that
 //! revision.
 //!
 //! ```text
@@ -10,8 +11,8 @@
 //!   read  ── user ─────────────────────────▶ authorize ──▶ view
 //! ```
 //!
-//! Passwords arrive hashed and are verified elsewhere. Logins are not part of the state: each one is reported to the server's
-//! token store ([`LoginEvent`]).
+//! Passwords arrive hashed and are verified elsewhere. Logins are not part of the state: each one
+//! is reported to the server's token store ([`LoginEvent`]).
 //!
 //! The order of checks follows `server/auth/store.go` in etcd 3.5.33.
 
@@ -137,9 +138,13 @@ impl AuthStoreAndEvents {
                 }
                 Ok(AuthResponse::Done)
             }
-            AuthRequest::Status => Ok(AuthResponse::Status { enabled: store.is_enabled(), revision: store.revision }),
+            AuthRequest::Status => {
+                Ok(AuthResponse::Status { enabled: store.is_enabled(), revision: store.revision })
+            }
             AuthRequest::Authenticate { .. } => unreachable!("handled above"),
-            AuthRequest::UserAdd { name, password, no_password } => store.add_user(name, password, no_password),
+            AuthRequest::UserAdd { name, password, no_password } => {
+                store.add_user(name, password, no_password)
+            }
             AuthRequest::UserDelete { name } => {
                 store.delete_user(&name)?;
                 events.record(LoginEvent::TokensRevoked { user: name });
@@ -164,8 +169,12 @@ impl AuthStoreAndEvents {
                 Ok(AuthResponse::Permissions(role.permissions().to_vec()))
             }
             AuthRequest::RoleList => Ok(AuthResponse::Names(store.roles.keys().cloned().collect())),
-            AuthRequest::RoleGrantPermission { name, permission } => store.grant_permission(&name, permission, release),
-            AuthRequest::RoleRevokePermission { name, key, range_end } => store.revoke_permission(&name, &key, &range_end),
+            AuthRequest::RoleGrantPermission { name, permission } => {
+                store.grant_permission(&name, permission, release)
+            }
+            AuthRequest::RoleRevokePermission { name, key, range_end } => {
+                store.revoke_permission(&name, &key, &range_end)
+            }
         }
     }
 }
@@ -223,7 +232,12 @@ impl AuthStore {
         Ok(StoredPasswordHash { password: user.password.clone(), revision: self.revision })
     }
 
-    fn add_user(&mut self, name: Bytes, password: Option<PasswordHash>, no_password: bool) -> Result<AuthResponse, AuthError> {
+    fn add_user(
+        &mut self,
+        name: Bytes,
+        password: Option<PasswordHash>,
+        no_password: bool,
+    ) -> Result<AuthResponse, AuthError> {
         if name.is_empty() {
             return Err(AuthError::UserEmpty);
         }
@@ -231,7 +245,10 @@ impl AuthStore {
             return Err(AuthError::UserAlreadyExist);
         }
         let password = if no_password { PasswordHash::default() } else { owned_hash(password)? };
-        self.users.insert(owned(&name), User { password, roles: Vec::new(), no_password: Some(no_password) });
+        self.users.insert(
+            owned(&name),
+            User { password, roles: Vec::new(), no_password: Some(no_password) },
+        );
         self.commit_change()
     }
 
@@ -243,7 +260,11 @@ impl AuthStore {
         self.commit_change()
     }
 
-    fn change_password(&mut self, name: &[u8], password: Option<PasswordHash>) -> Result<AuthResponse, AuthError> {
+    fn change_password(
+        &mut self,
+        name: &[u8],
+        password: Option<PasswordHash>,
+    ) -> Result<AuthResponse, AuthError> {
         let user = self.user_mut(name)?;
         user.password = match user.no_password {
             Some(true) => PasswordHash::default(),
@@ -310,11 +331,20 @@ impl AuthStore {
             return Err(AuthError::InvalidManagement);
         }
         let Permission { kind, key, range_end } = permission;
-        self.role_mut(name)?.grant(Permission { kind, key: owned(&key), range_end: owned(&range_end) });
+        self.role_mut(name)?.grant(Permission {
+            kind,
+            key: owned(&key),
+            range_end: owned(&range_end),
+        });
         self.commit_change()
     }
 
-    fn revoke_permission(&mut self, name: &[u8], key: &[u8], range_end: &[u8]) -> Result<AuthResponse, AuthError> {
+    fn revoke_permission(
+        &mut self,
+        name: &[u8],
+        key: &[u8],
+        range_end: &[u8],
+    ) -> Result<AuthResponse, AuthError> {
         if !self.role_mut(name)?.revoke(key, range_end) {
             return Err(AuthError::PermissionNotGranted);
         }

@@ -1,7 +1,7 @@
 //! Builds a keyspace from the rows of a data file. See [`crate::row`] for their format.
 //!
-//! A file may hold ten million keys, so the index is bulk-loaded: index rows (marks) are collected in revision order, sorted by
-//! key, and packed into full nodes. No values are read.
+//! A file may hold ten million keys, so the index is bulk-loaded: index rows (marks) are collected
+//! in revision order, sorted by key, and packed into full nodes. No values are read.
 
 use crate::gaps::Gaps;
 use crate::history::{KeyHistory, KeyRevision};
@@ -38,7 +38,10 @@ impl core::error::Error for RowError {}
 
 impl From<RestoreError> for RowError {
     fn from(error: RestoreError) -> RowError {
-        RowError { at: None, expected: format!("{} (byte {} of the header)", error.expected, error.offset) }
+        RowError {
+            at: None,
+            expected: format!("{} (byte {} of the header)", error.expected, error.offset),
+        }
     }
 }
 
@@ -65,7 +68,13 @@ impl KeyspaceBuilder {
     /// Creates a builder from an encoded [`SnapshotHead`].
     pub fn new(head: &Bytes) -> Result<KeyspaceBuilder, RowError> {
         let head = SnapshotHead::decode(head)?;
-        Ok(KeyspaceBuilder { head, leases: Vec::new(), keys: Vec::new(), entries: Vec::new(), gaps: Gaps::default() })
+        Ok(KeyspaceBuilder {
+            head,
+            leases: Vec::new(),
+            keys: Vec::new(),
+            entries: Vec::new(),
+            gaps: Gaps::default(),
+        })
     }
 
     /// Adds a lease.
@@ -76,8 +85,10 @@ impl KeyspaceBuilder {
     /// Adds the index row of a change. Rows must be added in revision order.
     pub fn mark(&mut self, at: Revision, row: &[u8]) -> Result<(), RowError> {
         let invalid = |expected: &str| RowError { at: Some(at), expected: expected.into() };
-        let (mark, lease, key) = decode_mark(at, row).ok_or_else(|| invalid("a valid index row"))?;
-        let in_range = (1..=self.head.revision).contains(&at.main) && (0..COUNTER_MAX).contains(&at.sub);
+        let (mark, lease, key) =
+            decode_mark(at, row).ok_or_else(|| invalid("a valid index row"))?;
+        let in_range =
+            (1..=self.head.revision).contains(&at.main) && (0..COUNTER_MAX).contains(&at.sub);
         if !in_range || self.entries.last().is_some_and(|last| last.key_rev.at >= at) {
             return Err(invalid("an increasing revision within range"));
         }
@@ -87,7 +98,12 @@ impl KeyspaceBuilder {
         if key.is_empty() {
             self.gaps.push(self.entries.last().map_or(0, |last| last.key_rev.at.main), at.main);
         }
-        self.entries.push(PendingIndexEntry { key: self.keys.len(), length: key.len(), key_rev: mark, lease });
+        self.entries.push(PendingIndexEntry {
+            key: self.keys.len(),
+            length: key.len(),
+            key_rev: mark,
+            lease,
+        });
         self.keys.extend_from_slice(key);
         Ok(())
     }
@@ -100,14 +116,17 @@ impl KeyspaceBuilder {
         head.install_into(&mut keyspace);
         keyspace.index.gaps = gaps;
         for (id, row) in leases {
-            let ttl = decode_lease(&row)
-                .ok_or_else(|| RowError { at: None, expected: format!("a valid TTL record for lease {id}") })?;
+            let ttl = decode_lease(&row).ok_or_else(|| RowError {
+                at: None,
+                expected: format!("a valid TTL record for lease {id}"),
+            })?;
             keyspace.leases.restore(id, ttl);
         }
         let order = sorted_indexes(&keys, &entries);
         let mut current: Option<(&[u8], KeyHistory)> = None;
         for entry_index in order {
-            let PendingIndexEntry { key, length, key_rev: mark, lease } = entries[entry_index as usize];
+            let PendingIndexEntry { key, length, key_rev: mark, lease } =
+                entries[entry_index as usize];
             let key = &keys[key..key + length];
             match &mut current {
                 Some((last, history)) if *last == key => {
@@ -139,7 +158,10 @@ impl KeyspaceBuilder {
             keyspace.index.add(key, history);
         }
         drop((keys, entries));
-        keyspace.attach_keys().map_err(|()| RowError { at: None, expected: "every attached lease to exist".into() })?;
+        keyspace.attach_keys().map_err(|()| RowError {
+            at: None,
+            expected: "every attached lease to exist".into(),
+        })?;
         // The restored leases are already on disk, so they are not dirty.
         keyspace.leases.take_dirty();
         Ok(keyspace)
@@ -148,15 +170,14 @@ impl KeyspaceBuilder {
 
 /// Returns the indexes of `entries`, sorted by key and then by revision.
 ///
-/// Most keys share a prefix (`/registry/…`) and differ soon after it. The next eight bytes are stored inline and compared first,
-/// for cache locality.
+/// Most keys share a prefix (`/registry/…`) and differ soon after it. The next eight bytes are
+/// stored inline and compared first, for cache locality.
 fn sorted_indexes(keys: &[u8], entries: &[PendingIndexEntry]) -> Vec<u32> {
     let key = |row: &PendingIndexEntry| &keys[row.key..row.key + row.length];
     let first = entries.first().map(key).unwrap_or_default();
-    let prefix_len = entries
-        .iter()
-        .map(key)
-        .fold(first.len(), |prefix_len, key| first[..prefix_len].iter().zip(key).take_while(|(a, b)| a == b).count());
+    let prefix_len = entries.iter().map(key).fold(first.len(), |prefix_len, key| {
+        first[..prefix_len].iter().zip(key).take_while(|(a, b)| a == b).count()
+    });
     let sort_prefix = |row: &PendingIndexEntry| {
         let rest = &key(row)[prefix_len..];
         let mut sort_prefix = [0; 8];
@@ -164,7 +185,8 @@ fn sorted_indexes(keys: &[u8], entries: &[PendingIndexEntry]) -> Vec<u32> {
         sort_prefix[..count].copy_from_slice(&rest[..count]);
         u64::from_be_bytes(sort_prefix)
     };
-    let mut order: Vec<(u64, u32)> = (0u32..).zip(entries).map(|(entry_index, row)| (sort_prefix(row), entry_index)).collect();
+    let mut order: Vec<(u64, u32)> =
+        (0u32..).zip(entries).map(|(entry_index, row)| (sort_prefix(row), entry_index)).collect();
     order.sort_unstable_by(|a, b| {
         let by_key = || key(&entries[a.1 as usize]).cmp(key(&entries[b.1 as usize]));
         a.0.cmp(&b.0).then_with(by_key).then(a.1.cmp(&b.1))

@@ -1,8 +1,8 @@
 //! Validates requests before they are processed.
 //!
-//! These are the checks of etcd's gRPC layer (api/v3rpc/key.go) in the same order, so a request with several problems gets the
-//! same error. The server runs them before proposing a client request. Logs written by Go members contain only requests that
-//! passed them.
+//! These are the checks of etcd's gRPC layer (api/v3rpc/key.go) in the same order, so a request
+//! with several problems gets the same error. The server runs them before proposing a client
+//! request. Logs written by Go members contain only requests that passed them.
 
 use crate::{DeleteRangeRequest, KeyspaceError, Op, PutRequest, RangeRequest, TxnRequest};
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -34,8 +34,8 @@ pub fn check_put(request: &PutRequest) -> Result<(), KeyspaceError> {
     Ok(())
 }
 
-/// Validates a transaction. `max_ops` limits the longest of the three top-level lists, and nested transactions get the remaining
-/// budget.
+/// Validates a transaction. `max_ops` limits the longest of the three top-level lists, and nested
+/// transactions get the remaining budget.
 pub fn check_txn(request: &TxnRequest, max_ops: usize) -> Result<(), KeyspaceError> {
     check_txn_requests(request, max_ops)?;
     // Run the superlinear checks only once the size is known to be bounded.
@@ -84,8 +84,8 @@ struct DeletedSpans<'a> {
 }
 
 impl<'a> DeletedSpans<'a> {
-    /// etcd compares `range_end` literally here, so an open-ended delete (`"\0"`) looks reversed and covers nothing. This quirk
-    /// is kept for compatibility.
+    /// etcd compares `range_end` literally here, so an open-ended delete (`"\0"`) looks reversed
+    /// and covers nothing. This quirk is kept for compatibility.
     fn add(&mut self, request: &'a DeleteRangeRequest) {
         if request.range_end.is_empty() {
             self.single.insert(&request.key);
@@ -125,9 +125,10 @@ impl<'a> DeletedSpans<'a> {
     }
 }
 
-/// Computes the write set of `ops`. Fails if a key may be put twice, or both put and deleted. Deletes may overlap. The branches
-/// of a nested transaction are mutually exclusive, so both may put the same key. As in etcd, a put in one nested transaction does
-/// not conflict with a delete in a later one.
+/// Computes the write set of `ops`. Fails if a key may be put twice, or both put and deleted.
+/// Deletes may overlap. The branches of a nested transaction are mutually exclusive, so both may
+/// put the same key. As in etcd, a put in one nested transaction does not conflict with a delete in
+/// a later one.
 fn write_set(ops: &[Op]) -> Result<TxnWriteSet<'_>, KeyspaceError> {
     let mut changes = TxnWriteSet::default();
     for op in ops {
@@ -158,19 +159,27 @@ fn write_set(ops: &[Op]) -> Result<TxnWriteSet<'_>, KeyspaceError> {
     Ok(changes)
 }
 
-/// Rejects a put of a key covered by an earlier open-ended delete, which etcd's check misses ([`DeletedSpans::add`]). Such a
-/// transaction harms Go members. If the put keeps the old value or lease, they all crash, and again on every restart. A
-/// compaction at exactly that revision loses the new value, and reading it crashes them.
+/// Rejects a put of a key covered by an earlier open-ended delete, which etcd's check misses
+/// ([`DeletedSpans::add`]). Such a transaction harms Go members. If the put keeps the old value or
+/// lease, they all crash, and again on every restart. A compaction at exactly that revision loses
+/// the new value, and reading it crashes them.
 ///
 /// All keys from `deleted_from` on are already deleted. Returns the updated bound after `ops`.
-fn check_put_after_open_delete<'a>(ops: &'a [Op], mut deleted_from: Option<&'a [u8]>) -> Result<Option<&'a [u8]>, KeyspaceError> {
-    let min_bound = |a: Option<&'a [u8]>, b: Option<&'a [u8]>| if a.is_some() && b.is_some() { a.min(b) } else { a.or(b) };
+fn check_put_after_open_delete<'a>(
+    ops: &'a [Op],
+    mut deleted_from: Option<&'a [u8]>,
+) -> Result<Option<&'a [u8]>, KeyspaceError> {
+    let min_bound = |a: Option<&'a [u8]>, b: Option<&'a [u8]>| {
+        if a.is_some() && b.is_some() { a.min(b) } else { a.or(b) }
+    };
     for op in ops {
         match op {
             Op::DeleteRange(delete) if delete.range_end[..] == *b"\0" => {
                 deleted_from = min_bound(deleted_from, Some(&delete.key))
             }
-            Op::Put(put) if deleted_from.is_some_and(|start| start <= &put.key[..]) => return Err(KeyspaceError::DuplicateKey),
+            Op::Put(put) if deleted_from.is_some_and(|start| start <= &put.key[..]) => {
+                return Err(KeyspaceError::DuplicateKey);
+            }
             Op::Txn(txn) => {
                 deleted_from = min_bound(
                     check_put_after_open_delete(&txn.success, deleted_from)?,

@@ -1,5 +1,6 @@
-//! The cluster version and the downgrade state. Where etcd's minor releases apply an entry differently and the entry
-//! [names none](crate::release), the cluster version selects the rule, because it is the same on all members at every log position.
+//! The cluster version and the downgrade state. Where etcd's minor releases apply an entry
+//! differently and the entry [names none](crate::release), the cluster version selects the rule,
+//! because it is the same on all members at every log position.
 
 use crate::alarms::AlarmRules;
 use crate::release::Fix;
@@ -32,8 +33,13 @@ impl<V: ValueStore> Keyspace<V> {
         let is_since_3_6 = self.is_at_least(release, 6);
         AlarmRules {
             most_severe_applies: is_since_3_6,
-            rejects_nested_puts: if release.is_some() { !Fix::NestedPutsNeedSpace.is_missing_in(release) } else { is_since_3_6 },
-            suspends_auth: self.auth.store.is_enabled() && Fix::PermissionsDuringAlarms.is_missing_in(release),
+            rejects_nested_puts: if release.is_some() {
+                !Fix::NestedPutsNeedSpace.is_missing_in(release)
+            } else {
+                is_since_3_6
+            },
+            suspends_auth: self.auth.store.is_enabled()
+                && Fix::PermissionsDuringAlarms.is_missing_in(release),
         }
     }
 
@@ -43,8 +49,11 @@ impl<V: ValueStore> Keyspace<V> {
             return release.minor >= minor;
         }
 
-        let numbers =
-            self.cluster_version.iter().flat_map(|version| version.split('.')).map_while(|part| part.parse::<u64>().ok());
+        let numbers = self
+            .cluster_version
+            .iter()
+            .flat_map(|version| version.split('.'))
+            .map_while(|part| part.parse::<u64>().ok());
         numbers.ge([3, minor.into()])
     }
 }

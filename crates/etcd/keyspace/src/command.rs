@@ -1,14 +1,18 @@
 //! The commands in the log.
 
-use crate::{AuthRequest, Caller, CompactRequest, DeleteRangeRequest, GoRelease, Member, PutRequest, RangeRequest, TxnRequest};
+use crate::{
+    AuthRequest, Caller, CompactRequest, DeleteRangeRequest, GoRelease, Member, PutRequest,
+    RangeRequest, TxnRequest,
+};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// The decoded content of an etcd log entry. A client request is its own command (`prepare` is the identity).
+/// The decoded content of an etcd log entry. A client request is its own command (`prepare` is the
+/// identity).
 ///
-/// The server validates client requests first ([`crate::check_put`] and related functions). Like etcd, the state machine applies
-/// log entries whether or not they were validated.
+/// The server validates client requests first ([`crate::check_put`] and related functions). Like
+/// etcd, the state machine applies log entries whether or not they were validated.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
     /// Writes one key.
@@ -47,8 +51,8 @@ pub enum Command {
     ClusterVersion(String),
     /// Enables or cancels a cluster downgrade. The keyspace only stores this state.
     Downgrade(DowngradeState),
-    /// Makes a restored cluster continue at a higher revision. It has no effect once a member has served clients, nor ever on
-    /// Go members.
+    /// Makes a restored cluster continue at a higher revision. It has no effect once a member has
+    /// served clients, nor ever on Go members.
     SkipRevisions {
         /// The new revision.
         to: i64,
@@ -57,10 +61,11 @@ pub enum Command {
     Auth(AuthRequest),
     /// A command on behalf of a user. Permissions are checked when it is applied. Never nested.
     AsUser(Caller, Box<Command>),
-    /// A command of a mixed cluster, to be applied as its Go members apply it. Always the outermost wrapper.
+    /// A command of a mixed cluster, to be applied as its Go members apply it. Always the outermost
+    /// wrapper.
     AsRelease(GoRelease, Box<Command>),
-    /// Describes a Go member's request that changes none of this state, such as a v2 API write. It fails with
-    /// [`crate::KeyspaceError::Unsupported`] and has no effect.
+    /// Describes a Go member's request that changes none of this state, such as a v2 API write. It
+    /// fails with [`crate::KeyspaceError::Unsupported`] and has no effect.
     Unsupported(String),
 }
 
@@ -149,7 +154,8 @@ pub struct Alarm {
 pub struct DowngradeState {
     /// Whether a downgrade is enabled.
     pub enabled: bool,
-    /// The target version, such as `3.5.0`. The keyspace retains it after the downgrade, until the cluster version changes again.
+    /// The target version, such as `3.5.0`. The keyspace retains it after the downgrade, until the
+    /// cluster version changes again.
     pub version: String,
 }
 
@@ -165,7 +171,8 @@ impl DowngradeState {
 pub enum MemberChange {
     /// AddNode or AddLearnerNode.
     Add(Member),
-    /// AddLearnerNode with the proposer's learner limit, which applies instead of each member's own setting.
+    /// AddLearnerNode with the proposer's learner limit, which applies instead of each member's own
+    /// setting.
     AddLearner {
         /// The new learner.
         member: Member,
@@ -198,7 +205,9 @@ impl MemberChange {
     pub fn member(&self) -> u64 {
         match self {
             MemberChange::Add(member) | MemberChange::AddLearner { member, .. } => member.id,
-            MemberChange::Promote { id } | MemberChange::Update { id, .. } | MemberChange::Remove { id } => *id,
+            MemberChange::Promote { id }
+            | MemberChange::Update { id, .. }
+            | MemberChange::Remove { id } => *id,
         }
     }
 }

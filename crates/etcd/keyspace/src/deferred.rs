@@ -1,21 +1,23 @@
-//! Defers a command's large reads to a read view: ranges in a transaction, and the previous values of a delete.
+//! Defers a command's large reads to a read view: ranges in a transaction, and the previous values
+//! of a delete.
 //!
-//! The state machine records only the range and the sub-revision to read it at. Later commands therefore do not wait for the
-//! values, and members without a waiting client never read them.
+//! The state machine records only the range and the sub-revision to read it at. Later commands
+//! therefore do not wait for the values, and members without a waiting client never read them.
 
 use crate::write::WriteInProgress;
 use crate::{
-    Command, DeleteRangeRequest, KeyRange, KeyValue, KeyspaceResponse, Op, OpResult, RangeRequest, Revision, TxnRequest,
-    ValueStore,
+    Command, DeleteRangeRequest, KeyRange, KeyValue, KeyspaceResponse, Op, OpResult, RangeRequest,
+    Revision, TxnRequest, ValueStore,
 };
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-/// Maximum number of keys that cost about as much to sort or filter as reading one page. A lock and its waiters are a typical
-/// example.
+/// Maximum number of keys that cost about as much to sort or filter as reading one page. A lock and
+/// its waiters are a typical example.
 const SHORT_SCAN_KEYS: i64 = 1_000;
 
-/// A command's response with some keys still unread. [`crate::ReadView::begin_deferred`] reads them.
+/// A command's response with some keys still unread. [`crate::ReadView::begin_deferred`] reads
+/// them.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DeferredResponse {
     pub(crate) response: KeyspaceResponse,
@@ -48,7 +50,10 @@ impl DeferredResponse {
 
     /// See [`crate::Query::is_scan`].
     pub fn is_scan(&self) -> bool {
-        self.reads.iter().flatten().any(|read| !read.request.is_in_key_order() && read.count > SHORT_SCAN_KEYS)
+        self.reads
+            .iter()
+            .flatten()
+            .any(|read| !read.request.is_in_key_order() && read.count > SHORT_SCAN_KEYS)
     }
 }
 
@@ -84,8 +89,12 @@ impl KeyspaceResponse {
     /// The key lists of all ranges and deletes at any depth, in request order.
     pub fn key_lists(&mut self) -> Vec<KeyList<'_>> {
         match self {
-            KeyspaceResponse::Range(range) => Vec::from([KeyList { kvs: &mut range.kvs, more: Some(&mut range.more) }]),
-            KeyspaceResponse::DeleteRange(deletion) => Vec::from([KeyList { kvs: &mut deletion.prev_kvs, more: None }]),
+            KeyspaceResponse::Range(range) => {
+                Vec::from([KeyList { kvs: &mut range.kvs, more: Some(&mut range.more) }])
+            }
+            KeyspaceResponse::DeleteRange(deletion) => {
+                Vec::from([KeyList { kvs: &mut deletion.prev_kvs, more: None }])
+            }
             KeyspaceResponse::Txn(txn) => key_lists(&mut txn.responses),
             _ => Vec::new(),
         }
@@ -104,8 +113,12 @@ fn key_lists(ops: &mut [OpResult]) -> Vec<KeyList<'_>> {
     let mut lists = Vec::new();
     for op in ops {
         match op {
-            OpResult::Range(range) => lists.push(KeyList { kvs: &mut range.kvs, more: Some(&mut range.more) }),
-            OpResult::DeleteRange(deletion) => lists.push(KeyList { kvs: &mut deletion.prev_kvs, more: None }),
+            OpResult::Range(range) => {
+                lists.push(KeyList { kvs: &mut range.kvs, more: Some(&mut range.more) })
+            }
+            OpResult::DeleteRange(deletion) => {
+                lists.push(KeyList { kvs: &mut deletion.prev_kvs, more: None })
+            }
             OpResult::Txn(txn) => lists.append(&mut key_lists(&mut txn.responses)),
             OpResult::Put(_) | OpResult::Empty => {}
         }
@@ -114,8 +127,8 @@ fn key_lists(ops: &mut [OpResult]) -> Vec<KeyList<'_>> {
 }
 
 impl<V: ValueStore> WriteInProgress<'_, V> {
-    /// Defers a range at the current sub-revision if it would exceed the command's inline read budget. The range's revision must
-    /// already be validated.
+    /// Defers a range at the current sub-revision if it would exceed the command's inline read
+    /// budget. The range's revision must already be validated.
     pub(crate) fn defer_range(&mut self, request: &RangeRequest) -> Option<DeferredRead> {
         if request.range_end.is_empty() || request.count_only {
             return None;
@@ -125,8 +138,13 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
             Revision { main, sub: 0 } => Revision::end_of(main - 1),
             Revision { main, sub } => Revision::new(main, sub - 1),
         };
-        let count = self.keyspace.index.count(KeyRange::new(&request.key, &request.range_end), upto.main);
-        if let Some(remaining) = self.keyspace.inline_read_keys_left.checked_sub(request.scan_limit().min(count as usize)) {
+        let count =
+            self.keyspace.index.count(KeyRange::new(&request.key, &request.range_end), upto.main);
+        if let Some(remaining) = self
+            .keyspace
+            .inline_read_keys_left
+            .checked_sub(request.scan_limit().min(count as usize))
+        {
             self.keyspace.inline_read_keys_left = remaining;
             return None;
         }
@@ -136,6 +154,10 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
     /// Like `defer_range`, for the previous values of a delete that has not started yet.
     pub(crate) fn defer_prev_kvs(&mut self, request: &DeleteRangeRequest) -> Option<DeferredRead> {
         let DeleteRangeRequest { key, range_end, prev_kv: true } = request else { return None };
-        self.defer_range(&RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() })
+        self.defer_range(&RangeRequest {
+            key: key.clone(),
+            range_end: range_end.clone(),
+            ..RangeRequest::default()
+        })
     }
 }

@@ -6,12 +6,14 @@ use core::fmt;
 
 /// A client-facing error, identical on every member.
 ///
-/// clientv3 matches errors by their text, so `Display` reproduces etcd's exactly (api/v3rpc/rpctypes/error.go).
+/// clientv3 matches errors by their text, so `Display` reproduces etcd's exactly
+/// (api/v3rpc/rpctypes/error.go).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeyspaceError {
     /// A request without a key.
     EmptyKey,
-    /// `ignore_value` or `ignore_lease` on a key that does not exist, or an empty operation in a transaction.
+    /// `ignore_value` or `ignore_lease` on a key that does not exist, or an empty operation in a
+    /// transaction.
     KeyNotFound,
     /// `ignore_value` together with a value.
     ValueProvided,
@@ -47,7 +49,8 @@ pub enum KeyspaceError {
     TooManyLearners,
     /// An authentication or authorization error.
     Auth(AuthError),
-    /// A command that this version cannot apply. The codec rejects these before they reach the state machine.
+    /// A command that this version cannot apply. The codec rejects these before they reach the
+    /// state machine.
     Unsupported(String),
 }
 
@@ -68,7 +71,9 @@ impl KeyspaceError {
             | KeyspaceError::PeerUrlExists
             | KeyspaceError::MemberNotLearner
             | KeyspaceError::TooManyLearners => 9, // FAILED_PRECONDITION
-            KeyspaceError::Compacted | KeyspaceError::FutureRevision | KeyspaceError::LeaseTtlTooLarge => 11, // OUT_OF_RANGE
+            KeyspaceError::Compacted
+            | KeyspaceError::FutureRevision
+            | KeyspaceError::LeaseTtlTooLarge => 11, // OUT_OF_RANGE
             KeyspaceError::Auth(error) => error.code(),
             KeyspaceError::Unsupported(_) => 12, // UNIMPLEMENTED
             KeyspaceError::Corrupt => 15,        // DATA_LOSS
@@ -86,7 +91,9 @@ impl fmt::Display for KeyspaceError {
             KeyspaceError::TooManyOps => "etcdserver: too many operations in txn request",
             KeyspaceError::DuplicateKey => "etcdserver: duplicate key given in txn request",
             KeyspaceError::Compacted => "etcdserver: mvcc: required revision has been compacted",
-            KeyspaceError::FutureRevision => "etcdserver: mvcc: required revision is a future revision",
+            KeyspaceError::FutureRevision => {
+                "etcdserver: mvcc: required revision is a future revision"
+            }
             KeyspaceError::NoSpace => "etcdserver: mvcc: database space exceeded",
             KeyspaceError::Corrupt => "etcdserver: corrupt cluster",
             KeyspaceError::LeaseNotFound => "etcdserver: requested lease not found",
@@ -98,7 +105,9 @@ impl fmt::Display for KeyspaceError {
             KeyspaceError::MemberNotLearner => "etcdserver: can only promote a learner member",
             KeyspaceError::TooManyLearners => "etcdserver: too many learner members in cluster",
             KeyspaceError::Auth(error) => return error.fmt(f),
-            KeyspaceError::Unsupported(feature) => return write!(f, "etcdserver: {feature} is not supported"),
+            KeyspaceError::Unsupported(feature) => {
+                return write!(f, "etcdserver: {feature} is not supported");
+            }
         })
     }
 }

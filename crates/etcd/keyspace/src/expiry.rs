@@ -1,4 +1,5 @@
-//! Lease expiry timers, which run only on the leader (DESIGN: lease expiry). The replicated lease state is in [`crate::leases`].
+//! Lease expiry timers, which run only on the leader (DESIGN: lease expiry). The replicated lease
+//! state is in [`crate::leases`].
 //!
 //! ```text
 //!   granted or renewed ──▶ half the remaining TTL elapses (at most five minutes) ──▶ checkpoint, repeat
@@ -7,14 +8,17 @@
 //!          └───────────────────────────────────────────────────── TTL expires ──▶ LeaseRevoke, through the log
 //! ```
 //!
-//! A new leader starts each timer from the last checkpointed TTL, so no lease expires early. With checkpoints, a leader change at
-//! most doubles an idle lease's remaining time, and adds at most five minutes. (etcd resets leases to their full TTL by default.
-//! Even with checkpoints it does so for TTLs under five minutes: etcd#9888.) A healthy client renews every third of the TTL and
+//! A new leader starts each timer from the last checkpointed TTL, so no lease expires early. With
+//! checkpoints, a leader change at most doubles an idle lease's remaining time, and adds at most
+//! five minutes. (etcd resets leases to their full TTL by default. Even with checkpoints it does so
+//! for TTLs under five minutes: etcd#9888.) A healthy client renews every third of the TTL and
 //! causes no checkpoints.
 //!
-//! The generated commands are valid only in the current term: the replica proposes them, or drops them when the term ends.
+//! The generated commands are valid only in the current term: the replica proposes them, or drops
+//! them when the term ends.
 //!
-//! By default, a cluster with Go members has no checkpoints, so a leader change resets its leases to their full TTL.
+//! By default, a cluster with Go members has no checkpoints, so a leader change resets its leases
+//! to their full TTL.
 
 use crate::leases::{Leases, StoredLeaseTtl};
 use crate::{Command, LeaseCheckpoint};
@@ -25,10 +29,11 @@ use core::time::Duration;
 
 /// Maximum number of expired leases revoked per batch.
 const REVOKE_BATCH_MAX: usize = 100;
-/// Interval between batches. Allows 1,000 revocations per second, like etcd's leaseRevokeRate, with one log entry each.
+/// Interval between batches. Allows 1,000 revocations per second, like etcd's leaseRevokeRate, with
+/// one log entry each.
 const BATCH_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum expirations per second after a leader change: three quarters of the revocation rate (etcd's Promote). This leaves time
-/// to renew leases that were due together.
+/// Maximum expirations per second after a leader change: three quarters of the revocation rate
+/// (etcd's Promote). This leaves time to renew leases that were due together.
 const FAILOVER_EXPIRY_RATE_MAX: usize = 750;
 /// Maximum number of leases per checkpoint, as in etcd.
 const CHECKPOINT_BATCH_MAX: usize = 1000;
@@ -48,11 +53,12 @@ const PENDING_CHECKPOINT: u64 = u64::MAX;
 /// Settings for the leader's lease timers. Not replicated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LeaseFailoverSettings {
-    /// Time that a new leader adds to every lease: one election timeout, during which clients may have been unable to renew
-    /// (etcd's Promote).
+    /// Time that a new leader adds to every lease: one election timeout, during which clients may
+    /// have been unable to renew (etcd's Promote).
     pub extension: Duration,
-    /// Whether the leader checkpoints remaining TTLs in the log. Go members without `--experimental-enable-lease-checkpoint`
-    /// never clear a checkpoint, so as leaders they would cap every later renewal at its value.
+    /// Whether the leader checkpoints remaining TTLs in the log. Go members without
+    /// `--experimental-enable-lease-checkpoint` never clear a checkpoint, so as leaders they would
+    /// cap every later renewal at its value.
     pub checkpoints: bool,
 }
 
@@ -70,11 +76,13 @@ pub enum Renewal {
     Renewed {
         /// The TTL in seconds.
         ttl: i64,
-        /// The log holds a checkpoint from before this renewal, so the next leader could expire the lease early. Do not respond
-        /// to the client until a checkpoint of 0 has been applied after it in this term.
+        /// The log holds a checkpoint from before this renewal, so the next leader could expire the
+        /// lease early. Do not respond to the client until a checkpoint of 0 has been applied after
+        /// it in this term.
         checkpointed: bool,
     },
-    /// The lease has expired and its revocation is pending. Retry, because a new leader may still renew it first.
+    /// The lease has expired and its revocation is pending. Retry, because a new leader may still
+    /// renew it first.
     Expired,
     /// This member is not the leader.
     NotLeader,
@@ -91,7 +99,8 @@ pub struct LeaseCounts {
     pub renewed: u64,
     /// Leases that this member, as leader, revoked on expiry.
     pub expired: u64,
-    /// Non-cumulative histogram of granted TTLs, with upper bounds of 1, 2, 4, 8, … seconds and an overflow bucket.
+    /// Non-cumulative histogram of granted TTLs, with upper bounds of 1, 2, 4, 8, … seconds and an
+    /// overflow bucket.
     pub ttls: [u64; TTL_BUCKETS + 1],
     /// The sum of granted TTLs in seconds.
     pub ttl_seconds: u64,
@@ -136,7 +145,8 @@ struct LeaseTimer {
     expires_at: Instant,
     /// The lease's time in `schedule`. `None` if its revocation is pending.
     check_at: Option<Instant>,
-    /// Log index of the lease's last checkpoint in this term, or [`PENDING_CHECKPOINT`] if it is not in the log yet.
+    /// Log index of the lease's last checkpoint in this term, or [`PENDING_CHECKPOINT`] if it is
+    /// not in the log yet.
     checkpoint_index: u64,
     /// This leader expired the lease.
     expired: bool,
@@ -161,18 +171,25 @@ impl LeaseExpiryTracker {
             timer.expires_at = timer.expires_at + stall;
             timer.check_at = timer.check_at.map(|check_at| check_at + stall);
         }
-        timers.schedule = timers.schedule.iter().map(|&(check_at, id)| (check_at + stall, id)).collect();
+        timers.schedule =
+            timers.schedule.iter().map(|&(check_at, id)| (check_at + stall, id)).collect();
     }
 
     /// Starts the timers on becoming leader, from each lease's checkpointed TTL plus the extension.
     pub(crate) fn promote(&mut self, now: Instant, leases: &Leases) {
         self.now = now;
         let settings = self.settings;
-        let mut expiry: Vec<(Instant, i64)> =
-            leases.ttls().map(|(id, stored)| (now + seconds(stored.effective_ttl().max(1)) + settings.extension, id)).collect();
+        let mut expiry: Vec<(Instant, i64)> = leases
+            .ttls()
+            .map(|(id, stored)| {
+                (now + seconds(stored.effective_ttl().max(1)) + settings.extension, id)
+            })
+            .collect();
         expiry.sort_unstable();
         for index in FAILOVER_EXPIRY_RATE_MAX..expiry.len() {
-            expiry[index].0 = expiry[index].0.max(expiry[index - FAILOVER_EXPIRY_RATE_MAX].0 + Duration::from_secs(1));
+            expiry[index].0 = expiry[index]
+                .0
+                .max(expiry[index - FAILOVER_EXPIRY_RATE_MAX].0 + Duration::from_secs(1));
         }
         let mut timers = LeaseTimers::default();
         for (expiry, id) in expiry {
@@ -221,17 +238,20 @@ impl LeaseExpiryTracker {
         }
     }
 
-    /// Called for a no-op at `index`. If it replaces a revocation that a client has canceled, the lease must still expire.
+    /// Called for a no-op at `index`. If it replaces a revocation that a client has canceled, the
+    /// lease must still expire.
     pub(crate) fn on_skipped(&mut self, index: u64) {
         let Some(timers) = &self.timers else { return };
-        if let Some((&id, _)) = timers.pending_revokes.iter().find(|&(_, &proposed_at)| proposed_at == index) {
+        if let Some((&id, _)) =
+            timers.pending_revokes.iter().find(|&(_, &proposed_at)| proposed_at == index)
+        {
             self.on_revoke_applied(id, index);
             self.on_revoke_rejected(id);
         }
     }
 
-    /// Records that a command was proposed at `index`. A lease with a pending revocation, from any source, must not be revoked
-    /// again: by then a new lease might have the same id.
+    /// Records that a command was proposed at `index`. A lease with a pending revocation, from any
+    /// source, must not be revoked again: by then a new lease might have the same id.
     pub(crate) fn on_proposed(&mut self, index: u64, command: &Command) {
         let Some(timers) = &mut self.timers else { return };
         match command {
@@ -240,7 +260,9 @@ impl LeaseExpiryTracker {
                 timers.unschedule(*id);
             }
             Command::LeaseCheckpoint(checkpoints) => {
-                for checkpoint in checkpoints.iter().filter(|checkpoint| checkpoint.remaining_ttl > 0) {
+                for checkpoint in
+                    checkpoints.iter().filter(|checkpoint| checkpoint.remaining_ttl > 0)
+                {
                     if let Some(timer) = timers.by_lease.get_mut(&checkpoint.id) {
                         timer.checkpoint_index = index;
                     }
@@ -250,21 +272,27 @@ impl LeaseExpiryTracker {
         }
     }
 
-    /// Handles a keep-alive. The result is valid only if leadership is confirmed. `applied` is the last applied index.
+    /// Handles a keep-alive. The result is valid only if leadership is confirmed. `applied` is the
+    /// last applied index.
     pub(crate) fn renew(&mut self, id: i64, stored: StoredLeaseTtl, applied: u64) -> Renewal {
         let Some(timers) = &mut self.timers else { return Renewal::NotLeader };
         let Some(&timer) = timers.by_lease.get(&id) else { return Renewal::NotLeader };
-        // etcd's Renew waits for an expired lease to be revoked, whether or not the revocation has been issued yet.
+        // etcd's Renew waits for an expired lease to be revoked, whether or not the revocation has
+        // been issued yet.
         if timer.expired || timer.expires_at <= self.now {
             return Renewal::Expired;
         }
         // A lease with a pending revocation is not rescheduled.
         timers.renew(id, self.now + seconds(stored.ttl), self.now, self.settings.checkpoints);
         self.counts.renewed += 1;
-        Renewal::Renewed { ttl: stored.ttl, checkpointed: stored.remaining_ttl > 0 || timer.checkpoint_index > applied }
+        Renewal::Renewed {
+            ttl: stored.ttl,
+            checkpointed: stored.remaining_ttl > 0 || timer.checkpoint_index > applied,
+        }
     }
 
-    /// Seconds until expiry, truncated toward zero and negative if overdue. `None` unless this member is the leader.
+    /// Seconds until expiry, truncated toward zero and negative if overdue. `None` unless this
+    /// member is the leader.
     pub(crate) fn remaining_secs(&self, id: i64) -> Option<i64> {
         let timer = self.timers.as_ref()?.by_lease.get(&id)?;
         let remaining_secs = timer.expires_at.since(self.now).as_secs();
@@ -282,7 +310,10 @@ impl LeaseExpiryTracker {
     }
 
     pub(crate) fn deadline(&self) -> Instant {
-        let check_at = self.timers.as_ref().and_then(|timers| Some((timers.schedule.first()?.0, timers.next_batch_at)));
+        let check_at = self
+            .timers
+            .as_ref()
+            .and_then(|timers| Some((timers.schedule.first()?.0, timers.next_batch_at)));
         check_at.map_or(Instant::NEVER, |(check_at, next_batch_at)| check_at.max(next_batch_at))
     }
 
@@ -309,7 +340,9 @@ impl LeaseExpiryTracker {
             }
             timers.reschedule(id, next_check_at(now, expires_at, self.settings.checkpoints));
             let remaining_ttl = ceil_secs(expires_at.since(now));
-            if self.settings.checkpoints && leases.get(id).is_some_and(|stored| remaining_ttl < stored.effective_ttl()) {
+            if self.settings.checkpoints
+                && leases.get(id).is_some_and(|stored| remaining_ttl < stored.effective_ttl())
+            {
                 checkpoints.push(LeaseCheckpoint { id, remaining_ttl });
                 timers.mark_checkpoint_pending(id);
             }
@@ -325,7 +358,15 @@ impl LeaseExpiryTracker {
 impl LeaseTimers {
     fn set(&mut self, id: i64, expires_at: Instant, now: Instant, checkpoints: bool) {
         let check_at = next_check_at(now, expires_at, checkpoints);
-        self.by_lease.insert(id, LeaseTimer { expires_at, check_at: Some(check_at), checkpoint_index: 0, expired: false });
+        self.by_lease.insert(
+            id,
+            LeaseTimer {
+                expires_at,
+                check_at: Some(check_at),
+                checkpoint_index: 0,
+                expired: false,
+            },
+        );
         self.schedule.insert((check_at, id));
     }
 
@@ -382,7 +423,9 @@ fn seconds(seconds: i64) -> Duration {
 
 /// Rounds up to whole seconds, so that a checkpoint never expires a lease early.
 fn ceil_secs(duration: Duration) -> i64 {
-    i64::try_from(duration.as_secs()).unwrap_or(i64::MAX).saturating_add(i64::from(duration.subsec_nanos() > 0))
+    i64::try_from(duration.as_secs())
+        .unwrap_or(i64::MAX)
+        .saturating_add(i64::from(duration.subsec_nanos() > 0))
 }
 
 #[cfg(test)]

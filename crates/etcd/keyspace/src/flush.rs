@@ -4,8 +4,9 @@
 //!   flush() ──▶ FlushBatch ──▶ written in the background, in one transaction ──▶ flushed()
 //! ```
 //!
-//! Each batch carries its applied position. The data file therefore always holds a consistent state at some position, and the log
-//! supplies the rest. The next flush waits until the previous one is durable.
+//! Each batch carries its applied position. The data file therefore always holds a consistent state
+//! at some position, and the log supplies the rest. The next flush waits until the previous one is
+//! durable.
 
 use crate::{KeyChangeList, Keyspace, Revision, UnwrittenChanges, ValueStore};
 use alloc::vec::Vec;
@@ -34,7 +35,13 @@ impl<V: ValueStore> Keyspace<V> {
     pub fn flush(&mut self) -> FlushBatch {
         assert!(!self.is_unfinished(), "cannot flush a partially applied command");
         let UnwrittenChanges { changes, removed } = self.values.take_unwritten();
-        FlushBatch { applied: self.applied, head: self.head().into(), leases: self.leases.take_dirty(), changes, removed }
+        FlushBatch {
+            applied: self.applied,
+            head: self.head().into(),
+            leases: self.leases.take_dirty(),
+            changes,
+            removed,
+        }
     }
 
     /// Marks the last flush as durable.

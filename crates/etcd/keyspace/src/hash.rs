@@ -1,31 +1,36 @@
 //! HashKV: the checksum with which etcd members verify that their histories match.
 //!
-//! It is the CRC-32C of `key`, followed by etcd's row for each change up to the requested revision, in order. A row is the
-//! revision (8 bytes main, `_`, 8 bytes sub, and `t` for a tombstone) and the mvccpb.KeyValue. Two kinds of rows are excluded:
+//! It is the CRC-32C of `key`, followed by etcd's row for each change up to the requested revision,
+//! in order. A row is the revision (8 bytes main, `_`, 8 bytes sub, and `t` for a tombstone) and
+//! the mvccpb.KeyValue. Two kinds of rows are excluded:
 //!
-//! - Changes below the compaction revision that are not their key's latest at the requested revision, unless no key exists at
-//!   that revision.
+//! - Changes below the compaction revision that are not their key's latest at the requested
+//!   revision, unless no key exists at that revision.
 //! - Tombstones exactly at the compaction revision, which members before 3.5.16 do not keep.
 //!
-//! Hashing reads the entire history, so it is incremental. A [`HashInProgress`] tracks the position and pins the rows it needs
-//! against sweeps.
+//! Hashing reads the entire history, so it is incremental. A [`HashInProgress`] tracks the position
+//! and pins the rows it needs against sweeps.
 //!
 //! ```text
 //!   begin ──▶ does any key exist at that revision? ──▶ the rows, in order ──▶ checksum
 //! ```
 //!
-//! As in etcd, each compaction also hashes the history up to its revision, relative to the *previous* compaction, since that data
-//! is gone afterward. The most recent of these hashes are cached and returned for requests at exactly that revision (etcd:
-//! hashStorage), so members can compare each compaction at no extra cost.
+//! As in etcd, each compaction also hashes the history up to its revision, relative to the
+//! *previous* compaction, since that data is gone afterward. The most recent of these hashes are
+//! cached and returned for requests at exactly that revision (etcd: hashStorage), so members can
+//! compare each compaction at no extra cost.
 //!
-//! etcd's older Hash RPC covers the entire database file, in which the changes that survive compaction are one bucket of several.
-//! The caller supplies the bytes before and after that bucket ([`Keyspace::begin_full_hash`]).
+//! etcd's older Hash RPC covers the entire database file, in which the changes that survive
+//! compaction are one bucket of several. The caller supplies the bytes before and after that bucket
+//! ([`Keyspace::begin_full_hash`]).
 
 mod row;
 
 use crate::checksum::Checksum;
 use crate::view::BorrowedKeyspaceView;
-use crate::{HashKv, KeyChange, KeyRange, Keyspace, KeyspaceError, ReadValues, Revision, ValueStore};
+use crate::{
+    HashKv, KeyChange, KeyRange, Keyspace, KeyspaceError, ReadValues, Revision, ValueStore,
+};
 use alloc::vec::Vec;
 use bytes::Bytes;
 pub use row::etcd_row;
@@ -57,8 +62,8 @@ pub struct HashInProgress {
 #[derive(Debug)]
 pub(crate) struct CompactionHash {
     hash: HashKv,
-    /// False if only a tombstone remained. A member that has not applied the compaction yet then computes a different hash for
-    /// the same revision.
+    /// False if only a tombstone remained. A member that has not applied the compaction yet then
+    /// computes a different hash for the same revision.
     comparable: bool,
 }
 
@@ -67,7 +72,8 @@ pub(crate) struct CompactionHash {
 enum HashSubject {
     /// The history, for a HashKV request.
     History,
-    /// The history, for a compaction. In this case etcd counts a tombstone exactly at `upto` as retained.
+    /// The history, for a compaction. In this case etcd counts a tombstone exactly at `upto` as
+    /// retained.
     Compaction,
     /// The entire database. Holds the bytes that follow the history.
     Full(Vec<u8>),
@@ -84,9 +90,14 @@ enum Stage {
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// Starts hashing the history up to a revision, or 0 for the current one. Must be paired with [`Keyspace::end_hash`].
+    /// Starts hashing the history up to a revision, or 0 for the current one. Must be paired with
+    /// [`Keyspace::end_hash`].
     pub fn begin_hash(&mut self, requested: i64) -> Result<HashInProgress, KeyspaceError> {
-        let mut hash_state = match self.hashes.iter().find(|cached_hash| cached_hash.hash.hash_revision == requested) {
+        let mut hash_state = match self
+            .hashes
+            .iter()
+            .find(|cached_hash| cached_hash.hash.hash_revision == requested)
+        {
             Some(cached_hash) => self.cached_hash(cached_hash.hash),
             None => self.hash_state(requested)?,
         };
@@ -94,8 +105,8 @@ impl<V: ValueStore> Keyspace<V> {
         Ok(hash_state)
     }
 
-    /// Starts hashing the entire current database: `prefix`, all rows that survive the last compaction, and `suffix`. Must be
-    /// paired with [`Keyspace::end_hash`].
+    /// Starts hashing the entire current database: `prefix`, all rows that survive the last
+    /// compaction, and `suffix`. Must be paired with [`Keyspace::end_hash`].
     pub fn begin_full_hash(&mut self, prefix: &[u8], suffix: Vec<u8>) -> HashInProgress {
         let mut checksum = Checksum::new();
         checksum.update(prefix);
@@ -119,10 +130,14 @@ impl<V: ValueStore> Keyspace<V> {
         }
     }
 
-    /// Computes the hash in one step. Bypasses the cached compaction hashes, so the result depends only on the log.
+    /// Computes the hash in one step. Bypasses the cached compaction hashes, so the result depends
+    /// only on the log.
     pub(crate) fn hash_kv(&self, requested: i64) -> Result<HashKv, KeyspaceError> {
         let mut hash_state = self.hash_state(requested)?;
-        Ok(self.view().advance_hash(&mut hash_state, &mut usize::MAX.clone()).expect("budget is unlimited"))
+        Ok(self
+            .view()
+            .advance_hash(&mut hash_state, &mut usize::MAX.clone())
+            .expect("budget is unlimited"))
     }
 
     fn hash_state(&self, requested: i64) -> Result<HashInProgress, KeyspaceError> {
@@ -188,9 +203,14 @@ impl<V: ValueStore> Keyspace<V> {
         self.end_hash(hash_state);
     }
 
-    /// The compaction hashes that any member reproduces, whether or not it has applied that compaction yet.
+    /// The compaction hashes that any member reproduces, whether or not it has applied that
+    /// compaction yet.
     pub(crate) fn comparable_hashes(&self) -> Vec<HashKv> {
-        self.hashes.iter().filter(|cached_hash| cached_hash.comparable).map(|cached_hash| cached_hash.hash).collect()
+        self.hashes
+            .iter()
+            .filter(|cached_hash| cached_hash.comparable)
+            .map(|cached_hash| cached_hash.hash)
+            .collect()
     }
 
     /// Blocks the sweep of every compaction after `compacted`. Returns the pin id.
@@ -203,7 +223,11 @@ impl<V: ValueStore> Keyspace<V> {
 }
 
 impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
-    pub(crate) fn advance_hash(&self, hash_state: &mut HashInProgress, budget: &mut usize) -> Option<HashKv> {
+    pub(crate) fn advance_hash(
+        &self,
+        hash_state: &mut HashInProgress,
+        budget: &mut usize,
+    ) -> Option<HashKv> {
         if let Stage::FindLiveKey(from) = &hash_state.stage {
             let from = from.clone();
             let (next, any_key_exists) = self.any_key_exists(hash_state, &from, budget);
@@ -239,8 +263,14 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         }
     }
 
-    /// Returns the key to resume from if the budget ran out, and whether etcd would retain any change at or before `upto`.
-    fn any_key_exists(&self, hash_state: &mut HashInProgress, from: &Bytes, budget: &mut usize) -> (Option<Bytes>, bool) {
+    /// Returns the key to resume from if the budget ran out, and whether etcd would retain any
+    /// change at or before `upto`.
+    fn any_key_exists(
+        &self,
+        hash_state: &mut HashInProgress,
+        from: &Bytes,
+        budget: &mut usize,
+    ) -> (Option<Bytes>, bool) {
         let upto = hash_state.upto;
         for (key, history) in self.index.range(KeyRange::Span(from, None)) {
             if *budget == 0 {
@@ -251,9 +281,13 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
                 hash_state.only_tombstone = false;
                 return (None, true);
             }
-            let deleted_at_end =
-                || history.newest_upto(upto).is_some_and(|key_rev| key_rev.is_deletion() && key_rev.at.main == upto);
-            hash_state.only_tombstone |= matches!(hash_state.subject, HashSubject::Compaction) && deleted_at_end();
+            let deleted_at_end = || {
+                history
+                    .newest_upto(upto)
+                    .is_some_and(|key_rev| key_rev.is_deletion() && key_rev.at.main == upto)
+            };
+            hash_state.only_tombstone |=
+                matches!(hash_state.subject, HashSubject::Compaction) && deleted_at_end();
         }
         (None, hash_state.only_tombstone)
     }
@@ -267,12 +301,15 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         budget: &mut usize,
     ) -> Option<Revision> {
         let mut row = Vec::new();
-        for (at, change) in self.values.scan(from).take_while(|(at, _)| at.main <= hash_state.upto) {
+        for (at, change) in self.values.scan(from).take_while(|(at, _)| at.main <= hash_state.upto)
+        {
             if *budget == 0 {
                 return Some(at);
             }
             *budget -= 1;
-            if at.main <= hash_state.compacted && !self.is_hashed(hash_state, at, &change, any_key_exists) {
+            if at.main <= hash_state.compacted
+                && !self.is_hashed(hash_state, at, &change, any_key_exists)
+            {
                 continue;
             }
             row.clear();
@@ -284,12 +321,19 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     }
 
     /// Whether a change at or below the compaction revision is included in the hash.
-    fn is_hashed(&self, hash_state: &HashInProgress, at: Revision, change: &KeyChange, any_key_exists: bool) -> bool {
+    fn is_hashed(
+        &self,
+        hash_state: &HashInProgress,
+        at: Revision,
+        change: &KeyChange,
+        any_key_exists: bool,
+    ) -> bool {
         let Some(history) = self.index.history(change.key()) else { return false };
         if matches!(hash_state.subject, HashSubject::Full(_)) {
             return history.survives_compaction(at, hash_state.compacted);
         }
-        let deleted_at_compaction = at.main == hash_state.compacted && matches!(change, KeyChange::Delete { .. });
+        let deleted_at_compaction =
+            at.main == hash_state.compacted && matches!(change, KeyChange::Delete { .. });
         if any_key_exists {
             history.hashed_change(hash_state.upto).is_some_and(|key_rev| key_rev.at == at)
         } else {

@@ -8,9 +8,9 @@
 //!   ╰─ created 2 ───────╯      ╰─ created 8 ─…
 //! ```
 //!
-//! This module uses one flat list, oldest first. Each entry stores the create revision and version that etcd derives from the
-//! generation. A tombstone has version 0. The latest entry is stored inline, so the common case of a key written once needs no
-//! list.
+//! This module uses one flat list, oldest first. Each entry stores the create revision and version
+//! that etcd derives from the generation. A tombstone has version 0. The latest entry is stored
+//! inline, so the common case of a key written once needs no list.
 
 use crate::shared_map::{Counted, LiveCount, SharedMap};
 use crate::value_length::ValueLength;
@@ -50,7 +50,14 @@ impl KeyRevision {
     pub(crate) fn without_value(self, key: &Bytes, lease: i64) -> KeyValue {
         let create_revision = self.created;
         let mod_revision = self.at.main;
-        KeyValue { key: key.clone(), create_revision, mod_revision, version: self.version, value: Bytes::new(), lease }
+        KeyValue {
+            key: key.clone(),
+            create_revision,
+            mod_revision,
+            version: self.version,
+            value: Bytes::new(),
+            lease,
+        }
     }
 
     pub(crate) fn is_deletion(self) -> bool {
@@ -79,7 +86,9 @@ struct CreateRevisionAndVersion {
 
 impl Counted for CreateRevisionAndVersion {}
 
-fn key_rev(&(at, CreateRevisionAndVersion { created, version }): &(Revision, CreateRevisionAndVersion)) -> KeyRevision {
+fn key_rev(
+    &(at, CreateRevisionAndVersion { created, version }): &(Revision, CreateRevisionAndVersion),
+) -> KeyRevision {
     KeyRevision { at, created, version }
 }
 
@@ -111,7 +120,12 @@ pub(crate) enum PruneOutcome {
 
 impl KeyHistory {
     pub(crate) fn new(key_rev: KeyRevision) -> KeyHistory {
-        KeyHistory { latest: key_rev, older: SharedMap::default(), lease: 0, value_length: ValueLength::new(None) }
+        KeyHistory {
+            latest: key_rev,
+            older: SharedMap::default(),
+            lease: 0,
+            value_length: ValueLength::new(None),
+        }
     }
 
     pub(crate) fn latest(&self) -> KeyRevision {
@@ -120,7 +134,10 @@ impl KeyHistory {
 
     /// The changes at or after `from`, oldest first.
     pub(crate) fn changes_from(&self, from: Revision) -> impl Iterator<Item = KeyRevision> {
-        self.older.iter_from(&from).map(key_rev).chain(Some(self.latest).filter(|latest| latest.at >= from))
+        self.older
+            .iter_from(&from)
+            .map(key_rev)
+            .chain(Some(self.latest).filter(|latest| latest.at >= from))
     }
 
     /// Whether the key exists now.
@@ -129,20 +146,30 @@ impl KeyHistory {
     }
 
     pub(crate) fn push(&mut self, key_rev: KeyRevision) {
-        assert!(self.latest.at < key_rev.at, "key revision out of order: {} after {}", key_rev.at, self.latest.at);
+        assert!(
+            self.latest.at < key_rev.at,
+            "key revision out of order: {} after {}",
+            key_rev.at,
+            self.latest.at
+        );
         let KeyRevision { at, created, version } = core::mem::replace(&mut self.latest, key_rev);
         self.older.insert(&at, CreateRevisionAndVersion { created, version });
         self.value_length = ValueLength::new(None);
     }
 
-    /// Whether `key_rev` is a valid first entry. After a compaction, a history may start mid-generation or with a tombstone.
+    /// Whether `key_rev` is a valid first entry. After a compaction, a history may start
+    /// mid-generation or with a tombstone.
     pub(crate) fn can_begin(key_rev: KeyRevision, compacted: i64) -> bool {
         key_rev.at.main <= compacted || key_rev == KeyRevision::creation(key_rev.at)
     }
 
     /// Whether `key_rev` is a valid next entry.
     pub(crate) fn can_follow(&self, key_rev: KeyRevision) -> bool {
-        let is_consistent = if key_rev.is_deletion() { self.is_alive() } else { key_rev == self.latest.put(key_rev.at) };
+        let is_consistent = if key_rev.is_deletion() {
+            self.is_alive()
+        } else {
+            key_rev == self.latest.put(key_rev.at)
+        };
         is_consistent && self.latest.at < key_rev.at
     }
 
@@ -166,11 +193,13 @@ impl KeyHistory {
 
     /// Like `get`, at a sub-revision that may be in the middle of a transaction.
     pub(crate) fn get_upto(&self, upto: Revision) -> Option<KeyRevision> {
-        let newest = if self.latest.at <= upto { self.latest } else { key_rev(self.older.floor(&upto)?) };
+        let newest =
+            if self.latest.at <= upto { self.latest } else { key_rev(self.older.floor(&upto)?) };
         (!newest.is_deletion()).then_some(newest)
     }
 
-    /// The lease at `key_rev`, if that is the latest change. Earlier leases are only in the value store.
+    /// The lease at `key_rev`, if that is the latest change. Earlier leases are only in the value
+    /// store.
     pub(crate) fn lease_at(&self, key_rev: KeyRevision) -> Option<i64> {
         (key_rev.at == self.latest.at).then_some(self.lease)
     }
@@ -180,8 +209,8 @@ impl KeyHistory {
         (key_rev.at == self.latest.at).then_some(&self.value_length)
     }
 
-    /// The change that etcd's HashKV includes for this key at `main`: the last put, if the key existed then. If the key was
-    /// deleted and put again within `main`, etcd treats it as deleted.
+    /// The change that etcd's HashKV includes for this key at `main`: the last put, if the key
+    /// existed then. If the key was deleted and put again within `main`, etcd treats it as deleted.
     pub(crate) fn hashed_change(&self, main: i64) -> Option<KeyRevision> {
         let deleted_at_main = || {
             self.older
@@ -193,19 +222,26 @@ impl KeyHistory {
         self.get(main).filter(|key_rev| key_rev.at.main < main || !deleted_at_main())
     }
 
-    /// Whether the change at `at` survives a compaction at `compacted`. All newer changes survive, as does the latest of the rest
-    /// unless it is an older tombstone. A tombstone exactly at `compacted` is kept for watchers that start there (etcd since
-    /// 3.5.16).
+    /// Whether the change at `at` survives a compaction at `compacted`. All newer changes survive,
+    /// as does the latest of the rest unless it is an older tombstone. A tombstone exactly at
+    /// `compacted` is kept for watchers that start there (etcd since 3.5.16).
     pub(crate) fn survives_compaction(&self, at: Revision, compacted: i64) -> bool {
         if at.main > compacted {
             return true;
         }
-        self.newest_upto(compacted).is_some_and(|key_rev| key_rev.at == at && !(key_rev.is_deletion() && at.main < compacted))
+        self.newest_upto(compacted).is_some_and(|key_rev| {
+            key_rev.at == at && !(key_rev.is_deletion() && at.main < compacted)
+        })
     }
 
-    /// Removes the changes that do not survive a compaction at `compacted`, oldest first. Each costs one unit of `budget` and is
-    /// passed to `on_pruned`.
-    pub(crate) fn prune(&mut self, compacted: i64, budget: &mut usize, on_pruned: &mut impl FnMut(Revision)) -> PruneOutcome {
+    /// Removes the changes that do not survive a compaction at `compacted`, oldest first. Each
+    /// costs one unit of `budget` and is passed to `on_pruned`.
+    pub(crate) fn prune(
+        &mut self,
+        compacted: i64,
+        budget: &mut usize,
+        on_pruned: &mut impl FnMut(Revision),
+    ) -> PruneOutcome {
         while let Some(&(oldest, _)) = self.older.first() {
             if self.survives_compaction(oldest, compacted) {
                 return PruneOutcome::Keep;
@@ -250,7 +286,9 @@ mod tests {
     #[test]
     fn reads_key_at_past_revisions() {
         let history = history();
-        let read_at = |main| history.get(main).map(|key_rev| (key_rev.at.main, key_rev.created, key_rev.version));
+        let read_at = |main| {
+            history.get(main).map(|key_rev| (key_rev.at.main, key_rev.created, key_rev.version))
+        };
         assert_eq!(read_at(1), None);
         assert_eq!(read_at(2), Some((2, 2, 1)));
         assert_eq!(read_at(4), Some((3, 2, 2)));
@@ -262,10 +300,20 @@ mod tests {
 
     #[test]
     fn compaction_keeps_visible_and_later_changes() {
-        for (compacted, expected) in
-            [(1, vec![]), (2, vec![]), (3, vec![2]), (4, vec![2]), (5, vec![2, 3]), (6, vec![2, 3, 5]), (8, vec![2, 3, 5])]
-        {
-            assert_eq!(prune(&mut history(), compacted), (PruneOutcome::Keep, expected), "at {compacted}");
+        for (compacted, expected) in [
+            (1, vec![]),
+            (2, vec![]),
+            (3, vec![2]),
+            (4, vec![2]),
+            (5, vec![2, 3]),
+            (6, vec![2, 3, 5]),
+            (8, vec![2, 3, 5]),
+        ] {
+            assert_eq!(
+                prune(&mut history(), compacted),
+                (PruneOutcome::Keep, expected),
+                "at {compacted}"
+            );
         }
         assert_eq!(prune(&mut history(), 9), (PruneOutcome::Keep, vec![2, 3, 5, 8]));
     }

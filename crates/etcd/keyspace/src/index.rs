@@ -1,6 +1,7 @@
 //! The in-memory index from keys to their revision histories.
 //!
-//! Counts, deletions, key listings and most response sizes (`value_length`) need only the index. Startup reads no values either.
+//! Counts, deletions, key listings and most response sizes (`value_length`) need only the index.
+//! Startup reads no values either.
 
 use crate::gaps::Gaps;
 use crate::history::{KeyHistory, KeyRevision, PruneOutcome};
@@ -41,7 +42,8 @@ pub(crate) struct DeletedKey<'a> {
 impl Index {
     /// The number of live keys, without the empty key that ends a gap.
     pub(crate) fn live_keys(&self) -> u64 {
-        self.keys.live_count() as u64 - u64::from(self.history(b"").is_some_and(KeyHistory::is_alive))
+        self.keys.live_count() as u64
+            - u64::from(self.history(b"").is_some_and(KeyHistory::is_alive))
     }
 
     pub(crate) fn history(&self, key: &[u8]) -> Option<&KeyHistory> {
@@ -60,7 +62,10 @@ impl Index {
     }
 
     /// The histories of `first` and all later keys, in order.
-    pub(crate) fn starting_at<'a>(&'a self, first: &Bytes) -> impl Iterator<Item = &'a (Bytes, KeyHistory)> + use<'a> {
+    pub(crate) fn starting_at<'a>(
+        &'a self,
+        first: &Bytes,
+    ) -> impl Iterator<Item = &'a (Bytes, KeyHistory)> + use<'a> {
         self.keys.iter_from(first)
     }
 
@@ -75,23 +80,41 @@ impl Index {
     }
 
     /// Like `count`, but returns `None` rather than visit more than `leaves_max` leaves.
-    pub(crate) fn count_within(&self, range: KeyRange<'_>, at: i64, leaves_max: usize) -> Option<i64> {
+    pub(crate) fn count_within(
+        &self,
+        range: KeyRange<'_>,
+        at: i64,
+        leaves_max: usize,
+    ) -> Option<i64> {
         match range {
-            KeyRange::One(key) => Some(self.history(key).is_some_and(|history| history.is_live_at(at)).into()),
+            KeyRange::One(key) => {
+                Some(self.history(key).is_some_and(|history| history.is_live_at(at)).into())
+            }
             KeyRange::Span(first, end) => self.keys.count(first, end, at, leaves_max),
         }
     }
 
     /// Puts a key and attaches it to `lease`.
-    pub(crate) fn put(&mut self, key: &Bytes, at: Revision, lease: i64, value_bytes: usize) -> PutOutcome {
+    pub(crate) fn put(
+        &mut self,
+        key: &Bytes,
+        at: Revision,
+        lease: i64,
+        value_bytes: usize,
+    ) -> PutOutcome {
         self.keys.edit(key, |leaf| {
-            let key_rev = if leaf.has_key { leaf.entries[leaf.at].1.latest().put(at) } else { KeyRevision::creation(at) };
+            let key_rev = if leaf.has_key {
+                leaf.entries[leaf.at].1.latest().put(at)
+            } else {
+                KeyRevision::creation(at)
+            };
             push_change(leaf, key, key_rev, lease, Some(value_bytes))
         })
     }
 
-    /// Deletes the live keys in `range` in order, at consecutive sub-revisions from `at`. Each visited key costs one unit of
-    /// `budget`. Returns the number deleted and, if unfinished, the key to resume from.
+    /// Deletes the live keys in `range` in order, at consecutive sub-revisions from `at`. Each
+    /// visited key costs one unit of `budget`. Returns the number deleted and, if unfinished, the
+    /// key to resume from.
     pub(crate) fn delete(
         &mut self,
         range: KeyRange<'_>,
@@ -109,7 +132,12 @@ impl Index {
                 let last_put = history.latest().at;
                 history.push(KeyRevision::deletion(at));
                 *count_delta += LiveCount { alive: -1, since: at.main };
-                on_deleted(DeletedKey { key, at, last_put, lease: core::mem::take(&mut history.lease) });
+                on_deleted(DeletedKey {
+                    key,
+                    at,
+                    last_put,
+                    lease: core::mem::take(&mut history.lease),
+                });
                 at.sub += 1;
             }
             PruneOutcome::Keep
@@ -122,9 +150,16 @@ impl Index {
         self.keys.insert(&copy_key(key), history);
     }
 
-    /// Restores a change from a snapshot, in revision order. Returns the index's copy of the key, or `None` if the change is
-    /// inconsistent with its history. Compacted but unswept changes are accepted.
-    pub(crate) fn restore(&mut self, key: &Bytes, key_rev: KeyRevision, lease: i64, compacted: i64) -> Option<Bytes> {
+    /// Restores a change from a snapshot, in revision order. Returns the index's copy of the key,
+    /// or `None` if the change is inconsistent with its history. Compacted but unswept changes are
+    /// accepted.
+    pub(crate) fn restore(
+        &mut self,
+        key: &Bytes,
+        key_rev: KeyRevision,
+        lease: i64,
+        compacted: i64,
+    ) -> Option<Bytes> {
         self.keys.edit(key, |leaf| {
             let is_consistent = if leaf.has_key {
                 leaf.entries[leaf.at].1.can_follow(key_rev)
@@ -135,8 +170,9 @@ impl Index {
         })
     }
 
-    /// Prunes the keys in `from..end` after a compaction at `compacted`. Each pruned change, or each key with nothing to prune,
-    /// costs one unit of `budget`. Returns the key to resume from, if unfinished.
+    /// Prunes the keys in `from..end` after a compaction at `compacted`. Each pruned change, or
+    /// each key with nothing to prune, costs one unit of `budget`. Returns the key to resume from,
+    /// if unfinished.
     pub(crate) fn prune(
         &mut self,
         compacted: i64,
@@ -145,21 +181,23 @@ impl Index {
         budget: &mut usize,
         mut on_pruned: impl FnMut(Revision),
     ) -> Option<Bytes> {
-        // Counts need no update: a removed key has not existed since the compaction, and earlier revisions are unreadable.
+        // Counts need no update: a removed key has not existed since the compaction, and earlier
+        // revisions are unreadable.
         self.walk(KeyRange::Span(from, end), &mut |_, history, _| {
             if *budget == 0 {
                 return PruneOutcome::Incomplete;
             }
             let before = *budget;
             let outcome = history.prune(compacted, budget, &mut on_pruned);
-            // Charge for the visit only if nothing was pruned, so that a budget of one makes progress.
+            // Charge for the visit only if nothing was pruned, so that a budget of one makes
+            // progress.
             *budget -= usize::from(*budget == before);
             outcome
         })
     }
 
-    /// Calls `visit` on each history in `range`, in order. Its result keeps the key, removes it, or stops the walk and returns
-    /// the key to resume from.
+    /// Calls `visit` on each history in `range`, in order. Its result keeps the key, removes it, or
+    /// stops the walk and returns the key to resume from.
     fn walk(
         &mut self,
         range: KeyRange<'_>,
@@ -169,8 +207,9 @@ impl Index {
         let mut next_leaf = None;
         let mut resume_key = None;
         loop {
-            next_leaf =
-                self.keys.edit(next_leaf.as_ref().unwrap_or(first), |LeafMut { entries, mut at, next, count_delta, .. }| {
+            next_leaf = self.keys.edit(
+                next_leaf.as_ref().unwrap_or(first),
+                |LeafMut { entries, mut at, next, count_delta, .. }| {
                     while let Some((key, history)) = entries.get_mut(at) {
                         if is_past_end(key, range) {
                             return None;
@@ -185,7 +224,8 @@ impl Index {
                         }
                     }
                     next.filter(|next| !is_past_end(next, range)).cloned()
-                });
+                },
+            );
             if next_leaf.is_none() {
                 return resume_key;
             }
@@ -212,7 +252,11 @@ fn push_change(
     history.value_length = ValueLength::new(value_bytes);
     let LiveCount { alive, since } = history.count();
     *leaf.count_delta += LiveCount { alive: alive - i64::from(was_alive), since };
-    PutOutcome { key: key.clone(), key_rev, old_lease: core::mem::replace(&mut history.lease, lease) }
+    PutOutcome {
+        key: key.clone(),
+        key_rev,
+        old_lease: core::mem::replace(&mut history.lease, lease),
+    }
 }
 
 /// Whether `key`, which must not precede `range`, is past its end.
@@ -248,18 +292,34 @@ mod tests {
             let second = key(rng.below(keys));
             let at = Revision::new(main, 0);
             match rng.below(3_000) {
-                0 => drop(index.delete(KeyRange::Span(&first, Some(&second)), at, &mut usize::MAX.clone(), |_| {})),
-                1 => drop(index.delete(KeyRange::Span(&first, None), at, &mut usize::MAX.clone(), |_| {})),
+                0 => drop(index.delete(
+                    KeyRange::Span(&first, Some(&second)),
+                    at,
+                    &mut usize::MAX.clone(),
+                    |_| {},
+                )),
+                1 => drop(index.delete(
+                    KeyRange::Span(&first, None),
+                    at,
+                    &mut usize::MAX.clone(),
+                    |_| {},
+                )),
                 2..10 => {
                     compacted = compacted.max(main - 1 - rng.below(500) as i64);
                     index.prune(compacted, &Bytes::new(), None, &mut { usize::MAX }, |_| {});
                 }
-                10..500 => drop(index.delete(KeyRange::One(&first), at, &mut usize::MAX.clone(), |_| {})),
+                10..500 => {
+                    drop(index.delete(KeyRange::One(&first), at, &mut usize::MAX.clone(), |_| {}))
+                }
                 _ => drop(index.put(&first, at, 0, 0)),
             }
             if main % 50 == 0 {
                 let past = main - rng.below((main - compacted) as u64 + 1) as i64;
-                for range in [KeyRange::Span(&first, Some(&second)), KeyRange::Span(&first, None), KeyRange::One(&first)] {
+                for range in [
+                    KeyRange::Span(&first, Some(&second)),
+                    KeyRange::Span(&first, None),
+                    KeyRange::One(&first),
+                ] {
                     for at in [main, past] {
                         assert_eq!(
                             index.count(range, at),
@@ -292,9 +352,13 @@ mod tests {
         let end = key(90_010);
         let range = KeyRange::Span(&first, Some(&end));
         assert_eq!(index.count_within(range, newest, 2), Some(90_000));
-        // A count at a past revision also visits the leaves in which keys were created or deleted since.
+        // A count at a past revision also visits the leaves in which keys were created or deleted
+        // since.
         index.delete(KeyRange::One(&key(50_000)), Revision::new(newest + 1, 0), &mut 1, |_| {});
-        assert_eq!((index.count_within(range, newest, 2), index.count_within(range, newest, 3)), (None, Some(90_000)));
+        assert_eq!(
+            (index.count_within(range, newest, 2), index.count_within(range, newest, 3)),
+            (None, Some(90_000))
+        );
         assert_eq!(index.count(range, newest + 1), 89_999);
     }
 }

@@ -37,7 +37,8 @@ struct Lease {
 #[derive(Debug)]
 pub(crate) struct Leases {
     leases: BTreeMap<i64, Lease>,
-    /// For each snapshot in progress, the prior state of the leases changed since it started. `None` if the lease did not exist.
+    /// For each snapshot in progress, the prior state of the leases changed since it started.
+    /// `None` if the lease did not exist.
     pre_images: SmallMap<u64, BTreeMap<i64, Option<StoredLeaseTtl>>>,
     /// The leases changed since the last flush. `None` if dirty tracking is disabled.
     dirty: Option<BTreeSet<i64>>,
@@ -146,7 +147,10 @@ impl Leases {
             encode_lease(ttls, &mut row);
             Bytes::from(row)
         };
-        dirty.into_iter().map(|id| (id, self.leases.get(&id).map(|lease| row(lease.ttls)))).collect()
+        dirty
+            .into_iter()
+            .map(|id| (id, self.leases.get(&id).map(|lease| row(lease.ttls))))
+            .collect()
     }
 
     /// Restores a lease from a snapshot.
@@ -167,11 +171,16 @@ impl Leases {
     }
 
     /// The first lease after `after` that existed when `snapshot` began, as it was then.
-    pub(crate) fn next_pinned(&self, snapshot: u64, mut after: Option<i64>) -> Option<(i64, StoredLeaseTtl)> {
+    pub(crate) fn next_pinned(
+        &self,
+        snapshot: u64,
+        mut after: Option<i64>,
+    ) -> Option<(i64, StoredLeaseTtl)> {
         let pre_images = self.pre_images.get(&snapshot)?;
         loop {
             let bounds = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-            let current = self.leases.range(bounds).next().map(|(&id, lease)| (id, Some(lease.ttls)));
+            let current =
+                self.leases.range(bounds).next().map(|(&id, lease)| (id, Some(lease.ttls)));
             let saved = pre_images.range(bounds).next().map(|(&id, &ttls)| (id, ttls));
             let (id, ttls) = match (current, saved) {
                 (Some(current), Some(saved)) if current.0 < saved.0 => current,

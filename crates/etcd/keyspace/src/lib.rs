@@ -1,8 +1,9 @@
 //! etcd's state machine, without I/O.
 //!
-//! The store is multi-version: each write creates a new *revision*, which stays readable until it is *compacted*. A transaction
-//! compares, then reads and writes at one revision. Revoking a *lease* deletes its attached keys. Membership, alarms and the
-//! cluster version are replicated through the same log, so they also live here.
+//! The store is multi-version: each write creates a new *revision*, which stays readable until it
+//! is *compacted*. A transaction compares, then reads and writes at one revision. Revoking a
+//! *lease* deletes its attached keys. Membership, alarms and the cluster version are replicated
+//! through the same log, so they also live here.
 //!
 //! ```text
 //!                      ┌ check ┐  rejects invalid requests early, with etcd's messages
@@ -14,9 +15,10 @@
 //!   WatchDispatcher ── pulls new events for watchers after each loop iteration
 //! ```
 //!
-//! Given the same log, the behavior matches [Go etcd](GoRelease), down to the order of sub-revisions and checks: Quorate and Go members
-//! must hold identical state (see [`Query::HashKv`]). Where etcd would crash, this implementation continues, as documented in
-//! each case.
+//! Given the same log, the behavior matches [Go etcd](GoRelease), down to the order of
+//! sub-revisions and checks: Quorate and Go members must hold identical state (see
+//! [`Query::HashKv`]). Where etcd would crash, this implementation continues, as documented in each
+//! case.
 //!
 //! The crate is `no_std`, but its checksum library uses `std` to detect CPU features.
 
@@ -70,13 +72,14 @@ mod watch;
 mod write;
 
 pub use auth::{
-    AccessRules, AuthError, AuthRequest, AuthResponse, AuthStore, Caller, LoginEvent, PasswordHash, Permission, PermissionKind,
-    PermissionQuery, ROOT, Role, StoredPasswordHash, User,
+    AccessRules, AuthError, AuthRequest, AuthResponse, AuthStore, Caller, LoginEvent, PasswordHash,
+    Permission, PermissionKind, PermissionQuery, ROOT, Role, StoredPasswordHash, User,
 };
 pub use build::{KeyspaceBuilder, RowError};
 pub use check::{MAX_TXN_OPS, check_delete_range, check_put, check_range, check_txn};
 pub use command::{
-    Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, DowngradeState, LeaseCheckpoint, LeaseGrantRequest, MemberChange,
+    Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, DowngradeState, LeaseCheckpoint,
+    LeaseGrantRequest, MemberChange,
 };
 pub use deferred::{DeferredResponse, KeyList};
 pub use error::KeyspaceError;
@@ -91,21 +94,24 @@ pub use range::KeyRange;
 pub use read_view::{RangeCursor, ReadView, SpaceCursor};
 pub use release::GoRelease;
 pub use request::{
-    CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Op, PutRequest, RangeRequest, SortOrder,
-    SortTarget, TxnRequest,
+    CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, Op,
+    PutRequest, RangeRequest, SortOrder, SortTarget, TxnRequest,
 };
 pub use response::{
-    DeleteRangeResult, HashKv, KeyValue, KeyspaceResponse, KeyspaceResult, MembersResult, OpResult, OperationCounts, PutResult,
-    Query, RangeResult, Status, TimeToLiveResult, TxnResult,
+    DeleteRangeResult, HashKv, KeyValue, KeyspaceResponse, KeyspaceResult, MembersResult, OpResult,
+    OperationCounts, PutResult, Query, RangeResult, Status, TimeToLiveResult, TxnResult,
 };
 pub use restore::SnapshotHead;
 pub use revision::Revision;
 pub use shared_map::{Counted, LeafMut, LiveCount, SharedMap};
 pub use snapshot::SnapshotCursor;
-pub use values::{FreezableValueStore, KeyChange, KeyChangeList, MemoryValues, ReadValues, UnwrittenChanges, ValueStore};
+pub use values::{
+    FreezableValueStore, KeyChange, KeyChangeList, MemoryValues, ReadValues, UnwrittenChanges,
+    ValueStore,
+};
 pub use watch::{
-    CreateWatchRequest, Page, PageRequest, StreamId, WatchDispatcher, WatchEvent, WatchPayload, WatchRejection, WatchResponse,
-    WatchServerSettings,
+    CreateWatchRequest, Page, PageRequest, StreamId, WatchDispatcher, WatchEvent, WatchPayload,
+    WatchRejection, WatchResponse, WatchServerSettings,
 };
 
 use crate::alarms::Alarms;
@@ -122,7 +128,10 @@ use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{Configuration, Instant, LongQueryId, NodeId, Position, Restore, RestoreError, SmallMap, StateMachine, WallTime};
+use consensus::{
+    Configuration, Instant, LongQueryId, NodeId, Position, Restore, RestoreError, SmallMap,
+    StateMachine, WallTime,
+};
 use core::convert::Infallible;
 use core::fmt;
 
@@ -131,13 +140,14 @@ const BOOTSTRAP_TERM: u64 = 1;
 
 /// etcd's state machine.
 ///
-/// Invariants: the index and the value store contain the same revisions; `compacted <= revision`; if a key has a lease, that
-/// lease exists and lists the key.
+/// Invariants: the index and the value store contain the same revisions; `compacted <= revision`;
+/// if a key has a lease, that lease exists and lists the key.
 pub struct Keyspace<V = MemoryValues> {
     applied: Position,
     /// The current revision; 1 before the first write.
     revision: i64,
-    /// The compaction revision, which is the oldest readable one. -1 before the first compaction, as in etcd.
+    /// The compaction revision, which is the oldest readable one. -1 before the first compaction,
+    /// as in etcd.
     compacted: i64,
     index: Index,
     values: V,
@@ -165,7 +175,8 @@ pub struct Keyspace<V = MemoryValues> {
     inline_read_keys_left: usize,
     /// Pending garbage collection after a compaction.
     sweep: Option<Sweep>,
-    /// The latest compaction revision whose sweep may have started. All changes from this revision on are still stored.
+    /// The latest compaction revision whose sweep may have started. All changes from this revision
+    /// on are still stored.
     swept: i64,
     /// The hash of the latest compaction, while it is being computed.
     compaction_hash: Option<HashInProgress>,
@@ -268,8 +279,9 @@ impl<V: ValueStore> Keyspace<V> {
         &mut self.values
     }
 
-    /// Sets the minimum lease TTL in seconds. etcd uses 1.5 election timeouts, rounded up (2 by default). This setting is not
-    /// replicated: it must match on all members and be set again after a restore.
+    /// Sets the minimum lease TTL in seconds. etcd uses 1.5 election timeouts, rounded up (2 by
+    /// default). This setting is not replicated: it must match on all members and be set again
+    /// after a restore.
     pub fn set_min_lease_ttl(&mut self, seconds: i64) {
         self.leases.min_ttl = seconds;
     }
@@ -279,14 +291,15 @@ impl<V: ValueStore> Keyspace<V> {
         self.expiry.settings = settings;
     }
 
-    /// Sets the number of keys deleted per step of a command ([`StateMachine::begin_apply`]), which also scales the number of
-    /// values fetched per step of a read. Does not affect results.
+    /// Sets the number of keys deleted per step of a command ([`StateMachine::begin_apply`]), which
+    /// also scales the number of values fetched per step of a read. Does not affect results.
     pub fn set_keys_per_step(&mut self, keys: usize) {
         self.keys_per_step = keys.max(1);
         self.step_budget = self.keys_per_step;
     }
 
-    /// Makes a command return [`KeyspaceResponse::Deferred`] if its range reads total more than `keys` keys.
+    /// Makes a command return [`KeyspaceResponse::Deferred`] if its range reads total more than
+    /// `keys` keys.
     pub fn defer_reads_above(&mut self, keys: usize) {
         self.inline_read_keys_max = keys;
     }
@@ -343,13 +356,18 @@ impl<V: ValueStore> Keyspace<V> {
         self.members.validate(change, self.learner_limit())
     }
 
-    /// Sets the learner limit for entries that carry none. As in etcd, it is not replicated, and must match that of Go members.
+    /// Sets the learner limit for entries that carry none. As in etcd, it is not replicated, and
+    /// must match that of Go members.
     pub fn set_learners_max(&mut self, learners_max: usize) {
         self.learners_max = learners_max;
     }
 
     fn learner_limit(&self) -> usize {
-        if has_configurable_learner_limit(self.cluster_version.as_deref()) { self.learners_max } else { 1 }
+        if has_configurable_learner_limit(self.cluster_version.as_deref()) {
+            self.learners_max
+        } else {
+            1
+        }
     }
 
     /// The id and granted TTL, in seconds, of each lease.
@@ -370,7 +388,10 @@ impl<V: ValueStore> Keyspace<V> {
             applied: self.applied,
             db_size: self.values.bytes(),
             db_size_in_use: self.values.bytes(),
-            keys: self.unfinished.as_ref().map_or(self.index.live_keys(), |unfinished| unfinished.key_count),
+            keys: self
+                .unfinished
+                .as_ref()
+                .map_or(self.index.live_keys(), |unfinished| unfinished.key_count),
             cluster_version: self.cluster_version.clone(),
             downgrade: self.downgrade.clone(),
             alarms: self.alarms.active().copied().collect(),
@@ -378,7 +399,12 @@ impl<V: ValueStore> Keyspace<V> {
     }
 
     fn view(&self) -> BorrowedKeyspaceView<'_, V> {
-        BorrowedKeyspaceView { index: &self.index, values: &self.values, revision: self.revision, compacted: self.compacted }
+        BorrowedKeyspaceView {
+            index: &self.index,
+            values: &self.values,
+            revision: self.revision,
+            compacted: self.compacted,
+        }
     }
 }
 
@@ -397,7 +423,13 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
         self.expiry.set_time(now);
     }
 
-    fn prepare(&mut self, next: Position, _wall: WallTime, _from: NodeId, request: Command) -> Command {
+    fn prepare(
+        &mut self,
+        next: Position,
+        _wall: WallTime,
+        _from: NodeId,
+        request: Command,
+    ) -> Command {
         self.expiry.on_proposed(next.index, request.inner());
         request
     }
@@ -406,7 +438,12 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
         self.expiry.demote();
     }
 
-    fn apply(&mut self, position: Position, command: Command, events: &mut Vec<Infallible>) -> KeyspaceResult {
+    fn apply(
+        &mut self,
+        position: Position,
+        command: Command,
+        events: &mut Vec<Infallible>,
+    ) -> KeyspaceResult {
         let mut response = self.begin_apply(position, command, events);
         loop {
             match response {
@@ -416,7 +453,12 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
         }
     }
 
-    fn begin_apply(&mut self, position: Position, command: Command, _events: &mut Vec<Infallible>) -> Option<KeyspaceResult> {
+    fn begin_apply(
+        &mut self,
+        position: Position,
+        command: Command,
+        _events: &mut Vec<Infallible>,
+    ) -> Option<KeyspaceResult> {
         self.begin_command(position, command)
     }
 
@@ -435,7 +477,8 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
     }
 
     fn configuration(&self) -> Option<Configuration> {
-        // Bootstrap writes one entry per initial member, so the membership is incomplete until all are applied.
+        // Bootstrap writes one entry per initial member, so the membership is incomplete until all
+        // are applied.
         (self.applied.epoch > BOOTSTRAP_TERM).then(|| self.members.configuration())
     }
 
@@ -447,24 +490,33 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
             Query::Members => Ok(KeyspaceResponse::Members(self.members.list())),
             Query::Status => Ok(KeyspaceResponse::Status(self.status())),
             Query::Lease { id, keys } => {
-                let lease = self
-                    .leases
-                    .time_to_live(id, keys)
-                    .map(|lease| TimeToLiveResult { expires_in: self.expiry.remaining_secs(id), ..lease });
+                let lease = self.leases.time_to_live(id, keys).map(|lease| TimeToLiveResult {
+                    expires_in: self.expiry.remaining_secs(id),
+                    ..lease
+                });
                 Ok(KeyspaceResponse::Lease { revision, lease })
             }
             Query::LeaseCounts => Ok(KeyspaceResponse::LeaseCounts(Box::new(self.expiry.counts))),
             Query::OperationCounts => Ok(KeyspaceResponse::OperationCounts(self.counts)),
             // An immutable read cannot renew a lease.
             Query::LeaseRenew { .. } => Ok(KeyspaceResponse::LeaseRenewal(Renewal::NotLeader)),
-            Query::LeaseRenewBatch(ids) => Ok(KeyspaceResponse::LeaseRenewals(alloc::vec![Some(Renewal::NotLeader); ids.len()])),
-            Query::LeaseTtls(ids) => {
-                Ok(KeyspaceResponse::LeaseTtls(ids.into_iter().map(|id| self.leases.get(id).map(|lease| lease.ttl)).collect()))
-            }
-            Query::Leases => Ok(KeyspaceResponse::Leases { revision, ids: self.expiry.sorted_by_expiry(self.leases.ids()) }),
+            Query::LeaseRenewBatch(ids) => Ok(KeyspaceResponse::LeaseRenewals(
+                alloc::vec![Some(Renewal::NotLeader); ids.len()],
+            )),
+            Query::LeaseTtls(ids) => Ok(KeyspaceResponse::LeaseTtls(
+                ids.into_iter().map(|id| self.leases.get(id).map(|lease| lease.ttl)).collect(),
+            )),
+            Query::Leases => Ok(KeyspaceResponse::Leases {
+                revision,
+                ids: self.expiry.sorted_by_expiry(self.leases.ids()),
+            }),
             Query::HashKv { revision } => self.hash_kv(revision).map(KeyspaceResponse::HashKv),
-            Query::CompactionHashes => Ok(KeyspaceResponse::CompactionHashes(self.comparable_hashes())),
-            Query::Credentials(user) => Ok(KeyspaceResponse::Credentials(self.auth.store.credentials(&user)?)),
+            Query::CompactionHashes => {
+                Ok(KeyspaceResponse::CompactionHashes(self.comparable_hashes()))
+            }
+            Query::Credentials(user) => {
+                Ok(KeyspaceResponse::Credentials(self.auth.store.credentials(&user)?))
+            }
             Query::CheckPermission(_) => Ok(KeyspaceResponse::Done),
             Query::AsUser { user, revision, query } => {
                 self.authorize_query(&user, revision, &query)?;
@@ -475,10 +527,13 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
 
     fn read_mut(&mut self, query: Query) -> KeyspaceResult {
         match query {
-            Query::LeaseRenew { id } => self.renew(id).map(KeyspaceResponse::LeaseRenewal).ok_or(KeyspaceError::LeaseNotFound),
-            Query::LeaseRenewBatch(ids) => {
-                Ok(KeyspaceResponse::LeaseRenewals(ids.into_iter().map(|id| self.renew(id)).collect()))
-            }
+            Query::LeaseRenew { id } => self
+                .renew(id)
+                .map(KeyspaceResponse::LeaseRenewal)
+                .ok_or(KeyspaceError::LeaseNotFound),
+            Query::LeaseRenewBatch(ids) => Ok(KeyspaceResponse::LeaseRenewals(
+                ids.into_iter().map(|id| self.renew(id)).collect(),
+            )),
             query => self.read(query),
         }
     }
@@ -524,7 +579,10 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
         let due = self.expiry.due(now, &self.leases);
         // Only root may revoke arbitrary leases.
         match auth::root_caller(&self.auth.store) {
-            Some(root) => due.into_iter().map(|command| Command::AsUser(root.clone(), Box::new(command))).collect(),
+            Some(root) => due
+                .into_iter()
+                .map(|command| Command::AsUser(root.clone(), Box::new(command)))
+                .collect(),
             None => due,
         }
     }

@@ -1,7 +1,7 @@
 //! Serves queries. Large results are fetched in steps, interleaved with other work.
 //!
-//! Stored changes are immutable, so a result reflects the revision at which its keys were selected, however many commands are
-//! applied before it completes. Only sweeps have to wait.
+//! Stored changes are immutable, so a result reflects the revision at which its keys were selected,
+//! however many commands are applied before it completes. Only sweeps have to wait.
 
 use crate::view::RangeFetch;
 use crate::{KeyValue, Keyspace, KeyspaceResponse, KeyspaceResult, Query, Renewal, ValueStore};
@@ -21,13 +21,22 @@ pub(crate) fn fetch_cost(kv: &KeyValue) -> usize {
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    pub(crate) fn start_incremental_query(&mut self, query: Query) -> Result<KeyspaceResult, LongQueryId> {
+    pub(crate) fn start_incremental_query(
+        &mut self,
+        query: Query,
+    ) -> Result<KeyspaceResult, LongQueryId> {
         match query {
-            Query::AsUser { user, revision, query } => match self.authorize_query(&user, revision, &query) {
-                Ok(()) => self.start_incremental_query(*query),
-                Err(error) => Ok(Err(error)),
-            },
-            Query::Range(request) => match self.view().check_outside_gaps(&request).and_then(|()| self.view().find(&request)) {
+            Query::AsUser { user, revision, query } => {
+                match self.authorize_query(&user, revision, &query) {
+                    Ok(()) => self.start_incremental_query(*query),
+                    Err(error) => Ok(Err(error)),
+                }
+            }
+            Query::Range(request) => match self
+                .view()
+                .check_outside_gaps(&request)
+                .and_then(|()| self.view().find(&request))
+            {
                 Ok(range_fetch) => self.fetch(range_fetch, None),
                 Err(error) => Ok(Err(error)),
             },
@@ -35,7 +44,10 @@ impl<V: ValueStore> Keyspace<V> {
         }
     }
 
-    pub(crate) fn step_incremental_query(&mut self, LongQueryId(pin): LongQueryId) -> Option<KeyspaceResult> {
+    pub(crate) fn step_incremental_query(
+        &mut self,
+        LongQueryId(pin): LongQueryId,
+    ) -> Option<KeyspaceResult> {
         let range_fetch = self.pending_reads.remove(&pin).expect("query is in progress");
         self.fetch(range_fetch, Some(pin)).ok()
     }
@@ -45,8 +57,13 @@ impl<V: ValueStore> Keyspace<V> {
         self.pins.remove(&pin);
     }
 
-    /// Runs one fetch step. `pin` blocks sweeps, and is not needed if the first step completes the result.
-    fn fetch(&mut self, mut range_fetch: RangeFetch, pin: Option<u64>) -> Result<KeyspaceResult, LongQueryId> {
+    /// Runs one fetch step. `pin` blocks sweeps, and is not needed if the first step completes the
+    /// result.
+    fn fetch(
+        &mut self,
+        mut range_fetch: RangeFetch,
+        pin: Option<u64>,
+    ) -> Result<KeyspaceResult, LongQueryId> {
         if range_fetch.fetch(&self.values, &mut self.keys_per_step.clone()) {
             if let Some(pin) = pin {
                 self.pins.remove(&pin);

@@ -22,9 +22,11 @@ pub struct Member {
     pub becomes_voter: bool,
 }
 
-/// Whether `--max-learners` applies at a cluster version. Members before etcd 3.6 always allow exactly one learner.
+/// Whether `--max-learners` applies at a cluster version. Members before etcd 3.6 always allow
+/// exactly one learner.
 pub fn has_configurable_learner_limit(cluster_version: Option<&str>) -> bool {
-    !cluster_version.is_some_and(|version| version.starts_with("3.4.") || version.starts_with("3.5."))
+    !cluster_version
+        .is_some_and(|version| version.starts_with("3.4.") || version.starts_with("3.5."))
 }
 
 /// The table of members.
@@ -35,8 +37,14 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    pub(crate) fn from_parts(current: impl IntoIterator<Item = Member>, removed: SmallSet<u64>) -> Members {
-        Members { current: current.into_iter().map(|member| (member.id, member)).collect(), removed }
+    pub(crate) fn from_parts(
+        current: impl IntoIterator<Item = Member>,
+        removed: SmallSet<u64>,
+    ) -> Members {
+        Members {
+            current: current.into_iter().map(|member| (member.id, member)).collect(),
+            removed,
+        }
     }
 
     pub(crate) fn current(&self) -> impl ExactSizeIterator<Item = &Member> {
@@ -45,7 +53,11 @@ impl Members {
 
     /// The voters and learners.
     pub(crate) fn configuration(&self) -> Configuration {
-        let ids = |learners| self.current().filter(move |member| member.is_learner == learners).map(|member| NodeId(member.id));
+        let ids = |learners| {
+            self.current()
+                .filter(move |member| member.is_learner == learners)
+                .map(|member| NodeId(member.id))
+        };
         Configuration { learners: ids(true).collect(), ..Configuration::of(ids(false)) }
     }
 
@@ -54,12 +66,20 @@ impl Members {
     }
 
     pub(crate) fn list(&self) -> MembersResult {
-        MembersResult { members: self.current().cloned().collect(), removed: self.removed.iter().copied().collect() }
+        MembersResult {
+            members: self.current().cloned().collect(),
+            removed: self.removed.iter().copied().collect(),
+        }
     }
 
-    /// Validates and applies a change. All members, including Go members, must agree or their configurations diverge, so the
-    /// checks and their order follow etcd 3.5's ValidateConfigurationChange.
-    pub(crate) fn change(&mut self, change: MemberChange, learners_max: usize) -> Result<(), KeyspaceError> {
+    /// Validates and applies a change. All members, including Go members, must agree or their
+    /// configurations diverge, so the checks and their order follow etcd 3.5's
+    /// ValidateConfigurationChange.
+    pub(crate) fn change(
+        &mut self,
+        change: MemberChange,
+        learners_max: usize,
+    ) -> Result<(), KeyspaceError> {
         self.validate(&change, learners_max)?;
         match change {
             MemberChange::Add(member) | MemberChange::AddLearner { member, .. } => {
@@ -71,8 +91,9 @@ impl Members {
                     member.becomes_voter = false;
                 }
             }
-            // Go members log `is_learner: false` even for a learner. This is not a promotion (etcd 3.5.31): their Raft layer
-            // still treats it as a learner, and disagreeing on the voters can lose entries.
+            // Go members log `is_learner: false` even for a learner. This is not a promotion (etcd
+            // 3.5.31): their Raft layer still treats it as a learner, and disagreeing on the voters
+            // can lose entries.
             MemberChange::Update { id, peer_urls, is_learner: _ } => {
                 if let Some(member) = self.current.get_mut(&id) {
                     member.peer_urls = peer_urls;
@@ -86,35 +107,49 @@ impl Members {
         Ok(())
     }
 
-    pub(crate) fn validate(&self, change: &MemberChange, learners_max: usize) -> Result<(), KeyspaceError> {
+    pub(crate) fn validate(
+        &self,
+        change: &MemberChange,
+        learners_max: usize,
+    ) -> Result<(), KeyspaceError> {
         let id = change.member();
         if self.removed.contains(&id) {
             return Err(KeyspaceError::MemberNotFound);
         }
         match (change, self.current.get(&id)) {
-            (MemberChange::Add(_) | MemberChange::AddLearner { .. }, Some(_)) => Err(KeyspaceError::MemberExists),
+            (MemberChange::Add(_) | MemberChange::AddLearner { .. }, Some(_)) => {
+                Err(KeyspaceError::MemberExists)
+            }
             (MemberChange::Add(member) | MemberChange::AddLearner { member, .. }, None) => {
                 if self.has_peer_url(&member.peer_urls, id) {
                     return Err(KeyspaceError::PeerUrlExists);
                 }
                 let learners = self.current().filter(|member| member.is_learner).count();
-                let limit = if let MemberChange::AddLearner { learners_max, .. } = change { *learners_max } else { learners_max };
+                let limit = if let MemberChange::AddLearner { learners_max, .. } = change {
+                    *learners_max
+                } else {
+                    learners_max
+                };
                 if member.is_learner && learners >= limit {
                     return Err(KeyspaceError::TooManyLearners);
                 }
                 Ok(())
             }
             (_, None) => Err(KeyspaceError::MemberNotFound),
-            (MemberChange::Promote { .. }, Some(member)) if !member.is_learner => Err(KeyspaceError::MemberNotLearner),
-            (MemberChange::Update { peer_urls, .. }, Some(_)) if self.has_peer_url(peer_urls, id) => {
+            (MemberChange::Promote { .. }, Some(member)) if !member.is_learner => {
+                Err(KeyspaceError::MemberNotLearner)
+            }
+            (MemberChange::Update { peer_urls, .. }, Some(_))
+                if self.has_peer_url(peer_urls, id) =>
+            {
                 Err(KeyspaceError::PeerUrlExists)
             }
             (_, Some(_)) => Ok(()),
         }
     }
 
-    /// Publishes a member's name and client URLs. Ignored for a removed member, and also for an unknown one, which should not
-    /// occur and would crash etcd.
+    /// Publishes a member's name and client URLs. Ignored for a removed member, and also for an
+    /// unknown one, which should not occur and would crash etcd.
     pub(crate) fn set_attributes(&mut self, id: u64, name: String, client_urls: Vec<String>) {
         if let Some(member) = self.current.get_mut(&id) {
             member.name = name;
@@ -124,6 +159,8 @@ impl Members {
 
     /// Whether a member other than `except` has one of these peer URLs.
     fn has_peer_url(&self, urls: &[String], except: u64) -> bool {
-        self.current().any(|member| member.id != except && member.peer_urls.iter().any(|url| urls.contains(url)))
+        self.current().any(|member| {
+            member.id != except && member.peer_urls.iter().any(|url| urls.contains(url))
+        })
     }
 }

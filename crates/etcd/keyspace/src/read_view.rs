@@ -1,9 +1,11 @@
-//! A point-in-time view of the keys, readable on any thread while the state machine keeps applying commands.
+//! A point-in-time view of the keys, readable on any thread while the state machine keeps applying
+//! commands.
 //!
-//! A view shares the index and values copy-on-write, so it needs no lock and does not block sweeps. It prevents the reuse of
-//! memory and data file pages, so it should be short-lived.
+//! A view shares the index and values copy-on-write, so it needs no lock and does not block sweeps.
+//! It prevents the reuse of memory and data file pages, so it should be short-lived.
 //!
-//! `quick` classifies reads by cost, `chunks` reads a large range incrementally, and `listed` and `runs` sort and filter it.
+//! `quick` classifies reads by cost, `chunks` reads a large range incrementally, and `listed` and
+//! `runs` sort and filter it.
 
 mod chunks;
 mod listed;
@@ -20,13 +22,15 @@ use crate::index::Index;
 use crate::leases::Leases;
 use crate::view::BorrowedKeyspaceView;
 use crate::{
-    FreezableValueStore, HashInProgress, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, Query, ReadValues,
+    FreezableValueStore, HashInProgress, HashKv, Keyspace, KeyspaceError, KeyspaceResponse,
+    KeyspaceResult, Query, ReadValues,
 };
 use alloc::sync::Arc;
 use consensus::Position;
 use core::fmt;
 
-/// A point-in-time view of the keys. Check [`ReadView::is_intact`] after each read, and discard the result if it is false.
+/// A point-in-time view of the keys. Check [`ReadView::is_intact`] after each read, and discard the
+/// result if it is false.
 pub struct ReadView<V> {
     index: Index,
     values: V,
@@ -49,8 +53,8 @@ impl<V: FreezableValueStore> Keyspace<V> {
         }
     }
 
-    /// The view for [`crate::DeferredResponse`]s created since the last sweep. A compaction may have followed their commands, so
-    /// it includes compacted revisions that are not swept yet.
+    /// The view for [`crate::DeferredResponse`]s created since the last sweep. A compaction may
+    /// have followed their commands, so it includes compacted revisions that are not swept yet.
     pub fn unswept_view(&self) -> ReadView<V::Frozen> {
         ReadView { compacted: self.swept, ..self.read_view() }
     }
@@ -92,7 +96,9 @@ impl<V: ReadValues> ReadView<V> {
 
     fn read_from(&self, values: &impl ReadValues, query: &Query) -> KeyspaceResult {
         match self.authorize(query)? {
-            Query::Range(request) => self.view_of(values).range(request).map(KeyspaceResponse::Range),
+            Query::Range(request) => {
+                self.view_of(values).range(request).map(KeyspaceResponse::Range)
+            }
             Query::Txn(request) => self.view_of(values).txn(request).map(KeyspaceResponse::Txn),
             _ => Err(KeyspaceError::Unsupported("a non-KV query on a read view".into())),
         }
@@ -103,7 +109,8 @@ impl<V: ReadValues> ReadView<V> {
         self.view().advance_hash(hash_state, &mut budget)
     }
 
-    /// Checks the caller's permissions and returns the unwrapped query. KV queries never depend on leases.
+    /// Checks the caller's permissions and returns the unwrapped query. KV queries never depend on
+    /// leases.
     fn authorize<'q>(&self, query: &'q Query) -> Result<&'q Query, KeyspaceError> {
         let Query::AsUser { user, revision, query } = query else { return Ok(query) };
         self.auth.authorize_query(&Leases::default(), user, *revision, query)?;
@@ -115,6 +122,11 @@ impl<V: ReadValues> ReadView<V> {
     }
 
     fn view_of<'a, W>(&'a self, values: &'a W) -> BorrowedKeyspaceView<'a, W> {
-        BorrowedKeyspaceView { index: &self.index, values, revision: self.revision, compacted: self.compacted }
+        BorrowedKeyspaceView {
+            index: &self.index,
+            values,
+            revision: self.revision,
+            compacted: self.compacted,
+        }
     }
 }

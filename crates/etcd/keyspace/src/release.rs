@@ -1,10 +1,13 @@
 //! The differences in how the releases of Go etcd apply an entry.
 //!
-//! Patch releases have changed which entries take effect, and the cluster version does not show a patch release. So an entry of
-//! a mixed cluster names the release of the Go members ([`Command::AsRelease`](crate::Command::AsRelease)), and is applied as that
-//! release applies it. Any other entry gets every permission check, and the cluster version selects the remaining rules.
+//! Patch releases have changed which entries take effect, and the cluster version does not show a
+//! patch release. So an entry of a mixed cluster names the release of the Go members
+//! ([`Command::AsRelease`](crate::Command::AsRelease)), and is applied as that release applies it.
+//! Any other entry gets every permission check, and the cluster version selects the remaining
+//! rules.
 //!
-//! This never relaxes the checks for Quorate's own clients: the member that receives a request makes them before it proposes.
+//! This never relaxes the checks for Quorate's own clients: the member that receives a request
+//! makes them before it proposes.
 
 /// A release of Go etcd 3.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -112,7 +112,8 @@ pub enum Op {
     DeleteRange(DeleteRangeRequest),
     /// A nested transaction. Comparisons at every level see the state before the first operation.
     Txn(TxnRequest),
-    /// An operation with no request set. Rejected by [`crate::check_txn`], and a no-op if found in the log.
+    /// An operation with no request set. Rejected by [`crate::check_txn`], and a no-op if found in
+    /// the log.
     Empty,
 }
 
@@ -125,7 +126,8 @@ pub struct Compare {
     pub range_end: Bytes,
     /// The operator, with the key's field on the left and the operand on the right.
     pub operator: CompareOperator,
-    /// The field and the operand. If a client sends the operand of a different field, zero or the empty value is used.
+    /// The field and the operand. If a client sends the operand of a different field, zero or the
+    /// empty value is used.
     pub operand: CompareFieldAndValue,
 }
 
@@ -166,13 +168,14 @@ pub enum CompareFieldAndValue {
 pub struct CompactRequest {
     /// The first revision that stays readable.
     pub revision: i64,
-    /// Respond only after the space is freed. The state machine ignores this flag; see [`crate::Keyspace::sweep`].
+    /// Respond only after the space is freed. The state machine ignores this flag; see
+    /// [`crate::Keyspace::sweep`].
     pub physical: bool,
 }
 
 impl TxnRequest {
-    /// Whether the transaction contains only ranges and can bypass the log. As in etcd, a nested transaction goes through the log
-    /// even if it only reads.
+    /// Whether the transaction contains only ranges and can bypass the log. As in etcd, a nested
+    /// transaction goes through the log even if it only reads.
     pub fn is_read_only(&self) -> bool {
         self.ops().all(|op| matches!(op, Op::Range(_)))
     }

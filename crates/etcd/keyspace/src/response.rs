@@ -1,8 +1,8 @@
 //! Queries and response types.
 
 use crate::{
-    Alarm, AuthResponse, DeferredResponse, DowngradeState, KeyspaceError, LeaseCounts, Member, PermissionQuery, RangeRequest,
-    Renewal, StoredPasswordHash, TxnRequest,
+    Alarm, AuthResponse, DeferredResponse, DowngradeState, KeyspaceError, LeaseCounts, Member,
+    PermissionQuery, RangeRequest, Renewal, StoredPasswordHash, TxnRequest,
 };
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -31,7 +31,8 @@ pub enum Query {
         /// Include the attached keys.
         keys: bool,
     },
-    /// A lease keep-alive. A linearizable read must confirm it, because a deposed leader would serve it too.
+    /// A lease keep-alive. A linearizable read must confirm it, because a deposed leader would
+    /// serve it too.
     LeaseRenew {
         /// The lease id.
         id: i64,
@@ -61,7 +62,8 @@ pub enum Query {
     AsUser {
         /// The user name. Empty if unauthenticated.
         user: Bytes,
-        /// The token's auth revision, or 0 if unauthenticated. `None` if the user was just looked up by name.
+        /// The token's auth revision, or 0 if unauthenticated. `None` if the user was just looked
+        /// up by name.
         revision: Option<u64>,
         /// The wrapped query.
         query: Box<Query>,
@@ -89,7 +91,8 @@ pub enum KeyspaceResponse {
     DeleteRange(DeleteRangeResult),
     /// Response to a transaction query or command.
     Txn(TxnResult),
-    /// Response to a transaction or delete whose large reads were deferred. See [`crate::Keyspace::defer_reads_above`].
+    /// Response to a transaction or delete whose large reads were deferred. See
+    /// [`crate::Keyspace::defer_reads_above`].
     Deferred(Box<DeferredResponse>),
     /// Response to a compaction.
     Compact {
@@ -119,7 +122,8 @@ pub enum KeyspaceResponse {
     Alarm(Vec<Alarm>),
     /// Response to a membership change or `Query::Members`.
     Members(MembersResult),
-    /// Empty response to attribute, cluster version and downgrade commands, and to a successful `Query::CheckPermission`.
+    /// Empty response to attribute, cluster version and downgrade commands, and to a successful
+    /// `Query::CheckPermission`.
     Done,
     /// Response to an auth request.
     Auth {
@@ -139,9 +143,11 @@ pub enum KeyspaceResponse {
         /// `None` if the lease does not exist.
         lease: Option<TimeToLiveResult>,
     },
-    /// Response to `Query::LeaseRenew`. An unknown lease fails with [`KeyspaceError::LeaseNotFound`] instead.
+    /// Response to `Query::LeaseRenew`. An unknown lease fails with
+    /// [`KeyspaceError::LeaseNotFound`] instead.
     LeaseRenewal(Renewal),
-    /// Response to `Query::LeaseRenewBatch`, in the order of its ids. `None` stands for an unknown lease.
+    /// Response to `Query::LeaseRenewBatch`, in the order of its ids. `None` stands for an unknown
+    /// lease.
     LeaseRenewals(Vec<Option<Renewal>>),
     /// Response to `Query::LeaseTtls`, in the order of its ids. `None` stands for an unknown lease.
     LeaseTtls(Vec<Option<i64>>),
@@ -158,8 +164,8 @@ pub enum KeyspaceResponse {
     },
     /// Response to `Query::HashKv`.
     HashKv(HashKv),
-    /// Response to `Query::CompactionHashes`: the comparable hashes in revision order. They are local to this member and lost on
-    /// restart.
+    /// Response to `Query::CompactionHashes`: the comparable hashes in revision order. They are
+    /// local to this member and lost on restart.
     CompactionHashes(Vec<HashKv>),
 }
 
@@ -216,7 +222,8 @@ pub struct DeleteRangeResult {
 /// The response to a transaction.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct TxnResult {
-    /// The new revision, or the unchanged one if nothing was written. 0 for a nested transaction, whose header etcd leaves empty.
+    /// The new revision, or the unchanged one if nothing was written. 0 for a nested transaction,
+    /// whose header etcd leaves empty.
     pub revision: i64,
     /// Whether all comparisons succeeded.
     pub succeeded: bool,
@@ -257,8 +264,8 @@ pub struct TimeToLiveResult {
     pub granted_ttl: i64,
     /// The remaining TTL in seconds at the last checkpoint, or 0 without one.
     pub remaining_ttl: i64,
-    /// Whole seconds until expiry by the leader's clock; `None` on other members. Negative if the lease has expired and its
-    /// revocation is pending.
+    /// Whole seconds until expiry by the leader's clock; `None` on other members. Negative if the
+    /// lease has expired and its revocation is pending.
     pub expires_in: Option<i64>,
     /// The attached keys in order, if requested.
     pub keys: Vec<Bytes>,
@@ -286,7 +293,8 @@ pub struct Status {
     pub compacted: i64,
     /// The last entry applied.
     pub applied: Position,
-    /// Estimated bytes of keys and values across all retained revisions, including bookkeeping overhead.
+    /// Estimated bytes of keys and values across all retained revisions, including bookkeeping
+    /// overhead.
     pub db_size: u64,
     /// Equals `db_size` for an in-memory store, where a sweep frees space immediately.
     pub db_size_in_use: u64,

@@ -1,7 +1,7 @@
 //! Restores a keyspace from a snapshot. See [`crate::snapshot`] for the layout.
 //!
-//! The input comes from disk or a peer and is untrusted. Memory is allocated only for bytes actually received, and inconsistent
-//! histories are rejected.
+//! The input comes from disk or a peer and is untrusted. Memory is allocated only for bytes
+//! actually received, and inconsistent histories are rejected.
 
 use crate::alarms::{AlarmRestriction, Alarms};
 use crate::auth::frames;
@@ -10,7 +10,10 @@ use crate::history::KeyRevision;
 use crate::leases::StoredLeaseTtl;
 use crate::members::Members;
 use crate::snapshot::{MAGIC, VERSION, alarm_number, kind};
-use crate::{Alarm, AlarmKind, AuthStore, DowngradeState, KeyChange, KeyValue, Keyspace, Member, Revision, ValueStore};
+use crate::{
+    Alarm, AlarmKind, AuthStore, DowngradeState, KeyChange, KeyValue, Keyspace, Member, Revision,
+    ValueStore,
+};
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::{Buf, Bytes};
@@ -20,13 +23,22 @@ use consensus::{Position, RestoreError, SmallSet};
 pub(crate) const COUNTER_MAX: i64 = i64::MAX / 2;
 
 impl<V: ValueStore> Keyspace<V> {
-    /// Restores a keyspace from a snapshot's chunks, which may be split at any boundary. Changes are streamed into `values`.
-    pub fn restore_into(values: V, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Keyspace<V>, RestoreError> {
+    /// Restores a keyspace from a snapshot's chunks, which may be split at any boundary. Changes
+    /// are streamed into `values`.
+    pub fn restore_into(
+        values: V,
+        chunks: &mut dyn Iterator<Item = Bytes>,
+    ) -> Result<Keyspace<V>, RestoreError> {
         let mut source = ChunkReader::begin(chunks)?;
         let (head, mut frame, mut checksum) = SnapshotHead::read(&mut source)?;
         let mut keyspace = Keyspace::with_values(values);
         head.install_into(&mut keyspace);
-        let mut restoring = RestoreInProgress { keyspace, last_lease: None, last_change: 0, next: Revision::default() };
+        let mut restoring = RestoreInProgress {
+            keyspace,
+            last_lease: None,
+            last_change: 0,
+            next: Revision::default(),
+        };
         let mut last_kind = kind::LEASE;
         loop {
             // The three kinds of history frame may be interleaved.
@@ -50,7 +62,8 @@ impl<V: ValueStore> Keyspace<V> {
                     }
                     let RestoreInProgress { mut keyspace, .. } = restoring;
                     let attached = keyspace.attach_keys();
-                    attached.map_err(|()| expected(source.offset, "every attached lease to exist"))?;
+                    attached
+                        .map_err(|()| expected(source.offset, "every attached lease to exist"))?;
                     return Ok(keyspace);
                 }
                 _ => return Err(expected(frame.offset, "a known frame kind")),
@@ -87,10 +100,26 @@ pub struct SnapshotHead {
 
 impl SnapshotHead {
     /// Creates a head with no members.
-    pub fn new(applied: Position, revision: i64, compacted: i64, alarms: SmallSet<Alarm>) -> SnapshotHead {
+    pub fn new(
+        applied: Position,
+        revision: i64,
+        compacted: i64,
+        alarms: SmallSet<Alarm>,
+    ) -> SnapshotHead {
         let restriction = AlarmRestriction::at_startup(&alarms);
         let (members, removed, downgrade, cluster_version, auth) = Default::default();
-        SnapshotHead { applied, revision, compacted, members, removed, alarms, restriction, downgrade, cluster_version, auth }
+        SnapshotHead {
+            applied,
+            revision,
+            compacted,
+            members,
+            removed,
+            alarms,
+            restriction,
+            downgrade,
+            cluster_version,
+            auth,
+        }
     }
 
     /// The active alarms.
@@ -141,7 +170,10 @@ impl SnapshotHead {
         let revision = header.i64()?;
         let compacted = header.i64()?;
         header.check((1..=COUNTER_MAX).contains(&revision), "a revision within range")?;
-        header.check((-1..=revision).contains(&compacted), "a compaction revision between -1 and the current revision")?;
+        header.check(
+            (-1..=revision).contains(&compacted),
+            "a compaction revision between -1 and the current revision",
+        )?;
         let restriction = match header.u8()? {
             0 => AlarmRestriction::Unrestricted,
             1 => AlarmRestriction::Capped,
@@ -156,7 +188,18 @@ impl SnapshotHead {
         let removed = SmallSet::new();
         let alarms = SmallSet::new();
         let auth = AuthStore::default();
-        Ok(SnapshotHead { applied, revision, compacted, members, removed, alarms, restriction, downgrade, cluster_version, auth })
+        Ok(SnapshotHead {
+            applied,
+            revision,
+            compacted,
+            members,
+            removed,
+            alarms,
+            restriction,
+            downgrade,
+            cluster_version,
+            auth,
+        })
     }
 
     fn member(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
@@ -177,7 +220,10 @@ impl SnapshotHead {
 
     fn removed(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let id = frame.u64()?;
-        frame.check(self.removed.last().is_none_or(|&last| last < id), "removed members sorted by id")?;
+        frame.check(
+            self.removed.last().is_none_or(|&last| last < id),
+            "removed members sorted by id",
+        )?;
         frame.check(
             self.members.binary_search_by_key(&id, |member| member.id).is_err(),
             "a removed id that is not a current member",
@@ -188,7 +234,9 @@ impl SnapshotHead {
 
     fn alarm(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let number = frame.u8()?;
-        let known = [AlarmKind::NoSpace, AlarmKind::Corrupt].into_iter().find(|&kind| alarm_number(kind) == number);
+        let known = [AlarmKind::NoSpace, AlarmKind::Corrupt]
+            .into_iter()
+            .find(|&kind| alarm_number(kind) == number);
         let Some(alarm) = known else { return Err(expected(frame.offset, "a valid alarm kind")) };
         let alarm = Alarm { alarm, member: frame.u64()? };
         frame.check(self.alarms.last().is_none_or(|&last| last < alarm), "sorted alarms")?;
@@ -233,16 +281,24 @@ struct RestoreInProgress<V> {
 impl<V: ValueStore> RestoreInProgress<V> {
     fn lease(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let id = frame.i64()?;
-        frame.check(id != 0 && self.last_lease.is_none_or(|last| last < id), "nonzero lease ids in ascending order")?;
+        frame.check(
+            id != 0 && self.last_lease.is_none_or(|last| last < id),
+            "nonzero lease ids in ascending order",
+        )?;
         self.last_lease = Some(id);
-        self.keyspace.leases.restore(id, StoredLeaseTtl { ttl: frame.i64()?, remaining_ttl: frame.i64()? });
+        self.keyspace
+            .leases
+            .restore(id, StoredLeaseTtl { ttl: frame.i64()?, remaining_ttl: frame.i64()? });
         Ok(())
     }
 
     fn put(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
         let at = self.revision(frame)?;
         let key_rev = KeyRevision { at, created: frame.i64()?, version: frame.i64()? };
-        frame.check((1..=at.main).contains(&key_rev.created), "a create revision between 1 and the mod revision")?;
+        frame.check(
+            (1..=at.main).contains(&key_rev.created),
+            "a create revision between 1 and the mod revision",
+        )?;
         frame.check((1..=COUNTER_MAX).contains(&key_rev.version), "a key version within range")?;
         let lease = frame.i64()?;
         let key = self.change(frame, key_rev, lease)?;
@@ -263,15 +319,22 @@ impl<V: ValueStore> RestoreInProgress<V> {
     }
 
     /// Reads the key from `frame` and adds the change to the index.
-    fn change(&mut self, frame: &mut Frame, key_rev: KeyRevision, lease: i64) -> Result<Bytes, RestoreError> {
+    fn change(
+        &mut self,
+        frame: &mut Frame,
+        key_rev: KeyRevision,
+        lease: i64,
+    ) -> Result<Bytes, RestoreError> {
         let key = frame.bytes()?;
-        let indexed_key = self.keyspace.index.restore(&key, key_rev, lease, self.keyspace.compacted);
+        let indexed_key =
+            self.keyspace.index.restore(&key, key_rev, lease, self.keyspace.compacted);
         if key.is_empty() {
             self.keyspace.index.gaps.push(self.last_change, key_rev.at.main);
         }
         self.last_change = key_rev.at.main;
         self.next = Revision::new(key_rev.at.main, key_rev.at.sub + 1);
-        indexed_key.ok_or_else(|| expected(frame.offset, "a change consistent with the key's history"))
+        indexed_key
+            .ok_or_else(|| expected(frame.offset, "a change consistent with the key's history"))
     }
 
     fn advance(&mut self, frame: &mut Frame) -> Result<(), RestoreError> {
@@ -281,7 +344,8 @@ impl<V: ValueStore> RestoreInProgress<V> {
 
     fn revision(&self, frame: &mut Frame) -> Result<Revision, RestoreError> {
         let at = Revision::new(frame.i64()?, frame.i64()?);
-        let in_range = (1..=self.keyspace.revision).contains(&at.main) && (0..COUNTER_MAX).contains(&at.sub);
+        let in_range =
+            (1..=self.keyspace.revision).contains(&at.main) && (0..COUNTER_MAX).contains(&at.sub);
         frame.check(in_range && at >= self.next, "an increasing revision within range")?;
         Ok(at)
     }
@@ -297,7 +361,8 @@ struct ChunkReader<'a> {
 
 impl<'a> ChunkReader<'a> {
     fn begin(chunks: &'a mut dyn Iterator<Item = Bytes>) -> Result<ChunkReader<'a>, RestoreError> {
-        let mut source = ChunkReader { chunks, current: Bytes::new(), offset: 0, checksum: Checksum::new() };
+        let mut source =
+            ChunkReader { chunks, current: Bytes::new(), offset: 0, checksum: Checksum::new() };
         if source.take(MAGIC.len())? != MAGIC[..] {
             return Err(expected(0, "a snapshot of a Quorate keyspace"));
         }

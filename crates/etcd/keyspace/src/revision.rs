@@ -2,10 +2,12 @@
 
 use core::fmt;
 
-/// The revision of a change: `main` counts the writes since the cluster began, `sub` the changes within one of them.
+/// The revision of a change: `main` counts the writes since the cluster began, `sub` the changes
+/// within one of them.
 ///
-/// A put is one change; a transaction or the revocation of a lease may make many, which share `main`. Clients see only `main`,
-/// and count it from 1, the revision of the empty store; the first write makes revision 2. Signed, as in etcd's API.
+/// A put is one change; a transaction or the revocation of a lease may make many, which share
+/// `main`. Clients see only `main`, and count it from 1, the revision of the empty store; the first
+/// write makes revision 2. Signed, as in etcd's API.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Revision {
     /// The revision of the write, as clients see it.

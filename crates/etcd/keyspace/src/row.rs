@@ -7,10 +7,12 @@
 //!   head       the start of a snapshot, up to the first lease
 //! ```
 //!
-//! A *mark* is the index row of a change. It lets startup rebuild the index without reading values. A snapshot can be assembled
-//! from a file's rows: the head, leases ([`lease_frame`]), changes ([`change_frame`]) and the end frame ([`snapshot_end`]).
+//! A *mark* is the index row of a change. It lets startup rebuild the index without reading values.
+//! A snapshot can be assembled from a file's rows: the head, leases ([`lease_frame`]), changes
+//! ([`change_frame`]) and the end frame ([`snapshot_end`]).
 //!
-//! Rows have no checksum, because the storage layer adds one. Decoders return `None` for a malformed row.
+//! Rows have no checksum, because the storage layer adds one. Decoders return `None` for a
+//! malformed row.
 
 use crate::history::KeyRevision;
 use crate::leases::StoredLeaseTtl;
@@ -55,7 +57,14 @@ pub fn decode_change(at: Revision, mut row: Bytes) -> Option<KeyChange> {
             let lease = row.try_get_i64_le().ok()?;
             let key = take_bytes(&mut row)?;
             let value = take_bytes(&mut row)?;
-            KeyChange::Put(KeyValue { key, create_revision, mod_revision: at.main, version, value, lease })
+            KeyChange::Put(KeyValue {
+                key,
+                create_revision,
+                mod_revision: at.main,
+                version,
+                value,
+                lease,
+            })
         }
         kind::DELETION => KeyChange::Delete { key: take_bytes(&mut row)? },
         _ => return None,
@@ -109,7 +118,14 @@ pub fn decode_mark_as_change(at: Revision, row: &[u8]) -> Option<KeyChange> {
     Some(if mark.is_deletion() {
         KeyChange::Delete { key }
     } else {
-        KeyChange::Put(KeyValue { key, create_revision, mod_revision: at.main, version, value: Bytes::new(), lease })
+        KeyChange::Put(KeyValue {
+            key,
+            create_revision,
+            mod_revision: at.main,
+            version,
+            value: Bytes::new(),
+            lease,
+        })
     })
 }
 
@@ -121,7 +137,10 @@ pub fn encode_lease(lease: StoredLeaseTtl, out: &mut Vec<u8>) {
 
 /// Decodes a lease row.
 pub fn decode_lease(mut row: &[u8]) -> Option<StoredLeaseTtl> {
-    let lease = StoredLeaseTtl { ttl: row.try_get_i64_le().ok()?, remaining_ttl: row.try_get_i64_le().ok()? };
+    let lease = StoredLeaseTtl {
+        ttl: row.try_get_i64_le().ok()?,
+        remaining_ttl: row.try_get_i64_le().ok()?,
+    };
     row.is_empty().then_some(lease)
 }
 
@@ -190,7 +209,10 @@ mod tests {
             let (found, lease, key) = decode_mark(at, &mark).unwrap();
             assert_eq!((found.at, key), (at, &change.key()[..]));
             if let KeyChange::Put(kv) = &change {
-                assert_eq!((found.created, found.version, lease), (kv.create_revision, kv.version, kv.lease));
+                assert_eq!(
+                    (found.created, found.version, lease),
+                    (kv.create_revision, kv.version, kv.lease)
+                );
             }
             let mut out = Vec::new();
             change_frame(at, &row, &mut out);
@@ -213,7 +235,13 @@ mod tests {
             let mut row = Vec::new();
             encode_change(&change, &mut row);
             for length in 0..row.len() {
-                assert_eq!(decode_change(Revision::new(1 << 40, 0), Bytes::copy_from_slice(&row[..length])), None);
+                assert_eq!(
+                    decode_change(
+                        Revision::new(1 << 40, 0),
+                        Bytes::copy_from_slice(&row[..length])
+                    ),
+                    None
+                );
             }
             row.push(0);
             assert_eq!(decode_change(Revision::new(1 << 40, 0), row.into()), None);

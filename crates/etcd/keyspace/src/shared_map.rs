@@ -1,7 +1,7 @@
 //! A persistent ordered map: a copy-on-write B+ tree with reference-counted nodes.
 //!
-//! Cloning copies one pointer. A mutation first copies the shared nodes on its path, so clones are unaffected. Without clones,
-//! nothing is copied.
+//! Cloning copies one pointer. A mutation first copies the shared nodes on its path, so clones are
+//! unaffected. Without clones, nothing is copied.
 //!
 //! ```text
 //!   copy ──▶ root            root' ◀── map
@@ -9,8 +9,9 @@
 //!        leaf a   leaf b ◀─╯      leaf a'     after a change in leaf a
 //! ```
 //!
-//! Each branch stores the number of live entries in its subtrees ([`Counted`]), so a range can be counted without visiting every
-//! entry. The persistent maps of `im` and `imbl` cannot do that, and `left-right` would store the index twice.
+//! Each branch stores the number of live entries in its subtrees ([`Counted`]), so a range can be
+//! counted without visiting every entry. The persistent maps of `im` and `imbl` cannot do that, and
+//! `left-right` would store the index twice.
 
 mod count;
 mod edit;
@@ -40,7 +41,8 @@ enum Node<K, V> {
 
 #[derive(Clone)]
 struct Child<K, V> {
-    /// Inclusive lower bound of this subtree and exclusive upper bound of the previous one. Unused for the first child.
+    /// Inclusive lower bound of this subtree and exclusive upper bound of the previous one. Unused
+    /// for the first child.
     lower_bound: K,
     count: LiveCount,
     node: Arc<Node<K, V>>,
@@ -81,7 +83,11 @@ impl<K: Ord, V> SharedMap<K, V> {
     /// Iterates in order, starting at `key`.
     pub fn iter_from(&self, key: &K) -> Iter<'_, K, V> {
         let (leaf, next) = self.leaf(key);
-        Iter { map: self, entries: leaf[leaf.partition_point(|(other, _)| other < key)..].iter(), next }
+        Iter {
+            map: self,
+            entries: leaf[leaf.partition_point(|(other, _)| other < key)..].iter(),
+            next,
+        }
     }
 
     /// The entries of the leaf for `key`, and the next leaf's lower bound.
@@ -107,8 +113,13 @@ impl<K: Ord, V> SharedMap<K, V> {
 impl<K: Ord, V> Node<K, V> {
     fn floor(&self, key: &K) -> Option<&(K, V)> {
         match self {
-            Node::Leaf(entries) => entries[..entries.partition_point(|(other, _)| other <= key)].last(),
-            Node::Branch(children) => children[..=child_for(children, key)].iter().rev().find_map(|child| child.node.floor(key)),
+            Node::Leaf(entries) => {
+                entries[..entries.partition_point(|(other, _)| other <= key)].last()
+            }
+            Node::Branch(children) => children[..=child_for(children, key)]
+                .iter()
+                .rev()
+                .find_map(|child| child.node.floor(key)),
         }
     }
 }

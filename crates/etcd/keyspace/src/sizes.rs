@@ -1,8 +1,8 @@
 //! Size and cost estimates for queries and responses, used to bound memory and work per iteration.
 
 use crate::{
-    Command, Compare, CompareFieldAndValue, KeyValue, KeyspaceResponse, KeyspaceResult, Op, OpResult, PermissionQuery, Query,
-    RangeRequest, RangeResult, TimeToLiveResult, TxnRequest,
+    Command, Compare, CompareFieldAndValue, KeyValue, KeyspaceResponse, KeyspaceResult, Op,
+    OpResult, PermissionQuery, Query, RangeRequest, RangeResult, TimeToLiveResult, TxnRequest,
 };
 
 /// Cost of visiting one key, in equivalent bytes copied.
@@ -18,7 +18,9 @@ impl KeyspaceResponse {
             KeyspaceResponse::Put(put) => kvs_bytes(put.prev_kv.iter()),
             KeyspaceResponse::DeleteRange(deleted) => kvs_bytes(deleted.prev_kvs.iter()),
             KeyspaceResponse::Txn(txn) => ops_bytes(&txn.responses),
-            KeyspaceResponse::Deferred(deferred) => deferred.response.bytes() + size_of_val(&deferred.reads[..]),
+            KeyspaceResponse::Deferred(deferred) => {
+                deferred.response.bytes() + size_of_val(&deferred.reads[..])
+            }
             KeyspaceResponse::Lease { lease: Some(TimeToLiveResult { keys, .. }), .. } => {
                 keys.iter().map(|key| size_of_val(key) + key.len()).sum()
             }
@@ -81,15 +83,19 @@ pub(crate) fn query_bytes(query: &Query) -> usize {
     }
 }
 
-/// See [`consensus::StateMachine::is_queued`]. Keep-alives are exempt because they take effect only when processed, so heavy
-/// reads must not delay them. Single-key existence checks are exempt because health checks use them.
+/// See [`consensus::StateMachine::is_queued`]. Keep-alives are exempt because they take effect only
+/// when processed, so heavy reads must not delay them. Single-key existence checks are exempt
+/// because health checks use them.
 pub(crate) fn is_throttled(query: &Query) -> bool {
     match query.inner() {
         Query::Range(range) => !(range.keys_only && range.range_end.is_empty()),
-        Query::Txn(_) | Query::Lease { keys: true, .. } | Query::Leases | Query::HashKv { .. } => true,
-        Query::CheckPermission(permission) => {
-            !matches!(permission, PermissionQuery::Authenticated | PermissionQuery::Root | PermissionQuery::RenewLease(_))
+        Query::Txn(_) | Query::Lease { keys: true, .. } | Query::Leases | Query::HashKv { .. } => {
+            true
         }
+        Query::CheckPermission(permission) => !matches!(
+            permission,
+            PermissionQuery::Authenticated | PermissionQuery::Root | PermissionQuery::RenewLease(_)
+        ),
         Query::Lease { keys: false, .. }
         | Query::LeaseRenew { .. }
         | Query::LeaseRenewBatch(_)
@@ -106,7 +112,8 @@ pub(crate) fn is_throttled(query: &Query) -> bool {
 
 /// The lookup cost of a range, including the keys visited beyond the limit.
 fn lookup_cost(range: &RangeResult) -> usize {
-    usize::try_from(range.count).unwrap_or(0).saturating_mul(KEY_VISIT_COST) + range.kvs.len() * FETCH_COST
+    usize::try_from(range.count).unwrap_or(0).saturating_mul(KEY_VISIT_COST)
+        + range.kvs.len() * FETCH_COST
 }
 
 fn ops_lookup_cost(ops: &[OpResult]) -> usize {
@@ -150,7 +157,8 @@ fn txn_request_bytes(txn: &TxnRequest) -> usize {
 }
 
 fn compare_bytes(compare: &Compare) -> usize {
-    let operand = if let CompareFieldAndValue::Value(value) = &compare.operand { value.len() } else { 0 };
+    let operand =
+        if let CompareFieldAndValue::Value(value) = &compare.operand { value.len() } else { 0 };
     size_of::<Compare>() + compare.key.len() + compare.range_end.len() + operand
 }
 
@@ -161,12 +169,17 @@ mod tests {
     use bytes::Bytes;
 
     fn kv(bytes: usize) -> KeyValue {
-        KeyValue { key: Bytes::from_static(b"key"), value: vec![0; bytes].into(), ..KeyValue::default() }
+        KeyValue {
+            key: Bytes::from_static(b"key"),
+            value: vec![0; bytes].into(),
+            ..KeyValue::default()
+        }
     }
 
     #[test]
     fn response_size_includes_nested_values() {
-        let range = RangeResult { kvs: vec![kv(1000), kv(2000)], count: 2, ..RangeResult::default() };
+        let range =
+            RangeResult { kvs: vec![kv(1000), kv(2000)], count: 2, ..RangeResult::default() };
         let txn_with = |op| crate::TxnResult { responses: vec![op], ..Default::default() };
         let nested = OpResult::Txn(txn_with(OpResult::Range(range.clone())));
         for response in [KeyspaceResponse::Range(range), KeyspaceResponse::Txn(txn_with(nested))] {
@@ -180,7 +193,8 @@ mod tests {
 
     #[test]
     fn count_has_cost_but_no_size() {
-        let counted = KeyspaceResponse::Range(RangeResult { count: 1_000_000, ..RangeResult::default() });
+        let counted =
+            KeyspaceResponse::Range(RangeResult { count: 1_000_000, ..RangeResult::default() });
         assert_eq!(counted.bytes(), 0);
         assert_eq!(response_weight(&Ok(counted)), 64_000_000);
     }
@@ -188,11 +202,18 @@ mod tests {
     #[test]
     fn query_size_includes_keys_and_operands() {
         let long = Bytes::from(vec![b'k'; 10_000]);
-        let range = RangeRequest { key: long.clone(), range_end: long.clone(), ..RangeRequest::default() };
+        let range =
+            RangeRequest { key: long.clone(), range_end: long.clone(), ..RangeRequest::default() };
         assert!(query_bytes(&Query::Range(range.clone())) > 20_000);
         let operand = CompareFieldAndValue::Value(long.clone());
-        let compare = Compare { key: long, range_end: Bytes::new(), operator: crate::CompareOperator::Equal, operand };
-        let txn = TxnRequest { compare: vec![compare], success: vec![Op::Range(range)], failure: vec![] };
+        let compare = Compare {
+            key: long,
+            range_end: Bytes::new(),
+            operator: crate::CompareOperator::Equal,
+            operand,
+        };
+        let txn =
+            TxnRequest { compare: vec![compare], success: vec![Op::Range(range)], failure: vec![] };
         assert!(query_bytes(&Query::Txn(txn)) > 40_000);
     }
 }

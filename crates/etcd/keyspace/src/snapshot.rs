@@ -1,4 +1,5 @@
-//! Snapshots: the keyspace as one byte stream, produced in chunks while commands continue to be applied.
+//! Snapshots: the keyspace as one byte stream, produced in chunks while commands continue to be
+//! applied.
 //!
 //! ```text
 //!   magic    16 bytes   "Quorate keyspace"
@@ -21,12 +22,14 @@
 //!   9 end      CRC-32C of everything before this frame, u32
 //! ```
 //!
-//! Integers are little-endian. `bytes` is a u32 length followed by the data, and `list` is a u32 count followed by that many
-//! `bytes`. Frames appear in the order above, with no trailing data. A snapshot assembled from a data file's rows may contain
-//! compacted but unswept changes, which have no effect. One produced by the state machine never does.
+//! Integers are little-endian. `bytes` is a u32 length followed by the data, and `list` is a u32
+//! count followed by that many `bytes`. Frames appear in the order above, with no trailing data. A
+//! snapshot assembled from a data file's rows may contain compacted but unswept changes, which have
+//! no effect. One produced by the state machine never does.
 //!
-//! The stream reflects the state at the start of the snapshot: changes are immutable, sweeps wait for the snapshot, the prior
-//! TTLs of changed leases are preserved, and the remaining metadata is small and copied up front.
+//! The stream reflects the state at the start of the snapshot: changes are immutable, sweeps wait
+//! for the snapshot, the prior TTLs of changed leases are preserved, and the remaining metadata is
+//! small and copied up front.
 
 use crate::auth::frames;
 use crate::checksum::Checksum;
@@ -53,7 +56,8 @@ pub(crate) mod kind {
     pub(crate) const ROLE: u8 = 11;
     pub(crate) const USER: u8 = 12;
 
-    /// The position of a frame kind within the head. Auth frames have higher numbers but precede the leases.
+    /// The position of a frame kind within the head. Auth frames have higher numbers but precede
+    /// the leases.
     pub(crate) fn order(kind: u8) -> u8 {
         match kind {
             HEADER..=ALARM => kind,
@@ -99,7 +103,13 @@ impl<V: ValueStore> Keyspace<V> {
         self.pins.insert(pin, self.compacted);
         self.leases.pin(pin);
         let stage = Stage::Head(self.head());
-        SnapshotCursor { pin, revision: self.revision, compacted: self.compacted, stage, checksum: Checksum::new() }
+        SnapshotCursor {
+            pin,
+            revision: self.revision,
+            compacted: self.compacted,
+            stage,
+            checksum: Checksum::new(),
+        }
     }
 
     pub(crate) fn close_snapshot(&mut self, cursor: SnapshotCursor) {
@@ -107,8 +117,15 @@ impl<V: ValueStore> Keyspace<V> {
         self.leases.unpin(cursor.pin);
     }
 
-    pub(crate) fn encode_snapshot_chunk(&self, cursor: &mut SnapshotCursor, budget: usize) -> Option<Bytes> {
-        assert!(self.pins.contains_key(&cursor.pin), "snapshot cursor is closed or belongs to another keyspace");
+    pub(crate) fn encode_snapshot_chunk(
+        &self,
+        cursor: &mut SnapshotCursor,
+        budget: usize,
+    ) -> Option<Bytes> {
+        assert!(
+            self.pins.contains_key(&cursor.pin),
+            "snapshot cursor is closed or belongs to another keyspace"
+        );
         // Ensure that every chunk makes progress.
         let budget = budget.max(1);
         let mut out = Vec::new();
@@ -127,12 +144,20 @@ impl<V: ValueStore> Keyspace<V> {
                     None => cursor.stage = Stage::Changes(Revision::default()),
                 },
                 Stage::Changes(from) => {
-                    match self.encode_changes(*from, cursor.revision, cursor.compacted, remaining, &mut out) {
+                    match self.encode_changes(
+                        *from,
+                        cursor.revision,
+                        cursor.compacted,
+                        remaining,
+                        &mut out,
+                    ) {
                         Some(next) => *from = next,
                         None => {
                             cursor.stage = Stage::Done;
                             cursor.checksum.update(&out);
-                            frame(kind::END, &mut out, |out| out.extend(cursor.checksum.value().to_le_bytes()));
+                            frame(kind::END, &mut out, |out| {
+                                out.extend(cursor.checksum.value().to_le_bytes())
+                            });
                             return Some(out.into());
                         }
                     }
@@ -160,8 +185,8 @@ impl<V: ValueStore> Keyspace<V> {
         head.encode()
     }
 
-    /// Appends the changes from `from` up to `revision` until the budget is spent. Returns the revision to resume from, if
-    /// unfinished.
+    /// Appends the changes from `from` up to `revision` until the budget is spent. Returns the
+    /// revision to resume from, if unfinished.
     fn encode_changes(
         &self,
         from: Revision,
@@ -183,7 +208,10 @@ impl<V: ValueStore> Keyspace<V> {
                 return Some(at);
             }
             let needed = at.main > compacted
-                || self.index.history(change.key()).is_some_and(|history| history.survives_compaction(at, compacted));
+                || self
+                    .index
+                    .history(change.key())
+                    .is_some_and(|history| history.survives_compaction(at, compacted));
             if needed {
                 change_frame(at, &change, out);
             } else {

@@ -1,7 +1,7 @@
 //! Filters and sorts the keys of a range using only the index.
 //!
-//! One scan of the range selects a batch: the first keys in response order. Memory use therefore depends on the batch size, not
-//! the range size.
+//! One scan of the range selects a batch: the first keys in response order. Memory use therefore
+//! depends on the batch size, not the range size.
 
 use crate::history::{KeyHistory, KeyRevision};
 use crate::index::Index;
@@ -14,8 +14,8 @@ use bytes::Bytes;
 pub(crate) struct Rank {
     /// The value of the sort target, negated for descending order.
     sort_value: i64,
-    /// Increases with the key. Ties thus stay in key order, as in etcd for small results (Go's sort is unstable above 12
-    /// elements).
+    /// Increases with the key. Ties thus stay in key order, as in etcd for small results (Go's sort
+    /// is unstable above 12 elements).
     pub(crate) position: usize,
 }
 
@@ -35,7 +35,8 @@ pub(crate) struct SortedBatch<'a> {
     pub(crate) matching: usize,
 }
 
-/// The first `limit` keys of a range as of `upto`. Does not sort by value. `maybe_yield` is [`crate::ReadValues::maybe_yield`].
+/// The first `limit` keys of a range as of `upto`. Does not sort by value. `maybe_yield` is
+/// [`crate::ReadValues::maybe_yield`].
 pub(crate) fn sorted_batch<'a>(
     index: &'a Index,
     request: &'a RangeRequest,
@@ -44,7 +45,8 @@ pub(crate) fn sorted_batch<'a>(
     maybe_yield: fn(),
 ) -> SortedBatch<'a> {
     let span = index.range(KeyRange::new(&request.key, &request.range_end));
-    let existing = span.inspect(|_| maybe_yield()).filter_map(|entry| Some((entry, entry.1.get_upto(upto)?)));
+    let existing =
+        span.inspect(|_| maybe_yield()).filter_map(|entry| Some((entry, entry.1.get_upto(upto)?)));
     let mut keys = Vec::new();
     let mut scanned = 0;
     let mut matching = 0;
@@ -62,7 +64,8 @@ pub(crate) fn sorted_batch<'a>(
         let rank = RankOrder::of(request).rank(key_rev, scanned);
         if first_dropped.is_none_or(|dropped| rank < dropped) {
             keys.push((rank, entry));
-            // At twice `limit`, drop the upper half. No key ranked after a dropped one can be in the batch.
+            // At twice `limit`, drop the upper half. No key ranked after a dropped one can be in
+            // the batch.
             if keys.len() / 2 >= limit {
                 keys.select_nth_unstable_by(limit, by_rank);
                 first_dropped = Some(keys[limit].0);
@@ -77,7 +80,10 @@ pub(crate) fn sorted_batch<'a>(
 
 impl RankOrder {
     pub(crate) fn of(request: &RangeRequest) -> RankOrder {
-        RankOrder { target: request.sort_target, is_descending: request.sort_order == SortOrder::Descend }
+        RankOrder {
+            target: request.sort_target,
+            is_descending: request.sort_order == SortOrder::Descend,
+        }
     }
 
     pub(crate) fn rank(self, key_rev: KeyRevision, position: usize) -> Rank {
@@ -93,7 +99,8 @@ impl RankOrder {
 }
 
 pub(crate) fn passes_filters(request: &RangeRequest, key_rev: KeyRevision) -> bool {
-    let within = |value: i64, min: i64, max: i64| (min == 0 || value >= min) && (max == 0 || value <= max);
+    let within =
+        |value: i64, min: i64, max: i64| (min == 0 || value >= min) && (max == 0 || value <= max);
     within(key_rev.at.main, request.min_mod_revision, request.max_mod_revision)
         && within(key_rev.created, request.min_create_revision, request.max_create_revision)
 }
@@ -110,17 +117,30 @@ mod tests {
         for main in 2..600 {
             index.put(&alloc::format!("k{}", rng.below(200)).into(), Revision::new(main, 0), 0, 0);
         }
-        let all = RangeRequest { key: "k".into(), range_end: "l".into(), min_mod_revision: 100, ..RangeRequest::default() };
-        for sort_target in [SortTarget::Key, SortTarget::Version, SortTarget::Create, SortTarget::Mod] {
+        let all = RangeRequest {
+            key: "k".into(),
+            range_end: "l".into(),
+            min_mod_revision: 100,
+            ..RangeRequest::default()
+        };
+        for sort_target in
+            [SortTarget::Key, SortTarget::Version, SortTarget::Create, SortTarget::Mod]
+        {
             for sort_order in [SortOrder::Ascend, SortOrder::Descend] {
                 let request = RangeRequest { sort_target, sort_order, ..all.clone() };
-                let batch = |limit| sorted_batch(&index, &request, Revision::end_of(500), limit, || ());
+                let batch =
+                    |limit| sorted_batch(&index, &request, Revision::end_of(500), limit, || ());
                 let unbatched = batch(usize::MAX);
                 assert!(100 < unbatched.matching && unbatched.matching < unbatched.scanned);
                 for limit in [1, 2, 7, 64] {
                     let keys = batch(limit).keys;
                     let expected = &unbatched.keys[..limit];
-                    assert!(keys.iter().map(|(_, (key, _))| key).eq(expected.iter().map(|(_, (key, _))| key)), "{request:?}");
+                    assert!(
+                        keys.iter()
+                            .map(|(_, (key, _))| key)
+                            .eq(expected.iter().map(|(_, (key, _))| key)),
+                        "{request:?}"
+                    );
                     assert!(keys.capacity() <= 4 * limit);
                 }
             }

@@ -1,6 +1,7 @@
 //! Copies a key of up to 88 bytes into a single allocation.
 //!
-//! `Bytes::copy_from_slice` takes a second allocation for its reference count at the first clone, and the index clones every key.
+//! `Bytes::copy_from_slice` takes a second allocation for its reference count at the first clone,
+//! and the index clones every key.
 
 use bytes::Bytes;
 

@@ -1,17 +1,20 @@
 //! Compaction: immediate for readers, while memory is freed incrementally (DESIGN: compaction).
 //!
-//! A compaction only advances the oldest readable revision, which is all that clients observe. The unreadable changes are *swept*
-//! later, off the command path, in a pass over the index with a key budget per call of [`Keyspace::sweep`]. The caller must first
-//! dispatch applied changes to watchers.
+//! A compaction only advances the oldest readable revision, which is all that clients observe. The
+//! unreadable changes are *swept* later, off the command path, in a pass over the index with a key
+//! budget per call of [`Keyspace::sweep`]. The caller must first dispatch applied changes to
+//! watchers.
 //!
 //! ```text
 //!   first key ──── next ───────────── last key        first phase: from `next` to the last key
 //!   first key ──── wrap_end                           second phase: keys visited before a newer compaction arrived
 //! ```
 //!
-//! The compaction's hash ([`crate::HashInProgress`]) reads the entire history, and is computed before the first pass.
+//! The compaction's hash ([`crate::HashInProgress`]) reads the entire history, and is computed
+//! before the first pass.
 //!
-//! A snapshot or hash that started before the compaction blocks the sweep, because it may still need the compacted changes.
+//! A snapshot or hash that started before the compaction blocks the sweep, because it may still
+//! need the compacted changes.
 
 use crate::{CompactRequest, Keyspace, KeyspaceError, ValueStore};
 use bytes::Bytes;
@@ -48,22 +51,24 @@ impl<V: ValueStore> Keyspace<V> {
         if self.sweep.is_none() {
             self.compaction_hash = Some(self.begin_compaction_hash(previous, request.revision));
         }
-        // A pass in progress continues with the new revision, then wraps around to the keys it already visited. Restarting
-        // instead could keep it from ever reaching the end.
+        // A pass in progress continues with the new revision, then wraps around to the keys it
+        // already visited. Restarting instead could keep it from ever reaching the end.
         let next = self.sweep.take().map(|sweep| sweep.next).unwrap_or_default();
         let wrap_end = Some(next.clone()).filter(|next| !next.is_empty());
         self.sweep = Some(Sweep { compacted: request.revision, next, end: None, wrap_end });
         Ok(())
     }
 
-    /// Whether the value store still has all changes since revision `from`. A compaction removes nothing until its sweep starts.
+    /// Whether the value store still has all changes since revision `from`. A compaction removes
+    /// nothing until its sweep starts.
     pub(crate) fn has_history_since(&self, from: i64) -> bool {
         from >= self.swept
     }
 
-    /// Frees about `budget` compacted changes, or visits that many keys. Returns whether work remains, so a budget of 0 only
-    /// polls. A `physical` compaction completes once this returns false. While the sweep is blocked
-    /// ([`Keyspace::is_sweep_blocked`]), it returns true without progress, so call it periodically rather than in a busy loop.
+    /// Frees about `budget` compacted changes, or visits that many keys. Returns whether work
+    /// remains, so a budget of 0 only polls. A `physical` compaction completes once this returns
+    /// false. While the sweep is blocked ([`Keyspace::is_sweep_blocked`]), it returns true without
+    /// progress, so call it periodically rather than in a busy loop.
     ///
     /// The only client-visible effect is the size of the store.
     pub fn sweep(&mut self, mut budget: usize) -> bool {
@@ -82,7 +87,13 @@ impl<V: ValueStore> Keyspace<V> {
         while budget > 0 {
             *swept = sweep.compacted;
             let on_pruned = |at| values.remove(at);
-            match index.prune(sweep.compacted, &sweep.next, sweep.end.as_ref(), &mut budget, on_pruned) {
+            match index.prune(
+                sweep.compacted,
+                &sweep.next,
+                sweep.end.as_ref(),
+                &mut budget,
+                on_pruned,
+            ) {
                 Some(next) => sweep.next = next,
                 None if sweep.wrap_end.is_some() => {
                     sweep.next = Bytes::new();

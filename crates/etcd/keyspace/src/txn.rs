@@ -1,8 +1,10 @@
 //! Transactions.
 //!
-//! They run in the same four phases as in etcd, so that errors match and a failure has no partial effect:
+//! They run in the same four phases as in etcd, so that errors match and a failure has no partial
+//! effect:
 //!
-//! 1. Evaluate the comparisons at every reached level against the initial state. This determines the execution path.
+//! 1. Evaluate the comparisons at every reached level against the initial state. This determines
+//!    the execution path.
 //! 2. Validate all puts on the path.
 //! 3. Validate all ranges on the path: their revisions must be readable.
 //! 4. Execute the path, which can no longer fail.
@@ -11,8 +13,9 @@ use crate::deferred::DeferredRead;
 use crate::view::{BorrowedKeyspaceView, RangeFetch};
 use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
-    Compare, CompareFieldAndValue, CompareOperator, KeyRange, KeyValue, Keyspace, KeyspaceError, KeyspaceResponse, Op, OpResult,
-    RangeRequest, RangeResult, ReadValues, TxnRequest, TxnResult, ValueStore,
+    Compare, CompareFieldAndValue, CompareOperator, KeyRange, KeyValue, Keyspace, KeyspaceError,
+    KeyspaceResponse, Op, OpResult, RangeRequest, RangeResult, ReadValues, TxnRequest, TxnResult,
+    ValueStore,
 };
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -118,12 +121,16 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
         let counts = &mut self.keyspace.counts;
         counts.ranges += ops.iter().filter(|op| matches!(op, Op::Range(_))).count() as u64;
         counts.txns += u64::from(ops.len() > 1);
-        let result = assemble(request, &mut path.0.iter(), &mut core::mem::take(results).into_iter());
-        Some(KeyspaceResponse::Txn(TxnResult { revision: self.revision(), ..result }).with_deferred(core::mem::take(deferred)))
+        let result =
+            assemble(request, &mut path.0.iter(), &mut core::mem::take(results).into_iter());
+        Some(
+            KeyspaceResponse::Txn(TxnResult { revision: self.revision(), ..result })
+                .with_deferred(core::mem::take(deferred)),
+        )
     }
 
-    /// Runs one step of a range read. Returns `None` if unfinished. The values cannot be swept in between, because no compaction
-    /// is applied before this command completes.
+    /// Runs one step of a range read. Returns `None` if unfinished. The values cannot be swept in
+    /// between, because no compaction is applied before this command completes.
     fn read_range(
         &mut self,
         range: &RangeRequest,
@@ -137,9 +144,17 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
         {
             // Counting at a past revision may have visited every key.
             if range.revision > 0 {
-                self.keyspace.step_budget = self.keyspace.step_budget.saturating_sub(read.count as usize);
+                self.keyspace.step_budget =
+                    self.keyspace.step_budget.saturating_sub(read.count as usize);
             }
-            return Some((RangeResult { revision: self.revision(), count: read.count, ..RangeResult::default() }, Some(read)));
+            return Some((
+                RangeResult {
+                    revision: self.revision(),
+                    count: read.count,
+                    ..RangeResult::default()
+                },
+                Some(read),
+            ));
         }
         let mut fetch = match range_fetch.take() {
             Some(fetch) => fetch,
@@ -171,12 +186,19 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     /// Serves a read-only transaction.
     pub(crate) fn txn(&self, request: &TxnRequest) -> Result<TxnResult, KeyspaceError> {
         let (succeeded, ranges) = self.ranges_to_read(request)?;
-        let responses = ranges.into_iter().map(|range| self.range(range).map(OpResult::Range)).collect::<Result<_, _>>()?;
+        let responses = ranges
+            .into_iter()
+            .map(|range| self.range(range).map(OpResult::Range))
+            .collect::<Result<_, _>>()?;
         Ok(TxnResult { revision: self.revision, succeeded, responses })
     }
 
-    /// Evaluates a read-only transaction's comparisons. Returns the outcome and that branch's validated ranges.
-    pub(crate) fn ranges_to_read<'r>(&self, request: &'r TxnRequest) -> Result<(bool, Vec<&'r RangeRequest>), KeyspaceError> {
+    /// Evaluates a read-only transaction's comparisons. Returns the outcome and that branch's
+    /// validated ranges.
+    pub(crate) fn ranges_to_read<'r>(
+        &self,
+        request: &'r TxnRequest,
+    ) -> Result<(bool, Vec<&'r RangeRequest>), KeyspaceError> {
         let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
         let ranges = request.branch(succeeded).iter().map(|op| match op {
             Op::Range(range) => self.check_revision(range).map(|()| range),
@@ -204,15 +226,15 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         }
     }
 
-    /// Whether a comparison holds for every key in its range. For an empty range, versions, revisions and leases compare as 0,
-    /// and value comparisons fail.
+    /// Whether a comparison holds for every key in its range. For an empty range, versions,
+    /// revisions and leases compare as 0, and value comparisons fail.
     fn evaluate_compare(&self, compare: &Compare) -> bool {
         let mut any_key = false;
         for (_, history) in self.index.range(KeyRange::new(&compare.key, &compare.range_end)) {
             let Some(key_rev) = history.get(self.revision) else { continue };
             any_key = true;
-            // The index has every field except the value. It also lacks the lease if a partially applied command has changed the
-            // key.
+            // The index has every field except the value. It also lacks the lease if a partially
+            // applied command has changed the key.
             let from_index = KeyValue {
                 create_revision: key_rev.created,
                 mod_revision: key_rev.at.main,
@@ -230,7 +252,9 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
                 return false;
             }
         }
-        any_key || (!matches!(compare.operand, CompareFieldAndValue::Value(_)) && compare_kv(&KeyValue::default(), compare))
+        any_key
+            || (!matches!(compare.operand, CompareFieldAndValue::Value(_))
+                && compare_kv(&KeyValue::default(), compare))
     }
 }
 

@@ -43,8 +43,8 @@ const OVERHEAD: usize = size_of::<(Revision, KeyChange)>();
 
 /// Read access to changes by revision.
 ///
-/// If a read fails, the store records the failure and returns an arbitrary result. The driver must check for a failure before
-/// sending a response.
+/// If a read fails, the store records the failure and returns an arbitrary result. The driver must
+/// check for a failure before sending a response.
 pub trait ReadValues {
     /// The change at `at`.
     fn get(&self, at: Revision) -> Option<KeyChange>;
@@ -54,7 +54,8 @@ pub trait ReadValues {
         revisions.iter().map(|at| self.get(*at)).collect()
     }
 
-    /// Returns a function that gets one change at a time. A store may be faster when the revisions ascend and lie close together.
+    /// Returns a function that gets one change at a time. A store may be faster when the revisions
+    /// ascend and lie close together.
     fn reader(&self) -> impl FnMut(Revision) -> Option<KeyChange> {
         |at| self.get(at)
     }
@@ -62,7 +63,8 @@ pub trait ReadValues {
     /// All changes from `from` on, in order.
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)>;
 
-    /// The store may let other threads run. Reads call this for each key and each comparison of a sort, so it must be cheap.
+    /// The store may let other threads run. Reads call this for each key and each comparison of a
+    /// sort, so it must be cheap.
     fn maybe_yield() {}
 
     /// Whether all reads so far have succeeded. Results produced after a failure are invalid.
@@ -71,12 +73,14 @@ pub trait ReadValues {
     }
 }
 
-/// Stores the content of each change. The in-memory index in [`crate::Keyspace`] tracks which revisions exist.
+/// Stores the content of each change. The in-memory index in [`crate::Keyspace`] tracks which
+/// revisions exist.
 ///
-/// Changes are inserted in revision order, are immutable, and are removed only after a compaction. A change must be readable
-/// immediately after `put`, even if the store delays its disk writes.
+/// Changes are inserted in revision order, are immutable, and are removed only after a compaction.
+/// A change must be readable immediately after `put`, even if the store delays its disk writes.
 pub trait ValueStore: ReadValues {
-    /// Whether the store is write-behind, so the keyspace must track changes for [`crate::Keyspace::flush`].
+    /// Whether the store is write-behind, so the keyspace must track changes for
+    /// [`crate::Keyspace::flush`].
     const WRITES_BEHIND: bool = false;
 
     /// Stores a change. `at` is greater than every previous revision.
@@ -85,8 +89,9 @@ pub trait ValueStore: ReadValues {
     /// Removes an existing change.
     fn remove(&mut self, at: Revision);
 
-    /// Returns a page of history for watchers if it is in memory. On `None`, a background reader must serve the same
-    /// [`PageRequest`] from disk. Changes made since the driver last polled are always in memory.
+    /// Returns a page of history for watchers if it is in memory. On `None`, a background reader
+    /// must serve the same [`PageRequest`] from disk. Changes made since the driver last polled are
+    /// always in memory.
     fn page(&self, request: PageRequest) -> Option<Page> {
         Some(Page::scan(self, request))
     }
@@ -136,7 +141,8 @@ pub struct UnwrittenChanges {
     pub removed: Vec<Revision>,
 }
 
-/// Changes in revision order. Shares structure with a map, so creating the list takes constant time.
+/// Changes in revision order. Shares structure with a map, so creating the list takes constant
+/// time.
 #[derive(Clone, Debug, Default)]
 pub struct KeyChangeList {
     map: SharedMap<Revision, KeyChange>,
@@ -180,7 +186,9 @@ impl ValueStore for MemoryValues {
     }
 
     fn remove(&mut self, at: Revision) {
-        if let Some((_, change)) = self.changes.edit(&at, |leaf| leaf.has_key.then(|| leaf.entries.remove(leaf.at))) {
+        if let Some((_, change)) =
+            self.changes.edit(&at, |leaf| leaf.has_key.then(|| leaf.entries.remove(leaf.at)))
+        {
             self.bytes -= change.bytes();
         }
     }

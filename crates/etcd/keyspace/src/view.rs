@@ -5,7 +5,8 @@ use crate::index::Index;
 use crate::long_query::{FETCH_BATCH_SIZE, fetch_cost};
 use crate::sorted::{SortedBatch, sorted_batch};
 use crate::{
-    KeyChange, KeyRange, KeyValue, KeyspaceError, RangeRequest, RangeResult, ReadValues, Revision, SortOrder, SortTarget,
+    KeyChange, KeyRange, KeyValue, KeyspaceError, RangeRequest, RangeResult, ReadValues, Revision,
+    SortOrder, SortTarget,
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -37,21 +38,30 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
             let at = self.revision_to_read(request.revision)?;
             let key_rev = self.index.history(&request.key).and_then(|history| history.get(at));
             let kvs = Vec::from_iter(key_rev.map(|key_rev| self.fetch(key_rev)));
-            return Ok(RangeResult { revision: self.revision, count: kvs.len() as i64, kvs, more: false });
+            return Ok(RangeResult {
+                revision: self.revision,
+                count: kvs.len() as i64,
+                kvs,
+                more: false,
+            });
         }
         let mut range_fetch = self.find(request)?;
         range_fetch.fetch(self.values, &mut usize::MAX.clone());
         Ok(range_fetch.finish())
     }
 
-    /// Selects the keys of a range. Filters apply before sorting and the limit. The count ignores all three.
+    /// Selects the keys of a range. Filters apply before sorting and the limit. The count ignores
+    /// all three.
     pub(crate) fn find(&self, request: &RangeRequest) -> Result<RangeFetch, KeyspaceError> {
         let at = self.revision_to_read(request.revision)?;
         let range = KeyRange::new(&request.key, &request.range_end);
         let result = RangeResult { revision: self.revision, ..RangeResult::default() };
         if request.count_only {
             let count = self.index.count(range, at);
-            return Ok(RangeFetch { result: RangeResult { count, ..result }, ..RangeFetch::default() });
+            return Ok(RangeFetch {
+                result: RangeResult { count, ..result },
+                ..RangeFetch::default()
+            });
         }
 
         let (hits, count, more) = self.find_keys(request, Revision::end_of(at));
@@ -59,7 +69,11 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         let by_value = request.sort_target == SortTarget::Value;
         let needs_values = !request.keys_only || by_value;
         let from_index = |hit: &FoundKey<'_>| {
-            if needs_values { KeyValue::default() } else { hit.key_rev.without_value(hit.key, hit.lease.unwrap_or_default()) }
+            if needs_values {
+                KeyValue::default()
+            } else {
+                hit.key_rev.without_value(hit.key, hit.lease.unwrap_or_default())
+            }
         };
         let mut missing: Vec<UnfetchedValue> = (hits.iter().enumerate())
             .filter(|(_, hit)| needs_values || hit.lease.is_none())
@@ -68,7 +82,12 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         // Fetch in revision order, so that each file page is read once.
         missing.sort_unstable_by_key(|missing| missing.at);
         Ok(RangeFetch {
-            result: RangeResult { kvs: hits.iter().map(from_index).collect(), count, more, ..result },
+            result: RangeResult {
+                kvs: hits.iter().map(from_index).collect(),
+                count,
+                more,
+                ..result
+            },
             missing,
             fetched: 0,
             needs_values,
@@ -80,22 +99,35 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         })
     }
 
-    /// Returns the keys of a range as of `upto`, the count if all keys were visited, and whether the limit truncates the result.
-    /// When sorting by value, neither the order nor the limit is applied.
-    fn find_keys<'r>(&'r self, request: &'r RangeRequest, upto: Revision) -> (Vec<FoundKey<'r>>, Option<i64>, bool) {
+    /// Returns the keys of a range as of `upto`, the count if all keys were visited, and whether
+    /// the limit truncates the result. When sorting by value, neither the order nor the limit is
+    /// applied.
+    fn find_keys<'r>(
+        &'r self,
+        request: &'r RangeRequest,
+        upto: Revision,
+    ) -> (Vec<FoundKey<'r>>, Option<i64>, bool) {
         let limit = request.effective_limit().unwrap_or(usize::MAX);
         let batch_limit = if request.sort_target == SortTarget::Value { usize::MAX } else { limit };
-        let SortedBatch { keys, scanned, matching } = sorted_batch(self.index, request, upto, batch_limit, V::maybe_yield);
+        let SortedBatch { keys, scanned, matching } =
+            sorted_batch(self.index, request, upto, batch_limit, V::maybe_yield);
         let hits = keys.into_iter().map(|(_, (key, history))| {
             let key_rev = history.get_upto(upto).expect("key exists at this revision");
             FoundKey { key, key_rev, lease: history.lease_at(key_rev) }
         });
-        (hits.collect(), (scanned < request.scan_limit()).then_some(scanned as i64), matching > limit)
+        (
+            hits.collect(),
+            (scanned < request.scan_limit()).then_some(scanned as i64),
+            matching > limit,
+        )
     }
 
     /// All key-value pairs in `range` at the current revision.
     pub(crate) fn current_kvs<'r>(&'r self, range: KeyRange<'r>) -> impl Iterator<Item = KeyValue> {
-        self.index.range(range).filter_map(|(_, history)| history.get(self.revision)).map(|key_rev| self.fetch(key_rev))
+        self.index
+            .range(range)
+            .filter_map(|(_, history)| history.get(self.revision))
+            .map(|key_rev| self.fetch(key_rev))
     }
 
     /// Reads a put from the value store.
@@ -103,9 +135,14 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         expect_put(key_rev.at, self.values.get(key_rev.at))
     }
 
-    /// Rejects a read at a revision of a lost history. The result must not affect the state (see [`crate::gaps`]).
+    /// Rejects a read at a revision of a lost history. The result must not affect the state (see
+    /// [`crate::gaps`]).
     pub(crate) fn check_outside_gaps(&self, request: &RangeRequest) -> Result<(), KeyspaceError> {
-        if self.index.gaps.contains(request.revision) { Err(KeyspaceError::Compacted) } else { Ok(()) }
+        if self.index.gaps.contains(request.revision) {
+            Err(KeyspaceError::Compacted)
+        } else {
+            Ok(())
+        }
     }
 
     pub(crate) fn revision_to_read(&self, requested: i64) -> Result<i64, KeyspaceError> {
@@ -120,8 +157,8 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     }
 }
 
-/// Fetches the values of a range's keys. Values are immutable, so this can take arbitrarily long provided no sweep runs in
-/// between.
+/// Fetches the values of a range's keys. Values are immutable, so this can take arbitrarily long
+/// provided no sweep runs in between.
 #[derive(Default)]
 pub(crate) struct RangeFetch {
     /// The partial result.
@@ -157,7 +194,9 @@ impl RangeFetch {
             }
             let missing = &missing[..missing.len().min(FETCH_BATCH_SIZE).min(*budget)];
             let revisions: Vec<Revision> = missing.iter().map(|missing| missing.at).collect();
-            for (&UnfetchedValue { at, position }, change) in missing.iter().zip(values.get_all(&revisions)) {
+            for (&UnfetchedValue { at, position }, change) in
+                missing.iter().zip(values.get_all(&revisions))
+            {
                 let kv = expect_put(at, change);
                 *budget = budget.saturating_sub(fetch_cost(&kv));
                 if self.needs_values {
@@ -175,7 +214,8 @@ impl RangeFetch {
     pub(crate) fn finish(self) -> RangeResult {
         let mut result = self.result;
         if let Some(SortByValue { descending, limit }) = self.by_value {
-            let directed = |ascending: Ordering| if descending { ascending.reverse() } else { ascending };
+            let directed =
+                |ascending: Ordering| if descending { ascending.reverse() } else { ascending };
             result.kvs.sort_by(|a, b| directed(a.value.cmp(&b.value)));
             result.kvs.truncate(limit.unwrap_or(usize::MAX));
         }
@@ -197,17 +237,22 @@ pub(crate) fn expect_put(at: Revision, change: Option<KeyChange>) -> KeyValue {
 impl RangeRequest {
     /// Whether the result is simply the range in key order, up to the limit.
     pub(crate) fn is_in_key_order(&self) -> bool {
-        !self.count_only && self.sort_target == SortTarget::Key && self.sort_order != SortOrder::Descend && !has_filters(self)
+        !self.count_only
+            && self.sort_target == SortTarget::Key
+            && self.sort_order != SortOrder::Descend
+            && !has_filters(self)
     }
 
     pub(crate) fn effective_limit(&self) -> Option<usize> {
         usize::try_from(self.limit).ok().filter(|&limit| limit > 0)
     }
 
-    /// Maximum number of keys to scan. The limit applies before sorting unless a sort order is set. With only a sort target, etcd
-    /// sorts the first `limit + 1` keys, where the extra key determines `more`.
+    /// Maximum number of keys to scan. The limit applies before sorting unless a sort order is set.
+    /// With only a sort target, etcd sorts the first `limit + 1` keys, where the extra key
+    /// determines `more`.
     pub(crate) fn scan_limit(&self) -> usize {
-        let limit_applies = self.is_in_key_order() || (self.sort_order == SortOrder::None && !has_filters(self));
+        let limit_applies =
+            self.is_in_key_order() || (self.sort_order == SortOrder::None && !has_filters(self));
         match self.effective_limit() {
             Some(limit) if limit_applies => limit.saturating_add(1),
             _ => usize::MAX,

@@ -1,8 +1,8 @@
 //! Watches: tracks each watcher's keys and its position in the history.
 //!
-//! The dispatcher pulls changes from the keyspace (DESIGN: watch cursors); `apply` pushes nothing. A *watcher* is a cursor into
-//! the history: the next revision it has not received. Watchers belong to *streams*, each with a bounded buffer of bytes that its
-//! client has not consumed.
+//! The dispatcher pulls changes from the keyspace (DESIGN: watch cursors); `apply` pushes nothing.
+//! A *watcher* is a cursor into the history: the next revision it has not received. Watchers belong
+//! to *streams*, each with a bounded buffer of bytes that its client has not consumed.
 //!
 //! ```text
 //!   keyspace ── advance ──▶ synced ────────────────────────────────▶ stream, until it is full
@@ -12,20 +12,23 @@
 //!      └──── replay ───────▶ unsynced: only a cursor ◀──────────────────┘
 //! ```
 //!
-//! - *Synced* watchers are indexed by key. After each loop iteration, [`WatchDispatcher::advance`] delivers new changes to the
-//!   matching ones ([`deliver`]).
-//! - *Unsynced* watchers started in the past or filled their stream, and cost only a cursor. When a stream has capacity,
-//!   [`WatchDispatcher::replay`] reads the history in pages, one stream at a time. A page serves every watcher whose cursor falls
-//!   within it. A watcher that reaches the head becomes synced.
-//! - A watcher whose cursor is below the compaction revision is canceled, and its client is notified. So is one that starts in a
-//!   gap ([`crate::gaps`]).
+//! - *Synced* watchers are indexed by key. After each loop iteration, [`WatchDispatcher::advance`]
+//!   delivers new changes to the matching ones ([`deliver`]).
+//! - *Unsynced* watchers started in the past or filled their stream, and cost only a cursor. When a
+//!   stream has capacity, [`WatchDispatcher::replay`] reads the history in pages, one stream at a
+//!   time. A page serves every watcher whose cursor falls within it. A watcher that reaches the
+//!   head becomes synced.
+//! - A watcher whose cursor is below the compaction revision is canceled, and its client is
+//!   notified. So is one that starts in a gap ([`crate::gaps`]).
 //!
-//! etcd's API guarantees hold. Events are *ordered* by revision, *unique*, and never skipped (*reliable*). The events of one
-//! revision arrive together (*atomic*) unless the watcher enabled fragmentation. A watch that starts after the last received
-//! revision misses nothing (*resumable*). A progress notification confirms that all events up to its revision were delivered
-//! (*bookmarkable*).
+//! etcd's API guarantees hold. Events are *ordered* by revision, *unique*, and never skipped
+//! (*reliable*). The events of one revision arrive together (*atomic*) unless the watcher enabled
+//! fragmentation. A watch that starts after the last received revision misses nothing
+//! (*resumable*). A progress notification confirms that all events up to its revision were
+//! delivered (*bookmarkable*).
 //!
-//! Because watchers are only cursors, a slow client delays no other, and watches survive when a snapshot replaces the state.
+//! Because watchers are only cursors, a slow client delays no other, and watches survive when a
+//! snapshot replaces the state.
 
 mod advance;
 mod deliver;
@@ -55,7 +58,8 @@ use watcher::{SyncState, Watcher, WatcherSlots};
 /// Watch settings.
 #[derive(Clone, Debug)]
 pub struct WatchServerSettings {
-    /// Interval between progress notifications to idle watchers that request them. Each stream adds up to 10% jitter.
+    /// Interval between progress notifications to idle watchers that request them. Each stream adds
+    /// up to 10% jitter.
     pub progress_interval: Duration,
     /// Approximate maximum bytes buffered per stream for a client that is not reading.
     pub buffer_bytes_max: usize,
@@ -81,8 +85,9 @@ impl Default for WatchServerSettings {
 
 /// All watchers of one member.
 ///
-/// Invariants: a synced watcher is in `synced` and has received everything up to `head`; an unsynced watcher's cursor is at most
-/// `head`; a stream with capacity and unsynced watchers is in `replay_queue`.
+/// Invariants: a synced watcher is in `synced` and has received everything up to `head`; an
+/// unsynced watcher's cursor is at most `head`; a stream with capacity and unsynced watchers is in
+/// `replay_queue`.
 #[derive(Debug)]
 pub struct WatchDispatcher {
     options: WatchServerSettings,
@@ -107,7 +112,8 @@ pub struct WatchDispatcher {
 }
 
 impl WatchDispatcher {
-    /// Creates an empty dispatcher for a keyspace at revision `head`. `seed` drives the jitter of progress notifications.
+    /// Creates an empty dispatcher for a keyspace at revision `head`. `seed` drives the jitter of
+    /// progress notifications.
     pub fn new(head: i64, options: WatchServerSettings, seed: u64) -> WatchDispatcher {
         WatchDispatcher {
             options,
@@ -129,7 +135,8 @@ impl WatchDispatcher {
     /// Opens a stream. Ids must not be reused.
     pub fn open(&mut self, now: Instant, id: StreamId) {
         let jitter_max = self.options.progress_interval / 10;
-        let interval = self.options.progress_interval + self.rng.between(Duration::ZERO, jitter_max);
+        let interval =
+            self.options.progress_interval + self.rng.between(Duration::ZERO, jitter_max);
         let previous = self.streams.insert(id, Stream::new(now, interval));
         assert!(previous.is_none(), "{id:?} is already open");
     }
@@ -147,7 +154,11 @@ impl WatchDispatcher {
     pub fn reject(&mut self, stream: StreamId, reason: WatchRejection) {
         self.send(
             stream,
-            WatchResponse { watch_id: INVALID_WATCH_ID, revision: self.head, payload: WatchPayload::Rejected(reason) },
+            WatchResponse {
+                watch_id: INVALID_WATCH_ID,
+                revision: self.head,
+                payload: WatchPayload::Rejected(reason),
+            },
         );
     }
 
@@ -176,7 +187,10 @@ impl WatchDispatcher {
         let progress_notify = request.progress_notify;
         let slot = self.watchers.insert(Watcher::new(stream, id, target, &request, cursor, state));
         self.streams.get_mut(&stream).expect("looked up above").watchers.insert(id, slot);
-        self.send(stream, WatchResponse { watch_id: id, revision: head, payload: WatchPayload::Created });
+        self.send(
+            stream,
+            WatchResponse { watch_id: id, revision: head, payload: WatchPayload::Created },
+        );
         self.register(slot);
         if progress_notify {
             self.subscribe_progress(now, stream);
@@ -185,16 +199,26 @@ impl WatchDispatcher {
 
     /// Cancels a watcher. An unknown id gets no response, as in etcd.
     pub fn cancel(&mut self, stream: StreamId, id: i64) {
-        let Some(&slot) = self.streams.get(&stream).and_then(|stream| stream.watchers.get(&id)) else { return };
+        let Some(&slot) = self.streams.get(&stream).and_then(|stream| stream.watchers.get(&id))
+        else {
+            return;
+        };
         self.remove_watcher(slot);
-        self.send(stream, WatchResponse { watch_id: id, revision: self.head, payload: WatchPayload::Canceled });
+        self.send(
+            stream,
+            WatchResponse { watch_id: id, revision: self.head, payload: WatchPayload::Canceled },
+        );
     }
 
-    /// Releases buffer space after the client has consumed `bytes` ([`WatchResponse::weight`]). Call it at least once per quarter
-    /// of [`WatchServerSettings::buffer_bytes_min`] consumed.
+    /// Releases buffer space after the client has consumed `bytes` ([`WatchResponse::weight`]).
+    /// Call it at least once per quarter of [`WatchServerSettings::buffer_bytes_min`] consumed.
     pub fn release(&mut self, stream: StreamId, bytes: usize) {
-        let Some(buffered) = self.streams.get_mut(&stream).map(|stream| &mut stream.buffered) else { return };
-        *buffered = buffered.checked_sub(bytes).expect("released bytes do not exceed buffered bytes");
+        let Some(buffered) = self.streams.get_mut(&stream).map(|stream| &mut stream.buffered)
+        else {
+            return;
+        };
+        *buffered =
+            buffered.checked_sub(bytes).expect("released bytes do not exceed buffered bytes");
         self.schedule_replay(stream);
     }
 
@@ -203,7 +227,8 @@ impl WatchDispatcher {
         self.outbox.drain(..)
     }
 
-    /// The latest time to call [`WatchDispatcher::advance`] and [`WatchDispatcher::replay`]. `Instant::ZERO` means immediately.
+    /// The latest time to call [`WatchDispatcher::advance`] and [`WatchDispatcher::replay`].
+    /// `Instant::ZERO` means immediately.
     pub fn deadline(&self) -> Instant {
         if self.pending_page.is_none() && !self.replay_queue.is_empty() {
             return Instant::ZERO;
@@ -228,15 +253,20 @@ impl WatchDispatcher {
 
     /// Queues a response.
     fn send(&mut self, stream: StreamId, response: WatchResponse) {
-        let Some(buffered) = self.streams.get_mut(&stream).map(|stream| &mut stream.buffered) else { return };
+        let Some(buffered) = self.streams.get_mut(&stream).map(|stream| &mut stream.buffered)
+        else {
+            return;
+        };
         *buffered += response.weight();
         self.outbox.push((stream, response));
     }
 
     /// Each stream's share of the total buffer capacity, in bytes.
     fn stream_capacity(&self) -> usize {
-        let WatchServerSettings { buffer_bytes_min, buffer_bytes_max, buffer_bytes_total, .. } = self.options;
-        (buffer_bytes_total / self.streams.len().max(1)).clamp(buffer_bytes_min, buffer_bytes_max.max(buffer_bytes_min))
+        let WatchServerSettings { buffer_bytes_min, buffer_bytes_max, buffer_bytes_total, .. } =
+            self.options;
+        (buffer_bytes_total / self.streams.len().max(1))
+            .clamp(buffer_bytes_min, buffer_bytes_max.max(buffer_bytes_min))
     }
 
     /// Whether a stream's buffer is full. It can overshoot by one response.
@@ -251,7 +281,11 @@ impl WatchDispatcher {
         match watcher.state {
             SyncState::Synced => self.synced.insert(&watcher.target, slot),
             SyncState::Waiting => {
-                self.streams.get_mut(&stream).expect("stream outlives its watchers").waiting.insert((cursor, slot));
+                self.streams
+                    .get_mut(&stream)
+                    .expect("stream outlives its watchers")
+                    .waiting
+                    .insert((cursor, slot));
                 self.schedule_replay(stream);
             }
             SyncState::Replaying => {
@@ -268,7 +302,8 @@ impl WatchDispatcher {
         match watcher.state {
             SyncState::Synced => self.synced.remove(&watcher.target, slot),
             SyncState::Waiting => {
-                let stream = self.streams.get_mut(&watcher.stream).expect("stream outlives its watchers");
+                let stream =
+                    self.streams.get_mut(&watcher.stream).expect("stream outlives its watchers");
                 stream.waiting.remove(&(watcher.cursor, slot));
             }
             SyncState::Replaying => {
@@ -308,14 +343,17 @@ impl WatchDispatcher {
         }
     }
 
-    /// Asserts the invariants. Tests and simulation call this often, so a synced watcher, the common case, costs only one lookup.
+    /// Asserts the invariants. Tests and simulation call this often, so a synced watcher, the
+    /// common case, costs only one lookup.
     pub fn check_invariants(&self) {
         let (mut unsynced, mut watchers) = (0, 0);
         for (&id, stream) in &self.streams {
             unsynced += stream.waiting.len() + stream.replaying.len();
             watchers += stream.watchers.len();
             assert!(
-                stream.queued || !stream.has_unsynced() || stream.buffered >= self.options.buffer_bytes_min,
+                stream.queued
+                    || !stream.has_unsynced()
+                    || stream.buffered >= self.options.buffer_bytes_min,
                 "{id:?} should be queued for replay"
             );
             let (mut waiting, mut replaying, mut progress_watchers) = (0, 0, 0);
@@ -331,7 +369,8 @@ impl WatchDispatcher {
                 replaying += usize::from(watcher.state == SyncState::Replaying);
                 progress_watchers += usize::from(watcher.progress_notify);
             }
-            // Equal counts, plus a distinct watcher for each entry, prove that every watcher has an entry.
+            // Equal counts, plus a distinct watcher for each entry, prove that every watcher has an
+            // entry.
             assert_eq!((stream.waiting.len(), stream.replaying.len()), (waiting, replaying));
             let entry_matches = |&(cursor, slot): &(i64, u32), state| {
                 let watcher = &self.watchers[slot];
@@ -339,10 +378,14 @@ impl WatchDispatcher {
             };
             assert!(stream.waiting.iter().all(|entry| entry_matches(entry, SyncState::Waiting)));
             assert!(
-                stream.replaying.iter().all(|entry| entry_matches(entry, SyncState::Replaying) && self.cursors.contains(entry))
+                stream.replaying.iter().all(|entry| entry_matches(entry, SyncState::Replaying)
+                    && self.cursors.contains(entry))
             );
             assert_eq!(stream.progress_watchers, progress_watchers);
-            assert_eq!(stream.next_tick.is_some_and(|at| self.progress_timers.contains(&(at, id))), progress_watchers > 0);
+            assert_eq!(
+                stream.next_tick.is_some_and(|at| self.progress_timers.contains(&(at, id))),
+                progress_watchers > 0
+            );
         }
         assert_eq!(watchers, self.watchers.len());
         assert_eq!(unsynced, self.unsynced());

@@ -6,8 +6,8 @@ use crate::long_query::{FETCH_BATCH_SIZE, fetch_cost};
 use crate::shared_values::SHARED_BYTES_MIN;
 use crate::view::{BorrowedKeyspaceView, expect_put};
 use crate::{
-    DeleteRangeRequest, DeleteRangeResult, KeyChange, KeyRange, KeyValue, Keyspace, KeyspaceError, PutRequest, PutResult,
-    Revision, ValueStore,
+    DeleteRangeRequest, DeleteRangeResult, KeyChange, KeyRange, KeyValue, Keyspace, KeyspaceError,
+    PutRequest, PutResult, Revision, ValueStore,
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -72,8 +72,9 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         let previous;
         if request.prev_kv || request.ignore_value || request.ignore_lease {
             previous = self.get(&request.key);
-            // The transaction may have removed the key after validation, with an open-ended delete that etcd's check misses. etcd
-            // crashes in that case. Quorate uses the request's value and lease.
+            // The transaction may have removed the key after validation, with an open-ended delete
+            // that etcd's check misses. etcd crashes in that case. Quorate uses the request's value
+            // and lease.
             if let Some(previous) = &previous {
                 if request.ignore_value {
                     value = &previous.value;
@@ -88,7 +89,11 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         }
 
         // Copy a small value, so that it does not keep the whole buffer of its log entry alive.
-        let value = if value.len() < SHARED_BYTES_MIN { Bytes::copy_from_slice(value) } else { value.clone() };
+        let value = if value.len() < SHARED_BYTES_MIN {
+            Bytes::copy_from_slice(value)
+        } else {
+            value.clone()
+        };
         self.put_value(&request.key, value, lease);
         result
     }
@@ -124,8 +129,12 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
             progress.next = next;
             if progress.next.is_none() {
                 self.keyspace.counts.deletes += 1;
-                let DeletionProgress { deleted, prev_kvs, deferred, .. } = core::mem::take(progress);
-                return Some((DeleteRangeResult { revision: self.revision(), deleted, prev_kvs }, deferred));
+                let DeletionProgress { deleted, prev_kvs, deferred, .. } =
+                    core::mem::take(progress);
+                return Some((
+                    DeleteRangeResult { revision: self.revision(), deleted, prev_kvs },
+                    deferred,
+                ));
             }
             if self.keyspace.step_budget == 0 {
                 return None;
@@ -133,7 +142,8 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         }
     }
 
-    /// Deletes a revoked lease's keys in order, so that all members assign the same sub-revisions. Returns false if unfinished.
+    /// Deletes a revoked lease's keys in order, so that all members assign the same sub-revisions.
+    /// Returns false if unfinished.
     pub(crate) fn delete_lease_keys(&mut self, lease: i64) -> bool {
         while self.keyspace.step_budget > 0 {
             let Some(key) = self.keyspace.leases.take_key(lease) else { return true };
@@ -142,20 +152,30 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         false
     }
 
-    /// Deletes up to `limit` keys in `range` in order, within the step budget, and detaches them from their leases. Calls
-    /// `on_deleted` with the revision of each key's last put. Returns the number deleted and, if unfinished, the key to resume
-    /// from.
-    fn delete(&mut self, range: KeyRange<'_>, limit: usize, mut on_deleted: impl FnMut(Revision)) -> (i64, Option<Bytes>) {
+    /// Deletes up to `limit` keys in `range` in order, within the step budget, and detaches them
+    /// from their leases. Calls `on_deleted` with the revision of each key's last put. Returns the
+    /// number deleted and, if unfinished, the key to resume from.
+    fn delete(
+        &mut self,
+        range: KeyRange<'_>,
+        limit: usize,
+        mut on_deleted: impl FnMut(Revision),
+    ) -> (i64, Option<Bytes>) {
         let Keyspace { index, values, leases, step_budget, .. } = &mut *self.keyspace;
         let budget = limit.min(*step_budget);
         let mut remaining = budget;
-        let (count, next) = index.delete(range, self.at, &mut remaining, |DeletedKey { key, at, last_put, lease }| {
-            values.put(at, KeyChange::Delete { key: key.clone() });
-            if lease != 0 {
-                leases.detach(lease, key);
-            }
-            on_deleted(last_put);
-        });
+        let (count, next) = index.delete(
+            range,
+            self.at,
+            &mut remaining,
+            |DeletedKey { key, at, last_put, lease }| {
+                values.put(at, KeyChange::Delete { key: key.clone() });
+                if lease != 0 {
+                    leases.detach(lease, key);
+                }
+                on_deleted(last_put);
+            },
+        );
         *step_budget -= budget - remaining;
         self.at.sub += count;
         (count, next)
@@ -191,7 +211,8 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// Validates a standalone put. As in etcd, a transaction runs the two checks in the opposite order.
+    /// Validates a standalone put. As in etcd, a transaction runs the two checks in the opposite
+    /// order.
     pub(crate) fn check_put(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
         self.check_lease(request)?;
         self.check_ignore_flags(request)
@@ -206,7 +227,9 @@ impl<V: ValueStore> Keyspace<V> {
 
     /// `ignore_value` and `ignore_lease` require an existing key.
     pub(crate) fn check_ignore_flags(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
-        if (request.ignore_value || request.ignore_lease) && !self.index.history(&request.key).is_some_and(|h| h.is_alive()) {
+        if (request.ignore_value || request.ignore_lease)
+            && !self.index.history(&request.key).is_some_and(|h| h.is_alive())
+        {
             return Err(KeyspaceError::KeyNotFound);
         }
         Ok(())

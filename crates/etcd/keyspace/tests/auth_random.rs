@@ -5,8 +5,9 @@ use crate::kit::Machine;
 use bytes::Bytes;
 use consensus::StateMachine;
 use keyspace::{
-    AuthError, AuthRequest, Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, KeyspaceError,
-    KeyspaceResponse, Op, Permission, PermissionKind, PutRequest, Query, RangeRequest, TxnRequest,
+    AuthError, AuthRequest, Command, Compare, CompareFieldAndValue, CompareOperator,
+    DeleteRangeRequest, KeyspaceError, KeyspaceResponse, Op, Permission, PermissionKind,
+    PutRequest, Query, RangeRequest, TxnRequest,
 };
 use proptest::prelude::*;
 
@@ -24,11 +25,20 @@ fn range_end() -> impl Strategy<Value = Bytes> {
 }
 
 fn permission() -> impl Strategy<Value = Permission> {
-    let kind = prop_oneof![Just(PermissionKind::Read), Just(PermissionKind::Write), Just(PermissionKind::ReadWrite)];
-    (kind, key(), range_end()).prop_map(|(kind, key, range_end)| Permission { kind, key, range_end })
+    let kind = prop_oneof![
+        Just(PermissionKind::Read),
+        Just(PermissionKind::Write),
+        Just(PermissionKind::ReadWrite)
+    ];
+    (kind, key(), range_end()).prop_map(|(kind, key, range_end)| Permission {
+        kind,
+        key,
+        range_end,
+    })
 }
 
-/// Generates no reversed ranges: their authorization depends on more than the permission lists (`auth/reversed_range.rs`).
+/// Generates no reversed ranges: their authorization depends on more than the permission lists
+/// (`auth/reversed_range.rs`).
 fn range() -> impl Strategy<Value = (Bytes, Bytes)> {
     (key(), range_end()).prop_map(|(key, end)| match &end[..] {
         b"" | b"\0" => (key, end),
@@ -60,8 +70,9 @@ fn op() -> impl Strategy<Value = Op> {
     let compare = compare.boxed();
     simple.prop_recursive(2, 6, 3, move |op| {
         let ops = || prop::collection::vec(op.clone(), 0..3);
-        (prop::collection::vec(compare.clone(), 0..2), ops(), ops())
-            .prop_map(|(compare, success, failure)| Op::Txn(TxnRequest { compare, success, failure }))
+        (prop::collection::vec(compare.clone(), 0..2), ops(), ops()).prop_map(
+            |(compare, success, failure)| Op::Txn(TxnRequest { compare, success, failure }),
+        )
     })
 }
 
@@ -104,22 +115,38 @@ fn range_contains(key: &Bytes, range_end: &Bytes, candidate: &Bytes) -> bool {
 }
 
 impl Model {
-    fn is_range_permitted(&self, user: usize, is_write: bool, key: &Bytes, range_end: &Bytes) -> bool {
+    fn is_range_permitted(
+        &self,
+        user: usize,
+        is_write: bool,
+        key: &Bytes,
+        range_end: &Bytes,
+    ) -> bool {
         let kinds = if is_write {
             [PermissionKind::Write, PermissionKind::ReadWrite]
         } else {
             [PermissionKind::Read, PermissionKind::ReadWrite]
         };
-        let permissions =
-            || self.roles[user].iter().flat_map(|&role| &self.permissions[role]).filter(|granted| kinds.contains(&granted.kind));
-        let is_covered =
-            |candidate: &Bytes| permissions().any(|granted| range_contains(&granted.key, &granted.range_end, candidate));
+        let permissions = || {
+            self.roles[user]
+                .iter()
+                .flat_map(|&role| &self.permissions[role])
+                .filter(|granted| kinds.contains(&granted.kind))
+        };
+        let is_covered = |candidate: &Bytes| {
+            permissions().any(|granted| range_contains(&granted.key, &granted.range_end, candidate))
+        };
         // Coverage is constant between adjacent boundaries.
-        let boundaries =
-            permissions().flat_map(|granted| [granted.key.clone(), successor(&granted.key), granted.range_end.clone()]);
+        let boundaries = permissions().flat_map(|granted| {
+            [granted.key.clone(), successor(&granted.key), granted.range_end.clone()]
+        });
         is_covered(key)
             && boundaries
-                .filter(|candidate| !candidate.is_empty() && candidate != "\0" && range_contains(key, range_end, candidate))
+                .filter(|candidate| {
+                    !candidate.is_empty()
+                        && candidate != "\0"
+                        && range_contains(key, range_end, candidate)
+                })
                 .all(|candidate| is_covered(&candidate))
     }
 
@@ -130,8 +157,11 @@ impl Model {
             Op::Put(put) => {
                 let lease = usize::try_from(put.lease).unwrap();
                 self.is_range_permitted(user, true, &put.key, &no_range_end)
-                    && leased[lease].iter().all(|key| self.is_range_permitted(user, true, key, &no_range_end))
-                    && (!put.prev_kv || self.is_range_permitted(user, false, &put.key, &no_range_end))
+                    && leased[lease]
+                        .iter()
+                        .all(|key| self.is_range_permitted(user, true, key, &no_range_end))
+                    && (!put.prev_kv
+                        || self.is_range_permitted(user, false, &put.key, &no_range_end))
             }
             Op::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv }) => {
                 self.is_range_permitted(user, true, key, range_end)
@@ -139,8 +169,13 @@ impl Model {
             }
             Op::Range(range) => self.is_range_permitted(user, false, &range.key, &range.range_end),
             Op::Txn(txn) => {
-                txn.compare.iter().all(|compare| self.is_range_permitted(user, false, &compare.key, &compare.range_end))
-                    && txn.success.iter().chain(&txn.failure).all(|op| self.is_op_permitted(user, op, leased))
+                txn.compare.iter().all(|compare| {
+                    self.is_range_permitted(user, false, &compare.key, &compare.range_end)
+                }) && txn
+                    .success
+                    .iter()
+                    .chain(&txn.failure)
+                    .all(|op| self.is_op_permitted(user, op, leased))
             }
             Op::Empty => true,
         }
@@ -176,36 +211,54 @@ fn run(steps: Vec<Step>) {
     let mut model = Model::default();
     let role = |index: usize| Bytes::from_static(ROLES[index].as_bytes());
     let user = |index: usize| Bytes::from_static(USERS[index].as_bytes());
-    let root = |machine: &mut Machine, request| apply_as(machine, "root", Command::Auth(request)).is_ok();
+    let root =
+        |machine: &mut Machine, request| apply_as(machine, "root", Command::Auth(request)).is_ok();
     for step in steps {
         match step {
             Step::GrantPermission(index, permission) => {
-                let request = AuthRequest::RoleGrantPermission { name: role(index), permission: Some(permission.clone()) };
+                let request = AuthRequest::RoleGrantPermission {
+                    name: role(index),
+                    permission: Some(permission.clone()),
+                };
                 if root(&mut machine, request) {
                     let role_permissions = &mut model.permissions[index];
-                    // etcd updates the first permission with this key in place if its range end matches too.
-                    let first = role_permissions.iter_mut().find(|granted| granted.key == permission.key);
+                    // etcd updates the first permission with this key in place if its range end
+                    // matches too.
+                    let first =
+                        role_permissions.iter_mut().find(|granted| granted.key == permission.key);
                     match first {
-                        Some(first) if first.range_end == permission.range_end => first.kind = permission.kind,
+                        Some(first) if first.range_end == permission.range_end => {
+                            first.kind = permission.kind
+                        }
                         _ => role_permissions.push(permission),
                     }
                 }
             }
             Step::RevokePermission(index, Permission { key, range_end, .. }) => {
-                model.permissions[index].retain(|granted| granted.key != key || granted.range_end != range_end);
-                root(&mut machine, AuthRequest::RoleRevokePermission { name: role(index), key, range_end });
+                model.permissions[index]
+                    .retain(|granted| granted.key != key || granted.range_end != range_end);
+                root(
+                    &mut machine,
+                    AuthRequest::RoleRevokePermission { name: role(index), key, range_end },
+                );
             }
             Step::GrantRole(user_index, index) => {
                 if !model.roles[user_index].contains(&index) {
                     model.roles[user_index].push(index);
                 }
-                assert!(root(&mut machine, AuthRequest::UserGrantRole { user: user(user_index), role: role(index) }));
+                assert!(root(
+                    &mut machine,
+                    AuthRequest::UserGrantRole { user: user(user_index), role: role(index) }
+                ));
             }
             Step::RevokeRole(user_index, index) => {
                 let had_role = model.roles[user_index].contains(&index);
                 model.roles[user_index].retain(|&granted| granted != index);
                 assert_eq!(
-                    root(&mut machine, AuthRequest::UserRevokeRole { user: user(user_index), role: role(index) }),
+                    root(
+                        &mut machine,
+                        AuthRequest::UserRevokeRole { user: user(user_index), role: role(index) }
+                    ),
                     had_role
                 );
             }
@@ -216,7 +269,10 @@ fn run(steps: Vec<Step>) {
                 let response = apply_as(&mut machine, USERS[user_index], command(&op));
                 let denied = response == Err(KeyspaceError::Auth(AuthError::PermissionDenied));
                 assert_eq!(!denied, expected, "{} {op:?}: {response:?}", USERS[user_index]);
-                assert!(!denied || machine.keyspace.revision() == before, "a denied request changed the revision");
+                assert!(
+                    !denied || machine.keyspace.revision() == before,
+                    "a denied request changed the revision"
+                );
             }
         }
     }

@@ -2,8 +2,8 @@
 
 use crate::kit::{bytes, compare, delete, put, range, txn};
 use keyspace::{
-    CompareFieldAndValue, CompareOperator, KeyspaceError, MAX_TXN_OPS, Op, PutRequest, TxnRequest, check_delete_range, check_put,
-    check_range, check_txn,
+    CompareFieldAndValue, CompareOperator, KeyspaceError, MAX_TXN_OPS, Op, PutRequest, TxnRequest,
+    check_delete_range, check_put, check_range, check_txn,
 };
 
 fn txn_error(request: &TxnRequest) -> Option<KeyspaceError> {
@@ -26,7 +26,10 @@ fn del(key: &str, end: &str) -> Op {
 fn empty_key_is_rejected() {
     assert_eq!(check_range(&range("", "x")), Err(KeyspaceError::EmptyKey));
     assert_eq!(check_delete_range(&delete("", "")), Err(KeyspaceError::EmptyKey));
-    assert_eq!(check_put(&PutRequest { ignore_value: true, ..put("", "v") }), Err(KeyspaceError::EmptyKey));
+    assert_eq!(
+        check_put(&PutRequest { ignore_value: true, ..put("", "v") }),
+        Err(KeyspaceError::EmptyKey)
+    );
     assert_eq!(check_range(&range("a", "")), Ok(()));
 }
 
@@ -34,30 +37,57 @@ fn empty_key_is_rejected() {
 fn ignored_value_or_lease_must_be_unset() {
     let both = PutRequest { ignore_value: true, ignore_lease: true, lease: 1, ..put("a", "v") };
     assert_eq!(check_put(&both), Err(KeyspaceError::ValueProvided));
-    assert_eq!(check_put(&PutRequest { value: bytes(""), ..both }), Err(KeyspaceError::LeaseProvided));
+    assert_eq!(
+        check_put(&PutRequest { value: bytes(""), ..both }),
+        Err(KeyspaceError::LeaseProvided)
+    );
 }
 
 #[test]
 fn txn_op_limit_is_shared_across_nesting_levels() {
     let ranges = |count| (0..count).map(|_| Op::Range(range("a", ""))).collect::<Vec<_>>();
-    let compares = |count| vec![compare("a", CompareFieldAndValue::Version(0), CompareOperator::Equal); count];
+    let compares =
+        |count| vec![compare("a", CompareFieldAndValue::Version(0), CompareOperator::Equal); count];
     assert_eq!(txn_error(&txn(compares(128), ranges(128), ranges(128))), None);
-    for request in [txn(compares(129), vec![], vec![]), success_txn(ranges(129)), txn(vec![], vec![], ranges(129))] {
+    for request in [
+        txn(compares(129), vec![], vec![]),
+        success_txn(ranges(129)),
+        txn(vec![], vec![], ranges(129)),
+    ] {
         assert_eq!(txn_error(&request), Some(KeyspaceError::TooManyOps));
     }
     // The nested transaction counts as one operation, which leaves 127 for its contents.
     assert_eq!(txn_error(&success_txn(vec![Op::Txn(success_txn(ranges(127)))])), None);
-    assert_eq!(txn_error(&success_txn(vec![Op::Txn(success_txn(ranges(128)))])), Some(KeyspaceError::TooManyOps));
-    assert_eq!(txn_error(&success_txn(vec![Op::Txn(success_txn(ranges(100))), Op::Txn(success_txn(ranges(100)))])), None);
+    assert_eq!(
+        txn_error(&success_txn(vec![Op::Txn(success_txn(ranges(128)))])),
+        Some(KeyspaceError::TooManyOps)
+    );
+    assert_eq!(
+        txn_error(&success_txn(vec![
+            Op::Txn(success_txn(ranges(100))),
+            Op::Txn(success_txn(ranges(100)))
+        ])),
+        None
+    );
 }
 
 #[test]
 fn first_error_is_reported() {
     let no_key = compare("", CompareFieldAndValue::Version(0), CompareOperator::Equal);
     let too_many = success_txn(vec![Op::Empty; 129]);
-    assert_eq!(txn_error(&too_many), Some(KeyspaceError::TooManyOps), "the op count is checked first");
-    assert_eq!(txn_error(&txn(vec![no_key], vec![Op::Empty], vec![])), Some(KeyspaceError::EmptyKey));
-    assert_eq!(txn_error(&txn(vec![], vec![Op::Empty], puts(&[""]))), Some(KeyspaceError::KeyNotFound));
+    assert_eq!(
+        txn_error(&too_many),
+        Some(KeyspaceError::TooManyOps),
+        "the op count is checked first"
+    );
+    assert_eq!(
+        txn_error(&txn(vec![no_key], vec![Op::Empty], vec![])),
+        Some(KeyspaceError::EmptyKey)
+    );
+    assert_eq!(
+        txn_error(&txn(vec![], vec![Op::Empty], puts(&[""]))),
+        Some(KeyspaceError::KeyNotFound)
+    );
     let duplicate_and_empty_key = txn(vec![], puts(&["a", "a"]), puts(&[""]));
     assert_eq!(
         txn_error(&duplicate_and_empty_key),
@@ -71,7 +101,11 @@ fn duplicate_key_is_rejected() {
     let duplicate = Some(KeyspaceError::DuplicateKey);
     assert_eq!(txn_error(&success_txn(puts(&["a", "b"]))), None);
     assert_eq!(txn_error(&success_txn(puts(&["a", "b", "a"]))), duplicate);
-    assert_eq!(txn_error(&txn(vec![], puts(&["a"]), puts(&["a"]))), None, "only one branch executes");
+    assert_eq!(
+        txn_error(&txn(vec![], puts(&["a"]), puts(&["a"]))),
+        None,
+        "only one branch executes"
+    );
     for (key, end, expected) in [
         ("b", "", duplicate.clone()),
         ("a", "c", duplicate.clone()),
@@ -85,7 +119,11 @@ fn duplicate_key_is_rejected() {
         let request = success_txn(vec![Op::Put(put("b", "")), del(key, end)]);
         assert_eq!(txn_error(&request), expected, "delete [{key:?}, {end:?})");
     }
-    assert_eq!(txn_error(&success_txn(vec![del("a", "c"), del("b", "d"), del("b", "")])), None, "deletes may overlap");
+    assert_eq!(
+        txn_error(&success_txn(vec![del("a", "c"), del("b", "d"), del("b", "")])),
+        None,
+        "deletes may overlap"
+    );
 }
 
 #[test]
@@ -127,20 +165,33 @@ fn duplicate_key_is_rejected_across_nested_txns() {
     let put_in = |key| nested(puts(&[key]), vec![]);
     let del_in = |key| nested(vec![del(key, "")], vec![]);
     let outer = |ops: Vec<Op>| txn_error(&success_txn(ops));
-    assert_eq!(outer(vec![nested(puts(&["a"]), puts(&["a"]))]), None, "two branches of one nested txn");
+    assert_eq!(
+        outer(vec![nested(puts(&["a"]), puts(&["a"]))]),
+        None,
+        "two branches of one nested txn"
+    );
     assert_eq!(outer(vec![put_in("a"), put_in("a")]), duplicate);
     assert_eq!(outer(vec![put_in("a"), Op::Put(put("a", ""))]), duplicate);
     assert_eq!(outer(vec![nested(vec![], puts(&["a"])), put_in("a")]), duplicate);
     assert_eq!(outer(vec![put_in("a"), del("a", "b")]), duplicate);
     assert_eq!(outer(vec![del_in("a"), put_in("a")]), duplicate);
     assert_eq!(outer(vec![Op::Put(put("a", "")), del_in("a")]), duplicate);
-    assert_eq!(outer(vec![put_in("a"), del_in("a")]), None, "etcd checks a put before the deletes of later nested txns");
-    assert_eq!(outer(vec![Op::Txn(success_txn(vec![put_in("a")])), put_in("a")]), duplicate, "nested two levels deep");
+    assert_eq!(
+        outer(vec![put_in("a"), del_in("a")]),
+        None,
+        "etcd checks a put before the deletes of later nested txns"
+    );
+    assert_eq!(
+        outer(vec![Op::Txn(success_txn(vec![put_in("a")])), put_in("a")]),
+        duplicate,
+        "nested two levels deep"
+    );
 }
 
 #[test]
 fn large_txn_is_validated_quickly() {
-    // Four nesting levels within the limit of 128: roughly 200,000 operations, as many as fit the request size limit.
+    // Four nesting levels within the limit of 128: roughly 200,000 operations, as many as fit the
+    // request size limit.
     fn level(depth: usize, number: &mut usize) -> TxnRequest {
         let mut ops = |count: usize| -> Vec<Op> {
             (0..count)

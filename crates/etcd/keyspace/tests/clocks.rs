@@ -1,9 +1,10 @@
-//! Lease timers: a lease never expires early, always expires eventually, and keeps its remaining TTL across leader changes.
+//! Lease timers: a lease never expires early, always expires eventually, and keeps its remaining
+//! TTL across leader changes.
 
 use consensus::{Instant, NodeId, Position, StateMachine, WallTime};
 use keyspace::{
-    Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, Keyspace, KeyspaceResponse, LeaseCheckpoint, LeaseFailoverSettings,
-    LeaseGrantRequest, Query, Renewal,
+    Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, Keyspace, KeyspaceResponse,
+    LeaseCheckpoint, LeaseFailoverSettings, LeaseGrantRequest, Query, Renewal,
 };
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -15,7 +16,8 @@ fn at(seconds: u64) -> Instant {
     Instant::ZERO + Duration::from_secs(seconds)
 }
 
-/// A model cluster with a shared clock and log. Each state machine has applied a prefix of the committed entries.
+/// A model cluster with a shared clock and log. Each state machine has applied a prefix of the
+/// committed entries.
 struct Cluster {
     now: Instant,
     log: Vec<Entry>,
@@ -80,7 +82,8 @@ impl Cluster {
             return false;
         }
         let next = Position::new(self.term, self.log.len() as u64 + 1);
-        let command = self.machines[self.leader].prepare(next, WallTime::default(), NodeId(1), command);
+        let command =
+            self.machines[self.leader].prepare(next, WallTime::default(), NodeId(1), command);
         self.log.push(Entry { term: self.term, command: Some(command), is_from_client });
         true
     }
@@ -99,7 +102,11 @@ impl Cluster {
                 }
                 Some(Command::LeaseRevoke { id }) if self.exists(id) && !is_from_client => {
                     let valid_until = self.valid_until[&id];
-                    assert!(self.now >= valid_until, "lease {id} was valid until {valid_until} but expired at {}", self.now);
+                    assert!(
+                        self.now >= valid_until,
+                        "lease {id} was valid until {valid_until} but expired at {}",
+                        self.now
+                    );
                 }
                 _ => {}
             }
@@ -110,8 +117,10 @@ impl Cluster {
             }
             let current_term = self.term;
             let index = self.committed;
-            let completed: Vec<_> =
-                self.pending_renewals.extract_if(.., |renewal| renewal.3 <= index || renewal.2 != current_term).collect();
+            let completed: Vec<_> = self
+                .pending_renewals
+                .extract_if(.., |renewal| renewal.3 <= index || renewal.2 != current_term)
+                .collect();
             for (id, until, term, _) in completed {
                 if term == current_term && self.exists(id) {
                     self.extend_validity(id, until);
@@ -147,7 +156,9 @@ impl Cluster {
     fn remaining_and_checkpoint(&mut self, id: i64) -> Option<(Option<i64>, i64)> {
         self.machines[self.leader].set_time(self.now, WallTime::default());
         match self.machines[self.leader].read(Query::Lease { id, keys: false }) {
-            Ok(KeyspaceResponse::Lease { lease, .. }) => lease.map(|lease| (lease.expires_in, lease.remaining_ttl)),
+            Ok(KeyspaceResponse::Lease { lease, .. }) => {
+                lease.map(|lease| (lease.expires_in, lease.remaining_ttl))
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -165,13 +176,18 @@ impl Cluster {
             Renewal::Renewed { ttl, checkpointed } => {
                 let until = self.now + Duration::from_secs(ttl as u64);
                 if checkpointed {
-                    assert!(self.propose(Command::LeaseCheckpoint(vec![LeaseCheckpoint { id, remaining_ttl: 0 }])));
+                    assert!(self.propose(Command::LeaseCheckpoint(vec![LeaseCheckpoint {
+                        id,
+                        remaining_ttl: 0
+                    }])));
                     self.pending_renewals.push((id, until, self.term, self.log.len()));
                 } else {
                     self.extend_validity(id, until);
                 }
             }
-            Renewal::Expired => assert!(self.now >= self.valid_until[&id], "lease {id} expired early"),
+            Renewal::Expired => {
+                assert!(self.now >= self.valid_until[&id], "lease {id} expired early")
+            }
             Renewal::NotLeader => assert!(!self.is_leader_ready),
         }
         Some(renewal)
@@ -190,7 +206,8 @@ impl Cluster {
             let due = self.machines[leader].due(self.now);
             assert!(self.machines[leader].deadline() > self.now, "the deadline did not advance");
             for command in due {
-                let mut uncommitted = self.log[self.committed..].iter().filter(|entry| entry.term == self.term);
+                let mut uncommitted =
+                    self.log[self.committed..].iter().filter(|entry| entry.term == self.term);
                 let is_duplicate = matches!(command, Command::LeaseRevoke { .. })
                     && uncommitted.any(|entry| entry.command.as_ref() == Some(&command));
                 assert!(!is_duplicate, "{command:?} is already in the log");
@@ -236,8 +253,19 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 fn lease_expires_if_a_no_op_replaces_its_revocation() {
     let mut machine: Keyspace = Keyspace::new();
     machine.lead(at(0));
-    machine.apply(Position::new(1, 1), Command::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 10 }), &mut Vec::new()).unwrap();
-    machine.prepare(Position::new(1, 2), WallTime::default(), NodeId(1), Command::LeaseRevoke { id: 7 });
+    machine
+        .apply(
+            Position::new(1, 1),
+            Command::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 10 }),
+            &mut Vec::new(),
+        )
+        .unwrap();
+    machine.prepare(
+        Position::new(1, 2),
+        WallTime::default(),
+        NodeId(1),
+        Command::LeaseRevoke { id: 7 },
+    );
     machine.skip(Position::new(1, 2));
     assert!(!machine.due(at(9)).contains(&Command::LeaseRevoke { id: 7 }));
     assert_eq!(machine.due(at(11)), [Command::LeaseRevoke { id: 7 }]);
@@ -256,8 +284,8 @@ proptest! {
             match step {
                 Step::Grant(id, ttl) => drop(cluster.propose(Command::LeaseGrant(LeaseGrantRequest { id, ttl }))),
                 Step::Revoke(id) => drop(cluster.propose(Command::LeaseRevoke { id })),
-                // A renewal is a linearizable read: all entries committed before it are applied, and the leader has committed in
-                // its term.
+                // A renewal is a linearizable read: all entries committed before it are applied,
+                // and the leader has committed in its term.
                 Step::Renew(id) if cluster.is_leader_ready => drop(cluster.renew(id)),
                 Step::Renew(_) => {}
                 Step::Commit(entries) => cluster.commit(entries),
@@ -325,7 +353,10 @@ fn leader_stall_extends_lease() {
     cluster.advance(Duration::from_secs(17), true);
     assert!(matches!(cluster.renew(1), Some(Renewal::Renewed { ttl: 10, .. })));
     cluster.advance(Duration::from_secs(11), true);
-    assert!(!matches!(cluster.renew(1), Some(Renewal::Renewed { .. })), "the stall is credited only once");
+    assert!(
+        !matches!(cluster.renew(1), Some(Renewal::Renewed { .. })),
+        "the stall is credited only once"
+    );
 }
 
 #[test]
@@ -388,15 +419,27 @@ fn renewal_accounts_for_unappended_checkpoint() {
 fn only_leader_runs_lease_timers() {
     let mut follower = Keyspace::<keyspace::MemoryValues>::new();
     let position = |index| Position::new(1, index);
-    follower.apply(position(1), Command::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 5 }), &mut Vec::new()).unwrap();
+    follower
+        .apply(
+            position(1),
+            Command::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 5 }),
+            &mut Vec::new(),
+        )
+        .unwrap();
     follower.set_time(at(100), WallTime::default());
     assert_eq!(follower.deadline(), Instant::NEVER);
     assert_eq!(follower.due(at(100)), []);
-    assert_eq!(follower.read_mut(Query::LeaseRenew { id: 7 }), Ok(KeyspaceResponse::LeaseRenewal(Renewal::NotLeader)));
+    assert_eq!(
+        follower.read_mut(Query::LeaseRenew { id: 7 }),
+        Ok(KeyspaceResponse::LeaseRenewal(Renewal::NotLeader))
+    );
     follower.lead(at(100));
     assert_eq!(follower.deadline(), at(103), "half the remaining TTL, including the extension");
     assert_eq!(follower.due(at(106)), [Command::LeaseRevoke { id: 7 }]);
-    assert_eq!(follower.read_mut(Query::LeaseRenew { id: 7 }), Ok(KeyspaceResponse::LeaseRenewal(Renewal::Expired)));
+    assert_eq!(
+        follower.read_mut(Query::LeaseRenew { id: 7 }),
+        Ok(KeyspaceResponse::LeaseRenewal(Renewal::Expired))
+    );
     follower.on_step_down();
     assert_eq!(follower.deadline(), Instant::NEVER);
     assert_eq!(follower.due(at(200)), []);
@@ -416,7 +459,8 @@ fn expired_leases_are_revoked_in_batches_of_100() {
     while revoked_at.len() < 2000 {
         let now = machine.deadline();
         let due = machine.due(now);
-        let revocations = due.iter().filter(|command| matches!(command, Command::LeaseRevoke { .. })).count();
+        let revocations =
+            due.iter().filter(|command| matches!(command, Command::LeaseRevoke { .. })).count();
         assert!((1..=100).contains(&revocations), "{due:?}");
         revoked_at.extend(std::iter::repeat_n(now, revocations));
     }
@@ -434,13 +478,19 @@ fn leader_change_staggers_expiries() {
     cluster.elect(1, 0);
     cluster.commit_all();
     let mut remaining = |id| cluster.remaining_and_checkpoint(id).unwrap().0.unwrap();
-    assert_eq!((remaining(1), remaining(750), remaining(751), remaining(1500), remaining(2000)), (61, 61, 62, 62, 63));
+    assert_eq!(
+        (remaining(1), remaining(750), remaining(751), remaining(1500), remaining(2000)),
+        (61, 61, 62, 62, 63)
+    );
 }
 
 #[test]
 fn checkpoints_can_be_disabled() {
     let mut cluster = Cluster::new();
-    cluster.set_lease_settings(LeaseFailoverSettings { checkpoints: false, ..LeaseFailoverSettings::default() });
+    cluster.set_lease_settings(LeaseFailoverSettings {
+        checkpoints: false,
+        ..LeaseFailoverSettings::default()
+    });
     cluster.commit_all();
     cluster.propose(Command::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 60 }));
     cluster.commit_all();
@@ -456,7 +506,8 @@ fn revocation_blocked_by_alarm_is_retried() {
     let mut cluster = Cluster::new();
     cluster.commit_all();
     cluster.propose(Command::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 5 }));
-    let alarm = |action| Command::Alarm(AlarmRequest { action, member: 1, alarm: AlarmKind::Corrupt });
+    let alarm =
+        |action| Command::Alarm(AlarmRequest { action, member: 1, alarm: AlarmKind::Corrupt });
     cluster.propose(alarm(AlarmAction::Activate));
     cluster.commit_all();
     cluster.advance(Duration::from_secs(10), true);
@@ -466,7 +517,8 @@ fn revocation_blocked_by_alarm_is_retried() {
     assert_eq!(cluster.machines[0].status().alarms, Vec::<Alarm>::new());
     cluster.advance(Duration::from_secs(3), true);
     assert!(!cluster.exists(7));
-    let Ok(KeyspaceResponse::LeaseCounts(counts)) = cluster.machines[0].read(Query::LeaseCounts) else {
+    let Ok(KeyspaceResponse::LeaseCounts(counts)) = cluster.machines[0].read(Query::LeaseCounts)
+    else {
         panic!("expected lease counts")
     };
     assert_eq!((counts.granted, counts.revoked, counts.expired), (1, 1, 1));

@@ -85,7 +85,8 @@ fn compacted_versions_are_freed_by_sweep_not_by_commands() {
 fn sweep_completes_despite_newer_compactions() {
     let mut machine = Machine::default();
     for round in 0..10 {
-        // Write in reverse key order, so that the last compactions free keys that the sweep visited first.
+        // Write in reverse key order, so that the last compactions free keys that the sweep visited
+        // first.
         for key in (0..100).rev() {
             machine.put(put(&format!("{key:03}"), &format!("{round}"))).unwrap();
         }

@@ -1,8 +1,11 @@
-//! Compares HashKV with etcd 3.5.16's responses after the same commands (`/members/hashkv` on its peer port).
+//! Compares HashKV with etcd 3.5.16's responses after the same commands (`/members/hashkv` on its
+//! peer port).
 
 use crate::kit::{Machine, delete, put, txn};
 use consensus::StateMachine;
-use keyspace::{Command, HashKv, KeyspaceError, KeyspaceResponse, KeyspaceResult, Op, PutRequest, Query};
+use keyspace::{
+    Command, HashKv, KeyspaceError, KeyspaceResponse, KeyspaceResult, Op, PutRequest, Query,
+};
 
 fn hash(machine: &Machine, revision: i64) -> Result<HashKv, KeyspaceError> {
     match machine.keyspace.read(Query::HashKv { revision })? {
@@ -31,7 +34,9 @@ fn hash_matches_etcd() {
     machine.put(leased("b", "2")).unwrap();
     machine.put(put("a", "3")).unwrap();
     machine.delete(delete("a", ""));
-    machine.txn(txn(vec![], vec![Op::Put(leased("c", "4")), Op::Put(put("d", ""))], vec![])).unwrap();
+    machine
+        .txn(txn(vec![], vec![Op::Put(leased("c", "4")), Op::Put(put("d", ""))], vec![]))
+        .unwrap();
     assert_eq!(hash_summary(&machine, 0), (6, 1_043_219_220, -1));
     assert_eq!(hash_summary(&machine, 4), (6, 2_719_140_733, -1));
 
@@ -83,7 +88,9 @@ fn compaction_hash_uses_previous_compact_revision_and_is_cached() {
     machine.put(leased("b", "2")).unwrap();
     machine.put(put("a", "3")).unwrap();
     machine.delete(delete("a", ""));
-    machine.txn(txn(vec![], vec![Op::Put(leased("c", "4")), Op::Put(put("d", ""))], vec![])).unwrap();
+    machine
+        .txn(txn(vec![], vec![Op::Put(leased("c", "4")), Op::Put(put("d", ""))], vec![]))
+        .unwrap();
     assert_eq!(peer_hash(&mut machine, 5), (6, 2_860_450_222, -1));
     compact(&mut machine, 5);
     assert_eq!(peer_hash(&mut machine, 0), (6, 1_192_213_516, 5));
@@ -102,19 +109,29 @@ fn compaction_hash_uses_previous_compact_revision_and_is_cached() {
     compact(&mut machine, 10);
     assert_eq!(peer_hash(&mut machine, 0), (10, 4_185_674_307, 10));
     assert_eq!(peer_hash(&mut machine, 10), (10, 2_424_645_960, 8));
-    assert_eq!(peer_hash(&mut machine, 5), (10, 2_860_450_222, -1), "the cache also serves compacted revisions");
+    assert_eq!(
+        peer_hash(&mut machine, 5),
+        (10, 2_860_450_222, -1),
+        "the cache also serves compacted revisions"
+    );
     assert_eq!(machine.keyspace.begin_hash(9).unwrap_err(), KeyspaceError::Compacted);
 
-    // Ten hashes are cached. Revision 8 left only tombstones, so its hash is excluded from comparison.
+    // Ten hashes are cached. Revision 8 left only tombstones, so its hash is excluded from
+    // comparison.
     for revision in 11..=18 {
         machine.put(put("x", "")).unwrap();
         compact(&mut machine, revision);
     }
     assert_eq!(machine.keyspace.begin_hash(5).unwrap_err(), KeyspaceError::Compacted);
-    let Ok(KeyspaceResponse::CompactionHashes(cached)) = machine.keyspace.read(Query::CompactionHashes) else {
+    let Ok(KeyspaceResponse::CompactionHashes(cached)) =
+        machine.keyspace.read(Query::CompactionHashes)
+    else {
         panic!("expected compaction hashes")
     };
-    assert_eq!(cached.iter().map(|hash| hash.hash_revision).collect::<Vec<_>>(), [10, 11, 12, 13, 14, 15, 16, 17, 18]);
+    assert_eq!(
+        cached.iter().map(|hash| hash.hash_revision).collect::<Vec<_>>(),
+        [10, 11, 12, 13, 14, 15, 16, 17, 18]
+    );
 }
 
 #[test]
@@ -140,16 +157,19 @@ fn running_hash_is_isolated_from_later_writes() {
 
 #[test]
 fn compaction_leaving_only_a_tombstone_is_not_compared() {
-    let compactions = |machine: &Machine| match machine.keyspace.read(Query::CompactionHashes).unwrap() {
-        KeyspaceResponse::CompactionHashes(hashes) => hashes.iter().map(|hash| hash.hash_revision).collect::<Vec<i64>>(),
-        other => panic!("{other:?}"),
-    };
+    let compactions =
+        |machine: &Machine| match machine.keyspace.read(Query::CompactionHashes).unwrap() {
+            KeyspaceResponse::CompactionHashes(hashes) => {
+                hashes.iter().map(|hash| hash.hash_revision).collect::<Vec<i64>>()
+            }
+            other => panic!("{other:?}"),
+        };
     let mut machine = Machine::default();
     machine.put(put("a", "")).unwrap();
     compact(&mut machine, 2);
     machine.delete(delete("a", ""));
-    // A lagging member hashes before applying the compaction at 3, an up-to-date one after. etcd's two hashing rules disagree
-    // here.
+    // A lagging member hashes before applying the compaction at 3, an up-to-date one after. etcd's
+    // two hashing rules disagree here.
     let before = peer_hash(&mut machine, 3);
     compact(&mut machine, 3);
     let after = peer_hash(&mut machine, 3);

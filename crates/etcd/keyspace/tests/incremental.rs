@@ -1,4 +1,5 @@
-//! How incrementally applied commands affect other work. [`crate::random`] checks that the result matches a one-step apply.
+//! How incrementally applied commands affect other work. [`crate::random`] checks that the result
+//! matches a one-step apply.
 
 use crate::kit::{Machine, delete, put};
 use consensus::{Instant, Position, StateMachine, WallTime};
@@ -17,7 +18,14 @@ fn machine() -> Machine {
 
 fn begin(machine: &mut Machine, request: DeleteRangeRequest) -> bool {
     let Position { epoch, index } = machine.keyspace.applied();
-    machine.keyspace.begin_apply(Position::new(epoch, index + 1), Command::DeleteRange(request), &mut Vec::new()).is_some()
+    machine
+        .keyspace
+        .begin_apply(
+            Position::new(epoch, index + 1),
+            Command::DeleteRange(request),
+            &mut Vec::new(),
+        )
+        .is_some()
 }
 
 #[test]
@@ -51,5 +59,8 @@ fn lease_does_not_expire_while_long_command_blocks_keep_alives() {
     }
     assert_eq!(machine.keyspace.deadline(), deadline + now.since(Instant::ZERO));
     let renewed = machine.keyspace.read_mut(Query::LeaseRenew { id: 7 });
-    assert!(matches!(renewed, Ok(KeyspaceResponse::LeaseRenewal(Renewal::Renewed { ttl: 2, .. }))), "{renewed:?}");
+    assert!(
+        matches!(renewed, Ok(KeyspaceResponse::LeaseRenewal(Renewal::Renewed { ttl: 2, .. }))),
+        "{renewed:?}"
+    );
 }

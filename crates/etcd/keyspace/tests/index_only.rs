@@ -1,10 +1,12 @@
-//! Requests served from the index alone. Reading large values only to discard them would stall the member.
+//! Requests served from the index alone. Reading large values only to discard them would stall the
+//! member.
 
 use crate::kit::{all, bytes, delete, put, txn};
 use consensus::{Position, StateMachine};
 use keyspace::{
-    Command, FreezableValueStore, KeyChange, KeyValue, Keyspace, KeyspaceResponse, LeaseGrantRequest, MemoryValues, Op, OpResult,
-    PutRequest, Query, RangeRequest, RangeResult, ReadValues, Revision, SortOrder, SortTarget, ValueStore,
+    Command, FreezableValueStore, KeyChange, KeyValue, Keyspace, KeyspaceResponse,
+    LeaseGrantRequest, MemoryValues, Op, OpResult, PutRequest, Query, RangeRequest, RangeResult,
+    ReadValues, Revision, SortOrder, SortTarget, ValueStore,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -62,7 +64,10 @@ fn range(machine: &Keyspace<CountingStore>, request: RangeRequest) -> RangeResul
 }
 
 /// Runs `work` and counts its value store reads.
-fn count_reads<T>(machine: &mut Keyspace<CountingStore>, work: impl FnOnce(&mut Keyspace<CountingStore>) -> T) -> (T, usize) {
+fn count_reads<T>(
+    machine: &mut Keyspace<CountingStore>,
+    work: impl FnOnce(&mut Keyspace<CountingStore>) -> T,
+) -> (T, usize) {
     machine.values().read_count.store(0, Relaxed);
     let result = work(machine);
     (result, machine.values().read_count.load(Relaxed))
@@ -75,7 +80,10 @@ fn machine() -> Keyspace<CountingStore> {
         apply(&mut machine, Command::LeaseGrant(LeaseGrantRequest { id, ttl: 60 }));
     }
     for (key, lease) in [("a", 0), ("b", 7), ("c", 7), ("d", 8), ("e", 0), ("f", 8), ("b", 8)] {
-        apply(&mut machine, Command::Put(PutRequest { lease, ..put(key, &format!("{key} on {lease}")) }));
+        apply(
+            &mut machine,
+            Command::Put(PutRequest { lease, ..put(key, &format!("{key} on {lease}")) }),
+        );
     }
     apply(&mut machine, Command::DeleteRange(delete("c", "")));
     machine
@@ -85,9 +93,22 @@ fn machine() -> Keyspace<CountingStore> {
 fn requests(revision: i64) -> Vec<RangeRequest> {
     let mut requests = Vec::new();
     for sort_order in [SortOrder::None, SortOrder::Ascend, SortOrder::Descend] {
-        for sort_target in [SortTarget::Key, SortTarget::Version, SortTarget::Create, SortTarget::Mod, SortTarget::Value] {
+        for sort_target in [
+            SortTarget::Key,
+            SortTarget::Version,
+            SortTarget::Create,
+            SortTarget::Mod,
+            SortTarget::Value,
+        ] {
             for (limit, min_mod_revision) in [(0, 0), (2, 0), (0, 5), (2, 5)] {
-                requests.push(RangeRequest { revision, sort_order, sort_target, limit, min_mod_revision, ..all() });
+                requests.push(RangeRequest {
+                    revision,
+                    sort_order,
+                    sort_target,
+                    limit,
+                    min_mod_revision,
+                    ..all()
+                });
             }
         }
     }
@@ -102,7 +123,8 @@ fn keys_only_range_is_served_from_index() {
             let mut expected = range(&machine, request.clone());
             expected.kvs.iter_mut().for_each(|kv| kv.value = bytes(""));
             let keys_only = RangeRequest { keys_only: true, ..request.clone() };
-            let (response, read_count) = count_reads(&mut machine, |machine| range(machine, keys_only));
+            let (response, read_count) =
+                count_reads(&mut machine, |machine| range(machine, keys_only));
             assert_eq!(response, expected, "{request:?}");
             // The lease of an overwritten or deleted version is only in the value store.
             let changed_since = if (3..9).contains(&revision) { 2 } else { 0 };
@@ -139,7 +161,14 @@ fn keys_only_txn_reads_no_values() {
     assert_eq!(read_count, 0);
     let KeyspaceResponse::Txn(response) = response else { panic!("{response:?}") };
     let Some(OpResult::Range(last)) = response.responses.last() else { panic!("{response:?}") };
-    let b = KeyValue { key: bytes("b"), create_revision: 10, mod_revision: 10, version: 1, value: bytes(""), lease: 7 };
+    let b = KeyValue {
+        key: bytes("b"),
+        create_revision: 10,
+        mod_revision: 10,
+        version: 1,
+        value: bytes(""),
+        lease: 7,
+    };
     assert_eq!((last.kvs.len(), &last.kvs[0]), (4, &b));
 }
 
@@ -148,7 +177,8 @@ fn delete_reads_values_only_for_prev_kv() {
     for (prev_kv, expected) in [(false, 0), (true, 5)] {
         let mut machine = machine();
         let request = keyspace::DeleteRangeRequest { prev_kv, ..delete("\0", "\0") };
-        let (response, read_count) = count_reads(&mut machine, |machine| apply(machine, Command::DeleteRange(request)));
+        let (response, read_count) =
+            count_reads(&mut machine, |machine| apply(machine, Command::DeleteRange(request)));
         let KeyspaceResponse::DeleteRange(response) = response else { panic!("{response:?}") };
         assert_eq!((response.deleted, read_count), (5, expected));
     }
@@ -161,7 +191,8 @@ fn measuring_reads_only_overwritten_or_newly_restored_values() {
         count_reads(machine, |machine| {
             let view = machine.read_view();
             let mut sum = 0;
-            let (_, mut cursors) = view.begin_chunked(&Query::Range(RangeRequest { revision, ..all() }), 0).unwrap();
+            let (_, mut cursors) =
+                view.begin_chunked(&Query::Range(RangeRequest { revision, ..all() }), 0).unwrap();
             view.measure(&mut cursors[0], &mut |_, bytes| sum += bytes).unwrap();
             sum
         })
@@ -175,5 +206,8 @@ fn measuring_reads_only_overwritten_or_newly_restored_values() {
     let mut cursor = machine.begin_snapshot();
     let mut chunks = std::iter::from_fn(|| machine.snapshot_chunk(&mut cursor, 1_000));
     let mut restored = Keyspace::restore_into(CountingStore::default(), &mut chunks).unwrap();
-    assert_eq!([4, 0, 0].map(|revision| measure(&mut restored, revision)), [(3, 3), (6, 1), (6, 0)]);
+    assert_eq!(
+        [4, 0, 0].map(|revision| measure(&mut restored, revision)),
+        [(3, 3), (6, 1), (6, 0)]
+    );
 }

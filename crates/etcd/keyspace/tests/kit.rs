@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
 use keyspace::{
-    Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeferredResponse, DeleteRangeRequest,
-    DeleteRangeResult, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseGrantRequest, MemoryValues, Op, PutRequest,
-    PutResult, Query, RangeRequest, RangeResult, ReadView, TxnRequest, TxnResult,
+    Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeferredResponse,
+    DeleteRangeRequest, DeleteRangeResult, KeyspaceError, KeyspaceResponse, KeyspaceResult,
+    LeaseGrantRequest, MemoryValues, Op, PutRequest, PutResult, Query, RangeRequest, RangeResult,
+    ReadView, TxnRequest, TxnResult,
 };
 
 pub(crate) fn bytes(text: &str) -> Bytes {
@@ -29,7 +30,11 @@ pub(crate) fn all() -> RangeRequest {
     range("\0", "\0")
 }
 
-pub(crate) fn compare(key: &str, operand: CompareFieldAndValue, relation: CompareOperator) -> Compare {
+pub(crate) fn compare(
+    key: &str,
+    operand: CompareFieldAndValue,
+    relation: CompareOperator,
+) -> Compare {
     Compare { key: bytes(key), range_end: Bytes::new(), operator: relation, operand }
 }
 
@@ -38,7 +43,10 @@ pub(crate) fn txn(compare: Vec<Compare>, success: Vec<Op>, failure: Vec<Op>) -> 
 }
 
 /// Completes a deferred response, reading one key at a time.
-pub(crate) fn complete(view: &ReadView<MemoryValues>, deferred: DeferredResponse) -> KeyspaceResult {
+pub(crate) fn complete(
+    view: &ReadView<MemoryValues>,
+    deferred: DeferredResponse,
+) -> KeyspaceResult {
     let (mut response, cursors) = view.begin_deferred(deferred, 1)?;
     for (list, mut cursor) in response.key_lists().into_iter().zip(cursors) {
         while !cursor.is_done() {

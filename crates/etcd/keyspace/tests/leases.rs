@@ -2,7 +2,9 @@
 
 use crate::kit::{Machine, all, bytes, delete, put, range, txn};
 use consensus::StateMachine;
-use keyspace::{Command, KeyspaceError, KeyspaceResponse, LeaseCheckpoint, Op, PutRequest, Query, RangeRequest};
+use keyspace::{
+    Command, KeyspaceError, KeyspaceResponse, LeaseCheckpoint, Op, PutRequest, Query, RangeRequest,
+};
 
 fn leased(key: &str, lease: i64) -> PutRequest {
     PutRequest { lease, ..put(key, "") }
@@ -10,9 +12,9 @@ fn leased(key: &str, lease: i64) -> PutRequest {
 
 fn keys_of(machine: &Machine, id: i64) -> Option<Vec<String>> {
     match machine.keyspace.read(Query::Lease { id, keys: true }).unwrap() {
-        KeyspaceResponse::Lease { lease, .. } => {
-            lease.map(|lease| lease.keys.iter().map(|key| String::from_utf8(key.to_vec()).unwrap()).collect())
-        }
+        KeyspaceResponse::Lease { lease, .. } => lease.map(|lease| {
+            lease.keys.iter().map(|key| String::from_utf8(key.to_vec()).unwrap()).collect()
+        }),
         other => panic!("{other:?}"),
     }
 }
@@ -56,7 +58,10 @@ fn put_moves_key_between_leases() {
     assert_eq!(keys_of(&machine, 7).unwrap(), ["a", "b"]);
     machine.put(leased("a", 8)).unwrap();
     machine.put(leased("b", 7)).unwrap();
-    assert_eq!((keys_of(&machine, 7).unwrap(), keys_of(&machine, 8).unwrap()), (vec!["b".into()], vec!["a".into()]));
+    assert_eq!(
+        (keys_of(&machine, 7).unwrap(), keys_of(&machine, 8).unwrap()),
+        (vec!["b".into()], vec!["a".into()])
+    );
     machine.put(put("a", "")).unwrap();
     machine.delete(delete("b", ""));
     assert_eq!((keys_of(&machine, 7).unwrap().len(), keys_of(&machine, 8).unwrap().len()), (0, 0));
@@ -114,7 +119,9 @@ fn checkpoints_are_stored() {
     let response = machine.apply(Command::LeaseCheckpoint(vec![checkpoint(7), checkpoint(8)]));
     assert_eq!(response, Ok(KeyspaceResponse::LeaseCheckpoint { revision: 1 }));
     match machine.keyspace.read(Query::Lease { id: 7, keys: false }) {
-        Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) => assert_eq!((lease.granted_ttl, lease.remaining_ttl), (60, 30)),
+        Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) => {
+            assert_eq!((lease.granted_ttl, lease.remaining_ttl), (60, 30))
+        }
         other => panic!("{other:?}"),
     }
 }
@@ -123,7 +130,8 @@ fn checkpoints_are_stored() {
 fn stored_key_does_not_retain_request_buffer() {
     let mut machine = Machine::default();
     let message = bytes(&"x".repeat(1000));
-    let request = PutRequest { key: message.slice(..1), value: message.slice(1..2), ..PutRequest::default() };
+    let request =
+        PutRequest { key: message.slice(..1), value: message.slice(1..2), ..PutRequest::default() };
     machine.put(request).unwrap();
     assert!(message.is_unique(), "the store still references the message");
 }
@@ -133,7 +141,11 @@ fn value_shares_entry_buffer_only_if_it_fills_most_of_it() {
     for (value_bytes, is_shared) in [(1_000, false), (4_000, false), (6_000, true)] {
         let mut machine = Machine::default();
         let entry = bytes(&"x".repeat(10_000));
-        let put = PutRequest { key: entry.slice(..1), value: entry.slice(..value_bytes), ..PutRequest::default() };
+        let put = PutRequest {
+            key: entry.slice(..1),
+            value: entry.slice(..value_bytes),
+            ..PutRequest::default()
+        };
         let mut command = Command::Put(put);
         command.unshare_minor_values(entry.len());
         let Command::Put(put) = command else { panic!("expected a put") };

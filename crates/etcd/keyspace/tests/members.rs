@@ -3,8 +3,8 @@
 use crate::kit::{Machine, put};
 use consensus::StateMachine;
 use keyspace::{
-    Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, DowngradeState, KeyspaceError, KeyspaceResponse, Member, MemberChange,
-    Op, Query, TxnRequest,
+    Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, DowngradeState, KeyspaceError,
+    KeyspaceResponse, Member, MemberChange, Op, Query, TxnRequest,
 };
 
 fn member(id: u64, url: &str) -> Member {
@@ -20,7 +20,9 @@ fn change(machine: &mut Machine, change: MemberChange) -> Result<(), KeyspaceErr
 
 fn ids(machine: &Machine) -> (Vec<u64>, Vec<u64>) {
     match machine.keyspace.read(Query::Members) {
-        Ok(KeyspaceResponse::Members(response)) => (response.members.iter().map(|member| member.id).collect(), response.removed),
+        Ok(KeyspaceResponse::Members(response)) => {
+            (response.members.iter().map(|member| member.id).collect(), response.removed)
+        }
         other => panic!("{other:?}"),
     }
 }
@@ -31,19 +33,45 @@ fn member_change_validation_matches_apply() {
     let learner = |id, url| Member { is_learner: true, ..member(id, url) };
     assert_eq!(change(&mut machine, MemberChange::Add(member(2, "http://b"))), Ok(()));
     assert_eq!(change(&mut machine, MemberChange::Add(member(1, "http://a"))), Ok(()));
-    assert_eq!(change(&mut machine, MemberChange::Add(member(1, "http://x"))), Err(KeyspaceError::MemberExists));
-    assert_eq!(change(&mut machine, MemberChange::Add(member(3, "http://a"))), Err(KeyspaceError::PeerUrlExists));
+    assert_eq!(
+        change(&mut machine, MemberChange::Add(member(1, "http://x"))),
+        Err(KeyspaceError::MemberExists)
+    );
+    assert_eq!(
+        change(&mut machine, MemberChange::Add(member(3, "http://a"))),
+        Err(KeyspaceError::PeerUrlExists)
+    );
     assert_eq!(change(&mut machine, MemberChange::Add(learner(3, "http://c"))), Ok(()));
-    assert_eq!(change(&mut machine, MemberChange::Add(learner(4, "http://d"))), Err(KeyspaceError::TooManyLearners));
-    assert_eq!(change(&mut machine, MemberChange::Promote { id: 1 }), Err(KeyspaceError::MemberNotLearner));
-    assert_eq!(change(&mut machine, MemberChange::Promote { id: 9 }), Err(KeyspaceError::MemberNotFound));
+    assert_eq!(
+        change(&mut machine, MemberChange::Add(learner(4, "http://d"))),
+        Err(KeyspaceError::TooManyLearners)
+    );
+    assert_eq!(
+        change(&mut machine, MemberChange::Promote { id: 1 }),
+        Err(KeyspaceError::MemberNotLearner)
+    );
+    assert_eq!(
+        change(&mut machine, MemberChange::Promote { id: 9 }),
+        Err(KeyspaceError::MemberNotFound)
+    );
     assert_eq!(change(&mut machine, MemberChange::Promote { id: 3 }), Ok(()));
-    let update = |id, url: &str| MemberChange::Update { id, peer_urls: vec![url.to_string()], is_learner: false };
+    let update = |id, url: &str| MemberChange::Update {
+        id,
+        peer_urls: vec![url.to_string()],
+        is_learner: false,
+    };
     assert_eq!(change(&mut machine, update(1, "http://c")), Err(KeyspaceError::PeerUrlExists));
-    assert_eq!(change(&mut machine, update(1, "http://a")), Ok(()), "a member may keep its own URL");
+    assert_eq!(
+        change(&mut machine, update(1, "http://a")),
+        Ok(()),
+        "a member may keep its own URL"
+    );
     assert_eq!(change(&mut machine, update(9, "http://z")), Err(KeyspaceError::MemberNotFound));
     assert_eq!(change(&mut machine, MemberChange::Remove { id: 2 }), Ok(()));
-    assert_eq!(change(&mut machine, MemberChange::Remove { id: 2 }), Err(KeyspaceError::MemberNotFound));
+    assert_eq!(
+        change(&mut machine, MemberChange::Remove { id: 2 }),
+        Err(KeyspaceError::MemberNotFound)
+    );
     assert_eq!(
         change(&mut machine, MemberChange::Add(member(2, "http://e"))),
         Err(KeyspaceError::MemberNotFound),
@@ -56,11 +84,23 @@ fn member_change_validation_matches_apply() {
 fn member_publishes_attributes() {
     let mut machine = Machine::default();
     change(&mut machine, MemberChange::Add(member(1, "http://a"))).unwrap();
-    let attributes = |id| Command::MemberAttributes { id, name: "new".into(), client_urls: vec!["http://client".into()] };
+    let attributes = |id| Command::MemberAttributes {
+        id,
+        name: "new".into(),
+        client_urls: vec!["http://client".into()],
+    };
     assert_eq!(machine.apply(attributes(1)), Ok(KeyspaceResponse::Done));
-    assert_eq!(machine.apply(attributes(9)), Ok(KeyspaceResponse::Done), "an unknown member is ignored");
+    assert_eq!(
+        machine.apply(attributes(9)),
+        Ok(KeyspaceResponse::Done),
+        "an unknown member is ignored"
+    );
     let members: Vec<_> = machine.keyspace.members().cloned().collect();
-    let expected = Member { name: "new".into(), client_urls: vec!["http://client".into()], ..member(1, "http://a") };
+    let expected = Member {
+        name: "new".into(),
+        client_urls: vec!["http://client".into()],
+        ..member(1, "http://a")
+    };
     assert_eq!(members, [expected]);
 }
 
@@ -85,8 +125,11 @@ fn versions_and_alarms_are_stored() {
 
 #[test]
 fn alarms_follow_the_rules_of_the_cluster_version() {
-    for (version, expected) in [("3.5.0", Ok(())), ("3.6.0", Err(KeyspaceError::NoSpace)), ("3.7.0", Err(KeyspaceError::NoSpace))]
-    {
+    for (version, expected) in [
+        ("3.5.0", Ok(())),
+        ("3.6.0", Err(KeyspaceError::NoSpace)),
+        ("3.7.0", Err(KeyspaceError::NoSpace)),
+    ] {
         let mut machine = Machine::default();
         let alarm = |action, alarm| Command::Alarm(AlarmRequest { action, member: 1, alarm });
         let txn = |op| TxnRequest { success: vec![op], ..TxnRequest::default() };
@@ -103,10 +146,14 @@ fn alarms_follow_the_rules_of_the_cluster_version() {
 #[test]
 fn downgrade_target_is_retained_until_the_version_rises() {
     let mut machine = Machine::default();
-    machine.apply(Command::Downgrade(DowngradeState { enabled: true, version: "3.5.0".into() })).unwrap();
+    machine
+        .apply(Command::Downgrade(DowngradeState { enabled: true, version: "3.5.0".into() }))
+        .unwrap();
     machine.apply(Command::ClusterVersion("3.5.0".into())).unwrap();
     machine.apply(Command::Downgrade(DowngradeState::default())).unwrap();
-    assert!(machine.keyspace.was_downgraded() && machine.keyspace.status().downgrade.target().is_none());
+    assert!(
+        machine.keyspace.was_downgraded() && machine.keyspace.status().downgrade.target().is_none()
+    );
     machine.apply(Command::ClusterVersion("3.6.0".into())).unwrap();
     assert_eq!(machine.keyspace.status().downgrade, DowngradeState::default());
 }
@@ -126,9 +173,15 @@ fn learner_limit_comes_from_the_entry_or_else_follows_etcd() {
         machine.apply(Command::ClusterVersion(version.into())).unwrap();
         change(&mut machine, MemberChange::Add(learner(1, "http://a"))).unwrap();
         let second = match in_entry {
-            Some(learners_max) => MemberChange::AddLearner { member: learner(2, "http://b"), learners_max },
+            Some(learners_max) => {
+                MemberChange::AddLearner { member: learner(2, "http://b"), learners_max }
+            }
             None => MemberChange::Add(learner(2, "http://b")),
         };
-        assert_eq!(change(&mut machine, second).is_ok(), is_accepted, "{version} {setting} {in_entry:?}");
+        assert_eq!(
+            change(&mut machine, second).is_ok(),
+            is_accepted,
+            "{version} {setting} {in_entry:?}"
+        );
     }
 }

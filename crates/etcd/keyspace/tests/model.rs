@@ -1,13 +1,13 @@
 //! A deliberately simple reference keyspace that stores a full copy of all keys per revision.
 //!
-//! The keyspace and the simulator's model both keep a history per key. This model has none, so it cannot share a mistake in
-//! searching or compacting such a history.
+//! The keyspace and the simulator's model both keep a history per key. This model has none, so it
+//! cannot share a mistake in searching or compacting such a history.
 
 use bytes::Bytes;
 use keyspace::{
-    Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, DeleteRangeResult, KeyValue, KeyspaceError,
-    KeyspaceResponse, KeyspaceResult, Op, OpResult, PutRequest, PutResult, RangeRequest, RangeResult, SortOrder, SortTarget,
-    TxnRequest, TxnResult,
+    Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, DeleteRangeResult,
+    KeyValue, KeyspaceError, KeyspaceResponse, KeyspaceResult, Op, OpResult, PutRequest, PutResult,
+    RangeRequest, RangeResult, SortOrder, SortTarget, TxnRequest, TxnResult,
 };
 use std::collections::BTreeMap;
 
@@ -111,7 +111,11 @@ impl Model {
                     return Err(KeyspaceError::LeaseExists);
                 }
                 self.leases.insert(request.id, request.ttl);
-                Ok(KeyspaceResponse::LeaseGrant { revision: self.revision(), id: request.id, ttl: request.ttl })
+                Ok(KeyspaceResponse::LeaseGrant {
+                    revision: self.revision(),
+                    id: request.id,
+                    ttl: request.ttl,
+                })
             }
             Command::LeaseRevoke { id } => {
                 if self.leases.remove(&id).is_none() {
@@ -131,7 +135,11 @@ impl Model {
         self.range_of(&self.begin_write(), request)
     }
 
-    fn range_of(&self, pending: &PendingWrite, request: &RangeRequest) -> Result<RangeResult, KeyspaceError> {
+    fn range_of(
+        &self,
+        pending: &PendingWrite,
+        request: &RangeRequest,
+    ) -> Result<RangeResult, KeyspaceError> {
         if request.revision > pending.revision() {
             return Err(KeyspaceError::FutureRevision);
         }
@@ -144,12 +152,20 @@ impl Model {
             &self.states[request.revision as usize]
         };
         let mut kvs: Vec<KeyValue> = kvs_in_range(state, &request.key, &request.range_end);
-        let mut response = RangeResult { revision: pending.revision(), count: kvs.len() as i64, ..RangeResult::default() };
+        let mut response = RangeResult {
+            revision: pending.revision(),
+            count: kvs.len() as i64,
+            ..RangeResult::default()
+        };
         if request.count_only {
             return Ok(response);
         }
         let bounds = [
-            (request.min_mod_revision, request.max_mod_revision, (|kv| kv.mod_revision) as fn(&KeyValue) -> i64),
+            (
+                request.min_mod_revision,
+                request.max_mod_revision,
+                (|kv| kv.mod_revision) as fn(&KeyValue) -> i64,
+            ),
             (request.min_create_revision, request.max_create_revision, |kv| kv.create_revision),
         ];
         let filtered = bounds.iter().any(|&(min, max, _)| min != 0 || max != 0);
@@ -157,7 +173,9 @@ impl Model {
             kvs.truncate(request.limit as usize + 1);
         }
         for (min, max, revision_of) in bounds {
-            kvs.retain(|kv| (min == 0 || revision_of(kv) >= min) && (max == 0 || revision_of(kv) <= max));
+            kvs.retain(|kv| {
+                (min == 0 || revision_of(kv) >= min) && (max == 0 || revision_of(kv) <= max)
+            });
         }
         if request.sort_order == SortOrder::Descend {
             // Keeps ties in key order after the second reversal.
@@ -185,7 +203,8 @@ impl Model {
     }
 
     fn select_branches(&self, request: &TxnRequest, branches: &mut Vec<bool>) {
-        let succeeded = request.compare.iter().all(|compare| evaluate_compare(self.state(), compare));
+        let succeeded =
+            request.compare.iter().all(|compare| evaluate_compare(self.state(), compare));
         branches.push(succeeded);
         for op in if succeeded { &request.success } else { &request.failure } {
             if let Op::Txn(txn) = op {
@@ -196,10 +215,18 @@ impl Model {
 
     fn check_ignore_flags(&self, request: &PutRequest) -> Result<(), KeyspaceError> {
         let needs_existing_key = request.ignore_value || request.ignore_lease;
-        if needs_existing_key && !self.state().contains_key(&request.key) { Err(KeyspaceError::KeyNotFound) } else { Ok(()) }
+        if needs_existing_key && !self.state().contains_key(&request.key) {
+            Err(KeyspaceError::KeyNotFound)
+        } else {
+            Ok(())
+        }
     }
 
-    fn check_puts(&self, request: &TxnRequest, branches: &mut std::slice::Iter<'_, bool>) -> Result<(), KeyspaceError> {
+    fn check_puts(
+        &self,
+        request: &TxnRequest,
+        branches: &mut std::slice::Iter<'_, bool>,
+    ) -> Result<(), KeyspaceError> {
         for op in if *branches.next().unwrap() { &request.success } else { &request.failure } {
             match op {
                 Op::Txn(txn) => self.check_puts(txn, branches)?,
@@ -215,11 +242,17 @@ impl Model {
         Ok(())
     }
 
-    fn check_ranges(&self, request: &TxnRequest, branches: &mut std::slice::Iter<'_, bool>) -> Result<(), KeyspaceError> {
+    fn check_ranges(
+        &self,
+        request: &TxnRequest,
+        branches: &mut std::slice::Iter<'_, bool>,
+    ) -> Result<(), KeyspaceError> {
         for op in if *branches.next().unwrap() { &request.success } else { &request.failure } {
             match op {
                 Op::Txn(txn) => self.check_ranges(txn, branches)?,
-                Op::Range(range) if range.revision > self.revision() => return Err(KeyspaceError::FutureRevision),
+                Op::Range(range) if range.revision > self.revision() => {
+                    return Err(KeyspaceError::FutureRevision);
+                }
                 Op::Range(range) if range.revision != 0 && range.revision < self.compacted => {
                     return Err(KeyspaceError::Compacted);
                 }
@@ -291,7 +324,11 @@ fn delete(pending: &mut PendingWrite, request: &DeleteRangeRequest) -> DeleteRan
         pending.changed = true;
     }
     let deleted = removed.len() as i64;
-    DeleteRangeResult { revision: pending.revision(), deleted, prev_kvs: if request.prev_kv { removed } else { vec![] } }
+    DeleteRangeResult {
+        revision: pending.revision(),
+        deleted,
+        prev_kvs: if request.prev_kv { removed } else { vec![] },
+    }
 }
 
 fn evaluate_compare(state: &State, compare: &Compare) -> bool {
@@ -309,7 +346,9 @@ fn evaluate_compare(state: &State, compare: &Compare) -> bool {
             CompareFieldAndValue::Mod(operand) => kv.mod_revision.cmp(operand),
             CompareFieldAndValue::Lease(operand) => kv.lease.cmp(operand),
             CompareFieldAndValue::Value(operand) => kv.value.cmp(operand),
-            CompareFieldAndValue::Undefined(_) => panic!("the model does not support undefined compare targets"),
+            CompareFieldAndValue::Undefined(_) => {
+                panic!("the model does not support undefined compare targets")
+            }
         };
         match compare.operator {
             CompareOperator::Equal => ordering.is_eq(),

@@ -5,9 +5,10 @@ use crate::model::Model;
 use bytes::Bytes;
 use consensus::{LongQueryId, Position, Restore, StateMachine};
 use keyspace::{
-    Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeferredResponse, DeleteRangeRequest, KeyValue,
-    Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseGrantRequest, MAX_TXN_OPS, MemoryValues, Op, PutRequest,
-    Query, RangeRequest, RangeResult, ReadView, SnapshotCursor, SortOrder, SortTarget, TxnRequest, check_txn,
+    Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeferredResponse,
+    DeleteRangeRequest, KeyValue, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult,
+    LeaseGrantRequest, MAX_TXN_OPS, MemoryValues, Op, PutRequest, Query, RangeRequest, RangeResult,
+    ReadView, SnapshotCursor, SortOrder, SortTarget, TxnRequest, check_txn,
 };
 use proptest::prelude::*;
 
@@ -25,7 +26,9 @@ enum Step {
 }
 
 fn key() -> BoxedStrategy<Bytes> {
-    prop_oneof![Just("a"), Just("b"), Just("ba"), Just("c"), Just("d"), Just("\0"), Just("e")].prop_map(bytes).boxed()
+    prop_oneof![Just("a"), Just("b"), Just("ba"), Just("c"), Just("d"), Just("\0"), Just("e")]
+        .prop_map(bytes)
+        .boxed()
 }
 
 fn range_end() -> BoxedStrategy<Bytes> {
@@ -33,7 +36,9 @@ fn range_end() -> BoxedStrategy<Bytes> {
 }
 
 fn value() -> BoxedStrategy<Bytes> {
-    prop_oneof![Just(""), Just("1"), Just("2"), Just("long enough to be seen")].prop_map(bytes).boxed()
+    prop_oneof![Just(""), Just("1"), Just("2"), Just("long enough to be seen")]
+        .prop_map(bytes)
+        .boxed()
 }
 
 fn lease() -> BoxedStrategy<i64> {
@@ -63,7 +68,9 @@ fn put() -> BoxedStrategy<PutRequest> {
 }
 
 fn plain_put() -> BoxedStrategy<PutRequest> {
-    (key(), value(), lease()).prop_map(|(key, value, lease)| PutRequest { key, value, lease, ..PutRequest::default() }).boxed()
+    (key(), value(), lease())
+        .prop_map(|(key, value, lease)| PutRequest { key, value, lease, ..PutRequest::default() })
+        .boxed()
 }
 
 fn delete() -> BoxedStrategy<DeleteRangeRequest> {
@@ -73,7 +80,8 @@ fn delete() -> BoxedStrategy<DeleteRangeRequest> {
 }
 
 fn range() -> BoxedStrategy<RangeRequest> {
-    let order = prop_oneof![Just(SortOrder::None), Just(SortOrder::Ascend), Just(SortOrder::Descend)];
+    let order =
+        prop_oneof![Just(SortOrder::None), Just(SortOrder::Ascend), Just(SortOrder::Descend)];
     let target = prop_oneof![
         Just(SortTarget::Key),
         Just(SortTarget::Version),
@@ -86,21 +94,32 @@ fn range() -> BoxedStrategy<RangeRequest> {
     let limit = prop_oneof![2 => Just(0i64), 2 => 1i64..5, 1 => Just(-1i64)];
     let range_end = prop_oneof![1 => range_end(), 1 => Just(bytes("\0"))];
     (key(), range_end, limit, revision(), order, target, (any::<bool>(), 0..5u8), filters)
-        .prop_map(|(key, range_end, limit, revision, sort_order, sort_target, (keys_only, count), filters)| RangeRequest {
-            key,
-            range_end,
-            limit,
-            revision,
-            sort_order,
-            sort_target,
-            serializable: false,
-            keys_only,
-            count_only: count == 0,
-            min_mod_revision: filters.0,
-            max_mod_revision: filters.1,
-            min_create_revision: filters.2,
-            max_create_revision: filters.3,
-        })
+        .prop_map(
+            |(
+                key,
+                range_end,
+                limit,
+                revision,
+                sort_order,
+                sort_target,
+                (keys_only, count),
+                filters,
+            )| RangeRequest {
+                key,
+                range_end,
+                limit,
+                revision,
+                sort_order,
+                sort_target,
+                serializable: false,
+                keys_only,
+                count_only: count == 0,
+                min_mod_revision: filters.0,
+                max_mod_revision: filters.1,
+                min_create_revision: filters.2,
+                max_create_revision: filters.3,
+            },
+        )
         .boxed()
 }
 
@@ -119,7 +138,12 @@ fn compare() -> BoxedStrategy<Compare> {
         value().prop_map(CompareFieldAndValue::Value),
     ];
     (key(), range_end(), relation, operand)
-        .prop_map(|(key, range_end, relation, operand)| Compare { key, range_end, operator: relation, operand })
+        .prop_map(|(key, range_end, relation, operand)| Compare {
+            key,
+            range_end,
+            operator: relation,
+            operand,
+        })
         .boxed()
 }
 
@@ -140,11 +164,8 @@ fn txn() -> BoxedStrategy<TxnRequest> {
         .prop_map(|(compare, success, failure)| TxnRequest { compare, success, failure });
     flat.prop_recursive(3, 24, 4, move |inner| {
         let op = prop_oneof![2 => op.clone(), 1 => inner.prop_map(Op::Txn)];
-        (compares(), ops(op.clone().boxed()), ops(op.boxed())).prop_map(|(compare, success, failure)| TxnRequest {
-            compare,
-            success,
-            failure,
-        })
+        (compares(), ops(op.clone().boxed()), ops(op.boxed()))
+            .prop_map(|(compare, success, failure)| TxnRequest { compare, success, failure })
     })
     .boxed()
 }
@@ -200,19 +221,31 @@ fn compare_keys(machine: &Machine, model: &Model) -> Result<(), TestCaseError> {
         };
         let txn = TxnRequest { compare: vec![lease_compare], ..TxnRequest::default() };
         let response = machine.keyspace.read(Query::Txn(txn));
-        prop_assert!(matches!(&response, Ok(KeyspaceResponse::Txn(txn)) if txn.succeeded), "{:?}", response);
+        prop_assert!(
+            matches!(&response, Ok(KeyspaceResponse::Txn(txn)) if txn.succeeded),
+            "{:?}",
+            response
+        );
     }
     match machine.keyspace.read(Query::Leases) {
-        Ok(KeyspaceResponse::Leases { ids, .. }) => prop_assert_eq!(ids, model.leases.keys().copied().collect::<Vec<_>>()),
+        Ok(KeyspaceResponse::Leases { ids, .. }) => {
+            prop_assert_eq!(ids, model.leases.keys().copied().collect::<Vec<_>>())
+        }
         other => panic!("{other:?}"),
     }
     Ok(())
 }
 
-/// Applies a command incrementally. Between steps, readers must see the previous state, even while a sweep runs.
-fn apply_incrementally(machine: &mut Machine, model: &Model, command: Command) -> Result<KeyspaceResult, TestCaseError> {
+/// Applies a command incrementally. Between steps, readers must see the previous state, even while
+/// a sweep runs.
+fn apply_incrementally(
+    machine: &mut Machine,
+    model: &Model,
+    command: Command,
+) -> Result<KeyspaceResult, TestCaseError> {
     let Position { epoch, index } = machine.keyspace.applied();
-    let mut response = machine.keyspace.begin_apply(Position::new(epoch, index + 1), command, &mut Vec::new());
+    let mut response =
+        machine.keyspace.begin_apply(Position::new(epoch, index + 1), command, &mut Vec::new());
     loop {
         if let Some(response) = response {
             return Ok(response);
@@ -224,8 +257,12 @@ fn apply_incrementally(machine: &mut Machine, model: &Model, command: Command) -
     }
 }
 
-/// Advances each pending read by one step. Writes and sweeps since its start must not affect its result.
-fn advance_reads(machine: &mut Machine, pending_reads: &mut Vec<(LongQueryId, KeyspaceResult)>) -> Result<(), TestCaseError> {
+/// Advances each pending read by one step. Writes and sweeps since its start must not affect its
+/// result.
+fn advance_reads(
+    machine: &mut Machine,
+    pending_reads: &mut Vec<(LongQueryId, KeyspaceResult)>,
+) -> Result<(), TestCaseError> {
     for (query, expected) in std::mem::take(pending_reads) {
         match machine.keyspace.continue_read(query) {
             Some(response) => prop_assert_eq!(response, expected),
@@ -235,8 +272,13 @@ fn advance_reads(machine: &mut Machine, pending_reads: &mut Vec<(LongQueryId, Ke
     Ok(())
 }
 
-fn read_chunked(view: &ReadView<MemoryValues>, request: RangeRequest) -> Result<RangeResult, KeyspaceError> {
-    let (KeyspaceResponse::Range(mut response), mut cursors) = view.begin_chunked(&Query::Range(request), 0)? else {
+fn read_chunked(
+    view: &ReadView<MemoryValues>,
+    request: RangeRequest,
+) -> Result<RangeResult, KeyspaceError> {
+    let (KeyspaceResponse::Range(mut response), mut cursors) =
+        view.begin_chunked(&Query::Range(request), 0)?
+    else {
         panic!("expected a range response")
     };
     let mut cursor = cursors.remove(0);
@@ -248,7 +290,8 @@ fn read_chunked(view: &ReadView<MemoryValues>, request: RangeRequest) -> Result<
     measured.sort_by(|(one, _), (other, _)| one.key.cmp(&other.key));
     let mut read = response.kvs.clone();
     read.sort_by(|one, other| one.key.cmp(&other.key));
-    let without_value = |kv: &KeyValue| (KeyValue { value: Bytes::new(), ..kv.clone() }, kv.value.len());
+    let without_value =
+        |kv: &KeyValue| (KeyValue { value: Bytes::new(), ..kv.clone() }, kv.value.len());
     assert_eq!(measured, Vec::from_iter(read.iter().map(without_value)));
     Ok(response)
 }
@@ -256,7 +299,8 @@ fn read_chunked(view: &ReadView<MemoryValues>, request: RangeRequest) -> Result<
 /// Takes a snapshot and restores it.
 fn restored(machine: &mut Machine) -> Machine {
     let mut cursor = machine.keyspace.begin_snapshot();
-    let chunks: Vec<_> = std::iter::from_fn(|| machine.keyspace.snapshot_chunk(&mut cursor, 100)).collect();
+    let chunks: Vec<_> =
+        std::iter::from_fn(|| machine.keyspace.snapshot_chunk(&mut cursor, 100)).collect();
     machine.keyspace.end_snapshot(cursor);
     Machine { keyspace: Keyspace::restore(&mut chunks.into_iter()).unwrap() }
 }
@@ -291,7 +335,9 @@ fn run(steps: Vec<Step>, keys_per_step: usize, undeferred_max: usize) -> Result<
                     immediate => prop_assert_eq!(immediate, model.apply(command)),
                 }
             }
-            Step::Read(request) => prop_assert_eq!(machine.range(request.clone()), model.range(&request)),
+            Step::Read(request) => {
+                prop_assert_eq!(machine.range(request.clone()), model.range(&request))
+            }
             Step::ReadIncrementally(request) => {
                 let expected = model.range(&request).map(KeyspaceResponse::Range);
                 match machine.keyspace.begin_read(Query::Range(request)) {
@@ -299,7 +345,9 @@ fn run(steps: Vec<Step>, keys_per_step: usize, undeferred_max: usize) -> Result<
                     Err(query) => pending_reads.push((query, expected)),
                 }
             }
-            Step::ReadLater(request) => views.push((machine.keyspace.read_view(), model.range(&request), request)),
+            Step::ReadLater(request) => {
+                views.push((machine.keyspace.read_view(), model.range(&request), request))
+            }
             Step::Sweep(budget) => {
                 machine.keyspace.sweep(budget);
             }
@@ -322,7 +370,8 @@ fn run(steps: Vec<Step>, keys_per_step: usize, undeferred_max: usize) -> Result<
                 }
             }
         }
-        // A deferred response must be correct. Only one from an earlier step may fail with `Compacted` instead.
+        // A deferred response must be correct. Only one from an earlier step may fail with
+        // `Compacted` instead.
         for (number, (result, expected)) in deferred.iter().enumerate() {
             let completed = complete(&machine.keyspace.unswept_view(), result.clone());
             if number >= earlier || completed != Err(KeyspaceError::Compacted) {
@@ -366,7 +415,8 @@ proptest! {
         run(steps, keys_per_step, undeferred_max)?;
     }
 
-    /// The log may contain an unvalidated transaction. Members must still agree on its result and must not crash.
+    /// The log may contain an unvalidated transaction. Members must still agree on its result and
+    /// must not crash.
     #[test]
     fn unvalidated_txns_apply_deterministically(txns in prop::collection::vec(txn(), 1..10)) {
         let mut one = Machine::default();

@@ -34,9 +34,16 @@ fn range_end_semantics_match_etcd() {
 #[test]
 fn every_revision_stays_readable() {
     let machine = machine();
-    for (revision, expected) in
-        [(1, ""), (2, "a"), (3, "a b"), (4, "a b c"), (5, "a b c d"), (6, "a b c d"), (7, "a b d"), (8, "a b c d")]
-    {
+    for (revision, expected) in [
+        (1, ""),
+        (2, "a"),
+        (3, "a b"),
+        (4, "a b c"),
+        (5, "a b c d"),
+        (6, "a b c d"),
+        (7, "a b d"),
+        (8, "a b c d"),
+    ] {
         let response = machine.range(RangeRequest { revision, ..all() }).unwrap();
         assert_eq!(keys(&response), expected, "at {revision}");
         assert_eq!(response.revision, 8, "the header carries the current revision");
@@ -44,7 +51,9 @@ fn every_revision_stays_readable() {
     assert_eq!(machine.value("b", 5).unwrap(), "3");
     assert_eq!(machine.value("b", 6).unwrap(), "9");
     // Key metadata is as of the requested revision.
-    let kv = |revision| machine.range(RangeRequest { revision, ..range("c", "") }).unwrap().kvs[0].clone();
+    let kv = |revision| {
+        machine.range(RangeRequest { revision, ..range("c", "") }).unwrap().kvs[0].clone()
+    };
     assert_eq!((kv(6).create_revision, kv(6).mod_revision, kv(6).version), (4, 4, 1));
     assert_eq!((kv(8).create_revision, kv(8).mod_revision, kv(8).version), (8, 8, 1));
     let b = machine.range(range("b", "")).unwrap().kvs[0].clone();
@@ -54,18 +63,29 @@ fn every_revision_stays_readable() {
 #[test]
 fn future_revision_fails_and_negative_means_latest() {
     let machine = machine();
-    assert_eq!(machine.range(RangeRequest { revision: 9, ..all() }), Err(KeyspaceError::FutureRevision));
+    assert_eq!(
+        machine.range(RangeRequest { revision: 9, ..all() }),
+        Err(KeyspaceError::FutureRevision)
+    );
     assert_eq!(machine.keys(RangeRequest { revision: -1, ..all() }), "a b c d");
 }
 
 #[test]
 fn limit_sets_more_but_does_not_affect_count() {
     let machine = machine();
-    for (limit, expected, more) in
-        [(0, "a b c d", false), (-1, "a b c d", false), (1, "a", true), (3, "a b c", true), (4, "a b c d", false)]
-    {
+    for (limit, expected, more) in [
+        (0, "a b c d", false),
+        (-1, "a b c d", false),
+        (1, "a", true),
+        (3, "a b c", true),
+        (4, "a b c d", false),
+    ] {
         let response = machine.range(RangeRequest { limit, ..all() }).unwrap();
-        assert_eq!((keys(&response).as_str(), response.more, response.count), (expected, more, 4), "limit {limit}");
+        assert_eq!(
+            (keys(&response).as_str(), response.more, response.count),
+            (expected, more, 4),
+            "limit {limit}"
+        );
     }
     assert!(!machine.range(RangeRequest { limit: i64::MAX, ..all() }).unwrap().more);
 }
@@ -73,7 +93,8 @@ fn limit_sets_more_but_does_not_affect_count() {
 #[test]
 fn sorts_by_order_and_target() {
     let machine = machine();
-    let sorted = |sort_order, sort_target| machine.keys(RangeRequest { sort_order, sort_target, ..all() });
+    let sorted =
+        |sort_order, sort_target| machine.keys(RangeRequest { sort_order, sort_target, ..all() });
     use SortOrder::{Ascend, Descend, None};
     use SortTarget::{Create, Key, Mod, Value, Version};
     assert_eq!(sorted(None, Key), "a b c d");
@@ -97,7 +118,9 @@ fn sorts_by_order_and_target() {
 fn sort_precedes_limit_only_with_explicit_order() {
     let machine = machine();
     let limited = |sort_order| {
-        let response = machine.range(RangeRequest { sort_order, sort_target: SortTarget::Value, limit: 2, ..all() }).unwrap();
+        let response = machine
+            .range(RangeRequest { sort_order, sort_target: SortTarget::Value, limit: 2, ..all() })
+            .unwrap();
         assert!(response.more);
         assert_eq!(response.count, 4);
         keys(&response)
@@ -121,15 +144,24 @@ fn filters_precede_limit_and_do_not_affect_count() {
     assert_eq!(filtered(RangeRequest { max_mod_revision: 6, ..all() }), found("a b d", false));
     assert_eq!(filtered(RangeRequest { min_create_revision: 3, ..all() }), found("b c d", false));
     assert_eq!(filtered(RangeRequest { max_create_revision: 4, ..all() }), found("a b", false));
-    assert_eq!(filtered(RangeRequest { min_mod_revision: 5, limit: 2, ..all() }), found("b c", true));
-    assert_eq!(filtered(RangeRequest { min_mod_revision: 8, limit: 1, ..all() }), found("c", false));
+    assert_eq!(
+        filtered(RangeRequest { min_mod_revision: 5, limit: 2, ..all() }),
+        found("b c", true)
+    );
+    assert_eq!(
+        filtered(RangeRequest { min_mod_revision: 8, limit: 1, ..all() }),
+        found("c", false)
+    );
 }
 
 #[test]
 fn keys_only_omits_only_values() {
     let machine = machine();
     let response = machine.range(RangeRequest { keys_only: true, ..range("b", "") }).unwrap();
-    assert_eq!((response.kvs[0].version, response.kvs[0].value.clone(), response.count), (2, bytes(""), 1));
+    assert_eq!(
+        (response.kvs[0].version, response.kvs[0].value.clone(), response.count),
+        (2, bytes(""), 1)
+    );
 }
 
 #[test]

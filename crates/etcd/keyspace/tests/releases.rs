@@ -1,11 +1,12 @@
-//! An entry that names a Go release has the effect that it has in that release. The expected results follow etcd's sources.
+//! An entry that names a Go release has the effect that it has in that release. The expected
+//! results follow etcd's sources.
 
 use crate::auth::{add_role, add_user, apply_auth, permission};
 use crate::kit::{Machine, bytes, delete, put, txn};
 use consensus::{Restore, StateMachine};
 use keyspace::{
-    AlarmAction, AlarmKind, AlarmRequest, AuthRequest, Caller, Command, GoRelease, Keyspace, Op, PermissionKind, PermissionQuery,
-    PutRequest, Query,
+    AlarmAction, AlarmKind, AlarmRequest, AuthRequest, Caller, Command, GoRelease, Keyspace, Op,
+    PermissionKind, PermissionQuery, PutRequest, Query,
 };
 
 const OLD: Option<GoRelease> = Some(GoRelease { minor: 5, patch: 16 });
@@ -27,7 +28,9 @@ fn by(user: &str, command: Command) -> Command {
 }
 
 fn applies(machine: &mut Machine, release: Option<GoRelease>, command: Command) -> bool {
-    let command = release.into_iter().fold(command, |command, release| Command::AsRelease(release, Box::new(command)));
+    let command = release
+        .into_iter()
+        .fold(command, |command, release| Command::AsRelease(release, Box::new(command)));
     machine.apply(command).is_ok()
 }
 
@@ -47,13 +50,20 @@ fn alarm(action: AlarmAction, alarm: AlarmKind) -> Command {
     Command::Alarm(AlarmRequest { action, member: 1, alarm })
 }
 
-/// Asserts that the last command applies before these patch releases of 3.5, 3.6 and 3.7, and no longer in them.
+/// Asserts that the last command applies before these patch releases of 3.5, 3.6 and 3.7, and no
+/// longer in them.
 fn assert_rejected_since(patches: [u8; 3], commands: &[Command]) {
     for (minor, first) in (5..).zip(patches) {
         for patch in first.saturating_sub(1)..=first {
             let mut machine = machine();
-            let results = commands.iter().map(|command| applies(&mut machine, Some(GoRelease { minor, patch }), command.clone()));
-            assert_eq!(results.collect::<Vec<_>>().pop(), Some(patch < first), "3.{minor}.{patch}: {commands:?}");
+            let results = commands.iter().map(|command| {
+                applies(&mut machine, Some(GoRelease { minor, patch }), command.clone())
+            });
+            assert_eq!(
+                results.collect::<Vec<_>>().pop(),
+                Some(patch < first),
+                "3.{minor}.{patch}: {commands:?}"
+            );
         }
     }
 }
@@ -70,24 +80,39 @@ fn transaction_escapes_checks_only_in_the_log_of_an_older_release() {
         assert!(!applies(&mut machine(), None, by("alice", command.clone())));
 
         let query = Box::new(Query::CheckPermission(PermissionQuery::Write(Box::new(command))));
-        assert!(machine().keyspace.read(Query::AsUser { user: bytes("alice"), revision: None, query }).is_err());
+        assert!(
+            machine()
+                .keyspace
+                .read(Query::AsUser { user: bytes("alice"), revision: None, query })
+                .is_err()
+        );
     }
 }
 
 #[test]
 fn nospace_rejects_nested_puts_since_their_fix() {
-    assert_rejected_since([33, 14, 1], &[alarm(AlarmAction::Activate, AlarmKind::NoSpace), by("root", nested_put())]);
+    assert_rejected_since(
+        [33, 14, 1],
+        &[alarm(AlarmAction::Activate, AlarmKind::NoSpace), by("root", nested_put())],
+    );
 }
 
 #[test]
 fn early_releases_accept_an_empty_permission_and_reject_a_stale_root() {
     let permission = Some(permission(PermissionKind::Read, "b", "a"));
-    let grant = Command::Auth(AuthRequest::RoleGrantPermission { name: bytes("writer"), permission });
+    let grant =
+        Command::Auth(AuthRequest::RoleGrantPermission { name: bytes("writer"), permission });
     assert_rejected_since([8, 0, 0], &[by("root", grant)]);
 
     for patch in [9, 10] {
-        let revoke = Command::AsUser(Caller { user: bytes("root"), revision: 1 }, Box::new(Command::LeaseRevoke { id: 1 }));
-        assert_eq!(applies(&mut machine(), Some(GoRelease { minor: 5, patch }), revoke), patch == 10);
+        let revoke = Command::AsUser(
+            Caller { user: bytes("root"), revision: 1 },
+            Box::new(Command::LeaseRevoke { id: 1 }),
+        );
+        assert_eq!(
+            applies(&mut machine(), Some(GoRelease { minor: 5, patch }), revoke),
+            patch == 10
+        );
     }
 }
 
@@ -100,7 +125,10 @@ fn overlapping_alarms_follow_the_release_instead_of_the_cluster_version() {
         for kind in [AlarmKind::Corrupt, AlarmKind::NoSpace] {
             assert!(applies(&mut machine, release, alarm(AlarmAction::Activate, kind)));
         }
-        assert_eq!(applies(&mut machine, release, by("root", Command::DeleteRange(delete("own", "")))), minor == 5);
+        assert_eq!(
+            applies(&mut machine, release, by("root", Command::DeleteRange(delete("own", "")))),
+            minor == 5
+        );
     }
 }
 
@@ -110,14 +138,17 @@ fn alarm_suspends_permissions_until_it_is_cleared_or_a_go_member_starts() {
     assert_rejected_since([36, 0, 0], &[activate.clone(), forbidden_delete()]);
 
     let start = Command::MemberAttributes { id: 1, name: "m1".into(), client_urls: Vec::new() };
-    for (release, command, stays_suspended) in
-        [(OLD, start.clone(), true), (None, start, false), (OLD, alarm(AlarmAction::Deactivate, AlarmKind::NoSpace), false)]
-    {
+    for (release, command, stays_suspended) in [
+        (OLD, start.clone(), true),
+        (None, start, false),
+        (OLD, alarm(AlarmAction::Deactivate, AlarmKind::NoSpace), false),
+    ] {
         let mut machine = machine();
         assert!(applies(&mut machine, OLD, activate.clone()));
 
         let mut cursor = machine.keyspace.begin_snapshot();
-        let mut chunks = std::iter::from_fn(|| machine.keyspace.snapshot_chunk(&mut cursor, 1 << 20));
+        let mut chunks =
+            std::iter::from_fn(|| machine.keyspace.snapshot_chunk(&mut cursor, 1 << 20));
         machine.keyspace = Keyspace::restore(&mut chunks).unwrap();
 
         assert!(applies(&mut machine, release, command));
@@ -125,5 +156,7 @@ fn alarm_suspends_permissions_until_it_is_cleared_or_a_go_member_starts() {
     }
 
     let mut machine = machine();
-    assert!(applies(&mut machine, None, activate) && !applies(&mut machine, None, forbidden_delete()));
+    assert!(
+        applies(&mut machine, None, activate) && !applies(&mut machine, None, forbidden_delete())
+    );
 }

@@ -3,7 +3,10 @@
 use crate::kit::{Machine, all, put};
 use bytes::Bytes;
 use consensus::StateMachine;
-use keyspace::{Keyspace, KeyspaceBuilder, MemoryValues, Query, ReadValues, Revision, SnapshotHead, ValueStore, row};
+use keyspace::{
+    Keyspace, KeyspaceBuilder, MemoryValues, Query, ReadValues, Revision, SnapshotHead, ValueStore,
+    row,
+};
 use proptest::prelude::*;
 
 /// The encoded head of a keyspace at revision 6.
@@ -46,15 +49,22 @@ fn keyspace_is_rebuilt_from_rows() {
 fn head_decodes_only_at_exact_length() {
     let bytes = head();
     let head = SnapshotHead::decode(&bytes).unwrap();
-    assert_eq!((head.applied.index, head.revision, head.compacted, head.members.len()), (5, 6, -1, 0));
+    assert_eq!(
+        (head.applied.index, head.revision, head.compacted, head.members.len()),
+        (5, 6, -1, 0)
+    );
     for length in 0..bytes.len() {
-        assert!(SnapshotHead::decode(&bytes.slice(..length)).is_err(), "truncated to {length} bytes");
+        assert!(
+            SnapshotHead::decode(&bytes.slice(..length)).is_err(),
+            "truncated to {length} bytes"
+        );
     }
     assert!(SnapshotHead::decode(&[&bytes[..], b"\x05"].concat().into()).is_err());
 }
 
 fn mark() -> impl Strategy<Value = (i64, i64, Vec<u8>)> {
-    let number = || prop_oneof![4 => 0..8i64, 1 => Just(i64::MAX), 1 => Just(i64::MIN), 1 => Just(-1)];
+    let number =
+        || prop_oneof![4 => 0..8i64, 1 => Just(i64::MAX), 1 => Just(i64::MIN), 1 => Just(-1)];
     let varint = prop_oneof![4 => (0..8u8).prop_map(|byte| vec![byte]), 1 => Just(vec![0xff; 9]), 1 => Just([vec![0xff; 8], vec![0x7f]].concat())];
     let put = (prop::collection::vec(varint, 3), "[ab]?")
         .prop_map(|(numbers, key)| [vec![6], numbers.concat(), key.into_bytes()].concat());

@@ -4,8 +4,8 @@ use crate::kit::{Machine, all, delete, put};
 use bytes::Bytes;
 use consensus::{Position, Restore, StateMachine};
 use keyspace::{
-    AlarmAction, AlarmKind, AlarmRequest, Command, Keyspace, KeyspaceResponse, LeaseCheckpoint, Member, MemberChange, PutRequest,
-    Query, RangeRequest, SnapshotCursor,
+    AlarmAction, AlarmKind, AlarmRequest, Command, Keyspace, KeyspaceResponse, LeaseCheckpoint,
+    Member, MemberChange, PutRequest, Query, RangeRequest, SnapshotCursor,
 };
 use proptest::prelude::*;
 
@@ -26,15 +26,20 @@ fn machine() -> Machine {
     }
     machine.apply(Command::Member(MemberChange::Remove { id: 2 })).unwrap();
     machine.apply(Command::ClusterVersion("3.5.0".into())).unwrap();
-    let alarm = AlarmRequest { action: AlarmAction::Activate, member: 1, alarm: AlarmKind::NoSpace };
+    let alarm =
+        AlarmRequest { action: AlarmAction::Activate, member: 1, alarm: AlarmKind::NoSpace };
     machine.grant(7, 60).unwrap();
     machine.grant(8, 60).unwrap();
     machine.grant(9, 60).unwrap();
-    machine.apply(Command::LeaseCheckpoint(vec![LeaseCheckpoint { id: 8, remaining_ttl: 5 }])).unwrap();
+    machine
+        .apply(Command::LeaseCheckpoint(vec![LeaseCheckpoint { id: 8, remaining_ttl: 5 }]))
+        .unwrap();
     for round in 0..5 {
         for key in 0..20 {
             let lease = if key % 4 == 0 { 7 + round % 2 } else { 0 };
-            machine.put(PutRequest { lease, ..put(&format!("{key:02}"), &format!("{round}")) }).unwrap();
+            machine
+                .put(PutRequest { lease, ..put(&format!("{key:02}"), &format!("{round}")) })
+                .unwrap();
         }
         machine.delete(delete("03", "05"));
     }
@@ -123,7 +128,8 @@ fn restore_ignores_chunk_boundaries() {
     let encoded: Vec<u8> = snapshot(&mut machine, 500).concat();
     let before = observable_state(&machine);
     for size in [1, 2, 3, 7, 64, 1000, usize::MAX] {
-        let mut chunks: Vec<_> = encoded.chunks(size.min(encoded.len())).map(Bytes::copy_from_slice).collect();
+        let mut chunks: Vec<_> =
+            encoded.chunks(size.min(encoded.len())).map(Bytes::copy_from_slice).collect();
         chunks.insert(chunks.len() / 2, Bytes::new());
         chunks.push(Bytes::new());
         assert_eq!(observable_state(&restore(&chunks)), before, "chunk size {size}");
@@ -134,7 +140,11 @@ fn restore_ignores_chunk_boundaries() {
 fn snapshot_is_isolated_from_later_writes() {
     let mut machine = machine();
     machine
-        .apply(Command::Alarm(AlarmRequest { action: AlarmAction::Deactivate, member: 1, alarm: AlarmKind::NoSpace }))
+        .apply(Command::Alarm(AlarmRequest {
+            action: AlarmAction::Deactivate,
+            member: 1,
+            alarm: AlarmKind::NoSpace,
+        }))
         .unwrap();
     let before = observable_state(&machine);
     let mut cursor = machine.keyspace.begin_snapshot();
@@ -147,7 +157,9 @@ fn snapshot_is_isolated_from_later_writes() {
         machine.delete(delete("1", "2"));
         machine.grant(100 + step, 60).unwrap();
         machine.apply(Command::LeaseRevoke { id: 7 + step }).ok();
-        machine.apply(Command::LeaseCheckpoint(vec![LeaseCheckpoint { id: 7, remaining_ttl: step }])).unwrap();
+        machine
+            .apply(Command::LeaseCheckpoint(vec![LeaseCheckpoint { id: 7, remaining_ttl: step }]))
+            .unwrap();
         machine.apply(Command::Member(MemberChange::Remove { id: 3 })).ok();
         machine.apply(Command::ClusterVersion(format!("3.5.{step}"))).unwrap();
         machine.compact(machine.keyspace.revision()).unwrap();
@@ -174,11 +186,14 @@ fn truncated_or_padded_snapshot_is_rejected() {
     let mut machine = machine();
     let encoded = Bytes::from(snapshot(&mut machine, 500).concat());
     for length in 0..encoded.len() {
-        let error = Keyspace::<keyspace::MemoryValues>::restore(&mut [encoded.slice(..length)].into_iter()).unwrap_err();
+        let error =
+            Keyspace::<keyspace::MemoryValues>::restore(&mut [encoded.slice(..length)].into_iter())
+                .unwrap_err();
         assert_eq!(error.expected, "more bytes", "truncated to {length} bytes");
     }
     let with_trailing_byte = [encoded, Bytes::from_static(b"x")];
-    let error = Keyspace::<keyspace::MemoryValues>::restore(&mut with_trailing_byte.into_iter()).unwrap_err();
+    let error = Keyspace::<keyspace::MemoryValues>::restore(&mut with_trailing_byte.into_iter())
+        .unwrap_err();
     assert_eq!(error.expected, "no trailing data");
 }
 
@@ -189,14 +204,16 @@ fn bit_flip_is_detected() {
     for at in 0..encoded.len() {
         let mut changed = encoded.clone();
         changed[at] ^= 1 << (at % 8);
-        let result = Keyspace::<keyspace::MemoryValues>::restore(&mut [Bytes::from(changed)].into_iter());
+        let result =
+            Keyspace::<keyspace::MemoryValues>::restore(&mut [Bytes::from(changed)].into_iter());
         assert!(result.is_err(), "byte {at} of {}", encoded.len());
     }
 }
 
 #[test]
 fn format_is_stable() {
-    // Snapshots on disk outlive the release that wrote them. Any layout change must bump the format version.
+    // Snapshots on disk outlive the release that wrote them. Any layout change must bump the format
+    // version.
     let mut machine = Machine::default();
     machine.grant(7, 60).unwrap();
     machine.put(PutRequest { lease: 7, ..put("k", "v") }).unwrap();
@@ -224,13 +241,24 @@ fn format_is_stable() {
 #[test]
 fn wrong_magic_is_reported() {
     let foreign = Bytes::from_static(b"this is no snapshot of ours, but long enough");
-    let error = Keyspace::<keyspace::MemoryValues>::restore(&mut [foreign].into_iter()).unwrap_err();
+    let error =
+        Keyspace::<keyspace::MemoryValues>::restore(&mut [foreign].into_iter()).unwrap_err();
     assert_eq!(error.to_string(), "snapshot, byte 0: expected a snapshot of a Quorate keyspace");
 }
 
-/// Generates well-formed frames with arbitrary fields. A checksum cannot catch these, because a forger can compute it too.
+/// Generates well-formed frames with arbitrary fields. A checksum cannot catch these, because a
+/// forger can compute it too.
 fn forged() -> impl Strategy<Value = Vec<u8>> {
-    let number = prop_oneof![Just(0i64), Just(1), Just(2), Just(3), Just(-1), Just(i64::MAX), Just(i64::MIN), any::<i64>()];
+    let number = prop_oneof![
+        Just(0i64),
+        Just(1),
+        Just(2),
+        Just(3),
+        Just(-1),
+        Just(i64::MAX),
+        Just(i64::MIN),
+        any::<i64>()
+    ];
     let field = prop_oneof![
         4 => number.prop_map(|number| number.to_le_bytes().to_vec()),
         2 => prop_oneof![Just("a"), Just("b"), Just("")].prop_map(|text| {
@@ -241,7 +269,8 @@ fn forged() -> impl Strategy<Value = Vec<u8>> {
         1 => Just(u32::MAX.to_le_bytes().to_vec()),
         1 => Just(vec![0]),
     ];
-    let frame = (1u8..11, prop::collection::vec(field, 0..8)).prop_map(|(kind, fields)| (kind, fields.concat()));
+    let frame = (1u8..11, prop::collection::vec(field, 0..8))
+        .prop_map(|(kind, fields)| (kind, fields.concat()));
     prop::collection::vec(frame, 0..8).prop_map(|frames| {
         let mut header = Vec::new();
         for number in [1i64, 1, 5, 2] {

@@ -2,7 +2,8 @@
 
 use crate::kit::{Machine, complete, delete, put, range, txn};
 use keyspace::{
-    Command, CompactRequest, DeleteRangeRequest, KeyspaceError, KeyspaceResponse, Op, Query, RangeRequest, SortOrder,
+    Command, CompactRequest, DeleteRangeRequest, KeyspaceError, KeyspaceResponse, Op, Query,
+    RangeRequest, SortOrder,
 };
 
 #[test]
@@ -27,17 +28,26 @@ fn fast_path_depends_on_keys_visited() {
         (deleted(), false),
         (RangeRequest { count_only: true, revision: 9_000, ..deleted() }, false),
     ] {
-        assert_eq!(view.try_quick_read(&Query::Range(request.clone())).is_some(), is_fast_path, "{request:?}");
+        assert_eq!(
+            view.try_quick_read(&Query::Range(request.clone())).is_some(),
+            is_fast_path,
+            "{request:?}"
+        );
     }
     let range_txn = |request| Query::Txn(txn(Vec::new(), vec![Op::Range(request)], Vec::new()));
-    assert!(view.try_quick_read(&range_txn(range("k/10000", ""))).is_some() && view.try_quick_read(&range_txn(live())).is_none());
+    assert!(
+        view.try_quick_read(&range_txn(range("k/10000", ""))).is_some()
+            && view.try_quick_read(&range_txn(live())).is_none()
+    );
 }
 
 /// Twenty small values, and then twenty of 300 KB.
 fn small_then_large() -> Machine {
     let mut machine = Machine::default();
     for number in 0..40 {
-        machine.put(put(&format!("k/{number:02}"), &"v".repeat(if number < 20 { 1 } else { 300_000 }))).unwrap();
+        machine
+            .put(put(&format!("k/{number:02}"), &"v".repeat(if number < 20 { 1 } else { 300_000 })))
+            .unwrap();
     }
     machine
 }
@@ -45,7 +55,9 @@ fn small_then_large() -> Machine {
 #[test]
 fn multiple_large_values_skip_fast_path() {
     let view = small_then_large().keyspace.read_view();
-    let gets = |keys: [&str; 2]| Query::Txn(txn(Vec::new(), keys.map(|key| Op::Range(range(key, ""))).into(), Vec::new()));
+    let gets = |keys: [&str; 2]| {
+        Query::Txn(txn(Vec::new(), keys.map(|key| Op::Range(range(key, ""))).into(), Vec::new()))
+    };
     for (query, is_fast_path) in [
         (Query::Range(range("k/39", "")), true),
         (Query::Range(range("k/00", "k/21")), true),
@@ -54,14 +66,18 @@ fn multiple_large_values_skip_fast_path() {
         (Query::Range(range("k/00", "k/22")), false),
         (gets(["k/38", "k/39"]), false),
     ] {
-        assert!(view.try_quick_read(&query) == is_fast_path.then(|| view.read(&query)), "{query:?}");
+        assert!(
+            view.try_quick_read(&query) == is_fast_path.then(|| view.read(&query)),
+            "{query:?}"
+        );
     }
 }
 
 #[test]
 fn chunk_ends_at_first_value_reaching_budget() {
     let view = small_then_large().keyspace.read_view();
-    let (response, mut cursors) = view.begin_chunked(&Query::Range(range("k/", "k0")), 500_000).unwrap();
+    let (response, mut cursors) =
+        view.begin_chunked(&Query::Range(range("k/", "k0")), 500_000).unwrap();
     let KeyspaceResponse::Range(first) = response else { panic!("expected a range response") };
     let mut lengths = vec![first.kvs.len()];
     while !cursors[0].is_done() {
@@ -80,8 +96,13 @@ fn sorted_range_takes_four_bytes_per_key_and_resumes_in_newer_view() {
     }
     machine.delete(delete(&key(0), &key(10)));
     let revision = machine.keyspace.revision();
-    let query = Query::Range(RangeRequest { sort_order: SortOrder::Descend, limit: KEYS as i64 - 20, ..range("k/", "k0") });
-    let (KeyspaceResponse::Range(mut response), mut cursors) = machine.keyspace.read_view().begin_chunked(&query, 1).unwrap()
+    let query = Query::Range(RangeRequest {
+        sort_order: SortOrder::Descend,
+        limit: KEYS as i64 - 20,
+        ..range("k/", "k0")
+    });
+    let (KeyspaceResponse::Range(mut response), mut cursors) =
+        machine.keyspace.read_view().begin_chunked(&query, 1).unwrap()
     else {
         panic!("expected a range response")
     };
@@ -98,25 +119,40 @@ fn sorted_range_takes_four_bytes_per_key_and_resumes_in_newer_view() {
     assert_eq!(measured, KEYS - 20);
     while !cursors[0].is_done() {
         assert_eq!(cursors[0].bytes() / (KEYS - 10), 4);
-        response.kvs.extend(machine.keyspace.read_view().next_chunk(&mut cursors[0], 500_000).unwrap());
+        response
+            .kvs
+            .extend(machine.keyspace.read_view().next_chunk(&mut cursors[0], 500_000).unwrap());
     }
-    assert!(response.more && response.kvs.into_iter().map(|kv| kv.key).eq((20..KEYS).rev().map(key)));
+    assert!(
+        response.more && response.kvs.into_iter().map(|kv| kv.key).eq((20..KEYS).rev().map(key))
+    );
 }
 
 #[test]
 fn deferred_response_survives_immediate_compaction() {
-    let ops = vec![Op::Put(put("other", "")), Op::DeleteRange(DeleteRangeRequest { prev_kv: true, ..delete("k/", "k0") })];
+    let ops = vec![
+        Op::Put(put("other", "")),
+        Op::DeleteRange(DeleteRangeRequest { prev_kv: true, ..delete("k/", "k0") }),
+    ];
     let command = Command::Txn(txn(Vec::new(), ops, Vec::new()));
     let mut machine = small_then_large();
     machine.keyspace.defer_reads_above(16);
     let Ok(KeyspaceResponse::Deferred(deferred)) = machine.apply(command.clone()) else {
         panic!("expected a deferred response for 40 keys")
     };
-    machine.apply(Command::Compact(CompactRequest { revision: machine.keyspace.revision(), physical: false })).unwrap();
+    machine
+        .apply(Command::Compact(CompactRequest {
+            revision: machine.keyspace.revision(),
+            physical: false,
+        }))
+        .unwrap();
     let view = machine.keyspace.unswept_view();
     while machine.keyspace.sweep(100) {}
     assert!(complete(&view, (*deferred).clone()) == small_then_large().apply(command));
-    assert_eq!(complete(&machine.keyspace.unswept_view(), *deferred), Err(KeyspaceError::Compacted));
+    assert_eq!(
+        complete(&machine.keyspace.unswept_view(), *deferred),
+        Err(KeyspaceError::Compacted)
+    );
 }
 
 #[test]
@@ -124,7 +160,11 @@ fn deferral_threshold_is_cumulative_per_command() {
     let mut machine = small_then_large();
     machine.keyspace.defer_reads_above(16);
     for (ranges, is_deferred) in [(2, false), (3, true), (2, false)] {
-        let response = machine.apply(Command::Txn(txn(Vec::new(), vec![Op::Range(range("k/00", "k/08")); ranges], Vec::new())));
+        let response = machine.apply(Command::Txn(txn(
+            Vec::new(),
+            vec![Op::Range(range("k/00", "k/08")); ranges],
+            Vec::new(),
+        )));
         assert_eq!(matches!(response, Ok(KeyspaceResponse::Deferred(_))), is_deferred);
     }
 }
@@ -135,7 +175,9 @@ fn values_read_for_lease_ids_count_toward_chunk_budget() {
     let revision = machine.keyspace.read_view().revision();
     machine.delete(delete("k/", "k0"));
     let query = Query::Range(RangeRequest { keys_only: true, revision, ..range("k/", "k0") });
-    let (KeyspaceResponse::Range(first), _) = machine.keyspace.read_view().begin_chunked(&query, 500_000).unwrap() else {
+    let (KeyspaceResponse::Range(first), _) =
+        machine.keyspace.read_view().begin_chunked(&query, 500_000).unwrap()
+    else {
         panic!("expected a range response")
     };
     assert_eq!((first.kvs.len(), first.kvs.iter().map(|kv| kv.value.len()).sum()), (22, 0));
@@ -150,16 +192,28 @@ fn space_scan_matches_the_stored_rows_despite_concurrent_writes() {
     }
     machine.delete(delete("k/2", ""));
     let mut expected = 0;
-    for (_, change) in machine.keyspace.values().scan(Revision::default()).filter(|(_, change)| change.key().starts_with(b"k/")) {
+    for (_, change) in machine
+        .keyspace
+        .values()
+        .scan(Revision::default())
+        .filter(|(_, change)| change.key().starts_with(b"k/"))
+    {
         let mut encoded = Vec::new();
         row::encode_change(&change, &mut encoded);
         expected += row::change_frame_bytes(&encoded);
     }
     let mut cursor = SpaceCursor::new("k/".into(), machine.keyspace.revision());
     let mut changes = Vec::new();
-    while machine.keyspace.read_view().space_step(&mut cursor, 1, &mut |_, bytes, is_current| changes.push((bytes, is_current))) {
+    while machine
+        .keyspace
+        .read_view()
+        .space_step(&mut cursor, 1, &mut |_, bytes, is_current| changes.push((bytes, is_current)))
+    {
         machine.put(put("k/1", "later")).unwrap();
     }
     assert_eq!(changes.iter().map(|(bytes, _)| bytes).sum::<u64>(), expected);
-    assert_eq!((changes.len(), changes.iter().filter(|(_, is_current)| *is_current).count()), (101, 1));
+    assert_eq!(
+        (changes.len(), changes.iter().filter(|(_, is_current)| *is_current).count()),
+        (101, 1)
+    );
 }

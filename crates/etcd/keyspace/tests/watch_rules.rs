@@ -1,13 +1,14 @@
-//! Watch semantics. Client-visible behavior follows etcd (server/etcdserver/api/v3rpc/watch.go, server/mvcc). Flow control and
-//! scheduling are specific to Quorate.
+//! Watch semantics. Client-visible behavior follows etcd (server/etcdserver/api/v3rpc/watch.go,
+//! server/mvcc). Flow control and scheduling are specific to Quorate.
 
 use crate::kit::{Machine, bytes, delete, put};
 use consensus::{Instant, Position, StateMachine};
 use core::cell::Cell;
 use core::time::Duration;
 use keyspace::{
-    Command, CreateWatchRequest, KeyChange, Keyspace, MemoryValues, Op, ReadValues, Revision, StreamId, TxnRequest, ValueStore,
-    WatchDispatcher, WatchPayload, WatchRejection, WatchResponse, WatchServerSettings,
+    Command, CreateWatchRequest, KeyChange, Keyspace, MemoryValues, Op, ReadValues, Revision,
+    StreamId, TxnRequest, ValueStore, WatchDispatcher, WatchPayload, WatchRejection, WatchResponse,
+    WatchServerSettings,
 };
 
 const ONE: StreamId = StreamId(1);
@@ -36,19 +37,28 @@ impl Member {
     fn poll(&mut self) -> Vec<(StreamId, WatchResponse)> {
         self.watches.advance(self.now, &self.machine.keyspace);
         while self.watches.deadline() == Instant::ZERO {
-            assert_eq!(self.watches.replay(&self.machine.keyspace), None, "everything is in memory");
+            assert_eq!(
+                self.watches.replay(&self.machine.keyspace),
+                None,
+                "everything is in memory"
+            );
         }
         self.watches.check_invariants();
         self.watches.responses().collect()
     }
 
-    /// Like `poll`, but consumes all responses immediately and returns summaries of those for stream `ONE`.
+    /// Like `poll`, but consumes all responses immediately and returns summaries of those for
+    /// stream `ONE`.
     fn received(&mut self) -> Vec<String> {
         let received = self.poll();
         for (stream, response) in &received {
             self.watches.release(*stream, response.weight());
         }
-        received.iter().filter(|(stream, _)| *stream == ONE).map(|(_, response)| summarize(response)).collect()
+        received
+            .iter()
+            .filter(|(stream, _)| *stream == ONE)
+            .map(|(_, response)| summarize(response))
+            .collect()
     }
 
     fn watch(&mut self, request: CreateWatchRequest) -> Vec<String> {
@@ -111,7 +121,9 @@ fn summarize(response: &WatchResponse) -> String {
                     KeyChange::Delete { .. } => format!("-{key}"),
                 };
                 let previous = event.prev_kv.as_ref().filter(|_| *prev_kv);
-                let previous = previous.map_or(String::new(), |kv| format!("(was {})", str::from_utf8(&kv.value).unwrap()));
+                let previous = previous.map_or(String::new(), |kv| {
+                    format!("(was {})", str::from_utf8(&kv.value).unwrap())
+                });
                 format!("{}{current}{previous}", event.revision.main)
             };
             events.iter().map(|it| event(it)).collect::<Vec<_>>().join(" ")
@@ -121,21 +133,35 @@ fn summarize(response: &WatchResponse) -> String {
 }
 
 fn watch(key: &str, range_end: &str, start_revision: i64) -> CreateWatchRequest {
-    CreateWatchRequest { key: bytes(key), range_end: bytes(range_end), start_revision, ..CreateWatchRequest::default() }
+    CreateWatchRequest {
+        key: bytes(key),
+        range_end: bytes(range_end),
+        start_revision,
+        ..CreateWatchRequest::default()
+    }
 }
 
 #[test]
 fn assigned_ids_start_at_0_and_skip_client_ids() {
     let mut member = Member::default();
     assert_eq!(member.watch(watch("a", "", 0)), ["0@1: created"]);
-    assert_eq!(member.watch(CreateWatchRequest { watch_id: 1, ..watch("a", "", 0) }), ["1@1: created"]);
-    assert_eq!(member.watch(CreateWatchRequest { watch_id: -7, ..watch("a", "", 0) }), ["-7@1: created"]);
+    assert_eq!(
+        member.watch(CreateWatchRequest { watch_id: 1, ..watch("a", "", 0) }),
+        ["1@1: created"]
+    );
+    assert_eq!(
+        member.watch(CreateWatchRequest { watch_id: -7, ..watch("a", "", 0) }),
+        ["-7@1: created"]
+    );
     assert_eq!(member.watch(watch("a", "", 0)), ["2@1: created"]);
     let duplicate = ["-1@1: mvcc: duplicate watch ID provided on the WatchStream"];
     assert_eq!(member.watch(CreateWatchRequest { watch_id: 2, ..watch("b", "", 0) }), duplicate);
     member.watches.cancel(ONE, 2);
     assert_eq!(member.received(), ["2@1: canceled"]);
-    assert_eq!(member.watch(CreateWatchRequest { watch_id: 2, ..watch("b", "", 0) }), ["2@1: created"]);
+    assert_eq!(
+        member.watch(CreateWatchRequest { watch_id: 2, ..watch("b", "", 0) }),
+        ["2@1: created"]
+    );
     assert_eq!(member.watch(watch("a", "", 0)), ["3@1: created"], "assigned ids are not reused");
 }
 
@@ -145,7 +171,10 @@ fn empty_range_is_rejected_before_duplicate_id() {
     let empty = "-1@1: mvcc: watcher range is empty";
     assert_eq!(member.watch(watch("b", "a", 0)), [empty]);
     assert_eq!(member.watch(watch("b", "b", 0)), [empty]);
-    assert_eq!(member.watch(CreateWatchRequest { watch_id: 3, ..watch("b", "", 0) }), ["3@1: created"]);
+    assert_eq!(
+        member.watch(CreateWatchRequest { watch_id: 3, ..watch("b", "", 0) }),
+        ["3@1: created"]
+    );
     assert_eq!(member.watch(CreateWatchRequest { watch_id: 3, ..watch("b", "a", 0) }), [empty]);
     assert_eq!(WatchRejection::EmptyRange.reason(), "mvcc: watcher range is empty");
 }
@@ -194,7 +223,11 @@ fn compacted_watch_is_created_then_canceled() {
     member.machine.compact(3).unwrap();
     member.received();
     assert_eq!(member.watch(watch("a", "", 2)), ["0@4: created", "0@0: compacted 3"]);
-    assert_eq!(member.watch(watch("a", "", 3)), ["1@4: created", "1@4: 3a=2 4a=3"], "a watch can start at the compact revision");
+    assert_eq!(
+        member.watch(watch("a", "", 3)),
+        ["1@4: created", "1@4: 3a=2 4a=3"],
+        "a watch can start at the compact revision"
+    );
     member.watches.cancel(ONE, 0);
     assert_eq!(member.received(), Vec::<String>::new(), "the watcher is already removed");
 }
@@ -207,7 +240,11 @@ fn synced_watcher_survives_compaction_in_same_iteration() {
         member.put("a", value);
     }
     member.machine.compact(4).unwrap();
-    assert_eq!(member.received(), ["0@2: 2a=1", "0@3: 3a=2", "0@4: 4a=3"], "clients expect one response per revision");
+    assert_eq!(
+        member.received(),
+        ["0@2: 2a=1", "0@3: 3a=2", "0@4: 4a=3"],
+        "clients expect one response per revision"
+    );
 }
 
 #[test]
@@ -229,12 +266,17 @@ fn prev_kv_is_sent_only_on_request() {
     member.put("a", "1");
     member.put("a", "2");
     member.machine.delete(delete("a", ""));
-    let expected = ["1@2: 2a=1", "1@3: 3a=2(was 1)", "1@4: 4-a(was 2)", "2@2: 2a=1", "2@3: 3a=2", "2@4: 4-a"];
+    let expected =
+        ["1@2: 2a=1", "1@3: 3a=2(was 1)", "1@4: 4-a(was 2)", "2@2: 2a=1", "2@3: 3a=2", "2@4: 4-a"];
     assert_eq!(member.received(), expected);
     member.machine.compact(3).unwrap();
     member.received();
     let from = |start| CreateWatchRequest { prev_kv: true, ..watch("a", "", start) };
-    assert_eq!(member.watch(from(3)), ["0@4: created", "0@4: 3a=2 4-a(was 2)"], "the version before revision 3 is compacted");
+    assert_eq!(
+        member.watch(from(3)),
+        ["0@4: created", "0@4: 3a=2 4-a(was 2)"],
+        "the version before revision 3 is compacted"
+    );
 }
 
 #[test]
@@ -259,7 +301,11 @@ fn idle_watcher_gets_progress_once_per_interval() {
     member.put("a", "2");
     assert_eq!(member.received().len(), 2);
     member.now = due + period;
-    assert_eq!(member.received(), Vec::<String>::new(), "the watcher received an event in this interval");
+    assert_eq!(
+        member.received(),
+        Vec::<String>::new(),
+        "the watcher received an event in this interval"
+    );
     member.now = due + period + period;
     assert_eq!(member.received(), ["1@3: progress"]);
     member.watches.cancel(ONE, 1);
@@ -268,8 +314,11 @@ fn idle_watcher_gets_progress_once_per_interval() {
 
 #[test]
 fn progress_response_requires_all_watchers_synced() {
-    let mut member =
-        Member::new(WatchServerSettings { buffer_bytes_max: 300, buffer_bytes_min: 300, ..WatchServerSettings::default() });
+    let mut member = Member::new(WatchServerSettings {
+        buffer_bytes_max: 300,
+        buffer_bytes_min: 300,
+        ..WatchServerSettings::default()
+    });
     member.watches.request_progress(ONE);
     assert_eq!(member.received(), Vec::<String>::new(), "the stream has no watchers");
     member.watch(watch("a", "", 0));
@@ -305,8 +354,11 @@ fn progress_response_requires_all_watchers_synced() {
 
 #[test]
 fn blocked_stream_stops_buffering_and_catches_up_later() {
-    let mut member =
-        Member::new(WatchServerSettings { buffer_bytes_max: 1000, buffer_bytes_min: 1000, ..WatchServerSettings::default() });
+    let mut member = Member::new(WatchServerSettings {
+        buffer_bytes_max: 1000,
+        buffer_bytes_min: 1000,
+        ..WatchServerSettings::default()
+    });
     member.watch(watch("a", "", 0));
     let value = "x".repeat(400);
     let mut buffered = 0;
@@ -314,50 +366,75 @@ fn blocked_stream_stops_buffering_and_catches_up_later() {
         member.put("a", &value);
         buffered += member.poll().iter().map(|(_, response)| response.weight()).sum::<usize>();
     }
-    assert!((1000..1600).contains(&buffered), "expected the window plus at most one response: {buffered}");
+    assert!(
+        (1000..1600).contains(&buffered),
+        "expected the window plus at most one response: {buffered}"
+    );
     assert_eq!((member.watches.unsynced(), member.watches.deadline()), (1, Instant::NEVER));
     // The client resumes reading. A page, like a single response, may overshoot the window.
     member.watches.release(ONE, buffered);
     let received = member.received();
     assert_eq!(received.len(), 1);
-    assert!(received[0].starts_with("0@21: 4a=xxx"), "expected to resume at revision 4: {}", &received[0][..20]);
+    assert!(
+        received[0].starts_with("0@21: 4a=xxx"),
+        "expected to resume at revision 4: {}",
+        &received[0][..20]
+    );
     assert_eq!(member.watches.unsynced(), 0);
 }
 
 #[test]
 fn replay_shares_pages_and_is_round_robin_across_streams() {
-    let mut member = Member::new(WatchServerSettings { page_bytes: 1, ..WatchServerSettings::default() });
+    let mut member =
+        Member::new(WatchServerSettings { page_bytes: 1, ..WatchServerSettings::default() });
     for number in 0..12 {
         member.put("a", &number.to_string());
     }
     member.received();
-    // Three watchers on one stream start at revision 2, and one on another stream at 8. A page holds one revision, and an
-    // iteration replays four pages.
+    // Three watchers on one stream start at revision 2, and one on another stream at 8. A page
+    // holds one revision, and an iteration replays four pages.
     for _ in 0..3 {
         member.watches.create(Instant::ZERO, ONE, watch("a", "", 2));
     }
     member.watches.create(Instant::ZERO, TWO, watch("a", "", 8));
     member.watches.responses().for_each(drop);
     assert_eq!(member.watches.replay(&member.machine.keyspace), None);
-    let received: Vec<_> =
-        member.watches.responses().map(|(stream, response)| format!("{} {}", stream.0, summarize(&response))).collect();
-    let expected =
-        ["1 0@2: 2a=0", "1 1@2: 2a=0", "1 2@2: 2a=0", "2 0@8: 8a=6", "1 0@3: 3a=1", "1 1@3: 3a=1", "1 2@3: 3a=1", "2 0@9: 9a=7"];
+    let received: Vec<_> = member
+        .watches
+        .responses()
+        .map(|(stream, response)| format!("{} {}", stream.0, summarize(&response)))
+        .collect();
+    let expected = [
+        "1 0@2: 2a=0",
+        "1 1@2: 2a=0",
+        "1 2@2: 2a=0",
+        "2 0@8: 8a=6",
+        "1 0@3: 3a=1",
+        "1 1@3: 3a=1",
+        "1 2@3: 3a=1",
+        "2 0@9: 9a=7",
+    ];
     assert_eq!(received, expected);
     assert_eq!(member.watches.deadline(), Instant::ZERO, "replay is unfinished");
 }
 
 #[test]
 fn long_replay_is_split_into_bounded_responses() {
-    let mut member = Member::new(WatchServerSettings { page_bytes: 4 << 20, ..WatchServerSettings::default() });
+    let mut member =
+        Member::new(WatchServerSettings { page_bytes: 4 << 20, ..WatchServerSettings::default() });
     let value = "x".repeat(50_000);
     for _ in 0..20 {
         member.put("a", &value);
     }
     member.received();
     let received = member.watch(watch("a", "", 1));
-    let revisions: Vec<_> = received.iter().map(|received| received.split(':').next().unwrap()).collect();
-    assert_eq!(revisions, ["0@21", "0@7", "0@13", "0@19", "0@21"], "each header carries the last revision covered");
+    let revisions: Vec<_> =
+        received.iter().map(|received| received.split(':').next().unwrap()).collect();
+    assert_eq!(
+        revisions,
+        ["0@21", "0@7", "0@13", "0@19", "0@21"],
+        "each header carries the last revision covered"
+    );
 }
 
 #[test]
@@ -418,7 +495,10 @@ fn streams_share_total_buffer_limit() {
         member.put("a", &value);
         buffered += member.poll().iter().map(|(_, response)| response.weight()).sum::<usize>();
     }
-    assert!(buffered < 4000 + 20 * 400, "exceeds one share plus one response per stream: {buffered}");
+    assert!(
+        buffered < 4000 + 20 * 400,
+        "exceeds one share plus one response per stream: {buffered}"
+    );
     assert_eq!(member.watches.unsynced(), 20);
 }
 
@@ -443,7 +523,9 @@ fn ten_thousand_watchers_share_one_stream_window() {
         let buffered: usize = round.iter().map(|(_, response)| response.weight()).sum();
         assert!(buffered < (1 << 20) + 4000, "exceeds the stream's window: {buffered}");
         for (_, response) in &round {
-            let WatchPayload::Events { events, .. } = &response.payload else { panic!("{response:?}") };
+            let WatchPayload::Events { events, .. } = &response.payload else {
+                panic!("{response:?}")
+            };
             received += events.len();
         }
         member.watches.release(ONE, buffered);
@@ -456,8 +538,11 @@ fn ten_thousand_watchers_share_one_stream_window() {
 #[test]
 fn revision_is_never_split_across_responses() {
     let window = 1 << 30;
-    let mut member =
-        Member::new(WatchServerSettings { buffer_bytes_max: window, buffer_bytes_min: window, ..WatchServerSettings::default() });
+    let mut member = Member::new(WatchServerSettings {
+        buffer_bytes_max: window,
+        buffer_bytes_min: window,
+        ..WatchServerSettings::default()
+    });
     let watch_all = |member: &mut Member, stream, start| {
         for _ in 0..300 {
             member.watches.create(Instant::ZERO, stream, watch("", "\0", start));
@@ -467,7 +552,9 @@ fn revision_is_never_split_across_responses() {
     let verify = |received: Vec<(StreamId, WatchResponse)>| {
         let mut lengths = vec![Vec::new(); 300];
         for (_, response) in received {
-            let WatchPayload::Events { events, .. } = &response.payload else { panic!("{response:?}") };
+            let WatchPayload::Events { events, .. } = &response.payload else {
+                panic!("{response:?}")
+            };
             lengths[response.watch_id as usize].push(events.len());
         }
         assert!(lengths.iter().all(|lengths| lengths == &[128, 1]), "{:?}", lengths[0]);

@@ -1,16 +1,17 @@
 //! Checks etcd's watch guarantees under random histories, against a model that records every event.
 //!
-//! A *leader* applies random commands immediately. The *member* that serves the watches applies them later or installs the
-//! leader's snapshot. All but its most recent history is "on disk", so pages arrive late, after compactions and sweeps. Clients
-//! read at random times.
+//! A *leader* applies random commands immediately. The *member* that serves the watches applies
+//! them later or installs the leader's snapshot. All but its most recent history is "on disk", so
+//! pages arrive late, after compactions and sweeps. Clients read at random times.
 
 use crate::kit::{bytes, delete, put};
 use bytes::Bytes;
 use consensus::{Instant, Position, Restore, Rng, StateMachine};
 use core::time::Duration;
 use keyspace::{
-    Command, CompactRequest, CreateWatchRequest, KeyChange, KeyRange, KeyValue, Keyspace, MemoryValues, Op, Page, PageRequest,
-    ReadValues, Revision, StreamId, TxnRequest, ValueStore, WatchDispatcher, WatchPayload, WatchResponse, WatchServerSettings,
+    Command, CompactRequest, CreateWatchRequest, KeyChange, KeyRange, KeyValue, Keyspace,
+    MemoryValues, Op, Page, PageRequest, ReadValues, Revision, StreamId, TxnRequest, ValueStore,
+    WatchDispatcher, WatchPayload, WatchResponse, WatchServerSettings,
 };
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
@@ -152,7 +153,11 @@ impl World {
             5 | 6 => Command::DeleteRange(delete(key, end)),
             7 | 8 => {
                 // One key is deleted and put again in one revision.
-                let success = vec![Op::DeleteRange(delete(key, "")), Op::Put(put(key, "again")), Op::Put(put("z", "txn"))];
+                let success = vec![
+                    Op::DeleteRange(delete(key, "")),
+                    Op::Put(put(key, "again")),
+                    Op::Put(put("z", "txn")),
+                ];
                 Command::Txn(TxnRequest { compare: vec![], success, failure: vec![] })
             }
             _ => {
@@ -173,7 +178,8 @@ impl World {
         let previous = self.live_keys.clone();
         for (at, change) in self.leader.values().scan(from) {
             let key = change.key().clone();
-            let creation = matches!(&change, KeyChange::Put(kv) if kv.create_revision == kv.mod_revision);
+            let creation =
+                matches!(&change, KeyChange::Put(kv) if kv.create_revision == kv.mod_revision);
             let previous = if creation { None } else { previous.get(&key).cloned() };
             match &change {
                 KeyChange::Put(kv) => self.live_keys.insert(key, kv.clone()),
@@ -237,11 +243,16 @@ impl World {
 
     fn install_snapshot(&mut self) {
         let mut cursor = self.leader.begin_snapshot();
-        let chunks: Vec<Bytes> = std::iter::from_fn(|| self.leader.snapshot_chunk(&mut cursor, 1000)).collect();
+        let chunks: Vec<Bytes> =
+            std::iter::from_fn(|| self.leader.snapshot_chunk(&mut cursor, 1000)).collect();
         self.leader.end_snapshot(cursor);
         let cold = self.member.values().cold.get();
         self.member = Keyspace::restore(&mut chunks.into_iter()).unwrap();
-        self.member.values().cold.set(if self.rng.one_in(1, 2) { self.member.revision() } else { cold });
+        self.member.values().cold.set(if self.rng.one_in(1, 2) {
+            self.member.revision()
+        } else {
+            cold
+        });
         self.log.clear();
         for watcher in self.clients.values_mut().flat_map(|client| client.watchers.values_mut()) {
             watcher.may_lag = true;
@@ -252,7 +263,8 @@ impl World {
         self.next_stream += 1;
         let id = StreamId(self.next_stream);
         self.watches.open(self.now, id);
-        self.clients.insert(id, Client { is_fast_reader: self.rng.one_in(2, 3), ..Client::default() });
+        self.clients
+            .insert(id, Client { is_fast_reader: self.rng.one_in(2, 3), ..Client::default() });
     }
 
     fn random_stream(&mut self) -> Option<StreamId> {
@@ -311,7 +323,8 @@ impl World {
         for (&id, client) in &mut self.clients {
             let count = if all { client.unread.len() } else { self.rng.below(4) as usize };
             if all || client.is_fast_reader || self.rng.one_in(1, 10) {
-                client.unacked += client.unread.drain(..count.min(client.unread.len())).sum::<usize>();
+                client.unacked +=
+                    client.unread.drain(..count.min(client.unread.len())).sum::<usize>();
             }
             if all || client.unacked >= self.options.buffer_bytes_min / 4 {
                 self.watches.release(id, std::mem::take(&mut client.unacked));
@@ -324,7 +337,9 @@ impl World {
         let responses: Vec<_> = self.watches.responses().collect();
         for (stream, response) in responses {
             let behind = self.watches.unsynced() > 0;
-            let Some(client) = self.clients.get_mut(&stream) else { panic!("{stream:?} is closed: {response:?}") };
+            let Some(client) = self.clients.get_mut(&stream) else {
+                panic!("{stream:?} is closed: {response:?}")
+            };
             let buffered: usize = client.unread.iter().sum::<usize>() + client.unacked;
             let full = buffered + response.weight() >= self.options.buffer_bytes_min;
             client.unread.push_back(response.weight());
@@ -427,18 +442,25 @@ fn verify_response<V: ValueStore>(
     match payload {
         WatchPayload::Created => {
             let request = client.pending_creates.pop_front().expect("a create request is pending");
-            let next_revision = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
+            let next_revision =
+                if request.start_revision == 0 { revision + 1 } else { request.start_revision };
             assert!(request.watch_id == 0 || request.watch_id == watch_id);
             let may_lag = next_revision <= revision;
-            let previous = client.watchers.insert(watch_id, Watcher { request, next_revision, may_lag });
+            let previous =
+                client.watchers.insert(watch_id, Watcher { request, next_revision, may_lag });
             assert!(previous.is_none(), "ids are unique in a stream");
         }
         WatchPayload::Rejected(_) => {
             let request = client.pending_creates.pop_front().expect("a create request is pending");
             assert_eq!(watch_id, -1);
-            let empty = !request.range_end.is_empty() && request.range_end != "\0" && request.range_end <= request.key;
+            let empty = !request.range_end.is_empty()
+                && request.range_end != "\0"
+                && request.range_end <= request.key;
             let negative = request.start_revision < 0;
-            assert!(empty || negative || client.watchers.contains_key(&request.watch_id), "{request:?}");
+            assert!(
+                empty || negative || client.watchers.contains_key(&request.watch_id),
+                "{request:?}"
+            );
         }
         WatchPayload::Canceled => {
             assert_eq!(client.pending_cancels.pop_front(), Some(watch_id));
@@ -447,7 +469,10 @@ fn verify_response<V: ValueStore>(
         WatchPayload::Compacted { compact_revision } => {
             let watcher = client.watchers.remove(&watch_id).expect("the canceled watcher exists");
             assert_eq!((compact_revision, revision), (compacted, 0));
-            assert!(watcher.next_revision < compacted, "canceled although its next revision is not compacted");
+            assert!(
+                watcher.next_revision < compacted,
+                "canceled although its next revision is not compacted"
+            );
             assert!(watcher.may_lag, "compaction canceled a synced watcher: {watcher:?}");
             *compactions += 1;
         }
@@ -459,7 +484,11 @@ fn verify_response<V: ValueStore>(
                 if watch_id == -1 || watch_id == *id {
                     assert!(watch_id == -1 || watcher.request.progress_notify);
                     let missed = expected(watcher, history, revision);
-                    assert!(missed.is_empty(), "bookmarkable: {missed:?} was not delivered to {id} (others behind: {behind})");
+                    assert!(
+                        missed.is_empty(),
+                        "bookmarkable: {missed:?} was not delivered to {id} (others behind: \
+                         {behind})"
+                    );
                 }
             }
         }
@@ -472,21 +501,39 @@ fn verify_response<V: ValueStore>(
             // At the compact revision, only each key's last change is kept.
             let kept = |at: Revision, change: &KeyChange| {
                 let superseded = |recorded: &ModelEvent| {
-                    recorded.at.main == at.main && recorded.at > at && recorded.change.key() == change.key()
+                    recorded.at.main == at.main
+                        && recorded.at > at
+                        && recorded.change.key() == change.key()
                 };
                 at.main > compacted || !history.iter().any(superseded)
             };
-            let got = events.iter().map(|event| (event.revision, &event.change)).filter(|(at, change)| kept(*at, change));
-            let wanted = expected.iter().map(|recorded| (recorded.at, &recorded.change)).filter(|(at, change)| kept(*at, change));
+            let got = events
+                .iter()
+                .map(|event| (event.revision, &event.change))
+                .filter(|(at, change)| kept(*at, change));
+            let wanted = expected
+                .iter()
+                .map(|recorded| (recorded.at, &recorded.change))
+                .filter(|(at, change)| kept(*at, change));
             let got: Vec<_> = got.collect();
             let wanted: Vec<_> = wanted.collect();
-            assert_eq!(got, wanted, "ordered, unique, reliable and atomic up to {revision}, for {watcher:?}");
+            assert_eq!(
+                got, wanted,
+                "ordered, unique, reliable and atomic up to {revision}, for {watcher:?}"
+            );
             if prev_kv {
                 for event in &events {
-                    let recorded =
-                        history.iter().find(|recorded| recorded.at == event.revision).expect("the event is in the history");
+                    let recorded = history
+                        .iter()
+                        .find(|recorded| recorded.at == event.revision)
+                        .expect("the event is in the history");
                     let readable = recorded.at.main > compacted;
-                    assert_eq!(event.prev_kv, recorded.previous.clone().filter(|_| readable), "prev_kv at {}", recorded.at);
+                    assert_eq!(
+                        event.prev_kv,
+                        recorded.previous.clone().filter(|_| readable),
+                        "prev_kv at {}",
+                        recorded.at
+                    );
                 }
             }
             *delivered += events.len();
@@ -512,6 +559,7 @@ fn events_are_delivered_exactly_once_in_order() {
     }
     assert!(
         delivered > 40_000 && compacted > 500 && lagged > 50_000,
-        "insufficient coverage: {delivered} events, {compacted} compacted watchers, {lagged} lag samples"
+        "insufficient coverage: {delivered} events, {compacted} compacted watchers, {lagged} lag \
+         samples"
     );
 }

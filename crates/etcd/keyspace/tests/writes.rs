@@ -30,7 +30,11 @@ fn range_delete_uses_one_revision() {
     }
     let response = machine.delete(DeleteRangeRequest { prev_kv: true, ..delete("b", "d") });
     assert_eq!((response.revision, response.deleted), (6, 2));
-    let previous: Vec<_> = response.prev_kvs.iter().map(|kv| (kv.key.clone(), kv.value.clone(), kv.mod_revision)).collect();
+    let previous: Vec<_> = response
+        .prev_kvs
+        .iter()
+        .map(|kv| (kv.key.clone(), kv.value.clone(), kv.mod_revision))
+        .collect();
     assert_eq!(previous, [(bytes("b"), bytes("b"), 3), (bytes("c"), bytes("c"), 4)]);
     assert_eq!(machine.keys(all()), "a d");
 }
@@ -75,7 +79,9 @@ fn logged_range_is_read_only() {
     let mut machine = Machine::default();
     machine.put(put("a", "1")).unwrap();
     match machine.apply(Command::Range(all())) {
-        Ok(KeyspaceResponse::Range(response)) => assert_eq!((response.revision, response.count), (2, 1)),
+        Ok(KeyspaceResponse::Range(response)) => {
+            assert_eq!((response.revision, response.count), (2, 1))
+        }
         other => panic!("{other:?}"),
     }
 }

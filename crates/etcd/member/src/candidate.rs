@@ -1,19 +1,21 @@
 //! The transactions on the key of a Lock or Campaign call.
 //!
-//! A call that ends without the lock *withdraws*: it deletes its key. All calls with the same lease share one key, and the deletion
-//! can be arbitrarily late. So a call that finds an existing key *claims* it by writing it, and a deletion applies only while its
-//! call has the key's last write. A call succeeds only if it has the last write while the key is the oldest. A call withdraws only
-//! if its write created the key, or found an older one, so no call had succeeded before that write. So no deletion can follow a
-//! success, and a member that remembers one omits the claim.
+//! A call that ends without the lock *withdraws*: it deletes its key. All calls with the same lease
+//! share one key, and the deletion can be arbitrarily late. So a call that finds an existing key
+//! *claims* it by writing it, and a deletion applies only while its call has the key's last write.
+//! A call succeeds only if it has the last write while the key is the oldest. A call withdraws only
+//! if its write created the key, or found an older one, so no call had succeeded before that write.
+//! So no deletion can follow a success, and a member that remembers one omits the claim.
 //!
-//! A retry at a Go member writes no claim. Beside Go members, a call therefore withdraws only where and when Go etcd would.
+//! A retry at a Go member writes no claim. Beside Go members, a call therefore withdraws only where
+//! and when Go etcd would.
 
 use alloc::vec::Vec;
 use alloc::{format, vec};
 use bytes::Bytes;
 use keyspace::{
-    Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, KeyValue, Op, OpResult, PutRequest, RangeRequest,
-    TxnRequest, TxnResult,
+    Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, KeyValue, Op, OpResult,
+    PutRequest, RangeRequest, TxnRequest, TxnResult,
 };
 
 /// The key with which a lease competes for a lock or an election.
@@ -49,11 +51,14 @@ impl CandidateKey {
     pub fn new(oldest: RangeRequest, lease: i64, value: Option<Bytes>) -> CandidateKey {
         // Go's %x of a negative number has a sign.
         let sign = if lease < 0 { "-" } else { "" };
-        let key = [&oldest.key[..], format!("{sign}{:x}", lease.unsigned_abs()).as_bytes()].concat().into();
+        let key = [&oldest.key[..], format!("{sign}{:x}", lease.unsigned_abs()).as_bytes()]
+            .concat()
+            .into();
         CandidateKey { key, lease, value, oldest }
     }
 
-    /// Creates the key. An existing key stays as it is, because this write may arrive after those of a retry.
+    /// Creates the key. An existing key stays as it is, because this write may arrive after those
+    /// of a retry.
     pub fn enqueue(&self) -> TxnRequest {
         let oldest = Op::Range(self.oldest.clone());
         let own = Op::Range(RangeRequest { key: self.key.clone(), ..RangeRequest::default() });
@@ -64,11 +69,13 @@ impl CandidateKey {
         }
     }
 
-    /// Interprets the result of [`Self::enqueue`]. `granted` is the create revision of a key with which a call has succeeded, or 0.
+    /// Interprets the result of [`Self::enqueue`]. `granted` is the create revision of a key with
+    /// which a call has succeeded, or 0.
     pub fn on_enqueued(&self, result: &TxnResult, granted: i64) -> Candidate {
         let existing = first_kv(result, 0);
         let created = existing.map_or(result.revision, |own| own.create_revision);
-        let changes_value = existing.zip(self.value.as_ref()).is_some_and(|(own, value)| own.value != *value);
+        let changes_value =
+            existing.zip(self.value.as_ref()).is_some_and(|(own, value)| own.value != *value);
         Candidate {
             created,
             modified: existing.map_or(result.revision, |own| own.mod_revision),
@@ -79,7 +86,8 @@ impl CandidateKey {
         }
     }
 
-    /// Writes an existing key, unless it was deleted since [`Self::enqueue`]. Concurrent claims all succeed.
+    /// Writes an existing key, unless it was deleted since [`Self::enqueue`]. Concurrent claims all
+    /// succeed.
     pub fn claim(&self, candidate: Candidate) -> TxnRequest {
         let write = match &self.value {
             Some(value) if candidate.changes_value => self.put(value.clone()),
@@ -92,15 +100,20 @@ impl CandidateKey {
         }
     }
 
-    /// Claims the key once it is the oldest, after another call has claimed it. Fails if it was deleted.
+    /// Claims the key once it is the oldest, after another call has claimed it. Fails if it was
+    /// deleted.
     pub fn reclaim(&self, candidate: Candidate) -> TxnRequest {
         let compare = vec![self.equals(CompareFieldAndValue::Create(candidate.created))];
         TxnRequest { compare, success: vec![self.touch()], failure: Vec::new() }
     }
 
-    /// Interprets the result of a write whose call has ended: the claim of `claimed`, or else [`Self::enqueue`]. Returns the
-    /// candidate to withdraw.
-    pub fn on_abandoned(&self, claimed: Option<Candidate>, result: &TxnResult) -> Option<Candidate> {
+    /// Interprets the result of a write whose call has ended: the claim of `claimed`, or else
+    /// [`Self::enqueue`]. Returns the candidate to withdraw.
+    pub fn on_abandoned(
+        &self,
+        claimed: Option<Candidate>,
+        result: &TxnResult,
+    ) -> Option<Candidate> {
         match claimed {
             None => result.succeeded.then(|| self.on_enqueued(result, 0)),
             // An earlier call may hold the lock with the oldest key.
@@ -112,29 +125,53 @@ impl CandidateKey {
     pub fn withdraw(&self, candidate: Candidate) -> TxnRequest {
         TxnRequest {
             compare: vec![self.equals(CompareFieldAndValue::Mod(candidate.modified))],
-            success: vec![Op::DeleteRange(DeleteRangeRequest { key: self.key.clone(), ..DeleteRangeRequest::default() })],
+            success: vec![Op::DeleteRange(DeleteRangeRequest {
+                key: self.key.clone(),
+                ..DeleteRangeRequest::default()
+            })],
             failure: Vec::new(),
         }
     }
 
     fn put(&self, value: Bytes) -> Op {
-        Op::Put(PutRequest { key: self.key.clone(), value, lease: self.lease, ..PutRequest::default() })
+        Op::Put(PutRequest {
+            key: self.key.clone(),
+            value,
+            lease: self.lease,
+            ..PutRequest::default()
+        })
     }
 
     fn touch(&self) -> Op {
-        Op::Put(PutRequest { key: self.key.clone(), ignore_value: true, ignore_lease: true, ..PutRequest::default() })
+        Op::Put(PutRequest {
+            key: self.key.clone(),
+            ignore_value: true,
+            ignore_lease: true,
+            ..PutRequest::default()
+        })
     }
 
     fn equals(&self, operand: CompareFieldAndValue) -> Compare {
-        Compare { key: self.key.clone(), range_end: Bytes::new(), operator: CompareOperator::Equal, operand }
+        Compare {
+            key: self.key.clone(),
+            range_end: Bytes::new(),
+            operator: CompareOperator::Equal,
+            operand,
+        }
     }
 }
 
 impl Candidate {
-    /// Interprets the result of [`CandidateKey::claim`]. After a failure, the call must enqueue again.
+    /// Interprets the result of [`CandidateKey::claim`]. After a failure, the call must enqueue
+    /// again.
     pub fn on_claimed(self, result: &TxnResult) -> Option<Candidate> {
         let must_wait = has_older(result, self.created);
-        result.succeeded.then_some(Candidate { modified: result.revision, must_wait, must_claim: false, ..self })
+        result.succeeded.then_some(Candidate {
+            modified: result.revision,
+            must_wait,
+            must_claim: false,
+            ..self
+        })
     }
 }
 
@@ -167,7 +204,9 @@ mod tests {
                 lock.apply(Command::LeaseGrant(LeaseGrantRequest { id, ttl: 60 }));
                 lock.enqueue(id)
             });
-            assert!(!holder.must_wait && waiter.must_wait && !holder.must_claim && !waiter.must_claim);
+            assert!(
+                !holder.must_wait && waiter.must_wait && !holder.must_claim && !waiter.must_claim
+            );
             (lock, holder, waiter)
         }
 
@@ -195,13 +234,17 @@ mod tests {
         }
 
         fn apply(&mut self, command: Command) -> KeyspaceResponse {
-            self.0.apply(Position::new(1, self.0.applied().index + 1), command, &mut Vec::new()).unwrap()
+            self.0
+                .apply(Position::new(1, self.0.applied().index + 1), command, &mut Vec::new())
+                .unwrap()
         }
     }
 
     fn key(lease: i64, value: Option<&'static str>) -> CandidateKey {
-        let all = RangeRequest { key: "a/".into(), range_end: "a0".into(), ..RangeRequest::default() };
-        let oldest = RangeRequest { sort_order: SortOrder::Ascend, sort_target: SortTarget::Create, ..all };
+        let all =
+            RangeRequest { key: "a/".into(), range_end: "a0".into(), ..RangeRequest::default() };
+        let oldest =
+            RangeRequest { sort_order: SortOrder::Ascend, sort_target: SortTarget::Create, ..all };
         CandidateKey::new(oldest, lease, value.map(Bytes::from))
     }
 
@@ -210,7 +253,11 @@ mod tests {
         let (mut lock, holder, _) = Lock::contended();
         for (value, must_claim) in [(None, false), (Some(""), false), (Some("new"), true)] {
             let result = lock.txn(key(1, value).enqueue());
-            assert_eq!(key(1, value).on_enqueued(&result, holder.created).must_claim, must_claim, "{value:?}");
+            assert_eq!(
+                key(1, value).on_enqueued(&result, holder.created).must_claim,
+                must_claim,
+                "{value:?}"
+            );
         }
     }
 
@@ -222,7 +269,8 @@ mod tests {
         assert!(lock.deletes(2, retry));
     }
 
-    /// If only one claim succeeded, the log entries would grow with the square of the calls that share a lease.
+    /// If only one claim succeeded, the log entries would grow with the square of the calls that
+    /// share a lease.
     #[test]
     fn concurrent_claims_succeed_and_only_the_last_can_withdraw() {
         let (mut lock, _, _) = Lock::contended();
@@ -270,7 +318,9 @@ mod tests {
         // The claim was sent while the key had to wait.
         let found = lock.enqueue(2);
         assert!(found.must_wait && lock.deletes(1, holder));
-        assert!(key(2, None).on_abandoned(Some(found), &lock.txn(key(2, None).claim(found))).is_none());
+        assert!(
+            key(2, None).on_abandoned(Some(found), &lock.txn(key(2, None).claim(found))).is_none()
+        );
 
         let (mut lock, _, _) = Lock::contended();
         lock.apply(Command::LeaseGrant(LeaseGrantRequest { id: 3, ttl: 60 }));

@@ -1,17 +1,20 @@
-//! Decides when the state machine's changes are flushed to the data file, and what may be released afterwards.
+//! Decides when the state machine's changes are flushed to the data file, and what may be released
+//! afterwards.
 //!
 //! ```text
 //!   machine ── age or size limit ──▶ Flush ──▶ driver ──▶ on_flushed ──▶ release memory
 //!                                                             └──▶ periodic Durable: the log may be compacted
 //! ```
 //!
-//! At most one flush is in flight, and later changes accumulate for the next. Flushes are not urgent, because the log holds every
-//! change until it is durable in the data file. Memory is bounded, though: above `reject_writes_bytes` of unwritten data, client
-//! writes are rejected. Another leader can keep sending entries, so at twice that amount the member stops reading from its peers
-//! until the backlog shrinks.
+//! At most one flush is in flight, and later changes accumulate for the next. Flushes are not
+//! urgent, because the log holds every change until it is durable in the data file. Memory is
+//! bounded, though: above `reject_writes_bytes` of unwritten data, client writes are rejected.
+//! Another leader can keep sending entries, so at twice that amount the member stops reading from
+//! its peers until the backlog shrinks.
 //!
-//! A flush slows WAL fsyncs on the same disk. All members apply the same entries, so with identical limits they would all flush
-//! at once. With jitter, a quorum of the other members can keep committing.
+//! A flush slows WAL fsyncs on the same disk. All members apply the same entries, so with identical
+//! limits they would all flush at once. With jitter, a quorum of the other members can keep
+//! committing.
 
 use crate::Options;
 use consensus::{Instant, Position, Rng, Snapshot, StateMachine};
@@ -57,7 +60,10 @@ impl FlushLimits {
         let bytes = options.flush_bytes;
         let Some(seed) = options.jitter_seed else { return FlushLimits { delay, bytes } };
         let mut rng = Rng::new(seed ^ flushed.index);
-        FlushLimits { delay: rng.between(delay * 3 / 4, delay), bytes: bytes / 2 + rng.below(bytes as u64 + 1) as usize }
+        FlushLimits {
+            delay: rng.between(delay * 3 / 4, delay),
+            bytes: bytes / 2 + rng.below(bytes as u64 + 1) as usize,
+        }
     }
 }
 
@@ -81,16 +87,27 @@ impl<Proof: Copy> Flusher<Proof> {
     }
 
     /// Whether a flush should start now. `has_waiters` is true if a request is waiting for it.
-    pub(crate) fn is_due<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>, has_waiters: bool) -> bool {
-        if self.flushing.is_some() || self.installing || machine.is_unfinished() || self.is_clean(machine) {
+    pub(crate) fn is_due<V: ValueStore>(
+        &mut self,
+        now: Instant,
+        machine: &Keyspace<V>,
+        has_waiters: bool,
+    ) -> bool {
+        if self.flushing.is_some()
+            || self.installing
+            || machine.is_unfinished()
+            || self.is_clean(machine)
+        {
             return false;
         }
         if self.dirty_since.is_none() || self.latest.0 != machine.applied() {
             self.latest = (machine.applied(), now);
         }
         self.dirty_since.get_or_insert(now);
-        let at_entry_limit = machine.applied().index - self.flushed.index >= self.options.compact_log_entries;
-        let has_backlog = machine.values().waiting_bytes() >= self.limits.bytes || machine.values().has_deferred_removals();
+        let at_entry_limit =
+            machine.applied().index - self.flushed.index >= self.options.compact_log_entries;
+        let has_backlog = machine.values().waiting_bytes() >= self.limits.bytes
+            || machine.values().has_deferred_removals();
         has_waiters || at_entry_limit || has_backlog || now >= self.deadline()
     }
 
@@ -98,7 +115,8 @@ impl<Proof: Copy> Flusher<Proof> {
     pub(crate) fn deadline(&self) -> Instant {
         match (self.dirty_since, &self.flushing) {
             (Some(dirty_since), None) if !self.installing => {
-                // A sweep alone needs no idle flush: a copy of the file would not be missing any data.
+                // A sweep alone needs no idle flush: a copy of the file would not be missing any
+                // data.
                 let idle_deadline = match self.options.idle_flush_delay {
                     Some(delay) if self.latest.0 != self.flushed => self.latest.1 + delay,
                     _ => Instant::NEVER,
@@ -109,8 +127,13 @@ impl<Proof: Copy> Flusher<Proof> {
         }
     }
 
-    /// Starts a flush and returns the batch to write. `snapshot` describes the state machine's current position.
-    pub(crate) fn begin<V: ValueStore>(&mut self, snapshot: Snapshot, machine: &mut Keyspace<V>) -> FlushBatch {
+    /// Starts a flush and returns the batch to write. `snapshot` describes the state machine's
+    /// current position.
+    pub(crate) fn begin<V: ValueStore>(
+        &mut self,
+        snapshot: Snapshot,
+        machine: &mut Keyspace<V>,
+    ) -> FlushBatch {
         assert!(
             self.flushing.is_none() && snapshot.position == machine.applied(),
             "a flush must start at the applied position, with none in flight"
@@ -126,7 +149,8 @@ impl<Proof: Copy> Flusher<Proof> {
         batch
     }
 
-    /// Records that the flush is durable up to `position`. Returns the snapshot to report to the replica, if any.
+    /// Records that the flush is durable up to `position`. Returns the snapshot to report to the
+    /// replica, if any.
     pub(crate) fn on_flushed<V: ValueStore>(
         &mut self,
         position: Position,
@@ -141,7 +165,8 @@ impl<Proof: Copy> Flusher<Proof> {
         self.latest_flush = Some(snapshot.clone());
         let entries = position.index - self.reported_index;
         if self.installing
-            || (entries < self.options.compact_log_entries && self.unreported_bytes < self.options.compact_log_bytes)
+            || (entries < self.options.compact_log_entries
+                && self.unreported_bytes < self.options.compact_log_bytes)
         {
             return None;
         }
@@ -173,7 +198,9 @@ impl<Proof: Copy> Flusher<Proof> {
 
     /// Whether all of the state machine's changes are durable.
     pub(crate) fn is_clean<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
-        self.flushing.is_none() && machine.applied() == self.flushed && machine.values().waiting_bytes() == 0
+        self.flushing.is_none()
+            && machine.applied() == self.flushed
+            && machine.values().waiting_bytes() == 0
     }
 
     /// Whether the write backlog is small enough for background work to add to it.
@@ -222,14 +249,17 @@ mod tests {
 
         /// Ends the flush. Returns the index that is reported to the replica as durable, if any.
         fn end(&mut self, position: Position) -> Option<u64> {
-            self.flusher.on_flushed(position, (), &mut self.machine).map(|snapshot| snapshot.position.index)
+            self.flusher
+                .on_flushed(position, (), &mut self.machine)
+                .map(|snapshot| snapshot.position.index)
         }
     }
 
     #[test]
     fn idle_member_flushes_early() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
-        let options = Options { idle_flush_delay: Some(Duration::from_millis(100)), ..Options::default() };
+        let options =
+            Options { idle_flush_delay: Some(Duration::from_millis(100)), ..Options::default() };
         let mut flusher = Flusher::<u32>::new(Position::ZERO, options);
         let mut machine = Machine::new();
         for ms in [0, 90, 180] {
@@ -244,7 +274,10 @@ mod tests {
     fn small_changes_are_delayed_and_large_ones_flush_immediately() {
         let mut member = Member::new(1_000);
         let Options { flush_delay_max: delay, flush_bytes, .. } = Options::default();
-        assert!(!member.is_due(NOW) && member.flusher.deadline() == Instant::NEVER, "nothing changed");
+        assert!(
+            !member.is_due(NOW) && member.flusher.deadline() == Instant::NEVER,
+            "nothing changed"
+        );
         put(&mut member.machine, b"key", 1);
         assert!(!member.is_due(NOW));
         assert_eq!(member.flusher.deadline(), NOW + delay);
@@ -264,8 +297,12 @@ mod tests {
         // Large values reach the size limit first, small values the time limit.
         for (value_bytes, pause) in [(1_000, Duration::ZERO), (1, Duration::from_millis(20))] {
             let [one, other] = [1 << 32, 2 << 32].map(|seed| {
-                let options = Options { flush_bytes: 100_000, jitter_seed: Some(seed), ..Options::default() };
-                let mut member = Member { machine: Machine::new(), flusher: Flusher::new(Position::ZERO, options) };
+                let options =
+                    Options { flush_bytes: 100_000, jitter_seed: Some(seed), ..Options::default() };
+                let mut member = Member {
+                    machine: Machine::new(),
+                    flusher: Flusher::new(Position::ZERO, options),
+                };
                 let mut flushes = alloc::vec::Vec::new();
                 for entry in 0..3_000 {
                     put(&mut member.machine, b"key", value_bytes);
@@ -278,7 +315,10 @@ mod tests {
                 flushes
             });
             assert!((25..45).contains(&one.len()), "{one:?}");
-            assert!(one.iter().filter(|entry| other.contains(entry)).count() < 5, "{one:?} {other:?}");
+            assert!(
+                one.iter().filter(|entry| other.contains(entry)).count() < 5,
+                "{one:?} {other:?}"
+            );
         }
     }
 
@@ -290,7 +330,10 @@ mod tests {
         assert!(member.is_due(NOW), "the entry limit is reached");
         let flush = member.begin();
         put(&mut member.machine, b"key", Options::default().flush_bytes);
-        assert!(!member.is_due(NOW + Options::default().flush_delay_max), "a flush is already in flight");
+        assert!(
+            !member.is_due(NOW + Options::default().flush_delay_max),
+            "a flush is already in flight"
+        );
         assert_eq!(member.flusher.deadline(), Instant::NEVER);
         assert_eq!(member.end(flush), Some(2));
         assert!(member.flusher.latest_proof().is_some());
@@ -314,12 +357,18 @@ mod tests {
 
     #[test]
     fn slow_disk_throttles_sweep_then_clients_then_peers() {
-        let options = Options { throttle_sweep_bytes: 10, reject_writes_bytes: 100, ..Options::default() };
-        let mut member = Member { machine: Machine::new(), flusher: Flusher::new(Position::ZERO, options) };
+        let options =
+            Options { throttle_sweep_bytes: 10, reject_writes_bytes: 100, ..Options::default() };
+        let mut member =
+            Member { machine: Machine::new(), flusher: Flusher::new(Position::ZERO, options) };
         let mut put_and_check = |bytes| {
             put(&mut member.machine, b"key", bytes);
             let Member { machine, flusher } = &member;
-            (flusher.has_capacity(machine), flusher.rejects_writes(machine), flusher.needs_backpressure(machine))
+            (
+                flusher.has_capacity(machine),
+                flusher.rejects_writes(machine),
+                flusher.needs_backpressure(machine),
+            )
         };
         assert_eq!(put_and_check(1), (true, false, false));
         assert_eq!(put_and_check(10), (false, false, false));

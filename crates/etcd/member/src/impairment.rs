@@ -17,7 +17,8 @@ pub struct Symptoms {
     pub is_removed: bool,
     /// See [`crate::SpaceAction::Suspend`].
     pub is_suspended: bool,
-    /// Whether the last snapshot did not fit on the disk. The member may since have caught up from the log.
+    /// Whether the last snapshot did not fit on the disk. The member may since have caught up from
+    /// the log.
     pub has_failed_transfer: bool,
     /// Whether the member's own read has completed since the last sample.
     pub has_read: bool,
@@ -30,7 +31,8 @@ pub struct ImpairmentDetector {
 }
 
 impl ImpairmentDetector {
-    /// The argument of [`replica::Availability::new`]. It outlasts an election, during which no member completes a read.
+    /// The argument of [`replica::Availability::new`]. It outlasts an election, during which no
+    /// member completes a read.
     pub fn grace(election_timeout: Duration) -> Duration {
         (election_timeout * GRACE_TIMEOUTS).max(GRACE_MIN)
     }
@@ -76,15 +78,24 @@ mod tests {
     #[test]
     fn failed_transfer_impairs_a_member_only_while_its_reads_hang() {
         let mut detector = ImpairmentDetector::default();
-        let sample = |has_read| detector.sample(Symptoms { has_failed_transfer: true, has_read, ..HEALTHY });
+        let sample =
+            |has_read| detector.sample(Symptoms { has_failed_transfer: true, has_read, ..HEALTHY });
         assert_eq!([false, true, false, true].map(sample), [None, None, Some(CatchingUp), None]);
     }
 
     #[test]
     fn resumed_member_is_impaired_until_it_completes_a_read() {
         let mut detector = ImpairmentDetector::default();
-        let samples = [Symptoms { is_suspended: true, ..HEALTHY }, HEALTHY, HEALTHY, Symptoms { has_read: true, ..HEALTHY }];
-        assert_eq!(samples.map(|symptoms| detector.sample(symptoms)), [Some(DiskFull), Some(CatchingUp), Some(CatchingUp), None]);
+        let samples = [
+            Symptoms { is_suspended: true, ..HEALTHY },
+            HEALTHY,
+            HEALTHY,
+            Symptoms { has_read: true, ..HEALTHY },
+        ];
+        assert_eq!(
+            samples.map(|symptoms| detector.sample(symptoms)),
+            [Some(DiskFull), Some(CatchingUp), Some(CatchingUp), None]
+        );
         assert!(!detector.needs_read());
     }
 }

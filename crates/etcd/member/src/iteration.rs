@@ -1,7 +1,9 @@
-//! The order of one iteration of the replica's loop, and of a shutdown. The server and the simulator both run it.
+//! The order of one iteration of the replica's loop, and of a shutdown. The server and the
+//! simulator both run it.
 //!
-//! All ready inputs are handled before any effect is executed, so requests that arrive together are proposed as one batch. A client
-//! on another thread proceeds as soon as it has a response, so everything that the response implies is published before it.
+//! All ready inputs are handled before any effect is executed, so requests that arrive together are
+//! proposed as one batch. A client on another thread proceeds as soon as it has a response, so
+//! everything that the response implies is published before it.
 
 use crate::Publisher;
 use consensus::Instant;
@@ -84,8 +86,9 @@ pub fn finish<Io: ReplicaIo>(io: &mut Io) -> Result<(), Io::Error> {
     Ok(())
 }
 
-/// The transfer and the writes in flight each get up to `write_timeout`, as in etcd: a client cannot repeat a write whose outcome is
-/// unknown. The WAL has everything, so the flush only speeds up the next start.
+/// The transfer and the writes in flight each get up to `write_timeout`, as in etcd: a client
+/// cannot repeat a write whose outcome is unknown. The WAL has everything, so the flush only speeds
+/// up the next start.
 pub fn shutdown_plan(write_timeout: Duration, flushes: bool) -> ShutdownPlan {
     ShutdownPlan {
         transfer_timeout: Some(write_timeout.max(Duration::from_secs(2))),

@@ -1,5 +1,6 @@
-//! The logic of an etcd member: the order of each [`iteration`] of the replica's loop, the housekeeping in it, and the filtering
-//! of peer messages. This crate has no IO and no clock: a [`HousekeepingExecutor`] executes the [`HousekeepingEffect`]s.
+//! The logic of an etcd member: the order of each [`iteration`] of the replica's loop, the
+//! housekeeping in it, and the filtering of peer messages. This crate has no IO and no clock: a
+//! [`HousekeepingExecutor`] executes the [`HousekeepingEffect`]s.
 //!
 //! ```text
 //!   events ──▶ Replica ──▶ publish a read view (Publisher) ──▶ execute effects
@@ -10,11 +11,13 @@
 //!              flusher         write changes to the data file when a flush is due
 //! ```
 //!
-//! The order matters: watchers must read events before the sweeper frees them. Results of a failed data file read must never
-//! leave the member, so each step checks for read errors before it emits its effects.
+//! The order matters: watchers must read events before the sweeper frees them. Results of a failed
+//! data file read must never leave the member, so each step checks for read errors before it emits
+//! its effects.
 //!
-//! The crate also makes the decisions that precede a request: [`MembershipCheck`], [`AutoPromotion`], [`SharedReadIndex`],
-//! [`RenewedBatch`], [`WriteQueue`], [`CandidateKey`], [`TokenGrace`] and [`SpaceView`].
+//! The crate also makes the decisions that precede a request: [`MembershipCheck`],
+//! [`AutoPromotion`], [`SharedReadIndex`], [`RenewedBatch`], [`WriteQueue`], [`CandidateKey`],
+//! [`TokenGrace`] and [`SpaceView`].
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -77,7 +80,8 @@ use alloc::vec::Vec;
 use consensus::{Instant, Position, Snapshot, StateMachine};
 use flusher::Flusher;
 use keyspace::{
-    FlushBatch, HashKv, Keyspace, KeyspaceResult, Page, PageRequest, StreamId, ValueStore, WatchDispatcher, WatchResponse,
+    FlushBatch, HashKv, Keyspace, KeyspaceResult, Page, PageRequest, StreamId, ValueStore,
+    WatchDispatcher, WatchResponse,
 };
 use replica::{Codec, Replica, RequestResult, RequestToken};
 use sweeper::Sweeper;
@@ -109,7 +113,8 @@ impl<V: ValueStore> HasKeyspace for Keyspace<V> {
 /// A task for the driver.
 #[derive(Debug)]
 pub enum HousekeepingEffect {
-    /// Respond to the stream's oldest pending request. `None` completes a request that has no response.
+    /// Respond to the stream's oldest pending request. `None` completes a request that has no
+    /// response.
     Reply(StreamId, Option<WatchResponse>),
     /// Send an unsolicited response, such as events, to a stream.
     Notify(StreamId, WatchResponse),
@@ -134,8 +139,8 @@ pub trait HousekeepingExecutor<V: ValueStore> {
     /// Executes an effect, possibly asynchronously.
     fn execute(&mut self, machine: &Keyspace<V>, effect: HousekeepingEffect);
 
-    /// Returns the maximum number of background steps for this iteration. `busy` is true if clients or peers were served since
-    /// the last call.
+    /// Returns the maximum number of background steps for this iteration. `busy` is true if clients
+    /// or peers were served since the last call.
     fn budget(&mut self, busy: bool) -> usize;
 
     /// Records the number of steps performed.
@@ -149,7 +154,8 @@ pub trait HousekeepingExecutor<V: ValueStore> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct UnreadableDataFile;
 
-/// The member's state outside the replica. A `Proof` attests that a flush is durable in the data file.
+/// The member's state outside the replica. A `Proof` attests that a flush is durable in the data
+/// file.
 #[derive(Debug)]
 pub struct Housekeeping<Proof> {
     watchers: Watchers,
@@ -164,7 +170,11 @@ pub struct Housekeeping<Proof> {
 
 impl<Proof: Copy> Housekeeping<Proof> {
     /// Creates the state for a data file that is durable up to `applied`.
-    pub fn new(watches: WatchDispatcher, applied: Position, options: Options) -> Housekeeping<Proof> {
+    pub fn new(
+        watches: WatchDispatcher,
+        applied: Position,
+        options: Options,
+    ) -> Housekeeping<Proof> {
         Housekeeping {
             watchers: Watchers::new(watches),
             sweeper: Sweeper::new(options.step_size),
@@ -175,8 +185,8 @@ impl<Proof: Copy> Housekeeping<Proof> {
         }
     }
 
-    /// Runs housekeeping. Call it after each replica iteration, once the replica's effects are executed. `busy` is true if the
-    /// iteration served a client or peer.
+    /// Runs housekeeping. Call it after each replica iteration, once the replica's effects are
+    /// executed. `busy` is true if the iteration served a client or peer.
     pub fn run_iteration<M: HasKeyspace, K: Codec<Machine = M>>(
         &mut self,
         now: Instant,
@@ -189,7 +199,13 @@ impl<Proof: Copy> Housekeeping<Proof> {
         self.watchers.emit_effects(self.file, replica.machine().keyspace(), driver);
 
         let has_capacity = self.flusher.has_capacity(replica.machine().keyspace());
-        self.sweeper.run_iteration(now, busy, has_capacity, replica.machine_mut().keyspace_mut(), driver);
+        self.sweeper.run_iteration(
+            now,
+            busy,
+            has_capacity,
+            replica.machine_mut().keyspace_mut(),
+            driver,
+        );
         check_readable(replica.machine().keyspace())?;
         self.sweeper.emit_effects(self.file, replica.machine().keyspace(), driver);
 
@@ -208,14 +224,21 @@ impl<Proof: Copy> Housekeeping<Proof> {
         if self.flusher.is_due(now, replica.machine().keyspace(), has_waiters) {
             let snapshot = replica.snapshot_metadata();
             if snapshot.position > replica.durable() {
-                driver.execute(replica.machine().keyspace(), HousekeepingEffect::AwaitSync(snapshot.position));
+                driver.execute(
+                    replica.machine().keyspace(),
+                    HousekeepingEffect::AwaitSync(snapshot.position),
+                );
             }
-            self.unsynced_flush = Some(self.flusher.begin(snapshot, replica.machine_mut().keyspace_mut()));
+            self.unsynced_flush =
+                Some(self.flusher.begin(snapshot, replica.machine_mut().keyspace_mut()));
         }
 
-        // The data file must not get ahead of the log, so a flush waits until the log has synced its entries.
-        if let Some(flush) = self.unsynced_flush.take_if(|flush| flush.applied <= replica.durable()) {
-            driver.execute(replica.machine().keyspace(), HousekeepingEffect::Flush(self.file, flush));
+        // The data file must not get ahead of the log, so a flush waits until the log has synced
+        // its entries.
+        if let Some(flush) = self.unsynced_flush.take_if(|flush| flush.applied <= replica.durable())
+        {
+            driver
+                .execute(replica.machine().keyspace(), HousekeepingEffect::Flush(self.file, flush));
         }
 
         if !has_waiters {
@@ -245,8 +268,8 @@ impl<Proof: Copy> Housekeeping<Proof> {
         self.watchers.on_request(stream, request);
     }
 
-    /// Like [`WatchStreamRequest::Consumed`], but takes effect before the next iteration delivers events. While all watchers are
-    /// synced, it therefore needs no iteration of its own.
+    /// Like [`WatchStreamRequest::Consumed`], but takes effect before the next iteration delivers
+    /// events. While all watchers are synced, it therefore needs no iteration of its own.
     pub fn on_stream_consumed(&mut self, stream: StreamId, bytes: usize) {
         self.watchers.on_consumed(stream, bytes);
     }
@@ -257,13 +280,20 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// Completes a [`HousekeepingEffect::Hash`]. The next iteration sends the response.
-    pub fn on_hashed<V: ValueStore>(&mut self, file: DataFileId, job: HashJob, hash: HashKv, machine: &mut Keyspace<V>) {
+    pub fn on_hashed<V: ValueStore>(
+        &mut self,
+        file: DataFileId,
+        job: HashJob,
+        hash: HashKv,
+        machine: &mut Keyspace<V>,
+    ) {
         if file == self.file {
             self.sweeper.on_hashed(job, hash, machine);
         }
     }
 
-    /// Records that `file` is durable up to `position`. Returns the snapshot, if any, to report with [`replica::Event::Durable`].
+    /// Records that `file` is durable up to `position`. Returns the snapshot, if any, to report
+    /// with [`replica::Event::Durable`].
     pub fn on_flushed<V: ValueStore>(
         &mut self,
         file: DataFileId,
@@ -308,7 +338,8 @@ impl<Proof: Copy> Housekeeping<Proof> {
         self.durability_waiters.push((index, token));
     }
 
-    /// Responds to `token` once all compacted versions are removed from memory and from the data file.
+    /// Responds to `token` once all compacted versions are removed from memory and from the data
+    /// file.
     pub fn sweep_all(&mut self, token: RequestToken) {
         self.sweeper.sweep_all(token);
     }
@@ -323,13 +354,15 @@ impl<Proof: Copy> Housekeeping<Proof> {
         self.flusher.rejects_writes(machine)
     }
 
-    /// Whether to stop reading from peers because the disk is too far behind: their entries would pile up in memory.
+    /// Whether to stop reading from peers because the disk is too far behind: their entries would
+    /// pile up in memory.
     pub fn needs_backpressure<V: ValueStore>(&self, machine: &Keyspace<V>) -> bool {
         self.flusher.needs_backpressure(machine)
     }
 }
 
-/// The response to a request that waited for local work. It carries the applied position at completion.
+/// The response to a request that waited for local work. It carries the applied position at
+/// completion.
 fn done_response(applied: Position) -> RequestResult<KeyspaceResult> {
     RequestResult::Read(applied, Ok(keyspace::KeyspaceResponse::Done))
 }
@@ -375,8 +408,11 @@ mod tests {
         member: &mut Member,
         housekeeping: &mut Housekeeping<u32>,
     ) -> Result<Vec<HousekeepingEffect>, UnreadableDataFile> {
-        let mut driver = StepLimitedTestDriver { steps_max: 10, ..StepLimitedTestDriver::default() };
-        housekeeping.run_iteration(Instant::ZERO, false, member, &mut driver).map(|()| driver.effects)
+        let mut driver =
+            StepLimitedTestDriver { steps_max: 10, ..StepLimitedTestDriver::default() };
+        housekeeping
+            .run_iteration(Instant::ZERO, false, member, &mut driver)
+            .map(|()| driver.effects)
     }
 
     #[test]
@@ -384,13 +420,22 @@ mod tests {
         let (mut member, mut housekeeping) = member();
         put(member.machine_mut(), b"key", 1);
         housekeeping.on_stream(StreamId(1), WatchStreamRequest::Open);
-        let request = CreateWatchRequest { key: b"key"[..].into(), start_revision: 2, ..CreateWatchRequest::default() };
+        let request = CreateWatchRequest {
+            key: b"key"[..].into(),
+            start_revision: 2,
+            ..CreateWatchRequest::default()
+        };
         housekeeping.on_stream(StreamId(1), WatchStreamRequest::Create(request));
         member.machine_mut().values_mut().unreadable = true;
         assert_eq!(run_iteration(&mut member, &mut housekeeping).unwrap_err(), UnreadableDataFile);
         member.machine_mut().values_mut().unreadable = false;
         let effects = run_iteration(&mut member, &mut housekeeping).unwrap();
-        assert!(effects.iter().any(|effect| matches!(effect, HousekeepingEffect::Notify(StreamId(1), _))), "{effects:?}");
+        assert!(
+            effects
+                .iter()
+                .any(|effect| matches!(effect, HousekeepingEffect::Notify(StreamId(1), _))),
+            "{effects:?}"
+        );
     }
 
     #[test]
@@ -400,13 +445,16 @@ mod tests {
             put(member.machine_mut(), b"key", 1);
             let position = member.machine().applied();
             let effects = run_iteration(member, housekeeping).unwrap();
-            assert!(matches!(effects[..], [HousekeepingEffect::AwaitSync(awaited)] if awaited == position), "{effects:?}");
+            assert!(
+                matches!(effects[..], [HousekeepingEffect::AwaitSync(awaited)] if awaited == position),
+                "{effects:?}"
+            );
             let synced = replica::Event::Report(replica::ProtocolReport::Synced(position));
             member.handle(Instant::ZERO, consensus::WallTime::default(), synced, &mut Vec::new());
             let effects = run_iteration(member, housekeeping).unwrap();
-            let files = effects
-                .iter()
-                .filter_map(|effect| if let HousekeepingEffect::Flush(file, _) = effect { Some(*file) } else { None });
+            let files = effects.iter().filter_map(|effect| {
+                if let HousekeepingEffect::Flush(file, _) = effect { Some(*file) } else { None }
+            });
             files.collect::<Vec<_>>()
         };
         assert_eq!(flushed(&mut member, &mut housekeeping), vec![DataFileId(0)]);
@@ -414,8 +462,15 @@ mod tests {
         housekeeping.on_installed(position);
         assert_eq!(flushed(&mut member, &mut housekeeping), vec![DataFileId(1)]);
         housekeeping.on_flushed(DataFileId(0), position, 7, member.machine_mut());
-        assert_eq!(housekeeping.latest_proof(), None, "a stale flush must not allow log compaction");
-        assert!(member.machine().values().unwritten_bytes() > 0, "a stale flush must not release unwritten changes");
+        assert_eq!(
+            housekeeping.latest_proof(),
+            None,
+            "a stale flush must not allow log compaction"
+        );
+        assert!(
+            member.machine().values().unwritten_bytes() > 0,
+            "a stale flush must not release unwritten changes"
+        );
         let position = member.machine().applied();
         housekeeping.on_flushed(DataFileId(1), position, 8, member.machine_mut());
         assert_eq!(housekeeping.latest_proof(), Some(8));

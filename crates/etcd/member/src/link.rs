@@ -1,7 +1,8 @@
 //! The state of one end of a peer link, which determines the messages to accept.
 //!
-//! No message may be delivered after the link is reported lost: a dead leader's heartbeat would keep its followers from voting
-//! for another election timeout. Messages that were sent before the loss and arrive late are dropped.
+//! No message may be delivered after the link is reported lost: a dead leader's heartbeat would
+//! keep its followers from voting for another election timeout. Messages that were sent before the
+//! loss and arrive late are dropped.
 
 use consensus::LinkLoss;
 
@@ -28,7 +29,8 @@ pub enum LinkState {
 }
 
 impl SinglePeerLinkTracker {
-    /// Records a connection to the peer process `incarnation`, which is 0 if the peer does not report one.
+    /// Records a connection to the peer process `incarnation`, which is 0 if the peer does not
+    /// report one.
     pub fn connect(&mut self, incarnation: u64) {
         self.state = LinkState::Up;
         self.incarnation = incarnation;
@@ -55,8 +57,9 @@ impl SinglePeerLinkTracker {
         self.incarnation
     }
 
-    /// Whether the link may lead to process `incarnation`, which is 0 if unknown. Only then does a rejection of that process close
-    /// the link. Otherwise, a forgotten host that claims the peer's id could keep disconnecting the real peer.
+    /// Whether the link may lead to process `incarnation`, which is 0 if unknown. Only then does a
+    /// rejection of that process close the link. Otherwise, a forgotten host that claims the peer's
+    /// id could keep disconnecting the real peer.
     pub fn may_lead_to(&self, incarnation: u64) -> bool {
         incarnation == 0 || incarnation == self.incarnation
     }
@@ -71,10 +74,12 @@ impl SinglePeerLinkTracker {
         generation == self.generation
     }
 
-    /// Whether to accept a message that process `incarnation` sent as a separate request and that arrived in `generation`. It is
-    /// dropped if that process has exited or been replaced, because the entries it acknowledged may have been lost with its disk.
+    /// Whether to accept a message that process `incarnation` sent as a separate request and that
+    /// arrived in `generation`. It is dropped if that process has exited or been replaced, because
+    /// the entries it acknowledged may have been lost with its disk.
     pub fn accepts_request(&self, generation: u64, incarnation: u64) -> bool {
-        let other_process = incarnation != 0 && self.incarnation != 0 && incarnation != self.incarnation;
+        let other_process =
+            incarnation != 0 && self.incarnation != 0 && incarnation != self.incarnation;
         !other_process && self.state != LinkState::Refused && self.accepts(generation)
     }
 }
@@ -89,13 +94,22 @@ mod tests {
         assert!(link.accepts_request(0, 7), "a request may precede the first connection");
         link.connect(7);
         let before = link.generation();
-        assert!(link.accepts(before) && link.accepts_request(before, 7) && !link.accepts_request(before, 6));
+        assert!(
+            link.accepts(before)
+                && link.accepts_request(before, 7)
+                && !link.accepts_request(before, 6)
+        );
         link.disconnect(LinkLoss::Lost);
         assert!(!link.accepts(before) && !link.accepts_request(before, 7));
-        assert!(link.accepts_request(link.generation(), 7), "the peer process may still be running");
+        assert!(
+            link.accepts_request(link.generation(), 7),
+            "the peer process may still be running"
+        );
         link.disconnect(LinkLoss::Refused);
         assert!(!link.accepts_request(link.generation(), 7), "the peer process has exited");
         link.connect(8);
-        assert!(link.is_up() && !link.accepts(before) && link.accepts_request(link.generation(), 8));
+        assert!(
+            link.is_up() && !link.accepts(before) && link.accepts_request(link.generation(), 8)
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! Validates an operator's membership change before it is proposed, as etcd does.
 //!
-//! These checks use one member's view, and protect availability only. The state machine validates each change again.
+//! These checks use one member's view, and protect availability only. The state machine validates
+//! each change again.
 
 use crate::LearnerLimit;
 use alloc::string::String;
@@ -13,7 +14,8 @@ use keyspace::{Member, MemberChange};
 /// Minimum time that a peer must be connected to count as healthy (etcd's HealthInterval).
 const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The cluster as seen by the member that received a request. Each method returns the change to propose.
+/// The cluster as seen by the member that received a request. Each method returns the change to
+/// propose.
 #[derive(Debug)]
 pub struct MembershipCheck<'a> {
     /// The id of this member.
@@ -27,7 +29,8 @@ pub struct MembershipCheck<'a> {
 }
 
 impl MembershipCheck<'_> {
-    /// Adds an unstarted member. A new voter starts as a learner if the limit allows it (DESIGN: learner first).
+    /// Adds an unstarted member. A new voter starts as a learner if the limit allows it (DESIGN:
+    /// learner first).
     pub fn add(
         &self,
         id: u64,
@@ -40,7 +43,8 @@ impl MembershipCheck<'_> {
             return Err(KnownError::TooManyLearners);
         }
         let limit = if is_learner { limit } else { limit.for_voter() };
-        let is_at_limit = self.members.iter().filter(|member| member.is_learner).count() >= limit.learners_max();
+        let is_at_limit =
+            self.members.iter().filter(|member| member.is_learner).count() >= limit.learners_max();
         if !is_learner {
             // At the limit, a new voter counts toward the quorum immediately, as in etcd.
             self.check_addition(is_at_limit)?;
@@ -50,12 +54,19 @@ impl MembershipCheck<'_> {
         self.check_connected(!is_learner && is_at_limit)?;
 
         let becomes_voter = !is_learner && !is_at_limit;
-        Ok(limit.addition(Member { id, peer_urls, is_learner: is_learner || becomes_voter, becomes_voter, ..Member::default() }))
+        Ok(limit.addition(Member {
+            id,
+            peer_urls,
+            is_learner: is_learner || becomes_voter,
+            becomes_voter,
+            ..Member::default()
+        }))
     }
 
     /// Removes a member permanently.
     pub fn remove(&self, id: u64) -> Result<MemberChange, KnownError> {
-        // Always check the removal of the last voter, even without the strict check: no change could ever be committed after it.
+        // Always check the removal of the last voter, even without the strict check: no change
+        // could ever be committed after it.
         if !self.is_learner(id) && (self.strict || self.voters().count() == 1) {
             self.check_removal(id)?;
         }
@@ -75,7 +86,10 @@ impl MembershipCheck<'_> {
             Some(member) if !member.is_learner => Err(KnownError::MemberNotLearner),
             Some(_) if !is_in_sync => Err(KnownError::LearnerNotReady),
             // The learner counts as started (etcd's IsReadyToPromoteMember).
-            Some(_) if self.strict && started(self.voters()) + 1 < quorum(self.voters().count() + 1) => {
+            Some(_)
+                if self.strict
+                    && started(self.voters()) + 1 < quorum(self.voters().count() + 1) =>
+            {
                 Err(KnownError::MemberNotEnoughStarted)
             }
             Some(_) => Ok(MemberChange::Promote { id }),
@@ -98,10 +112,14 @@ impl MembershipCheck<'_> {
         Ok(())
     }
 
-    /// etcd's mayAddMember, which applies to learners too. The new member counts only if it votes immediately.
+    /// etcd's mayAddMember, which applies to learners too. The new member counts only if it votes
+    /// immediately.
     fn check_connected(&self, votes_immediately: bool) -> Result<(), KnownError> {
         let voter_count = self.voters().count();
-        if self.strict && voter_count > 1 && self.healthy_voters() < quorum(voter_count + usize::from(votes_immediately)) {
+        if self.strict
+            && voter_count > 1
+            && self.healthy_voters() < quorum(voter_count + usize::from(votes_immediately))
+        {
             return Err(KnownError::Unhealthy);
         }
         Ok(())
@@ -115,7 +133,10 @@ impl MembershipCheck<'_> {
         }
         // Removing a member that is down does not shrink the active quorum.
         let is_down = id != self.local_id.0 && !self.connected.contains_key(&NodeId(id));
-        if !is_down && self.healthy_voters().saturating_sub(1) < quorum(self.voters().count().saturating_sub(1)) {
+        if !is_down
+            && self.healthy_voters().saturating_sub(1)
+                < quorum(self.voters().count().saturating_sub(1))
+        {
             return Err(KnownError::Unhealthy);
         }
         Ok(())
@@ -123,7 +144,10 @@ impl MembershipCheck<'_> {
 
     /// Counts the voters that have been connected for `HEALTH_INTERVAL`, including this member.
     fn healthy_voters(&self) -> usize {
-        let is_healthy = |id| id == self.local_id || self.connected.get(&id).is_some_and(|&age| age >= HEALTH_INTERVAL);
+        let is_healthy = |id| {
+            id == self.local_id
+                || self.connected.get(&id).is_some_and(|&age| age >= HEALTH_INTERVAL)
+        };
         self.voters().filter(|member| is_healthy(NodeId(member.id))).count()
     }
 
@@ -154,7 +178,8 @@ mod tests {
         let members = [1, 2].map(|id| Member { id, name: "started".into(), ..Member::default() });
         let add = |age: Duration, strict: bool| {
             let connected = [(NodeId(2), age)].into_iter().collect();
-            let check = MembershipCheck { local_id: NodeId(1), members: &members, connected, strict };
+            let check =
+                MembershipCheck { local_id: NodeId(1), members: &members, connected, strict };
             check.add(3, Vec::new(), true, LearnerLimit::new(1, None, false, false)).map(drop)
         };
 

@@ -9,17 +9,20 @@ pub struct Options {
     pub flush_delay_max: Duration,
     /// If set, changes are flushed once no entry was applied for this duration.
     pub idle_flush_delay: Option<Duration>,
-    /// Number of pending bytes that triggers a flush. Their pages should fit in half of the data file's cache, or redb spills the
-    /// excess, reads it back and writes it again. A large value's page may be twice its size.
+    /// Number of pending bytes that triggers a flush. Their pages should fit in half of the data
+    /// file's cache, or redb spills the excess, reads it back and writes it again. A large value's
+    /// page may be twice its size.
     pub flush_bytes: usize,
-    /// If set, each flush uses random limits: 75 to 100% of `flush_delay_max` and 50 to 150% of `flush_bytes`.
+    /// If set, each flush uses random limits: 75 to 100% of `flush_delay_max` and 50 to 150% of
+    /// `flush_bytes`.
     pub jitter_seed: Option<u64>,
     /// Number of entries after which the log may be compacted.
     pub compact_log_entries: u64,
-    /// Number of flushed bytes after which the log may be compacted, if reached before `compact_log_entries`.
+    /// Number of flushed bytes after which the log may be compacted, if reached before
+    /// `compact_log_entries`.
     pub compact_log_bytes: usize,
-    /// Unwritten bytes above which the sweep is throttled. Removing millions of versions is faster in memory than on disk, and
-    /// must not make client writes wait.
+    /// Unwritten bytes above which the sweep is throttled. Removing millions of versions is faster
+    /// in memory than on disk, and must not make client writes wait.
     pub throttle_sweep_bytes: usize,
     /// Unwritten bytes above which no client write is admitted.
     pub reject_writes_bytes: usize,

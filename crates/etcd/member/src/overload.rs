@@ -1,7 +1,8 @@
-//! Makes requests wait while the member is overloaded. Clients treat most errors as final, and then lose a watch, a lock or a write.
+//! Makes requests wait while the member is overloaded. Clients treat most errors as final, and then
+//! lose a watch, a lock or a write.
 //!
-//! Writes compete for the log, so they wait in order ([`WriteQueue`]). Any other request that finds a limit reached has had no effect,
-//! and is repeated after [`overload_retry_delay`].
+//! Writes compete for the log, so they wait in order ([`WriteQueue`]). Any other request that finds
+//! a limit reached has had no effect, and is repeated after [`overload_retry_delay`].
 
 use alloc::collections::VecDeque;
 use consensus::Instant;
@@ -12,7 +13,8 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 /// Maximum number of slots that an empty queue keeps allocated.
 const IDLE_SLOTS_MAX: usize = 4096;
 
-/// The delay before the next attempt of a request that has already `waited`. It adds at most a quarter to a long wait.
+/// The delay before the next attempt of a request that has already `waited`. It adds at most a
+/// quarter to a long wait.
 pub fn overload_retry_delay(waited: Duration) -> Duration {
     (waited / 4).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX)
 }
@@ -60,8 +62,9 @@ impl<W> WriteQueue<W> {
 
     /// When [`WriteQueue::pop`] next returns a write, unless `capacity` changes.
     pub fn deadline(&self, capacity: Option<usize>) -> Instant {
-        let deadline =
-            |&(arrival, ..): &(Instant, usize, W)| if capacity.is_some() { Instant::ZERO } else { arrival + self.timeout };
+        let deadline = |&(arrival, ..): &(Instant, usize, W)| {
+            if capacity.is_some() { Instant::ZERO } else { arrival + self.timeout }
+        };
         self.writes.front().map_or(Instant::NEVER, deadline)
     }
 
@@ -111,7 +114,9 @@ mod tests {
     fn writes_wait_in_order_until_they_fit_time_out_or_are_cancelled() {
         let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
         let drain = |queue: &mut WriteQueue<u8>, now, mut capacity| {
-            Vec::from_iter(core::iter::from_fn(|| queue.pop(at(now), &mut capacity, |&write| write == 3)))
+            Vec::from_iter(core::iter::from_fn(|| {
+                queue.pop(at(now), &mut capacity, |&write| write == 3)
+            }))
         };
         let mut queue = WriteQueue::new(Duration::from_secs(7));
         (1..=5).for_each(|write| queue.push(at(1), 10, write));

@@ -1,5 +1,5 @@
-//! Tracks which peers have announced that they run Quorate, and the releases of the others. Only Quorate members understand log
-//! entries that etcd does not have.
+//! Tracks which peers have announced that they run Quorate, and the releases of the others. Only
+//! Quorate members understand log entries that etcd does not have.
 
 use consensus::{NodeId, SmallMap, SmallSet};
 use keyspace::GoRelease;

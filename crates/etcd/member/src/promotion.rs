@@ -2,15 +2,16 @@
 //!
 //! [`CatchUp`] measures the rounds of replication to the member.
 //!
-//! The thesis aborts the change after ten rounds. Here the addition has already been acknowledged to the operator, so rounds
-//! continue and the promotion is reported as overdue.
+//! The thesis aborts the change after ten rounds. Here the addition has already been acknowledged
+//! to the operator, so rounds continue and the promotion is reported as overdue.
 
 use consensus::{Instant, NodeId};
 use core::time::Duration;
 use keyspace::Member;
 use replica::CatchUp;
 
-/// Percentage of the leader's log that a learner needs to count as in sync (etcd's readyPercentThreshold).
+/// Percentage of the leader's log that a learner needs to count as in sync (etcd's
+/// readyPercentThreshold).
 const READY_PERCENT: u64 = 90;
 
 /// A learner's progress, as the leader sees it.
@@ -54,7 +55,8 @@ pub struct PendingPromotion<'a> {
 pub enum PromotionAction {
     /// The learner has not started or caught up yet.
     Wait,
-    /// This member does not replicate to the learner. A Go leader needs a request, because it promotes nobody automatically.
+    /// This member does not replicate to the learner. A Go leader needs a request, because it
+    /// promotes nobody automatically.
     DeferToLeader,
     /// Propose the promotion.
     Promote,
@@ -69,7 +71,8 @@ impl AutoPromotion {
         AutoPromotion { election_timeout, pending: None }
     }
 
-    /// Takes a sample of the applied membership. `learners` is empty unless this member is the leader.
+    /// Takes a sample of the applied membership. `learners` is empty unless this member is the
+    /// leader.
     pub fn on_sample<'a>(
         &mut self,
         now: Instant,
@@ -79,13 +82,20 @@ impl AutoPromotion {
     ) -> Option<PendingPromotion<'a>> {
         let member = members.iter().find(|member| member.becomes_voter)?;
         self.pending.take_if(|(id, _)| *id != member.id);
-        let (_, catch_up) = self.pending.get_or_insert_with(|| (member.id, CatchUp::new(now, self.election_timeout)));
-        let progress = learners.iter().find(|learner| learner.id.0 == member.id).filter(|learner| is_connected(learner.id));
+        let (_, catch_up) = self
+            .pending
+            .get_or_insert_with(|| (member.id, CatchUp::new(now, self.election_timeout)));
+        let progress = learners
+            .iter()
+            .find(|learner| learner.id.0 == member.id)
+            .filter(|learner| is_connected(learner.id));
         let action = match progress {
             // The member has not published its attributes yet.
             _ if member.name.is_empty() => PromotionAction::Wait,
             None => PromotionAction::DeferToLeader,
-            Some(progress) if catch_up.on_progress(now, progress.matched, progress.last) => PromotionAction::Promote,
+            Some(progress) if catch_up.on_progress(now, progress.matched, progress.last) => {
+                PromotionAction::Promote
+            }
             Some(_) => PromotionAction::Wait,
         };
         if action != PromotionAction::Wait {

@@ -1,7 +1,7 @@
 //! Lets concurrent linearizable reads share one read index request (Raft thesis §6.4).
 //!
-//! A read may share a request only until the replica dequeues it. After that, the read index may precede a write that was
-//! acknowledged before the read arrived.
+//! A read may share a request only until the replica dequeues it. After that, the read index may
+//! precede a write that was acknowledged before the read arrived.
 
 use alloc::sync::Arc;
 use core::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -32,7 +32,8 @@ impl<Waiter> Default for SharedReadIndex<Waiter> {
 }
 
 impl<Waiter: Clone> SharedReadIndex<Waiter> {
-    /// Returns the waiter for a read that arrives now. Calls `enqueue` if the read needs a new request.
+    /// Returns the waiter for a read that arrives now. Calls `enqueue` if the read needs a new
+    /// request.
     pub fn join(&mut self, enqueue: impl FnOnce(ReadIndexRequest) -> Waiter) -> Waiter {
         self.latest.take_if(|(state, _)| state.is_started.load(Ordering::SeqCst));
         let (state, waiter) = self.latest.get_or_insert_with(|| {
@@ -50,7 +51,8 @@ impl ReadIndexRequest {
         self.state.readers.load(Ordering::Relaxed)
     }
 
-    /// Closes the request to further reads. Returns a trivial query, which the replica must serve as a linearizable read.
+    /// Closes the request to further reads. Returns a trivial query, which the replica must serve
+    /// as a linearizable read.
     pub fn start(self) -> Query {
         self.state.is_started.store(true, Ordering::SeqCst);
         Query::CheckPermission(PermissionQuery::Authenticated)

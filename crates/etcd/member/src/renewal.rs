@@ -1,8 +1,8 @@
 //! Renews leases through a follower in one round trip.
 //!
-//! A deposed leader must not acknowledge a renewal, because its successor's timers are already running. The leader can rule that
-//! out with a linearizable read, but only after the request has reached it. A follower can do the same read while its request is
-//! in transit:
+//! A deposed leader must not acknowledge a renewal, because its successor's timers are already
+//! running. The leader can rule that out with a linearizable read, but only after the request has
+//! reached it. A follower can do the same read while its request is in transit:
 //!
 //! ```text
 //!   keep-alive ──┬─▶ the leader renews without confirming its leadership, and returns its term ──┬─▶ confirm
@@ -11,9 +11,11 @@
 //!
 //! Both must start after the keep-alive has arrived. The renewal is valid under two conditions:
 //!
-//! - *The read ends in the leader's term.* A leader starts its timers only after its first entry is committed, and the read would
-//!   have seen that entry. So every later leader starts its timers after the keep-alive arrived.
-//! - *The read finds the lease, with the same TTL.* The leader may not have applied an acknowledged revocation yet.
+//! - *The read ends in the leader's term.* A leader starts its timers only after its first entry is
+//!   committed, and the read would have seen that entry. So every later leader starts its timers
+//!   after the keep-alive arrived.
+//! - *The read finds the lease, with the same TTL.* The leader may not have applied an acknowledged
+//!   revocation yet.
 //!
 //! A renewal that is never confirmed only extends a lease, like one whose response is lost.
 
@@ -21,7 +23,8 @@ use alloc::vec::Vec;
 use consensus::Position;
 use keyspace::Renewal;
 
-/// Replaces the TTL of a lease that needs a request of its own, for example because it has expired but is not revoked yet.
+/// Replaces the TTL of a lease that needs a request of its own, for example because it has expired
+/// but is not revoked yet.
 pub const RENEW_SEPARATELY: i64 = -1;
 
 /// A leader's results for a batch of renewals.
@@ -35,7 +38,10 @@ pub struct RenewedBatch {
 
 impl RenewedBatch {
     /// Summarizes the `renewals` of a leader that has applied its log up to `position`.
-    pub fn new(position: Position, renewals: impl IntoIterator<Item = Option<Renewal>>) -> RenewedBatch {
+    pub fn new(
+        position: Position,
+        renewals: impl IntoIterator<Item = Option<Renewal>>,
+    ) -> RenewedBatch {
         let ttl = |renewal| match renewal {
             None => 0,
             Some(Renewal::Renewed { ttl, checkpointed: false }) => ttl,
@@ -44,7 +50,8 @@ impl RenewedBatch {
         RenewedBatch { term: position.epoch, ttls: renewals.into_iter().map(ttl).collect() }
     }
 
-    /// Returns the TTLs for the clients, given the follower's linearizable read of `granted_ttls` at `position`.
+    /// Returns the TTLs for the clients, given the follower's linearizable read of `granted_ttls`
+    /// at `position`.
     pub fn confirm(&self, position: Position, granted_ttls: &[Option<i64>]) -> Vec<i64> {
         let is_leader_current = position.epoch == self.term;
         let confirm = |(&renewed, &granted): (&i64, &Option<i64>)| match granted {
@@ -63,7 +70,8 @@ mod tests {
     const RENEWED: Option<Renewal> = Some(Renewal::Renewed { ttl: 10, checkpointed: false });
 
     fn confirm(renewal: Option<Renewal>, read_term: u64, granted_ttl: Option<i64>) -> i64 {
-        RenewedBatch::new(Position::new(3, 20), [renewal]).confirm(Position::new(read_term, 25), &[granted_ttl])[0]
+        RenewedBatch::new(Position::new(3, 20), [renewal])
+            .confirm(Position::new(read_term, 25), &[granted_ttl])[0]
     }
 
     #[test]
@@ -81,7 +89,9 @@ mod tests {
 
     #[test]
     fn unfinished_renewals_are_repeated() {
-        for renewal in [Renewal::Renewed { ttl: 10, checkpointed: true }, Renewal::Expired, Renewal::NotLeader] {
+        for renewal in
+            [Renewal::Renewed { ttl: 10, checkpointed: true }, Renewal::Expired, Renewal::NotLeader]
+        {
             assert_eq!(confirm(Some(renewal), 3, Some(10)), RENEW_SEPARATELY);
         }
     }

@@ -1,4 +1,5 @@
-//! Decides whether a restored cluster can skip revisions. A member that ignored the entry would diverge.
+//! Decides whether a restored cluster can skip revisions. A member that ignored the entry would
+//! diverge.
 
 use core::time::Duration;
 
@@ -16,11 +17,16 @@ pub enum RestoreAction {
     Continue,
 }
 
-/// `peers` has whether each other member applies the entry, or `None` if it does not respond. `waited` is the time since the cluster
-/// has had a leader.
+/// `peers` has whether each other member applies the entry, or `None` if it does not respond.
+/// `waited` is the time since the cluster has had a leader.
 ///
-/// Go etcd cannot run on a directory that Quorate has restored, so a silent peer matters only after a restore by Go's tool.
-pub fn restore_action(is_restored_by_go: bool, peers: &[Option<bool>], waited: Duration) -> RestoreAction {
+/// Go etcd cannot run on a directory that Quorate has restored, so a silent peer matters only after
+/// a restore by Go's tool.
+pub fn restore_action(
+    is_restored_by_go: bool,
+    peers: &[Option<bool>],
+    waited: Duration,
+) -> RestoreAction {
     if peers.contains(&Some(false)) {
         RestoreAction::Continue
     } else if !is_restored_by_go || !peers.contains(&None) {
@@ -46,7 +52,11 @@ mod tests {
             (true, [Some(true), None], Duration::ZERO, RestoreAction::Wait),
             (true, [Some(true), None], SILENT_PEER_TIMEOUT, RestoreAction::Continue),
         ] {
-            assert_eq!(restore_action(is_restored_by_go, &peers, waited), expected, "{is_restored_by_go} {peers:?} {waited:?}");
+            assert_eq!(
+                restore_action(is_restored_by_go, &peers, waited),
+                expected,
+                "{is_restored_by_go} {peers:?} {waited:?}"
+            );
         }
     }
 }

@@ -7,12 +7,14 @@
 //! | Full | have a quorum with room | *suspends*: it still votes, but takes no entries and serves no clients |
 //! | Exhausted, or full and suspended | have a quorum with more room | suspends, or stays suspended |
 //!
-//! Suspension never costs the quorum. Among the suspended members, take the one with the most room: a quorum has more, and so has no
-//! suspended member. It is no risk to safety either, because Raft tolerates lost appends.
+//! Suspension never costs the quorum. Among the suspended members, take the one with the most room:
+//! a quorum has more, and so has no suspended member. It is no risk to safety either, because Raft
+//! tolerates lost appends.
 //!
-//! A suspended member misses the compaction that would free its disk, so it needs the leader's smaller snapshot. If that does not
-//! fit beside its data file, it *discards* the file and continues as a witness, as after corruption. It keeps its log and its vote.
-//! Only a member without room does so, and only while a quorum has room and intact data files.
+//! A suspended member misses the compaction that would free its disk, so it needs the leader's
+//! smaller snapshot. If that does not fit beside its data file, it *discards* the file and
+//! continues as a witness, as after corruption. It keeps its log and its vote. Only a member
+//! without room does so, and only while a quorum has room and intact data files.
 
 use alloc::vec::Vec;
 use consensus::Instant;
@@ -27,10 +29,12 @@ const TRANSFER_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Less space than this beyond the reserve counts as none.
 const SPARE_BYTES_MIN: u64 = 1 << 20;
 
-/// A snapshot is worth its transfer if it shrinks the data by more than the size divided by this value.
+/// A snapshot is worth its transfer if it shrinks the data by more than the size divided by this
+/// value.
 const RELIEF_DIVISOR: u64 = 8;
 
-/// What a member tells its peers about its storage. Go members and earlier releases have the default.
+/// What a member tells its peers about its storage. Go members and earlier releases have the
+/// default.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct StorageCondition {
     /// The level of its fullest disk.
@@ -41,7 +45,8 @@ pub struct StorageCondition {
     pub is_suspended: bool,
     /// Whether it lacks its data file or entries of its log.
     pub is_repairing: bool,
-    /// Whether it has an [impairment](replica::Impairment), is still starting, or is receiving a snapshot.
+    /// Whether it has an [impairment](replica::Impairment), is still starting, or is receiving a
+    /// snapshot.
     pub is_impaired: bool,
     /// Whether it has closed its client ports.
     pub is_withdrawn: bool,
@@ -102,17 +107,22 @@ impl StorageCondition {
         self.is_fit() && !self.is_impaired
     }
 
-    /// Whether this member has compacted history that the suspended `peer` still stores. A snapshot then frees the peer's disk,
-    /// whereas the log would first fill it further.
+    /// Whether this member has compacted history that the suspended `peer` still stores. A snapshot
+    /// then frees the peer's disk, whereas the log would first fill it further.
     pub fn can_relieve(self, peer: StorageCondition) -> bool {
-        self.data_bytes.zip(peer.data_bytes).is_some_and(|(own, peer)| own < peer - peer / RELIEF_DIVISOR)
+        self.data_bytes
+            .zip(peer.data_bytes)
+            .is_some_and(|(own, peer)| own < peer - peer / RELIEF_DIVISOR)
     }
 
     /// The inverse of `Display`. Unknown words are ignored, so that later releases can add some.
     pub fn parse(text: &[u8]) -> StorageCondition {
         let words = || core::str::from_utf8(text).unwrap_or_default().split_whitespace();
         StorageCondition {
-            space: SpaceLevel::ALL.into_iter().find(|level| words().any(|word| word == level.name())).unwrap_or_default(),
+            space: SpaceLevel::ALL
+                .into_iter()
+                .find(|level| words().any(|word| word == level.name()))
+                .unwrap_or_default(),
             data_bytes: words().find_map(|word| word.strip_prefix("data=")?.parse().ok()),
             is_suspended: words().any(|word| word == "suspended"),
             is_repairing: words().any(|word| word == "repairing"),
@@ -144,22 +154,33 @@ impl SpaceView<'_> {
         let own = self.own.space;
         // Large values take up to twice their size in the data file.
         let snapshot_helps = self.leader.is_some_and(|leader| {
-            leader.can_relieve(self.own) && leader.data_bytes.is_some_and(|bytes| bytes.saturating_mul(2) < self.spare_bytes)
+            leader.can_relieve(self.own)
+                && leader.data_bytes.is_some_and(|bytes| bytes.saturating_mul(2) < self.spare_bytes)
         });
 
-        // The transfer itself may leave the disk full. And if another program has taken the headroom, there is none to protect:
-        // the reserve keeps this member's clients served, as Go etcd's preallocated log does.
-        let suspends_at =
-            if snapshot_helps || self.spare_bytes < SPARE_BYTES_MIN { SpaceLevel::Exhausted } else { SpaceLevel::Full };
-        // If the others are low too, the alarm stops the writes, and this member must not miss the compaction that follows.
-        let peer_limit = if own == SpaceLevel::Full && !self.own.is_suspended { SpaceLevel::Low } else { own };
-        if own >= suspends_at && self.others_form_quorum(|peer| peer.is_some_and(|peer| peer.space < peer_limit)) {
+        // The transfer itself may leave the disk full. And if another program has taken the
+        // headroom, there is none to protect: the reserve keeps this member's clients served, as Go
+        // etcd's preallocated log does.
+        let suspends_at = if snapshot_helps || self.spare_bytes < SPARE_BYTES_MIN {
+            SpaceLevel::Exhausted
+        } else {
+            SpaceLevel::Full
+        };
+        // If the others are low too, the alarm stops the writes, and this member must not miss the
+        // compaction that follows.
+        let peer_limit =
+            if own == SpaceLevel::Full && !self.own.is_suspended { SpaceLevel::Low } else { own };
+        if own >= suspends_at
+            && self.others_form_quorum(|peer| peer.is_some_and(|peer| peer.space < peer_limit))
+        {
             return SpaceAction::Suspend;
         }
 
         // While there is headroom, the restart of a peer is no reason to reject writes.
         let can_wait = own == SpaceLevel::Low || own == SpaceLevel::Full && self.is_absence_recent;
-        let has_room = |peer: Option<StorageCondition>| peer.map_or(can_wait, |peer| peer.space < SpaceLevel::Low);
+        let has_room = |peer: Option<StorageCondition>| {
+            peer.map_or(can_wait, |peer| peer.space < SpaceLevel::Low)
+        };
         if own >= SpaceLevel::Low && self.is_voter && !self.others_form_quorum(has_room) {
             SpaceAction::RaiseAlarm
         } else {
@@ -167,35 +188,53 @@ impl SpaceView<'_> {
         }
     }
 
-    /// Whether the leader's snapshot fits only in place of this member's data file, and the cluster can spare that file.
+    /// Whether the leader's snapshot fits only in place of this member's data file, and the cluster
+    /// can spare that file.
     pub fn should_discard_data(&self) -> bool {
         if self.own.is_repairing {
             return false;
         }
         let Some(leader) = self.leader else { return false };
         // Without a shortfall, the full disk is a separate one for the log.
-        let awaits_relief = self.own.is_suspended && self.shortfall_bytes > 0 && leader.can_relieve(self.own);
+        let awaits_relief =
+            self.own.is_suspended && self.shortfall_bytes > 0 && leader.can_relieve(self.own);
         // The disk may have grown since the last transfer.
-        let has_room =
-            self.own.space < SpaceLevel::Low && leader.data_bytes.is_some_and(|bytes| bytes.saturating_mul(2) < self.spare_bytes);
-        let is_stuck = awaits_relief || self.has_failed_transfer && self.own.is_withdrawn && !has_room;
+        let has_room = self.own.space < SpaceLevel::Low
+            && leader.data_bytes.is_some_and(|bytes| bytes.saturating_mul(2) < self.spare_bytes);
+        let is_stuck =
+            awaits_relief || self.has_failed_transfer && self.own.is_withdrawn && !has_room;
 
-        let freed_bytes = self.own.data_bytes.zip(leader.data_bytes).and_then(|(own, leader)| own.checked_sub(leader));
+        let freed_bytes = self
+            .own
+            .data_bytes
+            .zip(leader.data_bytes)
+            .and_then(|(own, leader)| own.checked_sub(leader));
         let is_intact = |peer: StorageCondition| peer.can_serve() && peer.space < SpaceLevel::Low;
-        is_stuck && freed_bytes >= Some(self.shortfall_bytes) && self.others_form_quorum(|peer| peer.is_some_and(is_intact))
+        is_stuck
+            && freed_bytes >= Some(self.shortfall_bytes)
+            && self.others_form_quorum(|peer| peer.is_some_and(is_intact))
     }
 
-    /// Whether the log may lose the entries that are kept for slow followers. A voter that is down then needs a snapshot, and its disk
-    /// is probably as full as this one.
+    /// Whether the log may lose the entries that are kept for slow followers. A voter that is down
+    /// then needs a snapshot, and its disk is probably as full as this one.
     pub fn may_trim_log(&self) -> bool {
-        let snapshot_fits = self.own.data_bytes.is_some_and(|bytes| bytes.saturating_mul(2) < self.spare_bytes);
-        snapshot_fits || self.own.space >= SpaceLevel::Full || self.other_voters.iter().all(Option::is_some)
+        let snapshot_fits =
+            self.own.data_bytes.is_some_and(|bytes| bytes.saturating_mul(2) < self.spare_bytes);
+        snapshot_fits
+            || self.own.space >= SpaceLevel::Full
+            || self.other_voters.iter().all(Option::is_some)
     }
 
     /// Whether the connected voters with room form a quorum, so that no disk justifies an alarm.
     pub fn quorum_has_room(&self) -> bool {
-        let voters: Vec<_> = self.other_voters.iter().copied().chain(self.is_voter.then_some(Some(self.own))).collect();
-        voters.iter().flatten().filter(|voter| voter.space < SpaceLevel::Low).count() > voters.len() / 2
+        let voters: Vec<_> = self
+            .other_voters
+            .iter()
+            .copied()
+            .chain(self.is_voter.then_some(Some(self.own)))
+            .collect();
+        voters.iter().flatten().filter(|voter| voter.space < SpaceLevel::Low).count()
+            > voters.len() / 2
     }
 
     fn others_form_quorum(&self, counts: impl Fn(Option<StorageCondition>) -> bool) -> bool {
@@ -217,8 +256,11 @@ impl TransferBackoff {
 
     /// Records the end of a transfer.
     pub fn record(&mut self, now: Instant, ran_out_of_space: bool) {
-        self.pause =
-            if ran_out_of_space { (self.pause * 2).clamp(TRANSFER_PAUSE_MIN, TRANSFER_PAUSE_MAX) } else { Duration::ZERO };
+        self.pause = if ran_out_of_space {
+            (self.pause * 2).clamp(TRANSFER_PAUSE_MIN, TRANSFER_PAUSE_MAX)
+        } else {
+            Duration::ZERO
+        };
         self.retry_at = now + self.pause;
     }
 }
@@ -250,7 +292,10 @@ mod tests {
     /// The actions of the running voters. `None` is a stopped one.
     fn actions(cluster: &[Option<SpaceLevel>]) -> Vec<SpaceAction> {
         let decide = |(me, own): (usize, &Option<SpaceLevel>)| {
-            let others: Vec<_> = (0..cluster.len()).filter(|&other| other != me).map(|other| cluster[other].map(at)).collect();
+            let others: Vec<_> = (0..cluster.len())
+                .filter(|&other| other != me)
+                .map(|other| cluster[other].map(at))
+                .collect();
             Some(view(at((*own)?), &others).decide())
         };
         cluster.iter().enumerate().filter_map(decide).collect()
@@ -262,19 +307,24 @@ mod tests {
         assert_eq!(actions(&[Some(Low), Some(Enough), None]), [Proceed, Proceed]);
         assert_eq!(actions(&[Some(Full), Some(Enough), None]), [RaiseAlarm, Proceed]);
         assert_eq!(actions(&[Some(Full), Some(Enough), Some(Enough)]), [Suspend, Proceed, Proceed]);
-        assert_eq!(actions(&[Some(Full), Some(Low), Some(Enough)]), [RaiseAlarm, RaiseAlarm, Proceed]);
+        assert_eq!(
+            actions(&[Some(Full), Some(Low), Some(Enough)]),
+            [RaiseAlarm, RaiseAlarm, Proceed]
+        );
     }
 
     #[test]
     fn no_combination_of_disks_costs_the_quorum_or_stops_a_healthy_majority() {
         for voters in 1..=5 {
             for combination in 0..6_usize.pow(voters) {
-                let level = |member| SpaceLevel::ALL.get(combination / 6_usize.pow(member) % 6).copied();
+                let level =
+                    |member| SpaceLevel::ALL.get(combination / 6_usize.pow(member) % 6).copied();
                 let cluster: Vec<_> = (0..voters).map(level).collect();
                 let actions = actions(&cluster);
                 let quorum = cluster.len() / 2 + 1;
-                let running =
-                    |is_counted: fn(SpaceLevel) -> bool| cluster.iter().flatten().filter(|&&own| is_counted(own)).count();
+                let running = |is_counted: fn(SpaceLevel) -> bool| {
+                    cluster.iter().flatten().filter(|&&own| is_counted(own)).count()
+                };
                 let replicating = actions.iter().filter(|&&action| action != Suspend).count();
                 assert!(replicating >= quorum.min(actions.len()), "{cluster:?}");
                 if running(|own| own < Low) >= quorum {
@@ -288,16 +338,26 @@ mod tests {
 
     #[test]
     fn suspended_member_takes_a_snapshot_that_frees_its_disk() {
-        let sized = |space, mebibytes: u64| StorageCondition { data_bytes: Some(mebibytes << 20), ..at(space) };
+        let sized = |space, mebibytes: u64| StorageCondition {
+            data_bytes: Some(mebibytes << 20),
+            ..at(space)
+        };
         for (leader_bytes, expected) in [(900, Suspend), (100, Suspend), (10, Proceed)] {
             let leader = Some(sized(Enough, leader_bytes));
-            assert_eq!(SpaceView { leader, ..view(sized(Full, 1000), &[leader; 2]) }.decide(), expected, "{leader_bytes}");
+            assert_eq!(
+                SpaceView { leader, ..view(sized(Full, 1000), &[leader; 2]) }.decide(),
+                expected,
+                "{leader_bytes}"
+            );
         }
     }
 
     #[test]
     fn data_is_discarded_only_if_that_makes_room_and_a_quorum_is_intact() {
-        let sized = |space, mebibytes: u64| StorageCondition { data_bytes: Some(mebibytes << 20), ..at(space) };
+        let sized = |space, mebibytes: u64| StorageCondition {
+            data_bytes: Some(mebibytes << 20),
+            ..at(space)
+        };
         let own = StorageCondition { is_suspended: true, ..sized(Full, 100) };
         let repairing = StorageCondition { is_repairing: true, ..at(Enough) };
         for (leader, other, expected) in [
@@ -309,7 +369,11 @@ mod tests {
             (sized(Enough, 60), None, false),
         ] {
             let others = [Some(leader), other];
-            assert_eq!(SpaceView { leader: Some(leader), ..view(own, &others) }.should_discard_data(), expected, "{others:?}");
+            assert_eq!(
+                SpaceView { leader: Some(leader), ..view(own, &others) }.should_discard_data(),
+                expected,
+                "{others:?}"
+            );
         }
     }
 
@@ -319,8 +383,14 @@ mod tests {
         let own = StorageCondition { is_withdrawn: true, ..leader };
         let others = [Some(leader); 2];
         let discards = |spare_bytes| {
-            SpaceView { leader: Some(leader), has_failed_transfer: true, shortfall_bytes: 0, spare_bytes, ..view(own, &others) }
-                .should_discard_data()
+            SpaceView {
+                leader: Some(leader),
+                has_failed_transfer: true,
+                shortfall_bytes: 0,
+                spare_bytes,
+                ..view(own, &others)
+            }
+            .should_discard_data()
         };
         assert_eq!([discards(350 << 20), discards(900 << 20)], [true, false]);
     }
@@ -335,17 +405,30 @@ mod tests {
     #[test]
     fn restart_of_a_peer_raises_no_alarm() {
         let others = [Some(at(Enough)), None];
-        assert_eq!(SpaceView { is_absence_recent: true, ..view(at(Full), &others) }.decide(), Proceed);
-        assert!(view(at(Enough), &others).quorum_has_room() && !view(at(Low), &others).quorum_has_room());
+        assert_eq!(
+            SpaceView { is_absence_recent: true, ..view(at(Full), &others) }.decide(),
+            Proceed
+        );
+        assert!(
+            view(at(Enough), &others).quorum_has_room()
+                && !view(at(Low), &others).quorum_has_room()
+        );
     }
 
     #[test]
     fn log_is_kept_for_an_absent_voter_that_has_no_room_for_a_snapshot() {
-        for (space, bytes, peer, expected) in
-            [(Low, 100, None, false), (Low, 10, None, true), (Full, 100, None, true), (Low, 100, Some(at(Low)), true)]
-        {
+        for (space, bytes, peer, expected) in [
+            (Low, 100, None, false),
+            (Low, 10, None, true),
+            (Full, 100, None, true),
+            (Low, 100, Some(at(Low)), true),
+        ] {
             let own = StorageCondition { data_bytes: Some(bytes << 20), ..at(space) };
-            assert_eq!(view(own, &[Some(at(Low)), peer]).may_trim_log(), expected, "{space:?} {bytes} {peer:?}");
+            assert_eq!(
+                view(own, &[Some(at(Low)), peer]).may_trim_log(),
+                expected,
+                "{space:?} {bytes} {peer:?}"
+            );
         }
     }
 
@@ -359,7 +442,10 @@ mod tests {
             is_impaired: true,
             is_withdrawn: true,
         };
-        assert_eq!(StorageCondition::parse((condition.to_string() + " later=1").as_bytes()), condition);
+        assert_eq!(
+            StorageCondition::parse((condition.to_string() + " later=1").as_bytes()),
+            condition
+        );
         assert_eq!(StorageCondition::parse(b"\xff"), StorageCondition::default());
     }
 

@@ -4,8 +4,9 @@
 //!   Replaying ── the stored commit index is applied ──▶ Joining ── its announcement is applied, and no promotion is pending ──▶ Serving
 //! ```
 //!
-//! Replaying is not enough: the commit index is not synced on its own, so it can be lower than a write that this member acknowledged. The
-//! announcement is proposed after the start, so it follows every entry that was committed before (etcd: `publishV3` closes `readych`).
+//! Replaying is not enough: the commit index is not synced on its own, so it can be lower than a
+//! write that this member acknowledged. The announcement is proposed after the start, so it follows
+//! every entry that was committed before (etcd: `publishV3` closes `readych`).
 
 use consensus::{NodeId, StateMachine};
 use keyspace::{Keyspace, ValueStore};
@@ -22,9 +23,11 @@ pub enum StartupState {
     Joining,
     /// All entries committed before the start are applied.
     Serving,
-    /// The member has [withdrawn](replica::Availability), or its disk is full. This hides the actual phase.
+    /// The member has [withdrawn](replica::Availability), or its disk is full. This hides the
+    /// actual phase.
     Suspended(Impairment),
-    /// The member's committed log conflicts with its leader's. This hides the actual phase, and only an operator ends it.
+    /// The member's committed log conflicts with its leader's. This hides the actual phase, and
+    /// only an operator ends it.
     Diverged,
 }
 
@@ -46,11 +49,14 @@ impl StartupState {
         match self {
             StartupState::Repairing => Some(Impairment::Repairing.reason()),
             StartupState::Replaying => Some("this member is starting: it is replaying its log"),
-            StartupState::Joining => {
-                Some("this member is starting: it has not caught up with a leader yet, which needs a running quorum")
-            }
+            StartupState::Joining => Some(
+                "this member is starting: it has not caught up with a leader yet, which needs a \
+                 running quorum",
+            ),
             StartupState::Suspended(impairment) => Some(impairment.reason()),
-            StartupState::Diverged => Some("this member's history differs from the cluster's; run `quorate status`"),
+            StartupState::Diverged => {
+                Some("this member's history differs from the cluster's; run `quorate status`")
+            }
             StartupState::Serving => None,
         }
     }
@@ -87,7 +93,8 @@ impl Startup {
             self.state = StartupState::Joining;
         }
         // Clients assume that such a member is a voter, and do not retry learner errors.
-        let awaits_promotion = || machine.members().any(|member| member.id == self.me.0 && member.becomes_voter);
+        let awaits_promotion =
+            || machine.members().any(|member| member.id == self.me.0 && member.becomes_voter);
         if self.state == StartupState::Joining && self.is_announced && !awaits_promotion() {
             self.state = StartupState::Serving;
         }
@@ -121,14 +128,28 @@ mod tests {
 
     #[test]
     fn pending_voter_waits_for_promotion_but_learner_does_not() {
-        for (becomes_voter, expected) in [(true, StartupState::Joining), (false, StartupState::Serving)] {
+        for (becomes_voter, expected) in
+            [(true, StartupState::Joining), (false, StartupState::Serving)]
+        {
             let mut startup = Startup::new(NodeId(1), 0);
             let mut machine = Machine::new();
             let member = Member { id: 1, is_learner: true, becomes_voter, ..Member::default() };
-            machine.apply(Position::new(1, 1), Command::Member(MemberChange::Add(member)), &mut Vec::new()).unwrap();
+            machine
+                .apply(
+                    Position::new(1, 1),
+                    Command::Member(MemberChange::Add(member)),
+                    &mut Vec::new(),
+                )
+                .unwrap();
             startup.on_announced();
             assert_eq!(startup.advance(&machine), expected);
-            machine.apply(Position::new(1, 2), Command::Member(MemberChange::Promote { id: 1 }), &mut Vec::new()).unwrap();
+            machine
+                .apply(
+                    Position::new(1, 2),
+                    Command::Member(MemberChange::Promote { id: 1 }),
+                    &mut Vec::new(),
+                )
+                .unwrap();
             assert_eq!(startup.advance(&machine), StartupState::Serving);
         }
     }

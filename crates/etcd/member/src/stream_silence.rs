@@ -1,7 +1,8 @@
 //! Decides whether a peer may have abandoned the stream on which this member sends.
 //!
-//! A reader closes a silent stream. During a partition, the sender does not notice that, and what it sends just after the repair is
-//! lost. Raft repeats its own messages, but not a forwarded write, and a member that finds a leader forwards all its writes at once.
+//! A reader closes a silent stream. During a partition, the sender does not notice that, and what
+//! it sends just after the repair is lost. Raft repeats its own messages, but not a forwarded
+//! write, and a member that finds a leader forwards all its writes at once.
 
 use consensus::Instant;
 use core::time::Duration;
@@ -50,7 +51,9 @@ mod tests {
         let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
         let mut silence = StreamSilence::new(at(0));
         assert!(silence.may_be_abandoned(at(3)));
-        for (second, is_suspect) in [(2, false), (4, false), (8, true), (10, true), (12, true), (14, false)] {
+        for (second, is_suspect) in
+            [(2, false), (4, false), (8, true), (10, true), (12, true), (14, false)]
+        {
             silence.on_received(at(second));
             assert_eq!(silence.may_be_abandoned(at(second)), is_suspect, "at {second} s");
         }

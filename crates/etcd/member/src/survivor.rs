@@ -2,8 +2,8 @@
 
 use crate::LinkState;
 
-/// Whether the other voters, given the links to them, may form a quorum that acknowledges writes without this member. Only a voter
-/// that refuses connections is known not to run.
+/// Whether the other voters, given the links to them, may form a quorum that acknowledges writes
+/// without this member. Only a voter that refuses connections is known not to run.
 pub fn others_may_have_quorum(links: &[LinkState], is_voter: bool) -> bool {
     let running = links.iter().filter(|&&link| link != LinkState::Refused).count();
     2 * running > links.len() + usize::from(is_voter)

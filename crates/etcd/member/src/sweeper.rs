@@ -1,7 +1,8 @@
 //! Background work: frees compacted versions and computes checksums.
 //!
-//! A checksum reads the entire history, so it is started and finished here but computed over a read view on another thread. The
-//! sweep modifies the index, so it runs here, a few steps at a time, with pauses for serving clients.
+//! A checksum reads the entire history, so it is started and finished here but computed over a read
+//! view on another thread. The sweep modifies the index, so it runs here, a few steps at a time,
+//! with pauses for serving clients.
 //!
 //! ```text
 //!   clients   ████░██░░███████░░░██████
@@ -15,7 +16,8 @@ use consensus::{Instant, StateMachine};
 use core::time::Duration;
 use etcd_wire::buckets::{after_keys, before_keys};
 use keyspace::{
-    HashInProgress, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, Query, ReadValues, ReadView, ValueStore,
+    HashInProgress, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, Query,
+    ReadValues, ReadView, ValueStore,
 };
 use replica::RequestToken;
 
@@ -46,7 +48,8 @@ pub(crate) struct Sweeper {
     busy: bool,
     /// Requests waiting for the sweep to finish.
     sweep_waiters: Vec<RequestToken>,
-    /// Requests waiting for a finished sweep to become durable, each with the value of `flushes` that guarantees it.
+    /// Requests waiting for a finished sweep to become durable, each with the value of `flushes`
+    /// that guarantees it.
     flush_waiters: Vec<(u64, RequestToken)>,
     /// Number of completed flushes that included all earlier removals.
     flushes: u64,
@@ -104,8 +107,8 @@ impl Sweeper {
         self.paused_until.unwrap_or(Instant::NEVER)
     }
 
-    /// Runs a batch of steps unless idle or paused. `has_capacity` is true if the disk keeps up with the sweep. Responses are
-    /// buffered until [`Sweeper::emit_effects`].
+    /// Runs a batch of steps unless idle or paused. `has_capacity` is true if the disk keeps up
+    /// with the sweep. Responses are buffered until [`Sweeper::emit_effects`].
     pub(crate) fn run_iteration<V: ValueStore>(
         &mut self,
         now: Instant,
@@ -134,14 +137,20 @@ impl Sweeper {
         } else if machine.sweep(0) {
             self.paused_until = Some(now + BLOCKED_RETRY_INTERVAL);
         } else {
-            // An in-flight flush may predate the end of the sweep. The next one is sure to include it.
+            // An in-flight flush may predate the end of the sweep. The next one is sure to include
+            // it.
             let needed = self.flushes + 2;
             self.flush_waiters.extend(self.sweep_waiters.drain(..).map(|token| (needed, token)));
         }
     }
 
     /// Completes a checksum job of the current state machine.
-    pub(crate) fn on_hashed<V: ValueStore>(&mut self, job: HashJob, hash: HashKv, machine: &mut Keyspace<V>) {
+    pub(crate) fn on_hashed<V: ValueStore>(
+        &mut self,
+        job: HashJob,
+        hash: HashKv,
+        machine: &mut Keyspace<V>,
+    ) {
         // The checksum was blocking the sweep.
         self.paused_until = None;
         let Some(token) = job.token else { return machine.end_compaction_hash(job.hashing, hash) };
@@ -162,8 +171,13 @@ impl Sweeper {
             driver.execute(machine, HousekeepingEffect::Hash(file, job));
         }
         for (token, response) in self.completed.drain(..) {
-            driver
-                .execute(machine, HousekeepingEffect::Respond(token, replica::RequestResult::Read(machine.applied(), response)));
+            driver.execute(
+                machine,
+                HousekeepingEffect::Respond(
+                    token,
+                    replica::RequestResult::Read(machine.applied(), response),
+                ),
+            );
         }
     }
 
@@ -177,7 +191,8 @@ impl Sweeper {
         !self.flush_waiters.is_empty()
     }
 
-    /// Responds to requests whose sweep is durable. `is_clean` is true if all of the state machine's changes are durable.
+    /// Responds to requests whose sweep is durable. `is_clean` is true if all of the state
+    /// machine's changes are durable.
     pub(crate) fn respond_to_flush_waiters<V: ValueStore>(
         &mut self,
         is_clean: bool,
@@ -185,8 +200,13 @@ impl Sweeper {
         driver: &mut impl HousekeepingExecutor<V>,
     ) {
         let flushes = self.flushes;
-        for (_, token) in self.flush_waiters.extract_if(.., |(needed, _)| is_clean || *needed <= flushes) {
-            driver.execute(machine, HousekeepingEffect::Respond(token, done_response(machine.applied())));
+        for (_, token) in
+            self.flush_waiters.extract_if(.., |(needed, _)| is_clean || *needed <= flushes)
+        {
+            driver.execute(
+                machine,
+                HousekeepingEffect::Respond(token, done_response(machine.applied())),
+            );
         }
     }
 
@@ -198,9 +218,15 @@ impl Sweeper {
         swept
     }
 
-    /// Starts the compaction hash, if any, and the next requested checksum. Requested checksums run one at a time.
-    fn begin_checksums<V: ValueStore>(&mut self, machine: &mut Keyspace<V>, driver: &impl HousekeepingExecutor<V>) {
-        self.started.extend(machine.take_compaction_hash().map(|hashing| HashJob { hashing, token: None }));
+    /// Starts the compaction hash, if any, and the next requested checksum. Requested checksums run
+    /// one at a time.
+    fn begin_checksums<V: ValueStore>(
+        &mut self,
+        machine: &mut Keyspace<V>,
+        driver: &impl HousekeepingExecutor<V>,
+    ) {
+        self.started
+            .extend(machine.take_compaction_hash().map(|hashing| HashJob { hashing, token: None }));
         while !self.is_hashing
             && let Some(&(scope, token)) = self.checksums.front()
         {
@@ -224,13 +250,16 @@ impl Sweeper {
 }
 
 /// Starts a checksum over the equivalent of etcd's backend file.
-fn begin_backend_hash<V: ValueStore>(machine: &mut Keyspace<V>) -> Result<HashInProgress, KeyspaceError> {
+fn begin_backend_hash<V: ValueStore>(
+    machine: &mut Keyspace<V>,
+) -> Result<HashInProgress, KeyspaceError> {
     let KeyspaceResponse::Members(members) = machine.read(Query::Members)? else {
         unreachable!("the response matches the query")
     };
     let status = machine.status();
     let prefix = before_keys(&status.alarms, machine.auth(), status.cluster_version.as_deref());
-    let suffix = after_keys(machine.leases(), &members, status.compacted, status.cluster_version.as_deref());
+    let suffix =
+        after_keys(machine.leases(), &members, status.compacted, status.cluster_version.as_deref());
     Ok(machine.begin_full_hash(&prefix, suffix))
 }
 
@@ -242,15 +271,27 @@ mod tests {
     const NOW: Instant = Instant::ZERO;
 
     /// Runs one iteration and returns the checksum jobs that it starts.
-    fn run_iteration(sweeper: &mut Sweeper, machine: &mut Machine, driver: &mut StepLimitedTestDriver) -> Vec<HashJob> {
+    fn run_iteration(
+        sweeper: &mut Sweeper,
+        machine: &mut Machine,
+        driver: &mut StepLimitedTestDriver,
+    ) -> Vec<HashJob> {
         sweeper.run_iteration(NOW, false, true, machine, driver);
         assert!(driver.effects.is_empty(), "effects must wait for the read error check");
         sweeper.emit_effects(DataFileId(0), machine, driver);
-        let jobs = driver.effects.extract_if(.., |effect| matches!(effect, HousekeepingEffect::Hash(..)));
-        jobs.filter_map(|effect| if let HousekeepingEffect::Hash(_, job) = effect { Some(job) } else { None }).collect()
+        let jobs =
+            driver.effects.extract_if(.., |effect| matches!(effect, HousekeepingEffect::Hash(..)));
+        jobs.filter_map(|effect| {
+            if let HousekeepingEffect::Hash(_, job) = effect { Some(job) } else { None }
+        })
+        .collect()
     }
 
-    fn complete_job(sweeper: &mut Sweeper, machine: &mut Machine, mut jobs: Vec<HashJob>) -> HashKv {
+    fn complete_job(
+        sweeper: &mut Sweeper,
+        machine: &mut Machine,
+        mut jobs: Vec<HashJob>,
+    ) -> HashKv {
         assert_eq!(jobs.len(), 1);
         let hash = jobs[0].run(&machine.read_view());
         sweeper.on_hashed(jobs.remove(0), hash, machine);
@@ -261,7 +302,8 @@ mod tests {
     fn compacted(machine: &mut Machine) -> Sweeper {
         compact(machine);
         let mut sweeper = Sweeper::new(64);
-        let mut driver = StepLimitedTestDriver { steps_max: 100, ..StepLimitedTestDriver::default() };
+        let mut driver =
+            StepLimitedTestDriver { steps_max: 100, ..StepLimitedTestDriver::default() };
         let jobs = run_iteration(&mut sweeper, machine, &mut driver);
         assert!(driver.spent == 0 && machine.is_sweep_blocked());
         complete_job(&mut sweeper, machine, jobs);
@@ -275,13 +317,20 @@ mod tests {
         let mut driver = StepLimitedTestDriver::default();
         put(&mut machine, b"key", 1);
         let expected = machine.read(Query::HashKv { revision: 0 });
-        for (token, scope) in (1..).zip([ChecksumScope::History(0), ChecksumScope::History(7), ChecksumScope::Backend]) {
+        for (token, scope) in (1..).zip([
+            ChecksumScope::History(0),
+            ChecksumScope::History(7),
+            ChecksumScope::Backend,
+        ]) {
             assert!(sweeper.checksum(scope, RequestToken(token)));
         }
         let jobs = run_iteration(&mut sweeper, &mut machine, &mut driver);
         put(&mut machine, b"key", 2);
         assert!(run_iteration(&mut sweeper, &mut machine, &mut driver).is_empty());
-        assert_eq!(Ok(KeyspaceResponse::HashKv(complete_job(&mut sweeper, &mut machine, jobs))), expected);
+        assert_eq!(
+            Ok(KeyspaceResponse::HashKv(complete_job(&mut sweeper, &mut machine, jobs))),
+            expected
+        );
         assert_eq!(run_iteration(&mut sweeper, &mut machine, &mut driver).len(), 1);
         use replica::RequestResult::Read;
         assert!(matches!(
@@ -307,15 +356,22 @@ mod tests {
     #[test]
     fn checksum_is_skipped_for_disconnected_client() {
         let mut sweeper = Sweeper::new(64);
-        let mut driver = StepLimitedTestDriver { is_client_gone: true, ..StepLimitedTestDriver::default() };
+        let mut driver =
+            StepLimitedTestDriver { is_client_gone: true, ..StepLimitedTestDriver::default() };
         sweeper.checksum(ChecksumScope::History(0), RequestToken(1));
-        assert!(run_iteration(&mut sweeper, &mut Machine::new(), &mut driver).is_empty() && sweeper.checksums.is_empty());
+        assert!(
+            run_iteration(&mut sweeper, &mut Machine::new(), &mut driver).is_empty()
+                && sweeper.checksums.is_empty()
+        );
     }
 
     #[test]
     fn checksum_queue_is_bounded() {
         let mut sweeper = Sweeper::new(64);
-        assert!((0..CHECKSUMS_MAX as u64).all(|token| sweeper.checksum(ChecksumScope::Backend, RequestToken(token))));
+        assert!(
+            (0..CHECKSUMS_MAX as u64)
+                .all(|token| sweeper.checksum(ChecksumScope::Backend, RequestToken(token)))
+        );
         assert!(!sweeper.checksum(ChecksumScope::Backend, RequestToken(99)));
     }
 
@@ -327,10 +383,12 @@ mod tests {
         let mut now = NOW;
         let mut run_iteration = |sweeper: &mut Sweeper, has_capacity| {
             now = now + BLOCKED_RETRY_INTERVAL;
-            let mut driver = StepLimitedTestDriver { steps_max: 1_000, ..StepLimitedTestDriver::default() };
+            let mut driver =
+                StepLimitedTestDriver { steps_max: 1_000, ..StepLimitedTestDriver::default() };
             sweeper.run_iteration(now, false, has_capacity, &mut machine, &mut driver);
             assert!(
-                sweeper.deadline() > now && (sweeper.deadline() < Instant::NEVER || !machine.sweep(0)),
+                sweeper.deadline() > now
+                    && (sweeper.deadline() < Instant::NEVER || !machine.sweep(0)),
                 "an unfinished sweep is rescheduled"
             );
             driver.spent

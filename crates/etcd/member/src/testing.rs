@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position, StateMachine};
 use keyspace::{
-    Command, CompactRequest, FreezableValueStore, KeyChange, Keyspace, MemoryValues, PutRequest, ReadValues, Revision,
-    UnwrittenChanges, ValueStore,
+    Command, CompactRequest, FreezableValueStore, KeyChange, Keyspace, MemoryValues, PutRequest,
+    ReadValues, Revision, UnwrittenChanges, ValueStore,
 };
 use replica::{Codec, DecodedEntry, RequestId, RequestToken, Undecodable};
 
@@ -80,7 +80,11 @@ impl FreezableValueStore for LaggingValues {
 pub(crate) type Machine = Keyspace<LaggingValues>;
 
 pub(crate) fn put(machine: &mut Machine, key: &[u8], bytes: usize) {
-    let put = PutRequest { key: Bytes::copy_from_slice(key), value: alloc::vec![0; bytes].into(), ..PutRequest::default() };
+    let put = PutRequest {
+        key: Bytes::copy_from_slice(key),
+        value: alloc::vec![0; bytes].into(),
+        ..PutRequest::default()
+    };
     apply(machine, Command::Put(put));
 }
 

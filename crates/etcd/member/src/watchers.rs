@@ -4,7 +4,10 @@ use crate::{DataFileId, HousekeepingEffect, HousekeepingExecutor};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Instant;
-use keyspace::{CreateWatchRequest, Keyspace, Page, PageRequest, StreamId, ValueStore, WatchDispatcher, WatchRejection};
+use keyspace::{
+    CreateWatchRequest, Keyspace, Page, PageRequest, StreamId, ValueStore, WatchDispatcher,
+    WatchRejection,
+};
 
 /// A request from a client's watch stream.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -17,7 +20,8 @@ pub enum WatchStreamRequest {
     CreateAsUser {
         /// The user name, or empty if unauthenticated.
         user: Bytes,
-        /// The auth revision of the caller's token: 0 if unauthenticated, `None` if the user was just looked up by name.
+        /// The auth revision of the caller's token: 0 if unauthenticated, `None` if the user was
+        /// just looked up by name.
         revision: Option<u64>,
         /// The watch to create.
         request: CreateWatchRequest,
@@ -47,7 +51,13 @@ pub(crate) struct Watchers {
 
 impl Watchers {
     pub(crate) fn new(watches: WatchDispatcher) -> Watchers {
-        Watchers { watches, requests: Vec::new(), page: None, effects: Vec::new(), page_request: None }
+        Watchers {
+            watches,
+            requests: Vec::new(),
+            page: None,
+            effects: Vec::new(),
+            page_request: None,
+        }
     }
 
     pub(crate) fn watches(&self) -> &WatchDispatcher {
@@ -70,7 +80,8 @@ impl Watchers {
         self.page = Some(page);
     }
 
-    /// Processes newly applied events and queued requests. Responses are buffered until [`Watchers::emit_effects`].
+    /// Processes newly applied events and queued requests. Responses are buffered until
+    /// [`Watchers::emit_effects`].
     pub(crate) fn run_iteration<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>) {
         self.watches.advance(now, machine);
         match self.page.take() {
@@ -115,7 +126,11 @@ impl Watchers {
     }
 
     fn collect_responses(&mut self) {
-        self.effects.extend(self.watches.responses().map(|(stream, response)| HousekeepingEffect::Notify(stream, response)));
+        self.effects.extend(
+            self.watches
+                .responses()
+                .map(|(stream, response)| HousekeepingEffect::Notify(stream, response)),
+        );
     }
 
     pub(crate) fn emit_effects<V: ValueStore>(

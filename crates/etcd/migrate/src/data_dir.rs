@@ -34,12 +34,15 @@ const FOREIGN_ENTRIES: [(&str, &str); 5] = [
 ];
 
 /// Directory entries that a Quorate member creates.
-const MEMBER_ENTRIES: [&str; 9] = [MEMBER, "quorate", "births", "lock", "log", "data", "snapshot", "journal", "journal.old"];
+const MEMBER_ENTRIES: [&str; 9] =
+    [MEMBER, "quorate", "births", "lock", "log", "data", "snapshot", "journal", "journal.old"];
 
 /// Removes other users' access to a member's data, including the copies that conversions have kept.
 pub fn restrict_permissions(data_dir: &Path, wal_dir: Option<&Path>) -> Vec<LoosePermissions> {
     let conversions = [Staging::import(data_dir), Staging::export(data_dir)];
-    let mut loose = restrict_entries(data_dir, |name| name == MEMBER || conversions.iter().any(|it| it.is_backup(name)));
+    let mut loose = restrict_entries(data_dir, |name| {
+        name == MEMBER || conversions.iter().any(|it| it.is_backup(name))
+    });
     loose.extend(wal_dir.into_iter().flat_map(|dir| restrict_entries(dir, |name| name == "log")));
     loose
 }
@@ -54,34 +57,49 @@ pub fn contents(dir: &Path) -> DirContents {
         }
         Err(error) => return DirContents::Unreadable(error.to_string()),
     };
-    let mut names: Vec<String> = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+    let mut names: Vec<String> =
+        entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
     names.sort();
-    if let Some((name, owner)) = FOREIGN_ENTRIES.into_iter().find(|(name, _)| names.iter().any(|found| found == name)) {
+    if let Some((name, owner)) =
+        FOREIGN_ENTRIES.into_iter().find(|(name, _)| names.iter().any(|found| found == name))
+    {
         return DirContents::Foreign(format!("{owner} data ({name})"));
     }
     match inspect_data_dir(dir) {
         Ok(Contents::Empty) => {}
         Ok(Contents::GoEtcd) => return DirContents::Foreign("Go etcd data (member)".to_owned()),
-        Ok(Contents::Current | Contents::Legacy | Contents::Migrating) | Err(_) => return DirContents::Quorate,
+        Ok(Contents::Current | Contents::Legacy | Contents::Migrating) | Err(_) => {
+            return DirContents::Quorate;
+        }
     }
     // A new file system contains `lost+found`.
-    match names.into_iter().find(|name| name != "lost+found" && !MEMBER_ENTRIES.contains(&name.as_str())) {
+    match names
+        .into_iter()
+        .find(|name| name != "lost+found" && !MEMBER_ENTRIES.contains(&name.as_str()))
+    {
         Some(name) => DirContents::Unrelated(name),
         None => DirContents::Empty,
     }
 }
 
-/// Resolves `--wal-dir`. Returns `None` if it names the default location. That includes Go etcd's default, because tools pass it
-/// explicitly.
+/// Resolves `--wal-dir`. Returns `None` if it names the default location. That includes Go etcd's
+/// default, because tools pass it explicitly.
 pub fn resolve_wal_dir(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, WalDirError> {
-    let wal_dir = std::path::absolute(wal_dir).map_err(|error| WalDirError::Invalid { wal_dir: wal_dir.to_owned(), error })?;
+    let wal_dir = std::path::absolute(wal_dir)
+        .map_err(|error| WalDirError::Invalid { wal_dir: wal_dir.to_owned(), error })?;
     let data = resolved(data_dir);
-    let Ok(relative) = resolved(&wal_dir).strip_prefix(&data).map(Path::to_owned) else { return Ok(Some(wal_dir)) };
+    let Ok(relative) = resolved(&wal_dir).strip_prefix(&data).map(Path::to_owned) else {
+        return Ok(Some(wal_dir));
+    };
     if ["", "log", "member/wal"].iter().any(|default_path| relative == Path::new(default_path)) {
         return Ok(None);
     }
     let first = relative.iter().next().unwrap_or_default();
-    if MEMBER_ENTRIES.into_iter().chain(FOREIGN_ENTRIES.map(|(name, _)| name)).any(|name| name == first) {
+    if MEMBER_ENTRIES
+        .into_iter()
+        .chain(FOREIGN_ENTRIES.map(|(name, _)| name))
+        .any(|name| name == first)
+    {
         return Err(WalDirError::Conflict { wal_dir, data_dir: data_dir.to_owned() });
     }
     Ok(Some(wal_dir))
@@ -93,7 +111,8 @@ pub enum WalDirError {
     #[error("--wal-dir={}: {error}", wal_dir.display())]
     Invalid { wal_dir: PathBuf, error: io::Error },
     #[error(
-        "--wal-dir={} conflicts with the member's files in {}; use a path outside the data directory",
+        "--wal-dir={} conflicts with the member's files in {}; use a path outside the data \
+         directory",
         .wal_dir.display(),
         .data_dir.display()
     )]
@@ -107,12 +126,13 @@ pub enum DataDirError {
     #[error(transparent)]
     Layout(#[from] LayoutError),
     /// The data directory is half converted for Go etcd.
-    #[error("`quorate to-etcd` was interrupted in {}; run it again to complete the conversion for Go etcd", .0.display())]
+    #[error("`quorate to-etcd` was interrupted in {}; run it again to complete the conversion for Go \
+         etcd", .0.display())]
     InterruptedExport(PathBuf),
     /// A snapshot was copied over the data file.
     #[error(
-        "{} was replaced with a snapshot or a Go etcd database, which does not match this member's WAL. Make a new data directory from that \
-         file with `etcdutl snapshot restore`",
+        "{} was replaced with a snapshot or a Go etcd database, which does not match this member's \
+         WAL. Make a new data directory from that file with `etcdutl snapshot restore`",
         .0.display()
     )]
     ReplacedDataFile(PathBuf),
@@ -134,7 +154,8 @@ pub fn inspect_data_dir(data_dir: &Path) -> Result<Contents, DataDirError> {
     Ok(contents)
 }
 
-/// Deletes the output of unfinished conversions. The caller must hold the lock of the data directory.
+/// Deletes the output of unfinished conversions. The caller must hold the lock of the data
+/// directory.
 pub fn clear_staging(data_dir: &Path) -> Result<(), DiskError> {
     [Staging::import(data_dir), Staging::export(data_dir)].iter().try_for_each(Staging::clear)
 }
@@ -148,15 +169,22 @@ mod tests {
         let root = tempfile::tempdir().expect("create temp dir");
         let data = root.path().join("m1");
         std::os::unix::fs::symlink(root.path(), root.path().join("link")).expect("create symlink");
-        let resolve = |wal: &str| resolve_wal_dir(&data, &root.path().join(wal)).map_err(|error| error.to_string());
+        let resolve = |wal: &str| {
+            resolve_wal_dir(&data, &root.path().join(wal)).map_err(|error| error.to_string())
+        };
         for default_path in ["m1", "m1/", "m1/log", "m1/member/wal", "link/m1/member/wal"] {
             assert_eq!(resolve(default_path), Ok(None), "{default_path}");
         }
         for separate in ["fast", "m10", "m1/fast", "link/fast/m1"] {
             assert_eq!(resolve(separate), Ok(Some(root.path().join(separate))), "{separate}");
         }
-        for conflicting in ["m1/data", "m1/log/m1", "m1/member/log", "m1/../m1/data", "fast/../m1/fast/../data"] {
-            assert!(resolve(conflicting).is_err_and(|error| error.contains("conflicts with")), "{conflicting}");
+        for conflicting in
+            ["m1/data", "m1/log/m1", "m1/member/log", "m1/../m1/data", "fast/../m1/fast/../data"]
+        {
+            assert!(
+                resolve(conflicting).is_err_and(|error| error.contains("conflicts with")),
+                "{conflicting}"
+            );
         }
     }
 
@@ -171,14 +199,24 @@ mod tests {
             ("never joined", &["member/lock"], DirContents::Empty),
             ("begun", &["data/keyspace.data"], DirContents::Quorate),
             ("etcd", &["member/snap/db"], DirContents::Foreign("Go etcd data (member)".to_owned())),
-            ("log", &["log", "quorate-log"], DirContents::Foreign("WAL directory data (quorate-log)".to_owned())),
-            ("zookeeper", &["version-2"], DirContents::Foreign("ZooKeeper data (version-2)".to_owned())),
+            (
+                "log",
+                &["log", "quorate-log"],
+                DirContents::Foreign("WAL directory data (quorate-log)".to_owned()),
+            ),
+            (
+                "zookeeper",
+                &["version-2"],
+                DirContents::Foreign("ZooKeeper data (version-2)".to_owned()),
+            ),
             ("else", &["thesis.tex"], DirContents::Unrelated("thesis.tex".to_owned())),
         ] {
             let dir = root.path().join(sub);
             for name in names {
                 let path = dir.join(name);
-                fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(&path, "")).unwrap();
+                fs::create_dir_all(path.parent().unwrap())
+                    .and_then(|()| fs::write(&path, ""))
+                    .unwrap();
             }
             assert_eq!(contents(&dir), expected, "{sub}");
         }

@@ -1,4 +1,5 @@
-//! etcdutl's operations on one database file: a snapshot, or `member/snap/db` of a stopped Go etcd or Quorate member.
+//! etcdutl's operations on one database file: a snapshot, or `member/snap/db` of a stopped Go etcd
+//! or Quorate member.
 
 mod inspect;
 mod rewrite;
@@ -27,11 +28,15 @@ pub enum DatabaseError {
     InUse(PathBuf),
     #[error("stat {}: no such file or directory", .0.display())]
     Missing(PathBuf),
-    #[error("{} has Quorate's format, which no version of Go etcd reads; convert its data directory with `quorate to-etcd` first", .0.display())]
+    #[error("{} has Quorate's format, which no version of Go etcd reads; convert its data directory \
+         with `quorate to-etcd` first", .0.display())]
     QuorateFormat(PathBuf),
     #[error("{} is an incomplete Quorate data file; copy it again while the member is stopped", .0.display())]
     Incomplete(PathBuf),
-    #[error("cannot detect storage schema version: missing term information; start the member with etcd 3.5 once")]
+    #[error(
+        "cannot detect storage schema version: missing term information; start the member with \
+         etcd 3.5 once"
+    )]
     NoStorageVersion,
     #[error("cannot create migration plan: version \"{0}\" is not supported")]
     UnknownVersion(Version),
@@ -63,7 +68,9 @@ impl Database {
     pub fn open(path: &Path) -> Result<Database, DatabaseError> {
         // `member/snap/db` may be only an excerpt of the member's data file.
         let path = match path.ancestors().nth(3) {
-            Some(data_dir) if path.ends_with("member/snap/db") => Layout::current(data_dir).data_file(),
+            Some(data_dir) if path.ends_with("member/snap/db") => {
+                Layout::current(data_dir).data_file()
+            }
             _ => path.to_owned(),
         };
         Database::lock(&path, |path| File::open(path), File::try_lock_shared)
@@ -92,9 +99,11 @@ impl Database {
         }
         // Go etcd locks the database itself, and Quorate a file in the directory above it.
         let member_lock = path.with_file_name("../lock");
-        let lock_path = if is_data_file(path) && member_lock.is_file() { &member_lock } else { path };
+        let lock_path =
+            if is_data_file(path) && member_lock.is_file() { &member_lock } else { path };
         let file = open(lock_path).map_err(io_error("open", lock_path))?;
-        let inode = |metadata: io::Result<fs::Metadata>| metadata.map(|metadata| metadata.ino()).ok();
+        let inode =
+            |metadata: io::Result<fs::Metadata>| metadata.map(|metadata| metadata.ino()).ok();
         match try_lock(&file) {
             // A defragmentation may have replaced the file since it was opened.
             Ok(()) if inode(file.metadata()) == inode(fs::metadata(lock_path)) => {
@@ -115,7 +124,10 @@ struct Buckets<'a> {
 impl Buckets<'_> {
     fn open(path: &Path) -> Result<Buckets<'_>, DatabaseError> {
         let file = BoltFile::open(File::open(path).map_err(io_error("open", path))?);
-        let buckets = Buckets { path, file: file.map_err(|source| GoFileError::Bolt { path: path.to_owned(), source })? };
+        let buckets = Buckets {
+            path,
+            file: file.map_err(|source| GoFileError::Bolt { path: path.to_owned(), source })?,
+        };
         if buckets.names()?.iter().any(|name| name == crate::excerpt::MARKER_BUCKET) {
             return Err(GoFileError::Excerpt(path.to_owned()).into());
         }
@@ -124,15 +136,23 @@ impl Buckets<'_> {
 
     fn names(&self) -> Result<Vec<Bytes>, GoFileError> {
         let mut rows = self.file.rows(&self.file.root());
-        let names = std::iter::from_fn(|| rows.next().transpose()).map(|row| row.map(|row| row.key));
-        names.collect::<Result<_, _>>().map_err(|source| GoFileError::Bolt { path: self.path.to_owned(), source })
+        let names =
+            std::iter::from_fn(|| rows.next().transpose()).map(|row| row.map(|row| row.key));
+        names
+            .collect::<Result<_, _>>()
+            .map_err(|source| GoFileError::Bolt { path: self.path.to_owned(), source })
     }
 
     /// Visits the keys and values of a bucket in order.
-    fn scan(&self, name: &[u8], mut visit: impl FnMut(Bytes, Bytes) -> Result<(), DatabaseError>) -> Result<(), DatabaseError> {
+    fn scan(
+        &self,
+        name: &[u8],
+        mut visit: impl FnMut(Bytes, Bytes) -> Result<(), DatabaseError>,
+    ) -> Result<(), DatabaseError> {
         let bolt_error = |source| GoFileError::Bolt { path: self.path.to_owned(), source };
         let not_etcd = || GoFileError::NotEtcd(self.path.to_owned());
-        let mut rows = self.file.rows(&self.file.bucket(name).map_err(bolt_error)?.ok_or_else(not_etcd)?);
+        let mut rows =
+            self.file.rows(&self.file.bucket(name).map_err(bolt_error)?.ok_or_else(not_etcd)?);
         while let Some(row) = rows.next().map_err(bolt_error)? {
             let Value::Bytes(value) = row.value else { return Err(not_etcd().into()) };
             visit(row.key, value)?;

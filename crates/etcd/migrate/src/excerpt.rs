@@ -1,4 +1,5 @@
-//! Encodes a few keys as an etcd database file, for programs that read them with Go etcd's `mvcc` package.
+//! Encodes a few keys as an etcd database file, for programs that read them with Go etcd's `mvcc`
+//! package.
 
 use crate::bolt::Writer;
 use etcd_wire::backend::KEY_BUCKET;
@@ -16,7 +17,11 @@ pub fn encode(keys: &[KeyValue]) -> io::Result<Vec<u8>> {
     writer.bucket(KEY_BUCKET.as_bytes())?;
     for (sub, kv) in (0..).zip(keys) {
         let mut row = Vec::new();
-        let length = etcd_row(Revision::new(kv.mod_revision, sub), &KeyChange::Put(KeyValue { lease: 0, ..kv }), &mut row);
+        let length = etcd_row(
+            Revision::new(kv.mod_revision, sub),
+            &KeyChange::Put(KeyValue { lease: 0, ..kv }),
+            &mut row,
+        );
         writer.put(&row[..length], &row[length..])?;
     }
     writer.bucket(b"meta")?;

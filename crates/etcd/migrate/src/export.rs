@@ -62,13 +62,17 @@ pub fn write_snapshot_file(data: &DataFile, path: &Path) -> Result<(), ExportErr
 }
 
 /// Writes all buckets row by row. The caller must finish the returned writer.
-pub fn write_database<W: Write>(reader: &mut DataFileExportReader, mut writer: Writer<W>) -> Result<Writer<W>, ExportError> {
+pub fn write_database<W: Write>(
+    reader: &mut DataFileExportReader,
+    mut writer: Writer<W>,
+) -> Result<Writer<W>, ExportError> {
     for bucket in before_keys(reader.head()) {
         write_bucket(&mut writer, &bucket)?;
     }
     writer.bucket(KEY_BUCKET.as_bytes())?;
     let mut row = Vec::new();
-    let mut compaction = CompactionCheck { compacted: reader.head().compacted, ..CompactionCheck::default() };
+    let mut compaction =
+        CompactionCheck { compacted: reader.head().compacted, ..CompactionCheck::default() };
     while let Some((revision, change)) = reader.next_change()? {
         compaction.record(revision.main, &change);
         row.clear();
@@ -87,7 +91,8 @@ fn write_bucket<W: Write>(writer: &mut Writer<W>, bucket: &EncodedBucket) -> io:
     bucket.rows.iter().try_for_each(|(key, value)| writer.put(key, value))
 }
 
-/// Detects rows that the last compaction has yet to remove. The data file does not record its progress.
+/// Detects rows that the last compaction has yet to remove. The data file does not record its
+/// progress.
 #[derive(Default)]
 struct CompactionCheck {
     compacted: i64,
@@ -118,7 +123,8 @@ impl CompactionCheck {
     fn must_resume(mut self) -> bool {
         self.key_hashes.sort_unstable();
         let has_old_version = self.key_hashes.windows(2).any(|pair| pair[0] == pair[1]);
-        // Older Go versions take their revision only from the last row or a finished compaction (etcd-io/etcd#17780).
+        // Older Go versions take their revision only from the last row or a finished compaction
+        // (etcd-io/etcd#17780).
         (self.has_old_tombstone || has_old_version) && self.last_revision >= self.compacted
     }
 }
@@ -139,22 +145,44 @@ mod tests {
         machine.flushed();
 
         let writer = Writer::new(io::Cursor::new(Vec::new())).unwrap();
-        let bytes = write_database(&mut file.export_reader().unwrap(), writer).unwrap().finish().unwrap().into_inner();
-        ["scheduledCompactRev", "finishedCompactRev"].map(|key| String::from_utf8_lossy(&bytes).contains(key))
+        let bytes = write_database(&mut file.export_reader().unwrap(), writer)
+            .unwrap()
+            .finish()
+            .unwrap()
+            .into_inner();
+        ["scheduledCompactRev", "finishedCompactRev"]
+            .map(|key| String::from_utf8_lossy(&bytes).contains(key))
     }
 
     #[test]
     fn compaction_is_exported_as_finished_only_after_the_sweep() {
         let dir = tempfile::tempdir().unwrap();
-        let opened = open_keyspace(Disk::real(dir.path()), LogOptions::default(), DataFileCacheSizes::default());
+        let opened = open_keyspace(
+            Disk::real(dir.path()),
+            LogOptions::default(),
+            DataFileCacheSizes::default(),
+        );
         let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
-        let mut machine =
-            blank.create_keyspace(identity, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap().machine;
+        let mut machine = blank
+            .create_keyspace(
+                identity,
+                HardState::default(),
+                Vec::new(),
+                DataFileCacheSizes::default(),
+            )
+            .unwrap()
+            .machine;
 
-        let puts = ["a", "b", "a", "a"].map(|key| Command::Put(PutRequest { key: key.into(), ..Default::default() }));
-        for command in puts.into_iter().chain([Command::Compact(CompactRequest { revision: 4, physical: false })]) {
-            machine.apply(Position::new(1, machine.applied().index + 1), command, &mut Vec::new()).unwrap();
+        let puts = ["a", "b", "a", "a"]
+            .map(|key| Command::Put(PutRequest { key: key.into(), ..Default::default() }));
+        for command in puts
+            .into_iter()
+            .chain([Command::Compact(CompactRequest { revision: 4, physical: false })])
+        {
+            machine
+                .apply(Position::new(1, machine.applied().index + 1), command, &mut Vec::new())
+                .unwrap();
         }
         assert_eq!(exported_markers(&mut machine), [true, false]);
         while machine.sweep(1_000) {}
@@ -166,7 +194,8 @@ mod tests {
         for (revisions, expected) in [([4, 5], true), ([5, 6], false), ([3, 4], false)] {
             let mut compaction = CompactionCheck { compacted: 5, ..CompactionCheck::default() };
             for revision in revisions {
-                compaction.record(revision, &KeyChange::Delete { key: format!("key{revision}").into() });
+                compaction
+                    .record(revision, &KeyChange::Delete { key: format!("key{revision}").into() });
             }
             assert_eq!(compaction.must_resume(), expected, "{revisions:?}");
         }

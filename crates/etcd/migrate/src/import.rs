@@ -1,5 +1,5 @@
-//! Imports the data directory of a stopped Go etcd member on first start. The member keeps its ID, keys, term, vote and every
-//! synced entry.
+//! Imports the data directory of a stopped Go etcd member on first start. The member keeps its ID,
+//! keys, term, vote and every synced entry.
 //!
 //! ```text
 //!   member/snap/db ─── keys, leases, alarms ──────┐
@@ -8,10 +8,11 @@
 //!                └── entries, term, vote ─────────┘
 //! ```
 //!
-//! Unrecognized data aborts startup and leaves the directory unchanged. [`Staging`] makes the switch crash-safe.
+//! Unrecognized data aborts startup and leaves the directory unchanged. [`Staging`] makes the
+//! switch crash-safe.
 //!
-//! Go etcd stores the membership twice: the v2 store is authoritative in 3.5, and the backend since 3.6. If the
-//! membership is ambiguous, startup fails.
+//! Go etcd stores the membership twice: the v2 store is authoritative in 3.5, and the backend since
+//! 3.6. If the membership is ambiguous, startup fails.
 
 mod error;
 mod membership;
@@ -25,7 +26,9 @@ use crate::backend::{GoFile, GoFileError};
 use crate::staging::{self, Staging};
 use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, StateMachine, Ticket};
 use etcd_storage::layout::{Layout, MEMBER};
-use etcd_storage::{DIR_IDS_FILE, DataFileCacheSizes, MARKER, OpenOutcome, PendingRestore, open_keyspace};
+use etcd_storage::{
+    DIR_IDS_FILE, DataFileCacheSizes, MARKER, OpenOutcome, PendingRestore, open_keyspace,
+};
 use etcd_wire::backend::BackendStateWithoutKeys;
 use etcd_wire::codec;
 use etcd_wire::version::{UnsupportedVersion, Version, check_supported, storage_version};
@@ -37,7 +40,8 @@ use storage::{Disk, DiskError, FileLock, Identity, LogOptions};
 use tracing::info;
 use wal::GoLogSummary;
 
-/// Imports by earlier releases keep the marker here until the last step, after moving `LEGACY_PARTS` into the data directory.
+/// Imports by earlier releases keep the marker here until the last step, after moving
+/// `LEGACY_PARTS` into the data directory.
 const LEGACY_MARKER: &str = ".importing/new/quorate";
 const LEGACY_PARTS: [&str; 3] = ["log", "data", "lock"];
 
@@ -48,8 +52,10 @@ const BATCH_BYTES: usize = 8 << 20;
 
 /// Whether a crash interrupted an import after Go etcd's files were set aside.
 pub(crate) fn is_interrupted(data_dir: &Path) -> bool {
-    let by_earlier_release = data_dir.join(LEGACY_MARKER).is_file() && data_dir.join("data").is_dir();
-    Staging::import(data_dir).is_interrupted() || by_earlier_release && !data_dir.join(MEMBER).is_dir()
+    let by_earlier_release =
+        data_dir.join(LEGACY_MARKER).is_file() && data_dir.join("data").is_dir();
+    Staging::import(data_dir).is_interrupted()
+        || by_earlier_release && !data_dir.join(MEMBER).is_dir()
 }
 
 /// Completes an interrupted import.
@@ -73,8 +79,8 @@ pub enum V2Keys {
     Discard,
 }
 
-/// Imports the data of the Go member in the data directory. `go_release` is that of its peers, and [stamps](codec::stamp) the
-/// entries that it has not applied.
+/// Imports the data of the Go member in the data directory. `go_release` is that of its peers, and
+/// [stamps](codec::stamp) the entries that it has not applied.
 pub fn import_data_dir(
     data_dir: &Path,
     wal_dir: Option<&Path>,
@@ -102,11 +108,16 @@ pub fn import_data_dir(
     }
     let backup = staging.commit()?;
     staging::remove(&data_dir.join(DIR_IDS_FILE))?;
-    info!("imported {identity}: applied entry {applied}, last entry {last}; Go etcd's files are kept in {}", backup.display());
+    info!(
+        "imported {identity}: applied entry {applied}, last entry {last}; Go etcd's files are kept \
+         in {}",
+        backup.display()
+    );
     Ok(())
 }
 
-/// Checks that the version of Go etcd's data is supported. Changes nothing, and works while Go etcd is running.
+/// Checks that the version of Go etcd's data is supported. Changes nothing, and works while Go etcd
+/// is running.
 pub fn preflight(data_dir: &Path) -> Result<(), ImportError> {
     match GoFile::open(&data_dir.join("member/snap/db")) {
         Ok(file) => Ok(check_version(data_dir, &file.contents)?),
@@ -116,8 +127,8 @@ pub fn preflight(data_dir: &Path) -> Result<(), ImportError> {
     }
 }
 
-/// Returns the oldest Go etcd that can run on a stopped Go member's data directory. It must support the cluster version in the
-/// database, and each one in the unapplied entries.
+/// Returns the oldest Go etcd that can run on a stopped Go member's data directory. It must support
+/// the cluster version in the database, and each one in the unapplied entries.
 pub fn required_version(data_dir: &Path) -> Result<Version, ImportError> {
     let contents = GoFile::open(&data_dir.join("member/snap/db"))?.contents;
     let log = GoLogSummary::read(&data_dir.join("member/wal"))?;
@@ -134,7 +145,10 @@ pub fn required_version(data_dir: &Path) -> Result<Version, ImportError> {
 }
 
 /// Rejects the database of an etcd that is newer than supported.
-fn check_version(data_dir: &Path, contents: &BackendStateWithoutKeys) -> Result<(), UnsupportedVersion> {
+fn check_version(
+    data_dir: &Path,
+    contents: &BackendStateWithoutKeys,
+) -> Result<(), UnsupportedVersion> {
     let mut versions = contents.storage_version.iter().chain(&contents.cluster_version);
     versions.try_for_each(|version| check_data_version(data_dir, version))
 }
@@ -143,23 +157,27 @@ fn check_data_version(data_dir: &Path, version: &str) -> Result<(), UnsupportedV
     check_supported(format_args!("the data directory {}", data_dir.display()), version)
 }
 
-/// Locks the database file. This fails if Go etcd is running, and prevents it from starting during the import.
+/// Locks the database file. This fails if Go etcd is running, and prevents it from starting during
+/// the import.
 fn lock(data_dir: &Path) -> Result<FileLock, ImportError> {
     let path = data_dir.join(MEMBER).join("snap/db");
-    match FileLock::exclusive(FileLock::open_for_exclusive(&path).map_err(io_error("open", &path))?) {
+    match FileLock::exclusive(FileLock::open_for_exclusive(&path).map_err(io_error("open", &path))?)
+    {
         Ok(locked) => Ok(locked),
         Err(TryLockError::WouldBlock) => Err(ImportError::Running(data_dir.to_owned())),
         Err(TryLockError::Error(source)) => Err(io_error("lock", &path)(source)),
     }
 }
 
-/// Durably builds the new member in the staging directory. Returns its identity, last applied entry and last log entry.
+/// Durably builds the new member in the staging directory. Returns its identity, last applied entry
+/// and last log entry.
 fn build_member(
     data_dir: &Path,
     v2_keys: V2Keys,
     go_release: Option<GoRelease>,
 ) -> Result<(Identity, Position, Position), ImportError> {
-    let incompatible = |detail: String| ImportError::Incompatible { dir: data_dir.to_owned(), detail };
+    let incompatible =
+        |detail: String| ImportError::Incompatible { dir: data_dir.to_owned(), detail };
     let member_dir = data_dir.join(MEMBER);
     let mut db = GoFile::open(&member_dir.join("snap/db"))?;
     let contents = &mut db.contents;
@@ -173,9 +191,10 @@ fn build_member(
             log.last()
         ))
     })?;
-    // etcd 3.4 stores no term, and updates the index only when keys change, so leases and members may be newer than the index.
-    // Replaying those commands is idempotent.
-    let is_exact = contents.applied.epoch != 0 && (contents.applied == applied || !has_only_bootstrap_entries(&log, index)?);
+    // etcd 3.4 stores no term, and updates the index only when keys change, so leases and members
+    // may be newer than the index. Replaying those commands is idempotent.
+    let is_exact = contents.applied.epoch != 0
+        && (contents.applied == applied || !has_only_bootstrap_entries(&log, index)?);
     if is_exact && contents.applied != applied {
         return Err(incompatible(format!(
             "the database is at entry {}, but the WAL has entry {applied} at that index",
@@ -195,7 +214,13 @@ fn build_member(
     let hard_state = HardState { committed: first, ..log.hard_state };
     let mut failure = None;
     let mut chunks = db.chunks(&mut failure)?;
-    let result = blank.import_keyspace(identity, hard_state, &mut chunks, base, DataFileCacheSizes::default());
+    let result = blank.import_keyspace(
+        identity,
+        hard_state,
+        &mut chunks,
+        base,
+        DataFileCacheSizes::default(),
+    );
     drop(chunks);
     if let Some(error) = failure {
         return Err(error.into());
@@ -209,19 +234,28 @@ fn build_member(
     let mut batch: Vec<Entry> = Vec::new();
     let mut bytes = 0;
     let mut after = base;
-    let mut write = |entries: Vec<Entry>, hard_state: Option<HardState>| -> Result<(), ImportError> {
-        let last = entries.last().map_or(after, |last| last.position);
-        target.write(&[Persist { ticket: Ticket(0), hard_state, append: Some(Append { after, entries }) }])?;
-        after = last;
-        Ok(())
-    };
+    let mut write =
+        |entries: Vec<Entry>, hard_state: Option<HardState>| -> Result<(), ImportError> {
+            let last = entries.last().map_or(after, |last| last.position);
+            target.write(&[Persist {
+                ticket: Ticket(0),
+                hard_state,
+                append: Some(Append { after, entries }),
+            }])?;
+            after = last;
+            Ok(())
+        };
     if first < log.last() {
         log.entries(first + 1..=log.last(), |mut entry| {
             if entry.position.index > index {
-                // An unapplied entry must be decodable, because a member cannot skip an entry that its peers apply.
-                let decoded = codec::decode(&entry)
-                    .map_err(|error| incompatible(format!("cannot decode WAL entry {}: {error}", entry.position)))?;
-                if let Some(Command::ClusterVersion(version)) = decoded.command.as_ref().map(Command::inner) {
+                // An unapplied entry must be decodable, because a member cannot skip an entry that
+                // its peers apply.
+                let decoded = codec::decode(&entry).map_err(|error| {
+                    incompatible(format!("cannot decode WAL entry {}: {error}", entry.position))
+                })?;
+                if let Some(Command::ClusterVersion(version)) =
+                    decoded.command.as_ref().map(Command::inner)
+                {
                     check_data_version(data_dir, version)?;
                 }
                 if entry.kind == EntryKind::Command
@@ -239,7 +273,10 @@ fn build_member(
             Ok(())
         })?;
     }
-    write(batch, Some(HardState { committed: log.hard_state.committed.max(index), ..log.hard_state }))?;
+    write(
+        batch,
+        Some(HardState { committed: log.hard_state.committed.max(index), ..log.hard_state }),
+    )?;
     let last = target.last();
     target.close()?;
     Ok((identity, applied, last))
@@ -247,12 +284,16 @@ fn build_member(
 
 /// Returns the index after which applied entries are kept for lagging or new members.
 ///
-/// With users or alarms, the effect of an entry depends on the patch release that applied it, which Go etcd does not record. Such
-/// entries are not kept, so a member that lacks them gets a snapshot.
-fn catch_up_base(log: &GoLogSummary, contents: &BackendStateWithoutKeys) -> Result<u64, ImportError> {
+/// With users or alarms, the effect of an entry depends on the patch release that applied it, which
+/// Go etcd does not record. Such entries are not kept, so a member that lacks them gets a snapshot.
+fn catch_up_base(
+    log: &GoLogSummary,
+    contents: &BackendStateWithoutKeys,
+) -> Result<u64, ImportError> {
     let applied = contents.applied.index;
     let first = applied.saturating_sub(CATCH_UP_ENTRIES).max(replay_base(log)?.index);
-    let mut depends_on_release = contents.auth != AuthStore::default() || !contents.alarms.is_empty();
+    let mut depends_on_release =
+        contents.auth != AuthStore::default() || !contents.alarms.is_empty();
     if first < applied && !depends_on_release {
         log.entries(first + 1..=applied, |entry| {
             let command = codec::decode(&entry).ok().and_then(|decoded| decoded.command);
@@ -263,18 +304,20 @@ fn catch_up_base(log: &GoLogSummary, contents: &BackendStateWithoutKeys) -> Resu
     Ok(if depends_on_release { applied.max(first) } else { first })
 }
 
-/// Returns the position after which the log records every change. In a restored cluster, keys predate the first command: the log
-/// starts with membership entries, followed by a snapshot record. Members that join later need a snapshot to receive those keys.
+/// Returns the position after which the log records every change. In a restored cluster, keys
+/// predate the first command: the log starts with membership entries, followed by a snapshot
+/// record. Members that join later need a snapshot to receive those keys.
 fn replay_base(log: &GoLogSummary) -> Result<Position, ImportError> {
-    let first = log.snapshots.first().copied().filter(|first| log.position(first.index) == Some(*first));
+    let first =
+        log.snapshots.first().copied().filter(|first| log.position(first.index) == Some(*first));
     match first {
         Some(restored) if has_only_bootstrap_entries(log, restored.index)? => Ok(restored),
         _ => Ok(log.base()),
     }
 }
 
-/// Whether the log up to `index` contains only the bootstrap membership entries. This is the case after a restore by etcdctl 3.4,
-/// which leaves the term written by etcd 3.5 in the database.
+/// Whether the log up to `index` contains only the bootstrap membership entries. This is the case
+/// after a restore by etcdctl 3.4, which leaves the term written by etcd 3.5 in the database.
 fn has_only_bootstrap_entries(log: &GoLogSummary, index: u64) -> Result<bool, ImportError> {
     if log.base() != Position::ZERO {
         return Ok(false);

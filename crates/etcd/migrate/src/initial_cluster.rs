@@ -11,7 +11,11 @@ use std::net::SocketAddr;
 pub struct NotInCluster(pub String);
 
 /// Checks that `cluster` lists the member `name` with the peer URLs that it advertises.
-pub fn check_member(cluster: &[MemberSpec], name: &str, advertised: &[Url]) -> Result<(), NotInCluster> {
+pub fn check_member(
+    cluster: &[MemberSpec],
+    name: &str,
+    advertised: &[Url],
+) -> Result<(), NotInCluster> {
     let Some(member) = cluster.iter().find(|member| member.name == name) else {
         let mut names: Vec<&str> = cluster.iter().map(|member| member.name.as_str()).collect();
         names.sort_unstable();
@@ -21,16 +25,22 @@ pub fn check_member(cluster: &[MemberSpec], name: &str, advertised: &[Url]) -> R
         let join = |urls: &[Url]| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
         let listed = join(&member.peer_urls);
         let advertised = join(advertised);
-        return Err(NotInCluster(format!("it lists {name}={listed}, but --initial-advertise-peer-urls is {advertised}")));
+        return Err(NotInCluster(format!(
+            "it lists {name}={listed}, but --initial-advertise-peer-urls is {advertised}"
+        )));
     }
     Ok(())
 }
 
-/// Whether both lists are equally long, and each URL has a match with the same scheme, the same port and a common address. etcd
-/// compares them this way: `localhost` matches `127.0.0.1`, and `[::1]` matches `[0:0:0:0:0:0:0:1]`. Host names that differ only in
-/// case or in a trailing dot match, even if they do not resolve.
+/// Whether both lists are equally long, and each URL has a match with the same scheme, the same
+/// port and a common address. etcd compares them this way: `localhost` matches `127.0.0.1`, and
+/// `[::1]` matches `[0:0:0:0:0:0:0:1]`. Host names that differ only in case or in a trailing dot
+/// match, even if they do not resolve.
 pub fn urls_match(one: &[Url], other: &[Url]) -> bool {
-    one.len() == other.len() && one.iter().all(|url| other.contains(url) || other.iter().any(|other| url_matches(url, other)))
+    one.len() == other.len()
+        && one
+            .iter()
+            .all(|url| other.contains(url) || other.iter().any(|other| url_matches(url, other)))
 }
 
 /// Returns the first host name that does not currently resolve.
@@ -50,7 +60,8 @@ fn url_matches(one: &Url, other: &Url) -> bool {
 }
 
 fn is_same_name(one: &Url, other: &Url) -> bool {
-    let (Address::Tcp { host: one, port }, Address::Tcp { host: other, port: other_port }) = (one.address(), other.address())
+    let (Address::Tcp { host: one, port }, Address::Tcp { host: other, port: other_port }) =
+        (one.address(), other.address())
     else {
         return false;
     };
@@ -72,7 +83,11 @@ mod tests {
     fn equivalent_urls_match() {
         let urls = |text: &str| Url::parse_list(text).unwrap();
         for (one, other, same) in [
-            ("http://127.0.0.1:1,http://127.0.0.2:2", "http://127.0.0.2:2,http://127.0.0.1:1", true),
+            (
+                "http://127.0.0.1:1,http://127.0.0.2:2",
+                "http://127.0.0.2:2,http://127.0.0.1:1",
+                true,
+            ),
             ("http://[::1]:1", "http://[0:0:0:0:0:0:0:1]:1", true),
             ("http://127.0.0.1:1", "http://127.0.0.1:2", false),
             ("http://127.0.0.1:1", "https://127.0.0.1:1", false),

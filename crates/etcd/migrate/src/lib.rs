@@ -1,4 +1,5 @@
-//! Offline operations on etcd data. The server calls them at startup; the command-line tools call them on stopped members.
+//! Offline operations on etcd data. The server calls them at startup; the command-line tools call
+//! them on stopped members.
 //!
 //! | task | module |
 //! |---|---|

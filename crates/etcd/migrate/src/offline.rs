@@ -3,7 +3,8 @@
 use crate::salvage_hint;
 use etcd_storage::layout::{Contents, Layout, LayoutError, migrate};
 use etcd_storage::{
-    ConfiguredWalDir, DataFileCacheSizes, LOG_MARKER, MARKER, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir, open_keyspace,
+    ConfiguredWalDir, DataFileCacheSizes, LOG_MARKER, MARKER, MemberDirs, OpenError, OpenOutcome,
+    OpenedMemberDir, open_keyspace,
 };
 use runtime::clock::random_u64;
 use rustix::process::geteuid;
@@ -20,8 +21,9 @@ pub enum OpenStoppedMemberError {
     NoMember(PathBuf),
     /// The member runs as another user.
     #[error(
-        "{} belongs to user {owner}, but this command is running as user {current_uid}, so the member could not read the new files. \
-         Run the command as the owner, for example with `sudo -u '#{owner}'`",
+        "{} belongs to user {owner}, but this command is running as user {current_uid}, so the \
+         member could not read the new files. Run the command as the owner, for example with `sudo \
+         -u '#{owner}'`",
         .dir.display()
     )]
     WrongOwner { dir: PathBuf, owner: u32, current_uid: u32 },
@@ -62,7 +64,8 @@ pub(crate) fn open(
     access: Access,
 ) -> Result<(OpenedMemberDir, Disk), OpenStoppedMemberError> {
     let no_member = || OpenStoppedMemberError::NoMember(data_dir.to_owned());
-    let found = fs::canonicalize(data_dir).and_then(|dir| Ok((fs::metadata(Layout::of(&dir).path(MARKER))?.uid(), dir)));
+    let found = fs::canonicalize(data_dir)
+        .and_then(|dir| Ok((fs::metadata(Layout::of(&dir).path(MARKER))?.uid(), dir)));
     let (owner, dir) = found.map_err(|source| match source.kind() {
         ErrorKind::NotFound | ErrorKind::NotADirectory => no_member(),
         _ => OpenStoppedMemberError::Inaccessible { dir: data_dir.to_owned(), source },
@@ -83,10 +86,16 @@ pub(crate) fn open(
     let disk = if access == Access::Inspect { Disk::preview } else { Disk::real };
     let data = Layout::of(&dir).disk(disk);
     let log = wal_dir.map(|dir| ConfiguredWalDir { disk: disk(dir), generate_id: random_u64 });
-    match open_keyspace(MemberDirs { data: data.clone(), log }, LogOptions::default(), DataFileCacheSizes::default()) {
+    match open_keyspace(
+        MemberDirs { data: data.clone(), log },
+        LogOptions::default(),
+        DataFileCacheSizes::default(),
+    ) {
         Ok(OpenOutcome::Member(store)) => Ok((*store, data)),
         Ok(_) => Err(no_member()),
-        Err(OpenError::WalDirRequired { log, .. }) => Err(OpenStoppedMemberError::SeparateWalDir { dir, log }),
+        Err(OpenError::WalDirRequired { log, .. }) => {
+            Err(OpenStoppedMemberError::SeparateWalDir { dir, log })
+        }
         Err(error) => Err(error.into()),
     }
 }
@@ -106,7 +115,10 @@ mod tests {
     #[test]
     fn root_is_rejected_unless_it_owns_the_directory() {
         let error = check_owner(Path::new("/data/m1"), 105, 0).unwrap_err().to_string();
-        assert!(error.contains("/data/m1 belongs to user 105") && error.contains("sudo -u '#105'"), "{error}");
+        assert!(
+            error.contains("/data/m1 belongs to user 105") && error.contains("sudo -u '#105'"),
+            "{error}"
+        );
         assert!(check_owner(Path::new("/data/m1"), 105, 105).is_ok());
     }
 }

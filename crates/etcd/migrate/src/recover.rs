@@ -1,15 +1,18 @@
-//! Recovers from quorum loss using one surviving member: `--force-new-cluster` and `quorate recover`.
+//! Recovers from quorum loss using one surviving member: `--force-new-cluster` and
+//! `quorate recover`.
 //!
 //! ```text
 //!   log   … applied … committed … last │ empty │ remove m2 │ remove m3 │
 //!         └─ moved into the data file ─────────┘└─ the new log ────────┘
 //! ```
 //!
-//! The member keeps its ID, its cluster ID and the effect of its whole log, which includes every write that it helped to commit. It
-//! gets a new data directory ID ([`consensus::DirIds`]), so if the other members return, they detect the diverged history and stop.
+//! The member keeps its ID, its cluster ID and the effect of its whole log, which includes every
+//! write that it helped to commit. It gets a new data directory ID ([`consensus::DirIds`]), so if
+//! the other members return, they detect the diverged history and stop.
 //!
-//! The data file then skips the revisions of the lost writes. No log reproduces that, so the log before it is discarded: later members
-//! and the backup archive start from a snapshot. A sole member on a copy of its directory takes only this step.
+//! The data file then skips the revisions of the lost writes. No log reproduces that, so the log
+//! before it is discarded: later members and the backup archive start from a snapshot. A sole
+//! member on a copy of its directory takes only this step.
 
 mod quorum;
 mod summary;
@@ -20,7 +23,9 @@ pub use summary::{StoppedMemberSummary, describe};
 use crate::offline::{self, Access, OpenStoppedMemberError};
 use crate::replay::{self, ReplayError};
 use bytes::Bytes;
-use consensus::{Append, DirId, Entry, EntryKind, HardState, Persist, Position, SmallMap, StateMachine, Ticket};
+use consensus::{
+    Append, DirId, Entry, EntryKind, HardState, Persist, Position, SmallMap, StateMachine, Ticket,
+};
 use etcd_storage::layout::Layout;
 use etcd_storage::{DirIdsFile, MembershipFile, OpenError, OpenedMemberDir};
 use etcd_wire::conf_change::ConfChange;
@@ -47,9 +52,10 @@ pub enum RecoverError {
     NotAMember(Identity),
     /// A recovery would split the cluster.
     #[error(
-        "the cluster still has a quorum (running: {0}), and a recovery would split it. Start this member normally, or stop the others first. \
-         If only a proxy accepts connections on their TLS ports, start this member with --force-new-cluster instead. To make a \
-         separate cluster from a copy, use `quorate restore`"
+        "the cluster still has a quorum (running: {0}), and a recovery would split it. Start this \
+         member normally, or stop the others first. If only a proxy accepts connections on their \
+         TLS ports, start this member with --force-new-cluster instead. To make a separate cluster \
+         from a copy, use `quorate restore`"
     )]
     HasQuorum(String),
     #[error(transparent)]
@@ -68,13 +74,19 @@ pub enum RecoverError {
 }
 
 /// Summarizes a stopped member without changing its files.
-pub fn inspect_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<StoppedMemberSummary, RecoverError> {
+pub fn inspect_last_member(
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+) -> Result<StoppedMemberSummary, RecoverError> {
     let (summary, _, _) = open(data_dir, wal_dir, Access::Inspect)?;
     Ok(summary)
 }
 
 /// Durably makes a stopped member the only member of its cluster.
-pub fn recover_last_member(data_dir: &Path, wal_dir: Option<&Path>) -> Result<StoppedMemberSummary, RecoverError> {
+pub fn recover_last_member(
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+) -> Result<StoppedMemberSummary, RecoverError> {
     let (summary, mut store, disk) = open(data_dir, wal_dir, Access::Modify)?;
     if let Some(running) = quorum::running_quorum_offline(&summary).map_err(RecoverError::Probe)? {
         return Err(RecoverError::HasQuorum(running));
@@ -100,9 +112,11 @@ fn wal_modified(dir: &Path) -> Option<SystemTime> {
     segments.flatten().filter_map(|segment| segment.metadata().ok()?.modified().ok()).max()
 }
 
-/// Summarizes the member, using the membership at the end of its log, including uncommitted changes.
+/// Summarizes the member, using the membership at the end of its log, including uncommitted
+/// changes.
 pub fn summarize(store: &OpenedMemberDir) -> Result<StoppedMemberSummary, RecoverError> {
-    let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
+    let mut members: SmallMap<u64, Member> =
+        store.machine.members().map(|member| (member.id, member.clone())).collect();
     let committed = store.recovered.hard_state.committed.max(store.machine.applied().index);
     let mut last_change = 0;
     for_each_unapplied_change(store, |index, change| {
@@ -140,7 +154,10 @@ pub fn summarize(store: &OpenedMemberDir) -> Result<StoppedMemberSummary, Recove
 }
 
 /// Visits the membership changes that have not been applied yet.
-fn for_each_unapplied_change(store: &OpenedMemberDir, mut visit: impl FnMut(u64, MemberChange)) -> Result<(), RecoverError> {
+fn for_each_unapplied_change(
+    store: &OpenedMemberDir,
+    mut visit: impl FnMut(u64, MemberChange),
+) -> Result<(), RecoverError> {
     let reader = store.log.reader();
     let last = store.recovered.last;
     let mut next = store.machine.applied().index + 1;
@@ -149,7 +166,12 @@ fn for_each_unapplied_change(store: &OpenedMemberDir, mut visit: impl FnMut(u64,
         assert!(!entries.is_empty(), "an open log has no gaps");
         next += entries.len() as u64;
         for entry in entries.into_iter().filter(|entry| entry.kind == EntryKind::Configuration) {
-            let invalid = |error| RecoverError::InvalidEntry(format!("cannot decode WAL entry {}: {error}", entry.position));
+            let invalid = |error| {
+                RecoverError::InvalidEntry(format!(
+                    "cannot decode WAL entry {}: {error}",
+                    entry.position
+                ))
+            };
             if let (_, Some(change)) = ConfChange::decode(&entry.data).map_err(invalid)? {
                 visit(entry.position.index, change);
             }
@@ -158,7 +180,8 @@ fn for_each_unapplied_change(store: &OpenedMemberDir, mut visit: impl FnMut(u64,
     Ok(())
 }
 
-/// Skips the revisions that clients may have seen, and removes all other members. Safe to repeat after a crash.
+/// Skips the revisions that clients may have seen, and removes all other members. Safe to repeat
+/// after a crash.
 pub fn remove_other_members(
     summary: &StoppedMemberSummary,
     store: &mut OpenedMemberDir,
@@ -169,8 +192,9 @@ pub fn remove_other_members(
     let member_id = summary.identity.member();
     etcd_storage::ensure_no_data_repair(disk)?;
     let new_dir_id = || DirId::new(random_u64()).expect("the random ID is nonzero");
-    // Change the data directory ID first, so that the old peers are rejected even if a later step fails. Keep their IDs, so that
-    // two independently recovered members detect that they have diverged.
+    // Change the data directory ID first, so that the old peers are rejected even if a later step
+    // fails. Keep their IDs, so that two independently recovered members detect that they have
+    // diverged.
     let (file, dir_ids) = DirIdsFile::open(disk, member_id, new_dir_id())?;
     file.save(&dir_ids.with_dir_id(member_id, new_dir_id()))?;
 
@@ -180,12 +204,18 @@ pub fn remove_other_members(
     let _ = etcd_storage::mark_original(data_dir);
 
     let promote = summary.member.is_learner.then_some(MemberChange::Promote { id: member_id.0 });
-    let changes = promote.into_iter().chain(summary.others.iter().map(|other| MemberChange::Remove { id: other.id }));
+    let changes = promote
+        .into_iter()
+        .chain(summary.others.iter().map(|other| MemberChange::Remove { id: other.id }));
     let entries: Vec<Entry> = (after.index + 1..)
         .zip(changes)
         .map(|(index, change)| {
             let data = ConfChange { id: 0, change }.encode();
-            Entry { position: Position::new(after.epoch, index), kind: EntryKind::Configuration, data }
+            Entry {
+                position: Position::new(after.epoch, index),
+                kind: EntryKind::Configuration,
+                data,
+            }
         })
         .collect();
     let last = entries.last().map_or(after.index, |last| last.position.index);
@@ -197,7 +227,11 @@ pub fn remove_other_members(
     let append = (!entries.is_empty()).then_some(Append { after, entries });
     persist(Persist { ticket: Ticket(0), hard_state: Some(hard_state), append })?;
     // The entries must be durable before they are marked as committed.
-    persist(Persist { ticket: Ticket(0), hard_state: Some(HardState { committed: last, ..hard_state }), append: None })?;
+    persist(Persist {
+        ticket: Ticket(0),
+        hard_state: Some(HardState { committed: last, ..hard_state }),
+        append: None,
+    })?;
     store.recovered = store.log.metadata();
 
     // The operator has chosen this data after all. If a marker stays, the next start names it.
@@ -211,10 +245,11 @@ pub fn remove_other_members(
     Ok(MembershipFile { position: store.log.last(), members, removed }.update(disk)?)
 }
 
-/// Skips the revisions that the original of a copied directory may have used, if this is the cluster's only member. Returns whether
-/// it is. Safe to repeat after a crash.
+/// Skips the revisions that the original of a copied directory may have used, if this is the
+/// cluster's only member. Returns whether it is. Safe to repeat after a crash.
 ///
-/// The data directory ID stays. If the original has gained members since, a new one would make them stop as superseded.
+/// The data directory ID stays. If the original has gained members since, a new one would make them
+/// stop as superseded.
 pub fn continue_on_copy(store: &mut OpenedMemberDir) -> Result<bool, RecoverError> {
     // A member that awaits a repair has peers.
     if store.awaited_snapshot.is_some() || store.recovered.lost.is_some() {
@@ -231,17 +266,27 @@ pub fn continue_on_copy(store: &mut OpenedMemberDir) -> Result<bool, RecoverErro
     Ok(true)
 }
 
-/// Moves the whole log into the data file, and skips revisions there. Returns the new start of the log.
+/// Moves the whole log into the data file, and skips revisions there. Returns the new start of the
+/// log.
 fn skip_lost_revisions(store: &mut OpenedMemberDir) -> Result<Position, RecoverError> {
     // The lost history may have used this term too.
     let epoch = store.recovered.hard_state.epoch + 1;
-    let hard_state = HardState { epoch, vote: Some(store.identity.member()), ..store.recovered.hard_state };
+    let hard_state =
+        HardState { epoch, vote: Some(store.identity.member()), ..store.recovered.hard_state };
 
-    // The result needs a position of its own, or a backup archive that ends at the last entry would continue from there.
+    // The result needs a position of its own, or a backup archive that ends at the last entry would
+    // continue from there.
     let after = store.log.last();
     let position = Position::new(epoch, after.index + 1);
-    let append = Append { after, entries: vec![Entry { position, kind: EntryKind::Command, data: Bytes::new() }] };
-    store.log.write(&[Persist { ticket: Ticket(0), hard_state: Some(hard_state), append: Some(append) }])?;
+    let append = Append {
+        after,
+        entries: vec![Entry { position, kind: EntryKind::Command, data: Bytes::new() }],
+    };
+    store.log.write(&[Persist {
+        ticket: Ticket(0),
+        hard_state: Some(hard_state),
+        append: Some(append),
+    }])?;
     store.log.sync()?;
 
     // The summary counts every learner in the log as a member.
@@ -271,9 +316,12 @@ mod tests {
         let bootstrapped = bootstrap(&[spec(1), spec(2), spec(3)], "token");
         let identity = Identity::of(bootstrapped.cluster_id, bootstrapped.ids["m2"]);
         let before = bootstrapped.hard_state;
-        let opened = open_keyspace(disk.clone(), LogOptions::default(), DataFileCacheSizes::default());
+        let opened =
+            open_keyspace(disk.clone(), LogOptions::default(), DataFileCacheSizes::default());
         let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected a blank directory") };
-        let mut store = blank.create_keyspace(identity, before, bootstrapped.entries, DataFileCacheSizes::default()).unwrap();
+        let mut store = blank
+            .create_keyspace(identity, before, bootstrapped.entries, DataFileCacheSizes::default())
+            .unwrap();
         assert_eq!(summarize(&store).unwrap().others.len(), 2);
         remove_other_members(&summarize(&store).unwrap(), &mut store, &disk, dir.path()).unwrap();
         assert!(summarize(&store).unwrap().is_only_member());
@@ -281,11 +329,18 @@ mod tests {
         assert!(first_revision > 1 && store.recovered.base.index > before.committed);
 
         // Simulate a crash before the commit index was written.
-        let hard_state = HardState { committed: store.recovered.base.index, ..store.recovered.hard_state };
-        store.log.write(&[Persist { ticket: Ticket(0), hard_state: Some(hard_state), append: None }]).unwrap();
+        let hard_state =
+            HardState { committed: store.recovered.base.index, ..store.recovered.hard_state };
+        store
+            .log
+            .write(&[Persist { ticket: Ticket(0), hard_state: Some(hard_state), append: None }])
+            .unwrap();
         store.recovered = store.log.metadata();
         let summary = summarize(&store).unwrap();
-        assert!(summary.others.is_empty() && !summary.is_only_member(), "the removals are not committed yet");
+        assert!(
+            summary.others.is_empty() && !summary.is_only_member(),
+            "the removals are not committed yet"
+        );
         remove_other_members(&summarize(&store).unwrap(), &mut store, &disk, dir.path()).unwrap();
         assert_eq!(store.recovered.hard_state.committed, store.recovered.last);
         assert!(store.machine.revision() > first_revision);

@@ -32,11 +32,16 @@ pub(crate) fn catch_up(machine: &mut Machine, log: &Log) -> Result<(), ReplayErr
     machine.ignore_logins_through(last);
 
     while machine.applied().index < last.index {
-        let entries = reader.read(machine.applied().index + 1, last.index, BATCH_BYTES).map_err(DataError::from)?;
+        let entries = reader
+            .read(machine.applied().index + 1, last.index, BATCH_BYTES)
+            .map_err(DataError::from)?;
         assert!(!entries.is_empty(), "an open log has no gaps");
         for entry in entries {
             let position = entry.position;
-            let invalid = |error: etcd_wire::Malformed| ReplayError::InvalidEntry { position, reason: error.to_string() };
+            let invalid = |error: etcd_wire::Malformed| ReplayError::InvalidEntry {
+                position,
+                reason: error.to_string(),
+            };
             match codec::decode(&entry).map_err(invalid)?.command {
                 Some(mut command) => {
                     command.unshare_minor_values(entry.data.len());
@@ -50,7 +55,8 @@ pub(crate) fn catch_up(machine: &mut Machine, log: &Log) -> Result<(), ReplayErr
     Ok(())
 }
 
-/// Durably continues above every revision that a client can have seen. Only for a cluster's only member.
+/// Durably continues above every revision that a client can have seen. Only for a cluster's only
+/// member.
 pub(crate) fn skip_revisions(machine: &mut Machine) -> Result<(), DataError> {
     machine.skip_revisions(revision_after_restore(machine.revision(), wall()));
     flush(machine)

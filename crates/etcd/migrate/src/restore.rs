@@ -1,5 +1,5 @@
-//! Builds the data directory of a new cluster's member from a snapshot, or from the data directories of another cluster's stopped
-//! members.
+//! Builds the data directory of a new cluster's member from a snapshot, or from the data
+//! directories of another cluster's stopped members.
 //!
 //! ```text
 //!   copies ── duplicate, open ──▶ pick the most recent log ── apply unapplied entries ──▶ state machine
@@ -8,17 +8,19 @@
 //!   data-dir ◀── rename ── data-dir/.restoring/new ◀── snapshot, followed by an empty log ──┘
 //! ```
 //!
-//! Given copies from a majority, the most recent log contains every acknowledged write, by the same argument as the election
-//! restriction.
+//! Given copies from a majority, the most recent log contains every acknowledged write, by the same
+//! argument as the election restriction.
 //!
-//! All members of the new cluster must start from the same state. They cannot coordinate, so their IDs are derived not only from
-//! the URLs and token, but also from the last entry of the old log or the snapshot's checksum. A member that was restored from
-//! other data, or not restored at all, has a different cluster ID and is rejected.
+//! All members of the new cluster must start from the same state. They cannot coordinate, so their
+//! IDs are derived not only from the URLs and token, but also from the last entry of the old log or
+//! the snapshot's checksum. A member that was restored from other data, or not restored at all, has
+//! a different cluster ID and is rejected.
 //!
-//! For the same reason, the revision at which the cluster continues is not chosen here. The members agree on it at their first
-//! start ([`PendingRestore`]).
+//! For the same reason, the revision at which the cluster continues is not chosen here. The members
+//! agree on it at their first start ([`PendingRestore`]).
 //!
-//! A separate WAL directory needs no special handling: the member moves its WAL there on first start.
+//! A separate WAL directory needs no special handling: the member moves its WAL there on first
+//! start.
 
 mod error;
 mod report;
@@ -34,8 +36,9 @@ use bytes::Bytes;
 use consensus::{HardState, NodeId, Position, StateMachine};
 use etcd_storage::layout::Layout;
 use etcd_storage::{
-    DataFileCacheSizes, DirIdsFile, Machine, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir, PendingRestore, ReceiveError,
-    duplicate, duplicate_data_file, duplicate_without_log, is_data_file, is_wal_dir, open_keyspace,
+    DataFileCacheSizes, DirIdsFile, Machine, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir,
+    PendingRestore, ReceiveError, duplicate, duplicate_data_file, duplicate_without_log,
+    is_data_file, is_wal_dir, open_keyspace,
 };
 use etcd_wire::bootstrap::{Bootstrap, FIRST_TERM, MemberSpec, bootstrap};
 use etcd_wire::url::Url;
@@ -50,15 +53,18 @@ const SWEEP_BATCH: usize = 10_000;
 
 #[derive(Debug)]
 pub struct RestoreOptions {
-    /// One snapshot file, or the data directories (and any separate WAL directories) of stopped members of one cluster.
+    /// One snapshot file, or the data directories (and any separate WAL directories) of stopped
+    /// members of one cluster.
     pub copies: Vec<PathBuf>,
     /// Whether to accept a snapshot with a missing or incorrect checksum.
     pub skip_hash_check: bool,
-    /// Whether to accept copies whose separate WAL directory is lost. Such a copy lacks the member's most recent writes.
+    /// Whether to accept copies whose separate WAL directory is lost. Such a copy lacks the
+    /// member's most recent writes.
     pub without_logs: bool,
     /// The member to create.
     pub member: RestoreTarget,
-    /// Amount to add to the revision. If set, the history is compacted at the new revision, and no further one is skipped.
+    /// Amount to add to the revision. If set, the history is compacted at the new revision, and no
+    /// further one is skipped.
     pub bump_revision: Option<i64>,
 }
 
@@ -82,10 +88,16 @@ pub struct RestoreTarget {
 /// Creates a member of a new cluster. The inputs are not modified.
 pub fn restore(options: &RestoreOptions) -> Result<RestoreReport, RestoreError> {
     // Fail fast on a wrong name, before copying anything.
-    check_member(&options.member.initial_cluster, &options.member.name, &options.member.initial_advertise_peer_urls)?;
+    check_member(
+        &options.member.initial_cluster,
+        &options.member.name,
+        &options.member.initial_advertise_peer_urls,
+    )?;
     let scratch = RestoreStagingDir::create_in(&options.member.data_dir)?;
     let RecoveredState { mut machine, origin, from } = match &options.copies[..] {
-        [file] if file.is_file() => RecoveredState::from_snapshot(file, options.skip_hash_check, &scratch)?,
+        [file] if file.is_file() => {
+            RecoveredState::from_snapshot(file, options.skip_hash_check, &scratch)?
+        }
         copies => RecoveredState::from_copies(copies, options.without_logs, &scratch)?,
     };
     if let Some(amount) = options.bump_revision {
@@ -95,17 +107,27 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreReport, RestoreError> 
         flush_if_needed(&mut machine)?;
     }
 
-    let bootstrap = bootstrap(&options.member.initial_cluster, &token(&options.member, &origin, options.bump_revision));
+    let bootstrap = bootstrap(
+        &options.member.initial_cluster,
+        &token(&options.member, &origin, options.bump_revision),
+    );
     let member_id = bootstrap.ids[&options.member.name];
     let base = Position::new(FIRST_TERM, bootstrap.entries.len() as u64);
     // Keep the version, so that the etcd that wrote the data can still take over the new cluster.
     let version = storage_version(machine.status().cluster_version.as_deref()).min(MAX_CLUSTER);
-    machine.rebootstrap(base, members(&options.member.initial_cluster, &bootstrap), version.to_string());
+    machine.rebootstrap(
+        base,
+        members(&options.member.initial_cluster, &bootstrap),
+        version.to_string(),
+    );
     flush(&mut machine)?;
 
     let identity = Identity::of(bootstrap.cluster_id, member_id);
     let mut stream = machine.values().file().stream()?;
-    let restored = create_from_chunks(&scratch.output_dir(), identity, bootstrap.hard_state, || stream.next_chunk(BATCH_BYTES))??;
+    let restored =
+        create_from_chunks(&scratch.output_dir(), identity, bootstrap.hard_state, || {
+            stream.next_chunk(BATCH_BYTES)
+        })??;
     let status = restored.status();
     let hash = match restored.read(keyspace::Query::HashKv { revision: 0 }) {
         Ok(keyspace::KeyspaceResponse::HashKv(hash)) => hash.hash,
@@ -129,20 +151,39 @@ struct RecoveredState {
 }
 
 impl RecoveredState {
-    fn from_copies(copies: &[PathBuf], without_logs: bool, scratch: &RestoreStagingDir) -> Result<RecoveredState, RestoreError> {
+    fn from_copies(
+        copies: &[PathBuf],
+        without_logs: bool,
+        scratch: &RestoreStagingDir,
+    ) -> Result<RecoveredState, RestoreError> {
         if let Some(file) = copies.iter().find(|copy| copy.is_file()) {
             return Err(RestoreError::MixedInputs(file.clone()));
         }
         let (summaries, selected, store) = open_most_recent(copies, without_logs, scratch)?;
         let OpenedMemberDir { log, mut machine, .. } = store;
-        catch_up(&mut machine, &log).map_err(|source| RestoreError::Replay { copy: summaries[selected].path.clone(), source })?;
-        let voters = machine.members().filter(|member| !member.is_learner).map(|member| NodeId(member.id)).collect();
+        catch_up(&mut machine, &log).map_err(|source| RestoreError::Replay {
+            copy: summaries[selected].path.clone(),
+            source,
+        })?;
+        let voters = machine
+            .members()
+            .filter(|member| !member.is_learner)
+            .map(|member| NodeId(member.id))
+            .collect();
         let InputDirSummary { identity, last, .. } = summaries[selected];
         let origin = format!("cluster {:x} after entry {last}", identity.cluster());
-        Ok(RecoveredState { machine, origin, from: RestoredFrom::Copies { summaries, selected, voters } })
+        Ok(RecoveredState {
+            machine,
+            origin,
+            from: RestoredFrom::Copies { summaries, selected, voters },
+        })
     }
 
-    fn from_snapshot(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingDir) -> Result<RecoveredState, RestoreError> {
+    fn from_snapshot(
+        path: &Path,
+        skip_hash_check: bool,
+        scratch: &RestoreStagingDir,
+    ) -> Result<RecoveredState, RestoreError> {
         if is_data_file(path) {
             return RecoveredState::from_data_file(path, skip_hash_check, scratch);
         }
@@ -153,12 +194,17 @@ impl RecoveredState {
         // The identity is arbitrary, because this temporary store is deleted after the restore.
         let identity = Identity::of(0, NodeId(1));
         let result =
-            create_from_chunks(&scratch.path("0"), identity, HardState::default(), || Ok::<_, GoFileError>(chunks.next()))?;
+            create_from_chunks(&scratch.path("0"), identity, HardState::default(), || {
+                Ok::<_, GoFileError>(chunks.next())
+            })?;
         drop(chunks);
         let machine = match (failure, result) {
             (Some(error), _) => return Err(error.into()),
             (None, Err(ReceiveError::Restore(error))) => {
-                return Err(RestoreError::InconsistentSnapshot { path: path.to_owned(), expected: error.expected });
+                return Err(RestoreError::InconsistentSnapshot {
+                    path: path.to_owned(),
+                    expected: error.expected,
+                });
             }
             (None, result) => result?,
         };
@@ -167,8 +213,13 @@ impl RecoveredState {
         Ok(RecoveredState { machine, origin: format!("a snapshot with the checksum {hex}"), from })
     }
 
-    /// Loads a copy of a Quorate member's `member/snap/db`. As with Go etcd, this requires `--skip-hash-check`.
-    fn from_data_file(path: &Path, skip_hash_check: bool, scratch: &RestoreStagingDir) -> Result<RecoveredState, RestoreError> {
+    /// Loads a copy of a Quorate member's `member/snap/db`. As with Go etcd, this requires
+    /// `--skip-hash-check`.
+    fn from_data_file(
+        path: &Path,
+        skip_hash_check: bool,
+        scratch: &RestoreStagingDir,
+    ) -> Result<RecoveredState, RestoreError> {
         let sha256 = checksum(path, skip_hash_check)?;
         let loaded = duplicate_data_file(path, &scratch.path("0"))
             .map_err(|error| RestoreError::DataFile(path.to_owned(), Box::new(error)))?;
@@ -185,13 +236,15 @@ fn open(dirs: impl Into<MemberDirs>) -> Result<OpenOutcome, OpenError> {
     open_keyspace(dirs, LogOptions::default(), DataFileCacheSizes::default())
 }
 
-/// Opens all copies. Returns their summaries, and the index and open store of the one with the most recent log.
+/// Opens all copies. Returns their summaries, and the index and open store of the one with the most
+/// recent log.
 fn open_most_recent(
     copies: &[PathBuf],
     without_logs: bool,
     scratch: &RestoreStagingDir,
 ) -> Result<(Vec<InputDirSummary>, usize, OpenedMemberDir), RestoreError> {
-    let (logs, copies): (Vec<PathBuf>, Vec<PathBuf>) = copies.iter().cloned().partition(|copy| is_wal_dir(copy));
+    let (logs, copies): (Vec<PathBuf>, Vec<PathBuf>) =
+        copies.iter().cloned().partition(|copy| is_wal_dir(copy));
     let mut summaries: Vec<InputDirSummary> = Vec::new();
     let mut best: Option<(usize, OpenedMemberDir)> = None;
     for (index, copy) in copies.iter().enumerate() {
@@ -208,13 +261,22 @@ fn open_most_recent(
         let OpenOutcome::Member(store) = open(dirs).map_err(RestoreError::Copy)? else {
             return Err(RestoreError::NoMember(copy.clone()));
         };
-        let summary =
-            InputDirSummary { path: copy.clone(), identity: store.identity, last: store.log.last(), dir_ids, without_log };
-        if let Some(other) = summaries.iter().find(|other| other.identity.cluster() != summary.identity.cluster()) {
+        let summary = InputDirSummary {
+            path: copy.clone(),
+            identity: store.identity,
+            last: store.log.last(),
+            dir_ids,
+            without_log,
+        };
+        if let Some(other) =
+            summaries.iter().find(|other| other.identity.cluster() != summary.identity.cluster())
+        {
             return Err(RestoreError::ClusterMismatch(Box::new(summary), Box::new(other.clone())));
         }
         for other in &summaries {
-            let diverged = |difference| RestoreError::DivergedHistories(other.path.clone(), copy.clone(), difference);
+            let diverged = |difference| {
+                RestoreError::DivergedHistories(other.path.clone(), copy.clone(), difference)
+            };
             other.dir_ids.merge(&summary.dir_ids).map_err(diverged)?;
         }
         let previous = best.as_ref().map(|&(previous, _)| previous);
@@ -230,15 +292,19 @@ fn open_most_recent(
         summaries.push(summary);
     }
     // The command line requires at least one path, but all of them may be WAL directories.
-    let (selected, store) = best.ok_or_else(|| RestoreError::NoMember(logs.first().cloned().unwrap_or_default()))?;
+    let (selected, store) =
+        best.ok_or_else(|| RestoreError::NoMember(logs.first().cloned().unwrap_or_default()))?;
     store.ensure_wal_complete().map_err(RestoreError::Copy)?;
     Ok((summaries, selected, store))
 }
 
-/// Builds the token from which, together with the URLs, the new IDs are derived. It covers every input that affects the initial
-/// state.
+/// Builds the token from which, together with the URLs, the new IDs are derived. It covers every
+/// input that affects the initial state.
 fn token(member: &RestoreTarget, origin: &str, bump: Option<i64>) -> String {
-    let bump_suffix = bump.map_or_else(|| ", skipping revisions".to_owned(), |amount| format!(", {amount} revisions later"));
+    let bump_suffix = bump.map_or_else(
+        || ", skipping revisions".to_owned(),
+        |amount| format!(", {amount} revisions later"),
+    );
     format!("{} restored from {origin}{bump_suffix}", member.initial_cluster_token)
 }
 
@@ -254,15 +320,17 @@ fn members(cluster: &[MemberSpec], bootstrap: &Bootstrap) -> Vec<Member> {
         .collect()
 }
 
-/// Creates a data directory from snapshot chunks. The outer error is from producing the chunks, the inner one from restoring
-/// them.
+/// Creates a data directory from snapshot chunks. The outer error is from producing the chunks, the
+/// inner one from restoring them.
 fn create_from_chunks<E: Into<RestoreError>>(
     dir: &Path,
     identity: Identity,
     hard_state: HardState,
     mut next: impl FnMut() -> Result<Option<Bytes>, E>,
 ) -> Result<Result<Machine, ReceiveError>, RestoreError> {
-    let OpenOutcome::Blank(blank) = open(Layout::current(dir).disk(Disk::real)).map_err(RestoreError::Copy)? else {
+    let OpenOutcome::Blank(blank) =
+        open(Layout::current(dir).disk(Disk::real)).map_err(RestoreError::Copy)?
+    else {
         panic!("a new directory must be blank")
     };
     let mut failure = None;
@@ -272,7 +340,8 @@ fn create_from_chunks<E: Into<RestoreError>>(
             None
         })
     });
-    let result = blank.restore_keyspace(identity, hard_state, &mut chunks, DataFileCacheSizes::default());
+    let result =
+        blank.restore_keyspace(identity, hard_state, &mut chunks, DataFileCacheSizes::default());
     match failure {
         Some(error) => Err(error.into()),
         None => Ok(result),

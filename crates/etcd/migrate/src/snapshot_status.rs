@@ -30,16 +30,21 @@ pub fn snapshot_status(path: &Path) -> Result<SnapshotStatus, GoFileError> {
         Err(error) => return Err(error),
     }
     let bolt_error = |source| GoFileError::Bolt { path: path.to_owned(), source };
-    let file = File::open(path).map_err(|source| GoFileError::Io { path: path.to_owned(), source })?;
+    let file =
+        File::open(path).map_err(|source| GoFileError::Io { path: path.to_owned(), source })?;
     let file = BoltFile::open(file).map_err(bolt_error)?;
     let mut status = SnapshotStatus { bytes: file.content_bytes(), ..SnapshotStatus::default() };
     let mut buckets = file.rows(&file.root());
     while let Some(bucket_row) = buckets.next().map_err(bolt_error)? {
-        let Value::Bucket(bucket) = bucket_row.value else { return Err(GoFileError::NotEtcd(path.to_owned())) };
+        let Value::Bucket(bucket) = bucket_row.value else {
+            return Err(GoFileError::NotEtcd(path.to_owned()));
+        };
         status.update_hash(&bucket_row.key);
         let mut rows = file.rows(&bucket);
         while let Some(row) = rows.next().map_err(bolt_error)? {
-            let Value::Bytes(value) = row.value else { return Err(GoFileError::NotEtcd(path.to_owned())) };
+            let Value::Bytes(value) = row.value else {
+                return Err(GoFileError::NotEtcd(path.to_owned()));
+            };
             status.update_hash(&row.key);
             status.update_hash(&value);
             status.rows += 1;

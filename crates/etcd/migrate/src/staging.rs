@@ -4,8 +4,8 @@
 //!   build <staging>/member ──▶ rename it to <staging>/complete ──▶ set `member` aside ──▶ rename <staging>/complete to `member`
 //! ```
 //!
-//! After a crash, the conversion starts over if the original is still named `member`. Otherwise only the last rename remains.
-//! Quorate and Go etcd can therefore never both run as this member.
+//! After a crash, the conversion starts over if the original is still named `member`. Otherwise
+//! only the last rename remains. Quorate and Go etcd can therefore never both run as this member.
 
 use etcd_storage::layout::MEMBER;
 use std::fs::{self, File};
@@ -42,7 +42,9 @@ impl Staging<'_> {
 
     /// Whether a crash left only [`Staging::finish`] to do.
     pub(crate) fn is_interrupted(&self) -> bool {
-        self.path.join(COMPLETE).is_dir() && self.data_dir.join(self.backup).exists() && !self.data_dir.join(MEMBER).exists()
+        self.path.join(COMPLETE).is_dir()
+            && self.data_dir.join(self.backup).exists()
+            && !self.data_dir.join(MEMBER).exists()
     }
 
     /// Deletes the staging directory.
@@ -52,7 +54,8 @@ impl Staging<'_> {
 
     /// Replaces `member`. Returns the new path of the original.
     pub(crate) fn commit(&self) -> Result<PathBuf, DiskError> {
-        let backup = self.backup_paths().find(|path| !path.exists()).expect("the iterator is infinite");
+        let backup =
+            self.backup_paths().find(|path| !path.exists()).expect("the iterator is infinite");
         rename(&self.path.join(MEMBER), &self.path.join(COMPLETE))?;
         rename(&self.data_dir.join(MEMBER), &backup).inspect_err(|_| {
             if !backup.exists() {
@@ -66,7 +69,11 @@ impl Staging<'_> {
     pub(crate) fn finish(&self) -> Result<PathBuf, DiskError> {
         rename(&self.path.join(COMPLETE), &self.data_dir.join(MEMBER))?;
         self.clear()?;
-        Ok(self.backup_paths().take_while(|path| path.exists()).last().unwrap_or_else(|| self.data_dir.join(self.backup)))
+        Ok(self
+            .backup_paths()
+            .take_while(|path| path.exists())
+            .last()
+            .unwrap_or_else(|| self.data_dir.join(self.backup)))
     }
 
     /// A directory may be converted more than once, for example after each restore with Go's tools.
@@ -90,14 +97,17 @@ pub(crate) fn copy(from: &Path, to: &Path) -> Result<(), DiskError> {
     // `fs::copy` fails on a volume that refuses chmod.
     let contents = fs::read(from).map_err(disk_error(DiskOperation::Read, from))?;
     let file = permissions::open(File::options().write(true).create(true).truncate(true), to);
-    file.and_then(|mut file| file.write_all(&contents)).map_err(disk_error(DiskOperation::Write, to))?;
+    file.and_then(|mut file| file.write_all(&contents))
+        .map_err(disk_error(DiskOperation::Write, to))?;
     to.ancestors().take(2).try_for_each(sync)
 }
 
 /// Deletes a file or a directory, if it exists.
 pub(crate) fn remove(path: &Path) -> Result<(), DiskError> {
     match if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(disk_error(DiskOperation::Remove, path)(error)),
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            Err(disk_error(DiskOperation::Remove, path)(error))
+        }
         _ => Ok(()),
     }
 }

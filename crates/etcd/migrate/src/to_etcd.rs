@@ -1,4 +1,5 @@
-//! Converts the data directory of a stopped member to Go etcd's format, so that Go etcd can run as that member.
+//! Converts the data directory of a stopped member to Go etcd's format, so that Go etcd can run as
+//! that member.
 //!
 //! ```text
 //!   data ──▶ member/snap/db, member/snap/*.snap     the state at the data file's last applied entry
@@ -7,7 +8,8 @@
 //!
 //! After a crash, rerunning the command restarts or completes the conversion ([`Staging`]).
 //!
-//! The file of data directory IDs is kept, so that peers recognize the member if Quorate imports the directory again.
+//! The file of data directory IDs is kept, so that peers recognize the member if Quorate imports
+//! the directory again.
 
 use crate::bolt::Writer;
 use crate::export::{ExportError, cluster, write_database};
@@ -43,10 +45,12 @@ pub enum ConversionError {
     Export(#[from] ExportError),
     #[error(transparent)]
     Replay(#[from] ReplayError),
-    /// The members of a restored cluster may skip revisions in a log entry, which Go etcd would ignore.
+    /// The members of a restored cluster may skip revisions in a log entry, which Go etcd would
+    /// ignore.
     #[error(
-        "{} was restored, and its members have yet to agree on the revision at which they continue. Run this member with Quorate until \
-         it serves clients, or restore all members with Go's etcdutl",
+        "{} was restored, and its members have yet to agree on the revision at which they \
+         continue. Run this member with Quorate until it serves clients, or restore all members \
+         with Go's etcdutl",
         .0.display()
     )]
     PendingRestore(PathBuf),
@@ -60,8 +64,12 @@ impl From<OpenError> for ConversionError {
     }
 }
 
-/// Converts a stopped member's data directory for Go etcd. Returns the path where Quorate's files are kept.
-pub fn convert_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBuf, ConversionError> {
+/// Converts a stopped member's data directory for Go etcd. Returns the path where Quorate's files
+/// are kept.
+pub fn convert_to_etcd(
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+) -> Result<PathBuf, ConversionError> {
     let staging = Staging::export(data_dir);
     if staging.is_interrupted() {
         return Ok(staging.finish()?);
@@ -76,7 +84,10 @@ pub fn convert_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBu
     complete_restore(data_dir, &mut store)?;
     staging.clear()?;
     // Go etcd has no use for them, and a member that starts again refills them.
-    [Layout::current(data_dir).root()].into_iter().chain(wal_dir).for_each(storage::Reserve::release);
+    [Layout::current(data_dir).root()]
+        .into_iter()
+        .chain(wal_dir)
+        .for_each(storage::Reserve::release);
     let converted = staging.path.join(MEMBER);
     write_member_dir(&store, &converted).inspect_err(|_| {
         // Free the space: the disk may be full, and the member must be able to restart.
@@ -86,12 +97,18 @@ pub fn convert_to_etcd(data_dir: &Path, wal_dir: Option<&Path>) -> Result<PathBu
     Ok(staging.commit()?)
 }
 
-/// Skips the revisions that a restored cluster would skip at its first start. Only a sole member can decide that alone.
+/// Skips the revisions that a restored cluster would skip at its first start. Only a sole member
+/// can decide that alone.
 fn complete_restore(data_dir: &Path, store: &mut OpenedMemberDir) -> Result<(), ConversionError> {
     let Some(restore) = PendingRestore::read(data_dir, &store.machine) else { return Ok(()) };
     if store.machine.members().len() > 1 {
-        let is_as_go_left_it = restore.is_by_go && store.recovered.last == store.recovered.base.index;
-        return if is_as_go_left_it { Ok(()) } else { Err(ConversionError::PendingRestore(data_dir.to_owned())) };
+        let is_as_go_left_it =
+            restore.is_by_go && store.recovered.last == store.recovered.base.index;
+        return if is_as_go_left_it {
+            Ok(())
+        } else {
+            Err(ConversionError::PendingRestore(data_dir.to_owned()))
+        };
     }
 
     replay::catch_up(&mut store.machine, &store.log)?;
@@ -109,13 +126,16 @@ fn write_member_dir(store: &OpenedMemberDir, dir: &Path) -> Result<(), Conversio
     let cluster = cluster(reader.head());
     let applied = cluster.position;
     let db = snap.join("db");
-    let writer = write_database(&mut reader, Writer::new(new_file(&db)?).map_err(ExportError::from)?)?;
+    let writer =
+        write_database(&mut reader, Writer::new(new_file(&db)?).map_err(ExportError::from)?)?;
     let file = writer.finish().map_err(ExportError::from)?;
     file.sync_all().map_err(io_error("sync", &db))?;
     if applied != Position::ZERO {
         let path = snap.join(v2_store::file_name(applied));
         let mut file = new_file(&path)?;
-        file.write_all(&v2_store::encode_file(&cluster)).and_then(|()| file.sync_all()).map_err(io_error("write", &path))?;
+        file.write_all(&v2_store::encode_file(&cluster))
+            .and_then(|()| file.sync_all())
+            .map_err(io_error("write", &path))?;
     }
 
     let path = wal.join(FIRST_SEGMENT);
@@ -127,11 +147,17 @@ fn write_member_dir(store: &OpenedMemberDir, dir: &Path) -> Result<(), Conversio
     Ok([&snap, &wal, dir].into_iter().try_for_each(sync)?)
 }
 
-fn write_log<W: Write>(store: &OpenedMemberDir, cluster: &Membership, out: W, path: &Path) -> Result<W, ConversionError> {
+fn write_log<W: Write>(
+    store: &OpenedMemberDir,
+    cluster: &Membership,
+    out: W,
+    path: &Path,
+) -> Result<W, ConversionError> {
     let applied = cluster.position;
     let check = |result: io::Result<_>| result.map_err(io_error("write", path));
     let identity: Identity = store.identity;
-    let mut log = WalSegmentWriter::new(out, identity.member(), identity.cluster()).map_err(io_error("write", path))?;
+    let mut log = WalSegmentWriter::new(out, identity.member(), identity.cluster())
+        .map_err(io_error("write", path))?;
     if applied != Position::ZERO {
         check(log.write_snapshot(cluster))?;
     }
@@ -151,7 +177,8 @@ fn write_log<W: Write>(store: &OpenedMemberDir, cluster: &Membership, out: W, pa
 }
 
 fn new_file(path: &Path) -> Result<File, ConversionError> {
-    storage::permissions::open(File::options().read(true).write(true).create_new(true), path).map_err(io_error("create", path))
+    storage::permissions::open(File::options().read(true).write(true).create_new(true), path)
+        .map_err(io_error("create", path))
 }
 
 fn create_dir(dir: &Path) -> Result<(), ConversionError> {
@@ -176,10 +203,20 @@ mod tests {
     fn interrupted_conversion_is_completed() {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path();
-        let open = || open_keyspace(Disk::real(dir), LogOptions::default(), DataFileCacheSizes::default());
+        let open =
+            || open_keyspace(Disk::real(dir), LogOptions::default(), DataFileCacheSizes::default());
         let Ok(OpenOutcome::Blank(blank)) = open() else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
-        drop(blank.create_keyspace(identity, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap());
+        drop(
+            blank
+                .create_keyspace(
+                    identity,
+                    HardState::default(),
+                    Vec::new(),
+                    DataFileCacheSizes::default(),
+                )
+                .unwrap(),
+        );
         let backup = convert_to_etcd(dir, None).unwrap();
 
         // Simulate a crash before the last rename.

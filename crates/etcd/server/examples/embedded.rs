@@ -1,6 +1,8 @@
-//! Embeds an etcd member in a Rust test. Any etcd client can connect to it; this example uses the generated gRPC client.
+//! Embeds an etcd member in a Rust test. Any etcd client can connect to it; this example uses the
+//! generated gRPC client.
 //!
-//! Run it with `cargo run -p etcd-server --example embedded`. The crate's integration tests include this file.
+//! Run it with `cargo run -p etcd-server --example embedded`. The crate's integration tests include
+//! this file.
 
 use etcd_server::{Config, Server};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -13,7 +15,9 @@ use tonic::transport::{Channel, Endpoint};
 async fn start(data_dir: &Path) -> Result<(Server, KvClient<Channel>), Box<dyn Error>> {
     let mut server = Server::start(Config::standalone(data_dir)).await?;
     assert!(server.ready().await, "the member exited: {:?}", server.stopped().await);
-    let channel = Endpoint::from_shared(format!("http://{}", server.client_addresses()[0]))?.connect().await?;
+    let channel = Endpoint::from_shared(format!("http://{}", server.client_addresses()[0]))?
+        .connect()
+        .await?;
     Ok((server, KvClient::new(channel)))
 }
 
@@ -25,7 +29,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let get = RangeRequest { key: "greeting".into(), ..RangeRequest::default() };
 
     let (server, mut client) = start(data_dir.path()).await?;
-    client.put(PutRequest { key: "greeting".into(), value: "hello".into(), ..PutRequest::default() }).await?;
+    client
+        .put(PutRequest { key: "greeting".into(), value: "hello".into(), ..PutRequest::default() })
+        .await?;
     assert_eq!(client.range(get.clone()).await?.into_inner().kvs[0].value, "hello");
     server.stop().await?;
 

@@ -1,6 +1,8 @@
-//! Counts what each connection holds of a shared resource, and makes it wait as [`FairShare`] decides.
+//! Counts what each connection holds of a shared resource, and makes it wait as [`FairShare`]
+//! decides.
 //!
-//! Far from the limit, a reservation takes no lock, and a connection that holds little touches no counter that threads share.
+//! Far from the limit, a reservation takes no lock, and a connection that holds little touches no
+//! counter that threads share.
 
 use bytes::Bytes;
 use etcd_member::overload_retry_delay;
@@ -12,7 +14,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout};
 
-/// Maximum step in which a connection's holding enters the total, and the minimum number of steps to the limit.
+/// Maximum step in which a connection's holding enters the total, and the minimum number of steps
+/// to the limit.
 const GRAIN_MAX: usize = 32 << 10;
 const GRAINS_MIN: usize = 4096;
 /// A connection that waits with less than this fraction of the limit waits because of others.
@@ -67,7 +70,8 @@ impl Budget {
         Budget::open(rule, Arc::default(), false)
     }
 
-    /// Like [`Self::new`], for memory that [prompt](FairShare::for_prompt_holder) connections may use beyond the limit.
+    /// Like [`Self::new`], for memory that [prompt](FairShare::for_prompt_holder) connections may
+    /// use beyond the limit.
     pub(crate) fn favoring_prompt(rule: FairShare) -> Budget {
         Budget::open(rule, Arc::default(), true)
     }
@@ -124,7 +128,8 @@ impl Budget {
         Some(self.0.pace.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// How often a connection that held little was not admitted. While the count rises, the largest holders harm others.
+    /// How often a connection that held little was not admitted. While the count rises, the largest
+    /// holders harm others.
     pub(crate) fn starvations(&self) -> usize {
         self.0.pool.starvations.load(Relaxed)
     }
@@ -159,7 +164,8 @@ impl Budget {
         }
     }
 
-    /// A connection's own releases admit its waiters in order. Those of other connections are noticed by polling.
+    /// A connection's own releases admit its waiters in order. Those of other connections are
+    /// noticed by polling.
     async fn wait(&self, wanted: usize) -> Reservation {
         let (sender, mut granted) = oneshot::channel();
         self.enqueue((wanted, sender));
@@ -174,7 +180,9 @@ impl Budget {
             } else {
                 Ok((&mut granted).await)
             };
-            if let Some(reservation) = result.ok().and_then(Result::ok).or_else(|| self.try_reserve(wanted)) {
+            if let Some(reservation) =
+                result.ok().and_then(Result::ok).or_else(|| self.try_reserve(wanted))
+            {
                 return reservation;
             }
         }
@@ -201,7 +209,9 @@ impl Budget {
                 }
                 Some((_, sender)) if sender.is_closed() => {}
                 Some((wanted, sender)) => {
-                    let Some(reservation) = self.try_reserve(wanted) else { return waiters.push_front((wanted, sender)) };
+                    let Some(reservation) = self.try_reserve(wanted) else {
+                        return waiters.push_front((wanted, sender));
+                    };
                     // A waiter that has just left drops the reservation, which calls this function.
                     drop(waiters);
                     let _ = sender.send(reservation);
@@ -224,9 +234,11 @@ impl Reservation {
         self.amount
     }
 
-    /// Returns false, and changes nothing, if growth is not admitted. See [`Budget::admits_with_headroom`].
+    /// Returns false, and changes nothing, if growth is not admitted. See
+    /// [`Budget::admits_with_headroom`].
     pub(crate) fn try_resize(&mut self, amount: usize, headroom: usize) -> bool {
-        let fits = amount <= self.amount || self.budget.admits_with_headroom(amount - self.amount, headroom);
+        let fits = amount <= self.amount
+            || self.budget.admits_with_headroom(amount - self.amount, headroom);
         if fits {
             self.resize(amount);
         }
@@ -243,15 +255,18 @@ impl Reservation {
         let before = account.held.fetch_add(change, SeqCst);
         let after = before.wrapping_add(change);
 
-        let [counted_before, counted_after] = [before, after].map(|held| (held & !(account.grain - 1)).cast_signed());
+        let [counted_before, counted_after] =
+            [before, after].map(|held| (held & !(account.grain - 1)).cast_signed());
         if counted_before != counted_after {
             account.pool.total.fetch_add(counted_after - counted_before, Relaxed);
         }
         if account.rule.is_small(before) != account.rule.is_small(after)
             && let Some(mut pace) = self.budget.pace()
         {
-            let grown_at = std::mem::replace(&mut pace.grown_at, (after > before).then(Instant::now));
-            pace.was_slow = grown_at.map_or(pace.was_slow, |grown_at| grown_at.elapsed() > FairShare::PROMPT_TIME);
+            let grown_at =
+                std::mem::replace(&mut pace.grown_at, (after > before).then(Instant::now));
+            pace.was_slow = grown_at
+                .map_or(pace.was_slow, |grown_at| grown_at.elapsed() > FairShare::PROMPT_TIME);
         }
 
         if after < before {
@@ -344,7 +359,11 @@ mod tests {
     #[tokio::test]
     async fn waiter_notices_the_release_of_another_connection() {
         let budget = Budget::new(FairShare::bytes(8 * MIB, 0));
-        let unread = budget.for_new_connection().charge(8 * MIB).attach_to(Bytes::from_static(b"ab")).slice(1..);
+        let unread = budget
+            .for_new_connection()
+            .charge(8 * MIB)
+            .attach_to(Bytes::from_static(b"ab"))
+            .slice(1..);
         let mut waiter = Box::pin(budget.reserve(MIB));
         assert!((&mut waiter).now_or_never().is_none() && budget.starvations() > 0);
         drop(unread);

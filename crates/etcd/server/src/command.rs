@@ -33,12 +33,16 @@ pub fn help() -> String {
     help::text()
 }
 
-/// Runs a member until a signal stops it. `arguments` are those after the program's name (or after `etcd`).
+/// Runs a member until a signal stops it. `arguments` are those after the program's name (or after
+/// `etcd`).
 pub fn run(arguments: &[String]) -> ExitCode {
     match arguments.first().map(String::as_str) {
         Some("gateway") => return gateway::run(arguments),
         Some("grpc-proxy") => {
-            eprintln!("quorate: grpc-proxy is not supported; use Go's `etcd grpc-proxy`, which works with Quorate members");
+            eprintln!(
+                "quorate: grpc-proxy is not supported; use Go's `etcd grpc-proxy`, which works \
+                 with Quorate members"
+            );
             return ExitCode::from(2);
         }
         _ => {}
@@ -51,18 +55,22 @@ pub fn run(arguments: &[String]) -> ExitCode {
         }
         Ok(CommandLine::Version) => {
             // Container images and startup scripts parse the first line.
-            println!("etcd Version: {}\nquorate {}", etcd_wire::version::SERVER, cli::version::version());
+            println!(
+                "etcd Version: {}\nquorate {}",
+                etcd_wire::version::SERVER,
+                cli::version::version()
+            );
             ExitCode::SUCCESS
         }
-        Ok(CommandLine::Member(values)) => {
-            load(values).map_or_else(|error| report_error(&error), |config| serve(config, exit::report))
-        }
+        Ok(CommandLine::Member(values)) => load(values)
+            .map_or_else(|error| report_error(&error), |config| serve(config, exit::report)),
         Err(error) => report_error(&error),
     }
 }
 
 fn environment() -> impl Iterator<Item = (String, String)> {
-    std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }
 
 fn report_error(error: &ConfigError) -> ExitCode {
@@ -79,7 +87,8 @@ fn report_error(error: &ConfigError) -> ExitCode {
 fn load(mut values: FlagValues) -> Result<Config, ConfigError> {
     let mut warnings = std::mem::take(&mut values.warnings);
     let settings = log::LogSettings::read(&values, &mut warnings)?;
-    let checked = config::config(&values, &mut warnings).and_then(|config| data_dir::check(&config.data_dir).map(|()| config));
+    let checked = config::config(&values, &mut warnings)
+        .and_then(|config| data_dir::check(&config.data_dir).map(|()| config));
     let mut config = checked.inspect_err(|error| {
         // An operator who logs to a file expects to find the error there.
         if settings.writes_files() && settings.start().is_ok() {
@@ -109,7 +118,9 @@ fn serve(config: Config, on_failure: impl FnOnce(&StartOrFatalError) -> ExitCode
             tracing::error!("restarting for a repair: {damage}");
             cli::processes::restart()
         }
-        Err(StartOrFatalError::Stop(reason @ (FatalError::DataFileReplaced | FatalError::DataFileDiscarded))) => {
+        Err(StartOrFatalError::Stop(
+            reason @ (FatalError::DataFileReplaced | FatalError::DataFileDiscarded),
+        )) => {
             tracing::info!("restarting: {reason}");
             cli::processes::restart()
         }
@@ -149,7 +160,9 @@ async fn run_until_signal(config: Config) -> Result<(), StartOrFatalError> {
         None => {
             tracing::info!("closing etcd server");
             match member.stop().await {
-                Err(FatalError::Damaged(damage)) => tracing::error!("the next start will attempt a repair: {damage}"),
+                Err(FatalError::Damaged(damage)) => {
+                    tracing::error!("the next start will attempt a repair: {damage}")
+                }
                 Err(FatalError::DataFileReplaced | FatalError::DataFileDiscarded) => {}
                 stopped => stopped?,
             }

@@ -27,7 +27,8 @@ pub(crate) const UNSENT_BYTES_MAX: usize = 512 << 20;
 pub struct ManagedSettings {
     /// The pod's requests.
     pub management: runtime::management::Management,
-    /// If set, the member enables authentication with this password for `root` before it reports that it serves.
+    /// If set, the member enables authentication with this password for `root` before it reports
+    /// that it serves.
     pub root_password: Option<String>,
     /// The lineage of the pod's data, which the backup records.
     pub lineage: identity::Lineage,
@@ -58,7 +59,8 @@ pub struct Config {
     pub listen_metrics_urls: Vec<Url>,
     /// Set SO_REUSEPORT on all listeners.
     pub reuse_port: bool,
-    /// Source address of connections to peers. It applies to the whole process, and only the first one takes effect.
+    /// Source address of connections to peers. It applies to the whole process, and only the first
+    /// one takes effect.
     pub peer_source_address: Option<IpAddr>,
     /// URLs advertised to peers. Hashed into the member ID.
     pub initial_advertise_peer_urls: Vec<Url>,
@@ -92,7 +94,8 @@ pub struct Config {
     pub pre_vote: bool,
     /// Campaign immediately on detecting that the leader's process has exited.
     pub early_election: bool,
-    /// Whether followers probe a silent leader's host, to replace it before the election timeout. Requires `early_election`.
+    /// Whether followers probe a silent leader's host, to replace it before the election timeout.
+    /// Requires `early_election`.
     pub failure_detector: bool,
     /// Leadership moves to the healthy voter with the highest priority.
     pub leader_priority: LeaderPriority,
@@ -102,11 +105,14 @@ pub struct Config {
     pub backup: Option<BackupSettings>,
     /// Set if `quorate pod` manages the membership.
     pub managed: Option<ManagedSettings>,
-    /// The version of a new cluster, and the version to which an older cluster may rise without a further request.
+    /// The version of a new cluster, and the version to which an older cluster may rise without a
+    /// further request.
     pub target_cluster_version: Option<Version>,
-    /// Interval at which the leader checks whether a downgrade is complete. Zero disables the check.
+    /// Interval at which the leader checks whether a downgrade is complete. Zero disables the
+    /// check.
     pub downgrade_check_time: Duration,
-    /// Whether the leader checkpoints remaining lease TTLs. By default, it does once all members run Quorate.
+    /// Whether the leader checkpoints remaining lease TTLs. By default, it does once all members
+    /// run Quorate.
     pub lease_checkpoints: Option<bool>,
     /// Maximum number of applied entries between log compactions.
     pub snapshot_count: u64,
@@ -134,7 +140,8 @@ pub struct Config {
     pub auto_compaction: Option<Retention>,
     /// Fail startup if this member's KV hash differs from its peers'.
     pub initial_corrupt_check: bool,
-    /// Interval between full corruption checks. `None` selects an interval at which their cost is negligible.
+    /// Interval between full corruption checks. `None` selects an interval at which their cost is
+    /// negligible.
     pub corrupt_check_time: Option<Duration>,
     /// Interval between compaction hash checks.
     pub compact_hash_check_time: Duration,
@@ -154,18 +161,20 @@ pub struct Config {
     pub bcrypt_cost: u32,
     /// Whether unauthenticated clients may read the member list, the status and the alarms.
     pub anonymous_cluster_info: bool,
-    /// The name, stage and effective value of each feature gate. Used only for `etcd_server_feature_enabled`.
+    /// The name, stage and effective value of each feature gate. Used only for
+    /// `etcd_server_feature_enabled`.
     pub reported_feature_gates: Vec<(&'static str, &'static str, bool)>,
     /// Interval between progress notifications to idle watches that request them.
     pub watch_progress_notify_interval: Duration,
     /// Limit on the total size of unsent responses, which all connections share.
     pub unsent_bytes_max: usize,
-    /// Time that a client may take to receive a chunk of a large response before its view is released. The call then fails if its
-    /// revision is compacted before the client resumes.
+    /// Time that a client may take to receive a chunk of a large response before its view is
+    /// released. The call then fails if its revision is compacted before the client resumes.
     pub response_stall_timeout: Duration,
     /// Lowers the overload budgets, including `unsent_bytes_max`.
     pub memory_limit: MemoryLimit,
-    /// Number of threads that serve clients (`--threads`). With more than one, the state machine also gets a dedicated thread.
+    /// Number of threads that serve clients (`--threads`). With more than one, the state machine
+    /// also gets a dedicated thread.
     pub threads: NonZeroUsize,
     /// TLS settings for client connections.
     pub client_tls: Settings,
@@ -175,7 +184,8 @@ pub struct Config {
     pub client_auto_tls: Option<Duration>,
     /// If `peer_tls` has no certificate, generate a self-signed one with this validity period.
     pub peer_auto_tls: Option<Duration>,
-    /// How long the member must be below its quota before it clears the NOSPACE alarm automatically.
+    /// How long the member must be below its quota before it clears the NOSPACE alarm
+    /// automatically.
     pub alarm_clear_delay: Duration,
     /// Replaces the real disk in tests.
     pub test_disk: Option<fn(&std::path::Path) -> storage::Disk>,
@@ -267,8 +277,9 @@ impl Config {
         }
     }
 
-    /// A single-member cluster on loopback, for tests. The system chooses free ports at each start; see
-    /// [`Server::client_addresses`](crate::Server::client_addresses). Other members cannot join, because the peer port is not fixed.
+    /// A single-member cluster on loopback, for tests. The system chooses free ports at each start;
+    /// see [`Server::client_addresses`](crate::Server::client_addresses). Other members cannot
+    /// join, because the peer port is not fixed.
     pub fn standalone(data_dir: impl Into<PathBuf>) -> Config {
         let name = "default";
         let any_port = vec![Url::parse("http://127.0.0.1:0").expect("a well-formed URL")];
@@ -282,14 +293,18 @@ impl Config {
         }
     }
 
-    /// Replaces port 0 in the advertised client URLs with the port that is bound on the same IP address.
+    /// Replaces port 0 in the advertised client URLs with the port that is bound on the same IP
+    /// address.
     pub(crate) fn with_bound_ports(&self, bound: &[SocketAddr]) -> Config {
         let resolve = |url: &Url| {
             let Address::Tcp { host, port: 0 } = url.address() else { return None };
             let address = bound.iter().find(|address| host.parse() == Ok(address.ip()))?;
             Url::parse(&format!("{}://{address}", url.scheme())).ok()
         };
-        let urls = self.advertise_client_urls.iter().map(|url| resolve(url).unwrap_or_else(|| url.clone()));
+        let urls = self
+            .advertise_client_urls
+            .iter()
+            .map(|url| resolve(url).unwrap_or_else(|| url.clone()));
         Config { advertise_client_urls: urls.collect(), ..self.clone() }
     }
 
@@ -303,14 +318,18 @@ impl Config {
         Duration::from_secs(1) + self.election_timeout
     }
 
-    /// Timeout for a peer's member list. It exceeds a connection plus a linearizable read, and Go etcd's 10 s.
+    /// Timeout for a peer's member list. It exceeds a connection plus a linearizable read, and Go
+    /// etcd's 10 s.
     pub(crate) fn member_list_timeout(&self) -> Duration {
         Duration::from_secs(4) + self.dial_timeout() + self.request_timeout()
     }
 
     pub(crate) fn cache_sizes(&self) -> DataFileCacheSizes {
         let sizes = DataFileCacheSizes::default();
-        DataFileCacheSizes { memory_bytes: self.memory_limit.share(16, sizes.memory_bytes), ..sizes }
+        DataFileCacheSizes {
+            memory_bytes: self.memory_limit.share(16, sizes.memory_bytes),
+            ..sizes
+        }
     }
 }
 

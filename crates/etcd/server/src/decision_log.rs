@@ -1,6 +1,7 @@
 //! Records a member's decisions in its status, in its log, and in its journal for later diagnosis.
 //!
-//! Besides the protocol's decisions it records events: leader changes, stop requests, clock jumps, and probes of silent peers.
+//! Besides the protocol's decisions it records events: leader changes, stop requests, clock jumps,
+//! and probes of silent peers.
 
 use crate::disk::DataCommand;
 use crate::peer::Transport;
@@ -47,9 +48,15 @@ impl DecisionLogger {
 
     /// Records the start event, which identifies the cluster and heads every journal file.
     pub(crate) fn record_start(&self, cluster: u64, election_timeout: Duration) {
-        let text = format!("started in cluster {cluster:x}, with an election timeout of {} ms", election_timeout.as_millis());
+        let text = format!(
+            "started in cluster {cluster:x}, with an election timeout of {} ms",
+            election_timeout.as_millis()
+        );
         let wall = wall().0;
-        let event = Event::Started { cluster: Some(format!("{cluster:x}")), timeout_ms: millis(election_timeout) };
+        let event = Event::Started {
+            cluster: Some(format!("{cluster:x}")),
+            timeout_ms: millis(election_timeout),
+        };
         self.enqueue(self.limiter.header_entry(wall, || self.encode(&event, &text)));
         self.shared_status.record_decision(StatusEvent { wall_ms: millis(wall), text, event });
     }
@@ -100,9 +107,16 @@ impl DecisionLogger {
     /// Encodes a journal line, with member names in place of ids.
     fn encode(&self, event: &Event, text: &str) -> String {
         let members = &self.transport.shared.known_members;
-        let name = |id: &str| u64::from_str_radix(id, 16).map_or_else(|_| id.to_owned(), |id| members.short_name(NodeId(id)));
+        let name = |id: &str| {
+            u64::from_str_radix(id, 16)
+                .map_or_else(|_| id.to_owned(), |id| members.short_name(NodeId(id)))
+        };
         let message = members.replace_ids_with_names(&format!("{} {text}", self.local_id));
-        journal::encode(&Source::Member(members.short_name(self.local_id)), &event.map_members(&name), &message)
+        journal::encode(
+            &Source::Member(members.short_name(self.local_id)),
+            &event.map_members(&name),
+            &message,
+        )
     }
 
     fn enqueue(&self, record: Option<JournalEntry>) {

@@ -7,9 +7,10 @@
 //!            ── Flush, Journal ─────────────▶ data thread ── Flushed ───────────────▶
 //! ```
 //!
-//! The log thread handles only latency-critical syncs, the data thread handles slow writes, and reads wait for neither. State
-//! machine changes are flushed to the data file in the background. Snapshot transfers run on dedicated threads at the pace of the
-//! network. Single values that are not cached are read inline.
+//! The log thread handles only latency-critical syncs, the data thread handles slow writes, and
+//! reads wait for neither. State machine changes are flushed to the data file in the background.
+//! Snapshot transfers run on dedicated threads at the pace of the network. Single values that are
+//! not cached are read inline.
 
 mod bolt_snapshot;
 pub(crate) mod data;
@@ -60,7 +61,9 @@ pub(crate) enum DataEvent {
 }
 
 /// Returns a callback that reports a disk thread's failure to the protocol loop.
-fn failure_reporter(events: UnboundedSender<DiskThreadsEvent>) -> impl Fn(Option<FatalError>) + Send {
+fn failure_reporter(
+    events: UnboundedSender<DiskThreadsEvent>,
+) -> impl Fn(Option<FatalError>) + Send {
     move |error| {
         let _ = events.send(DiskThreadsEvent::Failed(error.unwrap_or(FatalError::Panicked)));
     }

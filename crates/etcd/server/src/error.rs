@@ -11,7 +11,8 @@ use storage::repair::Damage;
 /// An error that prevents a member from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The initial cluster does not list this member, or lists URLs that differ from its advertised ones.
+    /// The initial cluster does not list this member, or lists URLs that differ from its advertised
+    /// ones.
     #[error(transparent)]
     NotInCluster(#[from] NotInCluster),
     /// The cluster to join is unreachable or does not list this member.
@@ -67,9 +68,10 @@ pub enum StartError {
     Recover(#[from] FatalError),
     /// A member that lost its disk must not vote under its old id (DESIGN: identity).
     #[error(
-        "member {id} has already been bootstrapped: {peer} knows it, but {dir} has no data for it. A member that lost \
-         its data may have voted, so it cannot rejoin under its old id. Against another member, run `quorate member remove \
-         {id}`, then `quorate member add {} --peer-urls={}`, which prints how to start it",
+        "member {id} has already been bootstrapped: {peer} knows it, but {dir} has no data for it. \
+         A member that lost its data may have voted, so it cannot rejoin under its old id. Against \
+         another member, run `quorate member remove {id}`, then `quorate member add {} \
+         --peer-urls={}`, which prints how to start it",
         cli::text::shell_word(.name),
         cli::text::shell_word(.peer_urls)
     )]
@@ -87,9 +89,10 @@ pub enum StartError {
     },
     /// The member would bootstrap an empty cluster in place of one that has data.
     #[error(
-        "{dir} is empty, but the backup archive {archive} has data of this member's cluster. If other members have their data, \
-         start them, and replace this member with `quorate member remove` and `quorate member add`. Otherwise run `quorate backup \
-         restore`. To bootstrap an EMPTY cluster instead, use another --backup-url, or start once with --found-anew"
+        "{dir} is empty, but the backup archive {archive} has data of this member's cluster. If \
+         other members have their data, start them, and replace this member with `quorate member \
+         remove` and `quorate member add`. Otherwise run `quorate backup restore`. To bootstrap an \
+         EMPTY cluster instead, use another --backup-url, or start once with --found-anew"
     )]
     Archived {
         /// The empty data directory.
@@ -97,11 +100,12 @@ pub enum StartError {
         /// The archive's location.
         archive: String,
     },
-    /// Re-bootstrapping is unsafe: a surviving member would mistake the new history for a continuation of the old one.
+    /// Re-bootstrapping is unsafe: a surviving member would mistake the new history for a
+    /// continuation of the old one.
     #[error(
-        "--found-anew: {member} is running with data from this cluster and has no record of this member's previous data \
-         directory, so it could not distinguish the new history from the old one; stop it and move its data directory aside \
-         first"
+        "--found-anew: {member} is running with data from this cluster and has no record of this \
+         member's previous data directory, so it could not distinguish the new history from the \
+         old one; stop it and move its data directory aside first"
     )]
     UnsafeRebootstrap {
         /// The surviving member's name.
@@ -121,7 +125,8 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Returns whether startup will keep failing until the operator changes the configuration or the data directory.
+    /// Returns whether startup will keep failing until the operator changes the configuration or
+    /// the data directory.
     pub fn is_permanent(&self) -> bool {
         match self {
             StartError::NotInCluster(_)
@@ -136,14 +141,24 @@ impl StartError {
             // DNS records and the keys of the discovery service may appear later.
             StartError::Discovery(_) => false,
             // A port in use may be released, and a missing address may be assigned later.
-            StartError::Listen { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
-            StartError::AuditLog { source, .. } => source.kind() != std::io::ErrorKind::StorageFull,
-            StartError::Import(ImportError::Open(error)) | StartError::Open(error) => is_permanent(error),
-            StartError::Import(error) => {
-                !matches!(error, ImportError::Running(_) | ImportError::Receive(_) | ImportError::Io { .. })
+            StartError::Listen { source, .. } => {
+                source.kind() == std::io::ErrorKind::PermissionDenied
             }
-            StartError::Storage(error) | StartError::Recover(FatalError::Storage(error)) => error.is_permanent(),
-            StartError::Joining(_) | StartError::Recover(_) | StartError::Corrupt { .. } | StartError::Thread(_) => false,
+            StartError::AuditLog { source, .. } => source.kind() != std::io::ErrorKind::StorageFull,
+            StartError::Import(ImportError::Open(error)) | StartError::Open(error) => {
+                is_permanent(error)
+            }
+            StartError::Import(error) => !matches!(
+                error,
+                ImportError::Running(_) | ImportError::Receive(_) | ImportError::Io { .. }
+            ),
+            StartError::Storage(error) | StartError::Recover(FatalError::Storage(error)) => {
+                error.is_permanent()
+            }
+            StartError::Joining(_)
+            | StartError::Recover(_)
+            | StartError::Corrupt { .. }
+            | StartError::Thread(_) => false,
         }
     }
 }
@@ -171,7 +186,8 @@ pub enum FatalError {
     /// A peer's snapshot has replaced the corrupt or discarded data file. Start the member again.
     #[error("a snapshot from a peer has replaced the data file")]
     DataFileReplaced,
-    /// The data file was deleted, because a peer's snapshot fits only in its place. Start the member again.
+    /// The data file was deleted, because a peer's snapshot fits only in its place. Start the
+    /// member again.
     #[error("discarded the data file to make room for a smaller snapshot from a peer")]
     DataFileDiscarded,
     /// A file is corrupt, and a restart would not repair it.
@@ -183,17 +199,19 @@ pub enum FatalError {
     /// This member was removed from the cluster.
     #[error("the member has been permanently removed from the cluster")]
     Removed,
-    /// This member bootstrapped a single-member cluster with the id of a cluster that is still running.
+    /// This member bootstrapped a single-member cluster with the id of a cluster that is still
+    /// running.
     #[error(
-        "this member started a new cluster alone, but members of its former cluster are running with the same cluster id. \
-         To rejoin them, move its data directory aside, then run `member remove` and `member add` against them. To keep the \
-         new cluster, stop them permanently"
+        "this member started a new cluster alone, but members of its former cluster are running \
+         with the same cluster id. To rejoin them, move its data directory aside, then run `member \
+         remove` and `member add` against them. To keep the new cluster, stop them permanently"
     )]
     DuplicateCluster,
     /// The cluster has continued without this member's data.
     #[error("{0}")]
     Superseded(String),
-    /// This member's committed log conflicts with the leader's. Start it again: it then reports that, and serves no clients.
+    /// This member's committed log conflicts with the leader's. Start it again: it then reports
+    /// that, and serves no clients.
     #[error("{0}")]
     Diverged(String),
     /// A thread panicked. The panic message is on stderr.

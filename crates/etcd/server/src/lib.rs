@@ -1,6 +1,7 @@
 //! An etcd member: the sockets, threads and clock around Raft and the keyspace.
 //!
-//! To embed one, pass a [`Config`] to [`Server::start`]; see `examples/embedded.rs`. Offline operations are in `etcd-migrate`.
+//! To embed one, pass a [`Config`] to [`Server::start`]; see `examples/embedded.rs`. Offline
+//! operations are in `etcd-migrate`.
 //!
 //! Each module imports only from the rows below it:
 //!
@@ -50,7 +51,10 @@ mod startup;
 
 pub use archive::{BackupSettings, Location as BackupLocation};
 pub use auth::{JwtKeys, TokenKind, TokenOptionError};
-pub use config::{ClusterState, Config, Discovery, DiscoveryCredentials, DiscoveryService, ManagedSettings, Retention};
+pub use config::{
+    ClusterState, Config, Discovery, DiscoveryCredentials, DiscoveryService, ManagedSettings,
+    Retention,
+};
 pub use error::{FatalError, StartError, StartOrFatalError};
 pub use logfile::{AuditOutput, Rotation};
 pub use runtime::scrub::ScrubSettings;

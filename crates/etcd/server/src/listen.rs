@@ -4,11 +4,14 @@
 //!   socket ──▶ transport ──▶ services ──▶ reads
 //! ```
 //!
-//! - [`transport`] turns gRPC, JSON and WebSocket requests into protobuf messages, and serves the plain HTTP endpoints.
+//! - [`transport`] turns gRPC, JSON and WebSocket requests into protobuf messages, and serves the
+//!   plain HTTP endpoints.
 //! - [`services`] dispatches each call to its handler, whichever transport carried it.
-//! - [`reads`] reads keys from the published view, and streams responses that are too large to buffer.
+//! - [`reads`] reads keys from the published view, and streams responses that are too large to
+//!   buffer.
 //!
-//! Each layer imports only those to its right. All share [`context`], [`caller`], [`access`] and [`limits`].
+//! Each layer imports only those to its right. All share [`context`], [`caller`], [`access`] and
+//! [`limits`].
 
 mod access;
 mod caller;
@@ -70,13 +73,23 @@ struct ClientPortListener {
 }
 
 impl Listeners {
-    /// Binds the ports. Until [`Listeners::open`], peers are told to retry and clients wait. Liveness probes on a metrics port
-    /// are served immediately, because members wait for each other during cluster startup.
-    pub(crate) async fn bind(config: &Arc<Config>, panic_watch: &PanicWatch) -> Result<Listeners, StartError> {
-        let gate = Arc::new(StartGate::new(matches!(inspect_data_dir(&config.data_dir), Ok(Contents::Empty))));
+    /// Binds the ports. Until [`Listeners::open`], peers are told to retry and clients wait.
+    /// Liveness probes on a metrics port are served immediately, because members wait for each
+    /// other during cluster startup.
+    pub(crate) async fn bind(
+        config: &Arc<Config>,
+        panic_watch: &PanicWatch,
+    ) -> Result<Listeners, StartError> {
+        let gate = Arc::new(StartGate::new(matches!(
+            inspect_data_dir(&config.data_dir),
+            Ok(Contents::Empty)
+        )));
         let separate = !config.listen_client_http_urls.is_empty();
         let url_groups = [
-            (&config.listen_client_urls, if separate { ClientPortApis::GrpcOnly } else { ClientPortApis::All }),
+            (
+                &config.listen_client_urls,
+                if separate { ClientPortApis::GrpcOnly } else { ClientPortApis::All },
+            ),
             (&config.listen_client_http_urls, ClientPortApis::HttpOnly),
             (&config.listen_metrics_urls, ClientPortApis::MetricsOnly),
         ];
@@ -88,7 +101,11 @@ impl Listeners {
         let mut clients = Vec::new();
         for (urls, apis) in url_groups {
             let listeners = listen_all(urls, config.reuse_port).await?;
-            clients.extend(listeners.into_iter().map(|(listener, schemes)| ClientPortListener { listener, apis, schemes }));
+            clients.extend(listeners.into_iter().map(|(listener, schemes)| ClientPortListener {
+                listener,
+                apis,
+                schemes,
+            }));
         }
 
         let TlsAcceptorsAndConnector { clients: acceptor, peers: peer_acceptor, connector } =
@@ -96,10 +113,19 @@ impl Listeners {
         for (urls, _) in url_groups {
             check_certificate(urls, &acceptor, "--cert-file, --key-file")?;
         }
-        check_certificate(&config.listen_peer_urls, &peer_acceptor, "--peer-cert-file, --peer-key-file")?;
+        check_certificate(
+            &config.listen_peer_urls,
+            &peer_acceptor,
+            "--peer-cert-file, --peer-key-file",
+        )?;
 
         for (listener, schemes) in peers {
-            spawn(panic_watch.task(peer_port::serve(listener, schemes, peer_acceptor.clone(), gate.clone())));
+            spawn(panic_watch.task(peer_port::serve(
+                listener,
+                schemes,
+                peer_acceptor.clone(),
+                gate.clone(),
+            )));
         }
 
         let expiry = [acceptor.expiry(), peer_acceptor.expiry()];
@@ -136,7 +162,9 @@ impl Listeners {
     /// The TCP addresses bound for `listen_client_urls`. Must be called before [`Listeners::open`].
     pub(crate) fn client_addresses(&self) -> Vec<SocketAddr> {
         let ports = self.clients.lock().expect("the lock is not poisoned");
-        let grpc = ports.iter().filter(|port| matches!(port.apis, ClientPortApis::All | ClientPortApis::GrpcOnly));
+        let grpc = ports
+            .iter()
+            .filter(|port| matches!(port.apis, ClientPortApis::All | ClientPortApis::GrpcOnly));
         grpc.filter_map(|port| port.listener.local_address()).collect()
     }
 
@@ -155,15 +183,17 @@ impl Listeners {
         self.gate.open(peers);
         clients.metrics.certificates.set_monitors(self.expiry.clone());
         let listeners = std::mem::take(&mut *self.clients.lock().expect("lock is not poisoned"));
-        let Some(server) = self.server.lock().expect("lock is not poisoned").clone() else { return };
+        let Some(server) = self.server.lock().expect("lock is not poisoned").clone() else {
+            return;
+        };
         let _ = server.services.set(Services::new(Arc::new(clients)));
         for port in listeners {
             spawn(self.panic_watch.task(accept(port, server.clone(), self.threads.clone())));
         }
     }
 
-    /// Stops accepting clients and gracefully shuts down their connections. Peer connections stay open until exit, because peers
-    /// detect the exit by their closing.
+    /// Stops accepting clients and gracefully shuts down their connections. Peer connections stay
+    /// open until exit, because peers detect the exit by their closing.
     pub(crate) fn close(&self) {
         self.closing.send_replace(true);
         *self.server.lock().expect("lock is not poisoned") = None;
@@ -176,8 +206,12 @@ impl Listeners {
 }
 
 /// Binds all `urls`. An address listed with both http:// and https:// accepts both.
-async fn listen_all(urls: &[Url], reuse_port: bool) -> Result<Vec<(Listener, Schemes)>, StartError> {
-    // Bind `0.0.0.0` last, so that it leaves an IPv6 address with the same port to that address's own URL.
+async fn listen_all(
+    urls: &[Url],
+    reuse_port: bool,
+) -> Result<Vec<(Listener, Schemes)>, StartError> {
+    // Bind `0.0.0.0` last, so that it leaves an IPv6 address with the same port to that address's
+    // own URL.
     let mut urls = urls.to_vec();
     urls.sort_by_key(|url| matches!(url.address(), Address::Tcp { host, .. } if host == "0.0.0.0"));
 
@@ -187,13 +221,19 @@ async fn listen_all(urls: &[Url], reuse_port: bool) -> Result<Vec<(Listener, Sch
         if urls[..index].iter().any(|other| same(&other)) {
             continue;
         }
-        let schemes = urls.iter().filter(same).map(Schemes::of).fold(Schemes::of(url), Schemes::merge);
-        listeners.extend(listen(url, reuse_port).await?.into_iter().map(|listener| (listener, schemes)));
+        let schemes =
+            urls.iter().filter(same).map(Schemes::of).fold(Schemes::of(url), Schemes::merge);
+        listeners
+            .extend(listen(url, reuse_port).await?.into_iter().map(|listener| (listener, schemes)));
     }
     Ok(listeners)
 }
 
-fn check_certificate(urls: &[Url], acceptor: &PortAcceptor, flags: &'static str) -> Result<(), StartError> {
+fn check_certificate(
+    urls: &[Url],
+    acceptor: &PortAcceptor,
+    flags: &'static str,
+) -> Result<(), StartError> {
     match urls.iter().find(|url| url.is_secure() && !acceptor.is_secure()) {
         Some(url) => Err(StartError::NoCertificate { url: url.to_string(), flags }),
         None => Ok(()),
@@ -207,9 +247,12 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
         Some(services) if apis != ClientPortApis::MetricsOnly => Some(&services.ctx.status),
         _ => None,
     };
-    // Without one, liveness probes use this port. Its connections are then closed right after they were accepted.
+    // Without one, liveness probes use this port. Its connections are then closed right after they
+    // were accepted.
     let has_metrics_port = !server.config.listen_metrics_urls.is_empty();
-    let closes_port = |withdrawal: Option<Impairment>| withdrawal.is_some_and(|reason| has_metrics_port || !reason.is_recovery());
+    let closes_port = |withdrawal: Option<Impairment>| {
+        withdrawal.is_some_and(|reason| has_metrics_port || !reason.is_recovery())
+    };
 
     let mut closing = server.closing.clone();
     let management = status.and(server.config.managed.as_ref()).map(|managed| &managed.management);
@@ -252,7 +295,9 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
         match accepted {
             Ok(((socket, from), slot)) => {
                 let server = server.clone();
-                threads.serve(socket, move |socket| Box::pin(connection::serve((socket, from), slot, (apis, schemes), server)));
+                threads.serve(socket, move |socket| {
+                    Box::pin(connection::serve((socket, from), slot, (apis, schemes), server))
+                });
             }
             Err(error) => {
                 // Most likely out of file descriptors, which is transient.

@@ -1,8 +1,10 @@
-//! The two event loops of a member: [`protocol`] drives Raft, and [`self::replica`] drives the state machine.
+//! The two event loops of a member: [`protocol`] drives Raft, and [`self::replica`] drives the
+//! state machine.
 //!
 //! # The queues of a put
 //!
-//! A put passes five queues before it reaches the log. The first three are budgets: they count the put, but do not store it.
+//! A put passes five queues before it reaches the log. The first three are budgets: they count the
+//! put, but do not store it.
 //!
 //! | Queue | Module | Scope | Holds a put until | When full |
 //! |---|---|---|---|---|
@@ -12,8 +14,9 @@
 //! | 4. `WriteQueue` | `etcd/member/overload` | Writes in arrival order, with urgent ones first | the replica and the data file have room | Queue 3 is its limit |
 //! | 5. `UnsentRequests` | `common/replica/unsent` | Writes that the replica has accepted | a leader is reachable and its log has room | The put stays in queue 4 |
 //!
-//! They differ in scope and lifetime. A client's disconnect releases 1, but 2 and 3 travel with the request. The member's own requests
-//! skip 1 and 2. Queue 4 holds commands that the replica has not accepted, and 5 also takes back writes that a leader has returned.
+//! They differ in scope and lifetime. A client's disconnect releases 1, but 2 and 3 travel with the
+//! request. The member's own requests skip 1 and 2. Queue 4 holds commands that the replica has not
+//! accepted, and 5 also takes back writes that a leader has returned.
 
 mod apply_observer;
 pub(crate) mod codec;

@@ -1,11 +1,12 @@
 //! `/metrics`, with etcd's metric names.
 //!
-//! Families that do not apply here (bbolt, the v2 store) are omitted rather than reported as zero. So is an unset quota, since
-//! etcd's alerts divide by it. Every metric that etcd's alert rules and dashboard use is exported. etcd's gauges named `…_total`
-//! stay gauges. Its counters without `_total` become gauges, because the library appends that suffix to every counter.
+//! Families that do not apply here (bbolt, the v2 store) are omitted rather than reported as zero.
+//! So is an unset quota, since etcd's alerts divide by it. Every metric that etcd's alert rules and
+//! dashboard use is exported. etcd's gauges named `…_total` stay gauges. Its counters without
+//! `_total` become gauges, because the library appends that suffix to every counter.
 
-//! Each file in `metrics/` defines one subsystem's families and the `Metrics` methods that update them. This file has the
-//! server-level ones.
+//! Each file in `metrics/` defines one subsystem's families and the `Metrics` methods that update
+//! them. This file has the server-level ones.
 
 mod audit;
 mod certificates;
@@ -117,9 +118,11 @@ impl Metrics {
         let mut registry = Registry::default();
         let r = &mut registry;
 
-        let version: Family<Label, IntegerGauge> = metric(r, "etcd_server_version", "Which version is running");
+        let version: Family<Label, IntegerGauge> =
+            metric(r, "etcd_server_version", "Which version is running");
         version.get_or_create(&Label("server_version", SERVER.to_owned())).set(1);
-        let id: Family<Label, IntegerGauge> = metric(r, "etcd_server_id", "Member ID in hexadecimal");
+        let id: Family<Label, IntegerGauge> =
+            metric(r, "etcd_server_id", "Member ID in hexadecimal");
         id.get_or_create(&Label("server_id", me.to_string())).set(1);
 
         let quota = QuotaBytes::default();
@@ -139,15 +142,47 @@ impl Metrics {
                 "quorate_member_promotion_overdue",
                 "Whether the promotion of a member that was added as a voter is overdue",
             ),
-            leader_changes: metric(r, "etcd_server_leader_changes_seen", "Number of leader changes seen"),
-            committed: metric(r, "etcd_server_proposals_committed_total", "Index of the last entry known to be committed"),
-            applied: metric(r, "etcd_server_proposals_applied_total", "Index of the last entry applied"),
+            leader_changes: metric(
+                r,
+                "etcd_server_leader_changes_seen",
+                "Number of leader changes seen",
+            ),
+            committed: metric(
+                r,
+                "etcd_server_proposals_committed_total",
+                "Index of the last entry known to be committed",
+            ),
+            applied: metric(
+                r,
+                "etcd_server_proposals_applied_total",
+                "Index of the last entry applied",
+            ),
             pending: metric(r, "etcd_server_proposals_pending", "Requests awaiting a response"),
-            proposals_failed: metric(r, "etcd_server_proposals_failed", "Proposals that were rejected or timed out"),
-            read_indexes_failed: metric(r, "etcd_server_read_indexes_failed", "Linearizable reads that failed"),
-            slow_read_indexes: metric(r, "etcd_server_slow_read_indexes", "Linearizable reads that were not confirmed in time"),
-            slow_applies: metric(r, "etcd_server_slow_apply", "Batches of entries that took more than 100 ms to apply"),
-            cluster_version: metric(r, "etcd_cluster_version", "The cluster version, supported by all members"),
+            proposals_failed: metric(
+                r,
+                "etcd_server_proposals_failed",
+                "Proposals that were rejected or timed out",
+            ),
+            read_indexes_failed: metric(
+                r,
+                "etcd_server_read_indexes_failed",
+                "Linearizable reads that failed",
+            ),
+            slow_read_indexes: metric(
+                r,
+                "etcd_server_slow_read_indexes",
+                "Linearizable reads that were not confirmed in time",
+            ),
+            slow_applies: metric(
+                r,
+                "etcd_server_slow_apply",
+                "Batches of entries that took more than 100 ms to apply",
+            ),
+            cluster_version: metric(
+                r,
+                "etcd_cluster_version",
+                "The cluster version, supported by all members",
+            ),
             features: metric(r, "etcd_server_feature_enabled", "Whether a feature gate is enabled"),
             quota,
             health: HealthMetrics::new(r),
@@ -180,14 +215,16 @@ impl Metrics {
     /// Renders the metrics served during startup: the process metrics and the absence of a leader.
     pub(crate) fn before_start() -> String {
         let mut registry = Registry::default();
-        let _: IntegerGauge = metric(&mut registry, "etcd_server_has_leader", "Whether a leader exists");
+        let _: IntegerGauge =
+            metric(&mut registry, "etcd_server_has_leader", "Whether a leader exists");
         registry.register_collector(Box::new(process::ProcessCollector));
         let mut text = String::new();
         encode(&mut text, &registry).expect("writing to a String cannot fail");
         classic::classic(&text)
     }
 
-    /// Updates the gauges derived from the status, then renders `/metrics` as OpenMetrics or in the classic Prometheus format.
+    /// Updates the gauges derived from the status, then renders `/metrics` as OpenMetrics or in the
+    /// classic Prometheus format.
     pub(crate) fn text(
         &self,
         status: &Status,
@@ -227,7 +264,8 @@ impl Metrics {
         self.proposals_failed.inc();
     }
 
-    /// Records a failed linearizable read. `slow` means that its read index was not confirmed in time.
+    /// Records a failed linearizable read. `slow` means that its read index was not confirmed in
+    /// time.
     pub(crate) fn read_failed(&self, slow: bool) {
         self.read_indexes_failed.inc();
         if slow {
@@ -262,14 +300,24 @@ fn metric<M: Metric + Default + Clone>(registry: &mut Registry, name: &str, help
 }
 
 /// Creates and registers a histogram.
-fn histogram(registry: &mut Registry, name: &str, help: &str, buckets: impl Iterator<Item = f64>) -> Histogram {
+fn histogram(
+    registry: &mut Registry,
+    name: &str,
+    help: &str,
+    buckets: impl Iterator<Item = f64>,
+) -> Histogram {
     let histogram = Histogram::new(buckets);
     registry.register(name, help, histogram.clone());
     histogram
 }
 
 /// Creates and registers a family of labeled histograms.
-fn histograms<L>(registry: &mut Registry, name: &str, help: &str, new: fn() -> Histogram) -> Histograms<L>
+fn histograms<L>(
+    registry: &mut Registry,
+    name: &str,
+    help: &str,
+    new: fn() -> Histogram,
+) -> Histograms<L>
 where
     L: EncodeLabelSet + Clone + Eq + Hash + fmt::Debug + Send + Sync + 'static,
 {

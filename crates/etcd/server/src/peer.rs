@@ -1,8 +1,9 @@
 //! The peer transport: etcd's peer protocol over HTTP/1.1 (rafthttp).
 //!
-//! For each peer, a member *dials* two streams that it only reads (`dial`), and *serves* the two that the peer dials, which it
-//! only writes (`peer_port`, `stream`). Without a stream, messages fall back to POST (`post`). Each snapshot uses a dedicated
-//! POST (`snapshot`). `link` infers the state of the peer's process from connections opening and closing.
+//! For each peer, a member *dials* two streams that it only reads (`dial`), and *serves* the two
+//! that the peer dials, which it only writes (`peer_port`, `stream`). Without a stream, messages
+//! fall back to POST (`post`). Each snapshot uses a dedicated POST (`snapshot`). `link` infers the
+//! state of the peer's process from connections opening and closing.
 //!
 //! ```text
 //!   protocol ─▶ Transport::send ──▶ outbox ──▶ stream ──▶ socket that the peer opened
@@ -107,13 +108,15 @@ pub(crate) struct TransportState {
 }
 
 impl TransportState {
-    /// Time for which a removed member keeps running and stays connected: one election timeout plus a second. The member must
-    /// learn that its removal is committed, and peers that have not learned it yet may need its vote.
+    /// Time for which a removed member keeps running and stays connected: one election timeout plus
+    /// a second. The member must learn that its removal is committed, and peers that have not
+    /// learned it yet may need its vote.
     pub(crate) fn removal_grace_period(&self) -> Duration {
         self.dial_timeout
     }
 
-    /// Adds this member's identity, its priority, its condition and the known data directory ids to a peer request.
+    /// Adds this member's identity, its priority, its condition and the known data directory ids to
+    /// a peer request.
     fn add_request_headers(&self, headers: &mut HeaderMap) {
         self.identity.add_request_headers(headers);
         self.known_members.add_header(headers);
@@ -135,7 +138,8 @@ pub(crate) struct Peer {
     pub(crate) link: Arc<Link>,
     /// Background tasks that run until the peer is removed.
     tasks: OnceLock<Vec<AbortHandle>>,
-    /// The member was removed. Its open streams last for the grace period, but its address may belong to a replacement.
+    /// The member was removed. Its open streams last for the grace period, but its address may
+    /// belong to a replacement.
     is_removed: AtomicBool,
     appends: Arc<Outbox>,
     messages: Arc<Outbox>,
@@ -176,13 +180,21 @@ impl Transport {
         events: &mpsc::UnboundedSender<PeerEvent>,
     ) -> Arc<Transport> {
         let as_of = shared.identity.urls_as_of();
-        let peers = peers.into_iter().map(|(id, urls)| (id, start_peer(&shared, id, PeerUrlsAtIndex { urls, as_of }, events)));
-        Arc::new(Transport { peer_table: RwLock::new(PeerTable::new(peers.collect())), shared, events: events.clone() })
+        let peers = peers.into_iter().map(|(id, urls)| {
+            (id, start_peer(&shared, id, PeerUrlsAtIndex { urls, as_of }, events))
+        });
+        Arc::new(Transport {
+            peer_table: RwLock::new(PeerTable::new(peers.collect())),
+            shared,
+            events: events.clone(),
+        })
     }
 
     /// Probes a peer's host for the failure detector.
     pub(crate) fn probe_host(&self, probe: HostProbe) {
-        let Some(address) = self.peer(probe.peer).and_then(|peer| peer.link.probe_address()) else { return };
+        let Some(address) = self.peer(probe.peer).and_then(|peer| peer.link.probe_address()) else {
+            return;
+        };
         let events = self.events.clone();
         let received = self.shared.metrics.peer_received(probe.peer);
         let report = move |outcome| drop(events.send(PeerEvent::HostProbed(probe, outcome)));
@@ -217,10 +229,13 @@ impl Transport {
         let Some(peer) = self.peer(to) else { return };
         let heartbeat = matches!(outgoing.message.body, Body::Heartbeat { .. });
 
-        // Appends prefer the msgapp stream. Everything else uses the message stream, and POST is the last resort (etcd's
-        // peer.pick).
-        let mut result =
-            if msgapp::carries(&outgoing.message) { peer.appends.push(outgoing) } else { PushResult::Detached(outgoing) };
+        // Appends prefer the msgapp stream. Everything else uses the message stream, and POST is
+        // the last resort (etcd's peer.pick).
+        let mut result = if msgapp::carries(&outgoing.message) {
+            peer.appends.push(outgoing)
+        } else {
+            PushResult::Detached(outgoing)
+        };
         if let PushResult::Detached(outgoing) = result {
             result = peer.messages.push(outgoing);
         }
@@ -243,10 +258,19 @@ fn start_peer(
     events: &mpsc::UnboundedSender<PeerEvent>,
 ) -> Arc<Peer> {
     let urls = Arc::new(UrlPicker::new(peer_urls));
-    let link =
-        Link::new(id, urls.clone(), shared.dial_timeout, PerPeerInboxSender::new(events.clone()), shared.panic_watch.clone());
+    let link = Link::new(
+        id,
+        urls.clone(),
+        shared.dial_timeout,
+        PerPeerInboxSender::new(events.clone()),
+        shared.panic_watch.clone(),
+    );
     shared.metrics.register_peer(id);
-    let probing = spawn(shared.panic_watch.task(probe::probe_loop(shared.clone(), link.clone(), urls.clone())));
+    let probing = spawn(shared.panic_watch.task(probe::probe_loop(
+        shared.clone(),
+        link.clone(),
+        urls.clone(),
+    )));
     let posts = HttpPostQueue::start(shared, id, &urls);
 
     let peer = Arc::new(Peer {

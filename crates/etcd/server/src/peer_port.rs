@@ -1,7 +1,8 @@
 //! The peer port.
 //!
-//! Responses and errors match etcd's exactly. Go members match on the text, and treat 410 on a stream or 403 on a POST as their
-//! own removal and stop. A member that is not known yet therefore always gets 404.
+//! Responses and errors match etcd's exactly. Go members match on the text, and treat 410 on a
+//! stream or 403 on a POST as their own removal and stop. A member that is not known yet therefore
+//! always gets 404.
 
 mod body;
 mod lease;
@@ -31,9 +32,9 @@ use etcd_wire::bootstrap::FIRST_TERM;
 use etcd_wire::error::KnownError;
 use etcd_wire::json::{self, Member, PeerProbeResponse};
 use etcd_wire::peer::http::{
-    CLUSTER_ID, DOWNGRADE_ENABLED, HAS_DATA, HASH_KV, IS_EMPTY, LEASES, LEASES_BATCH, LEASES_INTERNAL, MEMBERS, MEMBERS_WAIT,
-    NO_CONTENT, PROBING, PROMOTE, PROTOBUF, RAFT, RAFT_TO, Rejection, SNAPSHOT, SNAPSHOT_REQUEST, STARTING, StreamType, VERSION,
-    parse_id,
+    CLUSTER_ID, DOWNGRADE_ENABLED, HAS_DATA, HASH_KV, IS_EMPTY, LEASES, LEASES_BATCH,
+    LEASES_INTERNAL, MEMBERS, MEMBERS_WAIT, NO_CONTENT, PROBING, PROMOTE, PROTOBUF, RAFT, RAFT_TO,
+    Rejection, SNAPSHOT, SNAPSHOT_REQUEST, STARTING, StreamType, VERSION, parse_id,
 };
 use etcd_wire::peer::{ReceivedMessage, message};
 use etcd_wire::url::Url;
@@ -58,7 +59,8 @@ use tracing::{debug, warn};
 /// Idle connection timeout, as in etcd.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Timeout for a linearizable read of the member list, unless the caller asks to wait. Go waits one second, whatever its timers.
+/// Timeout for a linearizable read of the member list, unless the caller asks to wait. Go waits one
+/// second, whatever its timers.
 const QUICK_MEMBER_LIST_TIMEOUT: Duration = Duration::from_millis(400);
 
 type PeerResponse = Response<Either<Full<Chunks>, StreamBody>>;
@@ -107,7 +109,8 @@ impl StartGate {
         StartGate { is_empty, ..StartGate::default() }
     }
 
-    /// Records the identity to bootstrap with. Until the bootstrap completes, `/members` returns an empty list.
+    /// Records the identity to bootstrap with. Until the bootstrap completes, `/members` returns an
+    /// empty list.
     pub(crate) fn set_bootstrap_identity(&self, identity: storage::Identity) {
         let _ = self.bootstrap_identity.set(identity);
     }
@@ -121,7 +124,8 @@ impl StartGate {
         let id = |name| headers.get(name).and_then(|value| value.to_str().ok()).and_then(parse_id);
         if let Some(me) = self.bootstrap_identity.get()
             && (id(CLUSTER_ID), id(RAFT_TO)) == (Some(NodeId(me.cluster())), Some(me.member()))
-            && let Some(url) = advertised_urls(headers).and_then(|advertised| advertised.urls.into_iter().next())
+            && let Some(url) =
+                advertised_urls(headers).and_then(|advertised| advertised.urls.into_iter().next())
         {
             let _ = self.early_caller.set(url);
         }
@@ -135,14 +139,20 @@ impl StartGate {
 }
 
 /// Runs the peer port's accept loop.
-pub(crate) async fn serve(listener: Listener, schemes: Schemes, acceptor: PortAcceptor, gate: Arc<StartGate>) {
+pub(crate) async fn serve(
+    listener: Listener,
+    schemes: Schemes,
+    acceptor: PortAcceptor,
+    gate: Arc<StartGate>,
+) {
     let slots = PeerSlots::new();
     loop {
         let slot = slots.acquire().await;
         match listener.accept().await {
             Ok((socket, from)) => {
                 peer_socket::configure(&socket);
-                let connection = serve_connection(socket, from, (schemes, acceptor.clone()), gate.clone());
+                let connection =
+                    serve_connection(socket, from, (schemes, acceptor.clone()), gate.clone());
                 spawn(async move {
                     let _slot = slot;
                     connection.await;
@@ -170,7 +180,11 @@ async fn serve_connection(
         timed_out = watched.timed_out_flag();
         watched
     };
-    let Some((stream, _)) = acceptor.accept((socket, from), schemes, IDLE_TIMEOUT, add_watchdog).await else { return };
+    let Some((stream, _)) =
+        acceptor.accept((socket, from), schemes, IDLE_TIMEOUT, add_watchdog).await
+    else {
+        return;
+    };
 
     let service = service_fn(move |request| {
         let gate = gate.clone();
@@ -179,14 +193,17 @@ async fn serve_connection(
             let is_bootstrapping = gate.bootstrap_identity.get().is_some();
             Ok::<_, Infallible>(match gate.ctx.get() {
                 Some(ctx) => handle_request(request, local, from, ctx, timed_out).await,
-                None if is_bootstrapping && request.uri().path() == MEMBERS => json_response("[]\n".to_owned()),
-                // Members that start together query each other immediately. Not responding would delay them by a second.
+                None if is_bootstrapping && request.uri().path() == MEMBERS => {
+                    json_response("[]\n".to_owned())
+                }
+                // Members that start together query each other immediately. Not responding would
+                // delay them by a second.
                 None => {
                     gate.record_caller(request.headers());
                     let mut response = text(StatusCode::SERVICE_UNAVAILABLE, STARTING.to_owned());
-                    response
-                        .headers_mut()
-                        .extend(gate.is_empty.then(|| (HeaderName::from_static(IS_EMPTY), HeaderValue::from_static("true"))));
+                    response.headers_mut().extend(gate.is_empty.then(|| {
+                        (HeaderName::from_static(IS_EMPTY), HeaderValue::from_static("true"))
+                    }));
                     response
                 }
             })
@@ -219,7 +236,9 @@ async fn handle_request(
     let mut response = match caller::admit(&ctx.transport, request.headers(), from).await {
         Ok(()) => reply(request, ctx, timed_out).await,
         // The caller must learn nothing from a stranger.
-        Err(error @ PeerIdentityError::Misdirected) => return text(error.status(), format!("{error}\n")),
+        Err(error @ PeerIdentityError::Misdirected) => {
+            return text(error.status(), format!("{error}\n"));
+        }
         Err(error) => {
             let mut response = text(error.status(), format!("{error}\n"));
             shared.identity.add_response_headers(response.headers_mut(), true);
@@ -234,7 +253,11 @@ async fn handle_request(
     response
 }
 
-async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: WriteTimedOutFlag) -> PeerResponse {
+async fn reply(
+    request: Request<Incoming>,
+    ctx: &PeerPortState,
+    timed_out: WriteTimedOutFlag,
+) -> PeerResponse {
     let identity = &ctx.transport.shared.identity;
     let path = request.uri().path();
     let method = request.method();
@@ -244,41 +267,61 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
         (SNAPSHOT_REQUEST | MEMBERS | VERSION | HASH_KV | DOWNGRADE_ENABLED, _)
             if matches!(ctx.status.startup(), StartupState::Repairing | StartupState::Diverged) =>
         {
-            let mut response = text(StatusCode::SERVICE_UNAVAILABLE, "its data is corrupt or has diverged\n".to_owned());
+            let mut response = text(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "its data is corrupt or has diverged\n".to_owned(),
+            );
             response.headers_mut().insert(HAS_DATA, HeaderValue::from_static("true"));
             with_identity(ctx, false, response)
         }
-        (SNAPSHOT_REQUEST, &Method::POST) => with_identity(ctx, false, send_snapshot(request.headers(), ctx).await),
+        (SNAPSHOT_REQUEST, &Method::POST) => {
+            with_identity(ctx, false, send_snapshot(request.headers(), ctx).await)
+        }
         (PROBING, _) => {
             ctx.transport.receive_announcements(request.headers());
-            let body = json::to_string(&PeerProbeResponse { ok: true, now: json::rfc3339(wall().0) }) + "\n";
+            let body =
+                json::to_string(&PeerProbeResponse { ok: true, now: json::rfc3339(wall().0) })
+                    + "\n";
             // The prober must know which process it rejects if the histories differ.
             with_identity(ctx, true, json_response(body))
         }
         // Another cluster's client would be told that its lease does not exist.
-        (LEASES | LEASES_BATCH | LEASES_INTERNAL, _) if is_other_cluster(request.headers(), ctx) => {
+        (LEASES | LEASES_BATCH | LEASES_INTERNAL, _)
+            if is_other_cluster(request.headers(), ctx) =>
+        {
             with_identity(ctx, false, reject(Rejection::ClusterIdMismatch))
         }
         (LEASES | LEASES_BATCH | LEASES_INTERNAL, &Method::POST) => lease_query(request, ctx).await,
         (MEMBERS, &Method::GET) => with_identity(ctx, false, members(&request, ctx).await),
         (VERSION, &Method::GET) => match ctx.version.peer_response().await {
             Ok(versions) => json_response(json::to_string(&versions)),
-            Err(_) => text(StatusCode::SERVICE_UNAVAILABLE, "etcdserver: too many requests\n".to_owned()),
+            Err(_) => {
+                text(StatusCode::SERVICE_UNAVAILABLE, "etcdserver: too many requests\n".to_owned())
+            }
         },
-        (DOWNGRADE_ENABLED, &Method::GET) => with_identity(ctx, false, downgrade_enabled(ctx).await),
-        (FACTS | HASH_KV, &Method::GET) if is_other_cluster(request.headers(), ctx) => reject(Rejection::ClusterIdMismatch),
+        (DOWNGRADE_ENABLED, &Method::GET) => {
+            with_identity(ctx, false, downgrade_enabled(ctx).await)
+        }
+        (FACTS | HASH_KV, &Method::GET) if is_other_cluster(request.headers(), ctx) => {
+            reject(Rejection::ClusterIdMismatch)
+        }
         (FACTS, &Method::GET) => json_response(json::to_string(&ctx.diagnosis.report().await)),
         (HASH_KV, &Method::GET) => hash_kv(request, ctx).await,
         _ if path.starts_with(PROMOTE) => match *method {
-            Method::POST => with_identity(ctx, false, promote(path.trim_start_matches(PROMOTE), ctx).await),
+            Method::POST => {
+                with_identity(ctx, false, promote(path.trim_start_matches(PROMOTE), ctx).await)
+            }
             _ => wrong_method("POST"),
         },
-        (RAFT | SNAPSHOT | SNAPSHOT_REQUEST | LEASES | LEASES_BATCH | LEASES_INTERNAL, _) => wrong_method("POST"),
+        (RAFT | SNAPSHOT | SNAPSHOT_REQUEST | LEASES | LEASES_BATCH | LEASES_INTERNAL, _) => {
+            wrong_method("POST")
+        }
         (MEMBERS | VERSION | HASH_KV | FACTS | DOWNGRADE_ENABLED, _) => wrong_method("GET"),
         _ if path.starts_with("/raft/stream/") => match *method {
             Method::GET => {
                 let reply = stream(&request, ctx, timed_out).await;
-                let mut reply = reply.map_or_else(reject, |body| Response::new(Either::Right(body)));
+                let mut reply =
+                    reply.map_or_else(reject, |body| Response::new(Either::Right(body)));
                 identity.add_response_headers(reply.headers_mut(), true);
                 reply
             }
@@ -291,7 +334,9 @@ async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: Write
 /// A request without a cluster id is allowed: it may come from an operator with curl.
 fn is_other_cluster(headers: &HeaderMap, ctx: &PeerPortState) -> bool {
     let cluster_id = headers.get(CLUSTER_ID).map(|id| id.to_str().unwrap_or(""));
-    cluster_id.is_some_and(|id| !id.is_empty() && id != format!("{:x}", ctx.transport.shared.identity.cluster))
+    cluster_id.is_some_and(|id| {
+        !id.is_empty() && id != format!("{:x}", ctx.transport.shared.identity.cluster)
+    })
 }
 
 fn with_identity(ctx: &PeerPortState, stream: bool, mut response: PeerResponse) -> PeerResponse {
@@ -307,18 +352,25 @@ async fn post(request: Request<Incoming>, ctx: &PeerPortState) -> PeerResponse {
     let (head, body) = request.into_parts();
     match body::read_all(body, &ctx.body_budget).await {
         None => reject(Rejection::Unreadable),
-        Some(body) => deliver_posted(&body, &head.headers, ctx).await.map_or_else(reject, |()| accepted()),
+        Some(body) => {
+            deliver_posted(&body, &head.headers, ctx).await.map_or_else(reject, |()| accepted())
+        }
     }
 }
 
-async fn deliver_posted(body: &[u8], headers: &HeaderMap, ctx: &PeerPortState) -> Result<(), Rejection> {
-    // The connection's peer id matters only for a message type that omits its sender, and streams handle that type.
+async fn deliver_posted(
+    body: &[u8],
+    headers: &HeaderMap,
+    ctx: &PeerPortState,
+) -> Result<(), Rejection> {
+    // The connection's peer id matters only for a message type that omits its sender, and streams
+    // handle that type.
     let mut envelope = match message::decode(NodeId(0), body).map_err(|_| Rejection::Undecodable)? {
         ReceivedMessage::LinkHeartbeat | ReceivedMessage::Ignored { .. } => return Ok(()),
         ReceivedMessage::Message(envelope) => envelope,
     };
-    // The sender is unknown, or the message is for another member. Go etcd intends 403 here but, by an accident of its error
-    // types, returns 500.
+    // The sender is unknown, or the message is for another member. Go etcd intends 403 here but, by
+    // an accident of its error types, returns 500.
     let peer = ctx.transport.peer(envelope.from).ok_or(Rejection::NotProcessed)?;
     if !ctx.transport.shared.accepts(&envelope) {
         return Err(Rejection::NotProcessed);
@@ -335,12 +387,20 @@ async fn deliver_posted(body: &[u8], headers: &HeaderMap, ctx: &PeerPortState) -
 }
 
 /// Handles a peer's request to open a stream.
-async fn stream(request: &Request<Incoming>, ctx: &PeerPortState, timed_out: WriteTimedOutFlag) -> Result<StreamBody, Rejection> {
+async fn stream(
+    request: &Request<Incoming>,
+    ctx: &PeerPortState,
+    timed_out: WriteTimedOutFlag,
+) -> Result<StreamBody, Rejection> {
     let shared = &ctx.transport.shared;
     shared.identity.check(request.headers())?;
     let (stream, from) = StreamType::parse(request.uri().path())?;
     let Some(peer) = ctx.transport.peer(from) else {
-        return Err(if ctx.transport.is_removed(from) { Rejection::Removed } else { Rejection::SenderNotFound });
+        return Err(if ctx.transport.is_removed(from) {
+            Rejection::Removed
+        } else {
+            Rejection::SenderNotFound
+        });
     };
     let to = request.headers().get(RAFT_TO).and_then(|to| to.to_str().ok());
     if to != Some(shared.identity.me.to_string().as_str()) {
@@ -373,7 +433,11 @@ async fn send_snapshot(headers: &HeaderMap, ctx: &PeerPortState) -> PeerResponse
     let Some(machine) = ctx.membership.handle.machine_status().await else {
         return text(StatusCode::SERVICE_UNAVAILABLE, "etcdserver: too many requests\n".to_owned());
     };
-    if machine.alarms.iter().any(|alarm| alarm.alarm == AlarmKind::Corrupt && alarm.member == identity.me.0) {
+    if machine
+        .alarms
+        .iter()
+        .any(|alarm| alarm.alarm == AlarmKind::Corrupt && alarm.member == identity.me.0)
+    {
         return text(StatusCode::SERVICE_UNAVAILABLE, "it has a CORRUPT alarm\n".to_owned());
     }
     match snapshot_request::serve(headers, &ctx.transport, &ctx.snapshots).await {
@@ -389,7 +453,9 @@ async fn lease_query(request: Request<Incoming>, ctx: &PeerPortState) -> PeerRes
         return text(StatusCode::BAD_REQUEST, "error reading body\n".to_owned());
     };
     let (reply, content_type) = match head.uri.path() {
-        LEASES_BATCH => (lease::renew_batch(&head.headers, body, &ctx.lessor).await, "application/octet-stream"),
+        LEASES_BATCH => {
+            (lease::renew_batch(&head.headers, body, &ctx.lessor).await, "application/octet-stream")
+        }
         LEASES_INTERNAL => (lease::time_to_live(body, &ctx.lessor).await, PROTOBUF),
         _ => (lease::renew(body, &ctx.lessor).await, PROTOBUF),
     };
@@ -403,11 +469,12 @@ async fn lease_query(request: Request<Incoming>, ctx: &PeerPortState) -> PeerRes
     }
 }
 
-/// Returns the configured member list before the first election, and a linearizable one afterwards. A local read is not enough: a
-/// member that has just restarted may not have applied its whole log, and a peer that lost its disk could conclude from the stale
-/// list that it has never run.
+/// Returns the configured member list before the first election, and a linearizable one afterwards.
+/// A local read is not enough: a member that has just restarted may not have applied its whole log,
+/// and a peer that lost its disk could conclude from the stale list that it has never run.
 ///
-/// Other callers than Quorate, which sends no user agent, do not retry. They get the local list instead of an error, as from Go etcd.
+/// Other callers than Quorate, which sends no user agent, do not retry. They get the local list
+/// instead of an error, as from Go etcd.
 async fn members(request: &Request<Incoming>, ctx: &PeerPortState) -> PeerResponse {
     let handle = &ctx.membership.handle;
     let mut leadership = ctx.status.leadership();
@@ -419,9 +486,15 @@ async fn members(request: &Request<Incoming>, ctx: &PeerPortState) -> PeerRespon
             _ = leadership.wait_for(|current| current.leader.is_none()) => None,
         }
     } else {
-        tokio::time::timeout(QUICK_MEMBER_LIST_TIMEOUT, handle.linearizable_members()).await.ok().flatten()
+        tokio::time::timeout(QUICK_MEMBER_LIST_TIMEOUT, handle.linearizable_members())
+            .await
+            .ok()
+            .flatten()
     };
-    if members.is_none() && request.headers().contains_key(USER_AGENT) && ctx.status.phase() != StartupState::Replaying {
+    if members.is_none()
+        && request.headers().contains_key(USER_AGENT)
+        && ctx.status.phase() != StartupState::Replaying
+    {
         members = handle.members().await.filter(|list| !list.members.is_empty());
     }
 
@@ -431,7 +504,11 @@ async fn members(request: &Request<Incoming>, ctx: &PeerPortState) -> PeerRespon
             json_response(json::to_string(&members) + "\n")
         }
         None => {
-            let error = if leadership.borrow().leader.is_none() { KnownError::NoLeader } else { KnownError::Timeout };
+            let error = if leadership.borrow().leader.is_none() {
+                KnownError::NoLeader
+            } else {
+                KnownError::Timeout
+            };
             let mut response = text(StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", error.text()));
             if ctx.transport.shared.has_data || ctx.status.status().applied.epoch > FIRST_TERM {
                 response.headers_mut().insert(HAS_DATA, HeaderValue::from_static("true"));
@@ -441,7 +518,8 @@ async fn members(request: &Request<Incoming>, ctx: &PeerPortState) -> PeerRespon
     }
 }
 
-/// Handles a learner promotion forwarded by a follower. Go members match on these statuses and texts.
+/// Handles a learner promotion forwarded by a follower. Go members match on these statuses and
+/// texts.
 async fn promote(id: &str, ctx: &PeerPortState) -> PeerResponse {
     let Ok(id) = id.parse() else {
         return text(StatusCode::NOT_FOUND, format!("member {id} not found in cluster\n"));
@@ -453,17 +531,28 @@ async fn promote(id: &str, ctx: &PeerPortState) -> PeerResponse {
             return json_response(json::to_string(&members) + "\n");
         }
         Err(MembershipRejection::Known(known)) => known,
-        Err(MembershipRejection::Invalid(KeyspaceError::MemberNotFound)) => KnownError::MemberNotFound,
-        Err(MembershipRejection::Invalid(KeyspaceError::MemberNotLearner)) => KnownError::MemberNotLearner,
-        Err(MembershipRejection::Invalid(_) | MembershipRejection::NoResponse(_)) => KnownError::Timeout,
+        Err(MembershipRejection::Invalid(KeyspaceError::MemberNotFound)) => {
+            KnownError::MemberNotFound
+        }
+        Err(MembershipRejection::Invalid(KeyspaceError::MemberNotLearner)) => {
+            KnownError::MemberNotLearner
+        }
+        Err(MembershipRejection::Invalid(_) | MembershipRejection::NoResponse(_)) => {
+            KnownError::Timeout
+        }
     };
 
     match error {
-        KnownError::MemberNotFound => text(StatusCode::NOT_FOUND, "membership: ID not found\n".to_owned()),
-        KnownError::MemberNotLearner => {
-            text(StatusCode::PRECONDITION_FAILED, "membership: can only promote a learner member\n".to_owned())
+        KnownError::MemberNotFound => {
+            text(StatusCode::NOT_FOUND, "membership: ID not found\n".to_owned())
         }
-        KnownError::LearnerNotReady => text(StatusCode::PRECONDITION_FAILED, format!("{}\n", error.text())),
+        KnownError::MemberNotLearner => text(
+            StatusCode::PRECONDITION_FAILED,
+            "membership: can only promote a learner member\n".to_owned(),
+        ),
+        KnownError::LearnerNotReady => {
+            text(StatusCode::PRECONDITION_FAILED, format!("{}\n", error.text()))
+        }
         KnownError::Timeout => text(StatusCode::REQUEST_TIMEOUT, format!("{}\n", error.text())),
         _ => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{}\n", error.text())),
     }
@@ -479,7 +568,9 @@ async fn hash_kv(request: Request<Incoming>, ctx: &PeerPortState) -> PeerRespons
     };
     match ctx.membership.handle.hash_kv(revision).await {
         Some(Ok(hash)) => with_identity(ctx, false, json_response(hash::encode_response(&hash))),
-        Some(Err(error)) => text(StatusCode::BAD_REQUEST, format!("{}\n", hash::error_text(&error))),
+        Some(Err(error)) => {
+            text(StatusCode::BAD_REQUEST, format!("{}\n", hash::error_text(&error)))
+        }
         None => text(StatusCode::SERVICE_UNAVAILABLE, "etcdserver: too many requests\n".to_owned()),
     }
 }
@@ -510,7 +601,10 @@ fn wrong_method(allowed: &'static str) -> PeerResponse {
 }
 
 fn reject(rejection: Rejection) -> PeerResponse {
-    text(StatusCode::from_u16(rejection.status()).expect("valid status code"), rejection.body().to_owned())
+    text(
+        StatusCode::from_u16(rejection.status()).expect("valid status code"),
+        rejection.body().to_owned(),
+    )
 }
 
 /// Builds a plain-text response, as Go's http.Error does.

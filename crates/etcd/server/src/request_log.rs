@@ -1,4 +1,5 @@
-//! What a member logs about requests: slow ones, administrative actions and the audit log. Values and passwords are never logged.
+//! What a member logs about requests: slow ones, administrative actions and the audit log. Values
+//! and passwords are never logged.
 //!
 //! ```text
 //!   a call ends (listen/services/observer)       ──▶ slow, debug and administrative lines; audit records of attempts
@@ -64,7 +65,9 @@ impl RequestLog {
     /// Records that the WAL has synced a batch.
     pub(crate) fn on_synced(&self, batch: &[Persist], started: Instant) {
         let took = started.elapsed();
-        if let Some(last) = batch.iter().rev().find_map(|persist| persist.append.as_ref()?.entries.last()) {
+        if let Some(last) =
+            batch.iter().rev().find_map(|persist| persist.append.as_ref()?.entries.last())
+        {
             self.timeline.record(Stage::Synced, last.position.index, started + took);
         }
         if took > SYNC_THRESHOLD {

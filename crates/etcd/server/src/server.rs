@@ -1,4 +1,5 @@
-//! A running member: a main thread with a dedicated runtime, plus the replica, disk and client threads.
+//! A running member: a main thread with a dedicated runtime, plus the replica, disk and client
+//! threads.
 //!
 //! ```text
 //!   listen, open the data directory, bootstrap or recover ──▶ event loops, peers, clients ──▶ announce ──▶ ready
@@ -63,11 +64,18 @@ impl Server {
         let (ready_tx, ready) = watch::channel(false);
         let (exited_tx, exited) = oneshot::channel();
         let (started_tx, started) = oneshot::channel();
-        let runner = MemberRunner { config: Arc::new(config), started: started_tx, ready: ready_tx, commands: commands_rx };
+        let runner = MemberRunner {
+            config: Arc::new(config),
+            started: started_tx,
+            ready: ready_tx,
+            commands: commands_rx,
+        };
         let thread = runner.spawn(exited_tx).map_err(StartError::Thread)?;
 
         match started.await {
-            Ok(Ok(info)) => Ok(Server { commands, ready, exited: Some(exited), thread: Some(thread), info }),
+            Ok(Ok(info)) => {
+                Ok(Server { commands, ready, exited: Some(exited), thread: Some(thread), info })
+            }
             Ok(Err(error)) => {
                 let _ = thread.join();
                 Err(error)
@@ -89,12 +97,14 @@ impl Server {
         self.info.cluster
     }
 
-    /// The TCP addresses bound for `listen_client_urls`, with the ports that the system chose for port 0.
+    /// The TCP addresses bound for `listen_client_urls`, with the ports that the system chose for
+    /// port 0.
     pub fn client_addresses(&self) -> &[SocketAddr] {
         &self.info.client_addresses
     }
 
-    /// Responds to requests for a diagnostic dump on the caller's runtime, which runs even if the member's thread hangs.
+    /// Responds to requests for a diagnostic dump on the caller's runtime, which runs even if the
+    /// member's thread hangs.
     pub(crate) fn serve_reports(&self, requests: ReportRequests) {
         tokio::spawn(report::serve(NodeId(self.info.id), self.info.status.clone(), requests));
     }
@@ -104,7 +114,8 @@ impl Server {
         self.ready.clone().wait_for(|ready| *ready).await.is_ok()
     }
 
-    /// Waits until the member exits on its own, for example after a disk failure or its removal. Cancel safe.
+    /// Waits until the member exits on its own, for example after a disk failure or its removal.
+    /// Cancel safe.
     pub async fn stopped(&mut self) -> Result<(), FatalError> {
         let exited = match &mut self.exited {
             Some(exited) => exited.await.unwrap_or(Err(FatalError::Panicked)),
@@ -121,7 +132,8 @@ impl Server {
         self.stopped().await
     }
 
-    /// Simulates killing the process, for tests. Sockets close abruptly, and writes not yet submitted to the disk are lost.
+    /// Simulates killing the process, for tests. Sockets close abruptly, and writes not yet
+    /// submitted to the disk are lost.
     pub async fn kill(mut self) {
         let _ = self.commands.send(MemberCommand::Kill);
         let _ = self.stopped().await;
@@ -153,11 +165,15 @@ struct MemberRunner {
 type DiskThreads = Vec<JoinHandle<()>>;
 
 impl MemberRunner {
-    /// Runs the member on a new thread. Not an `async fn`, which would be compiled in the calling crate together with its
-    /// callees.
+    /// Runs the member on a new thread. Not an `async fn`, which would be compiled in the calling
+    /// crate together with its callees.
     fn spawn(self, exited: oneshot::Sender<Result<(), FatalError>>) -> io::Result<JoinHandle<()>> {
         std::thread::Builder::new().name(self.config.name.clone()).spawn(move || {
-            let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(8).build() {
+            let runtime = match tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .max_blocking_threads(8)
+                .build()
+            {
                 Ok(runtime) => runtime,
                 Err(error) => {
                     let _ = self.started.send(Err(StartError::Thread(error)));
@@ -166,7 +182,8 @@ impl MemberRunner {
             };
             let mut audit = None;
             let (stopped, threads) = runtime.block_on(self.run(&mut audit));
-            // Closes all sockets and drops the disk threads' senders, which makes those threads exit.
+            // Closes all sockets and drops the disk threads' senders, which makes those threads
+            // exit.
             runtime.shutdown_background();
             let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
             // Close it last, to record the calls that the shutdown canceled.
@@ -199,7 +216,9 @@ impl MemberRunner {
 
                 let integrity = parts.status.integrity().clone();
                 let journal = parts.journal.clone();
-                spawn(integrity.monitor(parts.root.clone(), repairs, move |event, text| journal.warn(event, text)));
+                spawn(integrity.monitor(parts.root.clone(), repairs, move |event, text| {
+                    journal.warn(event, text)
+                }));
                 parts.run(config, ready, commands).await
             }
             Err(error) => {

@@ -1,4 +1,5 @@
-//! The handles and state through which request handlers and background tasks reach the replica loop.
+//! The handles and state through which request handlers and background tasks reach the replica
+//! loop.
 
 pub(crate) mod handle;
 pub(crate) mod quota;

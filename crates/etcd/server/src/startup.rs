@@ -1,4 +1,5 @@
-//! The steps before a member runs: check versions, open the data directory, then bootstrap, join or recover.
+//! The steps before a member runs: check versions, open the data directory, then bootstrap, join or
+//! recover.
 
 pub(crate) mod assemble;
 pub(crate) mod bootstrap;

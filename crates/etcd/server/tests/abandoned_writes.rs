@@ -24,10 +24,14 @@ async fn unsent_write_ends_with_its_call_on_every_transport() {
         (TXN, r#"{"success":[{"request_put":{"key":"YQ=="}}]}"#),
         (LOCK, r#"{"name":"YQ==","lease":1}"#),
         (("v3lockpb.Lock/Unlock", "v3/lock/unlock"), r#"{"key":"YmFycmllcg=="}"#),
-        (("v3electionpb.Election/Campaign", "v3/election/campaign"), r#"{"name":"Yg==","lease":1}"#),
+        (
+            ("v3electionpb.Election/Campaign", "v3/election/campaign"),
+            r#"{"name":"Yg==","lease":1}"#,
+        ),
     ];
     join_all(writes.map(|(rpc, json)| async move {
-        let canceled = join_all(TRANSPORTS.map(|transport| transport.call(address, rpc, json, &[])));
+        let canceled =
+            join_all(TRANSPORTS.map(|transport| transport.call(address, rpc, json, &[])));
         assert!(timeout(Duration::from_millis(300), canceled).await.is_err());
         for transport in [Transport::Grpc, Transport::JsonHttp1] {
             let outcome = transport.call(address, rpc, json, &[("grpc-timeout", "100m")]).await;

@@ -14,7 +14,8 @@ async fn ok(cluster: &Cluster, path: &str, body: &str) -> Value {
 
 async fn add_root(cluster: &Cluster) {
     for path in ["auth/user/add", "auth/role/add", "auth/user/grant"] {
-        ok(cluster, path, r#"{"name":"root","user":"root","role":"root","password":"secret"}"#).await;
+        ok(cluster, path, r#"{"name":"root","user":"root","role":"root","password":"secret"}"#)
+            .await;
     }
 }
 
@@ -22,10 +23,16 @@ async fn add_root(cluster: &Cluster) {
 async fn status_has_a_nonzero_quota_and_hash_has_its_revision() {
     for (quota, expected) in [(Some(100_000_000), 100_000_000), (None, i64::MAX)] {
         let cluster = Cluster::start(1, |config| config.quota_backend_bytes = quota).await;
-        assert_eq!(ok(&cluster, "maintenance/status", "{}").await["dbSizeQuota"], expected.to_string());
+        assert_eq!(
+            ok(&cluster, "maintenance/status", "{}").await["dbSizeQuota"],
+            expected.to_string()
+        );
         cluster.client(0).put("a", "1").await.unwrap();
         assert_eq!(ok(&cluster, "maintenance/hashkv", "{}").await["hash_revision"], "2");
-        assert_eq!(ok(&cluster, "maintenance/hashkv", r#"{"revision":1}"#).await["hash_revision"], "1");
+        assert_eq!(
+            ok(&cluster, "maintenance/hashkv", r#"{"revision":1}"#).await["hash_revision"],
+            "1"
+        );
     }
 }
 
@@ -39,16 +46,30 @@ async fn invalid_requests_get_the_errors_of_etcd_3_6() {
         ("kv/txn", nested, 400, 3, "etcdserver: invalid sort option"),
         ("kv/unknown", "{}", 404, 5, "Not Found"),
     ] {
-        assert_eq!(cluster.gateway(path, body, &[]).await, (status, json!({"code": code, "message": message, "error": message})));
+        assert_eq!(
+            cluster.gateway(path, body, &[]).await,
+            (status, json!({"code": code, "message": message, "error": message}))
+        );
     }
     assert_eq!(cluster.http(0, "/v3/kv/range").await.0, 501);
-    let watch = ok(&cluster, "watch", r#"{"create_request":{"key":"Yg==","range_end":"YQ==","start_revision":-1}}"#).await;
-    assert_eq!(watch["result"]["cancel_reason"], "etcdserver: mvcc: required revision has been compacted");
+    let watch = ok(
+        &cluster,
+        "watch",
+        r#"{"create_request":{"key":"Yg==","range_end":"YQ==","start_revision":-1}}"#,
+    )
+    .await;
+    assert_eq!(
+        watch["result"]["cancel_reason"],
+        "etcdserver: mvcc: required revision has been compacted"
+    );
 
     let mut request = Transport::Grpc.request(PUT, r#"{"key":"YQ=="}"#, &[]);
     request.headers_mut().insert("client-api-version", HeaderValue::from_bytes(b"3.\xff").unwrap());
     let response = Transport::Grpc.send(cluster.address(0), request).await.unwrap();
-    assert_eq!(tonic::Status::from_header_map(response.headers()).unwrap().message(), "etcdserver: invalid client api version");
+    assert_eq!(
+        tonic::Status::from_header_map(response.headers()).unwrap().message(),
+        "etcdserver: invalid client api version"
+    );
 }
 
 #[tokio::test]
@@ -59,7 +80,10 @@ async fn stream_error_has_the_fields_of_both_gateway_versions() {
     let message = "etcdserver: user name is empty";
     let error = json!({"code": 3, "grpc_code": 3, "http_code": 400, "http_status": "Bad Request", "message": message});
     for path in ["lease/keepalive", "maintenance/snapshot"] {
-        assert_eq!(cluster.gateway(path, "{}", &[]).await, (400, json!({"error": error, "code": 3, "message": message})));
+        assert_eq!(
+            cluster.gateway(path, "{}", &[]).await,
+            (400, json!({"error": error, "code": 3, "message": message}))
+        );
     }
 }
 
@@ -77,9 +101,21 @@ async fn root_role_lists_all_keys_and_auth_status_needs_no_token() {
 async fn password_can_be_changed_to_a_supplied_hash() {
     let cluster = Cluster::start(1, |config| config.bcrypt_cost = 4).await;
     add_root(&cluster).await;
-    let hash = BASE64_STANDARD.encode(bcrypt::hash_with_salt("new", 4, [7; 16]).unwrap().to_string());
-    ok(&cluster, "auth/user/changepw", &json!({"name": "root", "hashedPassword": hash}).to_string()).await;
-    assert_eq!(cluster.gateway("auth/user/changepw", r#"{"name":"root","hashedPassword":"?"}"#, &[]).await.0, 500);
+    let hash =
+        BASE64_STANDARD.encode(bcrypt::hash_with_salt("new", 4, [7; 16]).unwrap().to_string());
+    ok(
+        &cluster,
+        "auth/user/changepw",
+        &json!({"name": "root", "hashedPassword": hash}).to_string(),
+    )
+    .await;
+    assert_eq!(
+        cluster
+            .gateway("auth/user/changepw", r#"{"name":"root","hashedPassword":"?"}"#, &[])
+            .await
+            .0,
+        500
+    );
     ok(&cluster, "auth/enable", "{}").await;
     ok(&cluster, "auth/authenticate", r#"{"name":"root","password":"new"}"#).await;
 }

@@ -32,29 +32,60 @@ async fn new_cluster_has_no_users_or_roles() {
     let cluster = Cluster::start(1, |_| {}).await;
     let mut auth = AuthClient::new(cluster.client(0).channel);
     let status = auth.auth_status(pb::AuthStatusRequest {}).await.unwrap().into_inner();
-    assert_eq!((status.enabled, status.auth_revision, status.header.unwrap().revision), (false, 1, 1));
-    assert!(auth.user_list(pb::AuthUserListRequest {}).await.unwrap().into_inner().users.is_empty());
-    assert!(auth.role_list(pb::AuthRoleListRequest {}).await.unwrap().into_inner().roles.is_empty());
+    assert_eq!(
+        (status.enabled, status.auth_revision, status.header.unwrap().revision),
+        (false, 1, 1)
+    );
+    assert!(
+        auth.user_list(pb::AuthUserListRequest {}).await.unwrap().into_inner().users.is_empty()
+    );
+    assert!(
+        auth.role_list(pb::AuthRoleListRequest {}).await.unwrap().into_inner().roles.is_empty()
+    );
     auth.auth_disable(pb::AuthDisableRequest {}).await.unwrap();
 
     let rejection = |text: &str| (Code::FailedPrecondition, format!("etcdserver: {text}"));
-    assert_eq!(error_of(auth.auth_enable(pb::AuthEnableRequest {}).await), rejection("root user does not exist"));
-    assert_eq!(error_of(auth.authenticate(pb::AuthenticateRequest::default()).await), rejection("authentication is not enabled"));
+    assert_eq!(
+        error_of(auth.auth_enable(pb::AuthEnableRequest {}).await),
+        rejection("root user does not exist")
+    );
+    assert_eq!(
+        error_of(auth.authenticate(pb::AuthenticateRequest::default()).await),
+        rejection("authentication is not enabled")
+    );
     let no_user = rejection("user name not found");
     assert_eq!(error_of(auth.user_get(pb::AuthUserGetRequest::default()).await), no_user);
     assert_eq!(error_of(auth.user_delete(pb::AuthUserDeleteRequest::default()).await), no_user);
-    assert_eq!(error_of(auth.user_change_password(pb::AuthUserChangePasswordRequest::default()).await), no_user);
-    assert_eq!(error_of(auth.user_grant_role(pb::AuthUserGrantRoleRequest::default()).await), no_user);
-    assert_eq!(error_of(auth.user_revoke_role(pb::AuthUserRevokeRoleRequest::default()).await), no_user);
+    assert_eq!(
+        error_of(auth.user_change_password(pb::AuthUserChangePasswordRequest::default()).await),
+        no_user
+    );
+    assert_eq!(
+        error_of(auth.user_grant_role(pb::AuthUserGrantRoleRequest::default()).await),
+        no_user
+    );
+    assert_eq!(
+        error_of(auth.user_revoke_role(pb::AuthUserRevokeRoleRequest::default()).await),
+        no_user
+    );
     let no_role = rejection("role name not found");
     assert_eq!(error_of(auth.role_get(pb::AuthRoleGetRequest::default()).await), no_role);
     assert_eq!(error_of(auth.role_delete(pb::AuthRoleDeleteRequest::default()).await), no_role);
-    assert_eq!(error_of(auth.role_revoke_permission(pb::AuthRoleRevokePermissionRequest::default()).await), no_role);
+    assert_eq!(
+        error_of(auth.role_revoke_permission(pb::AuthRoleRevokePermissionRequest::default()).await),
+        no_role
+    );
     let invalid = |text: &str| (Code::InvalidArgument, format!("etcdserver: {text}"));
     let empty = pb::AuthRoleGrantPermissionRequest::default();
     assert_eq!(error_of(auth.role_grant_permission(empty).await), invalid("permission not given"));
-    assert_eq!(error_of(auth.role_add(pb::AuthRoleAddRequest::default()).await), invalid("role name is empty"));
-    let unnamed = pb::AuthUserAddRequest { options: Some(UserAddOptions { no_password: true }), ..Default::default() };
+    assert_eq!(
+        error_of(auth.role_add(pb::AuthRoleAddRequest::default()).await),
+        invalid("role name is empty")
+    );
+    let unnamed = pb::AuthUserAddRequest {
+        options: Some(UserAddOptions { no_password: true }),
+        ..Default::default()
+    };
     assert_eq!(error_of(auth.user_add(unnamed).await), invalid("user name is empty"));
 }
 
@@ -74,10 +105,17 @@ impl tonic::service::Interceptor for Token {
 pub(crate) type AuthChannel = InterceptedService<Channel, Token>;
 
 pub(crate) fn with_token(channel: &Channel, token: Option<&str>) -> AuthChannel {
-    InterceptedService::new(channel.clone(), Token(token.map(|token| token.parse().expect("token is ASCII"))))
+    InterceptedService::new(
+        channel.clone(),
+        Token(token.map(|token| token.parse().expect("token is ASCII"))),
+    )
 }
 
-pub(crate) async fn authenticate(channel: &Channel, name: &str, password: &str) -> Result<String, Status> {
+pub(crate) async fn authenticate(
+    channel: &Channel,
+    name: &str,
+    password: &str,
+) -> Result<String, Status> {
     let request = pb::AuthenticateRequest { name: name.into(), password: password.into() };
     Ok(AuthClient::new(channel.clone()).authenticate(request).await?.into_inner().token)
 }
@@ -103,23 +141,39 @@ async fn probe_rpcs(connection: &AuthChannel) -> Vec<(&'static str, Code)> {
         ..Default::default()
     };
     let delete = pb::DeleteRangeRequest { key: "own/x".into(), ..Default::default() };
-    let keep_alive = lease.lease_keep_alive(tokio_stream::once(pb::LeaseKeepAliveRequest { id: 7 })).await;
+    let keep_alive =
+        lease.lease_keep_alive(tokio_stream::once(pb::LeaseKeepAliveRequest { id: 7 })).await;
     let renewed = match keep_alive {
         Ok(response) => response.into_inner().message().await.map(drop),
         Err(status) => Err(status),
     };
     vec![
         ("read own", code(kv.range(range("own/a")).await)),
-        ("serializable read own", code(kv.range(pb::RangeRequest { serializable: true, ..range("own/a") }).await)),
+        (
+            "serializable read own",
+            code(kv.range(pb::RangeRequest { serializable: true, ..range("own/a") }).await),
+        ),
         ("read others'", code(kv.range(range("secret")).await)),
         ("write own", code(kv.put(put("own/a")).await)),
         ("write others'", code(kv.put(put("secret")).await)),
-        ("nested write own", code(kv.txn(wrapped(pb::request_op::Request::RequestPut(put("own/b")))).await)),
-        ("nested write others'", code(kv.txn(wrapped(pb::request_op::Request::RequestPut(put("secret")))).await)),
+        (
+            "nested write own",
+            code(kv.txn(wrapped(pb::request_op::Request::RequestPut(put("own/b")))).await),
+        ),
+        (
+            "nested write others'",
+            code(kv.txn(wrapped(pb::request_op::Request::RequestPut(put("secret")))).await),
+        ),
         ("delete own", code(kv.delete_range(delete).await)),
         ("grant", code(lease.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0 }).await)),
-        ("lease TTL", code(lease.lease_time_to_live(pb::LeaseTimeToLiveRequest { id: 7, keys: false }).await)),
-        ("lease keys", code(lease.lease_time_to_live(pb::LeaseTimeToLiveRequest { id: 7, keys: true }).await)),
+        (
+            "lease TTL",
+            code(lease.lease_time_to_live(pb::LeaseTimeToLiveRequest { id: 7, keys: false }).await),
+        ),
+        (
+            "lease keys",
+            code(lease.lease_time_to_live(pb::LeaseTimeToLiveRequest { id: 7, keys: true }).await),
+        ),
         ("renew", code(renewed)),
         ("list leases", code(lease.lease_leases(pb::LeaseLeasesRequest {}).await)),
         ("status", code(maintenance.status(pb::StatusRequest::default()).await)),
@@ -131,23 +185,34 @@ async fn probe_rpcs(connection: &AuthChannel) -> Vec<(&'static str, Code)> {
         ("defragment", code(maintenance.defragment(pb::DefragmentRequest {}).await)),
         ("snapshot", code(maintenance.snapshot(pb::SnapshotRequest {}).await)),
         ("add a member", code(cluster.member_add(pb::MemberAddRequest::default()).await)),
-        ("list users", code(AuthClient::new(connection.clone()).user_list(pb::AuthUserListRequest {}).await)),
+        (
+            "list users",
+            code(AuthClient::new(connection.clone()).user_list(pb::AuthUserListRequest {}).await),
+        ),
     ]
 }
 
 /// Acquires and releases a lock.
 async fn lock(connection: &AuthChannel, name: &str) -> Result<(), Status> {
     let mut client = LockClient::new(connection.clone());
-    let locked = client.lock(LockRequest { name: name.to_owned().into(), lease: 0 }).await?.into_inner();
+    let locked =
+        client.lock(LockRequest { name: name.to_owned().into(), lease: 0 }).await?.into_inner();
     client.unlock(UnlockRequest { key: locked.key }).await.map(drop)
 }
 
 /// Creates a watch, and returns the `cancel_reason` of its first response.
 async fn watch(connection: &AuthChannel, key: &str, range_end: &str) -> String {
-    let create =
-        pb::WatchCreateRequest { key: key.to_owned().into(), range_end: range_end.to_owned().into(), ..Default::default() };
+    let create = pb::WatchCreateRequest {
+        key: key.to_owned().into(),
+        range_end: range_end.to_owned().into(),
+        ..Default::default()
+    };
     let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    let mut responses = WatchClient::new(connection.clone()).watch(tokio_stream::once(request)).await.unwrap().into_inner();
+    let mut responses = WatchClient::new(connection.clone())
+        .watch(tokio_stream::once(request))
+        .await
+        .unwrap()
+        .into_inner();
     let response = responses.message().await.unwrap().unwrap();
     assert_eq!(response.canceled, !response.cancel_reason.is_empty());
     response.cancel_reason
@@ -157,13 +222,21 @@ async fn watch(connection: &AuthChannel, key: &str, range_end: &str) -> String {
 pub(crate) async fn enable_auth(channel: &Channel) {
     let mut auth = AuthClient::new(channel.clone());
     for (name, role) in [("root", "root"), ("alice", "owner")] {
-        let user = pb::AuthUserAddRequest { name: name.into(), password: format!("{name}'s"), ..Default::default() };
+        let user = pb::AuthUserAddRequest {
+            name: name.into(),
+            password: format!("{name}'s"),
+            ..Default::default()
+        };
         auth.user_add(user).await.unwrap();
         auth.role_add(pb::AuthRoleAddRequest { name: role.into() }).await.unwrap();
-        auth.user_grant_role(pb::AuthUserGrantRoleRequest { user: name.into(), role: role.into() }).await.unwrap();
+        auth.user_grant_role(pb::AuthUserGrantRoleRequest { user: name.into(), role: role.into() })
+            .await
+            .unwrap();
     }
     let perm = Some(Permission { perm_type: 2, key: "own/".into(), range_end: "own0".into() });
-    auth.role_grant_permission(pb::AuthRoleGrantPermissionRequest { name: "owner".into(), perm }).await.unwrap();
+    auth.role_grant_permission(pb::AuthRoleGrantPermissionRequest { name: "owner".into(), perm })
+        .await
+        .unwrap();
     let mut lease = LeaseClient::new(channel.clone());
     lease.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 7 }).await.unwrap();
     let put = pb::PutRequest { key: "secret".into(), lease: 7, ..Default::default() };
@@ -179,10 +252,15 @@ async fn every_member_enforces_role_permissions() {
 
     // Every RPC rejects an anonymous caller.
     let anonymous = probe_rpcs(&with_token(&channels[0], None)).await;
-    let expected_code = |name: &str| if name == "lock own" { Code::Unknown } else { Code::InvalidArgument };
-    let unexpected: Vec<_> = anonymous.into_iter().filter(|(name, code)| *code != expected_code(name)).collect();
+    let expected_code =
+        |name: &str| if name == "lock own" { Code::Unknown } else { Code::InvalidArgument };
+    let unexpected: Vec<_> =
+        anonymous.into_iter().filter(|(name, code)| *code != expected_code(name)).collect();
     assert_eq!(unexpected, []);
-    assert_eq!(error_of(authenticate(&channels[0], "alice", "wrong").await).0, Code::InvalidArgument);
+    assert_eq!(
+        error_of(authenticate(&channels[0], "alice", "wrong").await).0,
+        Code::InvalidArgument
+    );
     assert_eq!(error_of(authenticate(&channels[0], "carol", "").await).0, Code::InvalidArgument);
 
     // A token issued by one member is immediately valid on the others.
@@ -203,9 +281,13 @@ async fn every_member_enforces_role_permissions() {
     ];
     for channel in &channels {
         let connection = with_token(channel, Some(&alice));
-        let expected = |name: &str| if denied.contains(&name) { Code::PermissionDenied } else { Code::Ok };
-        let unexpected: Vec<_> =
-            probe_rpcs(&connection).await.into_iter().filter(|(name, code)| *code != expected(name)).collect();
+        let expected =
+            |name: &str| if denied.contains(&name) { Code::PermissionDenied } else { Code::Ok };
+        let unexpected: Vec<_> = probe_rpcs(&connection)
+            .await
+            .into_iter()
+            .filter(|(name, code)| *code != expected(name))
+            .collect();
         assert_eq!(unexpected, []);
         assert_eq!(watch(&connection, "own/", "own0").await, "");
         let reason = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
@@ -213,7 +295,8 @@ async fn every_member_enforces_role_permissions() {
         assert_eq!(watch(&connection, "", "").await, reason);
     }
     let root = authenticate(&channels[1], "root", "root's").await.unwrap();
-    let is_missing_url_error = |(name, code): &(&str, Code)| *name == "add a member" && *code == Code::InvalidArgument;
+    let is_missing_url_error =
+        |(name, code): &(&str, Code)| *name == "add a member" && *code == Code::InvalidArgument;
     let unexpected: Vec<_> = probe_rpcs(&with_token(&channels[2], Some(&root)))
         .await
         .into_iter()
@@ -223,16 +306,25 @@ async fn every_member_enforces_role_permissions() {
 
     // A password change invalidates the user's tokens as soon as each member applies it.
     let mut auth = AuthClient::new(with_token(&channels[0], Some(&root)));
-    let change = pb::AuthUserChangePasswordRequest { name: "alice".into(), password: "new".into(), ..Default::default() };
+    let change = pb::AuthUserChangePasswordRequest {
+        name: "alice".into(),
+        password: "new".into(),
+        ..Default::default()
+    };
     auth.user_change_password(change).await.unwrap();
     let own = || pb::RangeRequest { key: "own/a".into(), ..Default::default() };
     for channel in &channels {
         // A linearizable read ensures that this member has caught up.
         KvClient::new(with_token(channel, Some(&root))).range(own()).await.unwrap();
-        let response = error_of(KvClient::new(with_token(channel, Some(&alice))).range(own()).await);
+        let response =
+            error_of(KvClient::new(with_token(channel, Some(&alice))).range(own()).await);
         assert_eq!(response, (Code::Unauthenticated, "etcdserver: invalid auth token".to_owned()));
     }
-    assert!(watch(&with_token(&channels[0], Some(&alice)), "own/a", "").await.contains("invalid auth token"));
+    assert!(
+        watch(&with_token(&channels[0], Some(&alice)), "own/a", "")
+            .await
+            .contains("invalid auth token")
+    );
 
     // Auth state survives both a clean shutdown and a kill.
     for index in 0..3 {
@@ -250,17 +342,25 @@ async fn every_member_enforces_role_permissions() {
 
 #[tokio::test]
 async fn anonymous_cluster_info_opens_only_members_status_and_alarms() {
-    let cluster = Cluster::start(1, |config| (config.bcrypt_cost, config.anonymous_cluster_info) = (4, true)).await;
+    let cluster =
+        Cluster::start(1, |config| (config.bcrypt_cost, config.anonymous_cluster_info) = (4, true))
+            .await;
     let channel = cluster.client(0).channel;
     enable_auth(&channel).await;
-    for (token, expected) in [(None, &["status", "alarms", "members"][..]), (Some("expired.1"), &["status", "members"])] {
+    for (token, expected) in
+        [(None, &["status", "alarms", "members"][..]), (Some("expired.1"), &["status", "members"])]
+    {
         let codes = probe_rpcs(&with_token(&channel, token)).await;
-        let allowed: Vec<_> = codes.into_iter().filter(|(_, code)| *code == Code::Ok).map(|(name, _)| name).collect();
+        let allowed: Vec<_> =
+            codes.into_iter().filter(|(_, code)| *code == Code::Ok).map(|(name, _)| name).collect();
         assert_eq!(allowed, expected);
     }
     for action in [1, 2] {
         let request = pb::AlarmRequest { action, member_id: 1, alarm: 1 };
-        assert_eq!(error_of(MaintenanceClient::new(channel.clone()).alarm(request).await).1, "etcdserver: user name is empty");
+        assert_eq!(
+            error_of(MaintenanceClient::new(channel.clone()).alarm(request).await).1,
+            "etcdserver: user name is empty"
+        );
     }
 }
 
@@ -312,12 +412,18 @@ async fn clientv3_reopens_a_watch_whose_token_was_lost_in_a_restart() {
     cluster.run(0).await;
     let channel = cluster.client(0).channel;
     let valid = authenticate(&channel, "root", "root's").await.unwrap();
-    for (token, outcome) in [(&lost, Outcome::Failed(Code::Unavailable)), (&valid, Outcome::Served)] {
+    for (token, outcome) in [(&lost, Outcome::Failed(Code::Unavailable)), (&valid, Outcome::Served)]
+    {
         let headers = [CLIENTV3[0], CLIENTV3[1], ("token", token.as_str())];
-        assert_eq!(Transport::Grpc.call(cluster.address(0), WATCH, CREATE_WATCH, &headers).await, outcome);
+        assert_eq!(
+            Transport::Grpc.call(cluster.address(0), WATCH, CREATE_WATCH, &headers).await,
+            outcome
+        );
     }
     // Other clients authenticate again only after etcd's error.
-    assert!(watch(&with_token(&channel, Some(&lost)), "a", "").await.contains("invalid auth token"));
+    assert!(
+        watch(&with_token(&channel, Some(&lost)), "a", "").await.contains("invalid auth token")
+    );
 }
 
 #[tokio::test]

@@ -8,8 +8,9 @@ use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
 use etcd_wire::pb::etcdserverpb::{
-    AuthStatusRequest, CompactionRequest, DeleteRangeRequest, LeaseLeasesRequest, MemberListRequest, MoveLeaderRequest,
-    PutRequest, RangeRequest, RequestOp, StatusRequest, StatusResponse, TxnRequest, WatchRequest, request_op,
+    AuthStatusRequest, CompactionRequest, DeleteRangeRequest, LeaseLeasesRequest,
+    MemberListRequest, MoveLeaderRequest, PutRequest, RangeRequest, RequestOp, StatusRequest,
+    StatusResponse, TxnRequest, WatchRequest, request_op,
 };
 use etcd_wire::pb::health::HealthCheckRequest;
 use etcd_wire::pb::health::health_check_response::ServingStatus;
@@ -40,15 +41,33 @@ async fn error_messages_match_etcd() {
     let mut kv = KvClient::new(client.channel.clone());
     let rejection = |code, text: &str| (code, format!("etcdserver: {text}"));
 
-    assert_eq!(error_of(client.put("", "x").await), rejection(Code::InvalidArgument, "key is not provided"));
-    assert_eq!(error_of(client.get("").await), rejection(Code::InvalidArgument, "key is not provided"));
+    assert_eq!(
+        error_of(client.put("", "x").await),
+        rejection(Code::InvalidArgument, "key is not provided")
+    );
+    assert_eq!(
+        error_of(client.get("").await),
+        rejection(Code::InvalidArgument, "key is not provided")
+    );
     let empty = DeleteRangeRequest::default();
-    assert_eq!(error_of(kv.delete_range(empty).await), rejection(Code::InvalidArgument, "key is not provided"));
+    assert_eq!(
+        error_of(kv.delete_range(empty).await),
+        rejection(Code::InvalidArgument, "key is not provided")
+    );
     let large = "x".repeat(1_600_000);
-    assert_eq!(error_of(client.put("a", &large).await), rejection(Code::InvalidArgument, "request is too large"));
+    assert_eq!(
+        error_of(client.put("a", &large).await),
+        rejection(Code::InvalidArgument, "request is too large")
+    );
     let larger = "x".repeat(3_000_000);
     let rejected = error_of(client.put("a", &larger).await);
-    assert_eq!(rejected, (Code::ResourceExhausted, "grpc: received message larger than max (3000008 vs. 2097152)".to_owned()));
+    assert_eq!(
+        rejected,
+        (
+            Code::ResourceExhausted,
+            "grpc: received message larger than max (3000008 vs. 2097152)".to_owned()
+        )
+    );
     let future = RangeRequest { key: "a".into(), revision: 9, ..RangeRequest::default() };
     let text = "mvcc: required revision is a future revision";
     assert_eq!(error_of(kv.range(future).await), rejection(Code::OutOfRange, text));
@@ -59,9 +78,18 @@ async fn error_messages_match_etcd() {
         RequestOp { request: Some(request_op::Request::RequestPut(put)) }
     };
     let twice = TxnRequest { success: vec![put("a"), put("a")], ..TxnRequest::default() };
-    assert_eq!(error_of(kv.txn(twice).await), rejection(Code::InvalidArgument, "duplicate key given in txn request"));
-    let many = TxnRequest { success: (0..129).map(|number| put(&number.to_string())).collect(), ..TxnRequest::default() };
-    assert_eq!(error_of(kv.txn(many).await), rejection(Code::InvalidArgument, "too many operations in txn request"));
+    assert_eq!(
+        error_of(kv.txn(twice).await),
+        rejection(Code::InvalidArgument, "duplicate key given in txn request")
+    );
+    let many = TxnRequest {
+        success: (0..129).map(|number| put(&number.to_string())).collect(),
+        ..TxnRequest::default()
+    };
+    assert_eq!(
+        error_of(kv.txn(many).await),
+        rejection(Code::InvalidArgument, "too many operations in txn request")
+    );
 }
 
 #[tokio::test]
@@ -75,7 +103,8 @@ async fn unknown_method_error_names_the_method() {
         let mut client = tonic::client::Grpc::new(cluster.client(0).channel);
         client.ready().await.unwrap();
         let codec = tonic_prost::ProstCodec::<RangeRequest, RangeRequest>::default();
-        let response = client.unary(Request::new(RangeRequest::default()), path.parse().unwrap(), codec).await;
+        let response =
+            client.unary(Request::new(RangeRequest::default()), path.parse().unwrap(), codec).await;
         assert_eq!(error_of(response), (Code::Unimplemented, text.to_owned()));
     }
 }
@@ -88,7 +117,10 @@ async fn unary_request_is_served_without_end_stream() {
     let requests = stream::once(async { StatusRequest::default() }).chain(stream::pending());
     let codec = tonic_prost::ProstCodec::<StatusRequest, StatusResponse>::default();
     let path = "/etcdserverpb.Maintenance/Status".parse().unwrap();
-    let responses = timeout(Duration::from_secs(20), client.streaming(Request::new(requests), path, codec)).await.unwrap();
+    let responses =
+        timeout(Duration::from_secs(20), client.streaming(Request::new(requests), path, codec))
+            .await
+            .unwrap();
     let response = responses.unwrap().into_inner().message().await.unwrap().unwrap();
     assert_eq!(response.version, etcd_wire::version::SERVER);
 }
@@ -98,15 +130,25 @@ async fn requests_may_be_compressed() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     let mut kv = KvClient::new(client.channel.clone()).send_compressed(CompressionEncoding::Gzip);
-    let put = PutRequest { key: "a".into(), value: "x".repeat(1_000_000).into(), ..PutRequest::default() };
+    let put = PutRequest {
+        key: "a".into(),
+        value: "x".repeat(1_000_000).into(),
+        ..PutRequest::default()
+    };
     kv.put(put.clone()).await.unwrap();
     assert_eq!(client.value("a").await.len(), 1_000_000);
     // Every service accepts gzip. A request may fail for other reasons, but not with Unimplemented.
     let channel = || client.channel.clone();
     macro_rules! compressed {
         ($client:ident, $call:ident, $request:expr) => {
-            let response = $client::new(channel()).send_compressed(CompressionEncoding::Gzip).$call($request).await;
-            assert!(response.err().is_none_or(|status| status.code() != Code::Unimplemented), stringify!($client));
+            let response = $client::new(channel())
+                .send_compressed(CompressionEncoding::Gzip)
+                .$call($request)
+                .await;
+            assert!(
+                response.err().is_none_or(|status| status.code() != Code::Unimplemented),
+                stringify!($client)
+            );
         };
     }
     compressed!(ClusterClient, member_list, MemberListRequest::default());
@@ -119,7 +161,8 @@ async fn requests_may_be_compressed() {
     compressed!(HealthClient, check, HealthCheckRequest::default());
     // The size limit applies after decompression.
     let rejected = kv.put(PutRequest { value: vec![7; 100_000_000].into(), ..put }).await;
-    let message = "grpc: received message after decompression larger than max (2097153 vs. 2097152)";
+    let message =
+        "grpc: received message after decompression larger than max (2097153 vs. 2097152)";
     assert_eq!(error_of(rejected), (Code::ResourceExhausted, message.to_owned()));
     assert_eq!(client.value("a").await.len(), 1_000_000);
 }
@@ -131,12 +174,18 @@ async fn health_service_reports_only_overall_status() {
     let request_for = |service: &str| HealthCheckRequest { service: service.to_owned() };
     let serving = i32::from(ServingStatus::Serving);
     assert_eq!(health.check(request_for("")).await.unwrap().into_inner().status, serving);
-    assert_eq!(error_of(health.check(request_for("etcdserverpb.KV")).await), (Code::NotFound, "unknown service".to_owned()));
+    assert_eq!(
+        error_of(health.check(request_for("etcdserverpb.KV")).await),
+        (Code::NotFound, "unknown service".to_owned())
+    );
     // The stream stays open indefinitely, waiting for a status change.
     let first = async |service: &str| {
         let mut states = health.clone().watch(request_for(service)).await.unwrap().into_inner();
         let first = states.message().await.unwrap().unwrap().status;
-        assert!(timeout(Duration::from_millis(100), states.message()).await.is_err(), "stream must stay open");
+        assert!(
+            timeout(Duration::from_millis(100), states.message()).await.is_err(),
+            "stream must stay open"
+        );
         first
     };
     assert_eq!(first("").await, serving);
@@ -153,7 +202,10 @@ async fn header_has_ids_revision_and_term() {
     assert_eq!((header.cluster_id, header.member_id), (member.cluster_id(), member.id()));
     assert_eq!((header.revision, header.raft_term), (2, 2));
 
-    let list = ClusterClient::new(client.channel.clone()).member_list(MemberListRequest { linearizable: true }).await.unwrap();
+    let list = ClusterClient::new(client.channel.clone())
+        .member_list(MemberListRequest { linearizable: true })
+        .await
+        .unwrap();
     let list = list.into_inner();
     assert_eq!(list.header.unwrap().revision, 0, "MemberList header must have no revision");
     assert_eq!(list.members[0].name, "m1");
@@ -193,20 +245,32 @@ async fn leaderless_member_reports_no_leader() {
     assert_eq!(error_of(kv.range(request).await), rejection);
     let mut request = Request::new(HealthCheckRequest::default());
     request.metadata_mut().insert("hasleader", "true".parse().unwrap());
-    assert_eq!(error_of(HealthClient::new(cluster.client(0).channel).check(request).await), rejection);
+    assert_eq!(
+        error_of(HealthClient::new(cluster.client(0).channel).check(request).await),
+        rejection
+    );
 
-    let serializable = RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
-    assert_eq!(kv.range(serializable).await.unwrap().into_inner().count, 0, "serializable reads need no leader");
+    let serializable =
+        RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
+    assert_eq!(
+        kv.range(serializable).await.unwrap().into_inner().count,
+        0,
+        "serializable reads need no leader"
+    );
     assert_eq!(cluster.client(0).status().await.unwrap().errors, ["etcdserver: no leader"]);
     let health = (503, "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n".to_owned());
     assert_eq!(get(&cluster, "/health").await, health);
-    assert_eq!(get(&cluster, "/health?serializable=true").await, (200, "{\"health\":\"true\",\"reason\":\"\"}".to_owned()));
+    assert_eq!(
+        get(&cluster, "/health?serializable=true").await,
+        (200, "{\"health\":\"true\",\"reason\":\"\"}".to_owned())
+    );
     assert_eq!(get(&cluster, "/livez").await, (200, "ok\n".to_owned()));
 }
 
 async fn counter_value(cluster: &Cluster, metric: &str) -> u64 {
     let (_, metrics) = get(cluster, "/metrics").await;
-    let value = metrics.lines().find_map(|line| line.strip_prefix(metric)?.strip_prefix(' ')?.parse().ok());
+    let value =
+        metrics.lines().find_map(|line| line.strip_prefix(metric)?.strip_prefix(' ')?.parse().ok());
     value.unwrap_or_else(|| panic!("{metric} is missing in\n{metrics}"))
 }
 
@@ -219,7 +283,8 @@ async fn pending_linearizable_reads_do_not_block_serializable_reads() {
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
     let kv = KvClient::new(cluster.client(0).channel);
-    let everything = RangeRequest { key: "\0".into(), range_end: "\0".into(), ..RangeRequest::default() };
+    let everything =
+        RangeRequest { key: "\0".into(), range_end: "\0".into(), ..RangeRequest::default() };
     let before = counter_value(&cluster, "etcd_mvcc_range_total").await;
     let waiting: Vec<_> = (0..40)
         .map(|_| {
@@ -234,7 +299,10 @@ async fn pending_linearizable_reads_do_not_block_serializable_reads() {
     let serializable = RangeRequest { serializable: true, ..everything };
     let response = kv.clone().range(serializable).await.unwrap().into_inner();
     assert_eq!(response.count, 0);
-    assert!(waiting.iter().all(|read| !read.is_finished()), "linearizable reads must still be waiting for a quorum");
+    assert!(
+        waiting.iter().all(|read| !read.is_finished()),
+        "linearizable reads must still be waiting for a quorum"
+    );
     for read in waiting {
         read.abort();
     }
@@ -249,7 +317,8 @@ async fn reads_wait_for_response_memory() {
         client.put(&format!("large/{key}"), &"x".repeat(1 << 20)).await.unwrap();
     }
     client.put("small", "x").await.unwrap();
-    // A small key limit hides the response size. Send the requests concurrently, in both consistency modes.
+    // A small key limit hides the response size. Send the requests concurrently, in both
+    // consistency modes.
     let kv = KvClient::new(client.channel.clone()).max_decoding_message_size(usize::MAX);
     for serializable in [false, true] {
         let request = RangeRequest {
@@ -277,8 +346,14 @@ async fn reads_wait_for_response_memory() {
 async fn client_port_serves_plain_http() {
     let cluster = Cluster::start(1, |_| {}).await;
     cluster.client(0).put("a", "1").await.unwrap();
-    assert_eq!(get(&cluster, "/health").await, (200, "{\"health\":\"true\",\"reason\":\"\"}".to_owned()));
-    let ready = "[+]data_corruption ok\n[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\nok\n".to_owned();
+    assert_eq!(
+        get(&cluster, "/health").await,
+        (200, "{\"health\":\"true\",\"reason\":\"\"}".to_owned())
+    );
+    let ready =
+        "[+]data_corruption ok\n[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner \
+         ok\nok\n"
+            .to_owned();
     assert_eq!(get(&cluster, "/readyz?verbose").await, (200, ready));
     assert_eq!(
         get(&cluster, "/readyz?verbose&exclude=data_corruption&exclude=linearizable_read").await.1,
@@ -296,14 +371,17 @@ async fn client_port_serves_plain_http() {
         "etcd_server_is_leader 1",
         "etcd_mvcc_put_total 1",
         "etcd_debugging_mvcc_keys_total 1",
-        "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 1",
+        "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} \
+         1",
     ] {
         assert!(metrics.lines().any(|actual| actual == line), "{line} is missing in\n{metrics}");
     }
     let (status, text) = get(&cluster, "/quorate/status").await;
     assert_eq!(status, 200);
     assert!(
-        text.contains("\"name\":\"m1\"") && text.contains("\"role\":\"leader\"") && text.contains("\"decisions\":[{"),
+        text.contains("\"name\":\"m1\"")
+            && text.contains("\"role\":\"leader\"")
+            && text.contains("\"decisions\":[{"),
         "{text}"
     );
 }

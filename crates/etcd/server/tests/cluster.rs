@@ -46,7 +46,8 @@ async fn killed_leader_is_replaced_immediately() {
 
     cluster.kill(leader).await;
     while survivor.put("after", "2").await.is_err() {}
-    // Without the evidence of the closed port, the survivors would campaign only after an election timeout of silence.
+    // Without the evidence of the closed port, the survivors would campaign only after an election
+    // timeout of silence.
     let mut journals = String::new();
     for index in [(leader + 1) % 3, (leader + 2) % 3] {
         journals += &cluster.http(index, "/quorate/journal").await.1;
@@ -59,15 +60,26 @@ async fn killed_leader_is_replaced_immediately() {
     assert_eq!(cluster.client(leader).value("after").await, "2");
     // Journal lines must be readable by an operator: 2026-12-18T16:49:07Z m2 …
     for config in &cluster.configs {
-        let journal = std::fs::read_to_string(config.data_dir.join("member/journal")).expect("read journal");
+        let journal =
+            std::fs::read_to_string(config.data_dir.join("member/journal")).expect("read journal");
         assert!(journal.lines().count() > 1, "{journal}");
         for line in journal.lines().filter(|line| !line.is_empty()) {
             let (sentence, _) = line.split_once('\t').expect("line has an event");
             let (time, rest) = sentence.split_once(' ').expect("line has a timestamp");
-            assert!(time.contains('T') && time.ends_with('Z') && rest.starts_with(&format!("{} ", config.name)), "{line}");
+            assert!(
+                time.contains('T')
+                    && time.ends_with('Z')
+                    && rest.starts_with(&format!("{} ", config.name)),
+                "{line}"
+            );
             // Apart from the cluster id, ids may appear only in parentheses after a name.
-            let rest = rest.split_once("in cluster ").map_or(rest, |(_, cluster)| cluster.split_once(' ').unwrap_or_default().1);
-            let plain: String = rest.split('(').map(|part| part.split_once(')').map_or(part, |(_, after)| after)).collect();
+            let rest = rest
+                .split_once("in cluster ")
+                .map_or(rest, |(_, cluster)| cluster.split_once(' ').unwrap_or_default().1);
+            let plain: String = rest
+                .split('(')
+                .map(|part| part.split_once(')').map_or(part, |(_, after)| after))
+                .collect();
             let is_id = |word: &str| word.len() > 12 && word.bytes().all(|c| c.is_ascii_hexdigit());
             assert!(!plain.split(|c: char| !c.is_alphanumeric()).any(is_id), "{line}");
         }
@@ -83,11 +95,15 @@ async fn leader_transfers_leadership_on_shutdown() {
     let term = survivor.status().await.unwrap().raft_term;
     cluster.stop(leader).await;
     survivor.put("a", "2").await.expect("a new leader is already elected");
-    assert_eq!(survivor.status().await.unwrap().raft_term, term + 1, "expected exactly one election");
+    assert_eq!(
+        survivor.status().await.unwrap().raft_term,
+        term + 1,
+        "expected exactly one election"
+    );
 }
 
-/// Writes increasing numbers to `key` until stopped, failing over between members. Returns the last acknowledged and the last
-/// attempted number.
+/// Writes increasing numbers to `key` until stopped, failing over between members. Returns the last
+/// acknowledged and the last attempted number.
 async fn count_up(key: String, clients: Vec<Client>, stop: watch::Receiver<bool>) -> (u64, u64) {
     let mut acknowledged = 0;
     let mut number = 0;
@@ -124,12 +140,19 @@ async fn acknowledged_writes_survive_leader_kills_under_load() {
         let (acknowledged, tried) = counter.await.unwrap();
         let found: u64 = clients[0].value(&key).await.parse().unwrap();
         assert!(acknowledged > 0, "no write to {key} was acknowledged");
-        assert!((acknowledged..=tried).contains(&found), "{key}: acknowledged {acknowledged}, found {found}, tried {tried}");
+        assert!(
+            (acknowledged..=tried).contains(&found),
+            "{key}: acknowledged {acknowledged}, found {found}, tried {tried}"
+        );
     }
     let mut hashes = Vec::new();
     for client in clients {
         client.get("any").await.expect("linearizable read succeeds");
-        let hash = MaintenanceClient::new(client.channel).hash_kv(HashKvRequest { revision: 0 }).await.unwrap().into_inner();
+        let hash = MaintenanceClient::new(client.channel)
+            .hash_kv(HashKvRequest { revision: 0 })
+            .await
+            .unwrap()
+            .into_inner();
         hashes.push((hash.header.unwrap().revision, hash.hash));
     }
     assert!(hashes.iter().all(|hash| *hash == hashes[0]), "member hashes diverge: {hashes:?}");
@@ -151,14 +174,18 @@ async fn acknowledged_writes_survive_full_cluster_crash() {
     for index in 0..3 {
         assert!(cluster.members[index].as_ref().unwrap().ready().await);
         for number in 0..50 {
-            assert_eq!(cluster.client(index).value(&format!("key {number}")).await, number.to_string());
+            assert_eq!(
+                cluster.client(index).value(&format!("key {number}")).await,
+                number.to_string()
+            );
         }
     }
 }
 
 #[tokio::test]
 async fn acknowledged_writes_survive_power_failure() {
-    let mut cluster = Cluster::start(1, |config| config.test_disk = Some(storage::Disk::lossy)).await;
+    let mut cluster =
+        Cluster::start(1, |config| config.test_disk = Some(storage::Disk::lossy)).await;
     for round in 0..5 {
         let client = cluster.client(0);
         for number in 0..20 {
@@ -174,7 +201,8 @@ async fn acknowledged_writes_survive_power_failure() {
     }
 }
 
-/// Starts a cluster and makes one member catch up from a snapshot. Returns the cluster and that member's index.
+/// Starts a cluster and makes one member catch up from a snapshot. Returns the cluster and that
+/// member's index.
 async fn catch_up_by_snapshot(adjust: impl Fn(&mut Config)) -> (Cluster, usize) {
     let mut cluster = Cluster::start(3, |config| {
         config.snapshot_count = 20;
@@ -192,7 +220,10 @@ async fn catch_up_by_snapshot(adjust: impl Fn(&mut Config)) -> (Cluster, usize) 
     assert!(cluster.members[lagging].as_ref().unwrap().ready().await);
     assert_eq!(cluster.client(lagging).value("counter").await, "99");
     let (_, metrics) = cluster.http(cluster.leader().await, "/metrics").await;
-    assert!(metrics.contains("etcd_network_snapshot_send_success{"), "member caught up without a snapshot");
+    assert!(
+        metrics.contains("etcd_network_snapshot_send_success{"),
+        "member caught up without a snapshot"
+    );
     (cluster, lagging)
 }
 
@@ -227,11 +258,14 @@ async fn wiped_member_cannot_rejoin_with_same_id() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.kill(2).await;
     std::fs::remove_dir_all(&cluster.configs[2].data_dir).unwrap();
-    let error = etcd_server::Server::start(cluster.configs[2].clone()).await.expect_err("startup must fail");
+    let error = etcd_server::Server::start(cluster.configs[2].clone())
+        .await
+        .expect_err("startup must fail");
     assert!(error.to_string().contains("has already been bootstrapped"), "{error}");
 }
 
-/// While its peers are down, a member cannot check whether it was already bootstrapped, so it must not participate.
+/// While its peers are down, a member cannot check whether it was already bootstrapped, so it must
+/// not participate.
 #[tokio::test]
 async fn wiped_member_waits_for_peers_before_bootstrapping() {
     let mut cluster = Cluster::start(3, |_| {}).await;
@@ -252,7 +286,8 @@ async fn bind_error_names_the_address() {
     let cluster = Cluster::start(1, |_| {}).await;
     let mut other = Cluster::unstarted(1, |_| {});
     other.configs[0].listen_client_urls = cluster.configs[0].listen_client_urls.clone();
-    let error = etcd_server::Server::start(other.configs[0].clone()).await.expect_err("startup must fail");
+    let error =
+        etcd_server::Server::start(other.configs[0].clone()).await.expect_err("startup must fail");
     let expected = format!("cannot listen on http://{}: ", cluster.address(0));
     assert!(error.to_string().starts_with(&expected), "{error}");
 }
@@ -261,16 +296,25 @@ async fn bind_error_names_the_address() {
 #[tokio::test]
 async fn nospace_alarm_clears_after_delay() {
     for (delay, clears) in [(Duration::ZERO, true), (Duration::from_secs(60), false)] {
-        let adjust = |config: &mut Config| (config.quota_backend_bytes, config.alarm_clear_delay) = (Some(1 << 30), delay);
+        let adjust = |config: &mut Config| {
+            (config.quota_backend_bytes, config.alarm_clear_delay) = (Some(1 << 30), delay)
+        };
         let cluster = Cluster::start(1, adjust).await;
         let client = cluster.client(0);
         let member_id = client.put("a", "1").await.unwrap().header.unwrap().member_id;
 
         // Without a delay, the member can clear the alarm before the put arrives.
         until("the alarm did not reject a put", async || {
-            let request = AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm: AlarmType::Nospace.into() };
+            let request = AlarmRequest {
+                action: AlarmAction::Activate.into(),
+                member_id,
+                alarm: AlarmType::Nospace.into(),
+            };
             MaintenanceClient::new(client.channel.clone()).alarm(request).await.unwrap();
-            client.put("a", "2").await.is_err_and(|error| error.message() == "etcdserver: mvcc: database space exceeded")
+            client
+                .put("a", "2")
+                .await
+                .is_err_and(|error| error.message() == "etcdserver: mvcc: database space exceeded")
         })
         .await;
 
@@ -284,7 +328,8 @@ async fn nospace_alarm_clears_after_delay() {
     }
 }
 
-/// In etcd 3.5, disarming NOSPACE also lifts the CORRUPT restrictions, but there it is always an operator's decision.
+/// In etcd 3.5, disarming NOSPACE also lifts the CORRUPT restrictions, but there it is always an
+/// operator's decision.
 #[tokio::test]
 async fn clearing_nospace_does_not_lift_corrupt_alarm() {
     let cluster = Cluster::start(1, |config| {
@@ -312,10 +357,14 @@ async fn clearing_nospace_does_not_lift_corrupt_alarm() {
 #[tokio::test]
 async fn background_task_panic_stops_member() {
     // This interval overflows the clock, so the hash check task panics on its first poll.
-    let mut cluster = Cluster::unstarted(1, |config| config.compact_hash_check_time = Duration::MAX);
+    let mut cluster =
+        Cluster::unstarted(1, |config| config.compact_hash_check_time = Duration::MAX);
     cluster.run(0).await;
-    let result = tokio::time::timeout(Duration::from_secs(30), cluster.members[0].as_mut().unwrap().stopped())
-        .await
-        .expect("member stops");
+    let result = tokio::time::timeout(
+        Duration::from_secs(30),
+        cluster.members[0].as_mut().unwrap().stopped(),
+    )
+    .await
+    .expect("member stops");
     assert!(matches!(result, Err(FatalError::Panicked)), "{result:?}");
 }

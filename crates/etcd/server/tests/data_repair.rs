@@ -34,14 +34,17 @@ async fn compact(mut cluster: Cluster) -> Cluster {
     for index in 0..count {
         cluster.stop(index).await;
         let disk = Layout::current(&cluster.configs[index].data_dir).disk(Disk::real);
-        let Ok(OpenOutcome::Member(store)) = open_keyspace(disk, LogOptions::default(), DataFileCacheSizes::default()) else {
+        let Ok(OpenOutcome::Member(store)) =
+            open_keyspace(disk, LogOptions::default(), DataFileCacheSizes::default())
+        else {
             panic!("expected a member")
         };
         stores.push(store);
     }
     let after = stores.iter().map(|store| store.machine.applied()).min().unwrap();
     for mut store in stores {
-        let rest = (after.index + 1..=store.recovered.last).flat_map(|index| store.log.reader().read(index, index, 1).unwrap());
+        let rest = (after.index + 1..=store.recovered.last)
+            .flat_map(|index| store.log.reader().read(index, index, 1).unwrap());
         let append = Some(Append { after, entries: rest.collect() });
         store.log.reset_to(after).unwrap();
         store.log.write(&[Persist { ticket: Ticket(0), hard_state: None, append }]).unwrap();
@@ -86,10 +89,15 @@ async fn member_with_the_shortest_log_repairs_the_other_two() {
     let (status, body) = cluster.http(1, "/readyz").await;
     assert!(status == 503 && body.contains("repairing its data file"), "{status} {body}");
     assert_eq!(cluster.http(1, "/livez").await.0, 200);
-    let rejection = cluster.client(1).status().await.expect_err("the member cannot authenticate callers");
+    let rejection =
+        cluster.client(1).status().await.expect_err("the member cannot authenticate callers");
     assert!(rejection.message().contains("repairing its data file"), "{rejection}");
-    let verdict = health::judge(&serde_json::from_str(&cluster.http(1, "/quorate/facts").await.1).unwrap());
-    assert!(verdict.problems.iter().any(|problem| problem.kind == health::Kind::StorageRepairing), "{verdict:?}");
+    let verdict =
+        health::judge(&serde_json::from_str(&cluster.http(1, "/quorate/facts").await.1).unwrap());
+    assert!(
+        verdict.problems.iter().any(|problem| problem.kind == health::Kind::StorageRepairing),
+        "{verdict:?}"
+    );
     assert_eq!(verdict.members.len(), 3);
     assert_eq!(fs::read(data_file(&cluster, 1)).unwrap(), b"garbage");
 
@@ -108,13 +116,18 @@ async fn discarded_data_file_is_replaced_by_a_snapshot_even_if_the_wal_is_comple
 
     cluster.run(0).await;
     assert_repaired(&mut cluster, &[0]).await;
-    assert_eq!(storage::repair::history(&disk), [], "a discarded file does not count as corruption");
+    assert_eq!(
+        storage::repair::history(&disk),
+        [],
+        "a discarded file does not count as corruption"
+    );
 }
 
 #[tokio::test]
 async fn sender_that_finds_corruption_is_repaired_too() {
     let cluster = Cluster::start(3, |_| {}).await;
-    // The damage comes after startup and exceeds the cache, so that only sending a snapshot finds it.
+    // The damage comes after startup and exceeds the cache, so that only sending a snapshot finds
+    // it.
     let value = "v".repeat(500_000);
     for _ in 0..DataFileCacheSizes::default().cache_bytes / value.len() + 3 {
         cluster.client(0).put("large", value.as_str()).await.unwrap();
@@ -124,7 +137,9 @@ async fn sender_that_finds_corruption_is_repaired_too() {
     cluster.run(1).await;
     let bytes = fs::read(data_file(&cluster, 1)).unwrap();
     let file = fs::File::options().write(true).open(data_file(&cluster, 1)).unwrap();
-    for offset in (0..bytes.len()).step_by(1 << 16).filter(|&offset| bytes[offset..].starts_with(b"vvvvvvvv")) {
+    for offset in
+        (0..bytes.len()).step_by(1 << 16).filter(|&offset| bytes[offset..].starts_with(b"vvvvvvvv"))
+    {
         file.write_all_at(b"w", offset as u64).unwrap();
     }
     cluster.run(0).await;

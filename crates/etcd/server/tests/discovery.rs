@@ -33,14 +33,24 @@ async fn registered_members_form_one_cluster_and_restart_without_the_service() {
     let members = list(&cluster.client(0)).await;
     assert_eq!(members.len(), 3);
     for member in members {
-        let registered = service.client(0).value(&format!("/_etcd/registry/t/members/{:x}", member.id)).await;
+        let registered =
+            service.client(0).value(&format!("/_etcd/registry/t/members/{:x}", member.id)).await;
         assert_eq!(registered, format!("{}={}", member.name, member.peer_ur_ls[0]));
     }
     assert!(start_error(&service).await.contains("cluster is full"));
 
     cluster.stop(2).await;
-    let wiped = Config { data_dir: cluster.configs[2].data_dir.with_extension("new"), ..cluster.configs[2].clone() };
-    assert!(Server::start(wiped).await.unwrap_err().to_string().contains("has already been bootstrapped"));
+    let wiped = Config {
+        data_dir: cluster.configs[2].data_dir.with_extension("new"),
+        ..cluster.configs[2].clone()
+    };
+    assert!(
+        Server::start(wiped)
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("has already been bootstrapped")
+    );
     service.kill(0).await;
     cluster.run(2).await;
     assert!(cluster.members[2].as_ref().unwrap().ready().await);

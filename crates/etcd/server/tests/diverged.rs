@@ -53,9 +53,12 @@ async fn member_with_lost_writes_serves_nothing_until_it_is_recovered() {
     assert!(matches!(stopped, Err(FatalError::Diverged(_))), "{stopped:?}");
 
     cluster.run(OLD).await;
-    assert!(cluster.client(OLD).get("key").await.unwrap_err().message().contains("history differs"));
+    assert!(
+        cluster.client(OLD).get("key").await.unwrap_err().message().contains("history differs")
+    );
     assert_eq!(cluster.client(LAGGING).value("key").await, "new");
-    let facts: ClusterFacts = serde_json::from_str(&cluster.http(OLD, "/quorate/facts").await.1).unwrap();
+    let facts: ClusterFacts =
+        serde_json::from_str(&cluster.http(OLD, "/quorate/facts").await.1).unwrap();
     let problem = &health::judge(&facts).problems[0];
     assert_eq!((problem.kind, problem.severity), (Kind::HistoryDiverged, Severity::Critical));
 

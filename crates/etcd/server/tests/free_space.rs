@@ -22,7 +22,10 @@ async fn restart_releases_space_of_earlier_compaction() {
     .await;
 }
 
-async fn space_is_released(written_megabytes: u64, after_compaction: impl AsyncFnOnce(&mut Cluster)) {
+async fn space_is_released(
+    written_megabytes: u64,
+    after_compaction: impl AsyncFnOnce(&mut Cluster),
+) {
     let mut cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     let file = cluster.configs[0].data_dir.join("member/snap/db");
@@ -30,19 +33,29 @@ async fn space_is_released(written_megabytes: u64, after_compaction: impl AsyncF
         let start = Instant::now();
         let megabytes = || (file.metadata().unwrap().blocks() * 512) >> 20;
         while !condition(megabytes()) {
-            assert!(start.elapsed() < Duration::from_secs(60), "data file occupies {} MiB", megabytes());
+            assert!(
+                start.elapsed() < Duration::from_secs(60),
+                "data file occupies {} MiB",
+                megabytes()
+            );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
     // Random hex, which a compressing file system can shrink by at most half.
-    let noise: String =
-        (0..62_500_u32).map(|number| format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(number))).collect();
+    let noise: String = (0..62_500_u32)
+        .map(|number| {
+            format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(number))
+        })
+        .collect();
     for _ in 0..written_megabytes {
         client.put("key", &noise).await.unwrap();
     }
     let revision = client.put("key", "last").await.unwrap().header.unwrap().revision;
     wait_until(&|megabytes| megabytes >= written_megabytes * 2 / 5).await;
-    KvClient::new(client.channel.clone()).compact(CompactionRequest { revision, physical: true }).await.unwrap();
+    KvClient::new(client.channel.clone())
+        .compact(CompactionRequest { revision, physical: true })
+        .await
+        .unwrap();
     after_compaction(&mut cluster).await;
     wait_until(&|megabytes| megabytes < written_megabytes / 4).await;
     assert_eq!(cluster.client(0).value("key").await, "last");

@@ -34,9 +34,13 @@ async fn browser_transports_reject_unlisted_hosts_and_origins() {
     .await;
     let address = cluster.address(0);
     let foreign = [("host", "other.example")];
-    assert_eq!(Transport::GrpcHttp1.call(address, PUT, REQUEST, &foreign).await, Outcome::Http(421));
+    assert_eq!(
+        Transport::GrpcHttp1.call(address, PUT, REQUEST, &foreign).await,
+        Outcome::Http(421)
+    );
     assert_eq!(Transport::GrpcHttp1.call(address, PUT, REQUEST, &[]).await, Outcome::Http(404));
-    let [mut absolute, mut repeated] = [(); 2].map(|()| Transport::JsonHttp1.request(PUT, REQUEST, &[]));
+    let [mut absolute, mut repeated] =
+        [(); 2].map(|()| Transport::JsonHttp1.request(PUT, REQUEST, &[]));
     *absolute.uri_mut() = "http://other.example/v3/kv/put".parse().unwrap();
     repeated.headers_mut().append("host", "other.example".parse().unwrap());
     for request in [absolute, repeated] {
@@ -55,14 +59,25 @@ async fn web_pages_are_rejected_by_default() {
     let address = cluster.address(0);
     expect(address, &[("origin", "http://page.example")], only_grpc(403)).await;
     // DNS rebinding.
-    expect(address, &[("host", "page.example:2379"), ("origin", "http://page.example:2379")], only_grpc(403)).await;
+    expect(
+        address,
+        &[("host", "page.example:2379"), ("origin", "http://page.example:2379")],
+        only_grpc(403),
+    )
+    .await;
 
     // Other clients send no origin, or the member's own.
     expect(address, &[("host", "service.example")], |_| Outcome::Served).await;
-    expect(address, &[("host", address), ("origin", &format!("http://{address}"))], |_| Outcome::Served).await;
+    expect(address, &[("host", address), ("origin", &format!("http://{address}"))], |_| {
+        Outcome::Served
+    })
+    .await;
 
-    let peer_address = cluster.configs[0].listen_peer_urls[0].as_str().trim_start_matches("http://");
-    let outcome = Transport::JsonHttp1.call(peer_address, ("", "raft"), "", &[("origin", "http://page.example")]).await;
+    let peer_address =
+        cluster.configs[0].listen_peer_urls[0].as_str().trim_start_matches("http://");
+    let outcome = Transport::JsonHttp1
+        .call(peer_address, ("", "raft"), "", &[("origin", "http://page.example")])
+        .await;
     assert_eq!(outcome, Outcome::Http(403));
 }
 
@@ -75,7 +90,9 @@ async fn a_port_serves_only_its_own_apis() {
     })
     .await;
     expect(cluster.address(0), &[], only_grpc(404)).await;
-    let no_grpc = |transport: Transport| if transport.is_grpc() { Outcome::Http(404) } else { Outcome::Served };
+    let no_grpc = |transport: Transport| {
+        if transport.is_grpc() { Outcome::Http(404) } else { Outcome::Served }
+    };
     expect(&format!("127.0.0.1:{http}"), &[], no_grpc).await;
     expect(&format!("127.0.0.1:{metrics}"), &[], |_| Outcome::Http(404)).await;
 
@@ -91,21 +108,32 @@ async fn a_call_ends_when_its_timeout_expires() {
     let short = [("grpc-timeout", "50m")];
     assert_eq!(Transport::Grpc.call(address, LOCK, lock, &[]).await, Outcome::Served);
     for transport in TRANSPORTS.into_iter().filter(|&transport| transport != Transport::WebSocket) {
-        assert_eq!(transport.call(address, LOCK, lock, &short).await, Outcome::Failed(Code::DeadlineExceeded), "{transport:?}");
+        assert_eq!(
+            transport.call(address, LOCK, lock, &short).await,
+            Outcome::Failed(Code::DeadlineExceeded),
+            "{transport:?}"
+        );
         let start = std::time::Instant::now();
-        let (head, body) = transport.send(address, transport.request(WATCH, REQUEST, &short)).await.unwrap().into_parts();
+        let (head, body) = transport
+            .send(address, transport.request(WATCH, REQUEST, &short))
+            .await
+            .unwrap()
+            .into_parts();
         let body = body.collect().await.unwrap();
         if transport.is_grpc() {
             assert_eq!(body.trailers().unwrap_or(&head.headers)["grpc-status"], "4");
             // A response that has begun must not race the client's own timer.
             assert!(body.trailers().is_none() || start.elapsed().as_millis() >= 500);
         } else {
-            assert!(String::from_utf8_lossy(&body.to_bytes()).contains("context deadline exceeded"));
+            assert!(
+                String::from_utf8_lossy(&body.to_bytes()).contains("context deadline exceeded")
+            );
         }
     }
     expect(address, &[("grpc-timeout", "99999999H")], |_| Outcome::Served).await;
-    let invalid =
-        |transport: Transport| Outcome::Failed(if transport.is_grpc() { Code::Internal } else { Code::InvalidArgument });
+    let invalid = |transport: Transport| {
+        Outcome::Failed(if transport.is_grpc() { Code::Internal } else { Code::InvalidArgument })
+    };
     for timeout in ["1", "S", "1s", "-1S"] {
         expect(address, &[("grpc-timeout", timeout)], invalid).await;
     }

@@ -1,7 +1,9 @@
 //! The documented limits on requests, at their boundaries and on each transport.
 
 use crate::support::Cluster;
-use crate::support::transports::{CLIENTV3, CLIENTV3_RETRY_MESSAGE, LOCK, Outcome, PUT, TRANSPORTS, TXN, Transport, WATCH};
+use crate::support::transports::{
+    CLIENTV3, CLIENTV3_RETRY_MESSAGE, LOCK, Outcome, PUT, TRANSPORTS, TXN, Transport, WATCH,
+};
 use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{WatchCancelRequest, WatchCreateRequest, WatchRequest};
@@ -36,7 +38,9 @@ async fn messages_have_the_same_limits_on_every_transport() {
     let watch = |bytes: usize| format!(r#"{{"create_request":{}}}"#, put(bytes - 4));
     let range = format!(r#"{{"request_range":{KEY}}}"#);
     let wide = |ops| format!(r#"{{"success":[{}]}}"#, vec![&range[..]; ops].join(","));
-    let deep = |levels| [r#"{"success":[{"request_txn":"#.repeat(levels), wide(1), "}]}".repeat(levels)].concat();
+    let deep = |levels| {
+        [r#"{"success":[{"request_txn":"#.repeat(levels), wide(1), "}]}".repeat(levels)].concat()
+    };
     let invalid = Outcome::Failed(Code::InvalidArgument);
     let exhausted = Outcome::Failed(Code::ResourceExhausted);
     for transport in TRANSPORTS {
@@ -50,15 +54,25 @@ async fn messages_have_the_same_limits_on_every_transport() {
             (TXN, deep(49), Outcome::Served),
         ];
         // The test's gRPC encoder has the gateway's depth limit.
-        for (rpc, json, outcome) in cases.into_iter().chain((!transport.is_grpc()).then(|| (TXN, deep(50), invalid))) {
-            assert_eq!(transport.call(cluster.address(0), rpc, &json, &[]).await, outcome, "{transport:?} {json:.60}");
+        for (rpc, json, outcome) in
+            cases.into_iter().chain((!transport.is_grpc()).then(|| (TXN, deep(50), invalid)))
+        {
+            assert_eq!(
+                transport.call(cluster.address(0), rpc, &json, &[]).await,
+                outcome,
+                "{transport:?} {json:.60}"
+            );
         }
     }
     // The limit for JSON text is 1.5 times the message limit, regardless of content.
     for (rpc, json) in [(PUT, KEY.to_owned()), (WATCH, watch(9))] {
         for (bytes, outcome) in [(limit * 3 / 2, Outcome::Served), (limit * 3 / 2 + 1, exhausted)] {
             let padded = ["{", &" ".repeat(bytes - json.len()), &json[1..]].concat();
-            assert_eq!(Transport::JsonHttp1.call(cluster.address(0), rpc, &padded, &[]).await, outcome, "{rpc:?} {bytes}");
+            assert_eq!(
+                Transport::JsonHttp1.call(cluster.address(0), rpc, &padded, &[]).await,
+                outcome,
+                "{rpc:?} {bytes}"
+            );
         }
     }
 }
@@ -81,12 +95,15 @@ async fn headers_are_limited_in_number_and_size() {
     let cluster = Cluster::start(1, |_| {}).await;
     let names: Vec<String> = (0..257).map(|number| format!("x-{number}")).collect();
     for transport in TRANSPORTS {
-        let is_served = async |headers: &[_]| transport.call(cluster.address(0), PUT, KEY, headers).await == Outcome::Served;
+        let is_served = async |headers: &[_]| {
+            transport.call(cluster.address(0), PUT, KEY, headers).await == Outcome::Served
+        };
         let base_headers = transport.request(PUT, KEY, &[]).headers().len();
         let headers: Vec<_> = names[base_headers..].iter().map(|name| (&name[..], "v")).collect();
         assert!(is_served(&headers[1..]).await && !is_served(&headers).await, "{transport:?}");
         for (bytes, fits) in [(1 << 20, true), ((1 << 20) + (20 << 10), transport.is_http2())] {
-            let outcome = transport.call(cluster.address(0), PUT, KEY, &[("x", &"a".repeat(bytes))]).await;
+            let outcome =
+                transport.call(cluster.address(0), PUT, KEY, &[("x", &"a".repeat(bytes))]).await;
             assert_eq!(outcome == Outcome::Served, fits, "{transport:?} {bytes}");
         }
     }
@@ -98,7 +115,10 @@ async fn incomplete_websocket_messages_count_against_the_memory_limit() {
     let part = [&[0x81, 0xff][..], &(3_u64 << 20).to_be_bytes(), &vec![0; 3 << 20]].concat();
     // More connections than fit in 32 MiB plus 16 MiB of headroom.
     let mut connections = FuturesUnordered::from_iter((0..17).map(|_| async {
-        let response = Transport::WebSocket.send(cluster.address(0), Transport::WebSocket.request(WATCH, "", &[])).await.unwrap();
+        let response = Transport::WebSocket
+            .send(cluster.address(0), Transport::WebSocket.request(WATCH, "", &[]))
+            .await
+            .unwrap();
         let mut socket = TokioIo::new(hyper::upgrade::on(response).await.unwrap());
         let _ = socket.write_all(&part).await;
         let _ = socket.read_u8().await;
@@ -110,11 +130,13 @@ async fn incomplete_websocket_messages_count_against_the_memory_limit() {
 #[tokio::test]
 async fn a_stream_releases_each_message_after_handling_it() {
     let cluster = small_member().await;
-    let rejected = format!(r#"{{"create_request":{{"key":"{}","start_revision":-1}}}}"#, zeros(2_000_000));
+    let rejected =
+        format!(r#"{{"create_request":{{"key":"{}","start_revision":-1}}}}"#, zeros(2_000_000));
     let request = Transport::GrpcGzip.request(WATCH, &rejected, &[]);
     let mut open = Vec::new();
     for _ in 0..20 {
-        let mut response = Transport::GrpcGzip.send(cluster.address(0), request.clone()).await.unwrap();
+        let mut response =
+            Transport::GrpcGzip.send(cluster.address(0), request.clone()).await.unwrap();
         assert!(response.frame().await.unwrap().unwrap().is_data());
         open.push(response);
     }
@@ -128,12 +150,15 @@ async fn one_connection_cannot_exhaust_the_stream_memory() {
         let socket = TcpStream::connect(cluster.address(0)).await.unwrap();
         socket.set_nodelay(true).unwrap();
         let (mut sender, connection) =
-            hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await.unwrap();
+            hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(socket))
+                .await
+                .unwrap();
         tokio::spawn(connection);
         let request = transport.request(WATCH, &watch, &[]);
         let mut open = Vec::new();
         let is_rejected = |response: &hyper::Response<_>| {
-            response.status() == 503 || response.headers().get("grpc-status").is_some_and(|code| code == "14")
+            response.status() == 503
+                || response.headers().get("grpc-status").is_some_and(|code| code == "14")
         };
         loop {
             let mut response = sender.send_request(request.clone()).await.unwrap();
@@ -142,20 +167,34 @@ async fn one_connection_cannot_exhaust_the_stream_memory() {
             }
             response.frame().await.unwrap().unwrap();
             open.push(response);
-            assert!(open.len() <= 512, "{transport:?}: the connection has more than half of 12 MiB");
+            assert!(
+                open.len() <= 512,
+                "{transport:?}: the connection has more than half of 12 MiB"
+            );
         }
         assert!(open.len() > 400, "{transport:?}: {}", open.len());
         for (rpc, json) in [(WATCH, &watch[..]), (LOCK, r#"{"name":"bA=="}"#)] {
-            assert!(is_rejected(&sender.send_request(transport.request(rpc, json, &[])).await.unwrap()), "{transport:?}");
+            assert!(
+                is_rejected(&sender.send_request(transport.request(rpc, json, &[])).await.unwrap()),
+                "{transport:?}"
+            );
             assert_eq!(transport.call(cluster.address(0), rpc, json, &[]).await, Outcome::Served);
         }
         if transport.is_grpc() {
-            let rejected = sender.send_request(transport.request(LOCK, "{}", &CLIENTV3)).await.unwrap();
-            assert_eq!(Status::from_header_map(rejected.headers()).unwrap().message(), CLIENTV3_RETRY_MESSAGE);
+            let rejected =
+                sender.send_request(transport.request(LOCK, "{}", &CLIENTV3)).await.unwrap();
+            assert_eq!(
+                Status::from_header_map(rejected.headers()).unwrap().message(),
+                CLIENTV3_RETRY_MESSAGE
+            );
         }
         let keep_alive = ("etcdserverpb.Lease/LeaseKeepAlive", "v3/lease/keepalive");
-        let renewed = sender.send_request(transport.request(keep_alive, r#"{"ID":7}"#, &[])).await.unwrap();
-        assert!(renewed.status() == 200 && !renewed.headers().contains_key("grpc-status"), "{transport:?}");
+        let renewed =
+            sender.send_request(transport.request(keep_alive, r#"{"ID":7}"#, &[])).await.unwrap();
+        assert!(
+            renewed.status() == 200 && !renewed.headers().contains_key("grpc-status"),
+            "{transport:?}"
+        );
     }
 }
 
@@ -164,7 +203,8 @@ async fn a_watcher_waits_for_stream_memory() {
     let cluster = small_member().await;
     let (requests, mut queue) = tokio::sync::mpsc::unbounded_channel();
     let mut client = WatchClient::new(cluster.client(0).channel);
-    let mut responses = client.watch(stream::poll_fn(move |cx| queue.poll_recv(cx))).await.unwrap().into_inner();
+    let mut responses =
+        client.watch(stream::poll_fn(move |cx| queue.poll_recv(cx))).await.unwrap().into_inner();
     let send = |request| requests.send(WatchRequest { request_union: Some(request) }).unwrap();
     let mut next = async || {
         let response = timeout(TIMEOUT, responses.message()).await.unwrap().unwrap().unwrap();
@@ -205,11 +245,21 @@ async fn http2_headers_may_have_exactly_16_mib() {
     for transport in [Transport::Grpc, Transport::JsonHttp2] {
         // Each field counts 32 bytes more than its name and value (RFC 9113 §6.5.2).
         let request = transport.request(PUT, KEY, &[("x", "")]);
-        let pseudo = ":methodPOST:schemehttp:authoritylocalhost:path".len() + request.uri().path().len() + 4 * 32;
-        let fields: usize = request.headers().iter().map(|(name, value)| name.as_str().len() + value.len() + 32).sum();
+        let pseudo = ":methodPOST:schemehttp:authoritylocalhost:path".len()
+            + request.uri().path().len()
+            + 4 * 32;
+        let fields: usize = request
+            .headers()
+            .iter()
+            .map(|(name, value)| name.as_str().len() + value.len() + 32)
+            .sum();
         for (bytes, outcome) in [(16 << 20, Outcome::Served), ((16 << 20) + 1, Outcome::Reset)] {
             let padding = "a".repeat(bytes - pseudo - fields);
-            assert_eq!(transport.call(cluster.address(0), PUT, KEY, &[("x", &padding)]).await, outcome, "{transport:?}");
+            assert_eq!(
+                transport.call(cluster.address(0), PUT, KEY, &[("x", &padding)]).await,
+                outcome,
+                "{transport:?}"
+            );
         }
     }
 }

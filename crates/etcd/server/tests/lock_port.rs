@@ -4,7 +4,9 @@ use crate::support::{Client, Cluster};
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use etcd_wire::pb::v3electionpb::election_client::ElectionClient;
-use etcd_wire::pb::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
+use etcd_wire::pb::v3electionpb::{
+    CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest,
+};
 use etcd_wire::pb::v3lockpb::lock_client::LockClient;
 use etcd_wire::pb::v3lockpb::{LockRequest, UnlockRequest};
 use futures_util::future::join_all;
@@ -14,7 +16,10 @@ use tokio::time::timeout;
 use tonic::{Code, Request, Status};
 
 async fn grant(client: &Client, id: i64) {
-    LeaseClient::new(client.channel.clone()).lease_grant(LeaseGrantRequest { id, ttl: 60 }).await.unwrap();
+    LeaseClient::new(client.channel.clone())
+        .lease_grant(LeaseGrantRequest { id, ttl: 60 })
+        .await
+        .unwrap();
 }
 
 async fn revoke(client: &Client, id: i64) {
@@ -31,7 +36,10 @@ fn lock(client: &Client, lease: i64) -> JoinHandle<Result<String, Status>> {
 }
 
 async fn unlock(client: &Client, key: &str) {
-    LockClient::new(client.channel.clone()).unlock(UnlockRequest { key: key.to_owned().into() }).await.unwrap();
+    LockClient::new(client.channel.clone())
+        .unlock(UnlockRequest { key: key.to_owned().into() })
+        .await
+        .unwrap();
 }
 
 async fn wait_for_key(client: &Client, key: &str) {
@@ -52,7 +60,11 @@ async fn lock_is_granted_in_fifo_order() {
         grant(&client, lease).await;
     }
     assert_eq!(with_timeout(lock(&client, 7)).await.unwrap().unwrap(), "door/7");
-    assert_eq!(with_timeout(lock(&client, 7)).await.unwrap().unwrap(), "door/7", "relocking with the same lease must succeed");
+    assert_eq!(
+        with_timeout(lock(&client, 7)).await.unwrap().unwrap(),
+        "door/7",
+        "relocking with the same lease must succeed"
+    );
     let second = lock(&client, 8);
     wait_for_key(&client, "door/8").await;
     let third = lock(&client, 9);
@@ -65,7 +77,8 @@ async fn lock_is_granted_in_fifo_order() {
     while !client.get("door/a").await.unwrap().kvs.is_empty() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    // Revoke the second waiter's lease. It fails only once the lock is released, and the third still waits for the holder.
+    // Revoke the second waiter's lease. It fails only once the lock is released, and the third
+    // still waits for the holder.
     revoke(&client, 8).await;
     assert!(!second.is_finished() && !third.is_finished());
     unlock(&client, "door/7").await;
@@ -79,11 +92,15 @@ async fn lock_requires_valid_lease_or_grants_one() {
     let cluster = Cluster::start(1, |_| {}).await;
     let client = cluster.client(0);
     let error = with_timeout(lock(&client, 1234)).await.unwrap().unwrap_err();
-    assert_eq!((error.code(), error.message()), (Code::Unknown, "etcdserver: requested lease not found"));
+    assert_eq!(
+        (error.code(), error.message()),
+        (Code::Unknown, "etcdserver: requested lease not found")
+    );
     let key = with_timeout(lock(&client, 0)).await.unwrap().unwrap();
     let lease = client.get(&key).await.unwrap().kvs[0].lease;
     assert_eq!(key, format!("door/{lease:x}"));
-    let error = LockClient::new(client.channel.clone()).unlock(UnlockRequest::default()).await.unwrap_err();
+    let error =
+        LockClient::new(client.channel.clone()).unlock(UnlockRequest::default()).await.unwrap_err();
     assert_eq!((error.code(), error.message()), (Code::Unknown, "etcdserver: key is not provided"));
 }
 
@@ -99,14 +116,24 @@ async fn election_has_one_observable_leader_at_a_time() {
 
     grant(&client, 7).await;
     grant(&client, 8).await;
-    let won = with_timeout(election.campaign(CampaignRequest { name: name(), lease: 7, value: "one".into() })).await.unwrap();
+    let won = with_timeout(election.campaign(CampaignRequest {
+        name: name(),
+        lease: 7,
+        value: "one".into(),
+    }))
+    .await
+    .unwrap();
     let leader = won.into_inner().leader.unwrap();
-    assert_eq!(leader, LeaderKey { name: name(), key: "mayor/7".into(), rev: leader.rev, lease: 7 });
+    assert_eq!(
+        leader,
+        LeaderKey { name: name(), key: "mayor/7".into(), rev: leader.rev, lease: 7 }
+    );
     let mut other = election.clone();
-    let second =
-        tokio::spawn(
-            async move { other.campaign(CampaignRequest { name: "mayor".into(), lease: 8, value: "two".into() }).await },
-        );
+    let second = tokio::spawn(async move {
+        other
+            .campaign(CampaignRequest { name: "mayor".into(), lease: 8, value: "two".into() })
+            .await
+    });
     wait_for_key(&client, "mayor/8").await;
 
     let mut next_value = async || {
@@ -114,10 +141,14 @@ async fn election_has_one_observable_leader_at_a_time() {
         String::from_utf8(response.kv.unwrap().value.to_vec()).unwrap()
     };
     assert_eq!(next_value().await, "one");
-    let proclaim = |value: &str| ProclaimRequest { leader: Some(leader.clone()), value: value.to_owned().into() };
+    let proclaim = |value: &str| ProclaimRequest {
+        leader: Some(leader.clone()),
+        value: value.to_owned().into(),
+    };
     election.proclaim(proclaim("one still")).await.unwrap();
     assert_eq!(next_value().await, "one still");
-    let current = election.leader(LeaderRequest { name: name() }).await.unwrap().into_inner().kv.unwrap();
+    let current =
+        election.leader(LeaderRequest { name: name() }).await.unwrap().into_inner().kv.unwrap();
     assert_eq!((current.key, current.value), ("mayor/7".into(), "one still".into()));
 
     election.resign(ResignRequest { leader: Some(leader.clone()) }).await.unwrap();
@@ -127,7 +158,10 @@ async fn election_has_one_observable_leader_at_a_time() {
     let error = election.proclaim(proclaim("one again")).await.unwrap_err();
     assert_eq!((error.code(), error.message()), (Code::Unknown, "election: not leader"));
     let error = election.resign(ResignRequest { leader: None }).await.unwrap_err();
-    assert_eq!((error.code(), error.message()), (Code::Unknown, "\"leader\" field must be provided"));
+    assert_eq!(
+        (error.code(), error.message()),
+        (Code::Unknown, "\"leader\" field must be provided")
+    );
 }
 
 #[tokio::test]
@@ -137,7 +171,8 @@ async fn observe_with_require_leader_fails_without_leader() {
     let client = cluster.client(leader);
     let mut request = Request::new(LeaderRequest { name: "chair".into() });
     request.metadata_mut().insert("hasleader", "true".parse().unwrap());
-    let mut observed = ElectionClient::new(client.channel.clone()).observe(request).await.unwrap().into_inner();
+    let mut observed =
+        ElectionClient::new(client.channel.clone()).observe(request).await.unwrap().into_inner();
     for other in (0..3).filter(|&other| other != leader) {
         cluster.kill(other).await;
     }
@@ -178,8 +213,14 @@ async fn waiter_whose_key_was_replaced_does_not_win() {
         client.put(key, "").await.unwrap();
     }
     unlock(&client, "door/1").await;
-    assert_eq!(with_timeout(candidate).await.unwrap().unwrap_err().message(), "election: not leader");
-    assert_eq!(with_timeout(waiter).await.unwrap().unwrap_err().message(), "mutex: session is expired");
+    assert_eq!(
+        with_timeout(candidate).await.unwrap().unwrap_err().message(),
+        "election: not leader"
+    );
+    assert_eq!(
+        with_timeout(waiter).await.unwrap().unwrap_err().message(),
+        "mutex: session is expired"
+    );
 }
 
 #[tokio::test]
@@ -194,7 +235,10 @@ async fn waiter_can_retry_after_a_graceful_stop() {
     wait_for_key(&client, "door/8").await;
     cluster.stop(0).await;
     let error = with_timeout(waiter).await.unwrap().unwrap_err();
-    assert!(error.code() == Code::Unavailable || std::error::Error::source(&error).is_some(), "{error:?}");
+    assert!(
+        error.code() == Code::Unavailable || std::error::Error::source(&error).is_some(),
+        "{error:?}"
+    );
     cluster.run(0).await;
     let client = cluster.client(0);
     let waiter = lock(&client, 8);

@@ -28,8 +28,11 @@ async fn durations_are_recorded_by_type_and_success() {
         cluster.gateway(path, body, &[]).await;
     }
     let create = WatchCreateRequest { key: "a".into(), start_revision: 1, ..Default::default() };
-    let requests = tokio_stream::once(WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
-    let mut responses = WatchClient::new(cluster.client(0).channel).watch(requests).await.unwrap().into_inner();
+    let requests = tokio_stream::once(WatchRequest {
+        request_union: Some(RequestUnion::CreateRequest(create)),
+    });
+    let mut responses =
+        WatchClient::new(cluster.client(0).channel).watch(requests).await.unwrap().into_inner();
     while responses.message().await.unwrap().unwrap().events.is_empty() {}
     let samples = [
         r#"etcd_server_request_duration_seconds_count{success="true",type="Put"} 2"#,
@@ -53,15 +56,28 @@ async fn durations_are_recorded_by_type_and_success() {
 async fn cleared_alarms_and_removed_members_drop_to_zero() {
     let cluster = Cluster::start(1, |_| {}).await;
     for (action, value) in [("ACTIVATE", 1), ("DEACTIVATE", 0)] {
-        cluster.gateway("maintenance/alarm", &format!(r#"{{"action":"{action}","memberID":171,"alarm":"NOSPACE"}}"#), &[]).await;
-        let sample = format!(r#"etcd_debugging_server_alarms{{alarm_type="NOSPACE",server_id="ab"}} {value}"#);
+        cluster
+            .gateway(
+                "maintenance/alarm",
+                &format!(r#"{{"action":"{action}","memberID":171,"alarm":"NOSPACE"}}"#),
+                &[],
+            )
+            .await;
+        let sample = format!(
+            r#"etcd_debugging_server_alarms{{alarm_type="NOSPACE",server_id="ab"}} {value}"#
+        );
         assert_exported(&cluster, &[&sample]).await;
     }
-    let learner = format!(r#"{{"isLearner":true,"peerURLs":["{}"]}}"#, crate::support::local(crate::support::free_port()));
+    let learner = format!(
+        r#"{{"isLearner":true,"peerURLs":["{}"]}}"#,
+        crate::support::local(crate::support::free_port())
+    );
     let (_, added) = cluster.gateway("cluster/member/add", &learner, &[]).await;
-    let [local, remote] =
-        [&added["header"]["member_id"], &added["member"]["ID"]].map(|id| id.as_str().unwrap().parse::<u64>().unwrap());
-    let sample = |value| format!(r#"etcd_network_known_peers{{Local="{local:x}",Remote="{remote:x}"}} {value}"#);
+    let [local, remote] = [&added["header"]["member_id"], &added["member"]["ID"]]
+        .map(|id| id.as_str().unwrap().parse::<u64>().unwrap());
+    let sample = |value| {
+        format!(r#"etcd_network_known_peers{{Local="{local:x}",Remote="{remote:x}"}} {value}"#)
+    };
     assert_exported(&cluster, &[&sample(1)]).await;
     cluster.gateway("cluster/member/remove", &added["member"].to_string(), &[]).await;
     assert_exported(&cluster, &[&sample(0)]).await;

@@ -19,22 +19,31 @@ use tonic::Code;
 #[tokio::test]
 async fn writes_beyond_the_replica_limit_wait() {
     const WRITES: usize = 70;
-    let mut cluster = Cluster::start(2, |config| config.election_timeout = Duration::from_secs(4)).await;
+    let mut cluster =
+        Cluster::start(2, |config| config.election_timeout = Duration::from_secs(4)).await;
     let leader = cluster.leader().await;
     let client = cluster.client(1 - leader);
     cluster.kill(leader).await;
-    until("leader loss was not detected", async || client.status().await.unwrap().leader == 0).await;
+    until("leader loss was not detected", async || client.status().await.unwrap().leader == 0)
+        .await;
     let value = "x".repeat(1 << 20);
     let clients = Vec::from_iter((0..WRITES).map(|_| cluster.client(1 - leader)));
     let restart = async {
         let pending = format!("etcd_server_proposals_pending {WRITES}\n");
-        until("some writes are not waiting", async || cluster.http(1 - leader, "/metrics").await.1.contains(&pending)).await;
+        until("some writes are not waiting", async || {
+            cluster.http(1 - leader, "/metrics").await.1.contains(&pending)
+        })
+        .await;
         cluster.run(leader).await;
     };
-    let (results, ()) = tokio::join!(join_all(clients.iter().map(|client| client.put("key", &value))), restart);
+    let (results, ()) =
+        tokio::join!(join_all(clients.iter().map(|client| client.put("key", &value))), restart);
     for error in results.into_iter().filter_map(Result::err) {
         // A slow election or disk can outlast the request timeout.
-        assert!(error.code() == Code::DeadlineExceeded || error.message().contains("timed out"), "{error}");
+        assert!(
+            error.code() == Code::DeadlineExceeded || error.message().contains("timed out"),
+            "{error}"
+        );
     }
 }
 
@@ -52,7 +61,15 @@ async fn large_watch_events_wait_for_response_memory() {
     let events = streams.into_iter().map(|mut response| async move {
         let mut bytes = Vec::new();
         loop {
-            bytes.extend(response.frame().await.unwrap().unwrap().into_data().expect("the stream stays open"));
+            bytes.extend(
+                response
+                    .frame()
+                    .await
+                    .unwrap()
+                    .unwrap()
+                    .into_data()
+                    .expect("the stream stays open"),
+            );
             if bytes.len() > 1 << 20
                 && let Ok(message) = WatchResponse::decode(&bytes[5..])
             {
@@ -75,7 +92,8 @@ async fn largest_writes_wait_under_a_small_memory_limit() {
 
 #[tokio::test]
 async fn flood_of_writes_waits_in_its_own_connection() {
-    let mut cluster = Cluster::start(2, |config| config.election_timeout = Duration::from_secs(4)).await;
+    let mut cluster =
+        Cluster::start(2, |config| config.election_timeout = Duration::from_secs(4)).await;
     let leader = cluster.leader().await;
     let flooder = cluster.client(1 - leader);
     let quiet = cluster.client(1 - leader);
@@ -104,16 +122,24 @@ async fn paused_reader_delays_no_other_and_gets_all_its_responses() {
     client.put("a", &"x".repeat(1_000_000)).await.unwrap();
     for transport in [Transport::Grpc, Transport::JsonHttp2] {
         let socket = TokioIo::new(TcpStream::connect(cluster.address(0)).await.unwrap());
-        let (mut sender, connection) =
-            http2::Builder::new(TokioExecutor::new()).initial_stream_window_size(64 << 10).handshake(socket).await.unwrap();
+        let (mut sender, connection) = http2::Builder::new(TokioExecutor::new())
+            .initial_stream_window_size(64 << 10)
+            .handshake(socket)
+            .await
+            .unwrap();
         tokio::spawn(connection);
         let request = transport.request(RANGE, r#"{"key":"YQ==","serializable":true}"#, &[]);
-        let mut calls = stream::FuturesUnordered::from_iter((0..20).map(|_| sender.send_request(request.clone())));
+        let mut calls = stream::FuturesUnordered::from_iter(
+            (0..20).map(|_| sender.send_request(request.clone())),
+        );
         let first = [calls.next().await.unwrap(), calls.next().await.unwrap()];
 
         assert_eq!(client.get("a").await.unwrap().count, 1);
         let read = |response: hyper::Result<hyper::Response<hyper::body::Incoming>>| async {
-            assert!(response.unwrap().collect().await.unwrap().to_bytes().len() > 1_000_000, "{transport:?}");
+            assert!(
+                response.unwrap().collect().await.unwrap().to_bytes().len() > 1_000_000,
+                "{transport:?}"
+            );
         };
         stream::iter(first).chain(calls).for_each_concurrent(None, read).await;
     }
@@ -125,7 +151,8 @@ async fn unfinished_uploads_neither_fail_nor_block_other_connections() {
     let cluster = Cluster::start(1, |config| config.memory_limit.bytes = Some(48 << 20)).await;
     for transport in [Transport::Grpc, Transport::JsonHttp2] {
         let socket = TokioIo::new(TcpStream::connect(cluster.address(0)).await.unwrap());
-        let (mut sender, connection) = http2::handshake(TokioExecutor::new(), socket).await.unwrap();
+        let (mut sender, connection) =
+            http2::handshake(TokioExecutor::new(), socket).await.unwrap();
         tokio::spawn(connection);
         let (head, body) = transport.request(PUT, &put, &[]).into_parts();
         let mut start = body.collect().await.unwrap().to_bytes();
@@ -136,18 +163,32 @@ async fn unfinished_uploads_neither_fail_nor_block_other_connections() {
         let calls = Vec::from_iter((0..25).map(|_| {
             let end = end.clone();
             let mut resumed = resumed.clone();
-            let end = async move { resumed.wait_for(|&is_resumed| is_resumed).await.map(|_| end).unwrap() };
-            let body = stream::iter([start.clone()]).chain(stream::once(end)).map(|data| Ok::<_, Infallible>(Frame::data(data)));
-            sender.send_request(hyper::Request::from_parts(head.clone(), StreamBody::new(body.boxed())))
+            let end = async move {
+                resumed.wait_for(|&is_resumed| is_resumed).await.map(|_| end).unwrap()
+            };
+            let body = stream::iter([start.clone()])
+                .chain(stream::once(end))
+                .map(|data| Ok::<_, Infallible>(Frame::data(data)));
+            sender.send_request(hyper::Request::from_parts(
+                head.clone(),
+                StreamBody::new(body.boxed()),
+            ))
         }));
         for other in TRANSPORTS {
-            assert_eq!(other.call(cluster.address(0), PUT, &put, &[]).await, Outcome::Served, "{other:?}");
+            assert_eq!(
+                other.call(cluster.address(0), PUT, &put, &[]).await,
+                Outcome::Served,
+                "{other:?}"
+            );
         }
 
         resume.send_replace(true);
         for response in join_all(calls).await {
             let response = response.unwrap();
-            assert!(response.status() == 200 && !response.headers().contains_key("grpc-status"), "{response:?}");
+            assert!(
+                response.status() == 200 && !response.headers().contains_key("grpc-status"),
+                "{response:?}"
+            );
         }
     }
 }

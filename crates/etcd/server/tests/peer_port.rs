@@ -34,43 +34,87 @@ async fn peer_rejections_match_etcd() {
     let member_id = format!("{:x}", member.id());
     let id = format!("{:x}", member.cluster_id());
     let version_headers = [("x-server-version", "3.5.16"), ("x-min-cluster-version", "3.0.0")];
-    let cluster_headers =
-        [version_headers[0], version_headers[1], ("x-etcd-cluster-id", id.as_str()), ("x-raft-to", member_id.as_str())];
-    let get = |path, headers| send(&cluster, PeerRequest { method: Method::GET, path, headers, body: b"" });
-    let post = |path, headers, body| send(&cluster, PeerRequest { method: Method::POST, path, headers, body });
+    let cluster_headers = [
+        version_headers[0],
+        version_headers[1],
+        ("x-etcd-cluster-id", id.as_str()),
+        ("x-raft-to", member_id.as_str()),
+    ];
+    let get = |path, headers| {
+        send(&cluster, PeerRequest { method: Method::GET, path, headers, body: b"" })
+    };
+    let post = |path, headers, body| {
+        send(&cluster, PeerRequest { method: Method::POST, path, headers, body })
+    };
     let rejection = |status: u16, text: &str| (status, format!("{text}\n"));
 
     let non_member = [("x-server-from", "abc"), ("x-quorate-index-min", "0")];
     let non_member = [&cluster_headers[..], &non_member].concat();
-    let request_snapshot =
-        |headers| send(&cluster, PeerRequest { method: Method::POST, path: "/raft/snapshot/request", headers, body: b"" });
-    assert_eq!(request_snapshot(&non_member[..]).await, rejection(412, "abc is not a connected member"));
+    let request_snapshot = |headers| {
+        send(
+            &cluster,
+            PeerRequest {
+                method: Method::POST,
+                path: "/raft/snapshot/request",
+                headers,
+                body: b"",
+            },
+        )
+    };
+    assert_eq!(
+        request_snapshot(&non_member[..]).await,
+        rejection(412, "abc is not a connected member")
+    );
     assert_eq!(request_snapshot(&version_headers[..]).await, rejection(412, "cluster ID mismatch"));
     assert_eq!(request_snapshot(&cluster_headers[..]).await.0, 400);
     assert_eq!(cluster.http(0, "/raft/snapshot/request").await.0, 404);
 
     assert_eq!(get("/raft/stream/msgapp/1", &[]).await, rejection(412, "incompatible version"));
-    assert_eq!(get("/raft/stream/msgapp/1", &version_headers).await, rejection(412, "cluster ID mismatch"));
-    assert_eq!(get("/raft/stream/nonsense/1", &cluster_headers).await, rejection(404, "invalid path"));
-    assert_eq!(get("/raft/stream/msgapp/x", &cluster_headers).await, rejection(404, "invalid from"));
-    assert_eq!(get("/raft/stream/msgapp/1", &cluster_headers).await, rejection(404, "error sender not found"));
-    assert_eq!(post("/raft/stream/msgapp/1", &cluster_headers, b"").await, rejection(405, "Method Not Allowed"));
+    assert_eq!(
+        get("/raft/stream/msgapp/1", &version_headers).await,
+        rejection(412, "cluster ID mismatch")
+    );
+    assert_eq!(
+        get("/raft/stream/nonsense/1", &cluster_headers).await,
+        rejection(404, "invalid path")
+    );
+    assert_eq!(
+        get("/raft/stream/msgapp/x", &cluster_headers).await,
+        rejection(404, "invalid from")
+    );
+    assert_eq!(
+        get("/raft/stream/msgapp/1", &cluster_headers).await,
+        rejection(404, "error sender not found")
+    );
+    assert_eq!(
+        post("/raft/stream/msgapp/1", &cluster_headers, b"").await,
+        rejection(405, "Method Not Allowed")
+    );
     assert_eq!(get("/raft", &cluster_headers).await, rejection(405, "Method Not Allowed"));
-    assert_eq!(post("/raft", &cluster_headers, b"nonsense").await, rejection(400, "error unmarshalling raft message"));
+    assert_eq!(
+        post("/raft", &cluster_headers, b"nonsense").await,
+        rejection(400, "error unmarshalling raft message")
+    );
     // A heartbeat from an unknown peer: type 8, to 1, from 2, term 3.
     let heartbeat = &[0x08, 8, 0x10, 1, 0x18, 2, 0x20, 3];
-    assert_eq!(post("/raft", &cluster_headers, heartbeat).await, rejection(500, "error processing raft message"));
+    assert_eq!(
+        post("/raft", &cluster_headers, heartbeat).await,
+        rejection(500, "error processing raft message")
+    );
     assert_eq!(get("/nonsense", &[]).await, rejection(404, "404 page not found"));
 }
 
 #[tokio::test]
 async fn peer_port_serves_members_and_version() {
     let cluster = Cluster::start(1, |_| {}).await;
-    let get = |path| send(&cluster, PeerRequest { method: Method::GET, path, headers: &[], body: b"" });
+    let get =
+        |path| send(&cluster, PeerRequest { method: Method::GET, path, headers: &[], body: b"" });
     let id = cluster.members[0].as_ref().unwrap().id();
     let peer = cluster.configs[0].listen_peer_urls[0].as_str();
     let client = cluster.address(0);
-    let members = format!("[{{\"id\":{id},\"peerURLs\":[\"{peer}\"],\"name\":\"m1\",\"clientURLs\":[\"http://{client}\"]}}]\n");
+    let members = format!(
+        "[{{\"id\":{id},\"peerURLs\":[\"{peer}\"],\"name\":\"m1\",\"clientURLs\":[\"http://{client}\"]}}]\n"
+    );
     assert_eq!(get("/members").await, (200, members));
     assert!(get("/version").await.1.starts_with(r#"{"etcdserver":"3.6.18","etcdcluster":""#));
     assert!(get("/raft/probing").await.1.starts_with(r#"{"OK":true,"Now":"20"#));

@@ -40,15 +40,25 @@ async fn idle(address: &str, duration: Duration) -> IdleOutcome {
 
 #[tokio::test]
 async fn zero_interval_or_timeout_disables_pings() {
-    for (interval, timeout_ms, expected) in
-        [(100, 5_000, IdleOutcome::Pinged), (0, 5_000, IdleOutcome::NotPinged), (100, 0, IdleOutcome::NotPinged)]
-    {
+    for (interval, timeout_ms, expected) in [
+        (100, 5_000, IdleOutcome::Pinged),
+        (0, 5_000, IdleOutcome::NotPinged),
+        (100, 0, IdleOutcome::NotPinged),
+    ] {
         let cluster = Cluster::start(1, |config| {
             config.grpc_keepalive_interval = Duration::from_millis(interval);
             config.grpc_keepalive_timeout = Duration::from_millis(timeout_ms);
         })
         .await;
-        let duration = if expected == IdleOutcome::Pinged { Duration::from_secs(30) } else { Duration::from_millis(500) };
-        assert_eq!(idle(cluster.address(0), duration).await, expected, "interval {interval} ms, timeout {timeout_ms} ms");
+        let duration = if expected == IdleOutcome::Pinged {
+            Duration::from_secs(30)
+        } else {
+            Duration::from_millis(500)
+        };
+        assert_eq!(
+            idle(cluster.address(0), duration).await,
+            expected,
+            "interval {interval} ms, timeout {timeout_ms} ms"
+        );
     }
 }

@@ -30,14 +30,21 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 
 /// Encodes an HPACK literal header with a new name.
 fn header(name: &str, value: &str) -> Vec<u8> {
-    let text = |text: &str| [&[u8::try_from(text.len()).expect("length fits in u8")], text.as_bytes()].concat();
+    let text = |text: &str| {
+        [&[u8::try_from(text.len()).expect("length fits in u8")], text.as_bytes()].concat()
+    };
     [vec![0], text(name), text(value)].concat()
 }
 
 /// The client preface, with practically unlimited receive windows.
 fn client_preface() -> Vec<u8> {
     let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
-    [preface, frame(SETTINGS, 0, 0, &[0, 4, 0x7f, 0xff, 0xff, 0xff]), frame(WINDOW_UPDATE, 0, 0, &[0x7f, 0, 0, 0])].concat()
+    [
+        preface,
+        frame(SETTINGS, 0, 0, &[0, 4, 0x7f, 0xff, 0xff, 0xff]),
+        frame(WINDOW_UPDATE, 0, 0, &[0x7f, 0, 0, 0]),
+    ]
+    .concat()
 }
 
 /// The HEADERS frame for an etcdserverpb method, with `host` as the `:authority`.
@@ -63,10 +70,15 @@ fn call_with(stream: u32, method: &str, host: &str, extra_headers: &[u8]) -> Vec
 /// Opens all streams, then creates watches on them round-robin.
 fn watch_burst() -> Vec<u8> {
     let streams = (0..STREAMS).map(|number| 2 * number + 1);
-    let mut bytes: Vec<u8> = streams.clone().flat_map(|stream| call(stream, "Watch/Watch", "etcd")).collect();
+    let mut bytes: Vec<u8> =
+        streams.clone().flat_map(|stream| call(stream, "Watch/Watch", "etcd")).collect();
     // A length-prefixed WatchRequest { create_request: WatchCreateRequest { key: "k" } }.
     let create = [0, 0, 0, 0, 5, 0x0a, 3, 0x0a, 1, b'k'];
-    bytes.extend((0..WATCHES).flat_map(|_| streams.clone()).flat_map(|stream| frame(DATA, 0, stream, &create)));
+    bytes.extend(
+        (0..WATCHES)
+            .flat_map(|_| streams.clone())
+            .flat_map(|stream| frame(DATA, 0, stream, &create)),
+    );
     bytes
 }
 
@@ -82,7 +94,10 @@ async fn connection(cluster: &Cluster, member: usize) -> (OwnedReadHalf, OwnedWr
 /// Reads the next frame's type, stream id and payload.
 async fn next(reader: &mut OwnedReadHalf) -> (u8, u32, Vec<u8>) {
     let mut head = [0; 9];
-    timeout(Duration::from_secs(30), reader.read_exact(&mut head)).await.expect("frame within 30 s").expect("read frame header");
+    timeout(Duration::from_secs(30), reader.read_exact(&mut head))
+        .await
+        .expect("frame within 30 s")
+        .expect("read frame header");
     let [a, b, c, kind, _, stream @ ..] = head;
     let mut payload = vec![0; u32::from_be_bytes([0, a, b, c]) as usize];
     reader.read_exact(&mut payload).await.expect("read frame payload");
@@ -136,9 +151,17 @@ async fn connection_survives_burst_of_cancellations() {
     let last = 2 * CANCELLED + 1;
     let mut bytes: Vec<u8> = (0..CANCELLED)
         .map(|number| 2 * number + 1)
-        .flat_map(|stream| [call(stream, "Maintenance/Status", "etcd"), frame(RST_STREAM, 0, stream, &[0, 0, 0, 8])].concat())
+        .flat_map(|stream| {
+            [
+                call(stream, "Maintenance/Status", "etcd"),
+                frame(RST_STREAM, 0, stream, &[0, 0, 0, 8]),
+            ]
+            .concat()
+        })
         .collect();
-    bytes.extend([call(last, "Maintenance/Status", "etcd"), frame(DATA, END_STREAM, last, &[0; 5])].concat());
+    bytes.extend(
+        [call(last, "Maintenance/Status", "etcd"), frame(DATA, END_STREAM, last, &[0; 5])].concat(),
+    );
     writer.write_all(&bytes).await.expect("write requests");
     loop {
         let (kind, stream, payload) = next(&mut reader).await;
@@ -161,7 +184,8 @@ async fn follower_handles_burst_of_lease_renewals() {
     let (mut reader, mut writer) = connection(&cluster, (leader + 1) % 3).await;
     // A length-prefixed LeaseKeepAliveRequest { id: 7 }.
     let renewals = (0..RENEWALS).flat_map(|_| frame(DATA, 0, 1, &[0, 0, 0, 0, 2, 8, 7]));
-    let bytes: Vec<u8> = call(1, "Lease/LeaseKeepAlive", "etcd").into_iter().chain(renewals).collect();
+    let bytes: Vec<u8> =
+        call(1, "Lease/LeaseKeepAlive", "etcd").into_iter().chain(renewals).collect();
     let write_task = tokio::spawn(async move {
         writer.write_all(&bytes).await.expect("write requests");
         writer
@@ -170,7 +194,11 @@ async fn follower_handles_burst_of_lease_renewals() {
     let mut renewed = 0;
     while renewed < RENEWALS {
         let (kind, _, payload) = next(&mut reader).await;
-        assert!(![RST_STREAM, GOAWAY].contains(&kind), "after {renewed} renewals: {}", String::from_utf8_lossy(&payload));
+        assert!(
+            ![RST_STREAM, GOAWAY].contains(&kind),
+            "after {renewed} renewals: {}",
+            String::from_utf8_lossy(&payload)
+        );
         if kind == DATA {
             body.extend(payload);
             renewed += take_messages(&mut body);
@@ -179,13 +207,17 @@ async fn follower_handles_burst_of_lease_renewals() {
     write_task.await.expect("join writer task");
 }
 
-/// gRPC's C core sends all member addresses as `:authority`, and Go's client 3.5.0 sends a bracketed list.
+/// gRPC's C core sends all member addresses as `:authority`, and Go's client 3.5.0 sends a
+/// bracketed list.
 #[tokio::test]
 async fn any_authority_is_accepted() {
     let cluster = Cluster::start(1, |_| {}).await;
-    for host in ["127.0.0.1:1,127.0.0.1:2", "#initially=[127.0.0.1:1]", "http://127.0.0.1:1", "etcd"] {
+    for host in
+        ["127.0.0.1:1,127.0.0.1:2", "#initially=[127.0.0.1:1]", "http://127.0.0.1:1", "etcd"]
+    {
         let (mut reader, mut writer) = connection(&cluster, 0).await;
-        let bytes = [call(1, "Maintenance/Status", host), frame(DATA, END_STREAM, 1, &[0; 5])].concat();
+        let bytes =
+            [call(1, "Maintenance/Status", host), frame(DATA, END_STREAM, 1, &[0; 5])].concat();
         writer.write_all(&bytes).await.expect("write request");
         loop {
             let (kind, stream, _) = next(&mut reader).await;
@@ -197,7 +229,8 @@ async fn any_authority_is_accepted() {
     }
 }
 
-/// A proxy may multiplex many clients on one connection, and some of them send headers that HTTP/2 forbids.
+/// A proxy may multiplex many clients on one connection, and some of them send headers that HTTP/2
+/// forbids.
 #[tokio::test]
 async fn only_malformed_headers_reset_their_stream() {
     let cluster = Cluster::start(1, |_| {}).await;
@@ -217,7 +250,10 @@ async fn only_malformed_headers_reset_their_stream() {
     for ((name, value), stream) in headers.into_iter().zip((1..).step_by(2)) {
         let host = if stream > 9 { "a:1,b:2" } else { "etcd" };
         let request = call_with(stream, "Maintenance/Status", host, &header(name, value));
-        writer.write_all(&[request, frame(DATA, END_STREAM, stream, &[0; 5])].concat()).await.expect("write request");
+        writer
+            .write_all(&[request, frame(DATA, END_STREAM, stream, &[0; 5])].concat())
+            .await
+            .expect("write request");
         let actual = loop {
             let (kind, stream_id, payload) = next(&mut reader).await;
             assert_ne!(kind, GOAWAY, "{name}: {}", String::from_utf8_lossy(&payload));

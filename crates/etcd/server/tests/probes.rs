@@ -30,7 +30,10 @@ async fn options_and_head_probes_succeed() {
         let get = send(address, "GET", path).await;
         let head = send(address, "HEAD", path).await;
         assert_eq!((status(&get), status(&head)), ("200", "200"), "{path}");
-        assert!(get.split_once("\r\n\r\n").unwrap().1.len() > 1 && head.ends_with("\r\n\r\n"), "{path}: {head}");
+        assert!(
+            get.split_once("\r\n\r\n").unwrap().1.len() > 1 && head.ends_with("\r\n\r\n"),
+            "{path}: {head}"
+        );
     }
     assert_eq!(status(&send(address, "POST", "/health").await), "405");
     assert_eq!(status(&send(address, "HEAD", "/nothing").await), "404");
@@ -72,7 +75,10 @@ async fn grpc_message_counters_are_exported() {
     let metrics = send(cluster.address(0), "GET", "/metrics").await;
     for name in ["received", "sent"] {
         let labels = "grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"";
-        assert!(metrics.contains(&format!("grpc_server_msg_{name}_total{{{labels}}} 1\n")), "{name}: {metrics}");
+        assert!(
+            metrics.contains(&format!("grpc_server_msg_{name}_total{{{labels}}} 1\n")),
+            "{name}: {metrics}"
+        );
     }
 }
 
@@ -80,7 +86,8 @@ async fn grpc_message_counters_are_exported() {
 async fn member_waiting_for_peers_is_live_but_not_ready() {
     let port = free_port();
     // The peers never start, so this member stays in startup.
-    let mut cluster = Cluster::unstarted(3, |config| config.listen_metrics_urls = vec![local(port)]);
+    let mut cluster =
+        Cluster::unstarted(3, |config| config.listen_metrics_urls = vec![local(port)]);
     let address = format!("127.0.0.1:{port}");
     let starting = tokio::spawn({
         let config = cluster.configs.remove(0);

@@ -3,7 +3,9 @@
 use crate::support::{Client, Cluster};
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
-use etcd_wire::pb::etcdserverpb::{CompactionRequest, DeleteRangeRequest, RangeRequest, RangeResponse, RangeStreamResponse};
+use etcd_wire::pb::etcdserverpb::{
+    CompactionRequest, DeleteRangeRequest, RangeRequest, RangeResponse, RangeStreamResponse,
+};
 use prost::Message;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
@@ -19,7 +21,9 @@ async fn fill(client: &Client, keys: usize, value_bytes: usize) {
 }
 
 /// Merges the chunks with protobuf semantics. Also returns the size of the largest chunk.
-async fn merged(mut chunks: Streaming<RangeStreamResponse>) -> Result<(RangeResponse, usize), Status> {
+async fn merged(
+    mut chunks: Streaming<RangeStreamResponse>,
+) -> Result<(RangeResponse, usize), Status> {
     let mut response = RangeResponse::default();
     let mut largest = 0;
     while let Some(chunk) = chunks.message().await? {
@@ -56,7 +60,8 @@ async fn merged_chunks_equal_range_response() {
         requests.extend([0, 50].map(|limit| RangeRequest { sort_target, limit, ..all() }));
     }
     for request in requests {
-        let (response, largest) = merged(kv.range_stream(request.clone()).await.unwrap().into_inner()).await.unwrap();
+        let (response, largest) =
+            merged(kv.range_stream(request.clone()).await.unwrap().into_inner()).await.unwrap();
         assert!(response == kv.range(request.clone()).await.unwrap().into_inner(), "{request:?}");
         assert!(largest < 300_000, "oversized chunk: {largest} bytes");
     }
@@ -71,7 +76,9 @@ async fn chunk_size_is_bounded_with_mixed_value_sizes() {
         client.put(&format!("k/{key:03}"), &"v".repeat(300_000)).await.unwrap();
     }
     let (response, largest) =
-        merged(KvClient::new(client.channel).range_stream(all()).await.unwrap().into_inner()).await.unwrap();
+        merged(KvClient::new(client.channel).range_stream(all()).await.unwrap().into_inner())
+            .await
+            .unwrap();
     assert_eq!(response.kvs.len(), 70);
     assert!(largest < 310_000, "oversized chunk: {largest} bytes");
 }
@@ -87,11 +94,23 @@ async fn chunks_share_one_revision_until_compaction() {
     let second = slow.range_stream(all()).await.unwrap().into_inner();
 
     let mut kv = KvClient::new(cluster.client(0).channel);
-    kv.delete_range(DeleteRangeRequest { key: all().key, range_end: all().range_end, prev_kv: false }).await.unwrap();
+    kv.delete_range(DeleteRangeRequest {
+        key: all().key,
+        range_end: all().range_end,
+        prev_kv: false,
+    })
+    .await
+    .unwrap();
     let (response, _) = merged(first).await.unwrap();
-    assert_eq!((response.kvs.len(), response.count, response.header.unwrap().revision), (40, 40, 41));
+    assert_eq!(
+        (response.kvs.len(), response.count, response.header.unwrap().revision),
+        (40, 40, 41)
+    );
     kv.compact(CompactionRequest { revision: 42, physical: false }).await.unwrap();
-    assert_eq!(merged(second).await.unwrap_err().message(), "etcdserver: mvcc: required revision has been compacted");
+    assert_eq!(
+        merged(second).await.unwrap_err().message(),
+        "etcdserver: mvcc: required revision has been compacted"
+    );
 }
 
 #[tokio::test]
@@ -99,14 +118,26 @@ async fn unsupported_requests_return_etcd_errors() {
     let cluster = Cluster::start(1, |_| {}).await;
     let mut kv = KvClient::new(cluster.client(0).channel);
     for (request, code, message) in [
-        (RangeRequest { sort_order: 2, ..all() }, Code::Unimplemented, "RangeStream does not support custom sort orders"),
+        (
+            RangeRequest { sort_order: 2, ..all() },
+            Code::Unimplemented,
+            "RangeStream does not support custom sort orders",
+        ),
         (
             RangeRequest { sort_target: 3, sort_order: 1, ..all() },
             Code::Unimplemented,
             "RangeStream does not support custom sort orders",
         ),
-        (RangeRequest { min_mod_revision: 2, ..all() }, Code::Unimplemented, "RangeStream does not support revision filters"),
-        (RangeRequest { revision: 9, ..all() }, Code::OutOfRange, "etcdserver: mvcc: required revision is a future revision"),
+        (
+            RangeRequest { min_mod_revision: 2, ..all() },
+            Code::Unimplemented,
+            "RangeStream does not support revision filters",
+        ),
+        (
+            RangeRequest { revision: 9, ..all() },
+            Code::OutOfRange,
+            "etcdserver: mvcc: required revision is a future revision",
+        ),
         (RangeRequest::default(), Code::InvalidArgument, "etcdserver: key is not provided"),
     ] {
         let error = kv.range_stream(request).await.unwrap_err();

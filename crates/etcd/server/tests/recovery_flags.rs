@@ -17,7 +17,9 @@ async fn recovery_is_rejected_while_quorum_is_running() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.stop(0).await;
     let data_dir = cluster.configs[0].data_dir.clone();
-    let recovered = tokio::task::spawn_blocking(move || recover_last_member(&data_dir, None).err()).await.unwrap();
+    let recovered = tokio::task::spawn_blocking(move || recover_last_member(&data_dir, None).err())
+        .await
+        .unwrap();
     assert!(matches!(recovered, Some(RecoverError::HasQuorum(_))), "{recovered:?}");
     // The remaining peer has a quorum together with this member.
     cluster.stop(1).await;
@@ -37,7 +39,10 @@ async fn force_new_cluster_is_rearmed_only_by_start_without_it() {
         cluster.configs[0].force_new_cluster = has_flag;
         cluster.run(0).await;
         cluster.kill(0).await;
-        assert_eq!(inspect_last_member(&cluster.configs[0].data_dir, None).unwrap().others.len(), others);
+        assert_eq!(
+            inspect_last_member(&cluster.configs[0].data_dir, None).unwrap().others.len(),
+            others
+        );
     }
 }
 
@@ -53,13 +58,17 @@ async fn first_member_of_grown_cluster_does_not_rebootstrap_after_data_loss() {
     let started = Server::start(Config { heartbeat_interval, ..cluster.configs[0].clone() }).await;
     assert!(matches!(started, Err(StartError::AlreadyBootstrapped { .. })), "{started:?}");
 
-    // While its peers are down, the member cannot detect the existing cluster. It stops when they return.
+    // While its peers are down, the member cannot detect the existing cluster. It stops when they
+    // return.
     cluster.kill(1).await;
     cluster.kill(2).await;
     for index in 0..3 {
         cluster.run(index).await;
     }
-    assert!(matches!(cluster.members[0].as_mut().unwrap().stopped().await, Err(FatalError::DuplicateCluster)));
+    assert!(matches!(
+        cluster.members[0].as_mut().unwrap().stopped().await,
+        Err(FatalError::DuplicateCluster)
+    ));
 }
 
 #[tokio::test]
@@ -68,7 +77,10 @@ async fn peer_without_data_does_not_block_recovery() {
     cluster.kill(0).await;
     cluster.kill(1).await;
     std::fs::remove_dir_all(&cluster.configs[1].data_dir).unwrap();
-    tokio::spawn(Server::start(Config { initial_cluster_state: ClusterState::Existing, ..cluster.configs[1].clone() }));
+    tokio::spawn(Server::start(Config {
+        initial_cluster_state: ClusterState::Existing,
+        ..cluster.configs[1].clone()
+    }));
     until("peer did not start", async || cluster.configs[1].data_dir.exists()).await;
     cluster.configs[0].force_new_cluster = true;
     cluster.run(0).await;

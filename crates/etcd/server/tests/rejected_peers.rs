@@ -10,8 +10,13 @@ use tokio::time::{Instant, timeout};
 
 /// Reads a key from one member's local state, which works without a leader.
 async fn serializable_get(cluster: &Cluster, index: usize, key: &str) -> Option<String> {
-    let request = RangeRequest { key: key.to_owned().into(), serializable: true, ..RangeRequest::default() };
-    let response = KvClient::new(cluster.client(index).channel).range(request).await.expect("range request").into_inner();
+    let request =
+        RangeRequest { key: key.to_owned().into(), serializable: true, ..RangeRequest::default() };
+    let response = KvClient::new(cluster.client(index).channel)
+        .range(request)
+        .await
+        .expect("range request")
+        .into_inner();
     response.kvs.first().map(|pair| String::from_utf8(pair.value.to_vec()).expect("valid UTF-8"))
 }
 
@@ -33,7 +38,8 @@ async fn wait_for_rejected_peers(cluster: &Cluster, index: usize, count: usize) 
     }
 }
 
-/// Returns a stopped cluster that stored `key` = `old` before two of its members lost their data directories.
+/// Returns a stopped cluster that stored `key` = `old` before two of its members lost their data
+/// directories.
 async fn cluster_with_two_wiped_members() -> Cluster {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.client(0).put("key", "old").await.unwrap();
@@ -56,7 +62,8 @@ async fn assert_keeps_old_data_and_does_not_serve(cluster: &Cluster) {
 }
 
 async fn bootstrap_wiped_members(cluster: &mut Cluster, rebootstrap: bool) {
-    let [first, second] = [0, 1].map(|index| Config { rebootstrap, ..cluster.configs[index].clone() });
+    let [first, second] =
+        [0, 1].map(|index| Config { rebootstrap, ..cluster.configs[index].clone() });
     let (first, second) = tokio::join!(Server::start(first), Server::start(second));
     for (index, member) in [first, second].into_iter().enumerate() {
         let member = cluster.members[index].insert(member.expect("bootstrap member"));
@@ -72,7 +79,12 @@ async fn surviving_member_does_not_replicate_from_rebootstrapped_cluster() {
     cluster.run(2).await;
 
     let status = wait_for_rejected_peers(&cluster, 2, 2).await;
-    assert!(status.contains("m1 (") && status.contains("m2 (") && status.contains("has a different history"), "{status}");
+    assert!(
+        status.contains("m1 (")
+            && status.contains("m2 (")
+            && status.contains("has a different history"),
+        "{status}"
+    );
     wait_for_rejected_peers(&cluster, 0, 1).await;
     cluster.client(1).put("key", "newer").await.unwrap();
     assert_keeps_old_data_and_does_not_serve(&cluster).await;
@@ -94,7 +106,9 @@ async fn surviving_member_blocks_rebootstrap() {
     let mut cluster = cluster_with_two_wiped_members().await;
     cluster.run(2).await;
     assert!(
-        timeout(Duration::from_secs(3), bootstrap_wiped_members(&mut cluster, false)).await.is_err(),
+        timeout(Duration::from_secs(3), bootstrap_wiped_members(&mut cluster, false))
+            .await
+            .is_err(),
         "bootstrap should block"
     );
 }
@@ -119,8 +133,13 @@ async fn rebootstrap_fails_if_survivor_has_no_dir_id() {
     }
     cluster.run(2).await;
     let config = Config { rebootstrap: true, ..cluster.configs[0].clone() };
-    let error = Server::start(config).await.expect_err("bootstrap would mix two histories").to_string();
-    assert!(error.contains("m3 is running with data") && error.contains("move its data directory aside first"), "{error}");
+    let error =
+        Server::start(config).await.expect_err("bootstrap would mix two histories").to_string();
+    assert!(
+        error.contains("m3 is running with data")
+            && error.contains("move its data directory aside first"),
+        "{error}"
+    );
 }
 
 #[tokio::test]
@@ -193,22 +212,37 @@ async fn cloned_cluster_does_not_disrupt_original() {
     }
     let start = Instant::now();
     for number in 1.. {
-        cluster.client(number % 3).put("key", &number.to_string()).await.expect("put is unaffected by the clones");
+        cluster
+            .client(number % 3)
+            .put("key", &number.to_string())
+            .await
+            .expect("put is unaffected by the clones");
         if start.elapsed() > Duration::from_secs(3) {
             break;
         }
     }
-    assert_eq!(cluster.client(leader).status().await.unwrap().raft_term, term, "unexpected election");
+    assert_eq!(
+        cluster.client(leader).status().await.unwrap().raft_term,
+        term,
+        "unexpected election"
+    );
     let status = wait_for_rejected_peers(&cluster, leader, 2).await;
-    assert!(status.contains("another process claims to be m") && status.contains("listening on http://127.0.0.1:"), "{status}");
+    assert!(
+        status.contains("another process claims to be m")
+            && status.contains("listening on http://127.0.0.1:"),
+        "{status}"
+    );
 
-    // A clone may replace a member that is down, as in Go etcd. The original takes its place back when it restarts.
+    // A clone may replace a member that is down, as in Go etcd. The original takes its place back
+    // when it restarts.
     let down = (leader + 1) % 3;
     cluster.kill(down).await;
     assert!(timeout(Duration::from_secs(30), clones[down].ready()).await.expect("clone joins"));
     cluster.run(down).await;
     assert!(
-        timeout(Duration::from_secs(30), cluster.members[down].as_ref().unwrap().ready()).await.expect("original member rejoins")
+        timeout(Duration::from_secs(30), cluster.members[down].as_ref().unwrap().ready())
+            .await
+            .expect("original member rejoins")
     );
     for copy in clones {
         copy.kill().await;
@@ -225,7 +259,11 @@ async fn member_that_cannot_be_dialed_restores_the_quorum() {
 
     cluster.configs[1].listen_peer_urls = vec![local(free_port())];
     cluster.run(1).await;
-    assert!(timeout(Duration::from_secs(30), cluster.members[1].as_ref().unwrap().ready()).await.expect("moved member joins"));
+    assert!(
+        timeout(Duration::from_secs(30), cluster.members[1].as_ref().unwrap().ready())
+            .await
+            .expect("moved member joins")
+    );
     assert_eq!(cluster.client(1).value("key").await, "before");
 }
 
@@ -233,16 +271,23 @@ async fn member_that_cannot_be_dialed_restores_the_quorum() {
 async fn initial_cluster_mismatch_is_reported_by_both_sides() {
     let mut cluster = Cluster::unstarted(3, |_| {});
     cluster.configs[0].initial_cluster[2].peer_urls = vec![local(free_port())];
-    let starting: Vec<_> = cluster.configs.iter().map(|config| tokio::spawn(Server::start(config.clone()))).collect();
+    let starting: Vec<_> =
+        cluster.configs.iter().map(|config| tokio::spawn(Server::start(config.clone()))).collect();
     for (index, member) in starting.into_iter().enumerate() {
         cluster.members[index] = Some(member.await.unwrap().expect("bootstrap member"));
     }
-    let ids = [0, 1].map(|index| format!("cluster {:x}", cluster.members[index].as_ref().unwrap().cluster_id()));
+    let ids = [0, 1].map(|index| {
+        format!("cluster {:x}", cluster.members[index].as_ref().unwrap().cluster_id())
+    });
     assert_ne!(ids[0], ids[1]);
-    // m1 rejects both m2 and m3, which connects although it is not in m1's membership. m2 and m3 each reject only m1.
+    // m1 rejects both m2 and m3, which connects although it is not in m1's membership. m2 and m3
+    // each reject only m1.
     for (index, rejected_peers) in [(0, 2), (1, 1), (2, 1)] {
         let status = wait_for_rejected_peers(&cluster, index, rejected_peers).await;
-        assert!(ids.iter().all(|id| status.contains(id)) && status.contains("--initial-cluster"), "{status}");
+        assert!(
+            ids.iter().all(|id| status.contains(id)) && status.contains("--initial-cluster"),
+            "{status}"
+        );
     }
     let (code, health) = cluster.http(0, "/health").await;
     assert!(code == 503 && ids.iter().all(|id| health.contains(id)), "{code} {health}");

@@ -16,7 +16,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 async fn copy_disk(cluster: &mut Cluster, index: usize) {
     cluster.stop(index).await;
     let dir = &cluster.configs[index].data_dir;
-    assert!(Command::new("cp").arg("-a").arg(dir).arg(dir.with_extension("copy")).status().unwrap().success());
+    assert!(
+        Command::new("cp")
+            .arg("-a")
+            .arg(dir)
+            .arg(dir.with_extension("copy"))
+            .status()
+            .unwrap()
+            .success()
+    );
     cluster.run(index).await;
     cluster.leader().await;
 }
@@ -46,10 +54,17 @@ pub(crate) async fn wait_for_record(cluster: &Cluster, writer: usize, witness: u
 }
 
 /// Waits until the verdict's problem about a member that forgot has this severity, or is gone.
-async fn wait_for_problem(cluster: &Cluster, index: usize, severity: Option<Severity>) -> Option<Problem> {
+async fn wait_for_problem(
+    cluster: &Cluster,
+    index: usize,
+    severity: Option<Severity>,
+) -> Option<Problem> {
     loop {
-        let verdict = health::judge(&serde_json::from_str(&cluster.http(index, "/quorate/facts").await.1).unwrap());
-        let problem = verdict.problems.into_iter().find(|problem| problem.kind == Kind::MemberForgot);
+        let verdict = health::judge(
+            &serde_json::from_str(&cluster.http(index, "/quorate/facts").await.1).unwrap(),
+        );
+        let problem =
+            verdict.problems.into_iter().find(|problem| problem.kind == Kind::MemberForgot);
         if problem.as_ref().map(|problem| problem.severity) == severity {
             return problem;
         }

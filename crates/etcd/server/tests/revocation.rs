@@ -30,7 +30,8 @@ struct Fixture {
 
 impl Fixture {
     async fn start(token_kind: TokenKind) -> Fixture {
-        let adjust = |config: &mut Config| (config.bcrypt_cost, config.auth_token) = (4, token_kind.clone());
+        let adjust =
+            |config: &mut Config| (config.bcrypt_cost, config.auth_token) = (4, token_kind.clone());
         let cluster = Cluster::start(1, adjust).await;
         let channel = cluster.client(0).channel;
         enable_auth(&channel).await;
@@ -50,7 +51,11 @@ impl Fixture {
     }
 
     async fn put(&self, key: &str, value: &str) {
-        let request = pb::PutRequest { key: key.to_owned().into(), value: value.to_owned().into(), ..Default::default() };
+        let request = pb::PutRequest {
+            key: key.to_owned().into(),
+            value: value.to_owned().into(),
+            ..Default::default()
+        };
         KvClient::new(self.log_in("root").await).put(request).await.unwrap();
     }
 
@@ -60,12 +65,20 @@ impl Fixture {
     }
 
     async fn change_password(&self) {
-        let request = pb::AuthUserChangePasswordRequest { name: "alice".into(), password: "new".into(), ..Default::default() };
+        let request = pb::AuthUserChangePasswordRequest {
+            name: "alice".into(),
+            password: "new".into(),
+            ..Default::default()
+        };
         self.auth().await.user_change_password(request).await.unwrap();
     }
 
     async fn change_another_user(&self) {
-        let request = pb::AuthUserAddRequest { name: "bob".into(), password: "bob's".into(), ..Default::default() };
+        let request = pb::AuthUserAddRequest {
+            name: "bob".into(),
+            password: "bob's".into(),
+            ..Default::default()
+        };
         self.auth().await.user_add(request).await.unwrap();
     }
 }
@@ -73,7 +86,11 @@ impl Fixture {
 fn token_kinds() -> [TokenKind; 2] {
     let secret = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&secret, "secret").unwrap();
-    let jwt = TokenKind::read(&format!("jwt,sign-method=HS256,priv-key={}", secret.path().display()), |_| None).unwrap();
+    let jwt = TokenKind::read(
+        &format!("jwt,sign-method=HS256,priv-key={}", secret.path().display()),
+        |_| None,
+    )
+    .unwrap();
     [TokenKind::Simple, jwt]
 }
 
@@ -102,10 +119,19 @@ async fn revoked_permission_cancels_only_its_watcher() {
         let fixture = Fixture::start(token_kind).await;
         let perm = Some(Permission { perm_type: 0, key: "shared".into(), ..Default::default() });
         let mut auth = fixture.auth().await;
-        auth.role_grant_permission(pb::AuthRoleGrantPermissionRequest { name: "owner".into(), perm }).await.unwrap();
+        auth.role_grant_permission(pb::AuthRoleGrantPermissionRequest {
+            name: "owner".into(),
+            perm,
+        })
+        .await
+        .unwrap();
         let mut responses = watch(fixture.log_in("alice").await, &["own/a", "shared"]).await;
 
-        let request = pb::AuthRoleRevokePermissionRequest { role: "owner".into(), key: "shared".into(), ..Default::default() };
+        let request = pb::AuthRoleRevokePermissionRequest {
+            role: "owner".into(),
+            key: "shared".into(),
+            ..Default::default()
+        };
         auth.role_revoke_permission(request).await.unwrap();
         fixture.put("shared", "hidden").await;
         let canceled = responses.message().await.unwrap().unwrap();
@@ -134,7 +160,10 @@ async fn watch_stream_ends_with_its_login() {
         // Disabling auth invalidates all tokens, but no password.
         fixture.auth().await.auth_disable(pb::AuthDisableRequest {}).await.unwrap();
         let mut anonymous = watch(with_token(&fixture.channel, None), &["own/a"]).await;
-        AuthClient::new(fixture.channel.clone()).auth_enable(pb::AuthEnableRequest {}).await.unwrap();
+        AuthClient::new(fixture.channel.clone())
+            .auth_enable(pb::AuthEnableRequest {})
+            .await
+            .unwrap();
         fixture.put("own/a", "value").await;
         assert_eq!(anonymous.message().await.unwrap_err().code(), Code::Unavailable);
         assert_eq!(next_value(&mut root_responses).await, "value");
@@ -147,21 +176,34 @@ async fn keep_alives_observers_and_waiting_locks_end_with_the_permission() {
         let fixture = Fixture::start(token_kind).await;
         let alice = fixture.log_in("alice").await;
         let mut leases = LeaseClient::new(alice.clone());
-        let id = leases.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0 }).await.unwrap().into_inner().id;
+        let id = leases
+            .lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0 })
+            .await
+            .unwrap()
+            .into_inner()
+            .id;
         let (renew, requests) = mpsc::unbounded_channel();
         renew.send(pb::LeaseKeepAliveRequest { id }).unwrap();
-        let mut renewals = leases.lease_keep_alive(UnboundedReceiverStream::new(requests)).await.unwrap().into_inner();
+        let mut renewals = leases
+            .lease_keep_alive(UnboundedReceiverStream::new(requests))
+            .await
+            .unwrap()
+            .into_inner();
         renewals.message().await.unwrap();
 
         fixture.put("own/lock/holder", "first").await;
         let observe = LeaderRequest { name: "own/lock".into() };
-        let mut leaders = ElectionClient::new(alice.clone()).observe(observe).await.unwrap().into_inner();
+        let mut leaders =
+            ElectionClient::new(alice.clone()).observe(observe).await.unwrap().into_inner();
         leaders.message().await.unwrap();
 
         let mut locks = LockClient::new(alice);
-        let waiting = tokio::spawn(async move { locks.lock(LockRequest { name: "own/lock".into(), lease: id }).await });
+        let waiting = tokio::spawn(async move {
+            locks.lock(LockRequest { name: "own/lock".into(), lease: id }).await
+        });
         until("the lock call has no key", async || {
-            let lease = leases.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true }).await;
+            let lease =
+                leases.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true }).await;
             !lease.unwrap().into_inner().keys.is_empty()
         })
         .await;
@@ -175,9 +217,15 @@ async fn keep_alives_observers_and_waiting_locks_end_with_the_permission() {
         fixture.revoke_role("owner").await;
         fixture.put("own/lock/holder", "hidden").await;
         renew.send(pb::LeaseKeepAliveRequest { id }).unwrap();
-        let errors =
-            [renewals.message().await.unwrap_err(), leaders.message().await.unwrap_err(), waiting.await.unwrap().unwrap_err()];
-        assert_eq!(errors.each_ref().map(tonic::Status::message), ["etcdserver: permission denied"; 3]);
+        let errors = [
+            renewals.message().await.unwrap_err(),
+            leaders.message().await.unwrap_err(),
+            waiting.await.unwrap().unwrap_err(),
+        ];
+        assert_eq!(
+            errors.each_ref().map(tonic::Status::message),
+            ["etcdserver: permission denied"; 3]
+        );
     }
 }
 
@@ -204,9 +252,11 @@ async fn snapshots_and_streamed_ranges_end_with_the_permission() {
     let endpoint = Endpoint::from_shared(format!("http://{}", fixture.cluster.address(0))).unwrap();
     let channel = endpoint.initial_stream_window_size(1 << 16).connect_lazy();
     let alice = with_token(&channel, Some(&fixture.token("alice").await));
-    let all = pb::RangeRequest { key: "large/".into(), range_end: "large0".into(), ..Default::default() };
+    let all =
+        pb::RangeRequest { key: "large/".into(), range_end: "large0".into(), ..Default::default() };
     let chunks = KvClient::new(alice.clone()).range_stream(all).await.unwrap().into_inner();
-    let snapshot = MaintenanceClient::new(alice).snapshot(pb::SnapshotRequest {}).await.unwrap().into_inner();
+    let snapshot =
+        MaintenanceClient::new(alice).snapshot(pb::SnapshotRequest {}).await.unwrap().into_inner();
 
     fixture.revoke_role("root").await;
     assert_eq!([final_code(chunks).await, final_code(snapshot).await], [Code::PermissionDenied; 2]);
@@ -215,7 +265,14 @@ async fn snapshots_and_streamed_ranges_end_with_the_permission() {
 #[tokio::test]
 async fn denied_compaction_is_reported_until_one_succeeds() {
     let fixture = Fixture::start(TokenKind::Simple).await;
-    let is_reported = async || fixture.cluster.http(0, "/quorate/status").await.1.contains(r#""has_denied_compaction":true"#);
+    let is_reported = async || {
+        fixture
+            .cluster
+            .http(0, "/quorate/status")
+            .await
+            .1
+            .contains(r#""has_denied_compaction":true"#)
+    };
     let mut alice = KvClient::new(fixture.log_in("alice").await);
     let mut root = KvClient::new(fixture.log_in("root").await);
     let compaction = pb::CompactionRequest { revision: 2, physical: false };
@@ -226,10 +283,17 @@ async fn denied_compaction_is_reported_until_one_succeeds() {
     assert!(!is_reported().await);
 
     // Kubernetes gives up after this transaction.
-    let put = pb::request_op::Request::RequestPut(pb::PutRequest { key: "compact_rev_key".into(), ..Default::default() });
+    let put = pb::request_op::Request::RequestPut(pb::PutRequest {
+        key: "compact_rev_key".into(),
+        ..Default::default()
+    });
     let compare = vec![pb::Compare { key: "compact_rev_key".into(), ..Default::default() }];
     alice
-        .txn(pb::TxnRequest { compare, success: vec![pb::RequestOp { request: Some(put) }], failure: Vec::new() })
+        .txn(pb::TxnRequest {
+            compare,
+            success: vec![pb::RequestOp { request: Some(put) }],
+            failure: Vec::new(),
+        })
         .await
         .unwrap_err();
     assert!(is_reported().await);

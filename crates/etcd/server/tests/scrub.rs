@@ -34,7 +34,8 @@ async fn metadata_is_rewritten_until_the_limit_stops_the_member() {
     let original = fs::read(&marker).unwrap();
     for count in 1..=REPAIRS_MAX {
         fs::remove_file(&marker).unwrap();
-        wait_for_text(&cluster, "/metrics", &format!("quorate_storage_repairs_total {count}\n")).await;
+        wait_for_text(&cluster, "/metrics", &format!("quorate_storage_repairs_total {count}\n"))
+            .await;
         assert_eq!(fs::read(&marker).unwrap(), original);
     }
     wait_for_text(&cluster, "/quorate/journal", r#""kind":"repair_finished""#).await;
@@ -47,11 +48,17 @@ async fn damaged_leader_starts_a_transfer_before_it_stops() {
     let mut cluster = start(3).await;
     let leader = cluster.leader().await;
     let member = cluster.configs[leader].data_dir.join("member");
-    let segment = fs::File::options().write(true).open(member.join("wal/0000000000000001.log")).unwrap();
+    let segment =
+        fs::File::options().write(true).open(member.join("wal/0000000000000001.log")).unwrap();
     segment.write_all_at(b"corrupt", 540).unwrap();
-    assert!(matches!(failure(&mut cluster, leader).await, FatalError::Damaged(damage) if damage.component == Component::Log));
+    assert!(
+        matches!(failure(&mut cluster, leader).await, FatalError::Damaged(damage) if damage.component == Component::Log)
+    );
     let journal = fs::read_to_string(member.join("journal")).unwrap();
-    assert!(journal.split_once("corruption_found").unwrap().1.contains("transfer_started"), "{journal}");
+    assert!(
+        journal.split_once("corruption_found").unwrap().1.contains("transfer_started"),
+        "{journal}"
+    );
 }
 
 #[tokio::test]

@@ -59,18 +59,33 @@ async fn member_restarted_without_quorum_is_live_but_not_ready() {
         cluster.http(0, "/quorate/status").await.1.contains(r#""startup":"joining""#)
     })
     .await;
-    for (path, code) in
-        [("/livez", 200), ("/health?serializable=true", 200), ("/health", 503), ("/readyz/serializable_read", 503)]
-    {
+    for (path, code) in [
+        ("/livez", 200),
+        ("/health?serializable=true", 200),
+        ("/health", 503),
+        ("/readyz/serializable_read", 503),
+    ] {
         assert_eq!(cluster.http(0, path).await.0, code, "{path}");
     }
     let mut grpc = TcpStream::connect(cluster.address(0)).await.unwrap();
     grpc.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
-    assert!(cluster.client(0).status().await.unwrap().errors.concat().contains("this member is starting"));
+    assert!(
+        cluster
+            .client(0)
+            .status()
+            .await
+            .unwrap()
+            .errors
+            .concat()
+            .contains("this member is starting")
+    );
     let range = ("etcdserverpb.KV/Range", "v3/kv/range");
     let request = r#"{"key":"YQ==","serializable":true}"#;
     let reads = TRANSPORTS.map(|transport| transport.call(cluster.address(0), range, request, &[]));
-    assert_eq!(futures_util::future::join_all(reads).await, TRANSPORTS.map(|_| Outcome::Failed(Code::Unavailable)));
+    assert_eq!(
+        futures_util::future::join_all(reads).await,
+        TRANSPORTS.map(|_| Outcome::Failed(Code::Unavailable))
+    );
     let mut frame = [0; 9];
     assert!(grpc.try_read(&mut frame).is_err(), "a load balancer would use this connection");
 
@@ -82,16 +97,23 @@ async fn member_restarted_without_quorum_is_live_but_not_ready() {
 
 #[tokio::test]
 async fn authenticate_with_require_leader_waits_for_election() {
-    let mut cluster = Cluster::start(2, |config| config.election_timeout = Duration::from_secs(2)).await;
+    let mut cluster =
+        Cluster::start(2, |config| config.election_timeout = Duration::from_secs(2)).await;
     let leader = cluster.leader().await;
     let client = cluster.client(1 - leader);
     cluster.kill(leader).await;
-    until("leader loss was not detected", async || client.status().await.unwrap().leader == 0).await;
-    let mut request = Request::new(AuthenticateRequest { name: "root".into(), password: "secret".into() });
+    until("leader loss was not detected", async || client.status().await.unwrap().leader == 0)
+        .await;
+    let mut request =
+        Request::new(AuthenticateRequest { name: "root".into(), password: "secret".into() });
     request.metadata_mut().insert("hasleader", "true".parse().unwrap());
     let mut auth = AuthClient::new(client.channel);
     let (response, ()) = tokio::join!(auth.authenticate(request), cluster.run(leader));
     // Repeated split votes can outlast the request timeout.
     let error = response.unwrap_err();
-    assert!(["etcdserver: authentication is not enabled", "etcdserver: request timed out"].contains(&error.message()), "{error}");
+    assert!(
+        ["etcdserver: authentication is not enabled", "etcdserver: request timed out"]
+            .contains(&error.message()),
+        "{error}"
+    );
 }

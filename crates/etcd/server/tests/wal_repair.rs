@@ -20,7 +20,10 @@ fn zero(path: &Path) {
 }
 
 fn repairs(cluster: &Cluster, index: usize) -> Vec<State> {
-    repair::history(&Disk::real(&path(cluster, index, ""))).into_iter().map(|record| record.state).collect()
+    repair::history(&Disk::real(&path(cluster, index, "")))
+        .into_iter()
+        .map(|record| record.state)
+        .collect()
 }
 
 async fn start(cluster: &mut Cluster, members: &[usize]) {
@@ -59,8 +62,11 @@ async fn one_intact_member_repairs_the_other_two() {
         config.election_timeout = Duration::from_secs(50);
         config.early_election = false;
     }
-    let [first, second, third] = [0, 1, 2].map(|index| Server::start(cluster.configs[index].clone()));
-    for (index, member) in <[_; 3]>::from(tokio::join!(first, second, third)).into_iter().enumerate() {
+    let [first, second, third] =
+        [0, 1, 2].map(|index| Server::start(cluster.configs[index].clone()));
+    for (index, member) in
+        <[_; 3]>::from(tokio::join!(first, second, third)).into_iter().enumerate()
+    {
         assert!(cluster.members[index].insert(member.unwrap()).ready().await);
     }
     lose_uncovered_entries(&mut cluster, &[1, 2]).await;
@@ -69,7 +75,8 @@ async fn one_intact_member_repairs_the_other_two() {
 
     Server::start(cluster.configs[1].clone()).await.unwrap().kill().await;
     assert_eq!(repairs(&cluster, 1), [State::Repairing]);
-    let error = etcd_migrate::to_etcd::convert_to_etcd(&cluster.configs[1].data_dir, None).unwrap_err();
+    let error =
+        etcd_migrate::to_etcd::convert_to_etcd(&cluster.configs[1].data_dir, None).unwrap_err();
     assert!(error.to_string().contains("has not yet recovered"), "{error}");
 
     start(&mut cluster, &[1, 2, 0]).await;
@@ -91,7 +98,9 @@ async fn sole_member_keeps_a_wal_with_lost_entries_and_names_salvage() {
 
 #[tokio::test]
 async fn sole_member_repairs_covered_entries_and_small_files() {
-    let mut cluster = Cluster::start(1, |config| config.wal_dir = Some(config.data_dir.with_extension("wal"))).await;
+    let mut cluster =
+        Cluster::start(1, |config| config.wal_dir = Some(config.data_dir.with_extension("wal")))
+            .await;
     cluster.client(0).put("key", VALUE).await.unwrap();
     let wal_dir = cluster.configs[0].wal_dir.clone().unwrap();
     let dir_ids = fs::read(path(&cluster, 0, "births")).unwrap();
@@ -101,7 +110,11 @@ async fn sole_member_repairs_covered_entries_and_small_files() {
             corrupt(&path(&cluster, 0, name));
         }
         corrupt(&wal_dir.join("quorate-log"));
-        let segment = fs::read_dir(wal_dir.join("log")).unwrap().map(|entry| entry.unwrap().path()).min().unwrap();
+        let segment = fs::read_dir(wal_dir.join("log"))
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+            .min()
+            .unwrap();
         let mut bytes = fs::read(&segment).unwrap();
         bytes[..520].fill(0xff);
         fs::write(segment, bytes).unwrap();
@@ -118,7 +131,9 @@ async fn recovered_member_does_not_wait_for_its_former_peers() {
     cluster.stop(0).await;
     cluster.kill(1).await;
     let dir = cluster.configs[0].data_dir.clone();
-    std::thread::spawn(move || etcd_migrate::recover::recover_last_member(&dir, None).unwrap()).join().unwrap();
+    std::thread::spawn(move || etcd_migrate::recover::recover_last_member(&dir, None).unwrap())
+        .join()
+        .unwrap();
     // A recovery starts a new segment.
     zero(&path(&cluster, 0, "wal/0000000000000002.log"));
     let error = Server::start(cluster.configs[0].clone()).await.unwrap_err();
@@ -134,5 +149,8 @@ async fn reported_segment_is_replaced_even_if_it_is_readable_again() {
     repair::report(&Disk::real(&path(&cluster, 0, "")), &damage, Duration::ZERO).unwrap();
     start(&mut cluster, &[0]).await;
     assert_eq!(cluster.client(0).value("key").await, VALUE);
-    assert_eq!((repairs(&cluster, 0), path(&cluster, 0, SEGMENT).exists()), (vec![State::Repaired], false));
+    assert_eq!(
+        (repairs(&cluster, 0), path(&cluster, 0, SEGMENT).exists()),
+        (vec![State::Repaired], false)
+    );
 }

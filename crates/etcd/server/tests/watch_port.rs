@@ -8,7 +8,8 @@ use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{
-    DeleteRangeRequest, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
+    DeleteRangeRequest, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest,
+    WatchResponse,
 };
 use http_body_util::BodyExt;
 use std::time::Duration;
@@ -28,7 +29,9 @@ impl WatchStream {
         let (sender, requests) = mpsc::unbounded_channel();
         let mut request = Request::new(UnboundedReceiverStream::new(requests));
         if requires_leader {
-            request.metadata_mut().insert("hasleader", "true".parse().expect("valid metadata value"));
+            request
+                .metadata_mut()
+                .insert("hasleader", "true".parse().expect("valid metadata value"));
         }
         let responses = WatchClient::new(channel).watch(request).await?.into_inner();
         Ok(WatchStream { sender, responses })
@@ -43,7 +46,9 @@ impl WatchStream {
     }
 
     async fn next(&mut self) -> Result<WatchResponse, Status> {
-        let message = timeout(Duration::from_secs(30), self.responses.message()).await.expect("response within 30 s");
+        let message = timeout(Duration::from_secs(30), self.responses.message())
+            .await
+            .expect("response within 30 s");
         message.map(|response| response.expect("stream ends only with an error status"))
     }
 }
@@ -87,7 +92,8 @@ async fn watchers_of_one_key_get_every_event_beyond_the_stream_buffer() {
         assert!(stream.next().await.unwrap().created);
     }
     client.put("k", "small").await.unwrap();
-    // Each put yields more than the stream's 1 MiB, so delivery depends on the reports of consumed bytes.
+    // Each put yields more than the stream's 1 MiB, so delivery depends on the reports of consumed
+    // bytes.
     for _ in 0..3 {
         client.put("k", &"x".repeat(6_000)).await.unwrap();
     }
@@ -106,12 +112,15 @@ async fn watchers_of_one_key_get_every_event_beyond_the_stream_buffer() {
 #[tokio::test]
 async fn gateway_separates_responses_that_were_encoded_together() {
     let cluster = Cluster::start(1, |_| {}).await;
-    let request = Transport::JsonHttp2.request(WATCH, &r#"{"create_request":{"key":"YQ=="}}"#.repeat(3), &[]);
-    let mut body = Transport::JsonHttp2.send(cluster.address(0), request).await.unwrap().into_body();
+    let request =
+        Transport::JsonHttp2.request(WATCH, &r#"{"create_request":{"key":"YQ=="}}"#.repeat(3), &[]);
+    let mut body =
+        Transport::JsonHttp2.send(cluster.address(0), request).await.unwrap().into_body();
     let mut three_lines = async || {
         let mut text = String::new();
         while text.matches('\n').count() < 3 {
-            let frame = timeout(Duration::from_secs(30), body.frame()).await.expect("response within 30 s");
+            let frame =
+                timeout(Duration::from_secs(30), body.frame()).await.expect("response within 30 s");
             text += str::from_utf8(frame.unwrap().unwrap().data_ref().unwrap()).unwrap();
         }
         text
@@ -140,23 +149,31 @@ async fn revision_is_fragmented_only_on_request() {
     let mut received = [Vec::new(), Vec::new()];
     while received
         .iter()
-        .map(|responses: &Vec<WatchResponse>| responses.iter().map(|it| it.events.len()).sum::<usize>())
+        .map(|responses: &Vec<WatchResponse>| {
+            responses.iter().map(|it| it.events.len()).sum::<usize>()
+        })
         .sum::<usize>()
         < 200
     {
         let response = stream.next().await.unwrap();
         received[response.watch_id as usize].push(response);
     }
-    let shape = |responses: &[WatchResponse]| responses.iter().map(|it| (it.events.len(), it.fragment)).collect::<Vec<_>>();
+    let shape = |responses: &[WatchResponse]| {
+        responses.iter().map(|it| (it.events.len(), it.fragment)).collect::<Vec<_>>()
+    };
     assert_eq!(shape(&received[0]), [(53, true), (47, false)]);
     assert_eq!(shape(&received[1]), [(100, false)]);
     let first = &received[1][0].events[0];
-    assert_eq!((first.kv.as_ref().unwrap().mod_revision, first.prev_kv.as_ref().unwrap().value.len()), (102, 10_000));
+    assert_eq!(
+        (first.kv.as_ref().unwrap().mod_revision, first.prev_kv.as_ref().unwrap().value.len()),
+        (102, 10_000)
+    );
 }
 
 #[tokio::test]
 async fn require_leader_streams_fail_after_prolonged_leader_loss() {
-    let mut cluster = Cluster::start(3, |config| config.election_timeout = Duration::from_millis(300)).await;
+    let mut cluster =
+        Cluster::start(3, |config| config.election_timeout = Duration::from_millis(300)).await;
     let channel = cluster.client(0).channel;
     let mut leader_required = WatchStream::open(channel.clone(), true).await.unwrap();
     let mut leader_optional = WatchStream::open(channel.clone(), false).await.unwrap();
@@ -171,7 +188,11 @@ async fn require_leader_streams_fail_after_prolonged_leader_loss() {
     let rejected = WatchStream::open(channel, true).await.err().unwrap();
     assert_eq!(code_and_message(&rejected), (Code::Unavailable, "etcdserver: no leader"));
     leader_optional.send(Some(RequestUnion::ProgressRequest(WatchProgressRequest {})));
-    assert_eq!(leader_optional.next().await.unwrap().watch_id, -1, "stream without `hasleader` should stay open");
+    assert_eq!(
+        leader_optional.next().await.unwrap().watch_id,
+        -1,
+        "stream without `hasleader` should stay open"
+    );
 }
 
 #[tokio::test]
@@ -183,8 +204,8 @@ async fn new_stream_shares_leader_loss_grace_period() {
     while client.status().await.unwrap().leader != 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    // A failed leader's watchers reconnect to the other members at exactly this point, and clients abandon a watch on a "no
-    // leader" error.
+    // A failed leader's watchers reconnect to the other members at exactly this point, and clients
+    // abandon a watch on a "no leader" error.
     let mut reconnected = WatchStream::open(client.channel.clone(), true).await.unwrap();
     reconnected.create(watch_all_keys());
     assert!(reconnected.next().await.unwrap().created);
@@ -192,7 +213,10 @@ async fn new_stream_shares_leader_loss_grace_period() {
     keep_alive.metadata_mut().insert("hasleader", "true".parse().expect("valid metadata value"));
     LeaseClient::new(client.channel.clone()).lease_keep_alive(keep_alive).await.unwrap();
     // The grace period is bounded, and a stream opened later does not extend it.
-    assert_eq!(code_and_message(&reconnected.next().await.unwrap_err()), (Code::Unavailable, "etcdserver: no leader"));
+    assert_eq!(
+        code_and_message(&reconnected.next().await.unwrap_err()),
+        (Code::Unavailable, "etcdserver: no leader")
+    );
     let late = WatchStream::open(client.channel, true).await.err().unwrap();
     assert_eq!(code_and_message(&late), (Code::Unavailable, "etcdserver: no leader"));
 }
@@ -204,7 +228,10 @@ async fn shutdown_fails_open_streams_without_waiting() {
     stream.create(watch_all_keys());
     assert!(stream.next().await.unwrap().created);
     let (terminated, ()) = tokio::join!(stream.next(), cluster.stop(0));
-    assert_eq!(code_and_message(&terminated.unwrap_err()), (Code::Unavailable, "etcdserver: server stopped"));
+    assert_eq!(
+        code_and_message(&terminated.unwrap_err()),
+        (Code::Unavailable, "etcdserver: server stopped")
+    );
 }
 
 #[tokio::test]
@@ -241,9 +268,14 @@ async fn watch_metrics_use_etcd_names() {
     stream.create(WatchCreateRequest { key: vec![b'x'; 3_000_000].into(), ..watch_all_keys() });
     let rejected = stream.next().await.unwrap_err();
     let expected = "grpc: received message larger than max (3000008 vs. 2097152)";
-    assert_eq!((rejected.code(), &rejected.message()[..40]), (Code::ResourceExhausted, &expected[..40]), "{rejected}");
+    assert_eq!(
+        (rejected.code(), &rejected.message()[..40]),
+        (Code::ResourceExhausted, &expected[..40]),
+        "{rejected}"
+    );
     drop(stream);
-    // A client that closes its stream must not count as a failure, because alert rules use the status code.
+    // A client that closes its stream must not count as a failure, because alert rules use the
+    // status code.
     let mut closed_by_client = WatchStream::open(client.channel.clone(), false).await.unwrap();
     closed_by_client.create(watch_all_keys());
     assert!(closed_by_client.next().await.unwrap().created);
@@ -253,7 +285,10 @@ async fn watch_metrics_use_etcd_names() {
     let mut text = String::new();
     for _ in 0..500 {
         text = cluster.http(0, "/metrics").await.1;
-        if text.contains(handled) && text.contains(canceled) && text.contains("etcd_debugging_mvcc_watcher_total 0\n") {
+        if text.contains(handled)
+            && text.contains(canceled)
+            && text.contains("etcd_debugging_mvcc_watcher_total 0\n")
+        {
             return;
         }
     }
@@ -284,7 +319,13 @@ async fn history_is_replayed_from_disk_after_restart() {
     for (number, event) in (0..).zip(received) {
         let now = event.kv.unwrap();
         let before = event.prev_kv;
-        assert_eq!((now.mod_revision, now.value), (number + 2, number.to_string().repeat(2000).into()));
-        assert_eq!(before.map(|kv| kv.mod_revision), Some(number + 2 - 7).filter(|&revision| revision >= 2));
+        assert_eq!(
+            (now.mod_revision, now.value),
+            (number + 2, number.to_string().repeat(2000).into())
+        );
+        assert_eq!(
+            before.map(|kv| kv.mod_revision),
+            Some(number + 2 - 7).filter(|&revision| revision >= 2)
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Copies a stopped member's data directory for offline reading. Opening a directory modifies it, so tools open the copy instead.
+//! Copies a stopped member's data directory for offline reading. Opening a directory modifies it,
+//! so tools open the copy instead.
 
 use crate::data::{self, DataFileCacheSizes, DataFileDir, Machine};
 use crate::dir_ids;
@@ -12,7 +13,10 @@ use consensus::{HardState, Position, StateMachine};
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
-use storage::{Disk, DiskOperation, FileLock, Log, LogOptions, copy_unsynced, disk_error, list_dir, remove_segments};
+use storage::{
+    Disk, DiskOperation, FileLock, Log, LogOptions, copy_unsynced, disk_error, list_dir,
+    remove_segments,
+};
 
 /// The subdirectories that contain a member's state. The journal is not part of the state.
 const STATE_DIRS: [&str; 2] = ["log", data::DIR];
@@ -24,8 +28,9 @@ pub fn is_wal_dir(dir: &Path) -> bool {
     dir.join(LOG_MARKER).is_file()
 }
 
-/// Copies a stopped member's data directory to the unused path `to`, without modifying `from`. Error messages about the copy show
-/// the original paths. If the member has a separate WAL directory, it must be among `wal_dirs`.
+/// Copies a stopped member's data directory to the unused path `to`, without modifying `from`.
+/// Error messages about the copy show the original paths. If the member has a separate WAL
+/// directory, it must be among `wal_dirs`.
 ///
 /// # Errors
 ///
@@ -33,7 +38,9 @@ pub fn is_wal_dir(dir: &Path) -> bool {
 pub fn duplicate(from: &Path, wal_dirs: &[PathBuf], to: &Path) -> Result<MemberDirs, OpenError> {
     let (copy, _lock) = duplicate_data(from, to)?;
     let log = match MarkerFile::read(&copy)? {
-        Some(MarkerFile { identity, log: Some(recorded), .. }) if recorded.stage != WalMoveStage::Moving => {
+        Some(MarkerFile { identity, log: Some(recorded), .. })
+            if recorded.stage != WalMoveStage::Moving =>
+        {
             let mut wal_dir = None;
             for log in wal_dirs {
                 if recorded.matches(identity, &owner(log)?) {
@@ -41,7 +48,11 @@ pub fn duplicate(from: &Path, wal_dirs: &[PathBuf], to: &Path) -> Result<MemberD
                 }
             }
             let Some(wal_dir) = wal_dir else {
-                return Err(OpenError::WalCopyMissing { identity, data: copy.describe(""), log: recorded.dir });
+                return Err(OpenError::WalCopyMissing {
+                    identity,
+                    data: copy.describe(""),
+                    log: recorded.dir,
+                });
             };
             let disk = duplicate_log(wal_dir, &to.join(WAL_COPY_DIR))?;
             // Working copies do not need unique WAL directory ids.
@@ -52,8 +63,8 @@ pub fn duplicate(from: &Path, wal_dirs: &[PathBuf], to: &Path) -> Result<MemberD
     Ok(MemberDirs { data: copy, log })
 }
 
-/// Like [`duplicate`], for a member whose separate WAL directory is lost. The copy gets an empty WAL that starts at the data
-/// file's applied position.
+/// Like [`duplicate`], for a member whose separate WAL directory is lost. The copy gets an empty
+/// WAL that starts at the data file's applied position.
 ///
 /// Later entries and the hard state are lost, so use the copy only to bootstrap a new cluster.
 ///
@@ -69,13 +80,15 @@ pub fn duplicate_without_log(from: &Path, to: &Path) -> Result<MemberDirs, OpenE
         let applied = machine.as_ref().map_or(Position::ZERO, StateMachine::applied);
         // An interrupted WAL move may have left segments behind.
         remove_segments(&copy)?;
-        Log::create(&copy, LogOptions::default(), identity, applied, HardState::default())?.close()?;
+        Log::create(&copy, LogOptions::default(), identity, applied, HardState::default())?
+            .close()?;
         MarkerFile { identity, initialized: true, log: None }.write(&copy)?;
     }
     Ok(copy.into())
 }
 
-/// Copies a data file without its directory to `to`, and loads it. `None` if `file` is not a data file.
+/// Copies a data file without its directory to `to`, and loads it. `None` if `file` is not a data
+/// file.
 ///
 /// # Errors
 ///
@@ -88,7 +101,8 @@ pub fn duplicate_data_file(file: &Path, to: &Path) -> Result<Option<Machine>, Op
     Ok(directory.load()?)
 }
 
-/// Copies the data directory, without a separate WAL directory. No member can open the source while the returned lock is held.
+/// Copies the data directory, without a separate WAL directory. No member can open the source while
+/// the returned lock is held.
 fn duplicate_data(from: &Path, to: &Path) -> Result<(Disk, Option<FileLock>), OpenError> {
     let from = &Layout::of(from);
     let source = from.disk(Disk::real);
@@ -111,7 +125,11 @@ fn duplicate_data(from: &Path, to: &Path) -> Result<(Disk, Option<FileLock>), Op
 
 /// Reads the owner of a WAL directory, which may be read-only.
 fn owner(dir: &Path) -> Result<WalOwner, OpenError> {
-    let text = fs::read(dir.join(LOG_MARKER)).map_err(disk_error(&Disk::real(dir), DiskOperation::Read, LOG_MARKER))?;
+    let text = fs::read(dir.join(LOG_MARKER)).map_err(disk_error(
+        &Disk::real(dir),
+        DiskOperation::Read,
+        LOG_MARKER,
+    ))?;
     let owner = std::str::from_utf8(&text).ok().and_then(WalOwner::parse);
     owner.ok_or_else(|| OpenError::BadMarker { file: dir.join(LOG_MARKER).display().to_string() })
 }
@@ -130,7 +148,8 @@ fn duplicate_log(from: &Path, to: &Path) -> Result<Disk, OpenError> {
     Ok(copy)
 }
 
-/// Prevents a member from starting in the directory during the copy. Does not require write permission.
+/// Prevents a member from starting in the directory during the copy. Does not require write
+/// permission.
 fn lock_shared(source: &Disk, from: &Layout) -> Result<Option<FileLock>, OpenError> {
     // A running member would have created the lock file.
     let Ok(lock) = File::open(from.path(LOCK)) else { return Ok(None) };

@@ -5,22 +5,25 @@
 //!                 ◀─ get ─── memory ◀── miss ─── redb over checksummed pages
 //! ```
 //!
-//! - [`DataValues`] stores the state machine's changes: recent ones in memory, the rest in the file.
+//! - [`DataValues`] stores the state machine's changes: recent ones in memory, the rest in the
+//!   file.
 //! - [`FrozenValues`] is a point-in-time view of those changes for readers on other threads.
-//! - [`DataFile`] commits each [`keyspace::FlushBatch`] and its applied position in one transaction, and streams snapshots to
-//!   peers ([`SnapshotStream`]).
+//! - [`DataFile`] commits each [`keyspace::FlushBatch`] and its applied position in one
+//!   transaction, and streams snapshots to peers ([`SnapshotStream`]).
 //! - [`DataFileExportReader`] is a point-in-time view of the file for export to other formats.
-//! - [`DataFileDir`] builds a data file from a snapshot ([`SealedData`]), and [`SealedData::install`] activates it.
+//! - [`DataFileDir`] builds a data file from a snapshot ([`SealedData`]), and
+//!   [`SealedData::install`] activates it.
 //! - [`crate::open_keyspace`] recovers the state at startup.
 //!
 //! # Invariants
 //!
 //! - Changes are flushed only after their entries are synced to the WAL.
 //! - The WAL is compacted only up to the last durable flush ([`storage::DurablePosition`]).
-//! - Every page is verified on read ([`pages`]). Corruption restarts the member for a repair ([`crate::data_repair`]).
+//! - Every page is verified on read ([`pages`]). Corruption restarts the member for a repair
+//!   ([`crate::data_repair`]).
 //!
-//! Neither this module nor redb uses threads or clocks, and the order of redb's caches depends only on their keys.
-//! Single-threaded use therefore produces deterministic disk operations.
+//! Neither this module nor redb uses threads or clocks, and the order of redb's caches depends only
+//! on their keys. Single-threaded use therefore produces deterministic disk operations.
 
 mod btree;
 mod directory;
@@ -62,8 +65,8 @@ pub type Machine = keyspace::Keyspace<DataValues>;
 pub struct DataFileCacheSizes {
     /// Size of redb's page cache. Default: 5 MiB, because the OS caches the rest.
     pub cache_bytes: usize,
-    /// Maximum size of flushed changes kept in memory. A read or a watcher's previous-value lookup that misses them goes to the
-    /// file. Default: 32 MiB.
+    /// Maximum size of flushed changes kept in memory. A read or a watcher's previous-value lookup
+    /// that misses them goes to the file. Default: 32 MiB.
     pub memory_bytes: usize,
 }
 

@@ -6,8 +6,9 @@
 //!   otherwise                 ──▶ stop, and change nothing
 //! ```
 //!
-//! A witness leaves the corrupt file in place, because it is needed for a salvage if no peer is intact. It does not compact its WAL
-//! either, so the directory stays valid for earlier releases: they stop at the corrupt page, or at the gap if the file is missing.
+//! A witness leaves the corrupt file in place, because it is needed for a salvage if no peer is
+//! intact. It does not compact its WAL either, so the directory stays valid for earlier releases:
+//! they stop at the corrupt page, or at the gap if the file is missing.
 
 use crate::data::{self, DataFileDir, Machine, SealedData};
 use crate::dir_ids::DirIdsFile;
@@ -16,9 +17,12 @@ use crate::membership::MembershipFile;
 use consensus::{HardState, Persist, Position, StateMachine, Ticket};
 use std::time::Duration;
 use storage::repair::{self, Component, Damage};
-use storage::{Disk, DiskError, DiskOperation, DurablePosition, Log, disk_error, list_dir, replace_file};
+use storage::{
+    Disk, DiskError, DiskOperation, DurablePosition, Log, disk_error, list_dir, replace_file,
+};
 
-/// An empty file that exists while a snapshot is awaited. Startup reads few pages, so it might not find the damage again.
+/// An empty file that exists while a snapshot is awaited. Startup reads few pages, so it might not
+/// find the damage again.
 const AWAITING: &str = "awaiting-snapshot";
 const AWAITING_TEMP: &str = "awaiting-snapshot.tmp";
 /// An empty file that exists while the data file is missing on purpose.
@@ -33,7 +37,8 @@ pub struct RepairContext {
     pub has_configured_peers: bool,
 }
 
-/// A repair that needs a peer's snapshot. Until then the keyspace is an empty placeholder, and the member must run as a witness.
+/// A repair that needs a peer's snapshot. Until then the keyspace is an empty placeholder, and the
+/// member must run as a witness.
 #[derive(Clone, Debug)]
 pub struct AwaitedSnapshot {
     disk: Disk,
@@ -52,10 +57,12 @@ impl AwaitedSnapshot {
         &self.damage
     }
 
-    /// Durably makes a snapshot the data file, after which the member must restart. Returns false if the snapshot is too old.
+    /// Durably makes a snapshot the data file, after which the member must restart. Returns false
+    /// if the snapshot is too old.
     ///
-    /// The WAL is not touched. Startup keeps it if it contains the snapshot's last entry. Otherwise each of its entries is in the
-    /// snapshot or conflicts with a committed one, and startup resets it (Raft §7).
+    /// The WAL is not touched. Startup keeps it if it contains the snapshot's last entry. Otherwise
+    /// each of its entries is in the snapshot or conflicts with a committed one, and startup resets
+    /// it (Raft §7).
     pub fn install(&self, snapshot: SealedData) -> Result<bool, DiskError> {
         if snapshot.position().index <= self.base.index && snapshot.position() != self.base {
             return snapshot.discard().map(|()| false);
@@ -65,13 +72,15 @@ impl AwaitedSnapshot {
     }
 }
 
-/// Compacts the WAL, but not beyond its own commit index, so that it proves its base committed even without the data file.
+/// Compacts the WAL, but not beyond its own commit index, so that it proves its base committed even
+/// without the data file.
 pub fn compact_wal(log: &mut Log, upto: u64, covered: &DurablePosition) -> Result<(), DiskError> {
     log.compact(upto.min(log.hard_state().committed), covered)
 }
 
-/// Deletes the intact data file of a stopped member to make room for a snapshot, which the next start awaits. That start neither
-/// replays the WAL, which would fill the disk again, nor counts toward the limit on repairs.
+/// Deletes the intact data file of a stopped member to make room for a snapshot, which the next
+/// start awaits. That start neither replays the WAL, which would fill the disk again, nor counts
+/// toward the limit on repairs.
 pub fn discard_data_file(disk: &Disk) -> Result<(), DiskError> {
     replace_file(disk, AWAITING_TEMP, DISCARDED, &[])?;
     disk.remove(data::FILE).map_err(disk_error(disk, DiskOperation::Remove, data::FILE))
@@ -94,10 +103,15 @@ pub(crate) fn load(disk: &Disk, dir: &DataFileDir) -> Result<Result<Machine, Dam
 }
 
 pub(crate) fn damage(disk: &Disk, detail: &str) -> Damage {
-    Damage::new(Component::DataFile, data::FILE, format_args!("{} {detail}", disk.describe(data::FILE)))
+    Damage::new(
+        Component::DataFile,
+        data::FILE,
+        format_args!("{} {detail}", disk.describe(data::FILE)),
+    )
 }
 
-/// Returns the keyspace to start with. If the data file was `loaded`, `log` contains its applied position.
+/// Returns the keyspace to start with. If the data file was `loaded`, `log` contains its applied
+/// position.
 pub(crate) fn recover(
     disk: &Disk,
     dir: &DataFileDir,
@@ -115,15 +129,20 @@ pub(crate) fn recover(
             return Ok((machine, None));
         }
         (Ok(machine), Some(damage)) => (Some(machine), damage),
-        (Err(_), _) if is_discarded => (None, damage(disk, "was discarded to make room for a snapshot")),
+        (Err(_), _) if is_discarded => {
+            (None, damage(disk, "was discarded to make room for a snapshot"))
+        }
         (Err(damage), _) => (None, damage),
     };
     let membership = MembershipFile::read(disk);
     let can_replay = log.base() == Position::ZERO && !is_discarded;
     let is_only_copy = !can_replay && !has_peers(disk, log, membership.as_ref(), context);
-    let applied = [machine.as_ref().map(StateMachine::applied), membership.map(|membership| membership.position)];
-    // A read error may have been temporary, or an operator may have restored the file. Reading it all takes long, so a member
-    // tries its peers first.
+    let applied = [
+        machine.as_ref().map(StateMachine::applied),
+        membership.map(|membership| membership.position),
+    ];
+    // A read error may have been temporary, or an operator may have restored the file. Reading it
+    // all takes long, so a member tries its peers first.
     if (is_only_copy || exists(disk, AWAITING)?)
         && let Some(machine) = machine.filter(|machine| machine.values().file().read_all().is_ok())
     {
@@ -136,9 +155,13 @@ pub(crate) fn recover(
         return Err(OpenError::OnlyCopyCorrupt(damage));
     }
     applied.into_iter().flatten().try_for_each(|position| preserve_commit(log, position))?;
-    // A witness treats its base as committed. That need not be true if the WAL has lost its first segments.
+    // A witness treats its base as committed. That need not be true if the WAL has lost its first
+    // segments.
     if log.hard_state().committed < log.base().index {
-        return Err(OpenError::UncommittedBase { base: log.base().index, committed: log.hard_state().committed });
+        return Err(OpenError::UncommittedBase {
+            base: log.base().index,
+            committed: log.hard_state().committed,
+        });
     }
     if !is_discarded {
         repair::begin(disk, &damage, context.now)?;
@@ -151,7 +174,10 @@ pub(crate) fn recover(
         return Ok((machine, None));
     }
     replace_file(disk, AWAITING_TEMP, AWAITING, &[])?;
-    Ok((empty.into_placeholder(), Some(AwaitedSnapshot { disk: disk.clone(), base: log.base(), damage })))
+    Ok((
+        empty.into_placeholder(),
+        Some(AwaitedSnapshot { disk: disk.clone(), base: log.base(), damage }),
+    ))
 }
 
 /// Returns the unrepaired damage that an earlier process found.
@@ -160,19 +186,30 @@ fn known_damage(disk: &Disk) -> Result<Option<Damage>, DiskError> {
     if !exists(disk, AWAITING)? {
         return Ok(repair::reported(disk).into_iter().find(is_data_file));
     }
-    let recorded = repair::history(disk).into_iter().map(|record| record.damage).rfind(is_data_file);
+    let recorded =
+        repair::history(disk).into_iter().map(|record| record.damage).rfind(is_data_file);
     Ok(Some(recorded.unwrap_or_else(|| damage(disk, "is corrupt"))))
 }
 
-fn has_peers(disk: &Disk, log: &Log, membership: Option<&MembershipFile>, context: RepairContext) -> bool {
+fn has_peers(
+    disk: &Disk,
+    log: &Log,
+    membership: Option<&MembershipFile>,
+    context: RepairContext,
+) -> bool {
     match membership {
-        Some(membership) => membership.members.iter().any(|member| member.id != log.identity().member().0),
-        None => context.has_configured_peers || DirIdsFile::read(disk).ok().flatten().is_some_and(|ids| ids.iter().count() > 1),
+        Some(membership) => {
+            membership.members.iter().any(|member| member.id != log.identity().member().0)
+        }
+        None => {
+            context.has_configured_peers
+                || DirIdsFile::read(disk).ok().flatten().is_some_and(|ids| ids.iter().count() > 1)
+        }
     }
 }
 
-/// Records that an applied entry is committed. The WAL's commit index may lag, and a member that forgot a removal could wait
-/// forever for the vote of the removed member.
+/// Records that an applied entry is committed. The WAL's commit index may lag, and a member that
+/// forgot a removal could wait forever for the vote of the removed member.
 fn preserve_commit(log: &mut Log, applied: Position) -> Result<(), DiskError> {
     if applied.index <= log.hard_state().committed || !log.contains(applied) {
         return Ok(());

@@ -6,7 +6,8 @@
 //!   checksum 1f2e3d4c
 //! ```
 //!
-//! The file is created at startup if the directory predates it. Updates replace it atomically and only add ids.
+//! The file is created at startup if the directory predates it. Updates replace it atomically and
+//! only add ids.
 
 use crate::error::OpenError;
 use crate::marker::{self, replace_with_copy, with_checksum};
@@ -26,9 +27,13 @@ pub struct DirIdsFile {
 }
 
 impl DirIdsFile {
-    /// Loads the ids from the data directory of `member`, which the caller must have locked. If the file does not exist, creates
-    /// it with `new_id` as the member's id.
-    pub fn open(disk: &Disk, member: NodeId, new_id: DirId) -> Result<(DirIdsFile, DirIds), OpenError> {
+    /// Loads the ids from the data directory of `member`, which the caller must have locked. If the
+    /// file does not exist, creates it with `new_id` as the member's id.
+    pub fn open(
+        disk: &Disk,
+        member: NodeId,
+        new_id: DirId,
+    ) -> Result<(DirIdsFile, DirIds), OpenError> {
         let file = DirIdsFile { disk: disk.clone() };
         let dir_ids = match DirIdsFile::read(disk)? {
             Some(dir_ids) if dir_ids.get(member).is_some() => dir_ids,

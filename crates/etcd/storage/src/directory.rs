@@ -8,7 +8,9 @@ use crate::marker::MarkerFile;
 use crate::wal_directory::{MemberDirs, WalLocation};
 use consensus::{Append, Entry, HardState, Persist, Position, Ticket};
 use std::io;
-use storage::{Disk, DiskError, DiskOperation, Identity, Lock, Log, LogOptions, disk_error, list_dir};
+use storage::{
+    Disk, DiskError, DiskOperation, Identity, Lock, Log, LogOptions, disk_error, list_dir,
+};
 
 /// A locked data directory that does not contain a member yet.
 pub struct BlankDir {
@@ -46,7 +48,8 @@ pub(crate) fn lock_dirs(dirs: MemberDirs, options: LogOptions) -> Result<LockedD
             Ok(LockedDir::Member(LockedMemberDirs { disk, lock, identity, wal_location }))
         }
         Some(MarkerFile { initialized: false, .. }) => {
-            // A crash interrupted creation. The member was never announced, so its files can be discarded.
+            // A crash interrupted creation. The member was never announced, so its files can be
+            // discarded.
             for dir in ["log", data::DIR] {
                 remove_files(&disk, dir)?;
             }
@@ -63,7 +66,9 @@ pub(crate) fn reject_foreign(disk: &Disk) -> Result<(), OpenError> {
         return Ok(());
     };
     let contains = |name: &str| names.iter().any(|entry| entry == name);
-    if contains("member") && (list_dir(disk, "member/snap")?.is_some() || list_dir(disk, "member/wal")?.is_some()) {
+    if contains("member")
+        && (list_dir(disk, "member/snap")?.is_some() || list_dir(disk, "member/wal")?.is_some())
+    {
         return Err(OpenError::Foreign { dir: dir(), owner: "Go etcd" });
     }
     if contains("version-2") {
@@ -74,7 +79,9 @@ pub(crate) fn reject_foreign(disk: &Disk) -> Result<(), OpenError> {
         return Ok(());
     }
     // Installers create empty directories in advance.
-    let is_empty = |name: &str| disk.list(name).is_ok_and(|names| names.iter().all(|name| name == "lost+found"));
+    let is_empty = |name: &str| {
+        disk.list(name).is_ok_and(|names| names.iter().all(|name| name == "lost+found"))
+    };
     match names.iter().find(|name| RESERVED_NAMES.contains(&name.as_str()) && !is_empty(name)) {
         Some(name) => Err(OpenError::MissingMarker { dir: dir(), name: name.clone() }),
         None => Ok(()),
@@ -93,8 +100,8 @@ fn remove_files(disk: &Disk, dir: &str) -> Result<(), DiskError> {
 }
 
 impl BlankDir {
-    /// Creates a member: marks the directory as uninitialized, calls `populate`, creates the WAL, and marks the directory as
-    /// initialized.
+    /// Creates a member: marks the directory as uninitialized, calls `populate`, creates the WAL,
+    /// and marks the directory as initialized.
     pub(crate) fn create_member<E: From<DiskError>>(
         self,
         identity: Identity,
@@ -103,19 +110,30 @@ impl BlankDir {
         populate: impl FnOnce(&Disk) -> Result<(), E>,
     ) -> Result<(Disk, Lock, Log), E> {
         let BlankDir { disk, lock, options, wal_location } = self;
-        // During a long wait for peers at bootstrap, another process may have fully or partially created a member here.
+        // During a long wait for peers at bootstrap, another process may have fully or partially
+        // created a member here.
         wal_location.verify_not_replaced(&disk)?;
-        let conflict = |reason: String| disk_error(&disk, DiskOperation::Create, "")(io::Error::other(reason));
+        let conflict =
+            |reason: String| disk_error(&disk, DiskOperation::Create, "")(io::Error::other(reason));
         reject_foreign(&disk).map_err(|error| conflict(error.to_string()))?;
-        if !matches!(MarkerFile::read(&disk), Ok(None | Some(MarkerFile { initialized: false, .. }))) {
-            return Err(conflict("another member was created there during startup".to_owned()).into());
+        if !matches!(
+            MarkerFile::read(&disk),
+            Ok(None | Some(MarkerFile { initialized: false, .. }))
+        ) {
+            return Err(
+                conflict("another member was created there during startup".to_owned()).into()
+            );
         }
         let marker = |initialized| MarkerFile { identity, initialized, log: None };
         marker(false).write(&disk)?;
         populate(&disk)?;
         let mut log = Log::create(&disk, options, identity, Position::ZERO, HardState::default())?;
         let append = Append { after: Position::ZERO, entries };
-        log.write(&[Persist { ticket: Ticket(0), hard_state: Some(hard_state), append: Some(append) }])?;
+        log.write(&[Persist {
+            ticket: Ticket(0),
+            hard_state: Some(hard_state),
+            append: Some(append),
+        }])?;
         log.sync()?;
         marker(true).write(&disk)?;
         let log = wal_location.activate(&disk, log)?;

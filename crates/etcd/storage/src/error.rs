@@ -27,7 +27,10 @@ pub enum OpenError {
         owner: &'static str,
     },
     /// The directory contains member data but no marker file.
-    #[error("{dir} contains `{name}`, but the marker file `{MARKER}` that identifies the member is missing")]
+    #[error(
+        "{dir} contains `{name}`, but the marker file `{MARKER}` that identifies the member is \
+         missing"
+    )]
     MissingMarker {
         /// The directory's path.
         dir: String,
@@ -36,8 +39,9 @@ pub enum OpenError {
     },
     /// A marker file is corrupt.
     #[error(
-        "{file} is corrupt. A member restores it at startup if its `.copy` file is intact. Otherwise replace the member with \
-         `quorate member remove` and `quorate member add`, or run `quorate salvage` if it is the only one"
+        "{file} is corrupt. A member restores it at startup if its `.copy` file is intact. \
+         Otherwise replace the member with `quorate member remove` and `quorate member add`, or \
+         run `quorate salvage` if it is the only one"
     )]
     BadMarker {
         /// The file's path.
@@ -55,8 +59,8 @@ pub enum OpenError {
     },
     /// The member has a separate WAL directory, but none is configured.
     #[error(
-        "{identity} (data directory {data}) has a separate WAL directory, {log}: start it with --wal-dir={log}. A --wal-dir \
-         that resolves to the data directory is ignored"
+        "{identity} (data directory {data}) has a separate WAL directory, {log}: start it with \
+         --wal-dir={log}. A --wal-dir that resolves to the data directory is ignored"
     )]
     WalDirRequired {
         /// The member.
@@ -68,9 +72,10 @@ pub enum OpenError {
     },
     /// The configured WAL directory does not contain the member's current WAL.
     #[error(
-        "{configured} contains {found}. The WAL of {identity} (data directory {data}) was in {log} at its last start: check that \
-         the correct disks are mounted and that no later mount hides the WAL. Copies of the two directories match only if \
-         they were made together while the member was stopped"
+        "{configured} contains {found}. The WAL of {identity} (data directory {data}) was in {log} \
+         at its last start: check that the correct disks are mounted and that no later mount hides \
+         the WAL. Copies of the two directories match only if they were made together while the \
+         member was stopped"
     )]
     WalMismatch {
         /// The member.
@@ -86,8 +91,8 @@ pub enum OpenError {
     },
     /// A copy of a data directory is configured with the original's WAL directory.
     #[error(
-        "{dir} is the WAL directory of {original}, and {data} is a copy of that data directory: pass a copy of the WAL \
-         directory as --wal-dir, or move {original} away"
+        "{dir} is the WAL directory of {original}, and {data} is a copy of that data directory: \
+         pass a copy of the WAL directory as --wal-dir, or move {original} away"
     )]
     WalDirShared {
         /// The WAL directory.
@@ -99,8 +104,8 @@ pub enum OpenError {
     },
     /// A copy of a data directory was provided without the matching WAL directory.
     #[error(
-        "the WAL of {identity} (data directory {data}) was in {log}, but no copy of it from the same point in time was \
-         provided"
+        "the WAL of {identity} (data directory {data}) was in {log}, but no copy of it from the \
+         same point in time was provided"
     )]
     WalCopyMissing {
         /// The member.
@@ -118,10 +123,12 @@ pub enum OpenError {
         /// A description of the existing WAL.
         owner: String,
     },
-    /// The WAL directory refers to this data directory, but the data directory has no record of that WAL.
+    /// The WAL directory refers to this data directory, but the data directory has no record of
+    /// that WAL.
     #[error(
-        "{dir} contains {owner}, but the data directory has no record of that WAL: check that the correct data disk is \
-         mounted. If it is, and the WAL is no longer needed, move {dir} away or pass an empty --wal-dir"
+        "{dir} contains {owner}, but the data directory has no record of that WAL: check that the \
+         correct data disk is mounted. If it is, and the WAL is no longer needed, move {dir} away \
+         or pass an empty --wal-dir"
     )]
     OrphanedWal {
         /// The WAL directory.
@@ -151,26 +158,32 @@ pub enum OpenError {
     Repair(RepairError),
     /// The data file is corrupt, and neither the WAL nor a peer has its content.
     #[error(
-        "{0}. This is the only member, so there is no intact copy, and the file is unchanged. Restore a backup, or run `quorate \
-         salvage` to copy the readable data to a new directory"
+        "{0}. This is the only member, so there is no intact copy, and the file is unchanged. \
+         Restore a backup, or run `quorate salvage` to copy the readable data to a new directory"
     )]
     OnlyCopyCorrupt(Damage),
     /// The data file still needs a peer's snapshot.
-    #[error("{0}. Start this member beside an intact one to repair it, use another member, or run `quorate salvage`")]
+    #[error(
+        "{0}. Start this member beside an intact one to repair it, use another member, or run \
+         `quorate salvage`"
+    )]
     DataRepairPending(Damage),
     /// The WAL has lost its first segments, and the data file does not cover them.
-    #[error("entries are missing: the WAL starts after index {base}, but its commit index is {committed}")]
+    #[error(
+        "entries are missing: the WAL starts after index {base}, but its commit index is \
+         {committed}"
+    )]
     UncommittedBase {
         /// Index of the entry before the log's first.
         base: u64,
         /// The WAL's commit index.
         committed: u64,
     },
-    /// The WAL ends or diverges before the data file's applied entry. Later entries that were acknowledged to peers or clients
-    /// may be lost.
+    /// The WAL ends or diverges before the data file's applied entry. Later entries that were
+    /// acknowledged to peers or clients may be lost.
     #[error(
-        "the data file has applied index {data}, but the WAL does not contain that entry (last index {last}): synced WAL \
-         entries were lost"
+        "the data file has applied index {data}, but the WAL does not contain that entry (last \
+         index {last}): synced WAL entries were lost"
     )]
     EntriesLost {
         /// Index of the log's last entry.
@@ -179,7 +192,10 @@ pub enum OpenError {
         data: u64,
     },
     /// Entries are missing between the data file and the start of the WAL.
-    #[error("entries are missing: the WAL starts after index {base}, but the data file ends at index {snapshot}")]
+    #[error(
+        "entries are missing: the WAL starts after index {base}, but the data file ends at index \
+         {snapshot}"
+    )]
     Gap {
         /// Index of the entry before the log's first.
         base: u64,

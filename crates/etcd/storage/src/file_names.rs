@@ -11,4 +11,5 @@ pub(crate) const RESTORED: &str = "restored";
 /// Locked by the process that has the directory open.
 pub(crate) const LOCK: &str = "lock";
 /// Names that indicate a member's data or an interrupted restore.
-pub(crate) const RESERVED_NAMES: [&str; 6] = ["log", data::DIR, "journal", "births", ".restoring", LOG_MARKER];
+pub(crate) const RESERVED_NAMES: [&str; 6] =
+    ["log", data::DIR, "journal", "births", ".restoring", LOG_MARKER];

@@ -1,7 +1,8 @@
 //! The layout of an etcd member's data directory.
 //!
-//! Runbooks back up, move and delete `<data-dir>/member`, and installers test for its `wal` and `snap`. So format 3 keeps everything there,
-//! under etcd's names. Formats 1 and 2 have the same files directly in the data directory, under the names that this crate uses.
+//! Runbooks back up, move and delete `<data-dir>/member`, and installers test for its `wal` and
+//! `snap`. So format 3 keeps everything there, under etcd's names. Formats 1 and 2 have the same
+//! files directly in the data directory, under the names that this crate uses.
 //!
 //! ```text
 //!   formats 1 and 2                   format 3
@@ -29,7 +30,8 @@ pub const MEMBER: &str = "member";
 /// The file that exists if the previous start had `--force-new-cluster`.
 pub const RECOVERY_FLAG: &str = "force-new-cluster";
 
-/// The file that exists if the member's committed log has conflicted with its leader's. It contains the evidence.
+/// The file that exists if the member's committed log has conflicted with its leader's. It contains
+/// the evidence.
 pub const DIVERGED_MARKER: &str = "diverged";
 
 /// Path components in formats 1 and 2, and in format 3.
@@ -55,27 +57,29 @@ pub enum Contents {
 pub enum LayoutError {
     /// The directory contains the data of two members.
     #[error(
-        "{} contains data of two members: files of Quorate 0.1.0 (quorate, births, log, data, journal) and \
-         other data in `member`. Move the data that you do not need out of the directory",
+        "{} contains data of two members: files of Quorate 0.1.0 (quorate, births, log, data, \
+         journal) and other data in `member`. Move the data that you do not need out of the \
+         directory",
         .0.display()
     )]
     Ambiguous(PathBuf),
     /// The directory was restored from a format 2 backup of only `member`.
     #[error(
-        "{}/member is a file and holds no data: Quorate 0.1.0 kept its data beside it. Restore the whole data directory or a \
-         snapshot, or delete the file to start an empty member",
+        "{}/member is a file and holds no data: Quorate 0.1.0 kept its data beside it. Restore the \
+         whole data directory or a snapshot, or delete the file to start an empty member",
         .0.display()
     )]
     PlaceholderOnly(PathBuf),
     /// The directory contains only part of a member's data.
     #[error(
-        "{} is part of a member's data, but the rest is missing. Restore the whole directory or a snapshot, or move it away to start an empty \
-         member",
+        "{} is part of a member's data, but the rest is missing. Restore the whole directory or a \
+         snapshot, or move it away to start an empty member",
         .0.display()
     )]
     Incomplete(PathBuf),
     /// The path is the `member` subdirectory rather than a data directory.
-    #[error("{} is a `member` directory, not a data directory: name it `member` and pass its parent as --data-dir", .0.display())]
+    #[error("{} is a `member` directory, not a data directory: name it `member` and pass its parent as \
+         --data-dir", .0.display())]
     MemberDirectory(PathBuf),
 }
 
@@ -105,11 +109,18 @@ impl Contents {
         if db.is_file() && !is_data_file(&db) {
             return Ok(Contents::GoEtcd);
         }
-        let parts = [member.join("wal"), member.join("snap"), data_dir.join("log"), data_dir.join(data::DIR)];
+        let parts = [
+            member.join("wal"),
+            member.join("snap"),
+            data_dir.join("log"),
+            data_dir.join(data::DIR),
+        ];
         match parts.into_iter().find(|part| has_entries(part)) {
             None => Ok(Contents::Empty),
             // Startup restores the marker.
-            Some(part) if part.starts_with(&member) && member.join(copy_name(MARKER)).is_file() => Ok(Contents::Current),
+            Some(part) if part.starts_with(&member) && member.join(copy_name(MARKER)).is_file() => {
+                Ok(Contents::Current)
+            }
             Some(part) => Err(LayoutError::Incomplete(part)),
         }
     }
@@ -124,7 +135,8 @@ fn is_member_directory(directory: &Path) -> bool {
 }
 
 fn has_entries(directory: &Path) -> bool {
-    fs::read_dir(directory).is_ok_and(|entries| entries.flatten().any(|entry| entry.file_name() != "lost+found"))
+    fs::read_dir(directory)
+        .is_ok_and(|entries| entries.flatten().any(|entry| entry.file_name() != "lost+found"))
 }
 
 /// The location of a member's files.
@@ -141,12 +153,17 @@ impl Layout {
         Layout { data_dir: data_dir.to_owned(), root: data_dir.join(MEMBER), has_etcd_names: true }
     }
 
-    /// Detects the layout of a data directory of any format, a copy of `member`, or a WAL directory.
+    /// Detects the layout of a data directory of any format, a copy of `member`, or a WAL
+    /// directory.
     pub fn of(directory: &Path) -> Layout {
         if has_marker(&directory.join(MEMBER)) && !has_marker(directory) {
             return Layout::current(directory);
         }
-        Layout { data_dir: directory.to_owned(), root: directory.to_owned(), has_etcd_names: is_member_directory(directory) }
+        Layout {
+            data_dir: directory.to_owned(),
+            root: directory.to_owned(),
+            has_etcd_names: is_member_directory(directory),
+        }
     }
 
     /// The directory with the marker, the lock and the journal.
@@ -176,13 +193,21 @@ impl Layout {
 
     /// Translates the path of a file to format 3.
     fn on_disk(&self, path: &str) -> io::Result<String> {
-        Ok(if path == data::FILE && self.is_relocated()? { format!("snap/{}", relocation::DATA_FILE) } else { etcd_name(path) })
+        Ok(if path == data::FILE && self.is_relocated()? {
+            format!("snap/{}", relocation::DATA_FILE)
+        } else {
+            etcd_name(path)
+        })
     }
 }
 
 fn etcd_name(path: &str) -> String {
-    let rename =
-        |component| RENAMED.iter().find(|(internal, _)| *internal == component).map_or(component, |&(_, on_disk)| on_disk);
+    let rename = |component| {
+        RENAMED
+            .iter()
+            .find(|(internal, _)| *internal == component)
+            .map_or(component, |&(_, on_disk)| on_disk)
+    };
     path.split('/').map(rename).collect::<Vec<_>>().join("/")
 }
 
@@ -204,9 +229,13 @@ impl FileSystem for EtcdNames {
     fn list(&self, directory: &str) -> io::Result<Vec<String>> {
         let rename = |name: String| {
             let name = if name == relocation::DATA_FILE { "db".to_owned() } else { name };
-            RENAMED.iter().find(|(_, on_disk)| *on_disk == name).map_or(name, |(internal, _)| (*internal).to_owned())
+            RENAMED
+                .iter()
+                .find(|(_, on_disk)| *on_disk == name)
+                .map_or(name, |(internal, _)| (*internal).to_owned())
         };
-        let mut names: Vec<String> = self.root.list(&etcd_name(directory))?.into_iter().map(rename).collect();
+        let mut names: Vec<String> =
+            self.root.list(&etcd_name(directory))?.into_iter().map(rename).collect();
         names.retain(|name| name != relocation::GUARD_SEGMENT);
         names.sort_unstable();
         // A relocated data file hides the excerpt.

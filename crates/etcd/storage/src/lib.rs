@@ -14,18 +14,23 @@
 //!   journal, journal.old          recent events
 //! ```
 //!
-//! [`layout`] maps these names to paths in a data directory. The WAL may be in a separate directory ([`MemberDirs`]).
+//! [`layout`] maps these names to paths in a data directory. The WAL may be in a separate directory
+//! ([`MemberDirs`]).
 //!
-//! [`open_keyspace`] recovers the directory and returns an [`OpenedMemberDir`], whose parts the caller distributes: the
-//! [`storage::Log`] to the WAL thread, the [`Machine`] and its [`DataFile`] to the replica and the flusher, and the
-//! [`DataFileDir`] to the snapshot receiver. This crate starts no threads, so the simulator runs the same code.
+//! [`open_keyspace`] recovers the directory and returns an [`OpenedMemberDir`], whose parts the
+//! caller distributes: the [`storage::Log`] to the WAL thread, the [`Machine`] and its [`DataFile`]
+//! to the replica and the flusher, and the [`DataFileDir`] to the snapshot receiver. This crate
+//! starts no threads, so the simulator runs the same code.
 //!
 //! # Invariants
 //!
-//! - The WAL is compacted only up to the [`storage::DurablePosition`] that [`DataFile::write`] returned.
-//! - A peer's snapshot is installed in this order: write, sync, rename, directory sync, WAL reset ([`SealedData::install`]). A
-//!   crash leaves the old state, or the next start completes the new one.
-//! - A gap between the data file and the start of the WAL is an error, which only [`open_and_repair`] repairs.
+//! - The WAL is compacted only up to the [`storage::DurablePosition`] that [`DataFile::write`]
+//!   returned.
+//! - A peer's snapshot is installed in this order: write, sync, rename, directory sync, WAL reset
+//!   ([`SealedData::install`]). A crash leaves the old state, or the next start completes the new
+//!   one.
+//! - A gap between the data file and the start of the WAL is an error, which only
+//!   [`open_and_repair`] repairs.
 //! - Reads return the data that was written, or report corruption.
 
 mod copy;
@@ -49,10 +54,13 @@ mod wal_repair;
 
 pub use copy::{duplicate, duplicate_data_file, duplicate_without_log, is_wal_dir};
 pub use data::{
-    AnonymousTempFile, DataError, DataFile, DataFileCacheSizes, DataFileDir, DataFileExportReader, DataFileSurvey, DataValues,
-    FrozenValues, HistoryReader, LostRows, Machine, ReceiveError, SealedData, SnapshotStream, SurveyedCommit, is_data_file,
+    AnonymousTempFile, DataError, DataFile, DataFileCacheSizes, DataFileDir, DataFileExportReader,
+    DataFileSurvey, DataValues, FrozenValues, HistoryReader, LostRows, Machine, ReceiveError,
+    SealedData, SnapshotStream, SurveyedCommit, is_data_file,
 };
-pub use data_repair::{AwaitedSnapshot, RepairContext, compact_wal, discard_data_file, ensure_no_data_repair};
+pub use data_repair::{
+    AwaitedSnapshot, RepairContext, compact_wal, discard_data_file, ensure_no_data_repair,
+};
 pub use dir_ids::{DirIdsFile, FILE as DIR_IDS_FILE};
 pub use directory::BlankDir;
 pub use error::OpenError;

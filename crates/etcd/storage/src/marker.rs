@@ -7,10 +7,12 @@
 //!   checksum 1f2e3d4c
 //! ```
 //!
-//! Creating a member writes the marker twice: with state `unborn` before any other data, and with state `member` once everything
-//! is durable. This distinguishes an interrupted creation from a member that has lost its WAL.
+//! Creating a member writes the marker twice: with state `unborn` before any other data, and with
+//! state `member` once everything is durable. This distinguishes an interrupted creation from a
+//! member that has lost its WAL.
 //!
-//! A separate WAL directory ([`crate::wal_directory`]) adds a line that earlier releases do not support:
+//! A separate WAL directory ([`crate::wal_directory`]) adds a line that earlier releases do not
+//! support:
 //!
 //! ```text
 //!   quorate data folder, format 2
@@ -18,8 +20,8 @@
 //!   log apart 1f2e3d4c5b6a7988 /fast/m1           or: moving, moved; two ids while the id is being rotated
 //! ```
 //!
-//! While a [restore is pending](crate::restored), the format is 3, with the same lines. Earlier releases would ignore the revision skip
-//! and diverge, so they must refuse the directory.
+//! While a [restore is pending](crate::restored), the format is 3, with the same lines. Earlier
+//! releases would ignore the revision skip and diverge, so they must refuse the directory.
 
 use crate::error::OpenError;
 use crate::file_names::{MARKER, RESTORED};
@@ -31,7 +33,8 @@ pub(crate) const TEMP_FILE: &str = "quorate.tmp";
 
 const FORMAT: u32 = 3;
 const TITLE: &str = "quorate data folder, format ";
-/// Maximum file size: enough for the longest path, or for the data directory ids of a thousand members.
+/// Maximum file size: enough for the longest path, or for the data directory ids of a thousand
+/// members.
 pub(crate) const BYTES_MAX: usize = 64 << 10;
 
 /// The content of the marker file.
@@ -130,7 +133,11 @@ impl RecordedWalDir {
         let stage = [WalMoveStage::Moving, WalMoveStage::Moved, WalMoveStage::Separate]
             .into_iter()
             .find(|stage| stage.as_str() == word)?;
-        let ids = fields.next()?.split(',').map(|id| u64::from_str_radix(id, 16).ok()).collect::<Option<_>>()?;
+        let ids = fields
+            .next()?
+            .split(',')
+            .map(|id| u64::from_str_radix(id, 16).ok())
+            .collect::<Option<_>>()?;
         Some(RecordedWalDir { stage, ids, dir: fields.next()?.to_owned() })
     }
 }
@@ -140,7 +147,12 @@ pub(crate) fn is_restore_pending(disk: &Disk) -> Result<bool, DiskError> {
 }
 
 /// Like [`replace_file`], and first replaces the copy for [`crate::repair_metadata`].
-pub(crate) fn replace_with_copy(disk: &Disk, temp_name: &str, name: &str, bytes: &[u8]) -> Result<(), DiskError> {
+pub(crate) fn replace_with_copy(
+    disk: &Disk,
+    temp_name: &str,
+    name: &str,
+    bytes: &[u8],
+) -> Result<(), DiskError> {
     replace_file(disk, temp_name, &copy_name(name), bytes)?;
     replace_file(disk, temp_name, name, bytes)
 }
@@ -156,7 +168,8 @@ pub(crate) fn with_checksum(mut text: String) -> String {
     text
 }
 
-/// Reads and parses a file that starts with `title` and a format version. Returns `None` if it does not exist.
+/// Reads and parses a file that starts with `title` and a format version. Returns `None` if it does
+/// not exist.
 pub(crate) fn read<T>(
     disk: &Disk,
     name: &str,
@@ -173,7 +186,9 @@ pub(crate) fn read<T>(
     let text = std::str::from_utf8(&bytes[..count]).ok();
     let format = text.and_then(|text| text.strip_prefix(title)?.lines().next()?.parse().ok());
     match format {
-        Some(found) if found > supported => Err(OpenError::Version { file: disk.describe(name), found, supported }),
+        Some(found) if found > supported => {
+            Err(OpenError::Version { file: disk.describe(name), found, supported })
+        }
         _ => match text.and_then(parse) {
             Some(parsed) => Ok(Some(parsed)),
             None => Err(OpenError::BadMarker { file: disk.describe(name) }),

@@ -1,5 +1,5 @@
-//! The `membership` file: a second copy of the member list, with which a member that lost its data file finds its peers and
-//! rejects removed members.
+//! The `membership` file: a second copy of the member list, with which a member that lost its data
+//! file finds its peers and rejects removed members.
 //!
 //! ```text
 //!   quorate membership, format 1
@@ -9,7 +9,8 @@
 //!   checksum 1f2e3d4c
 //! ```
 //!
-//! Quorums never depend on it. A missing or corrupt file is rewritten from the data file at startup.
+//! Quorums never depend on it. A missing or corrupt file is rewritten from the data file at
+//! startup.
 
 use crate::marker::{self, with_checksum};
 use consensus::Position;
@@ -38,23 +39,35 @@ impl MembershipFile {
         marker::read(disk, FILE, TITLE, FORMAT, MembershipFile::parse).ok().flatten()
     }
 
-    /// Durably replaces the file, unless it has the same lists, or newer ones as during a replay of the WAL.
+    /// Durably replaces the file, unless it has the same lists, or newer ones as during a replay of
+    /// the WAL.
     pub fn update(&self, disk: &Disk) -> Result<(), DiskError> {
-        if MembershipFile::read(disk).is_some_and(|stored| stored.position > self.position || stored.lists() == self.lists()) {
+        if MembershipFile::read(disk)
+            .is_some_and(|stored| stored.position > self.position || stored.lists() == self.lists())
+        {
             return Ok(());
         }
         replace_file(disk, TEMP_FILE, FILE, self.encode().as_bytes())
     }
 
     fn encode(&self) -> String {
-        with_checksum(format!("{TITLE}{FORMAT}\nposition {} {}\n{}", self.position.epoch, self.position.index, self.lists()))
+        with_checksum(format!(
+            "{TITLE}{FORMAT}\nposition {} {}\n{}",
+            self.position.epoch,
+            self.position.index,
+            self.lists()
+        ))
     }
 
     fn lists(&self) -> String {
         let members = self.members.iter().map(|member| {
             let role = if member.is_learner { "learner" } else { "voter" };
             let urls = member.peer_urls.join(",").replace(char::is_whitespace, "");
-            format!("{role} {:x} {urls} {}\n", member.id, member.name.replace(char::is_control, " "))
+            format!(
+                "{role} {:x} {urls} {}\n",
+                member.id,
+                member.name.replace(char::is_control, " ")
+            )
         });
         members.chain(self.removed.iter().map(|id| format!("removed {id:x}\n"))).collect()
     }
@@ -63,7 +76,9 @@ impl MembershipFile {
         let mut file = MembershipFile::default();
         for line in text.lines() {
             match line.splitn(4, ' ').collect::<Vec<_>>()[..] {
-                ["position", term, index] => file.position = Position::new(term.parse().ok()?, index.parse().ok()?),
+                ["position", term, index] => {
+                    file.position = Position::new(term.parse().ok()?, index.parse().ok()?)
+                }
                 ["removed", id] => file.removed.push(u64::from_str_radix(id, 16).ok()?),
                 [role @ ("voter" | "learner"), id, urls, name] => file.members.push(Member {
                     id: u64::from_str_radix(id, 16).ok()?,

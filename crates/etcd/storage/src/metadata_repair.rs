@@ -1,7 +1,7 @@
 //! Repairs the marker, `births` and the WAL's owner from their second copies.
 //!
-//! Peers cannot supply these files, which prove who the member is. A copy is written before its original, so after a crash it
-//! has the same contents, or those of the interrupted update.
+//! Peers cannot supply these files, which prove who the member is. A copy is written before its
+//! original, so after a crash it has the same contents, or those of the interrupted update.
 
 use crate::dir_ids;
 use crate::error::OpenError;
@@ -15,8 +15,8 @@ use std::time::Duration;
 use storage::repair::{self, Component, Damage};
 use storage::{Disk, DiskError, DiskOperation, disk_error, is_unreadable, list_dir, replace_file};
 
-/// Restores corrupt or missing files from their copies, and updates the copies of intact files. Call it before the directories
-/// are opened. `now` is the wall clock.
+/// Restores corrupt or missing files from their copies, and updates the copies of intact files.
+/// Call it before the directories are opened. `now` is the wall clock.
 pub fn repair_metadata(dirs: &MemberDirs, now: Duration) -> Result<(), OpenError> {
     let root = &dirs.data;
     let is_member = match MarkerFile::read(root) {
@@ -48,9 +48,19 @@ fn repair_file(root: &Disk, disk: &Disk, name: &str, now: Duration) -> Result<()
     let copy_name = copy_name(name);
     let temp_name = format!("{name}.tmp");
     match (read_intact(disk, name)?, read_intact(disk, &copy_name)?) {
-        (Some(text), copy) if copy.as_ref() != Some(&text) => replace_file(disk, &temp_name, &copy_name, text.as_bytes())?,
+        (Some(text), copy) if copy.as_ref() != Some(&text) => {
+            replace_file(disk, &temp_name, &copy_name, text.as_bytes())?
+        }
         (None, Some(copy)) => {
-            begin_repair(root, &Damage::new(Component::Metadata, name, "the file is missing or fails its checksum"), now)?;
+            begin_repair(
+                root,
+                &Damage::new(
+                    Component::Metadata,
+                    name,
+                    "the file is missing or fails its checksum",
+                ),
+                now,
+            )?;
             replace_file(disk, &temp_name, name, copy.as_bytes())?;
         }
         _ => {}
@@ -63,10 +73,14 @@ pub(crate) fn read_intact(disk: &Disk, name: &str) -> Result<Option<String>, Dis
     let mut bytes = vec![0; BYTES_MAX];
     match disk.open(name).and_then(|file| file.read_at(0, &mut bytes)) {
         Ok(count) => bytes.truncate(count),
-        Err(error) if error.kind() == ErrorKind::NotFound || is_unreadable(&error) => return Ok(None),
+        Err(error) if error.kind() == ErrorKind::NotFound || is_unreadable(&error) => {
+            return Ok(None);
+        }
         Err(error) => return Err(disk_error(disk, DiskOperation::Read, name)(error)),
     }
-    let is_intact =
-        |text: &String| text.rsplit_once("checksum ").is_some_and(|(body, _)| with_checksum(body.to_owned()) == *text);
+    let is_intact = |text: &String| {
+        text.rsplit_once("checksum ")
+            .is_some_and(|(body, _)| with_checksum(body.to_owned()) == *text)
+    };
     Ok(String::from_utf8(bytes).ok().filter(is_intact))
 }

@@ -38,8 +38,8 @@ pub struct OpenedMemberDir {
     pub lock: Lock,
 }
 
-/// Locks a member's directories, creating them if necessary, and runs crash recovery. If a separate WAL directory is newly
-/// configured, moves the WAL there.
+/// Locks a member's directories, creating them if necessary, and runs crash recovery. If a separate
+/// WAL directory is newly configured, moves the WAL there.
 ///
 /// # Errors
 ///
@@ -52,7 +52,8 @@ pub fn open_keyspace(
     open(dirs.into(), options, data_options, None)
 }
 
-/// Like [`open_keyspace`], for a member that is about to run: also repairs corruption where that is safe.
+/// Like [`open_keyspace`], for a member that is about to run: also repairs corruption where that is
+/// safe.
 pub fn open_and_repair(
     dirs: impl Into<MemberDirs>,
     options: LogOptions,
@@ -70,7 +71,9 @@ fn open(
 ) -> Result<OpenOutcome, OpenError> {
     match lock_dirs(dirs, options)? {
         LockedDir::Blank(blank) => Ok(OpenOutcome::Blank(blank)),
-        LockedDir::Member(member) => Ok(OpenOutcome::Member(Box::new(reopen(member, options, data_options, repair)?))),
+        LockedDir::Member(member) => {
+            Ok(OpenOutcome::Member(Box::new(reopen(member, options, data_options, repair)?)))
+        }
     }
 }
 
@@ -87,7 +90,9 @@ fn reopen(
         let mut loaded = data_repair::load(&disk, &data_file_dir)?;
         if let Ok(machine) = &loaded {
             match align_log(&mut log, Some(machine)) {
-                Err(gap @ OpenError::Gap { .. }) => loaded = Err(data_repair::damage(&disk, &format!("is outdated: {gap}"))),
+                Err(gap @ OpenError::Gap { .. }) => {
+                    loaded = Err(data_repair::damage(&disk, &format!("is outdated: {gap}")))
+                }
                 aligned => aligned?,
             }
         }
@@ -100,7 +105,8 @@ fn reopen(
             None => (data_file_dir.create_empty()?.publish()?, None),
         }
     };
-    // Otherwise the member would apply entries of another history, or skip some. A placeholder applies none.
+    // Otherwise the member would apply entries of another history, or skip some. A placeholder
+    // applies none.
     assert!(
         awaited_snapshot.is_some() || log.contains(machine.applied()),
         "the recovered WAL does not continue from the data file at {}",
@@ -108,7 +114,16 @@ fn reopen(
     );
     let log = wal_location.activate(&disk, log)?;
     let journal = Journal::open(&disk)?;
-    Ok(OpenedMemberDir { identity, recovered: log.metadata(), log, machine, awaited_snapshot, data_file_dir, journal, lock })
+    Ok(OpenedMemberDir {
+        identity,
+        recovered: log.metadata(),
+        log,
+        machine,
+        awaited_snapshot,
+        data_file_dir,
+        journal,
+        lock,
+    })
 }
 
 /// Ensures that the WAL continues from the data file.
@@ -127,8 +142,8 @@ fn align_log(log: &mut Log, machine: Option<&Machine>) -> Result<(), OpenError> 
     Ok(log.reset_to(applied)?)
 }
 
-/// Whether the data file is a received snapshot with no later flush. Only then may it be ahead of the WAL, because flushes follow
-/// WAL syncs.
+/// Whether the data file is a received snapshot with no later flush. Only then may it be ahead of
+/// the WAL, because flushes follow WAL syncs.
 fn is_received_snapshot(machine: Option<&Machine>) -> Result<bool, DataError> {
     let Some(machine) = machine else { return Ok(false) };
     machine.values().file().is_received()
@@ -175,14 +190,15 @@ impl BlankDir {
         chunks: &mut dyn Iterator<Item = Bytes>,
         options: DataFileCacheSizes,
     ) -> Result<Machine, ReceiveError> {
-        let (machine, log) = self.create_from_snapshot(identity, hard_state, chunks, None, options)?;
+        let (machine, log) =
+            self.create_from_snapshot(identity, hard_state, chunks, None, options)?;
         log.close()?;
         Ok(machine)
     }
 
-    /// Durably creates a member that is migrated from another implementation, from snapshot chunks and with a WAL that starts
-    /// after `base`. Before the directory is opened, the caller must append the entries after `base`, at least through the
-    /// snapshot's position.
+    /// Durably creates a member that is migrated from another implementation, from snapshot chunks
+    /// and with a WAL that starts after `base`. Before the directory is opened, the caller must
+    /// append the entries after `base`, at least through the snapshot's position.
     pub fn import_keyspace(
         self,
         identity: Identity,
@@ -204,7 +220,11 @@ impl BlankDir {
     ) -> Result<(Machine, Log), ReceiveError> {
         let mut machine = None;
         let (_, _lock, mut log) = self.create_member(identity, hard_state, Vec::new(), |disk| {
-            machine = Some(DataFileDir::open(disk, identity, options)?.receive("restored", chunks)?.publish()?);
+            machine = Some(
+                DataFileDir::open(disk, identity, options)?
+                    .receive("restored", chunks)?
+                    .publish()?,
+            );
             Ok::<(), ReceiveError>(())
         })?;
         let machine = machine.expect("set by the populate callback");

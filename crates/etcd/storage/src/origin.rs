@@ -1,4 +1,5 @@
-//! The [origin file](storage::origin), which shows whether the data directory is a copy. Go etcd and earlier releases ignore it.
+//! The [origin file](storage::origin), which shows whether the data directory is a copy. Go etcd
+//! and earlier releases ignore it.
 
 use crate::layout::Layout;
 use std::path::Path;

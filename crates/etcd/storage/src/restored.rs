@@ -1,11 +1,13 @@
-//! The `restored` file, which tells a member that its cluster must skip revisions before it serves clients.
+//! The `restored` file, which tells a member that its cluster must skip revisions before it serves
+//! clients.
 //!
 //! ```text
 //!   42 quorate        the restored revision, and the tool that restored it: quorate or etcd
 //! ```
 //!
-//! The file has no effect once the cluster has served ([`keyspace::Keyspace::has_served`]), and is removed when the data file shows that.
-//! Until then, the [marker](crate::marker) keeps earlier releases out.
+//! The file has no effect once the cluster has served ([`keyspace::Keyspace::has_served`]), and is
+//! removed when the data file shows that. Until then, the [marker](crate::marker) keeps earlier
+//! releases out.
 
 use crate::Machine;
 use crate::file_names::{MARKER, RESTORED};
@@ -45,7 +47,8 @@ impl PendingRestore {
         disk.remove(RESTORED).map_err(disk_error(disk, DiskOperation::Remove, RESTORED))
     }
 
-    /// Reads the file in `data_dir`, unless `machine` shows that the cluster has served. A damaged file gives the cautious values.
+    /// Reads the file in `data_dir`, unless `machine` shows that the cluster has served. A damaged
+    /// file gives the cautious values.
     pub fn read(data_dir: &Path, machine: &Machine) -> Option<PendingRestore> {
         if machine.has_served() {
             return None;
@@ -83,8 +86,10 @@ mod tests {
     fn earlier_releases_refuse_the_marker_only_while_the_restore_is_pending() {
         let dir = tempfile::tempdir().unwrap();
         let disk = Disk::real(dir.path());
-        let title = || read_intact(&disk, MARKER).unwrap().unwrap().lines().next().unwrap().to_owned();
-        let marker = MarkerFile { identity: Identity::of(1, NodeId(2)), initialized: true, log: None };
+        let title =
+            || read_intact(&disk, MARKER).unwrap().unwrap().lines().next().unwrap().to_owned();
+        let marker =
+            MarkerFile { identity: Identity::of(1, NodeId(2)), initialized: true, log: None };
         marker.write(&disk).unwrap();
 
         PendingRestore { revision: 42, is_by_go: false }.write(&disk).unwrap();
@@ -108,6 +113,9 @@ mod tests {
 
         // A link to itself makes both `stat` and `open` fail.
         std::os::unix::fs::symlink(&path, &path).unwrap();
-        assert_eq!(PendingRestore::read_file(&path, 7), Some(PendingRestore { revision: 7, is_by_go: true }));
+        assert_eq!(
+            PendingRestore::read_file(&path, 7),
+            Some(PendingRestore { revision: 7, is_by_go: true })
+        );
     }
 }

@@ -31,42 +31,68 @@ pub struct SurveyedDirs {
 
 impl SurveyedDirs {
     /// `open` must return read-only disks. Returns `None` if no file identifies a member.
-    pub fn open(layout: &Layout, wal_dir: Option<&Path>, open: fn(&Path) -> Disk) -> Result<Option<SurveyedDirs>, OpenError> {
+    pub fn open(
+        layout: &Layout,
+        wal_dir: Option<&Path>,
+        open: fn(&Path) -> Disk,
+    ) -> Result<Option<SurveyedDirs>, OpenError> {
         let data = layout.disk(open);
         let separate = wal_dir.map(open);
         let _locks = separate.iter().chain([&data]).map(lock).collect::<Result<_, _>>()?;
         let mut damage = Vec::new();
         let marker = required(MarkerFile::read(&data), data.describe(MARKER), &mut damage)?;
-        let marker = marker.or_else(|| MarkerFile::parse(&read_intact(&data, &copy_name(MARKER)).ok()??));
+        let marker =
+            marker.or_else(|| MarkerFile::parse(&read_intact(&data, &copy_name(MARKER)).ok()??));
         // Earlier releases did not write this file.
-        required(DirIdsFile::read(&data).map(Some), data.describe(crate::DIR_IDS_FILE), &mut damage)?;
+        required(
+            DirIdsFile::read(&data).map(Some),
+            data.describe(crate::DIR_IDS_FILE),
+            &mut damage,
+        )?;
         let log = wal_disk(&data, separate, marker.as_ref(), &mut damage)?;
         let identity = marker.map(|marker| marker.identity).or_else(|| LogSurvey::identity(&log));
-        let Some(identity) = identity.or_else(|| data::recorded_identity(&layout.data_file())) else { return Ok(None) };
+        let Some(identity) = identity.or_else(|| data::recorded_identity(&layout.data_file()))
+        else {
+            return Ok(None);
+        };
         let mut set_aside = set_aside_files(&data, data::DIR)?;
         let path = if layout.data_file().exists() {
             Some(data::FILE.to_owned())
         } else {
             let file = data.describe(data::FILE);
-            damage.push(Damage { component: Component::DataFile, file, detail: "the file is missing".to_owned() });
+            damage.push(Damage {
+                component: Component::DataFile,
+                file,
+                detail: "the file is missing".to_owned(),
+            });
             set_aside.pop().map(|(_, path)| path)
         };
-        let data_file = path.map(|path| DataFileSurvey::open(&data, &path, identity)).transpose()?;
-        let set_aside =
-            set_aside.iter().map(|(_, path)| DataFileSurvey::open(&data, path, identity)).collect::<Result<_, _>>()?;
+        let data_file =
+            path.map(|path| DataFileSurvey::open(&data, &path, identity)).transpose()?;
+        let set_aside = set_aside
+            .iter()
+            .map(|(_, path)| DataFileSurvey::open(&data, path, identity))
+            .collect::<Result<_, _>>()?;
         Ok(Some(SurveyedDirs { identity, data, log, data_file, set_aside, damage, _locks }))
     }
 
     /// The corrupt files that only repeat other files. Startup rewrites them.
     pub fn corrupt_copies(&self) -> Vec<String> {
-        let in_data_dir = [copy_name(MARKER), copy_name(crate::DIR_IDS_FILE), membership::FILE.to_owned()];
-        let copies = in_data_dir.into_iter().map(|name| (&self.data, name)).chain([(&self.log, copy_name(LOG_MARKER))]);
-        let corrupt = copies.filter(|(disk, name)| disk.open(name).is_ok() && matches!(read_intact(disk, name), Ok(None)));
+        let in_data_dir =
+            [copy_name(MARKER), copy_name(crate::DIR_IDS_FILE), membership::FILE.to_owned()];
+        let copies = in_data_dir
+            .into_iter()
+            .map(|name| (&self.data, name))
+            .chain([(&self.log, copy_name(LOG_MARKER))]);
+        let corrupt = copies.filter(|(disk, name)| {
+            disk.open(name).is_ok() && matches!(read_intact(disk, name), Ok(None))
+        });
         corrupt.map(|(disk, name)| disk.describe(&name)).collect()
     }
 }
 
-/// The recorded WAL directory is never used implicitly: for a copy of a data directory, it would be the original's.
+/// The recorded WAL directory is never used implicitly: for a copy of a data directory, it would be
+/// the original's.
 fn wal_disk(
     data: &Disk,
     separate: Option<Disk>,
@@ -78,22 +104,38 @@ fn wal_disk(
     };
     let log = recorded.as_ref().map_or_else(|| data.describe(""), |recorded| recorded.dir.clone());
     let mismatch = |disk: &Disk, found| {
-        Err(OpenError::WalMismatch { identity, data: data.describe(""), log: log.clone(), configured: disk.describe(""), found })
+        Err(OpenError::WalMismatch {
+            identity,
+            data: data.describe(""),
+            log: log.clone(),
+            configured: disk.describe(""),
+            found,
+        })
     };
     match (recorded, separate) {
         (None, None) => Ok(data.clone()),
         (None, Some(disk)) => mismatch(&disk, "no WAL of this member".to_owned()),
         (Some(recorded), _) if recorded.stage == WalMoveStage::Moving => Ok(data.clone()),
-        (Some(_), None) => Err(OpenError::WalDirRequired { identity, data: data.describe(""), log }),
-        (Some(recorded), Some(disk)) => match required(WalOwner::read(&disk), disk.describe(LOG_MARKER), damage)? {
-            Some(owner) if !recorded.matches(identity, &owner) => mismatch(&disk, owner.to_string()),
-            _ => Ok(disk),
-        },
+        (Some(_), None) => {
+            Err(OpenError::WalDirRequired { identity, data: data.describe(""), log })
+        }
+        (Some(recorded), Some(disk)) => {
+            match required(WalOwner::read(&disk), disk.describe(LOG_MARKER), damage)? {
+                Some(owner) if !recorded.matches(identity, &owner) => {
+                    mismatch(&disk, owner.to_string())
+                }
+                _ => Ok(disk),
+            }
+        }
     }
 }
 
 /// Records a missing or corrupt metadata file.
-fn required<T>(read: Result<Option<T>, OpenError>, file: String, damage: &mut Vec<Damage>) -> Result<Option<T>, OpenError> {
+fn required<T>(
+    read: Result<Option<T>, OpenError>,
+    file: String,
+    damage: &mut Vec<Damage>,
+) -> Result<Option<T>, OpenError> {
     let detail = match read {
         Ok(None) => "the file is missing",
         Err(OpenError::BadMarker { .. }) => "the checksum does not match",

@@ -7,13 +7,14 @@
 //!     log/0000000000000001.log …        the segments
 //! ```
 //!
-//! The data directory's marker identifies its WAL directory solely by id. A missing, empty or mismatched WAL directory is an
-//! error and never causes a new WAL to be created. The id is rotated at each start, before the member votes or acknowledges
-//! anything. An older copy of either directory, or a previously mounted disk, therefore no longer matches the other directory.
-//! Two copies made together still match.
+//! The data directory's marker identifies its WAL directory solely by id. A missing, empty or
+//! mismatched WAL directory is an error and never causes a new WAL to be created. The id is rotated
+//! at each start, before the member votes or acknowledges anything. An older copy of either
+//! directory, or a previously mounted disk, therefore no longer matches the other directory. Two
+//! copies made together still match.
 //!
-//! A new member is created with its WAL in the data directory. The WAL then moves, just as when `--wal-dir` is added to an
-//! existing member:
+//! A new member is created with its WAL in the data directory. The WAL then moves, just as when
+//! `--wal-dir` is added to an existing member:
 //!
 //! ```text
 //!   data directory            WAL directory
@@ -38,8 +39,8 @@ use crate::lock::lock;
 use crate::marker::{MarkerFile, RecordedWalDir, WalMoveStage, copy_name};
 use std::io;
 use storage::{
-    Disk, DiskError, DiskOperation, Identity, LOG_SUMMARY, Lock, Log, LogOptions, RecoveryError, disk_error, list_dir,
-    remove_segments,
+    Disk, DiskError, DiskOperation, Identity, LOG_SUMMARY, Lock, Log, LogOptions, RecoveryError,
+    disk_error, list_dir, remove_segments,
 };
 
 pub(crate) use owner::WalOwner;
@@ -88,7 +89,8 @@ struct LockedWalDir {
 }
 
 impl WalLocation {
-    /// Validates and locks the configured WAL directory. It must be unused or contain the WAL that `marker` refers to.
+    /// Validates and locks the configured WAL directory. It must be unused or contain the WAL that
+    /// `marker` refers to.
     pub(crate) fn resolve(
         data: &Disk,
         marker: Option<&MarkerFile>,
@@ -99,27 +101,36 @@ impl WalLocation {
         let location = WalLocation { data: inode(data)?, separate: None };
         let Some(ConfiguredWalDir { disk, generate_id }) = configured else {
             let Some((identity, recorded)) = active else { return Ok(location) };
-            return Err(OpenError::WalDirRequired { identity, data: data.describe(""), log: recorded.dir.clone() });
+            return Err(OpenError::WalDirRequired {
+                identity,
+                data: data.describe(""),
+                log: recorded.dir.clone(),
+            });
         };
         let validate = || match active {
             Some((identity, recorded)) => verify_owner(data, &disk, identity, recorded).map(Some),
-            None => ensure_unused(data, &disk, recorded_dir.map_or(&[], |(_, recorded)| &recorded.ids)),
+            None => {
+                ensure_unused(data, &disk, recorded_dir.map_or(&[], |(_, recorded)| &recorded.ids))
+            }
         };
         // Check before creating any file, because the directory may have another owner.
         validate()?;
         disk.create_dir("").map_err(disk_error(&disk, DiskOperation::Create, ""))?;
         let lock = lock(&disk)?;
-        // Recheck under the lock, in case another process won the race. Sync first: an id that a crashed process left unsynced
-        // could revert after a power failure.
+        // Recheck under the lock, in case another process won the race. Sync first: an id that a
+        // crashed process left unsynced could revert after a power failure.
         disk.sync_dir("").map_err(disk_error(&disk, DiskOperation::Sync, ""))?;
         let id = validate()?;
         let stage = active.map_or(WalMoveStage::Moving, |(_, recorded)| recorded.stage);
         let inode = inode(&disk)?;
-        Ok(WalLocation { separate: Some(LockedWalDir { disk, lock, inode, generate_id, id, stage }), ..location })
+        Ok(WalLocation {
+            separate: Some(LockedWalDir { disk, lock, inode, generate_id, id, stage }),
+            ..location
+        })
     }
 
-    /// Verifies that the paths still refer to the locked directories. A disk may have been mounted while a bootstrapping member
-    /// waited for its peers.
+    /// Verifies that the paths still refer to the locked directories. A disk may have been mounted
+    /// while a bootstrapping member waited for its peers.
     pub(crate) fn verify_not_replaced(&self, data: &Disk) -> Result<(), DiskError> {
         ensure_same_inode(data, &self.data)?;
         if let Some(separate) = &self.separate {
@@ -129,26 +140,35 @@ impl WalLocation {
     }
 
     /// Opens the authoritative copy of the WAL.
-    pub(crate) fn open(&self, data: &Disk, options: LogOptions, identity: Identity) -> Result<Log, RecoveryError> {
+    pub(crate) fn open(
+        &self,
+        data: &Disk,
+        options: LogOptions,
+        identity: Identity,
+    ) -> Result<Log, RecoveryError> {
         Log::open(self.disk(data), options, identity)
     }
 
     /// The directory with the authoritative copy of the WAL.
     pub(crate) fn disk<'a>(&'a self, data: &'a Disk) -> &'a Disk {
-        let active = self.separate.as_ref().filter(|separate| separate.stage != WalMoveStage::Moving);
+        let active =
+            self.separate.as_ref().filter(|separate| separate.stage != WalMoveStage::Moving);
         active.map_or(data, |separate| &separate.disk)
     }
 
-    /// Completes any move of an initialized member's WAL and rotates the id. The member must not vote or acknowledge anything
-    /// before this returns.
+    /// Completes any move of an initialized member's WAL and rotates the id. The member must not
+    /// vote or acknowledge anything before this returns.
     pub(crate) fn activate(self, data: &Disk, mut log: Log) -> Result<Log, DiskError> {
         let Some(mut separate) = self.separate else { return Ok(log) };
         let identity = log.identity();
         ensure_same_inode(&separate.disk, &separate.inode)?;
         if separate.stage == WalMoveStage::Moving {
             // Another process may have added files since the last check.
-            let conflict =
-                |error: OpenError| disk_error(&separate.disk, DiskOperation::Write, "")(io::Error::other(error.to_string()));
+            let conflict = |error: OpenError| {
+                disk_error(&separate.disk, DiskOperation::Write, "")(io::Error::other(
+                    error.to_string(),
+                ))
+            };
             ensure_unused(data, &separate.disk, separate.id.as_slice()).map_err(conflict)?;
             // Remove a partial copy first, because it may have filled the disk.
             remove_segments(&separate.disk)?;
@@ -177,26 +197,48 @@ impl LockedWalDir {
     }
 
     /// Records the WAL's location in the data directory's marker.
-    fn write_marker(&self, data: &Disk, identity: Identity, ids: Vec<u64>) -> Result<(), DiskError> {
+    fn write_marker(
+        &self,
+        data: &Disk,
+        identity: Identity,
+        ids: Vec<u64>,
+    ) -> Result<(), DiskError> {
         // A crash after this write must leave a marker that still matches the WAL directory.
-        assert!(self.id.is_none_or(|id| ids.contains(&id)), "the marker must accept the WAL directory's current id");
-        assert!(self.id.is_some() || self.stage == WalMoveStage::Moving, "a WAL directory without an id cannot be authoritative");
+        assert!(
+            self.id.is_none_or(|id| ids.contains(&id)),
+            "the marker must accept the WAL directory's current id"
+        );
+        assert!(
+            self.id.is_some() || self.stage == WalMoveStage::Moving,
+            "a WAL directory without an id cannot be authoritative"
+        );
         let log = RecordedWalDir { stage: self.stage, ids, dir: self.disk.describe("") };
         MarkerFile { identity, initialized: true, log: Some(log) }.write(data)
     }
 }
 
 /// Verifies that `disk` contains the member's current WAL, and returns the directory's id.
-fn verify_owner(data: &Disk, disk: &Disk, identity: Identity, recorded: &RecordedWalDir) -> Result<u64, OpenError> {
+fn verify_owner(
+    data: &Disk,
+    disk: &Disk,
+    identity: Identity,
+    recorded: &RecordedWalDir,
+) -> Result<u64, OpenError> {
     let found = match WalOwner::read(disk)? {
         Some(owner) if recorded.matches(identity, &owner) => {
             return if is_shared(data, disk, &owner) {
-                Err(OpenError::WalDirShared { dir: disk.describe(""), data: data.describe(""), original: owner.data })
+                Err(OpenError::WalDirShared {
+                    dir: disk.describe(""),
+                    data: data.describe(""),
+                    original: owner.data,
+                })
             } else {
                 Ok(owner.id)
             };
         }
-        Some(owner) if owner.identity == identity => format!("{owner} from an earlier or later run"),
+        Some(owner) if owner.identity == identity => {
+            format!("{owner} from an earlier or later run")
+        }
         Some(owner) => owner.to_string(),
         None => "no WAL".to_owned(),
     };
@@ -205,20 +247,23 @@ fn verify_owner(data: &Disk, disk: &Disk, identity: Identity, recorded: &Recorde
     Err(OpenError::WalMismatch { identity, data, log: recorded.dir.clone(), configured, found })
 }
 
-/// Whether `data` is a copy: a different data directory used this WAL at the last start, still exists, and still refers to it.
+/// Whether `data` is a copy: a different data directory used this WAL at the last start, still
+/// exists, and still refers to it.
 fn is_shared(data: &Disk, disk: &Disk, owner: &WalOwner) -> bool {
     let Some(original) = data.open_other(&owner.data) else { return false };
-    let is_same_dir =
-        |first: &Disk, other: &Disk| first.inode("").is_ok_and(|inode| other.inode("").is_ok_and(|found| found == inode));
+    let is_same_dir = |first: &Disk, other: &Disk| {
+        first.inode("").is_ok_and(|inode| other.inode("").is_ok_and(|found| found == inode))
+    };
     let recorded = MarkerFile::read(&original).ok().flatten().and_then(|marker| marker.log);
     let refers_to_wal = recorded.is_some_and(|recorded| {
-        recorded.matches(owner.identity, owner) && disk.open_other(&recorded.dir).is_some_and(|dir| is_same_dir(&dir, disk))
+        recorded.matches(owner.identity, owner)
+            && disk.open_other(&recorded.dir).is_some_and(|dir| is_same_dir(&dir, disk))
     });
     refers_to_wal && !is_same_dir(&original, data)
 }
 
-/// Fails if the directory contains a WAL or other files that the operator may need. A partial copy from an interrupted move is
-/// accepted if its id is in `own_ids`; that id is returned.
+/// Fails if the directory contains a WAL or other files that the operator may need. A partial copy
+/// from an interrupted move is accepted if its id is in `own_ids`; that id is returned.
 fn ensure_unused(data: &Disk, disk: &Disk, own_ids: &[u64]) -> Result<Option<u64>, OpenError> {
     let owner = WalOwner::read(disk)?;
     if let Some(owner) = owner.as_ref().filter(|owner| !own_ids.contains(&owner.id)) {
@@ -252,13 +297,14 @@ fn inode(disk: &Disk) -> Result<String, DiskError> {
     disk.inode("").map_err(disk_error(disk, DiskOperation::Read, ""))
 }
 
-/// Fails if another directory was mounted over the locked one, because the lock does not protect the new directory.
+/// Fails if another directory was mounted over the locked one, because the lock does not protect
+/// the new directory.
 fn ensure_same_inode(disk: &Disk, locked: &str) -> Result<(), DiskError> {
     if inode(disk)? == locked {
         return Ok(());
     }
-    let reason =
-        "the directory was replaced during startup, possibly by a mount; if the new directory is correct, restart the member";
+    let reason = "the directory was replaced during startup, possibly by a mount; if the new directory is \
+         correct, restart the member";
     Err(disk_error(disk, DiskOperation::Write, "")(io::Error::other(reason)))
 }
 

@@ -1,4 +1,5 @@
-//! Decides at startup whether a corrupt WAL can be repaired. [`LogRepair`] rewrites it, and Raft recovers the lost entries.
+//! Decides at startup whether a corrupt WAL can be repaired. [`LogRepair`] rewrites it, and Raft
+//! recovers the lost entries.
 
 use crate::data::{self, DataError, DataFile, DataFileCacheSizes, DataFileDir};
 use crate::directory::{LockedDir, lock_dirs};
@@ -20,8 +21,9 @@ pub enum WalRepairError {
     #[error("{cause}. Entries may be lost, and no other voter is known to recover them from. {}", replacement(*.identity))]
     NoPeers { cause: String, identity: Identity },
     #[error(
-        "{0} has not yet recovered the entries that its corrupt WAL lost. Start it and let it catch up with a leader, or use \
-         another member. If no member is intact, run `quorate salvage`"
+        "{0} has not yet recovered the entries that its corrupt WAL lost. Start it and let it \
+         catch up with a leader, or use another member. If no member is intact, run `quorate \
+         salvage`"
     )]
     Unfinished(Identity),
     #[error(transparent)]
@@ -33,20 +35,23 @@ pub enum WalRepairError {
 
 fn replacement(identity: Identity) -> String {
     format!(
-        "If other members have a quorum, run `quorate member remove {}` and `quorate member add`, and start this member on \
-         an empty directory. Otherwise run `quorate salvage` or restore a snapshot",
+        "If other members have a quorum, run `quorate member remove {}` and `quorate member add`, \
+         and start this member on an empty directory. Otherwise run `quorate salvage` or restore a \
+         snapshot",
         identity.member()
     )
 }
 
-/// Opens a member with `open`, and repairs its WAL if that fails on corruption. `now` is the wall clock.
+/// Opens a member with `open`, and repairs its WAL if that fails on corruption. `now` is the wall
+/// clock.
 pub fn with_wal_repair(
     dirs: &MemberDirs,
     now: Duration,
     open: impl Fn(MemberDirs) -> Result<OpenOutcome, OpenError>,
 ) -> Result<OpenOutcome, OpenError> {
     // A block that failed while the member ran may be readable now, but must not stay in use.
-    let reported = repair::reported(&dirs.data).into_iter().find(|damage| damage.component == Component::Log);
+    let reported =
+        repair::reported(&dirs.data).into_iter().find(|damage| damage.component == Component::Log);
     let opened = open(dirs.clone()).and_then(|opened| match (&opened, reported) {
         (OpenOutcome::Member(member), Some(damage)) if member.awaited_snapshot.is_none() => {
             Err(WalRepairError::Reported(damage).into())
@@ -67,7 +72,9 @@ fn repair_member(dirs: &MemberDirs, error: OpenError, now: Duration) -> Result<(
     if wal_damage(&error).is_none() {
         return Err(error);
     }
-    let LockedDir::Member(member) = lock_dirs(dirs.clone(), LogOptions::default())? else { return Err(error) };
+    let LockedDir::Member(member) = lock_dirs(dirs.clone(), LogOptions::default())? else {
+        return Err(error);
+    };
     let root = &member.disk;
     let identity = member.identity;
     let machine = match DataFileDir::open(root, identity, DataFileCacheSizes::default())?.load() {
@@ -75,19 +82,23 @@ fn repair_member(dirs: &MemberDirs, error: OpenError, now: Duration) -> Result<(
         loaded => loaded.ok().flatten(),
     };
     let applied = machine.as_ref().map_or(Position::ZERO, StateMachine::applied);
-    let mut members: Vec<_> = machine.iter().flat_map(|machine| machine.members().cloned()).collect();
+    let mut members: Vec<_> =
+        machine.iter().flat_map(|machine| machine.members().cloned()).collect();
     if let Some(newer) = MembershipFile::read(root).filter(|file| file.position > applied) {
         members = newer.members;
     }
     let has_peers = members.iter().any(|peer| peer.id != identity.member().0 && !peer.is_learner);
-    // The repair drops the entries that the data file covers, so every page must be intact, and not only those that loading reads.
+    // The repair drops the entries that the data file covers, so every page must be intact, and not
+    // only those that loading reads.
     let is_corrupt = match machine {
         Some(machine) => has_corrupt_page(machine.values().file())?,
         None => false,
     };
     // A corrupt data file covers nothing. Its own repair follows, and replays the new WAL.
     let covered = if is_corrupt { Position::ZERO } else { applied };
-    let plan = CorruptWal { root, wal: member.wal_location.disk(root), identity, covered, has_peers }.plan(error, now)?;
+    let plan =
+        CorruptWal { root, wal: member.wal_location.disk(root), identity, covered, has_peers }
+            .plan(error, now)?;
     if is_corrupt {
         repair::set_aside(root, data::FILE)?;
     }
@@ -120,7 +131,8 @@ pub struct CorruptWal<'a> {
 }
 
 impl CorruptWal<'_> {
-    /// Repairs the WAL where that is safe. Returns `error`, the failure to open it, if that is not corruption.
+    /// Repairs the WAL where that is safe. Returns `error`, the failure to open it, if that is not
+    /// corruption.
     pub fn repair(self, error: OpenError, now: Duration) -> Result<(), OpenError> {
         Ok(self.plan(error, now)?.execute()?)
     }
@@ -133,7 +145,9 @@ impl CorruptWal<'_> {
         let is_end_lost = matches!(error, OpenError::EntriesLost { .. });
         let plan = match LogRepair::plan(self.wal, identity, self.covered, is_end_lost)? {
             Some(plan) if self.has_peers || plan.lost().is_none() => plan,
-            None if self.has_peers => return Err(WalRepairError::VoteLost { cause, identity }.into()),
+            None if self.has_peers => {
+                return Err(WalRepairError::VoteLost { cause, identity }.into());
+            }
             _ => return Err(WalRepairError::NoPeers { cause, identity }.into()),
         };
         begin_repair(self.root, &damage, now)?;
@@ -153,11 +167,17 @@ fn wal_damage(error: &OpenError) -> Option<Damage> {
         OpenError::Log(RecoveryError::Corrupt { segment, offset }) => {
             (segment.as_str(), format!("invalid data at byte {offset}"))
         }
-        OpenError::Log(RecoveryError::Missing { segment }) => (segment.as_str(), "the file is missing".to_owned()),
-        OpenError::Log(RecoveryError::Disk(error)) if error.operation == DiskOperation::Read && is_unreadable(&error.source) => {
+        OpenError::Log(RecoveryError::Missing { segment }) => {
+            (segment.as_str(), "the file is missing".to_owned())
+        }
+        OpenError::Log(RecoveryError::Disk(error))
+            if error.operation == DiskOperation::Read && is_unreadable(&error.source) =>
+        {
             (error.path.as_str(), error.source.to_string())
         }
-        OpenError::EntriesLost { .. } | OpenError::Gap { .. } | OpenError::UncommittedBase { .. } => ("log", error.to_string()),
+        OpenError::EntriesLost { .. }
+        | OpenError::Gap { .. }
+        | OpenError::UncommittedBase { .. } => ("log", error.to_string()),
         OpenError::WalRepair(WalRepairError::Reported(damage)) => return Some(damage.clone()),
         _ => return None,
     };

@@ -4,15 +4,22 @@ use crate::keys::{apply, command, observable_state};
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
-use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, Restore, Rng, StateMachine, Ticket};
-use etcd_storage::{
-    DataError, DataFileCacheSizes, Machine, OpenError, OpenOutcome, OpenedMemberDir, ReceiveError, open_keyspace,
+use consensus::{
+    Append, Entry, EntryKind, HardState, Persist, Position, Restore, Rng, StateMachine, Ticket,
 };
-use keyspace::{Command, Keyspace, KeyspaceResult, MemoryValues, PageRequest, PutRequest, ReadValues, ValueStore};
+use etcd_storage::{
+    DataError, DataFileCacheSizes, Machine, OpenError, OpenOutcome, OpenedMemberDir, ReceiveError,
+    open_keyspace,
+};
+use keyspace::{
+    Command, Keyspace, KeyspaceResult, MemoryValues, PageRequest, PutRequest, ReadValues,
+    ValueStore,
+};
 use std::collections::BTreeMap;
 
 /// Small enough that most reads miss the cache.
-pub(crate) const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
+pub(crate) const SMALL_CACHES: DataFileCacheSizes =
+    DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
 
 fn blank_or_member(disk: &MemoryDisk) -> Option<OpenedMemberDir> {
     match open_keyspace(disk.disk(), SMALL, SMALL_CACHES) {
@@ -28,16 +35,23 @@ fn reopen(disk: &MemoryDisk) -> OpenedMemberDir {
 
 pub(crate) fn bootstrap(disk: &MemoryDisk) -> Result<OpenedMemberDir, DataError> {
     match open_keyspace(disk.disk(), SMALL, SMALL_CACHES) {
-        Ok(OpenOutcome::Blank(blank)) => blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_CACHES),
+        Ok(OpenOutcome::Blank(blank)) => {
+            blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_CACHES)
+        }
         _ => panic!("expected a blank directory"),
     }
 }
 
-/// Extends the WAL to index `upto` with placeholder entries. The test keeps the real commands itself.
+/// Extends the WAL to index `upto` with placeholder entries. The test keeps the real commands
+/// itself.
 pub(crate) fn log_entries(store: &mut OpenedMemberDir, upto: u64) {
     let after = store.log.last();
     let entries = (after.index + 1..=upto)
-        .map(|index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::from_static(b"x") })
+        .map(|index| Entry {
+            position: Position::new(1, index),
+            kind: EntryKind::Command,
+            data: Bytes::from_static(b"x"),
+        })
         .collect();
     let append = Some(Append { after, entries });
     store.log.write(&[Persist { ticket: Ticket(1), hard_state: None, append }]).unwrap();
@@ -47,7 +61,11 @@ pub(crate) fn log_entries(store: &mut OpenedMemberDir, upto: u64) {
 /// Flushes the pending changes and returns whether they are durable.
 pub(crate) fn flush(machine: &mut Machine) -> bool {
     let flush = machine.flush();
-    let written = machine.values().file().write(&flush).is_ok_and(|durable| durable.position() == flush.applied);
+    let written = machine
+        .values()
+        .file()
+        .write(&flush)
+        .is_ok_and(|durable| durable.position() == flush.applied);
     if written {
         machine.flushed();
     }
@@ -77,15 +95,23 @@ impl Model {
         command
     }
 
-    /// Checks that `machine` matches the model at its applied index, and again after replaying the remaining commands.
+    /// Checks that `machine` matches the model at its applied index, and again after replaying the
+    /// remaining commands.
     fn check<V: ValueStore>(&self, machine: &mut Keyspace<V>, durable_index: u64) {
         let index = machine.applied().index;
-        assert!(index >= durable_index, "recovered index {index} is below durable index {durable_index}");
+        assert!(
+            index >= durable_index,
+            "recovered index {index} is below durable index {durable_index}"
+        );
         assert_eq!(observable_state(machine), self.history[&index], "at index {index}");
         for command in &self.commands[index as usize..] {
             let _ = apply(machine, command.clone());
         }
-        assert_eq!(observable_state(machine), self.history[&(self.commands.len() as u64)], "after replay from index {index}");
+        assert_eq!(
+            observable_state(machine),
+            self.history[&(self.commands.len() as u64)],
+            "after replay from index {index}"
+        );
     }
 }
 
@@ -105,7 +131,10 @@ fn file_backed_keyspace_matches_in_memory_model() {
                 store.machine.sweep(50);
             }
             if step % 7 == 0 {
-                assert_eq!(observable_state(&store.machine), model.history[&model.machine.applied().index]);
+                assert_eq!(
+                    observable_state(&store.machine),
+                    model.history[&model.machine.applied().index]
+                );
             }
             if model.rng.one_in(1, 60) {
                 log_entries(&mut store, model.machine.applied().index);
@@ -142,8 +171,16 @@ fn mixed_flush_sizes_match_model() {
     let store = reopen(&disk);
     assert_eq!(store.machine.status().db_size_in_use, model.status().db_size_in_use);
     for revision in 1..=model.revision() {
-        let range = keyspace::RangeRequest { key: "k".into(), range_end: "l".into(), revision, ..Default::default() };
-        assert_eq!(store.machine.read(keyspace::Query::Range(range.clone())), model.read(keyspace::Query::Range(range)));
+        let range = keyspace::RangeRequest {
+            key: "k".into(),
+            range_end: "l".into(),
+            revision,
+            ..Default::default()
+        };
+        assert_eq!(
+            store.machine.read(keyspace::Query::Range(range.clone())),
+            model.read(keyspace::Query::Range(range))
+        );
     }
 }
 
@@ -251,7 +288,8 @@ fn sector_corruption_is_never_silent() {
             Ok(OpenOutcome::Member(mut store)) => {
                 let responses = observable_state(&store.machine);
                 if let Some(error) = store.machine.values_mut().take_error() {
-                    let is_corruption = matches!(error, DataError::Corrupt { .. } | DataError::Unreadable { .. });
+                    let is_corruption =
+                        matches!(error, DataError::Corrupt { .. } | DataError::Unreadable { .. });
                     assert!(is_corruption, "sector {sector}: {error}");
                     detected_on_read += 1;
                 } else {
@@ -261,7 +299,10 @@ fn sector_corruption_is_never_silent() {
             }
         }
     }
-    println!("{detected_at_open} detected at startup, {detected_on_read} detected on read, {harmless} harmless");
+    println!(
+        "{detected_at_open} detected at startup, {detected_on_read} detected on read, {harmless} \
+         harmless"
+    );
     assert!(detected_on_read > 0, "startup must not read every page");
     assert!(detected_at_open + detected_on_read > 200);
 }
@@ -289,10 +330,14 @@ fn snapshot_stream_round_trips() {
             chunks.push(chunk);
         }
         assert_eq!(chunks.iter().map(|chunk| chunk.len() as u64).sum::<u64>(), announced);
-        let mut restored = Keyspace::<MemoryValues>::restore(&mut chunks.clone().into_iter()).unwrap();
+        let mut restored =
+            Keyspace::<MemoryValues>::restore(&mut chunks.clone().into_iter()).unwrap();
         model.check(&mut restored, at.index);
         let sealed = store.data_file_dir.receive("from-2", &mut chunks.into_iter()).unwrap();
-        assert_eq!((sealed.position(), observable_state(sealed.machine())), (at, model.history[&at.index].clone()));
+        assert_eq!(
+            (sealed.position(), observable_state(sealed.machine())),
+            (at, model.history[&at.index].clone())
+        );
         sealed.discard().unwrap();
     }
     assert_eq!(disk.files("data").len(), 1);
@@ -324,7 +369,8 @@ fn snapshot_install_is_crash_atomic() {
         }
         assert!(flush(&mut store.machine));
         disk.crash_after(operations);
-        let installed = match store.data_file_dir.receive("from-2", &mut chunks.clone().into_iter()) {
+        let installed = match store.data_file_dir.receive("from-2", &mut chunks.clone().into_iter())
+        {
             Ok(sealed) => sealed.install(&mut store.log).is_ok(),
             Err(ReceiveError::Data(_)) => false,
             Err(error) => panic!("{error}"),
@@ -389,7 +435,8 @@ fn wal_missing_applied_entries_is_rejected() {
     drop(store);
     let data = disk.bytes("data/keyspace.data");
     older.corrupt("data/keyspace.data", |bytes| *bytes = data);
-    let error = open_keyspace(older.after_crash().disk(), SMALL, SMALL_CACHES).map(|_| ()).unwrap_err();
+    let error =
+        open_keyspace(older.after_crash().disk(), SMALL, SMALL_CACHES).map(|_| ()).unwrap_err();
     assert!(matches!(error, OpenError::EntriesLost { last: 20, data: 50 }), "{error}");
     // A received snapshot may be ahead of the WAL, but only until the next flush.
     let mut store = reopen(&disk);
@@ -403,7 +450,8 @@ fn wal_missing_applied_entries_is_rejected() {
     assert!(flush(&mut machine));
     let data = disk.bytes("data/keyspace.data");
     before.corrupt("data/keyspace.data", |bytes| *bytes = data);
-    let error = open_keyspace(before.after_crash().disk(), SMALL, SMALL_CACHES).map(|_| ()).unwrap_err();
+    let error =
+        open_keyspace(before.after_crash().disk(), SMALL, SMALL_CACHES).map(|_| ()).unwrap_err();
     assert!(matches!(error, OpenError::EntriesLost { last: 60, data: 150 }), "{error}");
 }
 
@@ -416,7 +464,8 @@ fn member_creation_is_crash_atomic() {
             panic!("expected a blank directory")
         };
         disk.crash_after(operations);
-        let created = blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_CACHES).is_ok();
+        let created =
+            blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_CACHES).is_ok();
         for _ in 0..5 {
             let after = disk.after_power_failure(&mut rng);
             if blank_or_member(&after).is_none() {

@@ -5,7 +5,9 @@ use crate::keys::apply;
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use consensus::{HardState, NodeId, Persist, Position, Rng, StateMachine, Ticket};
-use etcd_storage::{MembershipFile, OpenError, OpenOutcome, OpenedMemberDir, RepairContext, open_and_repair};
+use etcd_storage::{
+    MembershipFile, OpenError, OpenOutcome, OpenedMemberDir, RepairContext, open_and_repair,
+};
 use keyspace::{Command, Member, PutRequest};
 use std::time::Duration;
 use storage::repair::{self, Component, Damage};
@@ -18,7 +20,11 @@ const LAST: u64 = 10;
 fn applied_up_to(disk: &MemoryDisk, index: u64) -> OpenedMemberDir {
     let mut store = bootstrap(disk).unwrap();
     for _ in 0..index {
-        apply(&mut store.machine, Command::Put(PutRequest { key: "key".into(), ..PutRequest::default() })).unwrap();
+        apply(
+            &mut store.machine,
+            Command::Put(PutRequest { key: "key".into(), ..PutRequest::default() }),
+        )
+        .unwrap();
     }
     assert!(flush(&mut store.machine));
     store
@@ -28,7 +34,10 @@ fn applied_up_to(disk: &MemoryDisk, index: u64) -> OpenedMemberDir {
 fn member(is_compacted: bool) -> MemoryDisk {
     let disk = MemoryDisk::new();
     let mut store = applied_up_to(&disk, BASE + 1);
-    store.log.write(&[Persist { ticket: Ticket(1), hard_state: Some(VOTE), append: None }]).unwrap();
+    store
+        .log
+        .write(&[Persist { ticket: Ticket(1), hard_state: Some(VOTE), append: None }])
+        .unwrap();
     store.log.sync().unwrap();
     if is_compacted {
         store.log.reset_to(Position::new(1, BASE)).unwrap();
@@ -39,26 +48,48 @@ fn member(is_compacted: bool) -> MemoryDisk {
 
 fn open(disk: &MemoryDisk) -> Result<OpenedMemberDir, OpenError> {
     let context = RepairContext { now: Duration::ZERO, has_configured_peers: true };
-    let OpenOutcome::Member(store) = open_and_repair(disk.disk(), SMALL, SMALL_CACHES, context)? else { panic!("no member") };
+    let OpenOutcome::Member(store) = open_and_repair(disk.disk(), SMALL, SMALL_CACHES, context)?
+    else {
+        panic!("no member")
+    };
     Ok(*store)
 }
 
-/// Opens the member, and offers it a snapshot at `index` if it awaits one. Returns `None` if the disk fails.
+/// Opens the member, and offers it a snapshot at `index` if it awaits one. Returns `None` if the
+/// disk fails.
 fn repair_with(disk: &MemoryDisk, index: u64) -> Option<bool> {
     let store = open(disk).ok()?;
     let Some(awaited) = &store.awaited_snapshot else { return Some(true) };
-    let mut stream = applied_up_to(&MemoryDisk::new(), index).machine.values().file().stream().unwrap();
-    awaited.install(store.data_file_dir.receive("peer", &mut std::iter::from_fn(|| stream.next_chunk(100).unwrap())).ok()?).ok()
+    let mut stream =
+        applied_up_to(&MemoryDisk::new(), index).machine.values().file().stream().unwrap();
+    awaited
+        .install(
+            store
+                .data_file_dir
+                .receive("peer", &mut std::iter::from_fn(|| stream.next_chunk(100).unwrap()))
+                .ok()?,
+        )
+        .ok()
 }
 
 fn report(disk: &MemoryDisk) {
-    repair::report(&disk.disk(), &Damage::new(Component::DataFile, FILE, "found by a read"), Duration::ZERO).unwrap();
+    repair::report(
+        &disk.disk(),
+        &Damage::new(Component::DataFile, FILE, "found by a read"),
+        Duration::ZERO,
+    )
+    .unwrap();
 }
 
 fn only_member(index: u64) -> MembershipFile {
     let peer_urls = vec!["http://a:1".to_owned(), "http://b:1".to_owned()];
-    let member = Member { id: IDENTITY.member().0, name: "a b".to_owned(), peer_urls, ..Member::default() };
-    MembershipFile { position: Position::new(1, index), members: vec![member], removed: vec![index] }
+    let member =
+        Member { id: IDENTITY.member().0, name: "a b".to_owned(), peer_urls, ..Member::default() };
+    MembershipFile {
+        position: Position::new(1, index),
+        members: vec![member],
+        removed: vec![index],
+    }
 }
 
 #[test]
@@ -89,7 +120,10 @@ fn repair_resumes_after_a_power_failure_at_any_operation() {
             let store = open(&disk).unwrap();
             assert_eq!((store.machine.applied().index, store.recovered.last), (applied, LAST));
             assert_eq!(store.recovered.hard_state.vote, VOTE.vote);
-            assert!(disk.bytes("data/corrupt-1-keyspace.data.bad")[..512] == original.bytes(FILE)[..512]);
+            assert!(
+                disk.bytes("data/corrupt-1-keyspace.data.bad")[..512]
+                    == original.bytes(FILE)[..512]
+            );
             if is_complete {
                 break;
             }
@@ -165,7 +199,11 @@ fn outdated_first_sector_is_corruption_or_harmless() {
         for round in 0..12 {
             sectors.push(disk.bytes(FILE)[..512].to_vec());
             for key in 0..[1, 30, 5][round % 3] {
-                let put = PutRequest { key: format!("key{key}").into(), value: vec![1; 300].into(), ..PutRequest::default() };
+                let put = PutRequest {
+                    key: format!("key{key}").into(),
+                    value: vec![1; 300].into(),
+                    ..PutRequest::default()
+                };
                 apply(&mut store.machine, Command::Put(put)).unwrap();
             }
             assert!(flush(&mut store.machine));
@@ -186,10 +224,17 @@ fn wal_repair_drops_no_entry_that_a_corrupt_data_file_should_cover() {
     let mut store = bootstrap(&disk).unwrap();
     for number in 0..1_000 {
         let value = format!("<value {number}>").repeat(20).into();
-        apply(&mut store.machine, Command::Put(PutRequest { key: "key".into(), value, ..PutRequest::default() })).unwrap();
+        apply(
+            &mut store.machine,
+            Command::Put(PutRequest { key: "key".into(), value, ..PutRequest::default() }),
+        )
+        .unwrap();
     }
     assert!(flush(&mut store.machine));
-    store.log.write(&[Persist { ticket: Ticket(1), hard_state: Some(VOTE), append: None }]).unwrap();
+    store
+        .log
+        .write(&[Persist { ticket: Ticket(1), hard_state: Some(VOTE), append: None }])
+        .unwrap();
     (1..=10).for_each(|batch| log_entries(&mut store, batch * 100));
     only_member(1).update(&disk.disk()).unwrap();
     store.log.close().unwrap();

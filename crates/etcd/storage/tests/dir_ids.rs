@@ -36,7 +36,10 @@ fn save_is_crash_atomic() {
         let saved = file.save(&after).is_ok();
         for seed in 0..20 {
             let recovered = open(&disk.after_power_failure(&mut Rng::new(seed)), 0xd).unwrap();
-            assert!(recovered == after || !saved && recovered == before, "after {operation} operations: {recovered}");
+            assert!(
+                recovered == after || !saved && recovered == before,
+                "after {operation} operations: {recovered}"
+            );
         }
         if saved {
             break;

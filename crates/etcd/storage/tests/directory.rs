@@ -10,7 +10,11 @@ use journal::Journal;
 const HARD_STATE: HardState = HardState { epoch: 1, current: 0, vote: None, committed: 0 };
 
 fn entry(index: u64) -> Entry {
-    Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::from(format!("entry {index}")) }
+    Entry {
+        position: Position::new(1, index),
+        kind: EntryKind::Command,
+        data: Bytes::from(format!("entry {index}")),
+    }
 }
 
 fn open(disk: &MemoryDisk) -> Result<OpenOutcome, OpenError> {
@@ -19,7 +23,14 @@ fn open(disk: &MemoryDisk) -> Result<OpenOutcome, OpenError> {
 
 fn member(disk: &MemoryDisk) -> OpenedMemberDir {
     let Ok(OpenOutcome::Blank(blank)) = open(disk) else { panic!("expected a blank directory") };
-    blank.create_keyspace(IDENTITY, HARD_STATE, vec![entry(1), entry(2)], DataFileCacheSizes::default()).unwrap()
+    blank
+        .create_keyspace(
+            IDENTITY,
+            HARD_STATE,
+            vec![entry(1), entry(2)],
+            DataFileCacheSizes::default(),
+        )
+        .unwrap()
 }
 
 fn reopen(disk: &MemoryDisk) -> OpenedMemberDir {
@@ -39,7 +50,10 @@ fn initial_state_survives_power_failure() {
     let disk = MemoryDisk::new();
     let created = member(&disk);
     let recovered = created.recovered.clone();
-    assert_eq!((recovered.hard_state, recovered.last, &recovered.terms[..]), (HARD_STATE, 2, &[(1, 1)][..]));
+    assert_eq!(
+        (recovered.hard_state, recovered.last, &recovered.terms[..]),
+        (HARD_STATE, 2, &[(1, 1)][..])
+    );
     drop(created);
     let store = reopen(&disk.after_power_failure(&mut Rng::new(1)));
     assert_eq!((store.identity, store.recovered), (IDENTITY, recovered));
@@ -58,7 +72,10 @@ fn data_dir_lock_is_exclusive() {
 #[test]
 fn foreign_data_is_rejected_and_unmodified() {
     for (paths, expected) in [
-        (&["member/snap/db", "member/wal/0.wal"][..], "contains Go etcd data, which Quorate cannot read yet"),
+        (
+            &["member/snap/db", "member/wal/0.wal"][..],
+            "contains Go etcd data, which Quorate cannot read yet",
+        ),
         (&["version-2/log.1"][..], "contains ZooKeeper data, which Quorate cannot read yet"),
         (
             &["log/0000000000000001.log"][..],
@@ -67,7 +84,11 @@ fn foreign_data_is_rejected_and_unmodified() {
     ] {
         let disk = MemoryDisk::new();
         for path in paths {
-            storage::FileSystem::create_dir(&disk, path.rsplit_once('/').map_or("", |(dir, _)| dir)).unwrap();
+            storage::FileSystem::create_dir(
+                &disk,
+                path.rsplit_once('/').map_or("", |(dir, _)| dir),
+            )
+            .unwrap();
             disk.put(path, b"theirs");
         }
         let error = open_error(&disk).to_string();
@@ -97,7 +118,10 @@ fn corrupt_or_newer_marker_is_rejected() {
     for byte in 0..original.len() {
         disk.corrupt("quorate", |bytes| bytes[byte] ^= 1);
         let error = open_error(&disk);
-        assert!(matches!(error, OpenError::BadMarker { .. } | OpenError::Version { .. }), "{error}");
+        assert!(
+            matches!(error, OpenError::BadMarker { .. } | OpenError::Version { .. }),
+            "{error}"
+        );
         disk.corrupt("quorate", |bytes| bytes[byte] ^= 1);
     }
     disk.put("quorate", b"quorate data folder, format 4\nwho knows\n");
@@ -111,7 +135,9 @@ fn journal_tail_survives_rotation_and_torn_lines() {
     assert!(Journal::tail(&disk.disk(), 5).unwrap().is_empty());
     let mut journal = Journal::open(&disk.disk()).unwrap();
     for number in 0..20_000 {
-        journal.append("2026-12-18T16:49:07Z", &format!("stood for election:\nno heartbeat {number}")).unwrap();
+        journal
+            .append("2026-12-18T16:49:07Z", &format!("stood for election:\nno heartbeat {number}"))
+            .unwrap();
     }
     let kept: usize = ["journal", "journal.old"].map(|path| disk.bytes(path).len()).iter().sum();
     assert!(kept < 1_100 << 10, "{kept} bytes");
@@ -120,7 +146,10 @@ fn journal_tail_survives_rotation_and_torn_lines() {
     journal.append("2026-12-18T16:49:08Z", "refused 2").unwrap();
     let lines = Journal::tail(&disk.disk(), 5_000).unwrap();
     assert_eq!(lines.len(), 5_000);
-    assert_eq!((&lines[4_999].time[..], &lines[4_999].text[..]), ("2026-12-18T16:49:08Z", "refused 2"));
+    assert_eq!(
+        (&lines[4_999].time[..], &lines[4_999].text[..]),
+        ("2026-12-18T16:49:08Z", "refused 2")
+    );
     assert_eq!(lines[4_997].text, "stood for election: no heartbeat 19998");
 }
 
@@ -132,7 +161,9 @@ fn journal_sync_covers_rotated_file() {
     let mut lines = 0;
     let mut rotated = false;
     while !rotated {
-        journal.append("2026-12-18T16:49:07Z", &format!("stood for election: no heartbeat {lines}")).unwrap();
+        journal
+            .append("2026-12-18T16:49:07Z", &format!("stood for election: no heartbeat {lines}"))
+            .unwrap();
         lines += 1;
         rotated = disk.files("").contains(&"journal.old".to_owned());
     }
@@ -145,13 +176,22 @@ fn journal_sync_covers_rotated_file() {
 fn journal_repeats_header_and_deduplicates_startup_failures() {
     let disk = MemoryDisk::new();
     storage::FileSystem::create_dir(&disk, "").unwrap();
-    let record_failure = |text| Journal::append_offline(&disk.disk(), "2026-12-18T16:49:09Z", text).unwrap();
+    let record_failure =
+        |text| Journal::append_offline(&disk.disk(), "2026-12-18T16:49:09Z", text).unwrap();
     record_failure("m1 did not start");
-    assert!(Journal::tail(&disk.disk(), 5).unwrap().is_empty(), "no journal is created in an unused directory");
+    assert!(
+        Journal::tail(&disk.disk(), 5).unwrap().is_empty(),
+        "no journal is created in an unused directory"
+    );
     let mut journal = Journal::open(&disk.disk()).unwrap();
     journal.append_header("2026-12-18T16:49:07Z", "m1 began").unwrap();
     for number in 0..20_000 {
-        journal.append("2026-12-18T16:49:08Z", &format!("m1 stood for election: no heartbeat {number}")).unwrap();
+        journal
+            .append(
+                "2026-12-18T16:49:08Z",
+                &format!("m1 stood for election: no heartbeat {number}"),
+            )
+            .unwrap();
     }
     drop(journal);
     for path in ["journal", "journal.old"] {

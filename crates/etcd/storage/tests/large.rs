@@ -1,5 +1,5 @@
-//! Measures how long large queries and commands block a member's event loop, on a real data file. Ignored by default; run it
-//! with:
+//! Measures how long large queries and commands block a member's event loop, on a real data file.
+//! Ignored by default; run it with:
 //!
 //! ```text
 //!   cargo test -p etcd-storage --test storage -- --ignored --nocapture large::
@@ -42,11 +42,14 @@ fn flush(machine: &mut Machine) {
 #[ignore = "writes 1 GB and prints timings"]
 fn large_queries_and_commands() {
     let dir = std::env::temp_dir().join(format!("quorate-large-{}", std::process::id()));
-    let Ok(OpenOutcome::Blank(blank)) = open_keyspace(Disk::real(&dir), LogOptions::default(), DataFileCacheSizes::default())
+    let Ok(OpenOutcome::Blank(blank)) =
+        open_keyspace(Disk::real(&dir), LogOptions::default(), DataFileCacheSizes::default())
     else {
         panic!("expected a blank directory")
     };
-    let mut store = blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
+    let mut store = blank
+        .create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default())
+        .unwrap();
     let machine = &mut store.machine;
     for number in 0..KEYS {
         let key = Bytes::from(format!("/registry/things/{:08}", number * 7_919 % KEYS));
@@ -58,17 +61,23 @@ fn large_queries_and_commands() {
     }
     let key = Bytes::from_static(b"/registry/");
     let range_end = Bytes::from_static(b"/registry0");
-    let all = RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };
+    let all =
+        RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };
 
-    let counted = timed("count", || read(machine, RangeRequest { count_only: true, ..all.clone() }));
+    let counted =
+        timed("count", || read(machine, RangeRequest { count_only: true, ..all.clone() }));
     assert_eq!(counted.count, KEYS as i64);
-    let keys = timed("keys only", || read(machine, RangeRequest { keys_only: true, ..all.clone() }));
+    let keys =
+        timed("keys only", || read(machine, RangeRequest { keys_only: true, ..all.clone() }));
     assert_eq!(keys.kvs.len(), KEYS);
     timed("all keys in pages of 1,000", || {
         let mut from = key.clone();
         let mut found = 0;
         loop {
-            let page = read(machine, RangeRequest { key: from, keys_only: true, limit: PAGE, ..all.clone() });
+            let page = read(
+                machine,
+                RangeRequest { key: from, keys_only: true, limit: PAGE, ..all.clone() },
+            );
             found += page.kvs.len();
             assert_eq!(page.count as usize, KEYS - found + page.kvs.len());
             if !page.more {

@@ -19,7 +19,11 @@ fn value(key: usize, bytes: usize) -> Vec<u8> {
 }
 
 fn put(store: &mut OpenedMemberDir, key: usize, bytes: usize) {
-    let put = PutRequest { key: format!("/pods/{key:08}").into(), value: value(key, bytes).into(), ..PutRequest::default() };
+    let put = PutRequest {
+        key: format!("/pods/{key:08}").into(),
+        value: value(key, bytes).into(),
+        ..PutRequest::default()
+    };
     apply(&mut store.machine, Command::Put(put)).unwrap();
 }
 
@@ -48,8 +52,15 @@ fn written_bytes(disk: &MemoryDisk) -> usize {
 
 #[test]
 fn values_of_equal_size_fill_their_leaves() {
-    for (size, percent_max) in [(1_000, 126), (2_100, 117), (4_000, 108), (4_200, 117), (6_000, 114), (9_000, 110), (17_000, 117)]
-    {
+    for (size, percent_max) in [
+        (1_000, 126),
+        (2_100, 117),
+        (4_000, 108),
+        (4_200, 117),
+        (6_000, 114),
+        (9_000, 110),
+        (17_000, 117),
+    ] {
         let disk = MemoryDisk::new();
         let mut store = open(&disk.disk());
         let total = fill(&mut store, || size);
@@ -94,7 +105,10 @@ fn with_scattered_deletions(disk: &MemoryDisk, keys: usize) -> OpenedMemberDir {
     (0..keys).for_each(|key| put(&mut store, key, 17_000));
     flush(&mut store);
     for key in (3..keys).step_by(7) {
-        let delete = DeleteRangeRequest { key: format!("/pods/{key:08}").into(), ..DeleteRangeRequest::default() };
+        let delete = DeleteRangeRequest {
+            key: format!("/pods/{key:08}").into(),
+            ..DeleteRangeRequest::default()
+        };
         apply(&mut store.machine, Command::DeleteRange(delete)).unwrap();
     }
     store
@@ -109,7 +123,11 @@ fn scattered_compaction_reuses_its_space() {
 
     compact(&mut store);
     assert_eq!(store.machine.values().unwritten_bytes(), 0);
-    assert!(written_bytes(&disk) < before * 3 / 2, "the file grew from {before} to {} bytes", written_bytes(&disk));
+    assert!(
+        written_bytes(&disk) < before * 3 / 2,
+        "the file grew from {before} to {} bytes",
+        written_bytes(&disk)
+    );
 }
 
 #[test]
@@ -142,7 +160,11 @@ fn packed_leaves_survive_power_failure_at_any_point() {
 
         (0..7).for_each(|key| put(&mut store, 2 * key, 9_000));
         let revision = store.machine.revision();
-        apply(&mut store.machine, Command::Compact(keyspace::CompactRequest { revision, physical: false })).unwrap();
+        apply(
+            &mut store.machine,
+            Command::Compact(keyspace::CompactRequest { revision, physical: false }),
+        )
+        .unwrap();
         while store.machine.sweep(1_000) {}
         log_entries(&mut store, 30);
         let after = observable_state(&store.machine);
@@ -150,8 +172,12 @@ fn packed_leaves_survive_power_failure_at_any_point() {
         disk.crash_after(operations);
         let is_durable = crate::data::flush(&mut store.machine);
         for _ in 0..4 {
-            let recovered = observable_state(&open(&disk.after_power_failure(&mut rng).disk()).machine);
-            assert!(recovered == after || (!is_durable && recovered == before), "after {operations} operations");
+            let recovered =
+                observable_state(&open(&disk.after_power_failure(&mut rng).disk()).machine);
+            assert!(
+                recovered == after || (!is_durable && recovered == before),
+                "after {operations} operations"
+            );
         }
         if is_durable {
             return;
@@ -174,7 +200,8 @@ fn search_recovers_the_other_rows_of_a_corrupt_leaf() {
     bytes.chunks_mut(PAGE).find(|page| **page == value(3, PAGE)).unwrap().fill(7);
     std::fs::write(layout.data_file(), bytes).unwrap();
 
-    let mut survey = SurveyedDirs::open(&layout, None, Disk::real).unwrap().unwrap().data_file.unwrap();
+    let mut survey =
+        SurveyedDirs::open(&layout, None, Disk::real).unwrap().unwrap().data_file.unwrap();
     let commit = survey.last_commit().unwrap();
     assert!(survey.verify().is_some());
     assert_eq!(survey.changes(&commit, |at, _| panic!("{at} is in another leaf")).len(), 1);

@@ -8,7 +8,8 @@ use std::path::PathBuf;
 use storage::{Disk, DurablePosition, Identity, Log, LogOptions};
 
 const IDENTITY: Identity = Identity(*b"cluster1member01");
-const OPTIONS: LogOptions = LogOptions { segment_bytes: 8 << 10, preallocate_bytes: 4 << 10, record_bytes: 1 << 10 };
+const OPTIONS: LogOptions =
+    LogOptions { segment_bytes: 8 << 10, preallocate_bytes: 4 << 10, record_bytes: 1 << 10 };
 
 /// A temporary directory, removed on drop.
 struct TestDir(PathBuf);
@@ -57,7 +58,9 @@ fn reopen(disk: Disk) -> OpenedMemberDir {
 fn run_lifecycle(disk: impl Fn() -> Disk, loses_unsynced: bool) {
     let Ok(OpenOutcome::Blank(blank)) = open(disk()) else { panic!("expected a blank directory") };
     assert!(matches!(open(disk()), Err(OpenError::InUse { .. })));
-    let mut store = blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
+    let mut store = blank
+        .create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default())
+        .unwrap();
     write(&mut store.log, 1..=200);
     store.log.sync().unwrap();
     store.journal.append("2026-12-18T16:49:07Z", "led").unwrap();
@@ -93,10 +96,12 @@ fn wal_recovers_from_interrupted_preallocation() {
     let dir = TestDir::new("zeros");
     let disk = Disk::real(&dir.0);
     let options = LogOptions { preallocate_bytes: 100 << 10, ..LogOptions::default() };
-    let mut log = Log::create(&disk, options, IDENTITY, Position::ZERO, HardState::default()).unwrap();
+    let mut log =
+        Log::create(&disk, options, IDENTITY, Position::ZERO, HardState::default()).unwrap();
     write(&mut log, 1..=10);
     log.close().unwrap();
-    let segment = std::fs::File::options().write(true).open(dir.0.join("log/0000000000000001.log")).unwrap();
+    let segment =
+        std::fs::File::options().write(true).open(dir.0.join("log/0000000000000001.log")).unwrap();
     assert_eq!(segment.metadata().unwrap().len(), options.preallocate_bytes);
     segment.set_len(32 << 10).unwrap();
     let mut log = Log::open(&disk, options, IDENTITY).unwrap();

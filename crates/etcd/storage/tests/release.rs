@@ -3,26 +3,36 @@
 use crate::keys::{apply, observable_state};
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
-use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, Rng, StateMachine, Ticket};
+use consensus::{
+    Append, Entry, EntryKind, HardState, Persist, Position, Rng, StateMachine, Ticket,
+};
 use etcd_storage::{DataError, DataFileCacheSizes, OpenOutcome, OpenedMemberDir, open_keyspace};
 use keyspace::{Command, CompactRequest, PutRequest, Query, RangeRequest, ValueStore};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use storage::Disk;
 
-const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 256 << 10, memory_bytes: 0 };
+const SMALL_CACHES: DataFileCacheSizes =
+    DataFileCacheSizes { cache_bytes: 256 << 10, memory_bytes: 0 };
 
 pub(crate) fn open(disk: &Disk) -> OpenedMemberDir {
     match open_keyspace(disk.clone(), SMALL, SMALL_CACHES).unwrap() {
-        OpenOutcome::Blank(blank) => blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_CACHES).unwrap(),
+        OpenOutcome::Blank(blank) => {
+            blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_CACHES).unwrap()
+        }
         OpenOutcome::Member(store) => *store,
     }
 }
 
 pub(crate) fn flush(store: &mut OpenedMemberDir) {
     let after = store.log.last();
-    let entry = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: "x".into() };
-    let entries: Vec<Entry> = (after.index + 1..=store.machine.applied().index).map(entry).collect();
+    let entry = |index| Entry {
+        position: Position::new(1, index),
+        kind: EntryKind::Command,
+        data: "x".into(),
+    };
+    let entries: Vec<Entry> =
+        (after.index + 1..=store.machine.applied().index).map(entry).collect();
     let append = (!entries.is_empty()).then_some(Append { after, entries });
     store.log.write(&[Persist { ticket: Ticket(1), hard_state: None, append }]).unwrap();
     store.log.sync().unwrap();
@@ -37,8 +47,15 @@ pub(crate) fn fill(store: &mut OpenedMemberDir, rng: &mut Rng, puts: u64) {
         let key = if rng.one_in(1, 50) { rng.next_u64() } else { rng.below(5) };
         // All-zero values resemble filler blocks.
         let value = vec![rng.below(2) as u8; 1 + rng.below(20_000) as usize].into();
-        apply(&mut store.machine, Command::Put(PutRequest { key: key.to_string().into(), value, ..PutRequest::default() }))
-            .unwrap();
+        apply(
+            &mut store.machine,
+            Command::Put(PutRequest {
+                key: key.to_string().into(),
+                value,
+                ..PutRequest::default()
+            }),
+        )
+        .unwrap();
         if number % 400 == 0 || number == puts {
             flush(store);
         }
@@ -54,7 +71,8 @@ pub(crate) fn compact(store: &mut OpenedMemberDir) {
 
 pub(crate) fn compact_until_first_flush(store: &mut OpenedMemberDir) {
     let revision = store.machine.revision();
-    apply(&mut store.machine, Command::Compact(CompactRequest { revision, physical: false })).unwrap();
+    apply(&mut store.machine, Command::Compact(CompactRequest { revision, physical: false }))
+        .unwrap();
     while store.machine.sweep(1_000) {}
     flush(store);
 }
@@ -67,7 +85,9 @@ pub(crate) fn release(store: &OpenedMemberDir) -> u64 {
 fn try_release(store: &OpenedMemberDir) -> Result<io::Result<u64>, DataError> {
     let file = store.machine.values().file();
     file.find_free_space(&mut || false)?;
-    Ok(std::iter::repeat_with(|| file.punch_hole(1 << 30)).take_while(|hole| !matches!(hole, Ok(0))).sum())
+    Ok(std::iter::repeat_with(|| file.punch_hole(1 << 30))
+        .take_while(|hole| !matches!(hole, Ok(0)))
+        .sum())
 }
 
 #[test]
@@ -86,7 +106,11 @@ fn disk_usage_shrinks_after_compaction() {
         let before = file().blocks();
         let expected = observable_state(&store.machine);
         release(&store);
-        assert!(file().blocks() < before / 5, "round {round}: {} of {before} blocks", file().blocks());
+        assert!(
+            file().blocks() < before / 5,
+            "round {round}: {} of {before} blocks",
+            file().blocks()
+        );
         assert!(release(&store) < 1 << 20, "round {round}: existing holes were punched again");
         assert!(file().len() < 300 << 20, "round {round}: {}", file().len());
         drop(store);
@@ -115,14 +139,22 @@ fn reused_pages_are_not_punched() {
     }
     assert!(holes > 10, "{holes}");
     let expected = observable_state(&store.machine);
-    assert_eq!(observable_state(&open(&disk.after_power_failure(&mut rng).disk()).machine), expected);
+    assert_eq!(
+        observable_state(&open(&disk.after_power_failure(&mut rng).disk()).machine),
+        expected
+    );
 }
 
 #[test]
 fn pinned_pages_are_not_punched() {
     let mut store = open(&MemoryDisk::new().disk());
     fill(&mut store, &mut Rng::new(2), 300);
-    let old = Query::Range(RangeRequest { key: "0".into(), range_end: "\0".into(), revision: 150, ..RangeRequest::default() });
+    let old = Query::Range(RangeRequest {
+        key: "0".into(),
+        range_end: "\0".into(),
+        revision: 150,
+        ..RangeRequest::default()
+    });
     let view = store.machine.read_view();
     let expected = store.machine.read(old.clone());
     compact(&mut store);
@@ -180,15 +212,24 @@ fn failed_write_is_not_reported_as_failed_punch() {
 #[test]
 fn releasing_trailing_space_is_crash_safe() {
     const MARK: u8 = 0xab;
-    let marked = |disk: &MemoryDisk| disk.bytes("data/keyspace.data").chunks(4096).filter(|page| **page == [MARK; 4096]).count();
+    let marked = |disk: &MemoryDisk| {
+        disk.bytes("data/keyspace.data").chunks(4096).filter(|page| **page == [MARK; 4096]).count()
+    };
     for operations in 0.. {
         let disk = MemoryDisk::new();
         let mut rng = Rng::new(operations);
         let mut store = open(&disk.disk());
         fill(&mut store, &mut Rng::new(5), 20);
         for value in std::iter::repeat_n(vec![MARK; 250_000], 24).chain([Vec::new()]) {
-            apply(&mut store.machine, Command::Put(PutRequest { key: "k".into(), value: value.into(), ..PutRequest::default() }))
-                .unwrap();
+            apply(
+                &mut store.machine,
+                Command::Put(PutRequest {
+                    key: "k".into(),
+                    value: value.into(),
+                    ..PutRequest::default()
+                }),
+            )
+            .unwrap();
         }
         flush(&mut store);
         compact(&mut store);
@@ -203,9 +244,17 @@ fn releasing_trailing_space_is_crash_safe() {
         assert_eq!(observable_state(&reopened.machine), expected, "after {operations} operations");
         fill(&mut reopened, &mut rng, 100);
         let expected = observable_state(&reopened.machine);
-        assert_eq!(observable_state(&open(&restarted.after_crash().disk()).machine), expected, "after {operations} operations");
+        assert_eq!(
+            observable_state(&open(&restarted.after_crash().disk()).machine),
+            expected,
+            "after {operations} operations"
+        );
         if matches!(released, Ok(Ok(_))) {
-            assert!(before > 1_000 && marked(&disk) < before / 4, "{} of {before} pages are left", marked(&disk));
+            assert!(
+                before > 1_000 && marked(&disk) < before / 4,
+                "{} of {before} pages are left",
+                marked(&disk)
+            );
             return;
         }
     }

@@ -64,7 +64,12 @@ fn superblock_and_checksums_are_rewritten_from_memory() {
         assert_eq!(scrub(file, 0).unwrap(), None);
     }
     for length in [8 * PAGE, 0] {
-        std::fs::File::options().write(true).open(dir.path().join(FILE)).unwrap().set_len(length).unwrap();
+        std::fs::File::options()
+            .write(true)
+            .open(dir.path().join(FILE))
+            .unwrap()
+            .set_len(length)
+            .unwrap();
         assert!(matches!(scrub(file, 0), Err(ScrubError::Damaged(_))));
     }
     disk.remove(FILE).unwrap();
@@ -146,7 +151,8 @@ impl DiskFile for Decayed<File> {
 #[test]
 fn pages_that_are_intact_in_the_cache_are_written_back() {
     let is_decayed = Arc::new(AtomicBool::new(false));
-    let mut store = open(&Disk::new(Decayed(crate::memory::MemoryDisk::new().disk(), is_decayed.clone())));
+    let mut store =
+        open(&Disk::new(Decayed(crate::memory::MemoryDisk::new().disk(), is_decayed.clone())));
     fill(&mut store, &mut Rng::new(1), 100);
     let file = store.machine.values().file();
     let decay = |_| {

@@ -4,16 +4,22 @@ use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, HardState, NodeId, Persist, Position, Rng, Ticket};
-use etcd_storage::{ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir, open_keyspace};
+use etcd_storage::{
+    ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir,
+    open_keyspace,
+};
 use std::cell::Cell;
 use std::io;
 use storage::FileSystem;
 use storage::{Disk, Identity};
 
-const CACHE_SIZES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
-const HARD_STATE: HardState = HardState { epoch: 3, current: 0, vote: Some(NodeId(2)), committed: 0 };
+const CACHE_SIZES: DataFileCacheSizes =
+    DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
+const HARD_STATE: HardState =
+    HardState { epoch: 3, current: 0, vote: Some(NodeId(2)), committed: 0 };
 
-/// Exposes a subdirectory of a `MemoryDisk` as a disk, so that one power failure affects all directories.
+/// Exposes a subdirectory of a `MemoryDisk` as a disk, so that one power failure affects all
+/// directories.
 #[derive(Clone)]
 struct SubDir {
     disk: MemoryDisk,
@@ -93,7 +99,11 @@ fn next_id() -> u64 {
     LAST_ID.get()
 }
 
-fn open(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> Result<OpenOutcome, OpenError> {
+fn open(
+    disk: &MemoryDisk,
+    data: &'static str,
+    log: Option<&'static str>,
+) -> Result<OpenOutcome, OpenError> {
     open_with_race(disk, data, log, None)
 }
 
@@ -105,7 +115,8 @@ fn open_with_race(
     before_lock: Option<fn(&MemoryDisk)>,
 ) -> Result<OpenOutcome, OpenError> {
     let dir = |name, before_lock| SubDir { disk: disk.clone(), name, before_lock };
-    let log = log.map(|name| ConfiguredWalDir { disk: dir(name, before_lock).disk(), generate_id: next_id });
+    let log = log
+        .map(|name| ConfiguredWalDir { disk: dir(name, before_lock).disk(), generate_id: next_id });
     open_keyspace(MemberDirs { data: dir(data, None).disk(), log }, SMALL, CACHE_SIZES)
 }
 
@@ -126,7 +137,18 @@ fn open_error(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) 
 
 /// Returns the path and contents of every file except lock files.
 fn files(disk: &MemoryDisk) -> Vec<(String, Vec<u8>)> {
-    let dirs = ["data", "data/log", "data/data", "other", "other/log", "fast", "fast/log", "else", "else/log", LINK];
+    let dirs = [
+        "data",
+        "data/log",
+        "data/data",
+        "other",
+        "other/log",
+        "fast",
+        "fast/log",
+        "else",
+        "else/log",
+        LINK,
+    ];
     let paths = dirs.iter().flat_map(|dir| disk.files(dir)).filter(|path| !path.ends_with("/lock"));
     paths.map(|path| (path.clone(), disk.bytes(&path))).collect()
 }
@@ -160,11 +182,15 @@ fn entry(index: u64) -> Entry {
     Entry { position: Position::new(1, index), kind: EntryKind::Command, data }
 }
 
-fn bootstrap(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -> Result<OpenedMemberDir, String> {
+fn bootstrap(
+    disk: &MemoryDisk,
+    data: &'static str,
+    log: Option<&'static str>,
+) -> Result<OpenedMemberDir, String> {
     match open(disk, data, log).map_err(|error| error.to_string())? {
-        OpenOutcome::Blank(blank) => {
-            blank.create_keyspace(IDENTITY, HARD_STATE, vec![entry(1)], CACHE_SIZES).map_err(|error| error.to_string())
-        }
+        OpenOutcome::Blank(blank) => blank
+            .create_keyspace(IDENTITY, HARD_STATE, vec![entry(1)], CACHE_SIZES)
+            .map_err(|error| error.to_string()),
         OpenOutcome::Member(_) => panic!("expected a blank directory"),
     }
 }
@@ -173,13 +199,19 @@ fn bootstrap(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -
 fn write(store: &mut OpenedMemberDir, upto: u64) {
     for index in store.log.last().index + 1..=upto {
         let append = Append { after: store.log.last(), entries: vec![entry(index)] };
-        store.log.write(&[Persist { ticket: Ticket(index), hard_state: None, append: Some(append) }]).unwrap();
+        store
+            .log
+            .write(&[Persist { ticket: Ticket(index), hard_state: None, append: Some(append) }])
+            .unwrap();
     }
     store.log.sync().unwrap();
 }
 
 fn check(store: &OpenedMemberDir, last: u64) {
-    assert_eq!((store.identity, store.recovered.hard_state, store.recovered.last), (IDENTITY, HARD_STATE, last));
+    assert_eq!(
+        (store.identity, store.recovered.hard_state, store.recovered.last),
+        (IDENTITY, HARD_STATE, last)
+    );
     let entries: Vec<Entry> = (1..=last).map(entry).collect();
     assert_eq!(store.log.reader().read(1, last, 1 << 20).unwrap(), entries);
 }
@@ -212,7 +244,9 @@ fn restart_completes_interrupted_bootstrap() {
                 OpenOutcome::Member(store) => check(&store, 1),
                 OpenOutcome::Blank(blank) => {
                     assert!(!created, "created member was lost");
-                    blank.create_keyspace(IDENTITY, HARD_STATE, vec![entry(1)], CACHE_SIZES).unwrap();
+                    blank
+                        .create_keyspace(IDENTITY, HARD_STATE, vec![entry(1)], CACHE_SIZES)
+                        .unwrap();
                 }
             }
             assert!(after.files("data/log").is_empty());
@@ -245,7 +279,9 @@ fn wal_move_is_crash_safe() {
                         write(&mut store, 151);
                     }
                     Ok(OpenOutcome::Blank(_)) => panic!("expected an existing member"),
-                    Err(error) => assert!(matches!(error, OpenError::WalDirRequired { .. }), "{error}"),
+                    Err(error) => {
+                        assert!(matches!(error, OpenError::WalDirRequired { .. }), "{error}")
+                    }
                 }
             }
             // The next attempt may be interrupted, too.
@@ -273,7 +309,11 @@ fn id_rotation_is_crash_safe() {
         disk.crash_after(operations);
         let started = open(&disk, "data", Some("fast")).is_ok();
         for _ in 0..10 {
-            let retry = if rng.one_in(1, 2) { disk.after_crash() } else { disk.after_power_failure(&mut rng) };
+            let retry = if rng.one_in(1, 2) {
+                disk.after_crash()
+            } else {
+                disk.after_power_failure(&mut rng)
+            };
             retry.crash_after(rng.below(20));
             drop(open(&retry, "data", Some("fast")));
             check(&member(&retry.after_power_failure(&mut rng), "data", Some("fast")), 150);
@@ -290,25 +330,38 @@ fn missing_wal_is_rejected_not_recreated() {
     let disk = MemoryDisk::new();
     drop(bootstrap(&disk, "data", Some("fast")).unwrap());
     let flag_missing = open_error(&disk, "data", None);
-    let expected = format!("{IDENTITY} (data directory data) has a separate WAL directory, fast: start it with --wal-dir=fast");
+    let expected = format!(
+        "{IDENTITY} (data directory data) has a separate WAL directory, fast: start it with \
+         --wal-dir=fast"
+    );
     // The message must also cover a --wal-dir that resolves to the data directory.
     assert!(
-        flag_missing.starts_with(&expected) && flag_missing.ends_with("resolves to the data directory is ignored"),
+        flag_missing.starts_with(&expected)
+            && flag_missing.ends_with("resolves to the data directory is ignored"),
         "{flag_missing}"
     );
     let wrong_dir = open_error(&disk, "data", Some("else"));
-    assert!(wrong_dir.starts_with("else contains no WAL") && wrong_dir.contains("was in fast at its last start"), "{wrong_dir}");
+    assert!(
+        wrong_dir.starts_with("else contains no WAL")
+            && wrong_dir.contains("was in fast at its last start"),
+        "{wrong_dir}"
+    );
 
     // The WAL disk is not mounted, or the wrong disk is.
     for path in disk.files("fast").iter().chain(&disk.files("fast/log")) {
         disk.remove(path).unwrap();
     }
     let error = open_error(&disk, "data", Some("fast"));
-    assert!(error.starts_with("fast contains no WAL") && error.contains("check that the correct disks are mounted"), "{error}");
+    assert!(
+        error.starts_with("fast contains no WAL")
+            && error.contains("check that the correct disks are mounted"),
+        "{error}"
+    );
     drop(bootstrap(&disk, "other", Some("fast")).unwrap());
     let wrong_owner = open_error(&disk, "data", Some("fast"));
     assert!(
-        wrong_owner.starts_with("fast contains the WAL of") && wrong_owner.contains("(data directory other)"),
+        wrong_owner.starts_with("fast contains the WAL of")
+            && wrong_owner.contains("(data directory other)"),
         "{wrong_owner}"
     );
 }
@@ -317,8 +370,8 @@ fn missing_wal_is_rejected_not_recreated() {
 fn orphaned_wal_is_preserved() {
     let disk = combine(&MemoryDisk::new(), &stopped_member(Some("fast")));
     let error = open_error(&disk, "data", Some("fast"));
-    let expected =
-        "(data directory data), but the data directory has no record of that WAL: check that the correct data disk is mounted";
+    let expected = "(data directory data), but the data directory has no record of that WAL: check that the \
+         correct data disk is mounted";
     assert!(error.contains(expected), "{error}");
 }
 
@@ -328,11 +381,16 @@ fn members_cannot_share_wal_dir() {
     let first = bootstrap(&disk, "data", Some("fast")).unwrap();
     let taken = open_error(&disk, "other", Some("fast"));
     assert!(
-        taken.contains("fast contains the WAL of") && taken.contains("(data directory data); each member needs its own"),
+        taken.contains("fast contains the WAL of")
+            && taken.contains("(data directory data); each member needs its own"),
         "{taken}"
     );
     drop(first);
-    assert_eq!(open_error(&disk, "other", Some("fast")), taken, "still rejected after the owner stops");
+    assert_eq!(
+        open_error(&disk, "other", Some("fast")),
+        taken,
+        "still rejected after the owner stops"
+    );
     check(&member(&disk, "data", Some("fast")), 1);
 
     // A member that is waiting to bootstrap already holds the lock.
@@ -348,7 +406,8 @@ fn first_to_lock_wins_wal_dir() {
     // Another member claims the directory between the check and the lock.
     let disk = stopped_member(None);
     let bootstrap_other = |disk: &MemoryDisk| drop(bootstrap(disk, "other", Some("fast")).unwrap());
-    let error = open_with_race(&disk, "data", Some("fast"), Some(bootstrap_other)).map(|_| ()).unwrap_err();
+    let error =
+        open_with_race(&disk, "data", Some("fast"), Some(bootstrap_other)).map(|_| ()).unwrap_err();
     assert!(matches!(error, OpenError::WalDirTaken { .. }), "{error}");
     check(&member(&disk, "other", Some("fast")), 1);
     check(&member(&disk, "data", None), 150);
@@ -416,7 +475,10 @@ fn data_dir_copied_during_startup_never_overwrites_wal() {
             match open(&combined, "data", Some("fast")) {
                 Ok(OpenOutcome::Member(store)) => check(&store, 155),
                 Ok(OpenOutcome::Blank(_)) => panic!("expected an existing member"),
-                Err(error) => assert!(matches!(error, OpenError::OrphanedWal { .. } | OpenError::WalMismatch { .. }), "{error}"),
+                Err(error) => assert!(
+                    matches!(error, OpenError::OrphanedWal { .. } | OpenError::WalMismatch { .. }),
+                    "{error}"
+                ),
             }
             if started {
                 break;
@@ -451,7 +513,12 @@ fn copied_data_dir_cannot_use_original_wal() {
     let disk = stopped_member(Some("fast"));
     copy(&disk, "data", &disk, "other");
     let shared = open_error(&disk, "other", Some("fast"));
-    assert!(shared.starts_with("fast is the WAL directory of data, and other is a copy of that data directory"), "{shared}");
+    assert!(
+        shared.starts_with(
+            "fast is the WAL directory of data, and other is a copy of that data directory"
+        ),
+        "{shared}"
+    );
     // With its own copy of the WAL, the copy opens independently.
     copy(&disk, "fast", &disk, "else");
     write(&mut member(&disk, "other", Some("else")), 151);
@@ -471,7 +538,9 @@ fn files_added_during_bootstrap_are_preserved() {
     partial.remove("data/quorate").unwrap();
     for (source, mounted) in [(&original, "data"), (&partial, "data"), (&original, "fast")] {
         let disk = MemoryDisk::new();
-        let Ok(OpenOutcome::Blank(blank)) = open(&disk, "data", Some("fast")) else { panic!("expected a blank directory") };
+        let Ok(OpenOutcome::Blank(blank)) = open(&disk, "data", Some("fast")) else {
+            panic!("expected a blank directory")
+        };
         copy(source, mounted, &disk, mounted);
         let in_mounted_dir = |(path, _): &(String, Vec<u8>)| path.starts_with(mounted);
         let before: Vec<_> = files(&disk).into_iter().filter(in_mounted_dir).collect();
@@ -547,7 +616,9 @@ fn wal_dir_is_rejected_as_data_dir_even_mid_move() {
             if open(&disk, "data", None).is_ok() {
                 partial_moves += 1;
                 disk.put("fast/quorate", b"somebody's");
-                assert!(open_error(&disk, "data", Some("fast")).contains("fast contains `quorate`"));
+                assert!(
+                    open_error(&disk, "data", Some("fast")).contains("fast contains `quorate`")
+                );
             }
         }
         if moved {
@@ -559,7 +630,11 @@ fn wal_dir_is_rejected_as_data_dir_even_mid_move() {
 
 #[test]
 fn non_empty_wal_dir_is_rejected() {
-    for path in ["fast/0000000000000000-0000000000000000.wal", "fast/quorate", "fast/log/0000000000000001.log"] {
+    for path in [
+        "fast/0000000000000000-0000000000000000.wal",
+        "fast/quorate",
+        "fast/log/0000000000000001.log",
+    ] {
         let disk = MemoryDisk::new();
         disk.create_dir(path.rsplit_once('/').unwrap().0).unwrap();
         disk.put(path, b"somebody's");
@@ -596,6 +671,7 @@ fn marker_stays_format_1_without_wal_dir() {
     let marker = String::from_utf8(disk.bytes("data/quorate")).unwrap();
     let Identity(identity) = IDENTITY;
     let identity = u128::from_be_bytes(identity);
-    let prefix = format!("quorate data folder, format 1\nidentity {identity:032x}\nstate member\nchecksum ");
+    let prefix =
+        format!("quorate data folder, format 1\nidentity {identity:032x}\nstate member\nchecksum ");
     assert!(marker.starts_with(&prefix) && marker.lines().count() == 4, "{marker}");
 }

@@ -5,8 +5,8 @@ use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, StateMachine, Ticket};
 use etcd_storage::{
-    BlankDir, ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir, duplicate,
-    duplicate_without_log, open_keyspace,
+    BlankDir, ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenError, OpenOutcome,
+    OpenedMemberDir, duplicate, duplicate_without_log, open_keyspace,
 };
 use keyspace::{Command, PutRequest};
 use std::fs;
@@ -24,8 +24,13 @@ fn next_id() -> u64 {
 
 /// Opens `root/data`, with the WAL in `root/fast` if `separate_wal` is set.
 fn open(root: &Path, separate_wal: bool) -> Result<OpenOutcome, OpenError> {
-    let log = separate_wal.then(|| ConfiguredWalDir { disk: Disk::real(&root.join("fast")), generate_id: next_id });
-    open_keyspace(MemberDirs { data: Disk::real(&root.join("data")), log }, SMALL, DataFileCacheSizes::default())
+    let log = separate_wal
+        .then(|| ConfiguredWalDir { disk: Disk::real(&root.join("fast")), generate_id: next_id });
+    open_keyspace(
+        MemberDirs { data: Disk::real(&root.join("data")), log },
+        SMALL,
+        DataFileCacheSizes::default(),
+    )
 }
 
 fn blank(root: &Path, separate_wal: bool) -> BlankDir {
@@ -37,12 +42,17 @@ fn blank(root: &Path, separate_wal: bool) -> BlankDir {
 }
 
 fn bootstrap(root: &Path, separate_wal: bool) -> OpenedMemberDir {
-    blank(root, separate_wal).create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap()
+    blank(root, separate_wal)
+        .create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default())
+        .unwrap()
 }
 
 /// Whether a working copy opens as an existing member.
 fn is_member(dirs: MemberDirs) -> bool {
-    matches!(open_keyspace(dirs, SMALL, DataFileCacheSizes::default()).unwrap(), OpenOutcome::Member(_))
+    matches!(
+        open_keyspace(dirs, SMALL, DataFileCacheSizes::default()).unwrap(),
+        OpenOutcome::Member(_)
+    )
 }
 
 #[test]
@@ -71,10 +81,18 @@ fn bootstrap_does_not_write_to_replaced_dir() {
         fs::rename(&dir, root.path().join("beneath")).unwrap();
         fs::create_dir(&dir).unwrap();
         let error = waiting
-            .create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default())
+            .create_keyspace(
+                IDENTITY,
+                HardState::default(),
+                Vec::new(),
+                DataFileCacheSizes::default(),
+            )
             .map(|_| ())
             .unwrap_err();
-        assert!(error.to_string().contains("if the new directory is correct, restart the member"), "{error}");
+        assert!(
+            error.to_string().contains("if the new directory is correct, restart the member"),
+            "{error}"
+        );
         assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
         drop(bootstrap(root.path(), true));
     }
@@ -111,12 +129,23 @@ fn copy_without_wal_ends_at_applied_position() {
     let root = TempDir::new().unwrap();
     let [data, first, second] = ["data", "first", "second"].map(|name| root.path().join(name));
     let mut store = bootstrap(root.path(), true);
-    let entry = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::new() };
+    let entry = |index| Entry {
+        position: Position::new(1, index),
+        kind: EntryKind::Command,
+        data: Bytes::new(),
+    };
     let append = Append { after: Position::ZERO, entries: (1..=5).map(entry).collect() };
-    store.log.write(&[Persist { ticket: Ticket(1), hard_state: None, append: Some(append) }]).unwrap();
+    store
+        .log
+        .write(&[Persist { ticket: Ticket(1), hard_state: None, append: Some(append) }])
+        .unwrap();
     store.log.sync().unwrap();
     for _ in 0..3 {
-        apply(&mut store.machine, Command::Put(PutRequest { key: Bytes::from_static(b"key"), ..PutRequest::default() })).unwrap();
+        apply(
+            &mut store.machine,
+            Command::Put(PutRequest { key: Bytes::from_static(b"key"), ..PutRequest::default() }),
+        )
+        .unwrap();
     }
     let flush = store.machine.flush();
     store.machine.values().file().write(&flush).unwrap();
@@ -125,9 +154,14 @@ fn copy_without_wal_ends_at_applied_position() {
 
     assert!(matches!(duplicate(&data, &[], &first), Err(OpenError::WalCopyMissing { .. })));
     let dirs = duplicate_without_log(&data, &second).unwrap();
-    let OpenOutcome::Member(store) = open_keyspace(dirs, SMALL, DataFileCacheSizes::default()).unwrap() else {
+    let OpenOutcome::Member(store) =
+        open_keyspace(dirs, SMALL, DataFileCacheSizes::default()).unwrap()
+    else {
         panic!("expected an existing member")
     };
-    assert_eq!((store.log.last(), store.machine.applied()), (Position::new(1, 3), Position::new(1, 3)));
+    assert_eq!(
+        (store.log.last(), store.machine.applied()),
+        (Position::new(1, 3), Position::new(1, 3))
+    );
     assert_eq!(store.machine.revision(), 4);
 }

@@ -26,7 +26,11 @@ fn put() -> Command {
 }
 
 fn entry(index: u64) -> Entry {
-    Entry { position: Position::new(3, index), kind: EntryKind::Command, data: codec::encode(REQUEST_ID + index, &put()) }
+    Entry {
+        position: Position::new(3, index),
+        kind: EntryKind::Command,
+        data: codec::encode(REQUEST_ID + index, &put()),
+    }
 }
 
 /// The append that follows the entries up to `after`.
@@ -40,20 +44,29 @@ fn entries(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("entry");
     group.throughput(Throughput::Elements(1));
     let command = put();
-    group.bench_function("encode a put", |bencher| bencher.iter(|| codec::encode(REQUEST_ID, black_box(&command))));
+    group.bench_function("encode a put", |bencher| {
+        bencher.iter(|| codec::encode(REQUEST_ID, black_box(&command)))
+    });
     let entry = entry(1);
-    group.bench_function("decode a put", |bencher| bencher.iter(|| codec::decode(black_box(&entry)).expect("decode entry")));
+    group.bench_function("decode a put", |bencher| {
+        bencher.iter(|| codec::decode(black_box(&entry)).expect("decode entry"))
+    });
     group.finish();
 }
 
 fn requests(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("request");
     group.throughput(Throughput::Elements(1));
-    let put =
-        pb::PutRequest { key: "/registry/pods/default/000000000001".into(), value: vec![7; 256].into(), ..Default::default() };
+    let put = pb::PutRequest {
+        key: "/registry/pods/default/000000000001".into(),
+        value: vec![7; 256].into(),
+        ..Default::default()
+    };
     let bytes = Bytes::from(put.encode_to_vec());
     group.bench_function("decode a client's put", |bencher| {
-        bencher.iter(|| PutRequest::from(pb::PutRequest::decode(bytes.clone()).expect("decode request")));
+        bencher.iter(|| {
+            PutRequest::from(pb::PutRequest::decode(bytes.clone()).expect("decode request"))
+        });
     });
     group.finish();
 }
@@ -91,7 +104,11 @@ fn appends(criterion: &mut Criterion) {
         decoder
     };
     group.bench_function("decode", |bencher| {
-        bencher.iter_batched(setup, |mut decoder| decoder.decode(&mut &bytes[..]).expect("decode append"), BatchSize::SmallInput);
+        bencher.iter_batched(
+            setup,
+            |mut decoder| decoder.decode(&mut &bytes[..]).expect("decode append"),
+            BatchSize::SmallInput,
+        );
     });
     group.finish();
 }

@@ -1,4 +1,5 @@
-//! Rows of Go etcd's backend file, which holds all state except the log and also serves as its snapshot.
+//! Rows of Go etcd's backend file, which holds all state except the log and also serves as its
+//! snapshot.
 //!
 //! ```text
 //!   alarm            AlarmMember → empty
@@ -42,7 +43,10 @@ pub struct EncodedBucket {
 }
 
 impl EncodedBucket {
-    fn new(name: &'static str, rows: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> EncodedBucket {
+    fn new(
+        name: &'static str,
+        rows: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>,
+    ) -> EncodedBucket {
         let mut rows: Vec<_> = rows.into_iter().collect();
         rows.sort_unstable();
         EncodedBucket { name, rows }
@@ -56,7 +60,8 @@ fn encode_be_u64(number: u64) -> Vec<u8> {
 /// Encodes the buckets that sort before `key`, in order.
 pub fn before_keys(head: &SnapshotHead) -> [EncodedBucket; 5] {
     let [auth, roles, users] = auth::buckets(&head.auth);
-    let alarms = EncodedBucket::new("alarm", head.alarms().map(|raised| (alarm(raised), Vec::new())));
+    let alarms =
+        EncodedBucket::new("alarm", head.alarms().map(|raised| (alarm(raised), Vec::new())));
     [alarms, auth, roles, users, cluster_bucket(head.cluster_version.as_deref(), &head.downgrade)]
 }
 
@@ -80,12 +85,22 @@ fn cluster_bucket(version: Option<&str>, downgrade: &DowngradeState) -> EncodedB
 /// Encodes the buckets that sort after `key`, in order.
 ///
 /// With `resume_compaction`, Go removes the compacted rows when it opens the file.
-pub fn after_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)], resume_compaction: bool) -> [EncodedBucket; 4] {
+pub fn after_keys(
+    head: &SnapshotHead,
+    leases: &[(i64, LeaseTerms)],
+    resume_compaction: bool,
+) -> [EncodedBucket; 4] {
     let member = |member: &keyspace::Member| {
-        (format!("{:x}", member.id).into_bytes(), json::to_string(&Member::from(member.clone())).into_bytes())
+        (
+            format!("{:x}", member.id).into_bytes(),
+            json::to_string(&Member::from(member.clone())).into_bytes(),
+        )
     };
     let mut meta = vec![
-        (b"confState".to_vec(), json::to_string(&ConfState::from_members(&head.members)).into_bytes()),
+        (
+            b"confState".to_vec(),
+            json::to_string(&ConfState::from_members(&head.members)).into_bytes(),
+        ),
         (b"consistent_index".to_vec(), encode_be_u64(head.applied.index)),
         (b"term".to_vec(), encode_be_u64(head.applied.epoch)),
     ];
@@ -102,7 +117,9 @@ pub fn after_keys(head: &SnapshotHead, leases: &[(i64, LeaseTerms)], resume_comp
     [
         EncodedBucket::new(
             "lease",
-            leases.iter().map(|&(id, terms)| (encode_be_u64(id.cast_unsigned()), encode_lease(id, terms))),
+            leases
+                .iter()
+                .map(|&(id, terms)| (encode_be_u64(id.cast_unsigned()), encode_lease(id, terms))),
         ),
         EncodedBucket::new("members", head.members.iter().map(member)),
         EncodedBucket::new(

@@ -5,8 +5,9 @@
 //! cluster id = first 8 bytes of SHA-1( the member ids, ascending, 8 bytes each )
 //! ```
 //!
-//! The log begins with one entry per member, in order of id, all at term 1 and committed at once: each adds that member. Go and
-//! Quorate members must agree on these bytes, because the leader sends them to members that join later.
+//! The log begins with one entry per member, in order of id, all at term 1 and committed at once:
+//! each adds that member. Go and Quorate members must agree on these bytes, because the leader
+//! sends them to members that join later.
 
 use crate::conf_change::ConfChange;
 use crate::url::{Url, UrlError};
@@ -71,19 +72,25 @@ pub enum InitialClusterError {
     },
 }
 
-/// Parses a list such as `m1=http://a:2380,m2=http://b:2380` into members sorted by name. A member with several URLs appears once
-/// per URL.
+/// Parses a list such as `m1=http://a:2380,m2=http://b:2380` into members sorted by name. A member
+/// with several URLs appears once per URL.
 pub fn parse_initial_cluster(text: &str) -> Result<Vec<MemberSpec>, InitialClusterError> {
     let mut members: SmallMap<String, Vec<Url>> = SmallMap::new();
     let mut owners: SmallMap<String, String> = SmallMap::new();
     for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-        let (name, url) = part.split_once('=').ok_or_else(|| InitialClusterError::NameMissing(part.into()))?;
+        let (name, url) =
+            part.split_once('=').ok_or_else(|| InitialClusterError::NameMissing(part.into()))?;
         if name.is_empty() {
             return Err(InitialClusterError::NameMissing(part.into()));
         }
-        let url = Url::parse(url).map_err(|source| InitialClusterError::Url { name: name.into(), source })?;
+        let url = Url::parse(url)
+            .map_err(|source| InitialClusterError::Url { name: name.into(), source })?;
         if let Some(first) = owners.insert(url.as_str().into(), name.into()) {
-            return Err(InitialClusterError::Duplicate { url: url.to_string(), first, second: name.into() });
+            return Err(InitialClusterError::Duplicate {
+                url: url.to_string(),
+                first,
+                second: name.into(),
+            });
         }
         members.get_or_default(name.into()).push(url);
     }
@@ -97,8 +104,13 @@ pub fn parse_initial_cluster(text: &str) -> Result<Vec<MemberSpec>, InitialClust
     Ok(specs.collect())
 }
 
-/// Computes a member id. `added` is `None` for initial members, and the Unix time in seconds for members added later.
-pub fn member_id<'a>(peer_urls: impl IntoIterator<Item = &'a str>, token: &str, added: Option<u64>) -> NodeId {
+/// Computes a member id. `added` is `None` for initial members, and the Unix time in seconds for
+/// members added later.
+pub fn member_id<'a>(
+    peer_urls: impl IntoIterator<Item = &'a str>,
+    token: &str,
+    added: Option<u64>,
+) -> NodeId {
     let mut urls: Vec<&str> = peer_urls.into_iter().collect();
     urls.sort_unstable();
     let mut hash = Sha1::new();
@@ -127,15 +139,20 @@ fn digest_prefix(hash: Sha1) -> u64 {
     u64::from_be_bytes(*first)
 }
 
-/// Computes the initial state of a cluster. Members must not share URLs (see [`parse_initial_cluster`]).
+/// Computes the initial state of a cluster. Members must not share URLs (see
+/// [`parse_initial_cluster`]).
 pub fn bootstrap(cluster: &[MemberSpec], token: &str) -> Bootstrap {
-    let members: SmallMap<NodeId, &MemberSpec> =
-        cluster.iter().map(|spec| (member_id(spec.peer_urls.iter().map(Url::as_str), token, None), spec)).collect();
+    let members: SmallMap<NodeId, &MemberSpec> = cluster
+        .iter()
+        .map(|spec| (member_id(spec.peer_urls.iter().map(Url::as_str), token, None), spec))
+        .collect();
     assert_eq!(members.len(), cluster.len(), "members have identical peer URLs: {cluster:?}");
 
     let ids: SmallSet<NodeId> = members.keys().copied().collect();
-    let entries: Vec<Entry> = members.iter().zip(1..).map(|((&id, spec), index)| entry(id, spec, index)).collect();
-    let hard_state = HardState { epoch: FIRST_TERM, committed: entries.len() as u64, ..HardState::default() };
+    let entries: Vec<Entry> =
+        members.iter().zip(1..).map(|((&id, spec), index)| entry(id, spec, index)).collect();
+    let hard_state =
+        HardState { epoch: FIRST_TERM, committed: entries.len() as u64, ..HardState::default() };
     Bootstrap {
         cluster_id: cluster_id(&ids),
         ids: members.iter().map(|(&id, spec)| (spec.name.clone(), id)).collect(),
@@ -163,7 +180,8 @@ fn entry(id: NodeId, spec: &MemberSpec, index: u64) -> Entry {
 mod tests {
     use super::*;
 
-    const THREE: &str = "infra1=http://127.0.0.1:12380,infra2=http://127.0.0.1:22380,infra3=http://127.0.0.1:32380";
+    const THREE: &str =
+        "infra1=http://127.0.0.1:12380,infra2=http://127.0.0.1:22380,infra3=http://127.0.0.1:32380";
 
     #[test]
     fn ids_match_etcd() {
@@ -174,7 +192,10 @@ mod tests {
         assert_eq!(id("infra3"), 0xfd42_2379_fda5_0e48);
         assert_eq!(three.cluster_id, 0xef37_ad9d_c622_a7c4);
 
-        let one = bootstrap(&parse_initial_cluster("default=http://localhost:2380").unwrap(), "etcd-cluster");
+        let one = bootstrap(
+            &parse_initial_cluster("default=http://localhost:2380").unwrap(),
+            "etcd-cluster",
+        );
         assert_eq!(one.ids["default"].0, 0x8e9e_05c5_2164_694d);
         assert_eq!(one.cluster_id, 0xcdf8_1819_4e3a_8c32);
     }
@@ -188,7 +209,8 @@ mod tests {
         let positions: Vec<Position> = entries.iter().map(|entry| entry.position).collect();
         assert_eq!(positions, [1, 2, 3].map(|index| Position::new(1, index)));
 
-        let json = br#"{"id":9372538179322589801,"peerURLs":["http://127.0.0.1:12380"],"name":"infra1"}"#;
+        let json =
+            br#"{"id":9372538179322589801,"peerURLs":["http://127.0.0.1:12380"],"name":"infra1"}"#;
         let mut data = vec![0x08, 0x00, 0x10, 0x00, 0x18];
         data.extend([0xe9, 0xe4, 0xbc, 0xb2, 0x8f, 0xba, 0xfc, 0x88, 0x82, 0x01]); // 8211f1d0f64f3269 as a varint
         data.extend([0x22, json.len() as u8]);
@@ -210,7 +232,11 @@ mod tests {
     fn added_member_id_depends_on_time() {
         let id_at = |added| member_id(["http://a:1"], "etcd-cluster", added);
         assert_ne!(id_at(None), id_at(Some(1_700_000_000)));
-        assert_eq!(id_at(Some(1)), member_id(["http://a:1"], "etcd-cluster1", None), "the time is hashed as decimal text");
+        assert_eq!(
+            id_at(Some(1)),
+            member_id(["http://a:1"], "etcd-cluster1", None),
+            "the time is hashed as decimal text"
+        );
     }
 
     #[test]
@@ -219,8 +245,14 @@ mod tests {
             ("", "lists no members: expected comma-separated name=http://host:port"),
             ("http://a:1", r#""http://a:1" has no member name: expected name=http://host:port"#),
             ("=http://a:1", r#""=http://a:1" has no member name: expected name=http://host:port"#),
-            ("m1=a:1", r#"invalid URL for "m1": "a:1" must begin with http://, https://, unix:// or unixs://"#),
-            ("m1=http://a:1,m2=http://a:1", r#"http://a:1 is listed for both "m1" and "m2": peer URLs must be unique"#),
+            (
+                "m1=a:1",
+                r#"invalid URL for "m1": "a:1" must begin with http://, https://, unix:// or unixs://"#,
+            ),
+            (
+                "m1=http://a:1,m2=http://a:1",
+                r#"http://a:1 is listed for both "m1" and "m2": peer URLs must be unique"#,
+            ),
         ] {
             assert_eq!(parse_initial_cluster(text).unwrap_err().to_string(), error);
         }

@@ -1,13 +1,14 @@
-//! The non-key contents of Go etcd's backend file that the Hash RPC covers. These are the bbolt buckets sorted by name, each as
-//! its name followed by the key and value of every row.
+//! The non-key contents of Go etcd's backend file that the Hash RPC covers. These are the bbolt
+//! buckets sorted by name, each as its name followed by the key and value of every row.
 //!
 //! ```text
 //!   alarm auth authRoles authUsers cluster   │ key │   lease members members_removed meta
 //!   before_keys                              │     │   after_keys
 //! ```
 //!
-//! At cluster version 3.5, the result matches etcd's only while the cluster has its initial members. etcd 3.5.1 to 3.5.19 keep the
-//! first record written for a member, and for an added member that record lacks attributes that become known later.
+//! At cluster version 3.5, the result matches etcd's only while the cluster has its initial
+//! members. etcd 3.5.1 to 3.5.19 keep the first record written for a member, and for an added
+//! member that record lacks attributes that become known later.
 
 use crate::backend::{EncodedBucket, auth};
 use crate::json::{self, Member};
@@ -37,13 +38,23 @@ pub(crate) struct ConfState {
 
 impl ConfState {
     pub(crate) fn from_members(members: &[keyspace::Member]) -> ConfState {
-        let ids = |learner: bool| members.iter().filter(|member| member.is_learner == learner).map(|member| member.id).collect();
+        let ids = |learner: bool| {
+            members
+                .iter()
+                .filter(|member| member.is_learner == learner)
+                .map(|member| member.id)
+                .collect()
+        };
         ConfState { voters: ids(false), learners: ids(true), auto_leave: false }
     }
 }
 
 /// Returns the hash input for the buckets that sort before `key`.
-pub fn before_keys(alarms: &[Alarm], auth_store: &AuthStore, cluster_version: Option<&str>) -> Vec<u8> {
+pub fn before_keys(
+    alarms: &[Alarm],
+    auth_store: &AuthStore,
+    cluster_version: Option<&str>,
+) -> Vec<u8> {
     let mut bytes = b"alarm".to_vec();
     let mut rows: Vec<Vec<u8>> = alarms.iter().map(alarm).collect();
     rows.sort_unstable();
@@ -60,8 +71,9 @@ pub fn before_keys(alarms: &[Alarm], auth_store: &AuthStore, cluster_version: Op
     bytes
 }
 
-/// Returns the hash input for the buckets that sort after `key`. `leases` yields (id, granted TTL in seconds) in id order.
-/// `compacted` is the compact revision, negative before the first compaction.
+/// Returns the hash input for the buckets that sort after `key`. `leases` yields (id, granted TTL
+/// in seconds) in id order. `compacted` is the compact revision, negative before the first
+/// compaction.
 pub fn after_keys(
     leases: impl Iterator<Item = (i64, i64)>,
     members: &MembersResult,
@@ -74,8 +86,11 @@ pub fn after_keys(
         number(1, id as u64, &mut bytes);
         number(2, ttl as u64, &mut bytes);
     }
-    let mut rows: Vec<(String, Vec<u8>)> =
-        members.members.iter().map(|member| (format!("{:x}", member.id), member_row(member, cluster_version))).collect();
+    let mut rows: Vec<(String, Vec<u8>)> = members
+        .members
+        .iter()
+        .map(|member| (format!("{:x}", member.id), member_row(member, cluster_version)))
+        .collect();
     rows.sort_unstable();
     bytes.extend(b"members");
     for (id, member) in rows {
@@ -144,13 +159,23 @@ mod tests {
         let members = MembersResult { members: vec![member], removed: Vec::new() };
         let mut after = b"lease\x29\x05\xa2\x01\x97\x4f\xda\x09\x08\x89\xb4\xbf\xba\x99\xc0\xe8\x82\x29\x10\xd8\x04".to_vec();
         after.extend(br#"membersba195f8073e923ac{"id":13409854370777473964,"peerURLs":["http://127.0.0.1:34322"],"name":"m2"}"#);
-        after.extend(br#"members_removedmetaconfState{"voters":[13409854370777473964],"auto_leave":false}"#);
-        let uncompacted = after_keys([(0x2905_a201_974f_da09, 600)].into_iter(), &members, -1, Some("3.5.0"));
+        after.extend(
+            br#"members_removedmetaconfState{"voters":[13409854370777473964],"auto_leave":false}"#,
+        );
+        let uncompacted =
+            after_keys([(0x2905_a201_974f_da09, 600)].into_iter(), &members, -1, Some("3.5.0"));
         assert_eq!(uncompacted, after);
         after.extend(b"finishedCompactRev\0\0\0\0\0\0\0\x04_\0\0\0\0\0\0\0\0");
         after.extend(b"scheduledCompactRev\0\0\0\0\0\0\0\x04_\0\0\0\0\0\0\0\0");
-        assert_eq!(after_keys([(0x2905_a201_974f_da09, 600)].into_iter(), &members, 4, Some("3.5.0")), after);
-        let since_3_6 = String::from_utf8(after_keys([].into_iter(), &members, -1, Some("3.6.0"))).unwrap();
-        assert!(since_3_6.contains(r#""name":"m2","clientURLs":["http://127.0.0.1:34312"]}"#), "{since_3_6}");
+        assert_eq!(
+            after_keys([(0x2905_a201_974f_da09, 600)].into_iter(), &members, 4, Some("3.5.0")),
+            after
+        );
+        let since_3_6 =
+            String::from_utf8(after_keys([].into_iter(), &members, -1, Some("3.6.0"))).unwrap();
+        assert!(
+            since_3_6.contains(r#""name":"m2","clientURLs":["http://127.0.0.1:34312"]}"#),
+            "{since_3_6}"
+        );
     }
 }

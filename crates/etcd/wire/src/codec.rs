@@ -7,8 +7,8 @@
 //! | normal | v2 Request | member attributes or the cluster version, as written by 3.5; or a v2 client's write |
 //! | configuration | raftpb.ConfChange | a membership change ([`crate::conf_change`]) |
 //!
-//! A request *is* the command, so a follower forwards exactly the bytes that the leader appends. In a mixed cluster, the leader
-//! adds a [`stamp`].
+//! A request *is* the command, so a follower forwards exactly the bytes that the leader appends. In
+//! a mixed cluster, the leader adds a [`stamp`].
 
 mod auth;
 mod deep;
@@ -20,12 +20,17 @@ pub use release::stamp;
 
 use crate::conf_change::ConfChange;
 use crate::json::Attributes;
-use crate::pb::etcdserverpb::{self as pb, AlarmType, InternalRaftRequest, RequestHeader, alarm_request};
+use crate::pb::etcdserverpb::{
+    self as pb, AlarmType, InternalRaftRequest, RequestHeader, alarm_request,
+};
 use crate::pb::membershippb;
 use crate::{Malformed, v2};
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, NodeId};
-use keyspace::{AlarmAction, AlarmKind, AlarmRequest, Caller, Command, DowngradeState, LeaseCheckpoint, LeaseGrantRequest};
+use keyspace::{
+    AlarmAction, AlarmKind, AlarmRequest, Caller, Command, DowngradeState, LeaseCheckpoint,
+    LeaseGrantRequest,
+};
 use prost::Message as _;
 
 /// A decoded log entry.
@@ -50,7 +55,9 @@ pub fn kind(command: &Command) -> EntryKind {
 /// Panics on [`Command::Unsupported`], which is never proposed.
 pub fn encode(id: u64, command: &Command) -> Bytes {
     let (caller, command) = match command {
-        Command::AsRelease(release, command) => return release::with_stamp(&encode(id, command), *release),
+        Command::AsRelease(release, command) => {
+            return release::with_stamp(&encode(id, command), *release);
+        }
         Command::AsUser(caller, command) => (Some(caller), &**command),
         command => (None, command),
     };
@@ -62,7 +69,8 @@ pub fn encode(id: u64, command: &Command) -> Bytes {
     }
 }
 
-/// Like [`encode`], but member attributes and the cluster version are v2 requests. etcd 3.4 needs that, and etcd 3.7 panics on it.
+/// Like [`encode`], but member attributes and the cluster version are v2 requests. etcd 3.4 needs
+/// that, and etcd 3.7 panics on it.
 pub fn encode_legacy(id: u64, command: &Command) -> Bytes {
     match command {
         Command::MemberAttributes { id: member, name, client_urls } => {
@@ -86,27 +94,42 @@ fn request(id: u64, caller: Option<&Caller>, command: &Command) -> InternalRaftR
         Command::LeaseGrant(LeaseGrantRequest { id, ttl }) => {
             request.lease_grant = Some(pb::LeaseGrantRequest { id: *id, ttl: *ttl });
         }
-        Command::LeaseRevoke { id } => request.lease_revoke = Some(pb::LeaseRevokeRequest { id: *id }),
+        Command::LeaseRevoke { id } => {
+            request.lease_revoke = Some(pb::LeaseRevokeRequest { id: *id })
+        }
         Command::LeaseCheckpoint(checkpoints) => {
-            let checkpoints =
-                checkpoints.iter().map(|&LeaseCheckpoint { id, remaining_ttl }| pb::LeaseCheckpoint { id, remaining_ttl });
-            request.lease_checkpoint = Some(pb::LeaseCheckpointRequest { checkpoints: checkpoints.collect() });
+            let checkpoints = checkpoints.iter().map(|&LeaseCheckpoint { id, remaining_ttl }| {
+                pb::LeaseCheckpoint { id, remaining_ttl }
+            });
+            request.lease_checkpoint =
+                Some(pb::LeaseCheckpointRequest { checkpoints: checkpoints.collect() });
         }
         Command::Alarm(alarm) => request.alarm = Some(alarm.into()),
         Command::Downgrade(DowngradeState { enabled, version }) => {
-            let info = membershippb::DowngradeInfoSetRequest { enabled: *enabled, ver: version.clone() };
+            let info =
+                membershippb::DowngradeInfoSetRequest { enabled: *enabled, ver: version.clone() };
             request.downgrade_info_set = Some(info);
         }
         Command::Auth(auth_request) => auth::encode(auth_request, &mut request),
         Command::MemberAttributes { id, name, client_urls } => {
-            let member_attributes = Some(membershippb::Attributes { name: name.clone(), client_urls: client_urls.clone() });
-            request.cluster_member_attr_set =
-                Some(membershippb::ClusterMemberAttrSetRequest { member_id: *id, member_attributes });
+            let member_attributes = Some(membershippb::Attributes {
+                name: name.clone(),
+                client_urls: client_urls.clone(),
+            });
+            request.cluster_member_attr_set = Some(membershippb::ClusterMemberAttrSetRequest {
+                member_id: *id,
+                member_attributes,
+            });
         }
         Command::ClusterVersion(version) => {
-            request.cluster_version_set = Some(membershippb::ClusterVersionSetRequest { ver: version.clone() });
+            request.cluster_version_set =
+                Some(membershippb::ClusterVersionSetRequest { ver: version.clone() });
         }
-        Command::Put(_) | Command::Member(_) | Command::SkipRevisions { .. } | Command::AsUser(..) | Command::AsRelease(..) => {
+        Command::Put(_)
+        | Command::Member(_)
+        | Command::SkipRevisions { .. }
+        | Command::AsUser(..)
+        | Command::AsRelease(..) => {
             unreachable!("{command:?} is handled by encode()")
         }
         Command::Unsupported(name) => panic!("unsupported command {name} must not be proposed"),
@@ -116,8 +139,9 @@ fn request(id: u64, caller: Option<&Caller>, command: &Command) -> InternalRaftR
 
 /// Decodes a log entry.
 ///
-/// An error is fatal: a member that skips an entry which the others apply diverges from them. A request that is safe to skip,
-/// because it changes no v3 state at any Go member, decodes to [`Command::Unsupported`].
+/// An error is fatal: a member that skips an entry which the others apply diverges from them. A
+/// request that is safe to skip, because it changes no v3 state at any Go member, decodes to
+/// [`Command::Unsupported`].
 pub fn decode(entry: &Entry) -> Result<DecodedEntry, Malformed> {
     decode_data(entry.kind, &entry.data)
 }
@@ -127,9 +151,14 @@ pub fn decode_data(kind: EntryKind, data: &Bytes) -> Result<DecodedEntry, Malfor
     match kind {
         EntryKind::Command if data.is_empty() => Ok(DecodedEntry::default()),
         EntryKind::Command => {
-            let Some((release, request)) = release::split(data) else { return decode_request(data) };
+            let Some((release, request)) = release::split(data) else {
+                return decode_request(data);
+            };
             let DecodedEntry { id, command } = decode_request(&request)?;
-            Ok(DecodedEntry { id, command: command.map(|command| Command::AsRelease(release, Box::new(command))) })
+            Ok(DecodedEntry {
+                id,
+                command: command.map(|command| Command::AsRelease(release, Box::new(command))),
+            })
         }
         EntryKind::Configuration => {
             let (id, change) = ConfChange::decode(data)?;
@@ -140,13 +169,17 @@ pub fn decode_data(kind: EntryKind, data: &Bytes) -> Result<DecodedEntry, Malfor
 
 fn decode_request(data: &Bytes) -> Result<DecodedEntry, Malformed> {
     if let Some((id, caller, request)) = put::decode(data) {
-        return Ok(DecodedEntry { id: nonzero_id(id), command: Some(with_caller(caller, Command::Put(request))) });
+        return Ok(DecodedEntry {
+            id: nonzero_id(id),
+            command: Some(with_caller(caller, Command::Put(request))),
+        });
     }
-    // As in etcd, fall back to a v2 request. A v2 request never parses as an InternalRaftRequest (see its definition).
+    // As in etcd, fall back to a v2 request. A v2 request never parses as an InternalRaftRequest
+    // (see its definition).
     match InternalRaftRequest::decode(data.clone()) {
-        Ok(InternalRaftRequest { v2: Some(request), .. }) => {
-            decode_v2(&v2::Request::parse(request.encode_to_vec().into()).ok_or(Malformed::UnknownRequest)?)
-        }
+        Ok(InternalRaftRequest { v2: Some(request), .. }) => decode_v2(
+            &v2::Request::parse(request.encode_to_vec().into()).ok_or(Malformed::UnknownRequest)?,
+        ),
         Ok(request) => {
             let id = match request.id {
                 0 => request.header.as_ref().map_or(0, |header| header.id),
@@ -156,7 +189,10 @@ fn decode_request(data: &Bytes) -> Result<DecodedEntry, Malformed> {
                 return Ok(DecodedEntry { id: nonzero_id(id), command: Some(skip) });
             }
             let caller = auth::caller(request.header.as_ref());
-            Ok(DecodedEntry { id: nonzero_id(id), command: command(id, request)?.map(|command| with_caller(caller, command)) })
+            Ok(DecodedEntry {
+                id: nonzero_id(id),
+                command: command(id, request)?.map(|command| with_caller(caller, command)),
+            })
         }
         Err(source) => {
             if let Ok(Some((header, txn))) = deep::decode(data) {
@@ -194,20 +230,32 @@ fn command(id: u64, mut request: InternalRaftRequest) -> Result<Option<Command>,
         Command::LeaseGrant(LeaseGrantRequest { id, ttl })
     } else if let Some(pb::LeaseRevokeRequest { id }) = request.lease_revoke.take() {
         Command::LeaseRevoke { id }
-    } else if let Some(pb::LeaseCheckpointRequest { checkpoints }) = request.lease_checkpoint.take() {
-        let checkpoints =
-            checkpoints.into_iter().map(|pb::LeaseCheckpoint { id, remaining_ttl }| LeaseCheckpoint { id, remaining_ttl });
+    } else if let Some(pb::LeaseCheckpointRequest { checkpoints }) = request.lease_checkpoint.take()
+    {
+        let checkpoints = checkpoints
+            .into_iter()
+            .map(|pb::LeaseCheckpoint { id, remaining_ttl }| LeaseCheckpoint { id, remaining_ttl });
         Command::LeaseCheckpoint(checkpoints.collect())
     } else if let Some(alarm) = request.alarm.take() {
         // Go members do not validate an alarm request before they propose it.
-        let unknown = || Command::Unsupported(format!("alarm request with action {} and type {}", alarm.action, alarm.alarm));
+        let unknown = || {
+            Command::Unsupported(format!(
+                "alarm request with action {} and type {}",
+                alarm.action, alarm.alarm
+            ))
+        };
         alarm_command(&alarm).map_or_else(unknown, Command::Alarm)
-    } else if let Some(membershippb::ClusterVersionSetRequest { ver }) = request.cluster_version_set.take() {
+    } else if let Some(membershippb::ClusterVersionSetRequest { ver }) =
+        request.cluster_version_set.take()
+    {
         Command::ClusterVersion(ver)
     } else if let Some(set) = request.cluster_member_attr_set.take() {
-        let membershippb::Attributes { name, client_urls } = set.member_attributes.unwrap_or_default();
+        let membershippb::Attributes { name, client_urls } =
+            set.member_attributes.unwrap_or_default();
         Command::MemberAttributes { id: set.member_id, name, client_urls }
-    } else if let Some(membershippb::DowngradeInfoSetRequest { enabled, ver }) = request.downgrade_info_set.take() {
+    } else if let Some(membershippb::DowngradeInfoSetRequest { enabled, ver }) =
+        request.downgrade_info_set.take()
+    {
         Command::Downgrade(DowngradeState { enabled, version: ver })
     } else if let Some(auth_request) = auth::decode(id, &mut request) {
         Command::Auth(auth_request)

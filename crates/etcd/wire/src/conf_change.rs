@@ -31,7 +31,8 @@ pub struct ConfChange {
 }
 
 impl ConfChange {
-    /// Encodes entry data as etcd 3.5 does: integers are written even if zero, the context only if non-empty.
+    /// Encodes entry data as etcd 3.5 does: integers are written even if zero, the context only if
+    /// non-empty.
     pub fn encode(&self) -> Bytes {
         let context = context(&self.change);
         let kind = match &self.change {
@@ -52,10 +53,11 @@ impl ConfChange {
         out.freeze()
     }
 
-    /// Decodes entry data. The change is `None` for a no-op: etcd sets the node id of an invalid change to 0.
+    /// Decodes entry data. The change is `None` for a no-op: etcd sets the node id of an invalid
+    /// change to 0.
     pub fn decode(data: &[u8]) -> Result<(u64, Option<MemberChange>), Malformed> {
-        let conf_change =
-            pb::ConfChange::decode(data).map_err(|source| Malformed::Protobuf { message_type: "raftpb.ConfChange", source })?;
+        let conf_change = pb::ConfChange::decode(data)
+            .map_err(|source| Malformed::Protobuf { message_type: "raftpb.ConfChange", source })?;
         let id = conf_change.id();
         let node = conf_change.node_id();
         if node == 0 {
@@ -65,7 +67,8 @@ impl ConfChange {
         let change = match kind {
             REMOVE_NODE => MemberChange::Remove { id: node },
             ADD_NODE | ADD_LEARNER_NODE | UPDATE_NODE => {
-                let context: DecodedChangeContext = json::from_slice("a ConfChange context", conf_change.context())?;
+                let context: DecodedChangeContext =
+                    json::from_slice("a ConfChange context", conf_change.context())?;
                 if context.member.id != node {
                     return Err(Malformed::MemberMismatch { node, context: context.member.id });
                 }
@@ -90,7 +93,8 @@ struct DecodedChangeContext {
     learners_max: Option<usize>,
 }
 
-/// The context of an addition. `becomesVoter` and `maxLearners` are Quorate extensions that Go members ignore.
+/// The context of an addition. `becomesVoter` and `maxLearners` are Quorate extensions that Go
+/// members ignore.
 #[derive(Serialize)]
 struct AdditionContext {
     #[serde(flatten)]
@@ -103,15 +107,28 @@ struct AdditionContext {
 
 impl DecodedChangeContext {
     fn change(self, kind: u32) -> MemberChange {
-        let DecodedChangeContext { member: Member { id, name, peer_urls, client_urls, is_learner }, becomes_voter, .. } = self;
+        let DecodedChangeContext {
+            member: Member { id, name, peer_urls, client_urls, is_learner },
+            becomes_voter,
+            ..
+        } = self;
         let becomes_voter = is_learner && becomes_voter;
         match kind {
             UPDATE_NODE => MemberChange::Update { id, peer_urls, is_learner },
             _ if self.is_promote => MemberChange::Promote { id },
             _ => {
-                let member = keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter };
+                let member = keyspace::Member {
+                    id,
+                    name,
+                    peer_urls,
+                    client_urls,
+                    is_learner,
+                    becomes_voter,
+                };
                 match self.learners_max {
-                    Some(learners_max) if is_learner => MemberChange::AddLearner { member, learners_max },
+                    Some(learners_max) if is_learner => {
+                        MemberChange::AddLearner { member, learners_max }
+                    }
                     _ => MemberChange::Add(member),
                 }
             }
@@ -131,15 +148,24 @@ struct PromotionContext {
 
 fn context(change: &MemberChange) -> String {
     let addition = |member: &keyspace::Member, learners_max| {
-        json::to_string(&AdditionContext { becomes_voter: member.becomes_voter, member: member.clone().into(), learners_max })
+        json::to_string(&AdditionContext {
+            becomes_voter: member.becomes_voter,
+            member: member.clone().into(),
+            learners_max,
+        })
     };
     match change {
         MemberChange::Add(member) => addition(member, None),
         MemberChange::AddLearner { member, learners_max } => addition(member, Some(*learners_max)),
-        MemberChange::Promote { id } => json::to_string(&PromotionContext { id: *id, peer_urls: None, is_promote: true }),
-        MemberChange::Update { id, peer_urls, is_learner } => {
-            json::to_string(&Member { id: *id, peer_urls: peer_urls.clone(), is_learner: *is_learner, ..Member::default() })
+        MemberChange::Promote { id } => {
+            json::to_string(&PromotionContext { id: *id, peer_urls: None, is_promote: true })
         }
+        MemberChange::Update { id, peer_urls, is_learner } => json::to_string(&Member {
+            id: *id,
+            peer_urls: peer_urls.clone(),
+            is_learner: *is_learner,
+            ..Member::default()
+        }),
         MemberChange::Remove { .. } => String::new(),
     }
 }
@@ -150,7 +176,13 @@ mod tests {
 
     fn member(is_learner: bool) -> keyspace::Member {
         let peer_urls = vec!["http://a:1".into()];
-        keyspace::Member { id: 7, name: "m".into(), peer_urls, is_learner, ..keyspace::Member::default() }
+        keyspace::Member {
+            id: 7,
+            name: "m".into(),
+            peer_urls,
+            is_learner,
+            ..keyspace::Member::default()
+        }
     }
 
     #[test]
@@ -172,10 +204,16 @@ mod tests {
 
     #[test]
     fn contexts_match_etcd() {
-        let encoded = |change| String::from_utf8_lossy(&ConfChange { id: 0, change }.encode()).into_owned();
-        assert!(encoded(MemberChange::Promote { id: 7 }).ends_with(r#"{"id":7,"peerURLs":null,"isPromote":true}"#));
+        let encoded =
+            |change| String::from_utf8_lossy(&ConfChange { id: 0, change }.encode()).into_owned();
+        assert!(
+            encoded(MemberChange::Promote { id: 7 })
+                .ends_with(r#"{"id":7,"peerURLs":null,"isPromote":true}"#)
+        );
         let added = encoded(MemberChange::Add(member(true)));
-        assert!(added.ends_with(r#"{"id":7,"peerURLs":["http://a:1"],"isLearner":true,"name":"m"}"#));
+        assert!(
+            added.ends_with(r#"{"id":7,"peerURLs":["http://a:1"],"isLearner":true,"name":"m"}"#)
+        );
         let removed = ConfChange { id: 1, change: MemberChange::Remove { id: 7 } }.encode();
         assert_eq!(removed[..], [0x08, 1, 0x10, 1, 0x18, 7]);
     }
@@ -193,7 +231,10 @@ mod tests {
         let context = br#"{"id":7,"peerURLs":["http://a:1"]}"#;
         data.extend([0x22, context.len() as u8]);
         data.extend(context);
-        assert_eq!(ConfChange::decode(&data), Err(Malformed::MemberMismatch { node: 8, context: 7 }));
+        assert_eq!(
+            ConfChange::decode(&data),
+            Err(Malformed::MemberMismatch { node: 8, context: 7 })
+        );
         assert_eq!(ConfChange::decode(&[0x10, 9, 0x18, 8]), Err(Malformed::ConfChangeType(9)));
         assert!(matches!(ConfChange::decode(&[0x18, 8]), Err(Malformed::Json { .. })));
     }

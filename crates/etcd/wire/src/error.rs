@@ -1,7 +1,7 @@
 //! Client-facing errors: etcd's messages and gRPC codes, as of 3.6.
 //!
-//! The messages are part of the API. clientv3 identifies errors by their text, and retries a write only after errors that
-//! guarantee it was not sent.
+//! The messages are part of the API. clientv3 identifies errors by their text, and retries a write
+//! only after errors that guarantee it was not sent.
 
 use core::fmt;
 use keyspace::KeyspaceError;
@@ -185,7 +185,11 @@ impl From<KeyspaceError> for ClientError {
         match KnownError::from_keyspace(&error) {
             Some(known) => known.into(),
             None => {
-                let code = if matches!(error, KeyspaceError::Auth(_)) { Code::Unknown } else { Code::Unimplemented };
+                let code = if matches!(error, KeyspaceError::Auth(_)) {
+                    Code::Unknown
+                } else {
+                    Code::Unimplemented
+                };
                 ClientError { code, text: Cow::Owned(error.to_string()) }
             }
         }

@@ -1,13 +1,14 @@
-//! A type-erased implementation of gRPC calls, shared by all methods. It handles messages as bytes and leaves encoding to the
-//! message types.
+//! A type-erased implementation of gRPC calls, shared by all methods. It handles messages as bytes
+//! and leaves encoding to the message types.
 //!
 //! ```text
 //!   HTTP/2 ◀─────────── bytes ──▶ server::CallHandler ◀── message ──▶ a service of `pb`
 //!   HTTP/2 ◀─▶ tonic ◀─ bytes ──▶ client::Client      ◀── message ──▶ the caller
 //! ```
 //!
-//! tonic's generated code would be monomorphized for each method and connection type. The server does not use tonic's framing
-//! either: its buffers keep the size of a stream's largest message, and cannot be charged to a budget.
+//! tonic's generated code would be monomorphized for each method and connection type. The server
+//! does not use tonic's framing either: its buffers keep the size of a stream's largest message,
+//! and cannot be charged to a budget.
 
 pub mod client;
 pub mod server;
@@ -23,7 +24,8 @@ use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder
 use tonic::codegen::BoxStream;
 use tonic::codegen::tokio_stream::{Stream, StreamExt};
 
-/// Metadata key of a Snapshot request that accepts the member's local state without a quorum. An extension.
+/// Metadata key of a Snapshot request that accepts the member's local state without a quorum. An
+/// extension.
 pub const SERIALIZABLE_SNAPSHOT: &str = "quorate-serializable";
 
 /// Size of the gRPC message prefix: a compression flag byte and a 4-byte length.
@@ -68,7 +70,8 @@ impl Message for FramedMessages {
     }
 }
 
-/// Implements `Message` per type, so that the codec is compiled once, here, instead of in every dependent crate.
+/// Implements `Message` per type, so that the codec is compiled once, here, instead of in every
+/// dependent crate.
 macro_rules! messages {
     ($($message:ty),*) => {
         $(impl $crate::grpc::Message for $message {
@@ -86,7 +89,8 @@ macro_rules! messages {
 }
 pub(crate) use messages;
 
-/// Returns a buffer with the message prefix and capacity for the payload. The caller must ensure that `length` fits in a `u32`.
+/// Returns a buffer with the message prefix and capacity for the payload. The caller must ensure
+/// that `length` fits in a `u32`.
 pub(crate) fn prefix(length: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(PREFIX_BYTES + length);
     bytes.push(0);
@@ -146,7 +150,11 @@ impl Encoder for ProtobufCodec {
     type Item = OutgoingMessage;
     type Error = Status;
 
-    fn encode(&mut self, message: OutgoingMessage, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+    fn encode(
+        &mut self,
+        message: OutgoingMessage,
+        buffer: &mut EncodeBuf<'_>,
+    ) -> Result<(), Status> {
         buffer.put_slice(&message.framed()[PREFIX_BYTES..]);
         Ok(())
     }
@@ -191,7 +199,9 @@ impl<T: Message> Stream for Streaming<T> {
     type Item = Result<T, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let next = ready!(self.bytes.get_mut().unwrap_or_else(PoisonError::into_inner).as_mut().poll_next(cx));
+        let next = ready!(
+            self.bytes.get_mut().unwrap_or_else(PoisonError::into_inner).as_mut().poll_next(cx)
+        );
         Poll::Ready(next.map(|bytes| bytes.and_then(read)))
     }
 }

@@ -1,6 +1,7 @@
 //! The responses of `/health`, `/livez` and `/readyz`.
 //!
-//! `/health` returns JSON ([`crate::json::Health`]). The other two run named checks and return one line of text per check:
+//! `/health` returns JSON ([`crate::json::Health`]). The other two run named checks and return one
+//! line of text per check:
 //!
 //! ```text
 //! [+]serializable_read ok
@@ -49,7 +50,8 @@ pub fn health(health: &Health) -> HealthHttpResponse {
     }
 }
 
-/// Builds the response of `/livez`, `/readyz` or one of their checks. Checks are listed if `verbose` is set or any failed.
+/// Builds the response of `/livez`, `/readyz` or one of their checks. Checks are listed if
+/// `verbose` is set or any failed.
 pub fn report(checks: &[CheckOutcome], verbose: bool) -> HealthHttpResponse {
     let mut lines = String::new();
     for CheckOutcome { name, failure } in checks {
@@ -73,20 +75,30 @@ mod tests {
     #[test]
     fn health_is_json() {
         let response = health(&Health::healthy());
-        assert_eq!((response.status, response.body.as_str()), (200, r#"{"health":"true","reason":""}"#));
+        assert_eq!(
+            (response.status, response.body.as_str()),
+            (200, r#"{"health":"true","reason":""}"#)
+        );
         let response = health(&Health::unhealthy("RAFT NO LEADER"));
-        assert_eq!((response.status, response.body.as_str()), (503, "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n"));
+        assert_eq!(
+            (response.status, response.body.as_str()),
+            (503, "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n")
+        );
     }
 
     #[test]
     fn checks_are_listed_if_verbose_or_failing() {
-        let mut checks =
-            vec![CheckOutcome { name: DATA_CORRUPTION, failure: None }, CheckOutcome { name: LINEARIZABLE_READ, failure: None }];
+        let mut checks = vec![
+            CheckOutcome { name: DATA_CORRUPTION, failure: None },
+            CheckOutcome { name: LINEARIZABLE_READ, failure: None },
+        ];
         assert_eq!(report(&checks, false), HealthHttpResponse { status: 200, body: "ok\n".into() });
         let body = "[+]data_corruption ok\n[+]linearizable_read ok\nok\n".into();
         assert_eq!(report(&checks, true), HealthHttpResponse { status: 200, body });
         checks[1].failure = Some("etcdserver: request timed out".into());
-        let body = "[+]data_corruption ok\n[-]linearizable_read failed: etcdserver: request timed out\n\n".into();
+        let body =
+            "[+]data_corruption ok\n[-]linearizable_read failed: etcdserver: request timed out\n\n"
+                .into();
         assert_eq!(report(&checks, false), HealthHttpResponse { status: 503, body });
     }
 }

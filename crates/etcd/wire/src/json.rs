@@ -19,13 +19,19 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
     /// Advertised client URLs. Empty until the member has started.
-    #[serde(rename = "clientURLs", default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        rename = "clientURLs",
+        default,
+        deserialize_with = "list",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub client_urls: Vec<String>,
 }
 
 impl From<keyspace::Member> for Member {
     fn from(member: keyspace::Member) -> Member {
-        let keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter: _ } = member;
+        let keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter: _ } =
+            member;
         Member { id, peer_urls, is_learner, name, client_urls }
     }
 }
@@ -37,7 +43,12 @@ pub struct Attributes {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
     /// Advertised client URLs.
-    #[serde(rename = "clientURLs", default, deserialize_with = "list", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        rename = "clientURLs",
+        default,
+        deserialize_with = "list",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub client_urls: Vec<String>,
 }
 
@@ -146,7 +157,8 @@ pub struct HashKvHeader {
     pub revision: i64,
 }
 
-/// Serializes like Go's json.Marshal. Go's Encoder appends a newline, as do `/members` and `/raft/probing`.
+/// Serializes like Go's json.Marshal. Go's Encoder appends a newline, as do `/members` and
+/// `/raft/probing`.
 pub fn to_string<T: Serialize>(value: &T) -> String {
     escape_html(serde_json::to_string(value).expect("plain data serializes to JSON"))
 }
@@ -160,7 +172,9 @@ pub fn escape_html(text: String) -> String {
     let mut safe = String::with_capacity(text.len() + 16);
     for character in text.chars() {
         match character {
-            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => safe.push_str(&format!("\\u{:04x}", u32::from(character))),
+            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
+                safe.push_str(&format!("\\u{:04x}", u32::from(character)))
+            }
             _ => safe.push(character),
         }
     }
@@ -168,8 +182,12 @@ pub fn escape_html(text: String) -> String {
 }
 
 /// Deserializes like Go's json.Unmarshal: unknown keys are ignored, and null is an empty list.
-pub fn from_slice<'a, T: Deserialize<'a>>(expected: &'static str, text: &'a [u8]) -> Result<T, Malformed> {
-    serde_json::from_slice(text).map_err(|error| Malformed::Json { expected, reason: error.to_string() })
+pub fn from_slice<'a, T: Deserialize<'a>>(
+    expected: &'static str,
+    text: &'a [u8],
+) -> Result<T, Malformed> {
+    serde_json::from_slice(text)
+        .map_err(|error| Malformed::Json { expected, reason: error.to_string() })
 }
 
 /// Formats a Unix time like Go: in UTC, without trailing zeros in the fraction.
@@ -197,8 +215,16 @@ mod tests {
 
     #[test]
     fn member_keys_and_order_match_go() {
-        let mut member = Member { id: u64::MAX, name: "m1".into(), peer_urls: vec!["http://a:1".into()], ..Member::default() };
-        assert_eq!(to_string(&member), r#"{"id":18446744073709551615,"peerURLs":["http://a:1"],"name":"m1"}"#);
+        let mut member = Member {
+            id: u64::MAX,
+            name: "m1".into(),
+            peer_urls: vec!["http://a:1".into()],
+            ..Member::default()
+        };
+        assert_eq!(
+            to_string(&member),
+            r#"{"id":18446744073709551615,"peerURLs":["http://a:1"],"name":"m1"}"#
+        );
         member.is_learner = true;
         member.client_urls = vec!["http://a:2".into()];
         assert_eq!(
@@ -218,7 +244,8 @@ mod tests {
 
     #[test]
     fn null_is_empty_list_and_unknown_keys_are_ignored() {
-        let member = from_slice::<Member>("a member", br#"{"id":7,"peerURLs":null,"isPromote":true}"#);
+        let member =
+            from_slice::<Member>("a member", br#"{"id":7,"peerURLs":null,"isPromote":true}"#);
         assert_eq!(member, Ok(Member { id: 7, ..Member::default() }));
         let error = from_slice::<Member>("a member", b"[]").unwrap_err();
         assert!(error.to_string().starts_with("invalid JSON for a member: "), "{error}");
@@ -227,18 +254,30 @@ mod tests {
     #[test]
     fn responses_match_etcd() {
         let versions = Versions::new(Some("3.6.0"));
-        assert_eq!(to_string(&versions), r#"{"etcdserver":"3.6.18","etcdcluster":"3.6.0","storage":"3.6.0"}"#);
+        assert_eq!(
+            to_string(&versions),
+            r#"{"etcdserver":"3.6.18","etcdcluster":"3.6.0","storage":"3.6.0"}"#
+        );
         assert_eq!(to_string(&Health::healthy()), r#"{"health":"true","reason":""}"#);
         // The first two were captured from a Go member.
-        let response = PeerHashKvResponse { header: HashKvHeader { revision: 6 }, hash: 1_192_213_516, compact_revision: 5 };
-        assert_eq!(to_string(&response), r#"{"header":{"revision":6},"hash":1192213516,"compact_revision":5}"#);
+        let response = PeerHashKvResponse {
+            header: HashKvHeader { revision: 6 },
+            hash: 1_192_213_516,
+            compact_revision: 5,
+        };
+        assert_eq!(
+            to_string(&response),
+            r#"{"header":{"revision":6},"hash":1192213516,"compact_revision":5}"#
+        );
         let first = r#"{"header":{"revision":1},"hash":1084519789,"compact_revision":-1}"#;
         assert_eq!(
-            from_slice::<PeerHashKvResponse>("a checksum", first.as_bytes()).map(|response| response.compact_revision),
+            from_slice::<PeerHashKvResponse>("a checksum", first.as_bytes())
+                .map(|response| response.compact_revision),
             Ok(-1)
         );
         assert_eq!(to_string(&PeerHashKvRequest { revision: 0 }), "{}");
-        let probe = PeerProbeResponse { ok: true, now: rfc3339(Duration::new(1_700_000_000, 120_000_000)) };
+        let probe =
+            PeerProbeResponse { ok: true, now: rfc3339(Duration::new(1_700_000_000, 120_000_000)) };
         assert_eq!(to_string(&probe), r#"{"OK":true,"Now":"2023-11-14T22:13:20.12Z"}"#);
     }
 

@@ -1,13 +1,15 @@
-//! Converts between etcd's KV messages and the types of [`keyspace`]. Keys and values are moved or shared, never copied.
+//! Converts between etcd's KV messages and the types of [`keyspace`]. Keys and values are moved or
+//! shared, never copied.
 //!
-//! Log entries are interpreted exactly as in Go etcd, including undefined enum values. Client requests are validated first, by
-//! [`keyspace::check_put`] and related functions.
+//! Log entries are interpreted exactly as in Go etcd, including undefined enum values. Client
+//! requests are validated first, by [`keyspace::check_put`] and related functions.
 
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
 use keyspace::{
-    CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, DeleteRangeResult, KeyValue, Op,
-    OpResult, PutRequest, PutResult, RangeRequest, RangeResult, SortOrder, SortTarget, TxnRequest, TxnResult,
+    CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest,
+    DeleteRangeResult, KeyValue, Op, OpResult, PutRequest, PutResult, RangeRequest, RangeResult,
+    SortOrder, SortTarget, TxnRequest, TxnResult,
 };
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::range_request;
@@ -34,7 +36,10 @@ impl ResponseHeaderWithoutRevision {
 }
 
 /// Builds a Range response.
-pub fn range_response(header: ResponseHeaderWithoutRevision, result: RangeResult) -> pb::RangeResponse {
+pub fn range_response(
+    header: ResponseHeaderWithoutRevision,
+    result: RangeResult,
+) -> pb::RangeResponse {
     range_to_pb(header.at(result.revision), result)
 }
 
@@ -44,7 +49,10 @@ pub fn put_response(header: ResponseHeaderWithoutRevision, result: PutResult) ->
 }
 
 /// Builds a DeleteRange response.
-pub fn delete_range_response(header: ResponseHeaderWithoutRevision, result: DeleteRangeResult) -> pb::DeleteRangeResponse {
+pub fn delete_range_response(
+    header: ResponseHeaderWithoutRevision,
+    result: DeleteRangeResult,
+) -> pb::DeleteRangeResponse {
     delete_range_to_pb(header.at(result.revision), result)
 }
 
@@ -54,7 +62,10 @@ pub fn txn_response(header: ResponseHeaderWithoutRevision, result: TxnResult) ->
 }
 
 /// Builds a Compact response.
-pub fn compaction_response(header: ResponseHeaderWithoutRevision, revision: i64) -> pb::CompactionResponse {
+pub fn compaction_response(
+    header: ResponseHeaderWithoutRevision,
+    revision: i64,
+) -> pb::CompactionResponse {
     pb::CompactionResponse { header: Some(header.at(revision)) }
 }
 
@@ -72,7 +83,10 @@ fn put_to_pb(header: pb::ResponseHeader, result: PutResult) -> pb::PutResponse {
     pb::PutResponse { header: Some(header), prev_kv: result.prev_kv.map(Into::into) }
 }
 
-fn delete_range_to_pb(header: pb::ResponseHeader, result: DeleteRangeResult) -> pb::DeleteRangeResponse {
+fn delete_range_to_pb(
+    header: pb::ResponseHeader,
+    result: DeleteRangeResult,
+) -> pb::DeleteRangeResponse {
     let prev_kvs = result.prev_kvs.into_iter().map(Into::into).collect();
     pb::DeleteRangeResponse { header: Some(header), deleted: result.deleted, prev_kvs }
 }
@@ -84,12 +98,19 @@ fn txn_to_pb(header: pb::ResponseHeader, result: TxnResult) -> pb::TxnResponse {
 
 fn op_to_pb(result: OpResult) -> pb::ResponseOp {
     let response = match result {
-        OpResult::Range(range) => Some(Response::ResponseRange(range_to_pb(nested_header(range.revision), range))),
-        OpResult::Put(put) => Some(Response::ResponsePut(put_to_pb(nested_header(put.revision), put))),
-        OpResult::DeleteRange(delete) => {
-            Some(Response::ResponseDeleteRange(delete_range_to_pb(nested_header(delete.revision), delete)))
+        OpResult::Range(range) => {
+            Some(Response::ResponseRange(range_to_pb(nested_header(range.revision), range)))
         }
-        OpResult::Txn(txn) => Some(Response::ResponseTxn(txn_to_pb(nested_header(txn.revision), txn))),
+        OpResult::Put(put) => {
+            Some(Response::ResponsePut(put_to_pb(nested_header(put.revision), put)))
+        }
+        OpResult::DeleteRange(delete) => Some(Response::ResponseDeleteRange(delete_range_to_pb(
+            nested_header(delete.revision),
+            delete,
+        ))),
+        OpResult::Txn(txn) => {
+            Some(Response::ResponseTxn(txn_to_pb(nested_header(txn.revision), txn)))
+        }
         OpResult::Empty => None,
     };
     pb::ResponseOp { response }
@@ -281,18 +302,29 @@ impl From<pb::Compare> for Compare {
     }
 }
 
-/// Selects the operand for `target`. An operand of a different target is treated as absent, hence zero.
+/// Selects the operand for `target`. An operand of a different target is treated as absent, hence
+/// zero.
 fn operand(target: i32, union: Option<TargetUnion>) -> CompareFieldAndValue {
     match (CompareTarget::try_from(target), union) {
-        (Ok(CompareTarget::Version), Some(TargetUnion::Version(version))) => CompareFieldAndValue::Version(version),
+        (Ok(CompareTarget::Version), Some(TargetUnion::Version(version))) => {
+            CompareFieldAndValue::Version(version)
+        }
         (Ok(CompareTarget::Version), _) => CompareFieldAndValue::Version(0),
-        (Ok(CompareTarget::Create), Some(TargetUnion::CreateRevision(revision))) => CompareFieldAndValue::Create(revision),
+        (Ok(CompareTarget::Create), Some(TargetUnion::CreateRevision(revision))) => {
+            CompareFieldAndValue::Create(revision)
+        }
         (Ok(CompareTarget::Create), _) => CompareFieldAndValue::Create(0),
-        (Ok(CompareTarget::Mod), Some(TargetUnion::ModRevision(revision))) => CompareFieldAndValue::Mod(revision),
+        (Ok(CompareTarget::Mod), Some(TargetUnion::ModRevision(revision))) => {
+            CompareFieldAndValue::Mod(revision)
+        }
         (Ok(CompareTarget::Mod), _) => CompareFieldAndValue::Mod(0),
-        (Ok(CompareTarget::Value), Some(TargetUnion::Value(value))) => CompareFieldAndValue::Value(value),
+        (Ok(CompareTarget::Value), Some(TargetUnion::Value(value))) => {
+            CompareFieldAndValue::Value(value)
+        }
         (Ok(CompareTarget::Value), _) => CompareFieldAndValue::Value(bytes::Bytes::new()),
-        (Ok(CompareTarget::Lease), Some(TargetUnion::Lease(lease))) => CompareFieldAndValue::Lease(lease),
+        (Ok(CompareTarget::Lease), Some(TargetUnion::Lease(lease))) => {
+            CompareFieldAndValue::Lease(lease)
+        }
         (Ok(CompareTarget::Lease), _) => CompareFieldAndValue::Lease(0),
         (Err(_), _) => CompareFieldAndValue::Undefined(target),
     }
@@ -301,13 +333,21 @@ fn operand(target: i32, union: Option<TargetUnion>) -> CompareFieldAndValue {
 impl From<&Compare> for pb::Compare {
     fn from(compare: &Compare) -> Self {
         let (target, target_union) = match &compare.operand {
-            CompareFieldAndValue::Version(version) => (CompareTarget::Version.into(), Some(TargetUnion::Version(*version))),
+            CompareFieldAndValue::Version(version) => {
+                (CompareTarget::Version.into(), Some(TargetUnion::Version(*version)))
+            }
             CompareFieldAndValue::Create(revision) => {
                 (CompareTarget::Create.into(), Some(TargetUnion::CreateRevision(*revision)))
             }
-            CompareFieldAndValue::Mod(revision) => (CompareTarget::Mod.into(), Some(TargetUnion::ModRevision(*revision))),
-            CompareFieldAndValue::Value(value) => (CompareTarget::Value.into(), Some(TargetUnion::Value(value.clone()))),
-            CompareFieldAndValue::Lease(lease) => (CompareTarget::Lease.into(), Some(TargetUnion::Lease(*lease))),
+            CompareFieldAndValue::Mod(revision) => {
+                (CompareTarget::Mod.into(), Some(TargetUnion::ModRevision(*revision)))
+            }
+            CompareFieldAndValue::Value(value) => {
+                (CompareTarget::Value.into(), Some(TargetUnion::Value(value.clone())))
+            }
+            CompareFieldAndValue::Lease(lease) => {
+                (CompareTarget::Lease.into(), Some(TargetUnion::Lease(*lease)))
+            }
             CompareFieldAndValue::Undefined(number) => (*number, None),
         };
         let result = match compare.operator {
@@ -317,6 +357,12 @@ impl From<&Compare> for pb::Compare {
             CompareOperator::NotEqual => CompareResult::NotEqual.into(),
             CompareOperator::Undefined(number) => number,
         };
-        pb::Compare { result, target, key: compare.key.clone(), range_end: compare.range_end.clone(), target_union }
+        pb::Compare {
+            result,
+            target,
+            key: compare.key.clone(),
+            range_end: compare.range_end.clone(),
+            target_union,
+        }
     }
 }

@@ -1,8 +1,9 @@
-//! etcd's wire formats: requests, responses, peer messages and log entries. There is no network IO here.
+//! etcd's wire formats: requests, responses, peer messages and log entries. There is no network IO
+//! here.
 //!
-//! Quorate serves etcd clients and joins clusters with etcd servers, so the encodings match etcd's byte for byte (3.5.16 where
-//! versions differ). Messages from 3.6 and 3.7 are also decoded. Other crates use this crate for all bytes exchanged with
-//! clients, peers and the log.
+//! Quorate serves etcd clients and joins clusters with etcd servers, so the encodings match etcd's
+//! byte for byte (3.5.16 where versions differ). Messages from 3.6 and 3.7 are also decoded. Other
+//! crates use this crate for all bytes exchanged with clients, peers and the log.
 //!
 //! | format | module | decoded as |
 //! |---|---|---|
@@ -18,13 +19,15 @@
 //! | Go etcd's WAL and v2 store | [`wal`], [`v2_store`] | entries and members |
 //! | request and lease ids | [`request_id`] | |
 //!
-//! Untrusted input is parsed once, here, and invalid input yields a [`Malformed`] with the reason. Input from a peer or client
-//! never causes a panic. Length prefixes are not trusted for allocation: memory grows only with the bytes received.
+//! Untrusted input is parsed once, here, and invalid input yields a [`Malformed`] with the reason.
+//! Input from a peer or client never causes a panic. Length prefixes are not trusted for
+//! allocation: memory grows only with the bytes received.
 //!
 //! The services in `proto/` require the `grpc` feature.
 //!
-//! Ids, bootstrap entries and log entries match Go etcd's, as rafthttp and raftpb do, so mixed clusters work. `/version` reports
-//! the matching etcd release, and `quorate --version` Quorate's own.
+//! Ids, bootstrap entries and log entries match Go etcd's, as rafthttp and raftpb do, so mixed
+//! clusters work. `/version` reports the matching etcd release, and `quorate --version` Quorate's
+//! own.
 
 #![forbid(unsafe_code)]
 

@@ -3,7 +3,8 @@
 use consensus::Position;
 use thiserror::Error;
 
-/// Malformed input. It is not inherently fatal: the sender's connection is closed or its request is rejected.
+/// Malformed input. It is not inherently fatal: the sender's connection is closed or its request is
+/// rejected.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum Malformed {
     /// An invalid protobuf message.
@@ -63,7 +64,8 @@ pub enum Malformed {
         term: u64,
     },
 
-    /// An entry that is neither a command nor a simple membership change. Go etcd exits on such an entry.
+    /// An entry that is neither a command nor a simple membership change. Go etcd exits on such an
+    /// entry.
     #[error("entry {position} has unsupported type {kind}: expected 0 (normal) or 1 (ConfChange)")]
     EntryType {
         /// The position of the entry.

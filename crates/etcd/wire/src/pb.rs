@@ -1,10 +1,13 @@
-//! The Rust types of the .proto files. `cargo xtask fix` generates the modules below; the names are etcd's.
+//! The Rust types of the .proto files. `cargo xtask fix` generates the modules below; the names are
+//! etcd's.
 #![allow(missing_docs, unreachable_pub, unused_imports, clippy::all, clippy::pedantic)]
 
 /// The status message of an unimplemented method.
-pub const NOT_IMPLEMENTED: &str = "Quorate does not serve this method yet; COMPATIBILITY.md lists what it serves";
+pub const NOT_IMPLEMENTED: &str =
+    "Quorate does not serve this method yet; COMPATIBILITY.md lists what it serves";
 
-/// The .proto files themselves, as a google.protobuf.FileDescriptorSet: for code that handles messages without knowing their types.
+/// The .proto files themselves, as a google.protobuf.FileDescriptorSet: for code that handles
+/// messages without knowing their types.
 pub const DESCRIPTORS: &[u8] = include_bytes!("pb/descriptors.bin");
 
 /// Client requests and responses, and log entry payloads.

@@ -4,8 +4,8 @@
 //! │ 2 bytes: low bits of the member id │ 5 bytes: Unix time at startup, in ms │ 1 byte: counter │
 //! ```
 //!
-//! The counter deliberately overflows into the timestamp. At an average below 256 requests per millisecond, the ids after a
-//! restart are still higher.
+//! The counter deliberately overflows into the timestamp. At an average below 256 requests per
+//! millisecond, the ids after a restart are still higher.
 
 use consensus::NodeId;
 use core::time::Duration;
@@ -25,7 +25,10 @@ impl RequestIdGenerator {
     /// Creates a generator for a member that starts at `unix_time`.
     pub fn new(member: NodeId, unix_time: Duration) -> RequestIdGenerator {
         let milliseconds = unix_time.as_millis() as u64; // only the low 5 bytes are used
-        RequestIdGenerator { prefix: member.0 << SUFFIX_BITS, suffix: (milliseconds << COUNTER_BITS) & SUFFIX_MASK }
+        RequestIdGenerator {
+            prefix: member.0 << SUFFIX_BITS,
+            suffix: (milliseconds << COUNTER_BITS) & SUFFIX_MASK,
+        }
     }
 
     /// Returns the next request id.
@@ -65,7 +68,9 @@ mod tests {
 
     #[test]
     fn later_start_yields_higher_ids() {
-        let first = |milliseconds| RequestIdGenerator::new(NodeId(7), Duration::from_millis(milliseconds)).next_request();
+        let first = |milliseconds| {
+            RequestIdGenerator::new(NodeId(7), Duration::from_millis(milliseconds)).next_request()
+        };
         assert!(first(1001) > first(1000) + 254);
     }
 

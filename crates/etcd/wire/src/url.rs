@@ -1,9 +1,10 @@
 //! URLs in the form accepted by etcd's flags.
 //!
-//! Member ids are hashes of the URL text, so the text is preserved except for the changes that Go's parser makes: lowercasing the
-//! scheme and trimming whitespace.
+//! Member ids are hashes of the URL text, so the text is preserved except for the changes that Go's
+//! parser makes: lowercasing the scheme and trimming whitespace.
 //!
-//! The `url` crate would change the ids: it lowercases the host, drops a default port and appends a slash.
+//! The `url` crate would change the ids: it lowercases the host, drops a default port and appends a
+//! slash.
 
 use core::fmt;
 use thiserror::Error;
@@ -83,7 +84,9 @@ impl Url {
         let (scheme, rest) = scheme(text).ok_or_else(|| UrlError::Scheme(text.into()))?;
         let address = match scheme {
             Scheme::Http | Scheme::Https => tcp(text, rest)?,
-            Scheme::Unix | Scheme::Unixs if rest.is_empty() => return Err(UrlError::Socket(text.into())),
+            Scheme::Unix | Scheme::Unixs if rest.is_empty() => {
+                return Err(UrlError::Socket(text.into()));
+            }
             Scheme::Unix | Scheme::Unixs => Address::Unix(rest.into()),
         };
         Ok(Url { text: format!("{scheme}{}", &text[scheme.as_str().len()..]), scheme, address })
@@ -138,7 +141,8 @@ fn tcp(text: &str, rest: &str) -> Result<Address, UrlError> {
     let missing = || UrlError::PortMissing(text.into());
     let (host, port) = match rest.strip_prefix('[') {
         Some(bracketed) => {
-            let (host, port) = bracketed.split_once(']').ok_or_else(|| UrlError::Brackets(text.into()))?;
+            let (host, port) =
+                bracketed.split_once(']').ok_or_else(|| UrlError::Brackets(text.into()))?;
             (host, port.strip_prefix(':').ok_or_else(missing)?)
         }
         None => {
@@ -152,7 +156,8 @@ fn tcp(text: &str, rest: &str) -> Result<Address, UrlError> {
     if port.is_empty() {
         return Err(missing());
     }
-    let number = if port.bytes().all(|byte| byte.is_ascii_digit()) { port.parse().ok() } else { None };
+    let number =
+        if port.bytes().all(|byte| byte.is_ascii_digit()) { port.parse().ok() } else { None };
     let port = number.ok_or_else(|| UrlError::Port { text: text.into(), port: port.into() })?;
     Ok(Address::Tcp { host: host.into(), port })
 }
@@ -211,23 +216,53 @@ mod tests {
     #[test]
     fn text_is_normalized_only_as_in_go() {
         assert_eq!(Url::parse(" HTTP://Host:2380 ").unwrap().as_str(), "http://Host:2380");
-        assert_eq!(Url::parse("http://127.0.0.1:02380").unwrap().as_str(), "http://127.0.0.1:02380");
+        assert_eq!(
+            Url::parse("http://127.0.0.1:02380").unwrap().as_str(),
+            "http://127.0.0.1:02380"
+        );
     }
 
     #[test]
     fn errors_describe_expected_format() {
         for (text, error) in [
-            ("127.0.0.1:2380", r#""127.0.0.1:2380" must begin with http://, https://, unix:// or unixs://"#),
+            (
+                "127.0.0.1:2380",
+                r#""127.0.0.1:2380" must begin with http://, https://, unix:// or unixs://"#,
+            ),
             ("ftp://a:1", r#""ftp://a:1" must begin with http://, https://, unix:// or unixs://"#),
             ("", r#""" must begin with http://, https://, unix:// or unixs://"#),
-            ("http://a", r#""http://a" has no port: expected host:port, such as http://127.0.0.1:2380"#),
-            ("http://a:", r#""http://a:" has no port: expected host:port, such as http://127.0.0.1:2380"#),
-            ("http://a:x", r#""http://a:x" has invalid port "x": expected a number from 0 to 65535"#),
-            ("http://a:65536", r#""http://a:65536" has invalid port "65536": expected a number from 0 to 65535"#),
-            ("http://::1:2380", r#""http://::1:2380" has colons in its host; write an IPv6 address as [::1]"#),
-            ("http://[::1:2380", r#""http://[::1:2380" has colons in its host; write an IPv6 address as [::1]"#),
-            ("http://a:1/", r#""http://a:1/" must contain only a scheme, host and port: unexpected "/""#),
-            ("http://u@a:1", r#""http://u@a:1" must contain only a scheme, host and port: unexpected "u@""#),
+            (
+                "http://a",
+                r#""http://a" has no port: expected host:port, such as http://127.0.0.1:2380"#,
+            ),
+            (
+                "http://a:",
+                r#""http://a:" has no port: expected host:port, such as http://127.0.0.1:2380"#,
+            ),
+            (
+                "http://a:x",
+                r#""http://a:x" has invalid port "x": expected a number from 0 to 65535"#,
+            ),
+            (
+                "http://a:65536",
+                r#""http://a:65536" has invalid port "65536": expected a number from 0 to 65535"#,
+            ),
+            (
+                "http://::1:2380",
+                r#""http://::1:2380" has colons in its host; write an IPv6 address as [::1]"#,
+            ),
+            (
+                "http://[::1:2380",
+                r#""http://[::1:2380" has colons in its host; write an IPv6 address as [::1]"#,
+            ),
+            (
+                "http://a:1/",
+                r#""http://a:1/" must contain only a scheme, host and port: unexpected "/""#,
+            ),
+            (
+                "http://u@a:1",
+                r#""http://u@a:1" must contain only a scheme, host and port: unexpected "u@""#,
+            ),
             ("unix://", r#""unix://" has no socket path: expected unix:// followed by a path"#),
         ] {
             assert_eq!(Url::parse(text).unwrap_err().to_string(), error);

@@ -5,8 +5,8 @@
 //! | PUT `/0/members/<hex>/attributes` | `{"name":…,"clientURLs":[…]}` |
 //! | PUT `/0/version` | `3.5.0` |
 //!
-//! Any other write comes from a v2 client. It changes only the v2 store of Go members, which has no effect on keys, revisions,
-//! leases or v3 users, so Quorate skips it.
+//! Any other write comes from a v2 client. It changes only the v2 store of Go members, which has no
+//! effect on keys, revisions, leases or v3 users, so Quorate skips it.
 
 use crate::Malformed;
 use crate::json::{self, Attributes};
@@ -21,7 +21,8 @@ const VERSION_PATH: &str = "/0/version";
 /// Maximum length of a path in a log message.
 const LOGGED_PATH_BYTES_MAX: usize = 256;
 
-/// The fields of a v2 request that matter here. Its strings are bytes, because a client may send invalid UTF-8.
+/// The fields of a v2 request that matter here. Its strings are bytes, because a client may send
+/// invalid UTF-8.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
     #[prost(uint64, tag = "1")]
@@ -73,17 +74,18 @@ fn put(id: u64, path: &str, value: &str) -> Bytes {
 }
 
 impl Request {
-    /// Returns `None` unless `data` is a request with a known method. A malformed v3 request may otherwise parse as a v2 request,
-    /// and must not be skipped like one.
+    /// Returns `None` unless `data` is a request with a known method. A malformed v3 request may
+    /// otherwise parse as a v2 request, and must not be skipped like one.
     pub(crate) fn parse(data: Bytes) -> Option<Request> {
-        Request::decode(data)
-            .ok()
-            .filter(|request| matches!(&request.method[..], b"PUT" | b"POST" | b"DELETE" | b"QGET" | b"SYNC"))
+        Request::decode(data).ok().filter(|request| {
+            matches!(&request.method[..], b"PUT" | b"POST" | b"DELETE" | b"QGET" | b"SYNC")
+        })
     }
 
     /// Converts the request to a command. Returns `None` for a no-op.
     pub(crate) fn command(&self) -> Result<Option<Command>, Malformed> {
-        let is_conditional = self.prev_exist.is_some() || self.prev_index != 0 || !self.prev_value.is_empty();
+        let is_conditional =
+            self.prev_exist.is_some() || self.prev_index != 0 || !self.prev_value.is_empty();
         match &self.method[..] {
             // QGET is a read, and SYNC removes expired v2 keys.
             b"QGET" | b"SYNC" => return Ok(None),
@@ -92,16 +94,25 @@ impl Request {
         }
 
         if self.path == VERSION_PATH {
-            return Ok(Some(Command::ClusterVersion(String::from_utf8_lossy(&self.value).into_owned())));
+            return Ok(Some(Command::ClusterVersion(
+                String::from_utf8_lossy(&self.value).into_owned(),
+            )));
         }
-        let Some(NodeId(id)) = str::from_utf8(&self.path).ok().and_then(member) else { return Ok(Some(self.unsupported())) };
-        let Attributes { name, client_urls } = json::from_slice("a member's attributes", &self.value)?;
+        let Some(NodeId(id)) = str::from_utf8(&self.path).ok().and_then(member) else {
+            return Ok(Some(self.unsupported()));
+        };
+        let Attributes { name, client_urls } =
+            json::from_slice("a member's attributes", &self.value)?;
         Ok(Some(Command::MemberAttributes { id, name, client_urls }))
     }
 
     fn unsupported(&self) -> Command {
         let path = &self.path[..self.path.len().min(LOGGED_PATH_BYTES_MAX)];
-        Command::Unsupported(format!("v2 API write {} {}", self.method.escape_ascii(), path.escape_ascii()))
+        Command::Unsupported(format!(
+            "v2 API write {} {}",
+            self.method.escape_ascii(),
+            path.escape_ascii()
+        ))
     }
 }
 
@@ -116,14 +127,22 @@ mod tests {
     use super::*;
 
     fn request(method: &'static str, path: &'static [u8], value: &'static [u8]) -> Request {
-        Request { method: method.into(), path: path.into(), value: value.into(), ..Request::default() }
+        Request {
+            method: method.into(),
+            path: path.into(),
+            value: value.into(),
+            ..Request::default()
+        }
     }
 
     #[test]
     fn put_encoding_matches_etcd_35() {
         let mut expected = vec![0x08, 0x07, 0x12, 3];
         expected.extend(b"PUT\x1a\x0a/0/version\x22\x053.5.0");
-        expected.extend([0x28, 0, 0x32, 0, 0x38, 0, 0x48, 0, 0x50, 0, 0x58, 0, 0x60, 0, 0x68, 0, 0x70, 0, 0x78, 0, 0x80, 1, 0]);
+        expected.extend([
+            0x28, 0, 0x32, 0, 0x38, 0, 0x48, 0, 0x50, 0, 0x58, 0, 0x60, 0, 0x68, 0, 0x70, 0, 0x78,
+            0, 0x80, 1, 0,
+        ]);
         assert_eq!(version(7, "3.5.0"), expected);
     }
 
@@ -151,18 +170,27 @@ mod tests {
             ("PUT", b"/0/members/xyz/attributes"),
             ("PUT", b"/0/members/11111111111111111/attributes"),
         ] {
-            let parsed = Request::parse(request(method, path, b"\xfe").encode_to_vec().into()).unwrap();
-            let expected = Command::Unsupported(format!("v2 API write {method} {}", path.escape_ascii()));
+            let parsed =
+                Request::parse(request(method, path, b"\xfe").encode_to_vec().into()).unwrap();
+            let expected =
+                Command::Unsupported(format!("v2 API write {method} {}", path.escape_ascii()));
             assert_eq!(parsed.command(), Ok(Some(expected)));
         }
-        let conditional = Request { prev_exist: Some(false), ..request("PUT", b"/0/version", b"3.5.0") };
+        let conditional =
+            Request { prev_exist: Some(false), ..request("PUT", b"/0/version", b"3.5.0") };
         assert!(matches!(conditional.command(), Ok(Some(Command::Unsupported(_)))));
         assert_eq!(request("SYNC", b"", b"").command(), Ok(None));
-        assert!(matches!(request("PUT", b"/0/members/1/attributes", b"nonsense").command(), Err(Malformed::Json { .. })));
+        assert!(matches!(
+            request("PUT", b"/0/members/1/attributes", b"nonsense").command(),
+            Err(Malformed::Json { .. })
+        ));
     }
 
     #[test]
     fn request_without_a_known_method_is_not_a_v2_request() {
-        assert_eq!(Request::parse(request("", b"", b"a malformed v3 put").encode_to_vec().into()), None);
+        assert_eq!(
+            Request::parse(request("", b"", b"a malformed v3 put").encode_to_vec().into()),
+            None
+        );
     }
 }

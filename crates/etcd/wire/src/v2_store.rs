@@ -1,5 +1,5 @@
-//! The membership as Go members store and exchange it: a dump of etcd's v2 store. It appears in their `*.snap` files and in the
-//! message that precedes each snapshot transfer.
+//! The membership as Go members store and exchange it: a dump of etcd's v2 store. It appears in
+//! their `*.snap` files and in the message that precedes each snapshot transfer.
 //!
 //! ```text
 //!   file: snappb.snapshot: CRC-32C │ raftpb.Snapshot: metadata │ JSON
@@ -11,9 +11,10 @@
 //!     /1/…                               client data written through the v2 API
 //! ```
 //!
-//! The metadata lists Raft's voters and learners, which take precedence. Several etcd bugs make the v2 store disagree with them: a
-//! `member update` marks a learner as a voter (fixed in 3.5.31), and 3.6 builds the store from a database that may have missed a
-//! promotion or a removal (fixed in 3.5.20 and 3.5.26).
+//! The metadata lists Raft's voters and learners, which take precedence. Several etcd bugs make the
+//! v2 store disagree with them: a `member update` marks a learner as a voter (fixed in 3.5.31), and
+//! 3.6 builds the store from a database that may have missed a promotion or a removal (fixed in
+//! 3.5.20 and 3.5.26).
 
 use crate::Malformed;
 use crate::json::{self, Attributes};
@@ -43,7 +44,12 @@ pub struct Membership {
 
 impl Membership {
     pub(crate) fn conf_state(&self) -> raftpb::ConfState {
-        let ids = |learners| self.members.values().filter(move |member| member.is_learner == learners).map(|member| member.id);
+        let ids = |learners| {
+            self.members
+                .values()
+                .filter(move |member| member.is_learner == learners)
+                .map(|member| member.id)
+        };
         raftpb::ConfState {
             voters: ids(false).collect(),
             learners: ids(true).collect(),
@@ -61,7 +67,8 @@ struct SnapFileRecord {
     data: Option<Bytes>,
 }
 
-/// A node of the v2 store. A node with a list of children is a directory, even if the list is empty.
+/// A node of the v2 store. A node with a list of children is a directory, even if the list is
+/// empty.
 #[derive(Serialize, Deserialize, Default)]
 #[serde(rename_all = "PascalCase", default)]
 struct Node {
@@ -83,7 +90,8 @@ struct Directory<Children> {
     children: Option<Children>,
 }
 
-/// The children of the root. The clients' keys may be nested more deeply than a recursive parser allows.
+/// The children of the root. The clients' keys may be nested more deeply than a recursive parser
+/// allows.
 #[derive(Deserialize)]
 struct Namespaces {
     #[serde(rename = "0")]
@@ -107,7 +115,11 @@ impl Node {
         let mut node = self;
         for name in path.split('/') {
             let path = format!("{}/{name}", node.path);
-            node = node.children.get_or_insert_default().entry(name.to_owned()).or_insert(Node { path, ..Node::default() });
+            node = node
+                .children
+                .get_or_insert_default()
+                .entry(name.to_owned())
+                .or_insert(Node { path, ..Node::default() });
         }
         node.value = value;
     }
@@ -124,8 +136,12 @@ impl Node {
 /// Reads a `*.snap` file.
 pub fn membership(file: Bytes) -> Result<Membership, Malformed> {
     let protobuf = |message_type| move |source| Malformed::Protobuf { message_type, source };
-    let invalid = |reason: &str| Malformed::Json { expected: "a snapshot of the v2 store", reason: reason.to_owned() };
-    let SnapFileRecord { checksum, data } = SnapFileRecord::decode(file).map_err(protobuf("snappb.snapshot"))?;
+    let invalid = |reason: &str| Malformed::Json {
+        expected: "a snapshot of the v2 store",
+        reason: reason.to_owned(),
+    };
+    let SnapFileRecord { checksum, data } =
+        SnapFileRecord::decode(file).map_err(protobuf("snappb.snapshot"))?;
     let data = data.unwrap_or_default();
     if checksum != Some(crc32c::crc32c(&data)) {
         return Err(invalid("checksum mismatch"));
@@ -133,10 +149,11 @@ pub fn membership(file: Bytes) -> Result<Membership, Malformed> {
     members(raftpb::Snapshot::decode(data).map_err(protobuf("raftpb.Snapshot"))?)
 }
 
-/// Reads the membership from a Go leader's snapshot message. It is empty if the message has no v2 store.
+/// Reads the membership from a Go leader's snapshot message. It is empty if the message has no v2
+/// store.
 pub fn membership_in_message(message: &[u8]) -> Result<Membership, Malformed> {
-    let message =
-        raftpb::Message::decode(message).map_err(|source| Malformed::Protobuf { message_type: "raftpb.Message", source })?;
+    let message = raftpb::Message::decode(message)
+        .map_err(|source| Malformed::Protobuf { message_type: "raftpb.Message", source })?;
     let snapshot = message.snapshot.unwrap_or_default();
     if snapshot.data().is_empty() { Ok(Membership::default()) } else { members(snapshot) }
 }
@@ -154,8 +171,15 @@ pub fn encode_message(envelope: &Envelope, cluster: &Membership, out: &mut Bytes
 /// Encodes a `*.snap` file, from which a Go member loads the membership at startup.
 pub fn encode_file(cluster: &Membership) -> Vec<u8> {
     let Position { epoch, index } = cluster.position;
-    let metadata = raftpb::SnapshotMetadata { conf_state: Some(cluster.conf_state()), index: Some(index), term: Some(epoch) };
-    let data = Bytes::from(raftpb::Snapshot { data: Some(store(cluster).into()), metadata: Some(metadata) }.encode_to_vec());
+    let metadata = raftpb::SnapshotMetadata {
+        conf_state: Some(cluster.conf_state()),
+        index: Some(index),
+        term: Some(epoch),
+    };
+    let data = Bytes::from(
+        raftpb::Snapshot { data: Some(store(cluster).into()), metadata: Some(metadata) }
+            .encode_to_vec(),
+    );
     SnapFileRecord { checksum: Some(crc32c::crc32c(&data)), data: Some(data) }.encode_to_vec()
 }
 
@@ -168,11 +192,15 @@ fn store(cluster: &Membership) -> String {
     let mut root = Node { path: String::new(), children: Some(BTreeMap::new()), ..Node::default() };
     for member in cluster.members.values() {
         let member_path = format!("0/members/{:x}", member.id);
-        let raft = RaftAttributes { peer_urls: Some(member.peer_urls.clone()), is_learner: member.is_learner };
+        let raft = RaftAttributes {
+            peer_urls: Some(member.peer_urls.clone()),
+            is_learner: member.is_learner,
+        };
         root.put(&format!("{member_path}/raftAttributes"), json::to_string(&raft));
         // Go members treat a member without attributes as unstarted.
         if !member.name.is_empty() {
-            let attributes = Attributes { name: member.name.clone(), client_urls: member.client_urls.clone() };
+            let attributes =
+                Attributes { name: member.name.clone(), client_urls: member.client_urls.clone() };
             root.put(&format!("{member_path}/attributes"), json::to_string(&attributes));
         }
     }
@@ -187,20 +215,28 @@ fn store(cluster: &Membership) -> String {
 }
 
 fn members(snapshot: raftpb::Snapshot) -> Result<Membership, Malformed> {
-    let invalid = |reason: &str| Malformed::Json { expected: "a snapshot of the v2 store", reason: reason.to_owned() };
+    let invalid = |reason: &str| Malformed::Json {
+        expected: "a snapshot of the v2 store",
+        reason: reason.to_owned(),
+    };
     let raftpb::Snapshot { data, metadata } = snapshot;
     let metadata = metadata.unwrap_or_default();
-    let store: Store<Directory<Namespaces>> = json::from_slice("a snapshot of the v2 store", &data.unwrap_or_default())?;
+    let store: Store<Directory<Namespaces>> =
+        json::from_slice("a snapshot of the v2 store", &data.unwrap_or_default())?;
     let Some(Namespaces { cluster: Some(cluster_dir), clients }) = store.root.children else {
         return Err(invalid("no membership data"));
     };
     let mut decoded = Membership {
         position: Position::new(metadata.term(), metadata.index()),
-        has_client_keys: clients.and_then(|clients| clients.children).is_some_and(|keys| !keys.is_empty()),
+        has_client_keys: clients
+            .and_then(|clients| clients.children)
+            .is_some_and(|keys| !keys.is_empty()),
         ..Membership::default()
     };
 
-    let id = |hex: &str| u64::from_str_radix(hex, 16).map_err(|_| invalid(&format!("invalid member id {hex:?}")));
+    let id = |hex: &str| {
+        u64::from_str_radix(hex, 16).map_err(|_| invalid(&format!("invalid member id {hex:?}")))
+    };
     let raftpb::ConfState { voters, learners, .. } = metadata.conf_state.unwrap_or_default();
     for (hex, node) in cluster_dir.child("members").into_iter().flat_map(Node::children) {
         let id = id(hex)?;
@@ -208,19 +244,30 @@ fn members(snapshot: raftpb::Snapshot) -> Result<Membership, Malformed> {
         if !is_learner && !voters.contains(&id) {
             continue;
         }
-        let raft = node.child("raftAttributes").ok_or_else(|| invalid(&format!("member {hex} has no URLs")))?;
-        let RaftAttributes { peer_urls, .. } = json::from_slice("a member's URLs", raft.value.as_bytes())?;
+        let raft = node
+            .child("raftAttributes")
+            .ok_or_else(|| invalid(&format!("member {hex} has no URLs")))?;
+        let RaftAttributes { peer_urls, .. } =
+            json::from_slice("a member's URLs", raft.value.as_bytes())?;
         let Attributes { name, client_urls } = match node.child("attributes") {
-            Some(node) if !node.value.is_empty() => json::from_slice("a member's attributes", node.value.as_bytes())?,
+            Some(node) if !node.value.is_empty() => {
+                json::from_slice("a member's attributes", node.value.as_bytes())?
+            }
             _ => Attributes::default(),
         };
         let peer_urls = peer_urls.unwrap_or_default();
-        decoded.members.insert(id, keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter: false });
+        decoded.members.insert(
+            id,
+            keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter: false },
+        );
     }
     for (hex, _) in cluster_dir.child("removed_members").into_iter().flat_map(Node::children) {
         decoded.removed.insert(id(hex)?);
     }
-    decoded.cluster_version = cluster_dir.child("version").map(|node| node.value.clone()).filter(|version| !version.is_empty());
+    decoded.cluster_version = cluster_dir
+        .child("version")
+        .map(|node| node.value.clone())
+        .filter(|version| !version.is_empty());
     Ok(decoded)
 }
 
@@ -230,11 +277,22 @@ mod tests {
     use consensus::{Configuration, NodeId};
 
     fn file(json: &str) -> Bytes {
-        let conf_state = raftpb::ConfState { voters: vec![0xc3], learners: vec![0xa1], ..raftpb::ConfState::default() };
-        let metadata = raftpb::SnapshotMetadata { index: Some(9), term: Some(3), conf_state: Some(conf_state) };
-        let snapshot = raftpb::Snapshot { data: Some(json.to_owned().into()), metadata: Some(metadata) };
+        let conf_state = raftpb::ConfState {
+            voters: vec![0xc3],
+            learners: vec![0xa1],
+            ..raftpb::ConfState::default()
+        };
+        let metadata = raftpb::SnapshotMetadata {
+            index: Some(9),
+            term: Some(3),
+            conf_state: Some(conf_state),
+        };
+        let snapshot =
+            raftpb::Snapshot { data: Some(json.to_owned().into()), metadata: Some(metadata) };
         let data = Bytes::from(snapshot.encode_to_vec());
-        SnapFileRecord { checksum: Some(crc32c::crc32c(&data)), data: Some(data) }.encode_to_vec().into()
+        SnapFileRecord { checksum: Some(crc32c::crc32c(&data)), data: Some(data) }
+            .encode_to_vec()
+            .into()
     }
 
     #[test]
@@ -248,15 +306,24 @@ mod tests {
             "1":{"Path":"/1","Children":{}}}},"CurrentIndex":5}"#;
         let decoded = membership(file(text)).unwrap();
         let member = &decoded.members[&0xa1];
-        assert_eq!((decoded.position, &member.name[..], member.is_learner), (Position::new(3, 9), "m1", true));
+        assert_eq!(
+            (decoded.position, &member.name[..], member.is_learner),
+            (Position::new(3, 9), "m1", true)
+        );
         assert_eq!(
             (&member.peer_urls[..], &member.client_urls[..]),
             (&["http://a:2".to_owned()][..], &["http://a:1".to_owned()][..])
         );
-        assert_eq!((decoded.removed, decoded.cluster_version), (SmallSet::from([0xb2]), Some("3.5.0".to_owned())));
+        assert_eq!(
+            (decoded.removed, decoded.cluster_version),
+            (SmallSet::from([0xb2]), Some("3.5.0".to_owned()))
+        );
         assert!(!decoded.has_client_keys);
-        let deep_key = format!(r#""1":{}{{}}{}"#, r#"{"Children":{"dir":"#.repeat(500), "}}".repeat(500));
-        let with_client_keys = membership(file(&text.replace(r#""1":{"Path":"/1","Children":{}}"#, &deep_key))).unwrap();
+        let deep_key =
+            format!(r#""1":{}{{}}{}"#, r#"{"Children":{"dir":"#.repeat(500), "}}".repeat(500));
+        let with_client_keys =
+            membership(file(&text.replace(r#""1":{"Path":"/1","Children":{}}"#, &deep_key)))
+                .unwrap();
         assert!(with_client_keys.has_client_keys && with_client_keys.members == decoded.members);
         let mut corrupt = file(text).to_vec();
         corrupt[40] ^= 1;
@@ -265,9 +332,12 @@ mod tests {
 
     #[test]
     fn raft_configuration_overrides_the_store() {
-        let member = |id, is_learner| (id, keyspace::Member { id, is_learner, ..keyspace::Member::default() });
+        let member = |id, is_learner| {
+            (id, keyspace::Member { id, is_learner, ..keyspace::Member::default() })
+        };
         let members = [member(0xa1, false), member(0xb2, false), member(0xc3, true)].into();
-        let decoded = membership(file(&store(&Membership { members, ..Membership::default() }))).unwrap();
+        let decoded =
+            membership(file(&store(&Membership { members, ..Membership::default() }))).unwrap();
         assert_eq!(decoded.members, [member(0xa1, true), member(0xc3, false)].into());
     }
 
@@ -277,18 +347,25 @@ mod tests {
             id,
             name: name.to_owned(),
             peer_urls: vec![format!("http://m{id}:2380")],
-            client_urls: if name.is_empty() { Vec::new() } else { vec![format!("http://m{id}:2379")] },
+            client_urls: if name.is_empty() {
+                Vec::new()
+            } else {
+                vec![format!("http://m{id}:2379")]
+            },
             is_learner,
             becomes_voter: false,
         };
         let cluster = Membership {
             position: Position::new(3, 9),
-            members: [member(1, "m<1>", false), member(0xab, "", true)].map(|member| (member.id, member)).into(),
+            members: [member(1, "m<1>", false), member(0xab, "", true)]
+                .map(|member| (member.id, member))
+                .into(),
             removed: SmallSet::from([7, 0xcd]),
             cluster_version: Some("3.5.0".to_owned()),
             has_client_keys: false,
         };
-        let configuration = Configuration { learners: [NodeId(0xab)].into(), ..Configuration::of([NodeId(1)]) };
+        let configuration =
+            Configuration { learners: [NodeId(0xab)].into(), ..Configuration::of([NodeId(1)]) };
         let snapshot = consensus::Snapshot { position: cluster.position, configuration };
         let message = raft::Message { term: 4, body: raft::Body::InstallSnapshot { snapshot } };
         let envelope = Envelope { from: NodeId(1), to: NodeId(0xab), message };
@@ -301,8 +378,15 @@ mod tests {
         assert_eq!(framed[..], (message.len() as u64).to_be_bytes());
         assert_eq!(membership_in_message(&message), Ok(cluster.clone()));
         assert_eq!(membership(encode_file(&cluster).into()), Ok(cluster));
-        assert_eq!(message::decode(NodeId(1), &message), Ok(message::ReceivedMessage::Message(envelope)));
+        assert_eq!(
+            message::decode(NodeId(1), &message),
+            Ok(message::ReceivedMessage::Message(envelope))
+        );
         // Go's store relies on the `Path` fields.
-        assert!(message.windows(29).any(|window| window == br#""Path":"/0/members/ab/raftAtt"#), "{}", message.escape_ascii());
+        assert!(
+            message.windows(29).any(|window| window == br#""Path":"/0/members/ab/raftAtt"#),
+            "{}",
+            message.escape_ascii()
+        );
     }
 }

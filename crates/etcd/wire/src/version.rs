@@ -15,31 +15,42 @@ pub const MAX_CLUSTER: Version = Version::V3_7;
 /// The cluster version that `/version` reports until one is decided.
 pub const UNDECIDED: &str = "not_decided";
 
-/// Quorate extension: the `DowngradeRequest.action` that raises the cluster version. Go members reject it as an unknown method.
+/// Quorate extension: the `DowngradeRequest.action` that raises the cluster version. Go members
+/// reject it as an unknown method.
 pub const UPGRADE_ACTION: i32 = 1000;
 
 /// An etcd that is newer than [`MAX_CLUSTER`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "{subject} is at etcd version {found}, but Quorate supports clusters up to version {MAX_CLUSTER}. Nothing was changed. Keep running Go etcd, \
-     downgrade the cluster first, or restore a snapshot into a new Quorate cluster"
+    "{subject} is at etcd version {found}, but Quorate supports clusters up to version \
+     {MAX_CLUSTER}. Nothing was changed. Keep running Go etcd, downgrade the cluster first, or \
+     restore a snapshot into a new Quorate cluster"
 )]
 pub struct UnsupportedVersion {
     subject: String,
     found: Version,
 }
 
-/// Rejects a cluster, peer or data directory whose version is newer than supported. An undecided version passes.
-pub fn check_supported(subject: impl fmt::Display, version: &str) -> Result<(), UnsupportedVersion> {
+/// Rejects a cluster, peer or data directory whose version is newer than supported. An undecided
+/// version passes.
+pub fn check_supported(
+    subject: impl fmt::Display,
+    version: &str,
+) -> Result<(), UnsupportedVersion> {
     match Version::parse(version) {
-        Some(found) if found.cluster() > MAX_CLUSTER => Err(UnsupportedVersion { subject: subject.to_string(), found }),
+        Some(found) if found.cluster() > MAX_CLUSTER => {
+            Err(UnsupportedVersion { subject: subject.to_string(), found })
+        }
         _ => Ok(()),
     }
 }
 
-/// The version of etcd's backend schema at a cluster version. The oldest one that etcd distinguishes is 3.5.
+/// The version of etcd's backend schema at a cluster version. The oldest one that etcd
+/// distinguishes is 3.5.
 pub fn storage_version(cluster_version: Option<&str>) -> Version {
-    cluster_version.and_then(Version::parse).map_or(Version::V3_5, |version| version.cluster().max(Version::V3_5))
+    cluster_version
+        .and_then(Version::parse)
+        .map_or(Version::V3_5, |version| version.cluster().max(Version::V3_5))
 }
 
 /// Like [`storage_version`], but `None` before 3.6, whose backend does not record it.
@@ -68,7 +79,8 @@ impl Version {
     /// The cluster version of etcd 3.7.
     pub const V3_7: Version = Version { major: 3, minor: 7, patch: 0 };
 
-    /// Parses a cluster version, `major.minor`. A patch level is accepted and dropped (etcd: convertToClusterVersion).
+    /// Parses a cluster version, `major.minor`. A patch level is accepted and dropped (etcd:
+    /// convertToClusterVersion).
     pub fn parse_cluster(text: &str) -> Option<Version> {
         Version::parse(text).or_else(|| Version::parse(&format!("{text}.0"))).map(Version::cluster)
     }
@@ -76,10 +88,15 @@ impl Version {
     /// Parses `major.minor.patch`. Returns `None` if `text` is invalid.
     pub fn parse(text: &str) -> Option<Version> {
         let numbers = &text[..text.find(['-', '+']).unwrap_or(text.len())];
-        let mut parts = numbers
-            .split('.')
-            .map(|part| if part.bytes().all(|byte| byte.is_ascii_digit()) { part.parse::<u64>().ok() } else { None });
-        let version = Version { major: parts.next()??, minor: parts.next()??, patch: parts.next()?? };
+        let mut parts = numbers.split('.').map(|part| {
+            if part.bytes().all(|byte| byte.is_ascii_digit()) {
+                part.parse::<u64>().ok()
+            } else {
+                None
+            }
+        });
+        let version =
+            Version { major: parts.next()??, minor: parts.next()??, patch: parts.next()?? };
         if parts.next().is_none() { Some(version) } else { None }
     }
 
@@ -88,14 +105,19 @@ impl Version {
         (self.major, self.minor)
     }
 
-    /// Whether this etcd applies `cluster_member_attr_set` and `cluster_version_set`. Older ones panic on them.
+    /// Whether this etcd applies `cluster_member_attr_set` and `cluster_version_set`. Older ones
+    /// panic on them.
     pub fn has_v3_cluster_entries(self) -> bool {
         self.release() >= (3, 5)
     }
 
-    /// The release of a Go member that reports this version, if it can share a cluster with Quorate.
+    /// The release of a Go member that reports this version, if it can share a cluster with
+    /// Quorate.
     pub fn go_release(self) -> Option<GoRelease> {
-        let release = GoRelease { minor: self.minor.try_into().ok()?, patch: self.patch.try_into().unwrap_or(u8::MAX) };
+        let release = GoRelease {
+            minor: self.minor.try_into().ok()?,
+            patch: self.patch.try_into().unwrap_or(u8::MAX),
+        };
         (self.major == 3 && self >= Version::V3_5).then_some(release)
     }
 
@@ -131,14 +153,27 @@ mod tests {
         assert_eq!(parsed("3.5.16").as_deref(), Some("3.5.16"));
         assert_eq!(parsed("3.7.0-rc.0").as_deref(), Some("3.7.0"));
         assert_eq!(parsed("3.7.0+git").as_deref(), Some("3.7.0"));
-        for text in ["", "3", "3.5", "3.5.", "3.5.16.1", "3.x.0", "v3.5.16", "3.+5.1", "not_decided", "99999999999999999999.0.0"]
-        {
+        for text in [
+            "",
+            "3",
+            "3.5",
+            "3.5.",
+            "3.5.16.1",
+            "3.x.0",
+            "v3.5.16",
+            "3.+5.1",
+            "not_decided",
+            "99999999999999999999.0.0",
+        ] {
             assert_eq!(parsed(text), None, "{text}");
         }
     }
 
     #[test]
     fn version_constants_are_consistent() {
-        assert_eq!([SERVER, MIN_CLUSTER].map(Version::parse_cluster), [Some(Version::V3_6), Some(Version::V3_0)]);
+        assert_eq!(
+            [SERVER, MIN_CLUSTER].map(Version::parse_cluster),
+            [Some(Version::V3_6), Some(Version::V3_0)]
+        );
     }
 }

@@ -6,11 +6,13 @@
 //!   zeros    preallocated space, which marks the end of the segment
 //! ```
 //!
-//! Each record has a rolling CRC-32C over its data and that of all earlier records. A segment starts with a record that carries
-//! over the checksum. An entry with an existing index replaces all entries from that index on.
+//! Each record has a rolling CRC-32C over its data and that of all earlier records. A segment
+//! starts with a record that carries over the checksum. An entry with an existing index replaces
+//! all entries from that index on.
 //!
-//! The last segment may end in a torn record if the member crashed while writing. That record was never synced, so it was never
-//! acknowledged. Like Go, this reader distinguishes a torn write from corruption by an all-zero sector.
+//! The last segment may end in a torn record if the member crashed while writing. That record was
+//! never synced, so it was never acknowledged. Like Go, this reader distinguishes a torn write from
+//! corruption by an all-zero sector.
 //!
 //! Source: `server/wal` of etcd 3.5, `wal` of 3.4, `server/storage/wal` of 3.6 and 3.7.
 
@@ -150,7 +152,8 @@ struct SnapshotRecord {
 }
 
 impl<R: Read> SegmentReader<R> {
-    /// Creates a reader for a segment of `length` bytes. `is_last` marks the final segment of the WAL.
+    /// Creates a reader for a segment of `length` bytes. `is_last` marks the final segment of the
+    /// WAL.
     pub fn new(source: R, length: u64, is_last: bool) -> SegmentReader<R> {
         SegmentReader { source, length, offset: 0, is_last }
     }
@@ -159,7 +162,8 @@ impl<R: Read> SegmentReader<R> {
         WalError::Corrupt { offset: self.offset, reason }
     }
 
-    /// Returns the next record with its padding, and its unpadded length. Returns `None` at the end of the segment.
+    /// Returns the next record with its padding, and its unpadded length. Returns `None` at the end
+    /// of the segment.
     fn frame(&mut self) -> Result<Option<(Vec<u8>, usize)>, WalError> {
         let remaining = self.length - self.offset;
         if remaining < LENGTH_BYTES {
@@ -199,8 +203,12 @@ impl<R: Read> SegmentReader<R> {
 }
 
 impl WalReader {
-    /// Returns the next record, or `None` at the end of the segment. The caller then continues with the next segment.
-    pub fn next<R: Read>(&mut self, segment: &mut SegmentReader<R>) -> Result<Option<Record>, WalError> {
+    /// Returns the next record, or `None` at the end of the segment. The caller then continues with
+    /// the next segment.
+    pub fn next<R: Read>(
+        &mut self,
+        segment: &mut SegmentReader<R>,
+    ) -> Result<Option<Record>, WalError> {
         loop {
             let Some((bytes, length)) = segment.frame()? else { return Ok(None) };
             let record = match self.decode(&bytes[..length]) {
@@ -217,19 +225,22 @@ impl WalReader {
 
     /// Returns `None` for a checksum record.
     fn decode(&mut self, bytes: &[u8]) -> Result<Option<Record>, RecordError> {
-        let RawRecord { kind, checksum, data } = RawRecord::decode(bytes).map_err(RecordError::Envelope)?;
+        let RawRecord { kind, checksum, data } =
+            RawRecord::decode(bytes).map_err(RecordError::Envelope)?;
         let checksum = checksum.unwrap_or(0);
         let data = data.unwrap_or_default();
         let kind = kind.unwrap_or(0);
         if kind == kind::CHECKSUM {
-            // The oldest remaining segment continues a deleted one, so its initial checksum cannot be verified.
+            // The oldest remaining segment continues a deleted one, so its initial checksum cannot
+            // be verified.
             if self.checksum.is_some_and(|previous| previous != checksum) {
                 return Err(RecordError::SegmentChecksumMismatch);
             }
             self.checksum = Some(checksum);
             return Ok(None);
         }
-        let sum = crc32c::crc32c_append(self.checksum.ok_or(RecordError::NoInitialChecksum)?, &data);
+        let sum =
+            crc32c::crc32c_append(self.checksum.ok_or(RecordError::NoInitialChecksum)?, &data);
         if sum != checksum {
             return Err(RecordError::ChecksumMismatch);
         }
@@ -258,7 +269,12 @@ fn decode_record(kind: i64, data: Bytes) -> Result<Record, RecordError> {
         kind::STATE => {
             let raftpb::HardState { term, vote, commit } = raftpb::HardState::decode(data)?;
             let vote = vote.filter(|&vote| vote != 0).map(NodeId);
-            Record::State(HardState { epoch: term.unwrap_or(0), current: 0, vote, committed: commit.unwrap_or(0) })
+            Record::State(HardState {
+                epoch: term.unwrap_or(0),
+                current: 0,
+                vote,
+                committed: commit.unwrap_or(0),
+            })
         }
         kind::SNAPSHOT => {
             let SnapshotRecord { index, term, .. } = SnapshotRecord::decode(data)?;
@@ -274,14 +290,20 @@ mod tests {
 
     fn entry(term: u64, index: u64, data: &[u8]) -> Record {
         let position = Position::new(term, index);
-        Record::Entry(Entry { position, kind: EntryKind::Command, data: Bytes::copy_from_slice(data) })
+        Record::Entry(Entry {
+            position,
+            kind: EntryKind::Command,
+            data: Bytes::copy_from_slice(data),
+        })
     }
 
-    const HARD_STATE: HardState = HardState { epoch: 2, current: 0, vote: Some(NodeId(7)), committed: 1 };
+    const HARD_STATE: HardState =
+        HardState { epoch: 2, current: 0, vote: Some(NodeId(7)), committed: 1 };
 
     fn sample_segment() -> (Vec<u8>, u32) {
         let mut segment = WalSegmentWriter::new(Vec::new(), NodeId(7), 9).unwrap();
-        for record in [entry(2, 1, b"first"), Record::State(HARD_STATE), entry(2, 2, &[b'x'; 2000])] {
+        for record in [entry(2, 1, b"first"), Record::State(HARD_STATE), entry(2, 2, &[b'x'; 2000])]
+        {
             segment.write(&record).unwrap();
         }
         segment.into_parts()
@@ -291,7 +313,8 @@ mod tests {
         let mut reader = WalReader::default();
         let mut records = Vec::new();
         for (number, bytes) in segments.iter().enumerate() {
-            let mut segment = SegmentReader::new(*bytes, bytes.len() as u64, number + 1 == segments.len());
+            let mut segment =
+                SegmentReader::new(*bytes, bytes.len() as u64, number + 1 == segments.len());
             while let Some(record) = reader.next(&mut segment)? {
                 records.push(record);
             }
@@ -317,13 +340,20 @@ mod tests {
         ];
         assert_eq!(records, expected);
         // A segment that breaks the checksum chain belongs to a different WAL.
-        assert!(read(&[&first, &sample_segment().0]).unwrap_err().to_string().contains("does not match the previous segment"));
+        assert!(
+            read(&[&first, &sample_segment().0])
+                .unwrap_err()
+                .to_string()
+                .contains("does not match the previous segment")
+        );
     }
 
     #[test]
     fn torn_write_is_distinguished_from_corruption() {
         let (intact, _) = sample_segment();
-        let count = |bytes: &[u8]| read(&[bytes]).map(|records| records.len()).map_err(|error| error.to_string());
+        let count = |bytes: &[u8]| {
+            read(&[bytes]).map(|records| records.len()).map_err(|error| error.to_string())
+        };
         assert_eq!(count(&intact), Ok(5));
         assert_eq!(count(&intact[..intact.len() - 100]), Ok(4), "truncated file");
         let mut torn = intact.clone();

@@ -29,9 +29,15 @@ pub fn watch_request(request: pb::WatchCreateRequest) -> CreateWatchRequest {
 }
 
 /// Builds the watch response that the client gets.
-pub fn watch_response(header: ResponseHeaderWithoutRevision, response: &WatchResponse) -> pb::WatchResponse {
-    let mut message =
-        pb::WatchResponse { header: Some(header.at(response.revision)), watch_id: response.watch_id, ..Default::default() };
+pub fn watch_response(
+    header: ResponseHeaderWithoutRevision,
+    response: &WatchResponse,
+) -> pb::WatchResponse {
+    let mut message = pb::WatchResponse {
+        header: Some(header.at(response.revision)),
+        watch_id: response.watch_id,
+        ..Default::default()
+    };
     match &response.payload {
         WatchPayload::Created => message.created = true,
         WatchPayload::Rejected(rejection) => {
@@ -54,8 +60,12 @@ pub fn watch_response(header: ResponseHeaderWithoutRevision, response: &WatchRes
 
 /// Encodes each response as a gRPC message, with its prefix.
 ///
-/// The responses to the watchers of one key differ only in the watch id, so the fields before and after it are encoded once.
-pub fn frame_responses(header: ResponseHeaderWithoutRevision, responses: &[WatchResponse]) -> Vec<u8> {
+/// The responses to the watchers of one key differ only in the watch id, so the fields before and
+/// after it are encoded once.
+pub fn frame_responses(
+    header: ResponseHeaderWithoutRevision,
+    responses: &[WatchResponse],
+) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(responses.iter().map(WatchResponse::weight).sum());
     let mut encoded: [Option<EncodedResponse<'_>>; REUSED_REVISIONS] = Default::default();
     for response in responses {
@@ -63,7 +73,10 @@ pub fn frame_responses(header: ResponseHeaderWithoutRevision, responses: &[Watch
         bytes.extend_from_slice(&[0; 5]);
         let start = bytes.len();
         match &mut encoded[response.revision as usize % REUSED_REVISIONS] {
-            Some(same) if same.response.revision == response.revision && same.response.payload == response.payload => {
+            Some(same)
+                if same.response.revision == response.revision
+                    && same.response.payload == response.payload =>
+            {
                 bytes.extend_from_within(same.before_id.clone());
                 encode_watch_id(response.watch_id, &mut bytes);
                 bytes.extend_from_within(same.after_id.clone());
@@ -73,8 +86,10 @@ pub fn frame_responses(header: ResponseHeaderWithoutRevision, responses: &[Watch
                 let before_id = start..bytes.len();
                 encode_watch_id(response.watch_id, &mut bytes);
                 let id_end = bytes.len();
-                pb::WatchResponse { header: None, watch_id: 0, ..watch_response(header, response) }.encode_raw(&mut bytes);
-                *slot = Some(EncodedResponse { response, before_id, after_id: id_end..bytes.len() });
+                pb::WatchResponse { header: None, watch_id: 0, ..watch_response(header, response) }
+                    .encode_raw(&mut bytes);
+                *slot =
+                    Some(EncodedResponse { response, before_id, after_id: id_end..bytes.len() });
             }
         }
         let length = (bytes.len() - start) as u32;
@@ -101,7 +116,11 @@ fn watch_event(event: &WatchEvent, prev_kv: bool) -> mvccpb::Event {
         KeyChange::Put(kv) => (mvccpb::event::EventType::Put, kv.clone()),
         // A delete event carries only the key and the revision.
         KeyChange::Delete { key } => {
-            let kv = KeyValue { key: key.clone(), mod_revision: event.revision.main, ..KeyValue::default() };
+            let kv = KeyValue {
+                key: key.clone(),
+                mod_revision: event.revision.main,
+                ..KeyValue::default()
+            };
             (mvccpb::event::EventType::Delete, kv)
         }
     };
@@ -109,9 +128,12 @@ fn watch_event(event: &WatchEvent, prev_kv: bool) -> mvccpb::Event {
     mvccpb::Event { r#type: kind.into(), kv: Some(kv.into()), prev_kv: previous.map(Into::into) }
 }
 
-/// Splits a response into fragments smaller than `limit`, each with at least one event. All but the last have `fragment` set
-/// (v3rpc's sendFragments).
-pub fn fragments(response: pb::WatchResponse, limit: usize) -> impl Iterator<Item = pb::WatchResponse> + Send + use<> {
+/// Splits a response into fragments smaller than `limit`, each with at least one event. All but the
+/// last have `fragment` set (v3rpc's sendFragments).
+pub fn fragments(
+    response: pb::WatchResponse,
+    limit: usize,
+) -> impl Iterator<Item = pb::WatchResponse> + Send + use<> {
     let is_unfragmented = response.events.len() < 2 || response.encoded_len() < limit;
     let head = pb::WatchResponse { events: Vec::new(), fragment: true, ..response.clone() };
     let mut rest = Some(response);
@@ -155,7 +177,11 @@ mod tests {
             version: 1,
             lease: 0,
         };
-        Arc::new(WatchEvent { revision: Revision::new(revision, 0), change: KeyChange::Put(kv.clone()), prev_kv: Some(kv) })
+        Arc::new(WatchEvent {
+            revision: Revision::new(revision, 0),
+            change: KeyChange::Put(kv.clone()),
+            prev_kv: Some(kv),
+        })
     }
 
     fn response(payload: WatchPayload) -> pb::WatchResponse {
@@ -174,7 +200,10 @@ mod tests {
             (true, true, "mvcc: watcher range is empty")
         );
         let compacted = response(WatchPayload::Compacted { compact_revision: 9 });
-        assert_eq!((compacted.canceled, compacted.compact_revision, &compacted.cancel_reason[..]), (true, 9, ""));
+        assert_eq!(
+            (compacted.canceled, compacted.compact_revision, &compacted.cancel_reason[..]),
+            (true, 9, "")
+        );
         let canceled = response(WatchPayload::Canceled);
         assert_eq!((canceled.canceled, canceled.compact_revision), (true, 0));
         assert_eq!(
@@ -186,12 +215,26 @@ mod tests {
     #[test]
     fn delete_event_has_key_revision_and_optional_prev_kv() {
         let change = KeyChange::Delete { key: Bytes::from_static(b"k") };
-        let delete = Arc::new(WatchEvent { revision: Revision::new(7, 0), change, prev_kv: put(5, "v").prev_kv.clone() });
-        let events = response(WatchPayload::Events { events: vec![delete.clone()], prev_kv: true, fragment: false }).events;
+        let delete = Arc::new(WatchEvent {
+            revision: Revision::new(7, 0),
+            change,
+            prev_kv: put(5, "v").prev_kv.clone(),
+        });
+        let events = response(WatchPayload::Events {
+            events: vec![delete.clone()],
+            prev_kv: true,
+            fragment: false,
+        })
+        .events;
         assert_eq!(events[0].r#type(), mvccpb::event::EventType::Delete);
         assert_eq!(events[0].kv.as_ref().map(|kv| (kv.mod_revision, kv.version)), Some((7, 0)));
         assert_eq!(events[0].prev_kv.as_ref().map(|kv| kv.mod_revision), Some(5));
-        let events = response(WatchPayload::Events { events: vec![delete], prev_kv: false, fragment: false }).events;
+        let events = response(WatchPayload::Events {
+            events: vec![delete],
+            prev_kv: false,
+            fragment: false,
+        })
+        .events;
         assert_eq!(events[0].prev_kv, None);
     }
 
@@ -200,7 +243,10 @@ mod tests {
         let events: Vec<_> = (0..10).map(|revision| put(revision, "0123456789")).collect();
         let original = response(WatchPayload::Events { events, prev_kv: false, fragment: true });
         let size = original.encoded_len();
-        assert_eq!(fragments(original.clone(), size + 1).collect::<Vec<_>>(), vec![original.clone()]);
+        assert_eq!(
+            fragments(original.clone(), size + 1).collect::<Vec<_>>(),
+            vec![original.clone()]
+        );
         for limit in [1, 40, 60, 100, size] {
             let parts: Vec<_> = fragments(original.clone(), limit).collect();
             assert!(parts.len() > 1);
@@ -211,7 +257,10 @@ mod tests {
             assert_eq!(events, original.events);
             // No fragment could have fit another event.
             for pair in parts.windows(2) {
-                let more = pb::WatchResponse { events: [&pair[0].events[..], &pair[1].events[..1]].concat(), ..pair[0].clone() };
+                let more = pb::WatchResponse {
+                    events: [&pair[0].events[..], &pair[1].events[..1]].concat(),
+                    ..pair[0].clone()
+                };
                 assert!(more.encoded_len() >= limit);
             }
         }
@@ -220,10 +269,28 @@ mod tests {
     #[test]
     fn reused_encodings_equal_separate_ones() {
         let header = ResponseHeaderWithoutRevision { cluster_id: 1, member_id: 2, raft_term: 3 };
-        let events = |value, prev_kv| WatchPayload::Events { events: vec![put(5, value)], prev_kv, fragment: false };
+        let events = |value, prev_kv| WatchPayload::Events {
+            events: vec![put(5, value)],
+            prev_kv,
+            fragment: false,
+        };
         let mut responses = Vec::new();
-        for payload in [events("a", false), events("a", true), events("b", true), WatchPayload::Progress, WatchPayload::Created] {
-            for (watch_id, revision) in [(0, 5), (0, 6), (300, 5), (-1, 6), (1, 5 + REUSED_REVISIONS as i64), (2, 5), (0, 5)] {
+        for payload in [
+            events("a", false),
+            events("a", true),
+            events("b", true),
+            WatchPayload::Progress,
+            WatchPayload::Created,
+        ] {
+            for (watch_id, revision) in [
+                (0, 5),
+                (0, 6),
+                (300, 5),
+                (-1, 6),
+                (1, 5 + REUSED_REVISIONS as i64),
+                (2, 5),
+                (0, 5),
+            ] {
                 responses.push(WatchResponse { watch_id, revision, payload: payload.clone() });
             }
         }
@@ -236,7 +303,8 @@ mod tests {
 
     #[test]
     fn unknown_filters_are_ignored() {
-        let request = watch_request(pb::WatchCreateRequest { filters: vec![7, 1], ..Default::default() });
+        let request =
+            watch_request(pb::WatchCreateRequest { filters: vec![7, 1], ..Default::default() });
         assert!(!request.no_put && request.no_delete);
     }
 }

@@ -6,7 +6,8 @@ use etcd_wire::codec::{self, DecodedEntry};
 use etcd_wire::pb::authpb::UserAddOptions;
 use etcd_wire::pb::etcdserverpb::{self as pb, InternalRaftRequest, RequestHeader};
 use keyspace::{
-    AuthRequest, Caller, Command, DeleteRangeRequest, PasswordHash, Permission, PermissionKind, PutRequest, TxnRequest,
+    AuthRequest, Caller, Command, DeleteRangeRequest, PasswordHash, Permission, PermissionKind,
+    PutRequest, TxnRequest,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -34,9 +35,18 @@ fn auth_request() -> impl Strategy<Value = AuthRequest> {
         Just(AuthRequest::UserList),
         Just(AuthRequest::RoleList),
         (name(), name()).prop_map(|(user, token)| AuthRequest::Authenticate { user, token }),
-        (name(), password()).prop_map(|(name, password)| AuthRequest::UserAdd { name, password, no_password: false }),
-        name().prop_map(|name| AuthRequest::UserAdd { name, password: Some(PasswordHash::default()), no_password: true }),
-        (name(), password()).prop_map(|(name, password)| AuthRequest::UserChangePassword { name, password }),
+        (name(), password()).prop_map(|(name, password)| AuthRequest::UserAdd {
+            name,
+            password,
+            no_password: false
+        }),
+        name().prop_map(|name| AuthRequest::UserAdd {
+            name,
+            password: Some(PasswordHash::default()),
+            no_password: true
+        }),
+        (name(), password())
+            .prop_map(|(name, password)| AuthRequest::UserChangePassword { name, password }),
         name().prop_map(|name| AuthRequest::UserDelete { name }),
         name().prop_map(|name| AuthRequest::UserGet { name }),
         (name(), name()).prop_map(|(user, role)| AuthRequest::UserGrantRole { user, role }),
@@ -46,7 +56,9 @@ fn auth_request() -> impl Strategy<Value = AuthRequest> {
         name().prop_map(|name| AuthRequest::RoleGet { name }),
         (name(), prop::option::of(permission))
             .prop_map(|(name, permission)| AuthRequest::RoleGrantPermission { name, permission }),
-        (name(), name(), name()).prop_map(|(name, key, range_end)| AuthRequest::RoleRevokePermission { name, key, range_end }),
+        (name(), name(), name()).prop_map(|(name, key, range_end)| {
+            AuthRequest::RoleRevokePermission { name, key, range_end }
+        }),
     ]
 }
 
@@ -74,27 +86,45 @@ fn decoded(request: &InternalRaftRequest) -> Result<Option<Command>, String> {
     decoded.map(|decoded| decoded.command).map_err(|error| error.to_string())
 }
 
-/// Covers the entry that Go etcd writes for `etcdctl user add alice:secret --user root:…`, and the 3.4 form.
+/// Covers the entry that Go etcd writes for `etcdctl user add alice:secret --user root:…`, and the
+/// 3.4 form.
 #[test]
 fn logged_password_decodes_to_a_hash() {
     let add = |password: &'static str, hashed_password: &'static str| {
         let name = "alice".into();
         let options = Some(UserAddOptions { no_password: false });
-        let add = pb::LoggedUserAdd { name, password: password.into(), options, hashed_password: hashed_password.into() };
+        let add = pb::LoggedUserAdd {
+            name,
+            password: password.into(),
+            options,
+            hashed_password: hashed_password.into(),
+        };
         let header = Some(RequestHeader { id: 7, username: "root".into(), auth_revision: 3 });
         InternalRaftRequest { header, auth_user_add: Some(add), ..InternalRaftRequest::default() }
     };
     let command = |password| {
         let add = AuthRequest::UserAdd { name: "alice".into(), password, no_password: false };
-        Ok(Some(Command::AsUser(Caller { user: "root".into(), revision: 3 }, Box::new(Command::Auth(add)))))
+        Ok(Some(Command::AsUser(
+            Caller { user: "root".into(), revision: 3 },
+            Box::new(Command::Auth(add)),
+        )))
     };
     assert_eq!(decoded(&add("", "JDJhJDEw")), command(Some(PasswordHash("$2a$10".into()))));
-    assert_eq!(decoded(&add("", "no base64")), command(None), "invalid base64 decodes to no hash, which all members reject");
+    assert_eq!(
+        decoded(&add("", "no base64")),
+        command(None),
+        "invalid base64 decodes to no hash, which all members reject"
+    );
 
     let from_plaintext = decoded(&add("secret", "")).unwrap().unwrap();
-    let Command::Auth(AuthRequest::UserAdd { password: Some(hash), .. }) = from_plaintext.inner() else {
+    let Command::Auth(AuthRequest::UserAdd { password: Some(hash), .. }) = from_plaintext.inner()
+    else {
         panic!("{from_plaintext:?}")
     };
     assert!(bcrypt::verify("secret", str::from_utf8(&hash.0).unwrap()).unwrap());
-    assert_eq!(decoded(&add("secret", "")), command(Some(hash.clone())), "every member computes the same hash");
+    assert_eq!(
+        decoded(&add("secret", "")),
+        command(Some(hash.clone())),
+        "every member computes the same hash"
+    );
 }

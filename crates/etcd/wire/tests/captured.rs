@@ -5,8 +5,8 @@ use consensus::{Entry, EntryKind, NodeId, Position};
 use etcd_wire::codec::{self, DecodedEntry};
 use etcd_wire::peer::{Envelope, ReceivedMessage, frame, msgapp};
 use keyspace::{
-    Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, LeaseGrantRequest, Op, PutRequest, RangeRequest,
-    TxnRequest,
+    Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, LeaseGrantRequest,
+    Op, PutRequest, RangeRequest, TxnRequest,
 };
 use raft::Body;
 
@@ -51,7 +51,8 @@ fn entries() -> Vec<Entry> {
 #[test]
 fn decodes_leader_and_follower_messages() {
     let last = Position::new(1, 2);
-    let heartbeat = |commit, context| Body::Heartbeat { commit, context: Bytes::from_static(context) };
+    let heartbeat =
+        |commit, context| Body::Heartbeat { commit, context: Bytes::from_static(context) };
     let ack = |context| Body::HeartbeatAck { context: Bytes::from_static(context) };
     let captured = bodies(messages());
     let attributes = match &captured[8] {
@@ -84,7 +85,9 @@ fn appends_are_contiguous() {
     let mut index = 2;
     let mut commits = Vec::new();
     for (term, body) in bodies(appends()) {
-        let Body::Append { previous, entries, commit } = body else { panic!("not an append: {body:?}") };
+        let Body::Append { previous, entries, commit } = body else {
+            panic!("not an append: {body:?}")
+        };
         assert_eq!((term, previous.index), (2, index));
         index += entries.len() as u64;
         commits.push(commit);
@@ -95,9 +98,15 @@ fn appends_are_contiguous() {
 
 #[test]
 fn entries_decode_to_client_requests() {
-    let captured: Vec<DecodedEntry> = entries().iter().map(|entry| codec::decode(entry).unwrap()).collect();
-    let commands: Vec<Option<Command>> = captured.iter().map(|decoded| decoded.command.clone()).collect();
-    let put = |key, value| PutRequest { key: Bytes::from_static(key), value: Bytes::from_static(value), ..PutRequest::default() };
+    let captured: Vec<DecodedEntry> =
+        entries().iter().map(|entry| codec::decode(entry).unwrap()).collect();
+    let commands: Vec<Option<Command>> =
+        captured.iter().map(|decoded| decoded.command.clone()).collect();
+    let put = |key, value| PutRequest {
+        key: Bytes::from_static(key),
+        value: Bytes::from_static(value),
+        ..PutRequest::default()
+    };
     let lease = match &commands[6] {
         Some(Command::LeaseGrant(LeaseGrantRequest { id, .. })) => *id,
         other => panic!("not a lease: {other:?}"),
@@ -123,7 +132,10 @@ fn entries_decode_to_client_requests() {
             Some(Command::ClusterVersion("3.0.0".into())),
             Some(Command::Put(put(b"a", b"1"))),
             Some(Command::Txn(txn)),
-            Some(Command::DeleteRange(DeleteRangeRequest { key: Bytes::from_static(b"a"), ..DeleteRangeRequest::default() })),
+            Some(Command::DeleteRange(DeleteRangeRequest {
+                key: Bytes::from_static(b"a"),
+                ..DeleteRangeRequest::default()
+            })),
             Some(Command::LeaseGrant(LeaseGrantRequest { id: lease, ttl: 60 })),
         ]
     );
@@ -166,7 +178,11 @@ fn reencoding_matches_capture() {
 }
 
 fn go_member_attributes() -> Command {
-    Command::MemberAttributes { id: GO.0, name: "m1".into(), client_urls: vec!["http://127.0.0.1:29379".into()] }
+    Command::MemberAttributes {
+        id: GO.0,
+        name: "m1".into(),
+        client_urls: vec!["http://127.0.0.1:29379".into()],
+    }
 }
 
 #[test]
@@ -180,7 +196,10 @@ fn decodes_streams_of_etcd_3_7() {
     };
     let mut decoder = frame::MessageStreamDecoder::new(go);
     let mut input = &include_bytes!("captured/message-3.7.1.bin")[..];
-    assert_eq!(std::iter::from_fn(|| decoder.decode(&mut input).unwrap()).filter_map(body).count(), 21);
+    assert_eq!(
+        std::iter::from_fn(|| decoder.decode(&mut input).unwrap()).filter_map(body).count(),
+        21
+    );
 
     let mut decoder = msgapp::Decoder::new(local, go);
     let mut input = &include_bytes!("captured/msgapp-3.7.1.bin")[..];
@@ -188,13 +207,17 @@ fn decodes_streams_of_etcd_3_7() {
     for append in std::iter::from_fn(|| decoder.decode(&mut input).unwrap()).filter_map(body) {
         let Body::Append { entries, .. } = append else { panic!("not an append: {append:?}") };
         for entry in entries {
-            if let DecodedEntry { id: Some(id), command: Some(command) } = codec::decode(&entry).unwrap() {
+            if let DecodedEntry { id: Some(id), command: Some(command) } =
+                codec::decode(&entry).unwrap()
+            {
                 assert_eq!(codec::encode(id, &command), entry.data);
                 commands.push(command);
             }
         }
     }
-    let downgrade = |enabled, version: &str| Command::Downgrade(keyspace::DowngradeState { enabled, version: version.into() });
+    let downgrade = |enabled, version: &str| {
+        Command::Downgrade(keyspace::DowngradeState { enabled, version: version.into() })
+    };
     assert_eq!(commands[2], Command::ClusterVersion("3.7.0".into()));
     assert_eq!(commands[4..], [downgrade(true, "3.6.0"), downgrade(false, "")]);
 }

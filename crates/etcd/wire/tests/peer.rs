@@ -1,4 +1,5 @@
-//! Peer messages: round trips, chunked input, the encodings of three etcd versions, and malformed input.
+//! Peer messages: round trips, chunked input, the encodings of three etcd versions, and malformed
+//! input.
 
 use bytes::{Bytes, BytesMut};
 use consensus::{Configuration, Entry, EntryKind, GatherBuffer, NodeId, Position, Snapshot};
@@ -43,12 +44,12 @@ fn entries(previous: Position) -> impl Strategy<Value = Vec<Entry>> {
 
 /// An append, and the term of a leader that could send it.
 fn append() -> impl Strategy<Value = (u64, Body)> {
-    position().prop_flat_map(|previous| (Just(previous), entries(previous), any::<u64>(), 0..3u64)).prop_map(
-        |(previous, entries, commit, later)| {
+    position()
+        .prop_flat_map(|previous| (Just(previous), entries(previous), any::<u64>(), 0..3u64))
+        .prop_map(|(previous, entries, commit, later)| {
             let last = entries.last().map_or(previous, |last| last.position);
             (last.epoch + later, Body::Append { previous, entries, commit })
-        },
-    )
+        })
 }
 
 fn snapshot() -> impl Strategy<Value = Snapshot> {
@@ -63,7 +64,8 @@ fn non_append() -> impl Strategy<Value = Body> {
     prop_oneof![
         position().prop_map(|last| Body::RequestPreVote { last }),
         any::<bool>().prop_map(|granted| Body::PreVote { granted }),
-        (position(), any::<bool>()).prop_map(|(last, transfer)| Body::RequestVote { last, transfer }),
+        (position(), any::<bool>())
+            .prop_map(|(last, transfer)| Body::RequestVote { last, transfer }),
         any::<bool>().prop_map(|granted| Body::Vote { granted }),
         any::<u64>().prop_map(|upto| Body::Appended { upto }),
         (any::<u64>(), position()).prop_map(|(previous, hint)| Body::Refused { previous, hint }),
@@ -79,7 +81,8 @@ fn non_append() -> impl Strategy<Value = Body> {
 }
 
 fn any_message() -> impl Strategy<Value = Envelope> {
-    prop_oneof![append(), (any::<u64>(), non_append())].prop_map(|(term, body)| from_remote(term, body))
+    prop_oneof![append(), (any::<u64>(), non_append())]
+        .prop_map(|(term, body)| from_remote(term, body))
 }
 
 proptest! {
@@ -158,7 +161,8 @@ proptest! {
         prop_assert_eq!(received, expected);
     }
 
-    /// A leader's stream: one full append, then mostly compact ones, with occasional rewinds and term changes.
+    /// A leader's stream: one full append, then mostly compact ones, with occasional rewinds and
+    /// term changes.
     #[test]
     fn append_stream_round_trips(
         steps in vec((0..4usize, 0..8u8, prop_oneof![1..20usize, 4000..4200usize]), 1..30),
@@ -226,7 +230,8 @@ fn every_field(message: pb::Message) -> pb::Message {
         index: Some(entry.index()),
         data: entry.data,
     };
-    let metadata = message.snapshot.clone().and_then(|snapshot| snapshot.metadata).unwrap_or_default();
+    let metadata =
+        message.snapshot.clone().and_then(|snapshot| snapshot.metadata).unwrap_or_default();
     let state = metadata.conf_state.clone().unwrap_or_default();
     pb::Message {
         r#type: Some(message.r#type()),
@@ -285,12 +290,15 @@ fn link_heartbeats_of_all_versions_are_recognized() {
     let etcd_35 = [
         0, 0, 0, 0, 0, 0, 0, 30, //
         0x08, 0x08, 0x10, 0x00, 0x18, 0x00, 0x20, 0x00, 0x28, 0x00, 0x30, 0x00, 0x40, 0x00, //
-        0x4a, 0x0a, 0x12, 0x08, 0x0a, 0x02, 0x28, 0x00, 0x10, 0x00, 0x18, 0x00, 0x50, 0x00, 0x58, 0x00,
+        0x4a, 0x0a, 0x12, 0x08, 0x0a, 0x02, 0x28, 0x00, 0x10, 0x00, 0x18, 0x00, 0x50, 0x00, 0x58,
+        0x00,
     ];
     assert_eq!(encoded[..], etcd_35);
 
-    let etcd_36 =
-        [0x08, 0x08, 0x10, 0x00, 0x18, 0x00, 0x20, 0x00, 0x28, 0x00, 0x30, 0x00, 0x40, 0x00, 0x50, 0x00, 0x58, 0x00, 0x68, 0x00];
+    let etcd_36 = [
+        0x08, 0x08, 0x10, 0x00, 0x18, 0x00, 0x20, 0x00, 0x28, 0x00, 0x30, 0x00, 0x40, 0x00, 0x50,
+        0x00, 0x58, 0x00, 0x68, 0x00,
+    ];
     let etcd_37 = [0x08, 0x08];
     for form in [&etcd_35[8..], &etcd_36, &etcd_37] {
         assert_eq!(message::decode(REMOTE, form), Ok(ReceivedMessage::LinkHeartbeat));
@@ -314,7 +322,8 @@ fn only_bound_requests_carry_a_term() {
         let message = pb::Message::decode(&out[..]).unwrap();
         (message.r#type(), message.term())
     };
-    let proposal = || Body::Propose { proposals: vec![(EntryKind::Command, Bytes::from_static(b"x"))] };
+    let proposal =
+        || Body::Propose { proposals: vec![(EntryKind::Command, Bytes::from_static(b"x"))] };
     assert_eq!(encode(0, proposal()), (2, 0));
     assert_eq!(encode(5, proposal()), (102, 5));
     let read = || Body::ReadIndex { context: Bytes::from_static(b"12345678") };
@@ -325,8 +334,16 @@ fn only_bound_requests_carry_a_term() {
 #[test]
 fn local_and_unknown_types_are_ignored() {
     for kind in [0, 1, 10, 11, 12, 19, 20, 21, 22, 23, 24, 4_000_000_000] {
-        let message = pb::Message { r#type: Some(kind), from: Some(2), to: Some(1), ..pb::Message::default() };
-        assert_eq!(message::decode(REMOTE, &message.encode_to_vec()), Ok(ReceivedMessage::Ignored { kind }));
+        let message = pb::Message {
+            r#type: Some(kind),
+            from: Some(2),
+            to: Some(1),
+            ..pb::Message::default()
+        };
+        assert_eq!(
+            message::decode(REMOTE, &message.encode_to_vec()),
+            Ok(ReceivedMessage::Ignored { kind })
+        );
     }
 }
 
@@ -350,10 +367,15 @@ fn entry(kind: u32, term: u64, index: u64) -> pb::Entry {
 
 #[test]
 fn errors_describe_malformed_message() {
-    let decode_error = |message: pb::Message| message::decode(REMOTE, &message.encode_to_vec()).unwrap_err().to_string();
+    let decode_error = |message: pb::Message| {
+        message::decode(REMOTE, &message.encode_to_vec()).unwrap_err().to_string()
+    };
     assert_eq!(decode_error(app(vec![entry(0, 4, 9)])), "entry (4, 9) cannot follow entry (4, 7)");
     assert_eq!(decode_error(app(vec![entry(0, 3, 8)])), "entry (3, 8) cannot follow entry (4, 7)");
-    assert_eq!(decode_error(app(vec![entry(0, 6, 8)])), "entry (6, 8) has a higher term than its message (term 5)");
+    assert_eq!(
+        decode_error(app(vec![entry(0, 6, 8)])),
+        "entry (6, 8) has a higher term than its message (term 5)"
+    );
     assert_eq!(
         decode_error(app(vec![entry(2, 4, 8)])),
         "entry (4, 8) has unsupported type 2: expected 0 (normal) or 1 (ConfChange)"
@@ -364,10 +386,17 @@ fn errors_describe_malformed_message() {
     let of = |kind| pb::Message { r#type: Some(kind), from: Some(2), ..pb::Message::default() };
     assert_eq!(decode_error(of(2)), "message of type 2 without entries");
     assert_eq!(decode_error(of(7)), "message of type 7 without a snapshot's index and members");
-    assert_eq!(decode_error(of(15)), "message of type 15 without exactly one entry for the read context");
-    let state = pb::ConfState { voters: vec![1], voters_outgoing: vec![2], ..pb::ConfState::default() };
+    assert_eq!(
+        decode_error(of(15)),
+        "message of type 15 without exactly one entry for the read context"
+    );
+    let state =
+        pb::ConfState { voters: vec![1], voters_outgoing: vec![2], ..pb::ConfState::default() };
     let metadata = pb::SnapshotMetadata { conf_state: Some(state), index: Some(1), term: Some(1) };
-    let joint = pb::Message { snapshot: Some(pb::Snapshot { data: None, metadata: Some(metadata) }), ..of(7) };
+    let joint = pb::Message {
+        snapshot: Some(pb::Snapshot { data: None, metadata: Some(metadata) }),
+        ..of(7)
+    };
     assert_eq!(decode_error(joint), "unsupported joint configuration in a snapshot");
 }
 
@@ -376,15 +405,24 @@ fn declared_lengths_are_bounded() {
     let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
     assert_eq!(decoder.decode(&mut &frame::MESSAGE_BYTES_MAX.to_be_bytes()[..]), Ok(None));
 
-    let error = frame::MessageStreamDecoder::new(REMOTE).decode(&mut &u64::MAX.to_be_bytes()[..]).unwrap_err();
-    assert_eq!(error.to_string(), "message is too large: 18446744073709551615 bytes, the limit is 536870912");
+    let error = frame::MessageStreamDecoder::new(REMOTE)
+        .decode(&mut &u64::MAX.to_be_bytes()[..])
+        .unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "message is too large: 18446744073709551615 bytes, the limit is 536870912"
+    );
 
-    let announce = |count: u64| msgapp::Decoder::new(LOCAL, REMOTE).decode(&mut &[&[1], &count.to_be_bytes()[..]].concat()[..]);
+    let announce = |count: u64| {
+        msgapp::Decoder::new(LOCAL, REMOTE)
+            .decode(&mut &[&[1], &count.to_be_bytes()[..]].concat()[..])
+    };
     assert_eq!(announce(1 << 18), Ok(None), "a count at the limit waits for more input");
     assert!(matches!(announce((1 << 18) + 1), Err(Malformed::TooLong { .. })));
 
     // Two-byte entries would take far more memory once decoded.
-    let many: Vec<u8> = [0x08, 0x02].into_iter().chain([0x3a, 0x00].repeat((1 << 18) + 1)).collect();
+    let many: Vec<u8> =
+        [0x08, 0x02].into_iter().chain([0x3a, 0x00].repeat((1 << 18) + 1)).collect();
     assert!(matches!(message::decode(REMOTE, &many), Err(Malformed::TooLong { .. })));
 }
 
@@ -392,9 +430,14 @@ fn declared_lengths_are_bounded() {
 fn consecutive_appends_use_compact_frames() {
     let mut encoder = msgapp::Encoder::new();
     let mut send = |term, previous: (u64, u64), entries: &[(u64, u64)]| {
-        let entry = |&(epoch, index)| Entry { position: Position { epoch, index }, kind: EntryKind::Command, data: Bytes::new() };
+        let entry = |&(epoch, index)| Entry {
+            position: Position { epoch, index },
+            kind: EntryKind::Command,
+            data: Bytes::new(),
+        };
         let previous = Position::new(previous.0, previous.1);
-        let body = Body::Append { previous, entries: entries.iter().map(entry).collect(), commit: 0 };
+        let body =
+            Body::Append { previous, entries: entries.iter().map(entry).collect(), commit: 0 };
         let mut out = BytesMut::new();
         encoder.encode(&from_remote(term, body), &mut out);
         out[0]
@@ -415,7 +458,10 @@ fn consecutive_appends_use_compact_frames() {
 
 #[test]
 fn only_appends_go_over_msgapp() {
-    let append = Message { term: 1, body: Body::Append { previous: Position::ZERO, entries: Vec::new(), commit: 0 } };
+    let append = Message {
+        term: 1,
+        body: Body::Append { previous: Position::ZERO, entries: Vec::new(), commit: 0 },
+    };
     assert!(msgapp::carries(&append));
     let vote = Message { term: 1, body: Body::Vote { granted: true } };
     assert!(!msgapp::carries(&vote));
@@ -431,7 +477,10 @@ fn only_appends_go_over_msgapp() {
 
 #[test]
 fn snapshot_data_follows_its_message() {
-    let snapshot = Snapshot { position: Position::new(2, 9), configuration: Configuration::of([LOCAL, REMOTE]) };
+    let snapshot = Snapshot {
+        position: Position::new(2, 9),
+        configuration: Configuration::of([LOCAL, REMOTE]),
+    };
     let envelope = from_remote(3, Body::InstallSnapshot { snapshot });
     let mut body = BytesMut::new();
     frame::encode(&envelope, &mut body);
@@ -446,7 +495,11 @@ fn snapshot_data_follows_its_message() {
 fn large_entries_are_encoded_without_copying() {
     let data = Bytes::from(vec![7; 30_000]);
     let append = |index: u64| {
-        let entries = vec![Entry { position: Position::new(3, index + 1), kind: EntryKind::Command, data: data.clone() }];
+        let entries = vec![Entry {
+            position: Position::new(3, index + 1),
+            kind: EntryKind::Command,
+            data: data.clone(),
+        }];
         from_remote(3, Body::Append { previous: Position::new(3, index), entries, commit: 0 })
     };
     let mut encoder = msgapp::Encoder::new();
@@ -454,18 +507,25 @@ fn large_entries_are_encoded_without_copying() {
     // A full append, a compact one, and a forwarded proposal.
     encoder.encode(&append(1), &mut out);
     encoder.encode(&append(2), &mut out);
-    frame::encode(&from_remote(0, Body::Propose { proposals: vec![(EntryKind::Command, data.clone())] }), &mut out);
+    frame::encode(
+        &from_remote(0, Body::Propose { proposals: vec![(EntryKind::Command, data.clone())] }),
+        &mut out,
+    );
     assert_eq!(out.slices(0).filter(|slice| slice.as_ptr() == data.as_ptr()).count(), 3);
 }
 
 #[test]
 fn reassembled_entries_do_not_share_a_buffer() {
-    let proposals = [1, 10_000, 1].map(|length| (EntryKind::Command, Bytes::from(vec![7; length]))).to_vec();
+    let proposals =
+        [1, 10_000, 1].map(|length| (EntryKind::Command, Bytes::from(vec![7; length]))).to_vec();
     let mut out = BytesMut::new();
     frame::encode(&from_remote(0, Body::Propose { proposals }), &mut out);
     let mut decoder = frame::MessageStreamDecoder::new(REMOTE);
     let received = out.chunks(1000).find_map(|mut chunk| decoder.decode(&mut chunk).unwrap());
-    let Some(ReceivedMessage::Message(Envelope { message: Message { body: Body::Propose { proposals }, .. }, .. })) = received
+    let Some(ReceivedMessage::Message(Envelope {
+        message: Message { body: Body::Propose { proposals }, .. },
+        ..
+    })) = received
     else {
         panic!("{received:?}")
     };

@@ -15,7 +15,8 @@ pub enum BackupCommand {
     List(ArchiveArgs),
     /// Replay the archive, and compare the state's hash with the one that the cluster recorded
     #[command(
-        after_help = "Exit status: 0 if the archive is intact, 1 if it is damaged or too old, 2 if it could not be checked."
+        after_help = "Exit status: 0 if the archive is intact, 1 if it is damaged or too old, 2 if it could \
+             not be checked."
     )]
     Verify(VerifyArgs),
     /// Write the state at a time, revision or zxid as an ordinary snapshot
@@ -26,13 +27,15 @@ pub enum BackupCommand {
     Snapshot(SnapshotArgs),
     /// Give the archive to a cluster that it rejects. The previous owner stops writing to it
     Adopt(AdoptArgs),
-    /// Apply a shorter retention now, and delete the older points. The archive may be full, and the cluster stopped
+    /// Apply a shorter retention now, and delete the older points. The archive may be full, and the
+    /// cluster stopped
     Prune(PruneArgs),
 }
 
 #[derive(Args, Clone, Debug)]
 pub struct ArchiveArgs {
-    /// The archive: a directory or s3://BUCKET/PREFIX. S3 is configured by the AWS_* environment variables
+    /// The archive: a directory or s3://BUCKET/PREFIX. S3 is configured by the AWS_* environment
+    /// variables
     pub(crate) url: String,
     #[command(flatten)]
     pub(crate) format: OutputArgs,
@@ -44,7 +47,8 @@ pub struct RestoreArgs {
     pub(crate) archive: ArchiveArgs,
     #[command(flatten)]
     pub(crate) target: TargetArgs,
-    /// The snapshot file to create [default: snapshot-REVISION.db for etcd, snapshot.ZXID for ZooKeeper]
+    /// The snapshot file to create [default: snapshot-REVISION.db for etcd, snapshot.ZXID for
+    /// ZooKeeper]
     #[arg(short, long, value_name = "FILE")]
     pub(crate) output: Option<PathBuf>,
 }
@@ -82,7 +86,8 @@ pub(crate) struct TargetArgs {
 #[derive(Args, Clone, Debug)]
 #[group(required = true, multiple = false)]
 struct PointArgs {
-    /// A time in RFC 3339, such as 2026-03-01T14:05:00Z, or a duration before now, such as "10m ago"
+    /// A time in RFC 3339, such as 2026-03-01T14:05:00Z, or a duration before now, such as "10m
+    /// ago"
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     to_time: Option<u64>,
     /// An etcd revision. Its write is included
@@ -100,9 +105,15 @@ impl TargetArgs {
     pub(crate) fn target(&self, product: Product) -> Result<Target> {
         match (self.point.to_time, self.point.to_revision, self.point.to_zxid, product) {
             (Some(time_ms), ..) => Ok(Target::Time(time_ms)),
-            (_, Some(point), _, Product::Etcd) | (_, _, Some(point), Product::ZooKeeper) => Ok(Target::Point(point)),
-            (_, Some(_), ..) => Err(anyhow!("this is a ZooKeeper archive, which has no revisions; use --to-zxid")),
-            (_, _, Some(_), _) => Err(anyhow!("this is an etcd archive, which has no zxids; use --to-revision")),
+            (_, Some(point), _, Product::Etcd) | (_, _, Some(point), Product::ZooKeeper) => {
+                Ok(Target::Point(point))
+            }
+            (_, Some(_), ..) => {
+                Err(anyhow!("this is a ZooKeeper archive, which has no revisions; use --to-zxid"))
+            }
+            (_, _, Some(_), _) => {
+                Err(anyhow!("this is an etcd archive, which has no zxids; use --to-revision"))
+            }
             _ => Ok(Target::Latest),
         }
     }
@@ -115,19 +126,22 @@ pub fn parse_time(text: &str) -> Result<u64> {
 
 /// Parses a revision or a zxid.
 pub fn parse_point(text: &str) -> Result<u64> {
-    zxid(text).map_err(|_| anyhow!("expected a revision such as 4711, or a zxid such as 0x100000002"))
+    zxid(text)
+        .map_err(|_| anyhow!("expected a revision such as 4711, or a zxid such as 0x100000002"))
 }
 
 fn time_ms(text: &str, now: Timestamp) -> Result<u64> {
     let text = text.trim();
     let time = match text.strip_suffix("ago") {
-        Some(duration) => archive::parse_duration(duration).and_then(|duration| now.checked_sub(duration).ok()),
+        Some(duration) => {
+            archive::parse_duration(duration).and_then(|duration| now.checked_sub(duration).ok())
+        }
         None => text.parse().ok(),
     };
     let millis = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
     millis.context(
-        "expected a time with its zone, such as 2026-03-01T14:05:00Z or \"2026-03-01 15:05+01:00\", or a duration such as \
-         \"10m ago\"",
+        "expected a time with its zone, such as 2026-03-01T14:05:00Z or \"2026-03-01 \
+         15:05+01:00\", or a duration such as \"10m ago\"",
     )
 }
 
@@ -137,12 +151,16 @@ pub(crate) fn duration(text: &str) -> Result<Duration> {
 
 fn process_id(text: &str) -> Result<u64> {
     let id = u64::from_str_radix(text.trim(), 16).ok().filter(|id| *id != 0);
-    id.context("expected the hexadecimal id after --member in the log of a member whose backup fails")
+    id.context(
+        "expected the hexadecimal id after --member in the log of a member whose backup fails",
+    )
 }
 
 fn zxid(text: &str) -> Result<u64> {
     let lower = text.trim().to_ascii_lowercase();
-    let parsed = lower.strip_prefix("0x").map_or_else(|| lower.parse(), |digits| u64::from_str_radix(digits, 16));
+    let parsed = lower
+        .strip_prefix("0x")
+        .map_or_else(|| lower.parse(), |digits| u64::from_str_radix(digits, 16));
     parsed.map_err(|_| anyhow!("expected a zxid such as 0x100000002 or 4294967298"))
 }
 
@@ -153,12 +171,17 @@ mod tests {
     #[test]
     fn time_needs_a_zone_or_a_duration() {
         let now = Timestamp::from_second(1_000_000).unwrap();
-        for (text, seconds) in
-            [("10m ago", 999_400), ("1 day 2 hours ago", 906_400), ("1970-01-01 02:00+01:00", 3600), ("1970-01-01T00:00:01Z", 1)]
-        {
+        for (text, seconds) in [
+            ("10m ago", 999_400),
+            ("1 day 2 hours ago", 906_400),
+            ("1970-01-01 02:00+01:00", 3600),
+            ("1970-01-01T00:00:01Z", 1),
+        ] {
             assert_eq!(time_ms(text, now).unwrap(), seconds * 1000, "{text}");
         }
-        for text in ["10m", "ago", "-10m ago", "2026-03-01T14:05:00", "1960-01-01T00:00:00Z", "yesterday"] {
+        for text in
+            ["10m", "ago", "-10m ago", "2026-03-01T14:05:00", "1960-01-01T00:00:00Z", "yesterday"]
+        {
             assert!(time_ms(text, now).is_err(), "{text}");
         }
     }

@@ -7,7 +7,10 @@ use bytes::Bytes;
 use consensus::{Entry, HardState, StateMachine};
 use etcd_storage::layout::Layout;
 use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
-use keyspace::{KeyValue, LOST_REVISIONS_MAX, Query, RangeCursor, RangeRequest, ValueStore, revision_after_restore};
+use keyspace::{
+    KeyValue, LOST_REVISIONS_MAX, Query, RangeCursor, RangeRequest, ValueStore,
+    revision_after_restore,
+};
 use runtime::clock::wall;
 use std::path::{Path, PathBuf};
 use storage::{Disk, Identity, LogOptions};
@@ -27,19 +30,28 @@ pub(crate) struct EtcdMachine(etcd_storage::Machine);
 impl Loader for EtcdLoader {
     type Machine = EtcdMachine;
 
-    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<EtcdMachine, ProductError> {
+    fn load(
+        &mut self,
+        chunks: &mut dyn Iterator<Item = Bytes>,
+    ) -> Result<EtcdMachine, ProductError> {
         let _ = std::fs::remove_dir_all(&self.0);
         let disk = Layout::current(&self.0).disk(Disk::real);
         let sizes = DataFileCacheSizes::default();
         let OpenOutcome::Blank(blank) = open_keyspace(disk, LogOptions::default(), sizes)? else {
             return Err(format!("cannot empty {}", self.0.display()).into());
         };
-        Ok(EtcdMachine(blank.restore_keyspace(Identity([0; 16]), HardState::default(), chunks, sizes)?))
+        Ok(EtcdMachine(blank.restore_keyspace(
+            Identity([0; 16]),
+            HardState::default(),
+            chunks,
+            sizes,
+        )?))
     }
 }
 
-/// The revision of the snapshot file. It is the restored one, unless an earlier restore has taken the archive far beyond that. The
-/// file then skips those revisions itself, so that even a member with a wrong clock continues above them.
+/// The revision of the snapshot file. It is the restored one, unless an earlier restore has taken
+/// the archive far beyond that. The file then skips those revisions itself, so that even a member
+/// with a wrong clock continues above them.
 fn snapshot_revision<M>(restored: &Restored<M>) -> i64 {
     let point = restored.moment.point.cast_signed();
     let highest = restored.highest_point.cast_signed();
@@ -53,9 +65,11 @@ pub(crate) fn skip_later_timelines(mut restored: Restored<EtcdMachine>) -> Resto
     restored
 }
 
-/// The `--bump-revision` with which Go's etcdutl restores the snapshot file above every revision that a client may have seen.
+/// The `--bump-revision` with which Go's etcdutl restores the snapshot file above every revision
+/// that a client may have seen.
 pub(crate) fn revision_bump<M>(restored: &Restored<M>) -> i64 {
-    revision_after_restore(restored.highest_point.cast_signed() + 1, wall()) - snapshot_revision(restored)
+    revision_after_restore(restored.highest_point.cast_signed() + 1, wall())
+        - snapshot_revision(restored)
 }
 
 impl EtcdMachine {
@@ -67,7 +81,11 @@ impl EtcdMachine {
     pub(crate) fn next_chunk(&self, cursor: &mut RangeCursor) -> Result<Vec<KeyValue>> {
         let view = self.0.read_view();
         let chunk = view.next_chunk(cursor, CHUNK_BYTES)?;
-        if view.is_intact() { Ok(chunk) } else { Err(anyhow!("cannot read the temporary data file; check the disk of TMPDIR")) }
+        if view.is_intact() {
+            Ok(chunk)
+        } else {
+            Err(anyhow!("cannot read the temporary data file; check the disk of TMPDIR"))
+        }
     }
 
     fn flush(&mut self) -> Result<()> {
@@ -105,7 +123,8 @@ impl Machine for EtcdMachine {
         }
         let mut state = self.0.begin_hash(0)?;
         let view = self.0.read_view();
-        let hash = std::iter::repeat_with(|| view.hash_step(&mut state, STEP_BUDGET)).flatten().next();
+        let hash =
+            std::iter::repeat_with(|| view.hash_step(&mut state, STEP_BUDGET)).flatten().next();
         self.0.end_hash(state);
         Ok(hash.map(|hash| hash.hash.into()))
     }
@@ -115,7 +134,8 @@ impl Export for EtcdMachine {
     fn export(mut self, dir: &Path) -> Result<PathBuf> {
         self.flush()?;
         let path = dir.join("snapshot.db");
-        etcd_migrate::export::write_snapshot_file(self.0.values().file(), &path).map_err(Error::msg)?;
+        etcd_migrate::export::write_snapshot_file(self.0.values().file(), &path)
+            .map_err(Error::msg)?;
         Ok(path)
     }
 }

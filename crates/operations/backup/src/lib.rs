@@ -1,4 +1,5 @@
-//! `quorate backup`: the commands for the archive of a continuous backup. Only those in `requests` and `prune` write to it.
+//! `quorate backup`: the commands for the archive of a continuous backup. Only those in `requests`
+//! and `prune` write to it.
 
 #![forbid(unsafe_code)]
 
@@ -17,7 +18,9 @@ mod restore;
 mod verify;
 mod zookeeper;
 
-pub use args::{AdoptArgs, ArchiveArgs, BackupCommand, RestoreArgs, SnapshotArgs, parse_point, parse_time};
+pub use args::{
+    AdoptArgs, ArchiveArgs, BackupCommand, RestoreArgs, SnapshotArgs, parse_point, parse_time,
+};
 pub use prune::PruneArgs;
 pub use recover::RecoverArgs;
 pub use restore::restore_file;
@@ -30,7 +33,8 @@ use std::process::ExitCode;
 
 /// The exit code of `verify` if it could not check the archive.
 const EXIT_UNCHECKED: u8 = 2;
-/// The exit code of `recover` if it has executed its plan, but the cluster still differs from the archive.
+/// The exit code of `recover` if it has executed its plan, but the cluster still differs from the
+/// archive.
 const EXIT_NOT_BACK: u8 = 3;
 
 /// A restored state that can become a snapshot file.
@@ -57,6 +61,9 @@ pub fn run(command: &BackupCommand) -> ExitCode {
 }
 
 fn fail(error: &anyhow::Error, code: u8) -> ExitCode {
-    eprintln!("quorate backup: {}", storage::escape_controls(&format!("{error:#}").replace('\n', " "), &[]));
+    eprintln!(
+        "quorate backup: {}",
+        storage::escape_controls(&format!("{error:#}").replace('\n', " "), &[])
+    );
     code.into()
 }

@@ -16,12 +16,22 @@ struct Output {
 
 pub(crate) fn run(args: &ArchiveArgs) -> Result<()> {
     let catalog = Archive::open(&args.url)?.contents.catalog;
-    let mut output = Output { product: catalog.product(), lines: Vec::new(), ranges: Vec::new(), gaps: Vec::new() };
+    let mut output = Output {
+        product: catalog.product(),
+        lines: Vec::new(),
+        ranges: Vec::new(),
+        gaps: Vec::new(),
+    };
 
     let ranges = catalog.ranges();
     for (number, range) in ranges.iter().enumerate() {
         if number > 0 && !ranges.iter().any(|other| bridges(other, range)) {
-            output.add_gap(Some(&ranges[number - 1]), Some(range.timeline), range.first, gap_reason(range));
+            output.add_gap(
+                Some(&ranges[number - 1]),
+                Some(range.timeline),
+                range.first,
+                gap_reason(range),
+            );
         }
         output.add_range(range);
     }
@@ -31,14 +41,21 @@ pub(crate) fn run(args: &ArchiveArgs) -> Result<()> {
         output.add_gap(ranges.last(), run.bases.is_empty().then_some(run.timeline), end, reason);
     }
 
-    print(args, &output.lines, &json!({"product": output.product.name(), "ranges": output.ranges, "gaps": output.gaps}));
+    print(
+        args,
+        &output.lines,
+        &json!({"product": output.product.name(), "ranges": output.ranges, "gaps": output.gaps}),
+    );
     Ok(())
 }
 
-/// Whether `other` has the start of `range` in the other format, as around an upgrade from 0.2.0 or a rollback.
+/// Whether `other` has the start of `range` in the other format, as around an upgrade from 0.2.0 or
+/// a rollback.
 fn bridges(other: &Range, range: &Range) -> bool {
     let has_start = (other.first.point..=other.last.point).contains(&range.first.point);
-    has_start && (other.timeline == 0) != (range.timeline == 0) && range.origin != Some(Origin::Recovery)
+    has_start
+        && (other.timeline == 0) != (range.timeline == 0)
+        && range.origin != Some(Origin::Recovery)
 }
 
 fn gap_reason(range: &Range) -> &'static str {
@@ -54,20 +71,40 @@ impl Output {
     fn add_range(&mut self, range: &Range) {
         let Range { timeline, base_snapshots, .. } = *range;
         let [first, last] = [range.first, range.last].map(|moment| self.product.describe(moment));
-        self.lines.push(format!("restorable  from {first} to {last}; base snapshots: {base_snapshots}; timeline: {timeline}"));
+        self.lines.push(format!(
+            "restorable  from {first} to {last}; base snapshots: {base_snapshots}; timeline: \
+             {timeline}"
+        ));
 
         let [from, to] = [range.first, range.last].map(|moment| moment_json(self.product, moment));
-        self.ranges.push(json!({"from": from, "to": to, "base_snapshots": base_snapshots, "timeline": timeline}));
+        self.ranges.push(
+            json!({"from": from, "to": to, "base_snapshots": base_snapshots, "timeline": timeline}),
+        );
     }
 
-    fn add_gap(&mut self, after: Option<&Range>, timeline: Option<u64>, until: Moment, reason: &str) {
+    fn add_gap(
+        &mut self,
+        after: Option<&Range>,
+        timeline: Option<u64>,
+        until: Moment,
+        reason: &str,
+    ) {
         let product = self.product;
-        let from = after.map_or_else(|| "the start".to_owned(), |after| describe_point(product, after.timeline, after.last));
-        let to = timeline.map_or_else(|| product.describe(until), |timeline| describe_point(product, timeline, until));
+        let from = after.map_or_else(
+            || "the start".to_owned(),
+            |after| describe_point(product, after.timeline, after.last),
+        );
+        let to = timeline.map_or_else(
+            || product.describe(until),
+            |timeline| describe_point(product, timeline, until),
+        );
         self.lines.push(format!("gap         from {from} to {to}: {reason}"));
 
         let from = after.map(|after| point_json(product, after.timeline, after.last));
-        let to = timeline.map_or_else(|| moment_json(product, until), |timeline| point_json(product, timeline, until));
+        let to = timeline.map_or_else(
+            || moment_json(product, until),
+            |timeline| point_json(product, timeline, until),
+        );
         self.gaps.push(json!({"from": from, "to": to, "reason": reason}));
     }
 }

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// Maximum number of times that a command starts again because its objects have expired meanwhile.
 pub(crate) const REPEATS_MAX: usize = 5;
-pub(crate) const MANIFEST_LOST: &str = "the manifest is missing, corrupt or outdated, so some times may not be restorable";
+pub(crate) const MANIFEST_LOST: &str =
+    "the manifest is missing, corrupt or outdated, so some times may not be restorable";
 /// The pause between two reads of the manifest of an idle cluster.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -37,8 +38,8 @@ impl Archive {
         self.contents.catalog.product()
     }
 
-    /// An idle cluster extends the archive only every few minutes. Waits for that if the archive ends before `time_ms`, and
-    /// returns the new contents.
+    /// An idle cluster extends the archive only every few minutes. Waits for that if the archive
+    /// ends before `time_ms`, and returns the new contents.
     pub(crate) fn wait_for_time(&self, time_ms: u64) -> Result<Option<Contents>> {
         let mut extended: Option<Contents> = None;
         for _ in 0..REPEATS_MAX {
@@ -50,7 +51,9 @@ impl Archive {
 
             let started = Instant::now();
             with_progress("waiting for the cluster to archive that time", || {
-                while started.elapsed() < wait && read_manifest(&*self.store)?.generation() <= catalog.generation() {
+                while started.elapsed() < wait
+                    && read_manifest(&*self.store)?.generation() <= catalog.generation()
+                {
                     std::thread::sleep(POLL_INTERVAL);
                 }
                 anyhow::Ok(())
@@ -70,31 +73,38 @@ impl Archive {
         timeline: Option<u64>,
         mut loader: L,
     ) -> Result<Restored<L::Machine>> {
-        let extended = if let Target::Time(time_ms) = target { self.wait_for_time(time_ms)? } else { None };
-        let mut catalog = extended.map_or_else(|| self.contents.catalog.clone(), |contents| contents.catalog);
+        let extended =
+            if let Target::Time(time_ms) = target { self.wait_for_time(time_ms)? } else { None };
+        let mut catalog =
+            extended.map_or_else(|| self.contents.catalog.clone(), |contents| contents.catalog);
         let mut repeats = 0;
         loop {
             let oldest = catalog.ranges().first().map(|range| range.first);
             if let Some(timeline) = timeline
                 && !catalog.select_timeline(timeline)
             {
-                bail!("the archive has no timeline {timeline}; `quorate backup list` shows the timelines");
+                bail!(
+                    "the archive has no timeline {timeline}; `quorate backup list` shows the \
+                     timelines"
+                );
             }
 
-            let error =
-                match with_progress("replaying the archive", || archive::restore(&*self.store, &catalog, target, &mut loader)) {
-                    Ok(restored) => {
-                        restored.warnings.iter().for_each(|warning| eprintln!("Warning: {warning}"));
-                        return Ok(restored);
-                    }
-                    Err(error) => error,
-                };
+            let error = match with_progress("replaying the archive", || {
+                archive::restore(&*self.store, &catalog, target, &mut loader)
+            }) {
+                Ok(restored) => {
+                    restored.warnings.iter().for_each(|warning| eprintln!("Warning: {warning}"));
+                    return Ok(restored);
+                }
+                Err(error) => error,
+            };
 
             // Retention may have deleted the base snapshot, which a later one can replace.
             let Ok(contents) = self.read_again() else { return Err(error.into()) };
             catalog = contents.catalog;
             repeats += 1;
-            if repeats > REPEATS_MAX || catalog.ranges().first().map(|range| range.first) == oldest {
+            if repeats > REPEATS_MAX || catalog.ranges().first().map(|range| range.first) == oldest
+            {
                 return Err(error.into());
             }
         }
@@ -103,7 +113,9 @@ impl Archive {
 
 fn read(location: &Location, store: &dyn Store) -> Result<Contents> {
     let contents = with_progress("listing the archive", || Contents::read(store))?;
-    contents.with_context(|| format!("{location} contains no archive; pass the backup URL of the members"))
+    contents.with_context(|| {
+        format!("{location} contains no archive; pass the backup URL of the members")
+    })
 }
 
 fn wall_ms() -> u64 {

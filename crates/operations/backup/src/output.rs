@@ -17,7 +17,9 @@ pub(crate) fn point_json(product: Product, timeline: u64, moment: Moment) -> Val
 pub(crate) fn moment_json(product: Product, moment: Moment) -> Value {
     match product {
         Product::Etcd => json!({"time": moment.time(), "revision": moment.point}),
-        Product::ZooKeeper => json!({"time": moment.time(), "zxid": format!("{:#x}", moment.point)}),
+        Product::ZooKeeper => {
+            json!({"time": moment.time(), "zxid": format!("{:#x}", moment.point)})
+        }
     }
 }
 

@@ -14,7 +14,8 @@ use std::time::Duration;
 pub struct PruneArgs {
     #[command(flatten)]
     archive: ArchiveArgs,
-    /// Keep only this much history before the archive's end, such as 2d [default: the members' shorter setting]
+    /// Keep only this much history before the archive's end, such as 2d [default: the members'
+    /// shorter setting]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     retention: Option<Duration>,
     /// Shorten the retention. Without this flag, only print the plan
@@ -29,7 +30,8 @@ pub(crate) fn run(args: &PruneArgs) -> Result<()> {
     let describe = |millis| format_duration(Duration::from_millis(millis));
     let current = describe(manifest.retention_ms());
 
-    let requested_ms = args.retention.map(|retention| u64::try_from(retention.as_millis()).unwrap_or(u64::MAX));
+    let requested_ms =
+        args.retention.map(|retention| u64::try_from(retention.as_millis()).unwrap_or(u64::MAX));
     if requested_ms > Some(manifest.retention_ms()) {
         bail!("the retention is only {current}. To lengthen it, change the members' setting");
     }
@@ -39,18 +41,23 @@ pub(crate) fn run(args: &PruneArgs) -> Result<()> {
     let line = match pending_ms {
         None if args.yes => {
             let full = |error| {
-                anyhow!("the archive may be full, and nothing was deleted: {error}. The retention is {current}. {ADVICE}")
+                anyhow!(
+                    "the archive may be full, and nothing was deleted: {error}. The retention is \
+                     {current}. {ADVICE}"
+                )
             };
             archive::probe(&*store).map_err(full)?;
             format!("The retention is {current}, and nothing was deleted. {ADVICE}.")
         }
         None => format!("The retention is {current}. {ADVICE}."),
         Some(pending_ms) if args.yes => {
-            deleted = with_progress("deleting the older points", || archive::prune(&*store, pending_ms))?;
+            deleted =
+                with_progress("deleting the older points", || archive::prune(&*store, pending_ms))?;
             format!("The retention is now {}. Deleted {deleted} objects.", describe(pending_ms))
         }
         Some(pending_ms) => format!(
-            "The retention would drop from {current} to {}, which deletes the older points. To do so, add --yes.",
+            "The retention would drop from {current} to {}, which deletes the older points. To do \
+             so, add --yes.",
             describe(pending_ms)
         ),
     };

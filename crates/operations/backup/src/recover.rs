@@ -1,11 +1,12 @@
-//! `quorate backup recover`: writes prefixes or subtrees of the archive into a running cluster, as an ordinary client.
+//! `quorate backup recover`: writes prefixes or subtrees of the archive into a running cluster, as
+//! an ordinary client.
 //!
 //! ```text
 //!   connect ──▶ replay the archive ──▶ plan: compare with the cluster ──▶ execute, with --yes
 //! ```
 //!
-//! Each write is conditional on the state that the plan has seen, so a concurrent write takes precedence. The command keeps no
-//! state of its own, and can be repeated after an interruption.
+//! Each write is conditional on the state that the plan has seen, so a concurrent write takes
+//! precedence. The command keeps no state of its own, and can be repeated after an interruption.
 
 mod command;
 mod connection;
@@ -40,8 +41,8 @@ const PIPELINE_DEPTH: usize = 128;
 
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "Exit status with --yes: 0 if everything is back, except for leased keys and ephemeral nodes; 1 after an \
-                        error; 3 if other keys or nodes were kept or skipped."
+    after_help = "Exit status with --yes: 0 if everything is back, except for leased keys and ephemeral \
+         nodes; 1 after an error; 3 if other keys or nodes were kept or skipped."
 )]
 pub struct RecoverArgs {
     #[command(flatten)]
@@ -50,14 +51,15 @@ pub struct RecoverArgs {
     selection: SelectionArgs,
     #[command(flatten)]
     target: TargetArgs,
-    /// Also replace values that differ from the archive, which destroys newer data. Leased keys, ephemeral nodes and
-    /// recreated sequential nodes are kept
+    /// Also replace values that differ from the archive, which destroys newer data. Leased keys,
+    /// ephemeral nodes and recreated sequential nodes are kept
     #[arg(long)]
     overwrite: bool,
     /// Write to the cluster. Without this flag, only print the plan
     #[arg(long)]
     yes: bool,
-    /// Also name the identical keys or nodes, and the written ones in the result. JSON always names them
+    /// Also name the identical keys or nodes, and the written ones in the result. JSON always names
+    /// them
     #[arg(long)]
     list_all: bool,
     #[command(flatten)]
@@ -70,7 +72,8 @@ trait Recovery {
 
     /// The addresses of the cluster.
     fn destination(&self) -> String;
-    /// Whether the archive has this key or node, or with `is_prefix` any key that starts with `name`.
+    /// Whether the archive has this key or node, or with `is_prefix` any key that starts with
+    /// `name`.
     fn is_archived(&self, name: &[u8], is_prefix: bool) -> Result<bool>;
     /// Compares the archive with the cluster, and stores the necessary writes.
     fn plan(&mut self, overwrite: bool) -> Result<Report>;
@@ -88,7 +91,12 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<()> {
     }
 }
 
-fn recover_keys(args: &RecoverArgs, archive: &Archive, selection: &Selection, arguments: &[String]) -> Result<()> {
+fn recover_keys(
+    args: &RecoverArgs,
+    archive: &Archive,
+    selection: &Selection,
+    arguments: &[String],
+) -> Result<()> {
     let client = etcd_client::BatchClient::connect(arguments).map_err(RecoverError::Connect)?;
     // Detect a missing permission before the replay.
     for range in keys::ranges(selection) {
@@ -96,20 +104,37 @@ fn recover_keys(args: &RecoverArgs, archive: &Archive, selection: &Selection, ar
     }
 
     let scratch = ScratchDir::inside(&std::env::temp_dir()).map_err(RecoverError::Archive)?;
-    let Restored { machine, moment, timeline, .. } = replay(args, archive, EtcdLoader(scratch.path().join("member")))?;
+    let Restored { machine, moment, timeline, .. } =
+        replay(args, archive, EtcdLoader(scratch.path().join("member")))?;
     recover(args, selection, timeline, moment, &mut KeyRecovery::new(client, machine, selection))
 }
 
-fn recover_nodes(args: &RecoverArgs, archive: &Archive, selection: &Selection, arguments: &[String]) -> Result<()> {
-    let mut client = zookeeper_client::BatchClient::connect(arguments).map_err(RecoverError::Connect)?;
+fn recover_nodes(
+    args: &RecoverArgs,
+    archive: &Archive,
+    selection: &Selection,
+    arguments: &[String],
+) -> Result<()> {
+    let mut client =
+        zookeeper_client::BatchClient::connect(arguments).map_err(RecoverError::Connect)?;
 
     let Restored { machine, moment, timeline, .. } = replay(args, archive, TreeLoader)?;
-    let result = recover(args, selection, timeline, moment, &mut NodeRecovery::new(&mut client, machine.into_tree(), selection));
+    let result = recover(
+        args,
+        selection,
+        timeline,
+        moment,
+        &mut NodeRecovery::new(&mut client, machine.into_tree(), selection),
+    );
     client.close();
     result
 }
 
-fn replay<L: Loader>(args: &RecoverArgs, archive: &Archive, loader: L) -> Result<Restored<L::Machine>> {
+fn replay<L: Loader>(
+    args: &RecoverArgs,
+    archive: &Archive,
+    loader: L,
+) -> Result<Restored<L::Machine>> {
     let target = args.target.target(archive.product()).map_err(RecoverError::Archive)?;
     archive.restore(target, args.target.timeline, loader).map_err(RecoverError::Archive)
 }
@@ -126,7 +151,10 @@ fn recover<R: Recovery>(
     let plan = with_progress("comparing with the cluster", || recovery.plan(args.overwrite))?;
     let command = PlanCommand::new(args, selection, R::PRODUCT, timeline, moment.point);
 
-    let mut lines = plan.lines(format!("Plan to recover from {point} into {}:", recovery.destination()), args.list_all);
+    let mut lines = plan.lines(
+        format!("Plan to recover from {point} into {}:", recovery.destination()),
+        args.list_all,
+    );
     let mut json = point_json(R::PRODUCT, timeline, moment);
     json["product"] = R::PRODUCT.name().into();
     json["command"] = command.line.as_str().into();
@@ -136,7 +164,10 @@ fn recover<R: Recovery>(
     if !args.yes {
         lines.push(match command.variables.as_slice() {
             [] => "Nothing was written. To execute this plan, run:".to_owned(),
-            variables => format!("Nothing was written. To execute this plan, set {}, and run:", variables.join(" and ")),
+            variables => format!(
+                "Nothing was written. To execute this plan, set {}, and run:",
+                variables.join(" and ")
+            ),
         });
         lines.push(format!("  {}", command.line));
         print(&args.archive, &lines, &json);
@@ -157,18 +188,25 @@ fn recover<R: Recovery>(
     outcome
 }
 
-/// A misspelled prefix would leave keys missing, and a misspelled exclusion would bring unwanted ones back.
+/// A misspelled prefix would leave keys missing, and a misspelled exclusion would bring unwanted
+/// ones back.
 fn check_archived(selection: &Selection, recovery: &impl Recovery, point: &str) -> Result<()> {
     for (names, is_prefix) in [(&selection.prefixes, true), (&selection.exact_keys, false)] {
         for name in names {
             if !recovery.is_archived(name, is_prefix)? {
-                return Err(RecoverError::EmptySelection { selection: printable_name(name), point: point.to_owned() });
+                return Err(RecoverError::EmptySelection {
+                    selection: printable_name(name),
+                    point: point.to_owned(),
+                });
             }
         }
     }
     for name in &selection.exclusions {
         if !recovery.is_archived(name, true)? {
-            return Err(RecoverError::EmptyExclusion { exclusion: printable_name(name), point: point.to_owned() });
+            return Err(RecoverError::EmptyExclusion {
+                exclusion: printable_name(name),
+                point: point.to_owned(),
+            });
         }
     }
     Ok(())
@@ -176,7 +214,9 @@ fn check_archived(selection: &Selection, recovery: &impl Recovery, point: &str) 
 
 /// Succeeds only if everything is back. `result` is that of the execution.
 fn outcome(plan: &Report, done: &Report, result: Result<()>) -> Result<()> {
-    let incomplete = |cause: String| Err(RecoverError::Incomplete { cause, written: done.writes(), planned: plan.writes() });
+    let incomplete = |cause: String| {
+        Err(RecoverError::Incomplete { cause, written: done.writes(), planned: plan.writes() })
+    };
     if let Err(error) = result {
         return incomplete(error.to_string());
     }
@@ -184,7 +224,9 @@ fn outcome(plan: &Report, done: &Report, result: Result<()>) -> Result<()> {
         return incomplete(format!("cannot recover {failure}"));
     }
     if let Some(path) = plan.first(Category::NeedsCredentials) {
-        return incomplete(format!("cannot recover {path} without a digest or SASL: its archived ACL denies CREATE"));
+        return incomplete(format!(
+            "cannot recover {path} without a digest or SASL: its archived ACL denies CREATE"
+        ));
     }
 
     let shortfalls: Vec<String> = plan.shortfalls().chain(done.shortfalls()).collect();

@@ -1,4 +1,5 @@
-//! `quorate backup snapshot` and `adopt`. They leave a request in the manifest, so they need no access to the cluster.
+//! `quorate backup snapshot` and `adopt`. They leave a request in the manifest, so they need no
+//! access to the cluster.
 
 use crate::args::{AdoptArgs, SnapshotArgs};
 use crate::opened::{Archive, parse_location};
@@ -11,7 +12,8 @@ use std::time::{Duration, Instant};
 
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
-/// A cluster counts as stopped if it has not written the manifest for this number of leases, and this time.
+/// A cluster counts as stopped if it has not written the manifest for this number of leases, and
+/// this time.
 const SILENT_LEASES: u32 = 4;
 const SILENCE_MIN: Duration = Duration::from_secs(20);
 
@@ -20,7 +22,9 @@ pub(crate) fn snapshot(args: &SnapshotArgs) -> Result<()> {
     let store = &*archive.store;
     let request = || {
         let mut generation = 0;
-        edit_manifest(store, |manifest| generation = manifest.request_base(archive.contents.catalog.missing_objects()))?;
+        edit_manifest(store, |manifest| {
+            generation = manifest.request_base(archive.contents.catalog.missing_objects())
+        })?;
         anyhow::Ok(generation)
     };
     let generation = request()?;
@@ -29,8 +33,13 @@ pub(crate) fn snapshot(args: &SnapshotArgs) -> Result<()> {
     let base = wait("waiting for the base snapshot", store, args.timeout, |manifest| {
         if manifest.generation() != seen.0 {
             seen = (manifest.generation(), Instant::now());
-        } else if seen.1.elapsed() > SILENCE_MIN.max(Duration::from_millis(manifest.lease_ms()) * SILENT_LEASES) {
-            bail!("no member writes to the archive; check the cluster and its logs. The request stays in place");
+        } else if seen.1.elapsed()
+            > SILENCE_MIN.max(Duration::from_millis(manifest.lease_ms()) * SILENT_LEASES)
+        {
+            bail!(
+                "no member writes to the archive; check the cluster and its logs. The request \
+                 stays in place"
+            );
         }
 
         // A server without conditional writes can lose the request.
@@ -39,10 +48,13 @@ pub(crate) fn snapshot(args: &SnapshotArgs) -> Result<()> {
         }
         Ok(manifest.base_since(generation).zip(manifest.head()))
     })?;
-    let (base, head) = base.context("the base snapshot is not complete yet; check the members' logs, or raise --timeout")?;
+    let (base, head) = base.context(
+        "the base snapshot is not complete yet; check the members' logs, or raise --timeout",
+    )?;
 
     let product = archive.product();
-    let line = format!("Archived a base snapshot of {}", describe_point(product, head.timeline, base));
+    let line =
+        format!("Archived a base snapshot of {}", describe_point(product, head.timeline, base));
     print(&args.archive, &[line], &point_json(product, head.timeline, base));
     Ok(())
 }
@@ -59,8 +71,8 @@ pub(crate) fn adopt(args: &AdoptArgs) -> Result<()> {
         Ok(if manifest.is_adopted_since(offered) { manifest.head() } else { None })
     })?;
     let head = head.context(
-        "the member has not taken the archive yet. It needs a leader and a write in its log, and its id changes when it \
-         restarts: take the latest command from its log",
+        "the member has not taken the archive yet. It needs a leader and a write in its log, and \
+         its id changes when it restarts: take the latest command from its log",
     )?;
 
     let line = format!("The member's cluster continues the archive on timeline {}", head.timeline);

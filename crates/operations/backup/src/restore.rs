@@ -38,13 +38,19 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<()> {
     let target = args.target.target(product)?;
 
     let check_absent = |path: &Path| match path.symlink_metadata() {
-        Ok(_) => Err(anyhow!("{} exists; remove it, or choose another name with --output", path.display())),
+        Ok(_) => Err(anyhow!(
+            "{} exists; remove it, or choose another name with --output",
+            path.display()
+        )),
         Err(_) => Ok(()),
     };
     if let Some(output) = &args.output {
         check_absent(output)?;
     }
-    let scratch = args.output.as_deref().map_or_else(|| ScratchDir::inside(Path::new(".")), ScratchDir::beside)?;
+    let scratch = args
+        .output
+        .as_deref()
+        .map_or_else(|| ScratchDir::inside(Path::new(".")), ScratchDir::beside)?;
 
     let restored = build(&archive, target, args.target.timeline, &scratch)?;
     let output = args.output.clone().unwrap_or_else(|| match product {
@@ -76,7 +82,10 @@ fn report(product: Product, restored: &Restored<PathBuf>, file: &str) -> (Vec<St
             lines.extend([
                 "Create each member of the new cluster from it:".to_owned(),
                 format!("  quorate snapshot restore {file} --name NAME --initial-cluster ..."),
-                format!("It continues above {highest}, the archive's highest. Go's etcdutl needs --bump-revision {bump} --mark-compacted for that."),
+                format!(
+                    "It continues above {highest}, the archive's highest. Go's etcdutl needs \
+                     --bump-revision {bump} --mark-compacted for that."
+                ),
             ]);
         }
         Product::ZooKeeper => {
@@ -84,8 +93,13 @@ fn report(product: Product, restored: &Restored<PathBuf>, file: &str) -> (Vec<St
             lines.extend([
                 "Create each server's dataDir from it:".to_owned(),
                 format!("  quorate zk snapshot restore {file} --data-dir DIR"),
-                format!("The ensemble continues above {highest}, the archive's highest, and its old sessions expire."),
-                "To replace the data of a running ensemble instead, replace --data-dir with --servers.".to_owned(),
+                format!(
+                    "The ensemble continues above {highest}, the archive's highest, and its old \
+                     sessions expire."
+                ),
+                "To replace the data of a running ensemble instead, replace --data-dir with \
+                 --servers."
+                    .to_owned(),
             ]);
         }
     }
@@ -93,10 +107,16 @@ fn report(product: Product, restored: &Restored<PathBuf>, file: &str) -> (Vec<St
 }
 
 /// The result has the state as a file in `scratch`.
-fn build(archive: &Archive, target: Target, timeline: Option<u64>, scratch: &ScratchDir) -> Result<Restored<PathBuf>> {
+fn build(
+    archive: &Archive,
+    target: Target,
+    timeline: Option<u64>,
+    scratch: &ScratchDir,
+) -> Result<Restored<PathBuf>> {
     match archive.product() {
         Product::Etcd => {
-            let restored = archive.restore(target, timeline, EtcdLoader(scratch.path().join("member")))?;
+            let restored =
+                archive.restore(target, timeline, EtcdLoader(scratch.path().join("member")))?;
             export(skip_later_timelines(restored), scratch)
         }
         Product::ZooKeeper => {

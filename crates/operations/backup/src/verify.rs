@@ -17,11 +17,13 @@ use std::time::{Duration, UNIX_EPOCH};
 pub struct VerifyArgs {
     #[command(flatten)]
     pub(crate) archive: ArchiveArgs,
-    /// Fail if the last restorable time is older than this, such as 5m. That time advances even while the cluster is idle,
-    /// but a limit below 30 backup intervals may then have to wait for it
+    /// Fail if the last restorable time is older than this, such as 5m. That time advances even
+    /// while the cluster is idle, but a limit below 30 backup intervals may then have to wait for
+    /// it
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(crate) max_age: Option<Duration>,
-    /// Do not replay the archive. Only check that no object is missing, and that a sample of the latest state is readable
+    /// Do not replay the archive. Only check that no object is missing, and that a sample of the
+    /// latest state is readable
     #[arg(long)]
     pub(crate) no_replay: bool,
 }
@@ -52,22 +54,30 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<bool> {
     }
     let outdated = args.max_age.and_then(|max_age| check_age(&archive, started, max_age));
 
-    let verified = if args.no_replay { check_latest(&archive) } else { verify_retained(&mut archive)? };
-    let mut missing: Vec<String> = archive.contents.catalog.missing_objects().iter().map(ToString::to_string).collect();
+    let verified =
+        if args.no_replay { check_latest(&archive) } else { verify_retained(&mut archive)? };
+    let mut missing: Vec<String> =
+        archive.contents.catalog.missing_objects().iter().map(ToString::to_string).collect();
     missing.extend(archive.contents.is_manifest_lost.then(|| MANIFEST_LOST.to_owned()));
     let is_intact = missing.is_empty() && verified.iter().all(|range| range.result.is_ok());
     if is_intact && outdated.is_none() && archive.contents.catalog.unrestorable_end().is_some() {
-        bail!("the archive has no base snapshot yet for its latest writes; try again when it is uploaded");
+        bail!(
+            "the archive has no base snapshot yet for its latest writes; try again when it is \
+             uploaded"
+        );
     }
 
     let (mut lines, ranges): (Vec<String>, Vec<Value>) =
         verified.iter().map(|range| describe(product, range, !args.no_replay)).unzip();
     lines.extend(missing.iter().map(|problem| format!("damaged  {problem}")));
     lines.extend(outdated.iter().map(|problem| format!("stale    {problem}")));
-    let is_latest_lost =
-        archive.contents.catalog.unrestorable_end().is_some() || verified.last().is_some_and(|it| it.result.is_err());
+    let is_latest_lost = archive.contents.catalog.unrestorable_end().is_some()
+        || verified.last().is_some_and(|it| it.result.is_err());
     if is_latest_lost {
-        lines.push("If the cluster runs, `quorate backup snapshot` makes its current state restorable.".to_owned());
+        lines.push(
+            "If the cluster runs, `quorate backup snapshot` makes its current state restorable."
+                .to_owned(),
+        );
     }
 
     let json = json!({"product": product.name(), "intact": is_intact, "ranges": ranges, "missing": missing, "stale": outdated});
@@ -78,9 +88,13 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<bool> {
 /// Reads a sample of the objects from the newest base snapshot on.
 fn check_latest(archive: &Archive) -> Vec<CheckedRange> {
     let catalog = &archive.contents.catalog;
-    let latest = catalog.runs().last().and_then(|run| Some((run.bases.last()?.moment, run.range()?)));
+    let latest =
+        catalog.runs().last().and_then(|run| Some((run.bases.last()?.moment, run.range()?)));
     let check = |(first, Range { timeline, last, .. })| {
-        let result = catalog.sample_of_latest().iter().try_for_each(|name| archive.store.check_readable(name));
+        let result = catalog
+            .sample_of_latest()
+            .iter()
+            .try_for_each(|name| archive.store.check_readable(name));
         CheckedRange { timeline, first, last, result: result.map(|()| None).map_err(Into::into) }
     };
     latest.map(check).into_iter().collect()
@@ -92,7 +106,11 @@ fn verify_retained(archive: &mut Archive) -> Result<Vec<CheckedRange>> {
     for _ in 0..=REPEATS_MAX {
         let catalog = &archive.contents.catalog;
         let mut verified = with_progress("verifying the archive", || match catalog.product() {
-            Product::Etcd => archive::verify(&*archive.store, catalog, &mut EtcdLoader(scratch.path().join("member"))),
+            Product::Etcd => archive::verify(
+                &*archive.store,
+                catalog,
+                &mut EtcdLoader(scratch.path().join("member")),
+            ),
             Product::ZooKeeper => archive::verify(&*archive.store, catalog, &mut TreeLoader),
         })?;
         if verified.iter().all(|range| range.result.is_ok()) {
@@ -118,17 +136,28 @@ fn check_age(archive: &Archive, started: Duration, max_age: Duration) -> Option<
     let end_time = Duration::from_millis(end.time_ms);
     let (distance, advice) = match started.checked_sub(end_time) {
         Some(age) => (age, "ago; check the members' logs"),
-        None => (end_time.saturating_sub(UNIX_EPOCH.elapsed().unwrap_or_default()), "in the future; check the clocks"),
+        None => (
+            end_time.saturating_sub(UNIX_EPOCH.elapsed().unwrap_or_default()),
+            "in the future; check the clocks",
+        ),
     };
     let end = describe_point(archive.product(), timeline, end);
-    (distance > max_age).then(|| format!("the archive ends with {end}, more than {} {advice}", format_duration(max_age)))
+    (distance > max_age).then(|| {
+        format!("the archive ends with {end}, more than {} {advice}", format_duration(max_age))
+    })
 }
 
 fn describe(product: Product, range: &CheckedRange, is_replayed: bool) -> (String, Value) {
     let (state, detail) = match &range.result {
-        Ok(Some(point)) => ("ok", format!("the hash at {} matches the cluster's", product.point(*point))),
-        Ok(None) if !is_replayed => ("ok", "the objects exist, and a sample is readable".to_owned()),
-        Ok(None) => ("ok", "the checksums match; the cluster recorded no hash in this range".to_owned()),
+        Ok(Some(point)) => {
+            ("ok", format!("the hash at {} matches the cluster's", product.point(*point)))
+        }
+        Ok(None) if !is_replayed => {
+            ("ok", "the objects exist, and a sample is readable".to_owned())
+        }
+        Ok(None) => {
+            ("ok", "the checksums match; the cluster recorded no hash in this range".to_owned())
+        }
         Err(error) => ("damaged", format!("{error:#}")),
     };
 

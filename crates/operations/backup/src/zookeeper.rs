@@ -18,7 +18,10 @@ pub(crate) struct TreeMachine(Tree);
 impl Loader for TreeLoader {
     type Machine = TreeMachine;
 
-    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<TreeMachine, ProductError> {
+    fn load(
+        &mut self,
+        chunks: &mut dyn Iterator<Item = Bytes>,
+    ) -> Result<TreeMachine, ProductError> {
         // Without extended types, TTL nodes would look ephemeral.
         let settings = Settings { extended_types: true, ..Settings::default() };
         Ok(TreeMachine(Tree::restore_with(settings, chunks)?))
@@ -45,7 +48,9 @@ impl Machine for TreeMachine {
     fn apply(&mut self, entry: &Entry) -> Result<(), ProductError> {
         let txn = zookeeper_wire::txn::decode(&entry.data)?;
         if txn.header.position != entry.position {
-            return Err(format!("its transaction has the zxid {:#x}", txn.header.position.zxid()).into());
+            return Err(
+                format!("its transaction has the zxid {:#x}", txn.header.position.zxid()).into()
+            );
         }
         // The client got the same error.
         let _ = self.0.apply(entry.position, txn, &mut Vec::new());
@@ -67,6 +72,10 @@ impl Machine for TreeMachine {
 
 impl Export for TreeMachine {
     fn export(mut self, dir: &Path) -> Result<PathBuf> {
-        Ok(zookeeper_storage::write_snapshot(dir, self.0.applied(), self.0.detached_snapshot(CHUNK_BYTES))?)
+        Ok(zookeeper_storage::write_snapshot(
+            dir,
+            self.0.applied(),
+            self.0.detached_snapshot(CHUNK_BYTES),
+        )?)
     }
 }

@@ -1,4 +1,5 @@
-//! The rounds of a pod: reads the size, polls the pods, observes the server, and executes the decision.
+//! The rounds of a pod: reads the size, polls the pods, observes the server, and executes the
+//! decision.
 
 use crate::args::SetArgs;
 use crate::poller::Poller;
@@ -36,32 +37,41 @@ impl Agent {
     pub(crate) async fn run(mut self) {
         let mut is_started = false;
         let mut last_action = Instant::now();
-        let [mut size_log, mut state_log, mut change_log, mut marks_log] = <[ChangeLog; 4]>::default();
+        let [mut size_log, mut state_log, mut change_log, mut marks_log] =
+            <[ChangeLog; 4]>::default();
         loop {
             match sizes::read(&self.args) {
                 Ok(sizes) => {
                     size_log.info(format!("the desired size is {}", sizes.desired));
                     self.sizes = sizes;
                 }
-                Err(error) => size_log.warn(format!("{error:#}; the desired size stays {}", self.sizes.desired)),
+                Err(error) => size_log
+                    .warn(format!("{error:#}; the desired size stays {}", self.sizes.desired)),
             }
             let needs_poll = self.pod.needs_poll();
             let poll = if needs_poll { self.poll(is_started).await } else { Poll::default() };
             let server = if is_started { self.server.observe(needs_poll).await } else { None };
             let failures = self.failures(&poll);
             let action = self.pod.step(self.started.elapsed(), self.sizes, poll, server);
-            // A full disk must not keep a member with data from starting, so an error is only logged.
+            // A full disk must not keep a member with data from starting, so an error is only
+            // logged.
             if let Err(error) = self.dir.set_marks(self.pod.marks()) {
                 marks_log.warn(format!("{error:#}"));
             }
             publish(&self.pod, &self.server, &self.report);
             match self.pod.wait().zip(self.pod.problem()) {
-                Some((wait, problem)) if wait.needs_operator() => state_log.warn(format!("not ready: {problem}")),
+                Some((wait, problem)) if wait.needs_operator() => {
+                    state_log.warn(format!("not ready: {problem}"))
+                }
                 Some((_, problem)) => state_log.info(format!("not ready: {problem}{failures}")),
                 None => state_log.info("this pod is ready".to_owned()),
             }
             match action {
-                Some(Action::Restart) => return warn!("stopping the server: other pods have replaced this volume's history"),
+                Some(Action::Restart) => {
+                    return warn!(
+                        "stopping the server: other pods have replaced this volume's history"
+                    );
+                }
                 Some(Action::Change { change, version }) => {
                     let description = self.describe(&change);
                     match self.server.change(change, version).await {
@@ -86,7 +96,12 @@ impl Agent {
             if self.dir.is_recovery_requested() {
                 return warn!("restarting for `quorate pod recover`");
             }
-            sleep(if last_action.elapsed() < QUICK_PERIOD { QUICK_ROUND_INTERVAL } else { ROUND_INTERVAL }).await;
+            sleep(if last_action.elapsed() < QUICK_PERIOD {
+                QUICK_ROUND_INTERVAL
+            } else {
+                ROUND_INTERVAL
+            })
+            .await;
         }
     }
 
@@ -130,8 +145,12 @@ impl Agent {
                     "it has not caught up"
                 };
                 let host = member.map(|member| member.host).unwrap_or_default();
-                let is_surplus = self.names.ordinal(&host).is_some_and(|ordinal| ordinal >= self.sizes.desired);
-                format!("remove {host} ({})", if is_surplus { "beyond the desired size" } else { reason })
+                let is_surplus =
+                    self.names.ordinal(&host).is_some_and(|ordinal| ordinal >= self.sizes.desired);
+                format!(
+                    "remove {host} ({})",
+                    if is_surplus { "beyond the desired size" } else { reason }
+                )
             }
         }
     }

@@ -13,7 +13,8 @@ pub enum PodCommand {
     Etcd {
         #[command(flatten)]
         member: MemberArgs,
-        /// Enable authentication, with this file's content as the password of root, unless it is already enabled
+        /// Enable authentication, with this file's content as the password of root, unless it is
+        /// already enabled
         #[arg(long, env = "QUORATE_POD_ROOT_PASSWORD_FILE", value_name = "FILE")]
         root_password_file: Option<PathBuf>,
         /// etcd flags, after --. ETCD_* variables also apply
@@ -28,12 +29,16 @@ pub enum PodCommand {
         config: PathBuf,
     },
     /// Show the state of each pod
-    #[command(after_help = "Exit status: 0 if all pods of the desired size are ready and form one cluster, 1 otherwise.")]
+    #[command(
+        after_help = "Exit status: 0 if all pods of the desired size are ready and form one cluster, 1 \
+             otherwise."
+    )]
     Status {
         #[command(flatten)]
         set: SetArgs,
     },
-    /// Wait until the members beyond the desired size are removed, so that their pods can be deleted
+    /// Wait until the members beyond the desired size are removed, so that their pods can be
+    /// deleted
     Wait {
         #[command(flatten)]
         set: SetArgs,
@@ -41,7 +46,8 @@ pub enum PodCommand {
         #[arg(long, default_value = "10m", value_parser = duration)]
         timeout: Duration,
     },
-    /// Continue with this pod's data after a majority has lost its volumes. Writes that it had not received are lost
+    /// Continue with this pod's data after a majority has lost its volumes. Writes that it had not
+    /// received are lost
     Recover {
         #[command(flatten)]
         set: SetArgs,
@@ -111,21 +117,33 @@ pub struct MemberArgs {
     #[arg(long, env = "QUORATE_POD_RESTORE_FROM", value_name = "URL")]
     pub(crate) restore_from: Option<String>,
     /// The time to restore, such as 2026-03-01T14:05:00Z [default: the end of the archive]
-    #[arg(long, env = "QUORATE_POD_RESTORE_TO_TIME", value_name = "TIME", requires = "restore_from")]
+    #[arg(
+        long,
+        env = "QUORATE_POD_RESTORE_TO_TIME",
+        value_name = "TIME",
+        requires = "restore_from"
+    )]
     restore_to_time: Option<String>,
     /// The revision or zxid to restore, in decimal or with 0x. Its write is included
     #[arg(long, env = "QUORATE_POD_RESTORE_TO_POINT", value_name = "REVISION_OR_ZXID", value_parser = backup::parse_point)]
     #[arg(requires = "restore_from", conflicts_with = "restore_to_time")]
     restore_to_point: Option<u64>,
     /// Restore only from this timeline. Required if several have the revision or zxid
-    #[arg(long, env = "QUORATE_POD_RESTORE_TIMELINE", value_name = "NUMBER", requires = "restore_from")]
+    #[arg(
+        long,
+        env = "QUORATE_POD_RESTORE_TIMELINE",
+        value_name = "NUMBER",
+        requires = "restore_from"
+    )]
     pub(crate) restore_timeline: Option<u64>,
 }
 
 impl MemberArgs {
-    /// The options that select the point to restore, as they were given. Archives store a hash of this text.
+    /// The options that select the point to restore, as they were given. Archives store a hash of
+    /// this text.
     pub(crate) fn restore_selection(&self) -> String {
-        let number = |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
+        let number =
+            |number: Option<u64>| number.map(|number| number.to_string()).unwrap_or_default();
         let time = self.restore_to_time.as_deref().unwrap_or_default();
         format!("{time},{},{}", number(self.restore_to_point), number(self.restore_timeline))
     }

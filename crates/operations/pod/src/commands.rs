@@ -5,7 +5,9 @@ use crate::poller::Poller;
 use crate::sizes;
 use crate::volume::PodDir;
 use anyhow::{Context, Result, anyhow, bail};
-use reconciler::{Lineage, PodNames, Poll, Probe, SIZE_MAX, Sizes, Volume, check_recovery, check_scale_down};
+use reconciler::{
+    Lineage, PodNames, Poll, Probe, SIZE_MAX, Sizes, Volume, check_recovery, check_scale_down,
+};
 use runtime::clock::random_u64;
 use std::path::Path;
 use std::process::ExitCode;
@@ -21,10 +23,16 @@ pub(crate) fn status(args: &SetArgs) -> Result<ExitCode> {
     let pods = Pods::new(args)?;
     let poll = pods.poll();
     pods.print(&poll);
-    let is_ready = (0..pods.sizes.desired).all(|ordinal| poll.report(ordinal).is_some_and(|report| report.problem.is_none()));
-    let ready = (0..SIZE_MAX).filter_map(|ordinal| poll.report(ordinal)).filter(|report| report.problem.is_none());
-    let lineages: Vec<Lineage> =
-        ready.filter_map(|report| if let Volume::Data(lineage) = report.volume { Some(lineage) } else { None }).collect();
+    let is_ready = (0..pods.sizes.desired)
+        .all(|ordinal| poll.report(ordinal).is_some_and(|report| report.problem.is_none()));
+    let ready = (0..SIZE_MAX)
+        .filter_map(|ordinal| poll.report(ordinal))
+        .filter(|report| report.problem.is_none());
+    let lineages: Vec<Lineage> = ready
+        .filter_map(
+            |report| if let Volume::Data(lineage) = report.volume { Some(lineage) } else { None },
+        )
+        .collect();
     // A report can lag a change of leader by one round.
     let has_two_leaders = ready_leaders(&poll) > 1 && {
         sleep(3 * POLL_INTERVAL);
@@ -32,17 +40,23 @@ pub(crate) fn status(args: &SetArgs) -> Result<ExitCode> {
     };
     if lineages.iter().any(|lineage| !lineage.is_compatible(lineages[0])) {
         bail!(
-            "the ready pods form more than one cluster; stop the clients, and delete the volume claims and pods of all but one"
+            "the ready pods form more than one cluster; stop the clients, and delete the volume \
+             claims and pods of all but one"
         );
     }
     if has_two_leaders {
-        bail!("two ready pods report that they lead, so they may form more than one cluster; compare their members");
+        bail!(
+            "two ready pods report that they lead, so they may form more than one cluster; compare \
+             their members"
+        );
     }
     Ok(ExitCode::from(u8::from(!is_ready)))
 }
 
 fn ready_leaders(poll: &Poll) -> usize {
-    let ready = (0..SIZE_MAX).filter_map(|ordinal| poll.report(ordinal)).filter(|report| report.problem.is_none());
+    let ready = (0..SIZE_MAX)
+        .filter_map(|ordinal| poll.report(ordinal))
+        .filter(|report| report.problem.is_none());
     ready.filter(|report| report.server.as_ref().is_some_and(|server| server.is_leader)).count()
 }
 
@@ -59,7 +73,8 @@ pub(crate) fn wait(args: &SetArgs, timeout: Duration) -> Result<ExitCode> {
         if started.elapsed() >= timeout {
             pods.print(&poll);
             bail!(
-                "the scale-down did not complete: {reason}. Repair the pods above and retry, or restore the old size with `helm rollback`; until then the cluster keeps trying"
+                "the scale-down did not complete: {reason}. Repair the pods above and retry, or \
+                 restore the old size with `helm rollback`; until then the cluster keeps trying"
             );
         }
         let reason = reason.to_string();
@@ -71,28 +86,41 @@ pub(crate) fn wait(args: &SetArgs, timeout: Duration) -> Result<ExitCode> {
     }
 }
 
-pub(crate) fn recover(args: &SetArgs, dir: &Path, lost: &[String], is_confirmed: bool) -> Result<ExitCode> {
+pub(crate) fn recover(
+    args: &SetArgs,
+    dir: &Path,
+    lost: &[String],
+    is_confirmed: bool,
+) -> Result<ExitCode> {
     let pods = Pods::new(args)?;
     let mut earlier = pods.poll();
     let mut poll = pods.poll();
     pods.print(&poll);
     for name in lost {
-        let ordinal = pods
-            .names
-            .ordinal(name.trim())
-            .with_context(|| format!("invalid --lost {name:?}: expected a pod, such as {}", pods.names.pod(0)))?;
-        [&mut earlier, &mut poll].into_iter().for_each(|poll| poll.assume_lost(&pods.names, ordinal));
+        let ordinal = pods.names.ordinal(name.trim()).with_context(|| {
+            format!("invalid --lost {name:?}: expected a pod, such as {}", pods.names.pod(0))
+        })?;
+        [&mut earlier, &mut poll]
+            .into_iter()
+            .for_each(|poll| poll.assume_lost(&pods.names, ordinal));
     }
     let checked = check_recovery(&pods.names, pods.ordinal, pods.sizes, [&earlier, &poll]);
-    let parent = checked.map_err(|rejection| anyhow!("cannot recover: {}", rejection.describe(&pods.names)))?;
+    let parent = checked
+        .map_err(|rejection| anyhow!("cannot recover: {}", rejection.describe(&pods.names)))?;
     let name = pods.names.pod(pods.ordinal);
     let dir = PodDir::create(dir)?;
     if dir.lineage()? != parent {
         bail!("--dir is not the directory of {name}; run the command in that pod");
     }
-    println!("\n{name} becomes the only member, and the other pods join it. Writes that it had not received are lost.");
+    println!(
+        "\n{name} becomes the only member, and the other pods join it. Writes that it had not \
+         received are lost."
+    );
     if !is_confirmed {
-        println!("Make sure that no lost member still runs on an unreachable node. Then repeat the command with --yes.");
+        println!(
+            "Make sure that no lost member still runs on an unreachable node. Then repeat the \
+             command with --yes."
+        );
         return Ok(ExitCode::SUCCESS);
     }
     let lineage = parent.recovered_as(random_u64());
@@ -103,7 +131,9 @@ pub(crate) fn recover(args: &SetArgs, dir: &Path, lost: &[String], is_confirmed:
             bail!("cannot recover: {reason}");
         }
         let poll = pods.poll();
-        if poll.report(pods.ordinal).is_some_and(|report| report.volume == Volume::Data(lineage) && report.problem.is_none()) {
+        if poll.report(pods.ordinal).is_some_and(|report| {
+            report.volume == Volume::Data(lineage) && report.problem.is_none()
+        }) {
             println!("{name} serves clients again. `quorate pod status` shows the others joining.");
             return Ok(ExitCode::SUCCESS);
         }
@@ -124,11 +154,20 @@ impl Pods {
     fn new(args: &SetArgs) -> Result<Pods> {
         let (names, ordinal) = args.names()?;
         let sizes = sizes::read(args)?;
-        Ok(Pods { names, ordinal, sizes, poller: Poller::new(args)?, runtime: Some(crate::run::runtime()?) })
+        Ok(Pods {
+            names,
+            ordinal,
+            sizes,
+            poller: Poller::new(args)?,
+            runtime: Some(crate::run::runtime()?),
+        })
     }
 
     fn poll(&self) -> Poll {
-        self.runtime.as_ref().expect("the runtime exists until the drop").block_on(self.poller.poll(None))
+        self.runtime
+            .as_ref()
+            .expect("the runtime exists until the drop")
+            .block_on(self.poller.poll(None))
     }
 
     fn print(&self, poll: &Poll) {
@@ -139,7 +178,9 @@ impl Pods {
                 Probe::Unreachable(reason) => format!("no response: {reason}"),
                 Probe::Responded(report) => match (&report.problem, &report.server) {
                     (Some(problem), _) => format!("not ready: {problem}"),
-                    (None, Some(server)) if server.is_leader => format!("ready, leader of {} voters", server.voters().count()),
+                    (None, Some(server)) if server.is_leader => {
+                        format!("ready, leader of {} voters", server.voters().count())
+                    }
                     (None, _) => "ready".to_owned(),
                 },
             };

@@ -1,4 +1,5 @@
-//! `quorate pod`: runs a member in a pod of a StatefulSet. The decisions are in `reconciler`; this crate does their I/O.
+//! `quorate pod`: runs a member in a pod of a StatefulSet. The decisions are in `reconciler`; this
+//! crate does their I/O.
 //!
 //! ```text
 //!   main thread    loads the product's settings ──▶ waits for the decision to start ──▶ runs the server        run, product
@@ -35,14 +36,18 @@ pub fn run(command: &PodCommand) -> ExitCode {
 
     let result = match command {
         PodCommand::Etcd { member, root_password_file, flags } => {
-            run::run(member, |names, ordinal, _| Etcd::load(flags, names, ordinal, root_password_file.as_deref()))
+            run::run(member, |names, ordinal, _| {
+                Etcd::load(flags, names, ordinal, root_password_file.as_deref())
+            })
         }
         PodCommand::Zookeeper { member, config } => {
             run::run(member, |names, ordinal, size| ZooKeeper::load(config, names, ordinal, size))
         }
         PodCommand::Status { set } => commands::status(set),
         PodCommand::Wait { set, timeout } => commands::wait(set, *timeout),
-        PodCommand::Recover { set, dir, lost, yes } => commands::recover(set, &dir.path, lost, *yes),
+        PodCommand::Recover { set, dir, lost, yes } => {
+            commands::recover(set, &dir.path, lost, *yes)
+        }
     };
     result.unwrap_or_else(|error| fail(&error))
 }

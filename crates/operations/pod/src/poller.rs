@@ -15,7 +15,8 @@ use tokio::time::timeout;
 pub(crate) const REPORT_PATH: &str = "/pod";
 /// Minimum timeout for a pod's DNS lookup, and again for its report.
 const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(3);
-/// Timeout for a lookup through the search domains. Some of those lead to a server that never responds.
+/// Timeout for a lookup through the search domains. Some of those lead to a server that never
+/// responds.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum size of a report.
 const REPORT_BYTES_MAX: usize = 64 << 10;
@@ -30,9 +31,17 @@ pub(crate) struct Poller {
 
 impl Poller {
     pub(crate) fn new(args: &SetArgs) -> Result<Poller> {
-        let settings = args.ca_file.clone().map(|ca_file| Settings { ca_file: Some(ca_file), ..Settings::default() });
+        let settings = args
+            .ca_file
+            .clone()
+            .map(|ca_file| Settings { ca_file: Some(ca_file), ..Settings::default() });
         let tls = settings.map(|settings| Connector::new(settings, None)).transpose();
-        Ok(Poller { names: args.names()?.0, args: args.clone(), step_timeout: STEP_TIMEOUT_MIN, tls })
+        Ok(Poller {
+            names: args.names()?.0,
+            args: args.clone(),
+            step_timeout: STEP_TIMEOUT_MIN,
+            tls,
+        })
     }
 
     pub(crate) fn raise_timeout(&mut self, step_timeout: Duration) {
@@ -55,12 +64,15 @@ impl Poller {
             if let Some(own) = own.filter(|own| own.host == host) {
                 return Probe::Responded(own.clone());
             }
-            let addresses = match in_time(self.step_timeout, self.resolve(&host, ordinal < pods)).await {
-                Ok(addresses) if addresses.is_empty() => return Probe::Absent,
-                Ok(addresses) => addresses,
-                Err(error) if ordinal < pods => return Probe::Unreachable(format!("cannot resolve its name: {error:#}")),
-                Err(_) => return Probe::Absent,
-            };
+            let addresses =
+                match in_time(self.step_timeout, self.resolve(&host, ordinal < pods)).await {
+                    Ok(addresses) if addresses.is_empty() => return Probe::Absent,
+                    Ok(addresses) => addresses,
+                    Err(error) if ordinal < pods => {
+                        return Probe::Unreachable(format!("cannot resolve its name: {error:#}"));
+                    }
+                    Err(_) => return Probe::Absent,
+                };
             match in_time(self.step_timeout, self.fetch(&host, addresses)).await {
                 Ok(report) => Probe::Responded(report),
                 Err(error) => Probe::Unreachable(format!("{error:#}")),
@@ -76,18 +88,24 @@ impl Poller {
         serde_json::from_slice(&body).context("invalid report")
     }
 
-    /// Returns no address only if DNS denies that the name exists. While DNS fails, an expected pod keeps its last addresses.
+    /// Returns no address only if DNS denies that the name exists. While DNS fails, an expected pod
+    /// keeps its last addresses.
     async fn resolve(&self, host: &str, is_expected: bool) -> Result<Vec<SocketAddr>> {
         let resolver = Resolver::system();
         let port = self.args.port;
         let absolute = format!("{host}.");
-        let found = if is_expected { resolver.resolve(&absolute, port).await } else { resolver.lookup(&absolute, port).await };
+        let found = if is_expected {
+            resolver.resolve(&absolute, port).await
+        } else {
+            resolver.lookup(&absolute, port).await
+        };
         let error = match found {
             Ok(addresses) => return Ok(addresses),
             Err(error) => error,
         };
 
-        // A short name is relative to a search domain. A full one must not be searched for: a domain may have a wildcard record.
+        // A short name is relative to a search domain. A full one must not be searched for: a
+        // domain may have a wildcard record.
         if !host.contains(".svc.")
             && let Ok(Ok(addresses)) = timeout(SEARCH_TIMEOUT, resolver.lookup(host, port)).await
         {

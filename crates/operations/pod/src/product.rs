@@ -33,7 +33,8 @@ pub(crate) trait Product {
     /// Makes the stopped member the only one. Safe to repeat.
     fn recover(&self) -> Result<()>;
     fn configure(&mut self, start: &Start) -> Result<()>;
-    /// Creates the data directory of a new cluster's only member, which reuses no revision or zxid of the archive.
+    /// Creates the data directory of a new cluster's only member, which reuses no revision or zxid
+    /// of the archive.
     fn restore(&self, snapshot: &Restored<PathBuf>, data_dir: &Path) -> Result<()>;
     fn serve(self, management: Management, dir: &PodDir) -> ExitCode;
 
@@ -48,15 +49,26 @@ pub(crate) struct Etcd {
 }
 
 impl Etcd {
-    pub(crate) fn load(flags: &[String], names: &PodNames, ordinal: u8, password_file: Option<&Path>) -> Result<Etcd, ExitCode> {
-        let root_password = password_file.map(read_password).transpose().map_err(|error| crate::fail(&error))?;
-        Ok(Etcd { config: etcd::load(flags, &names.pod(ordinal), &names.host(ordinal))?, root_password })
+    pub(crate) fn load(
+        flags: &[String],
+        names: &PodNames,
+        ordinal: u8,
+        password_file: Option<&Path>,
+    ) -> Result<Etcd, ExitCode> {
+        let root_password =
+            password_file.map(read_password).transpose().map_err(|error| crate::fail(&error))?;
+        Ok(Etcd {
+            config: etcd::load(flags, &names.pod(ordinal), &names.host(ordinal))?,
+            root_password,
+        })
     }
 }
 
 fn read_password(path: &Path) -> Result<String> {
-    let bytes = cli::text::read(path).with_context(|| format!("cannot read the root password from {}", path.display()))?;
-    let password = String::from_utf8(bytes).map(|text| text.trim_end_matches(['\r', '\n']).to_owned());
+    let bytes = cli::text::read(path)
+        .with_context(|| format!("cannot read the root password from {}", path.display()))?;
+    let password =
+        String::from_utf8(bytes).map(|text| text.trim_end_matches(['\r', '\n']).to_owned());
     password.ok().filter(|password| (1..=PASSWORD_BYTES_MAX).contains(&password.len())).with_context(|| {
         format!("invalid root password in {}: expected 1 to {PASSWORD_BYTES_MAX} bytes of UTF-8 text", path.display())
     })
@@ -92,7 +104,9 @@ impl Product for Etcd {
     }
 
     fn recover(&self) -> Result<()> {
-        etcd_migrate::recover::recover_last_member(self.data_dir(), None).map(drop).map_err(Error::msg)
+        etcd_migrate::recover::recover_last_member(self.data_dir(), None)
+            .map(drop)
+            .map_err(Error::msg)
     }
 
     fn configure(&mut self, start: &Start) -> Result<()> {
@@ -109,7 +123,13 @@ impl Product for Etcd {
             initial_advertise_peer_urls: self.config.initial_advertise_peer_urls.clone(),
         };
         let copies = vec![snapshot.machine.clone()];
-        let options = RestoreOptions { copies, skip_hash_check: false, without_logs: false, member, bump_revision: None };
+        let options = RestoreOptions {
+            copies,
+            skip_hash_check: false,
+            without_logs: false,
+            member,
+            bump_revision: None,
+        };
         etcd_migrate::restore::restore(&options).map(drop).map_err(Error::msg)
     }
 
@@ -119,7 +139,8 @@ impl Product for Etcd {
             Ok(lineage) => lineage,
             Err(error) => return crate::fail(&error),
         };
-        self.config.managed = Some(ManagedSettings { management, root_password: self.root_password, lineage });
+        self.config.managed =
+            Some(ManagedSettings { management, root_password: self.root_password, lineage });
         etcd::serve(self.config, |reason| match reason {
             Rejoin::Removed => restart_after(set_aside(dir, &data)),
             Rejoin::NeverStarted => restart_after(dir.discard(&data)),
@@ -133,7 +154,12 @@ pub(crate) struct ZooKeeper {
 }
 
 impl ZooKeeper {
-    pub(crate) fn load(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<ZooKeeper, ExitCode> {
+    pub(crate) fn load(
+        path: &Path,
+        names: &PodNames,
+        ordinal: u8,
+        size: u8,
+    ) -> Result<ZooKeeper, ExitCode> {
         Ok(ZooKeeper { config: zookeeper::load(path, names, ordinal, size)?, names: names.clone() })
     }
 }

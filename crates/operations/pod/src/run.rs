@@ -39,7 +39,9 @@ pub(crate) fn run<P: Product + Send + 'static>(
     if dir.is_recovery_requested() {
         let result = product.recover();
         match &result {
-            Ok(()) => warn!("recovered: this pod is now the only member, and the others will join it"),
+            Ok(()) => {
+                warn!("recovered: this pod is now the only member, and the others will join it")
+            }
             Err(error) => error!("cannot recover: {error:#}"),
         }
         // The settings include the stored membership.
@@ -47,8 +49,11 @@ pub(crate) fn run<P: Product + Send + 'static>(
     }
     dir.remove_scratch()?;
     // The high bit keeps a ticket apart from ZooKeeper's server IDs.
-    let volume =
-        if product.has_data()? { Volume::Data(dir.lineage()?) } else { Volume::Empty { ticket: random_u64() | 1 << 63 } };
+    let volume = if product.has_data()? {
+        Volume::Data(dir.lineage()?)
+    } else {
+        Volume::Empty { ticket: random_u64() | 1 << 63 }
+    };
     let pod = Pod::new(names.clone(), ordinal, P::JOINING, sizes, volume, dir.marks());
     let (server, management) = management::channel();
     let (main_thread, mut actions) = mpsc::unbounded_channel();
@@ -74,7 +79,9 @@ pub(crate) fn run<P: Product + Send + 'static>(
     let prepared = until_signal(move || {
         let next = match actions.blocking_recv() {
             Some(Action::Start(start)) => prepare(&args, &pod_dir, &mut product, &start),
-            Some(Action::SetDataAside) => set_aside(&pod_dir, &product.data()).map(|()| Next::Restart),
+            Some(Action::SetDataAside) => {
+                set_aside(&pod_dir, &product.data()).map(|()| Next::Restart)
+            }
             _ => Err(anyhow!("the pod's agent has stopped")),
         };
         next.map(|next| (next, product))
@@ -93,14 +100,20 @@ enum Next {
 
 fn check(args: &MemberArgs, product: &impl Product) -> Result<()> {
     if product.has_peer_tls() && args.cert_file.is_none() {
-        bail!("the peers use TLS, so the pods' reports need it too; set --cert-file, --key-file and --ca-file");
+        bail!(
+            "the peers use TLS, so the pods' reports need it too; set --cert-file, --key-file and \
+             --ca-file"
+        );
     }
     let dir = cli::paths::resolved(&args.dir.path);
     let data_dir = cli::paths::resolved(product.data_dir());
-    let device = |path: &Path| path.ancestors().find_map(|path| path.metadata().ok()).map(|metadata| metadata.dev());
+    let device = |path: &Path| {
+        path.ancestors().find_map(|path| path.metadata().ok()).map(|metadata| metadata.dev())
+    };
     if dir.starts_with(&data_dir) || device(&dir) != device(&data_dir) {
         bail!(
-            "invalid --dir {}: it must be on the same volume as the data directory {}, and outside that directory",
+            "invalid --dir {}: it must be on the same volume as the data directory {}, and outside \
+             that directory",
             dir.display(),
             data_dir.display()
         );
@@ -112,7 +125,8 @@ fn start_agent(args: &MemberArgs, agent: Agent) -> Result<()> {
     // The port has its own thread, because the agent blocks on a slow disk.
     let port_runtime = runtime()?;
     let runtime = runtime()?;
-    let state = port::PodState { report: agent.report.subscribe(), is_hung: agent.server.is_hung.clone() };
+    let state =
+        port::PodState { report: agent.report.subscribe(), is_hung: agent.server.is_hung.clone() };
     port_runtime.block_on(async { port::open(args, state) })?;
     spawn("pod-port", move || port_runtime.block_on(std::future::pending()))?;
     let run = move || {
@@ -120,7 +134,8 @@ fn start_agent(args: &MemberArgs, agent: Agent) -> Result<()> {
         let _main_thread = agent.main_thread.clone();
         // After a panic, exit: a pod without its agent would report a stale state.
         if runtime.block_on(runtime.spawn(agent.run())).is_ok() {
-            // An abrupt stop is safe, and the server has either no leader or a history that was replaced.
+            // An abrupt stop is safe, and the server has either no leader or a history that was
+            // replaced.
             cli::processes::restart();
         }
         cli::logging::flush();
@@ -130,7 +145,11 @@ fn start_agent(args: &MemberArgs, agent: Agent) -> Result<()> {
 }
 
 fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<()> {
-    thread::Builder::new().name(name.to_owned()).spawn(work).map(drop).context("cannot start a thread")
+    thread::Builder::new()
+        .name(name.to_owned())
+        .spawn(work)
+        .map(drop)
+        .context("cannot start a thread")
 }
 
 /// Returns `None` if a signal ends the process first.
@@ -147,10 +166,17 @@ fn until_signal<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) ->
     })
 }
 
-fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: &Start) -> Result<Next> {
+fn prepare<P: Product>(
+    args: &MemberArgs,
+    dir: &PodDir,
+    product: &mut P,
+    start: &Start,
+) -> Result<Next> {
     product.configure(start)?;
     match start {
-        Start::Resume if args.restore_from.is_some() => info!("--restore-from has no effect: this volume has data"),
+        Start::Resume if args.restore_from.is_some() => {
+            info!("--restore-from has no effect: this volume has data")
+        }
         Start::Resume => {}
         Start::Join { lineage, hosts } => {
             info!("joining the cluster of {}", hosts.join(", "));
@@ -161,7 +187,8 @@ fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: 
             dir.set_lineage(*lineage)?;
             if let Some(url) = &args.restore_from {
                 restore::run(url, args, *lineage, dir, product)?;
-                // A restore installs signal handlers that exit at once, which would prevent a graceful shutdown.
+                // A restore installs signal handlers that exit at once, which would prevent a
+                // graceful shutdown.
                 return Ok(Next::Restart);
             }
         }
@@ -170,7 +197,8 @@ fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: 
 }
 
 pub(crate) fn set_aside(dir: &PodDir, data: &Path) -> Result<()> {
-    dir.set_aside(data).map(|path| warn!("this pod is no longer a member; moved its data to {}", path.display()))
+    dir.set_aside(data)
+        .map(|path| warn!("this pod is no longer a member; moved its data to {}", path.display()))
 }
 
 pub(crate) fn restart_after(result: Result<()>) -> ExitCode {

@@ -33,7 +33,9 @@ pub(crate) struct PodDir(PathBuf);
 
 impl PodDir {
     pub(crate) fn create(path: &Path) -> Result<PodDir> {
-        Disk::real(path).create_dir("").with_context(|| format!("cannot create {}", path.display()))?;
+        Disk::real(path)
+            .create_dir("")
+            .with_context(|| format!("cannot create {}", path.display()))?;
         Ok(PodDir(path.to_owned()))
     }
 
@@ -50,7 +52,9 @@ impl PodDir {
         Marks {
             is_forming: self.0.join(FORMING).exists(),
             is_foreign: self.0.join(FOREIGN).exists(),
-            outdated_by: fs::read_to_string(self.0.join(OUTDATED)).ok().and_then(|text| text.trim().parse().ok()),
+            outdated_by: fs::read_to_string(self.0.join(OUTDATED))
+                .ok()
+                .and_then(|text| text.trim().parse().ok()),
         }
     }
 
@@ -84,7 +88,9 @@ impl PodDir {
     pub(crate) fn finish_recovery(&self, result: &Result<()>) -> Result<()> {
         let request = self.0.join(RECOVERY);
         match result {
-            Ok(()) => self.set_marks(Marks::default()).and_then(|()| rename(&request, &self.0.join(LINEAGE))),
+            Ok(()) => self
+                .set_marks(Marks::default())
+                .and_then(|()| rename(&request, &self.0.join(LINEAGE))),
             Err(error) => {
                 self.write(RECOVERY_FAILURE, &format!("{error:#}"))?;
                 fs::remove_file(&request)
@@ -98,7 +104,8 @@ impl PodDir {
         fs::read_to_string(self.0.join(RECOVERY_FAILURE)).ok().filter(|reason| !reason.is_empty())
     }
 
-    /// Moves `data` here in one step, in place of the data that was set aside before. Returns its new path.
+    /// Moves `data` here in one step, in place of the data that was set aside before. Returns its
+    /// new path.
     pub(crate) fn set_aside(&self, data: &Path) -> Result<PathBuf> {
         let target = self.vacate(PREVIOUS_DATA)?;
         rename(data, &target).map(|()| target)
@@ -112,7 +119,8 @@ impl PodDir {
 
     pub(crate) fn create_scratch(&self) -> Result<PathBuf> {
         let scratch = self.vacate(SCRATCH)?;
-        storage::permissions::create_dir(&scratch).with_context(|| format!("cannot create {}", scratch.display()))?;
+        storage::permissions::create_dir(&scratch)
+            .with_context(|| format!("cannot create {}", scratch.display()))?;
         Ok(scratch)
     }
 
@@ -134,9 +142,17 @@ impl PodDir {
         let path = self.0.join(name);
         match fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            read => serde_json::from_slice(&read.with_context(|| format!("cannot read {}", path.display()))?).map(Some).map_err(
-                |error| anyhow!("{} is corrupt: {error}. Copy it from another pod of this cluster, or remove it", path.display()),
-            ),
+            read => serde_json::from_slice(
+                &read.with_context(|| format!("cannot read {}", path.display()))?,
+            )
+            .map(Some)
+            .map_err(|error| {
+                anyhow!(
+                    "{} is corrupt: {error}. Copy it from another pod of this cluster, or remove \
+                     it",
+                    path.display()
+                )
+            }),
         }
     }
 
@@ -148,7 +164,8 @@ impl PodDir {
 
 /// Renames durably.
 pub(crate) fn rename(from: &Path, to: &Path) -> Result<()> {
-    let renamed = fs::rename(from, to).and_then(|()| [to, from].into_iter().filter_map(Path::parent).try_for_each(sync));
+    let renamed = fs::rename(from, to)
+        .and_then(|()| [to, from].into_iter().filter_map(Path::parent).try_for_each(sync));
     renamed.with_context(|| format!("cannot move {} to {}", from.display(), to.display()))
 }
 

@@ -1,4 +1,5 @@
-//! The output directory. The new member is built in a subdirectory, and moved into place when it is complete.
+//! The output directory. The new member is built in a subdirectory, and moved into place when it is
+//! complete.
 
 use crate::args::SalvageArgs;
 use crate::report::{REPORT_FILE, Report};
@@ -22,14 +23,25 @@ impl OutputDir {
         let path = resolved(&args.output);
         let existed = args.output.exists();
         if let Some(source) = args.source.dirs().find(|source| path.starts_with(resolved(source))) {
-            bail!("--output {} is inside {}; choose a directory outside it", path.display(), source.display());
+            bail!(
+                "--output {} is inside {}; choose a directory outside it",
+                path.display(),
+                source.display()
+            );
         }
         let disk = Disk::real(&path);
-        if let Some(name) = list_dir(&disk, "")?.into_iter().flatten().find(|name| name != "lost+found") {
-            bail!("--output {} is not empty: it contains `{name}`; choose a new directory", path.display());
+        if let Some(name) =
+            list_dir(&disk, "")?.into_iter().flatten().find(|name| name != "lost+found")
+        {
+            bail!(
+                "--output {} is not empty: it contains `{name}`; choose a new directory",
+                path.display()
+            );
         }
         // Creating the subdirectory fails if another salvage was faster.
-        let created = disk.create_dir("").and_then(|()| storage::permissions::create_dir(&path.join(STAGING)));
+        let created = disk
+            .create_dir("")
+            .and_then(|()| storage::permissions::create_dir(&path.join(STAGING)));
         created.map_err(disk_error(&disk, DiskOperation::Create, ""))?;
         Ok(OutputDir { path, existed })
     }

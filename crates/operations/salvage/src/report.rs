@@ -32,7 +32,8 @@ struct DamagedFile {
     detail: String,
 }
 
-/// What a ZooKeeper server would vote with. Of two servers, the one with the higher pair has the newer history.
+/// What a ZooKeeper server would vote with. Of two servers, the one with the higher pair has the
+/// newer history.
 #[derive(Serialize)]
 pub(crate) struct HistoryEnd {
     pub(crate) current_epoch: u64,
@@ -83,7 +84,8 @@ pub(crate) enum Unit {
     Zxid,
 }
 
-/// Formats a key or path reversibly. Backslashes, control characters and invalid UTF-8 become `\xNN`.
+/// Formats a key or path reversibly. Backslashes, control characters and invalid UTF-8 become
+/// `\xNN`.
 pub(crate) fn key_name(key: &[u8]) -> String {
     let escape = |byte: &u8| format!("\\x{byte:02x}");
     let mut name = String::new();
@@ -102,7 +104,11 @@ pub(crate) fn key_name(key: &[u8]) -> String {
 
 impl Report {
     pub(crate) fn new(product: &'static str, data_dir: &Path, damage: Vec<Damage>) -> Report {
-        let convert = |Damage { component, file, detail }| DamagedFile { component: component.name(), file, detail };
+        let convert = |Damage { component, file, detail }| DamagedFile {
+            component: component.name(),
+            file,
+            detail,
+        };
         let data_dir = data_dir.display().to_string();
         let intact = damage.is_empty();
         Report {
@@ -127,7 +133,9 @@ impl Report {
 
 impl Salvage {
     pub(crate) fn is_complete(&self) -> bool {
-        [&self.lost_keys, &self.uncertain_keys, &self.lost_leases].iter().all(|names| names.is_empty())
+        [&self.lost_keys, &self.uncertain_keys, &self.lost_leases]
+            .iter()
+            .all(|names| names.is_empty())
             && self.lost_revisions.is_empty()
             && self.lost_writes.is_empty()
             && !self.auth_uncertain
@@ -136,19 +144,29 @@ impl Salvage {
 
 impl Display for Report {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{}: the {} data is {}", self.data_dir, self.product, if self.intact { "intact" } else { "corrupt" })?;
+        writeln!(
+            f,
+            "{}: the {} data is {}",
+            self.data_dir,
+            self.product,
+            if self.intact { "intact" } else { "corrupt" }
+        )?;
         if let Some(HistoryEnd { current_epoch, last_zxid }) = self.history_end {
             writeln!(f, "Current epoch {current_epoch}, last zxid {last_zxid:#x}")?;
         }
-        list(f, "Damage", self.damage.iter().map(|damage| format!("{}: {}", damage.file, damage.detail)))?;
+        list(
+            f,
+            "Damage",
+            self.damage.iter().map(|damage| format!("{}: {}", damage.file, damage.detail)),
+        )?;
         self.warnings.iter().try_for_each(|warning| writeln!(f, "Warning: {warning}"))?;
         match &self.salvage {
             Some(salvage) => salvage.fmt(f),
             None if self.intact => Ok(()),
             None => writeln!(
                 f,
-                "If other members are intact, start this one: it repairs itself or reports what to do. Otherwise restore a backup, \
-                 or run `quorate salvage {} --output NEW_DIR`.",
+                "If other members are intact, start this one: it repairs itself or reports what to \
+                 do. Otherwise restore a backup, or run `quorate salvage {} --output NEW_DIR`.",
                 cli::text::shell_word(&self.data_dir)
             ),
         }
@@ -158,15 +176,27 @@ impl Display for Report {
 impl Display for Salvage {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         list(f, "Lost keys", self.lost_keys.iter())?;
-        list(f, "Lost revisions", self.lost_revisions.iter().map(|lost| format!("{} of {}", lost.revision, lost.key)))?;
+        list(
+            f,
+            "Lost revisions",
+            self.lost_revisions.iter().map(|lost| format!("{} of {}", lost.revision, lost.key)),
+        )?;
         list(f, "Lost writes, which may have affected other keys", self.lost_writes.iter())?;
         list(f, "Keys that were kept, but may be outdated", self.uncertain_keys.iter())?;
         list(f, "Leases whose TTL is lost", self.lost_leases.iter())?;
         if self.auth_uncertain {
-            writeln!(f, "Warning: changes to users, roles or ACLs may be lost. Review them before clients connect.")?;
+            writeln!(
+                f,
+                "Warning: changes to users, roles or ACLs may be lost. Review them before clients \
+                 connect."
+            )?;
         }
         let verdict = if self.is_complete() { "Nothing was lost" } else { "Some data was lost" };
-        writeln!(f, "Wrote {} keys to {}. {verdict}; the full report is in {REPORT_FILE} there.", self.keys, self.output)?;
+        writeln!(
+            f,
+            "Wrote {} keys to {}. {verdict}; the full report is in {REPORT_FILE} there.",
+            self.keys, self.output
+        )?;
         writeln!(f, "{}", self.next_step)
     }
 }
@@ -178,16 +208,27 @@ impl Display for LostWrites {
             Unit::Revision => format!("revision {number}"),
             Unit::Zxid => format!("zxid {number:#x}"),
         };
-        write!(f, "from {} to {}", name(self.first), self.last.map_or_else(|| "an unknown end".to_owned(), name))
+        write!(
+            f,
+            "from {} to {}",
+            name(self.first),
+            self.last.map_or_else(|| "an unknown end".to_owned(), name)
+        )
     }
 }
 
-fn list(f: &mut Formatter<'_>, title: &str, lines: impl ExactSizeIterator<Item = impl Display>) -> fmt::Result {
+fn list(
+    f: &mut Formatter<'_>,
+    title: &str,
+    lines: impl ExactSizeIterator<Item = impl Display>,
+) -> fmt::Result {
     let count = lines.len();
     if count > 0 {
         writeln!(f, "{title} ({count}):")?;
     }
-    lines.take(LINES_MAX).try_for_each(|line| writeln!(f, "  {}", printable(line.to_string().as_bytes())))?;
+    lines
+        .take(LINES_MAX)
+        .try_for_each(|line| writeln!(f, "  {}", printable(line.to_string().as_bytes())))?;
     if count > LINES_MAX {
         writeln!(f, "  and {} more in the JSON report", count - LINES_MAX)?;
     }

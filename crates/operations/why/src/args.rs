@@ -8,10 +8,11 @@ use std::time::Duration;
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("user", |arg| arg.hide(true)), mut_arg("password", |arg| arg.hide(true)))]
 pub struct WhyArgs {
-    /// Member data directories, their parent directories, journal files, or URLs of running members [default: the endpoints, else
-    /// the `quorate dev` directories]
+    /// Member data directories, their parent directories, journal files, or URLs of running members
+    /// [default: the endpoints, else the `quorate dev` directories]
     pub(crate) places: Vec<PathBuf>,
-    /// Comma-separated etcd client endpoints, or ZooKeeper admin server addresses. [default without places: ETCDCTL_ENDPOINTS]
+    /// Comma-separated etcd client endpoints, or ZooKeeper admin server addresses. [default without
+    /// places: ETCDCTL_ENDPOINTS]
     #[arg(long, alias = "servers", value_delimiter = ',')]
     pub(crate) endpoints: Vec<String>,
     /// Timeout for each request to a member

@@ -10,7 +10,8 @@ use super::leader_period::LeaderPeriod;
 use evidence::LeadershipEndEvidence;
 use jiff::Timestamp;
 
-/// The cause of a leadership loss. `outage_start` is the time when writes became unavailable, if known.
+/// The cause of a leadership loss. `outage_start` is the time when writes became unavailable, if
+/// known.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct LeadershipLossCause {
     pub(super) description: String,
@@ -22,8 +23,8 @@ pub(super) struct LeadershipLossCause {
     pub(super) is_pause: bool,
 }
 
-/// Tries each diagnosis in priority order: the leader's own records before its peers' observations, and specific causes before
-/// general ones.
+/// Tries each diagnosis in priority order: the leader's own records before its peers' observations,
+/// and specific causes before general ones.
 fn find(evidence: &LeadershipEndEvidence<'_>) -> Option<LeadershipLossCause> {
     let self_reported = evidence
         .was_removed()
@@ -46,19 +47,22 @@ fn find(evidence: &LeadershipEndEvidence<'_>) -> Option<LeadershipLossCause> {
 }
 
 impl LeadershipLossCause {
-    /// Diagnoses why `ended` was succeeded by `next`. With no successor, returns `None` unless there is evidence that leadership
-    /// was lost.
+    /// Diagnoses why `ended` was succeeded by `next`. With no successor, returns `None` unless
+    /// there is evidence that leadership was lost.
     pub(super) fn diagnose(
         journals: &Journals,
         ended: &LeaderPeriod,
         next: Option<&LeaderPeriod>,
     ) -> Option<LeadershipLossCause> {
-        let evidence =
-            LeadershipEndEvidence::find(journals, ended, next).filter(|evidence| next.is_some() || evidence.is_conclusive())?;
+        let evidence = LeadershipEndEvidence::find(journals, ended, next)
+            .filter(|evidence| next.is_some() || evidence.is_conclusive())?;
         find(&evidence).or_else(|| {
             next?;
-            let description = format!("the journals cannot tell why {} lost leadership", ended.leader);
-            Some(evidence.cause(description, Some("provide the journals of all members".to_owned())))
+            let description =
+                format!("the journals cannot tell why {} lost leadership", ended.leader);
+            Some(
+                evidence.cause(description, Some("provide the journals of all members".to_owned())),
+            )
         })
     }
 }

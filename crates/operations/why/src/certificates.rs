@@ -1,4 +1,5 @@
-//! Names the members between which TLS fails. That splits a cluster although every process runs, so it comes first in the report.
+//! Names the members between which TLS fails. That splits a cluster although every process runs, so
+//! it comes first in the report.
 
 use super::journals::Journals;
 use super::{format_list, format_time};
@@ -11,13 +12,21 @@ pub(super) fn describe_failures(journals: &Journals) -> Option<String> {
     for entry in journals.all() {
         let member = entry.member.as_str();
         match &entry.event {
-            Event::TlsFailed { peer, error } => drop(failures.insert((member, peer.as_str()), (entry.at, error.as_str()))),
-            Event::TlsFailureEnded { peer } => failures.retain(|&pair, _| pair != (member, peer) && pair != (peer, member)),
+            Event::TlsFailed { peer, error } => {
+                drop(failures.insert((member, peer.as_str()), (entry.at, error.as_str())))
+            }
+            Event::TlsFailureEnded { peer } => {
+                failures.retain(|&pair, _| pair != (member, peer) && pair != (peer, member))
+            }
             Event::Started { .. } => failures.retain(|&(from, _), _| from != member),
             // A removed member loses its name, so no later event could end its failures.
             Event::MembershipChanged { voters, outgoing, learners } => {
-                let is_listed = |name: &str| voters.iter().chain(outgoing).chain(learners).any(|listed| listed == name);
-                failures.retain(|&(from, to), _| (from != member || is_listed(to)) && (to != member || is_listed(from)));
+                let is_listed = |name: &str| {
+                    voters.iter().chain(outgoing).chain(learners).any(|listed| listed == name)
+                };
+                failures.retain(|&(from, to), _| {
+                    (from != member || is_listed(to)) && (to != member || is_listed(from))
+                });
             }
             _ => {}
         }
@@ -35,8 +44,8 @@ pub(super) fn describe_failures(journals: &Journals) -> Option<String> {
         format!("  {members} cannot connect to {peers}: {error}\n")
     });
     Some(format!(
-        "Why: TLS between running members has been failing since {since}.\n{}What to do: correct the peer certificate or the \
-         trusted CAs. The files are reloaded without a restart.\n",
+        "Why: TLS between running members has been failing since {since}.\n{}What to do: correct \
+         the peer certificate or the trusted CAs. The files are reloaded without a restart.\n",
         lines.collect::<String>()
     ))
 }
@@ -49,10 +58,12 @@ mod tests {
 
     #[test]
     fn failures_end_with_the_removal_of_their_member() {
-        let failed = |peer: &str| Event::TlsFailed { peer: peer.to_owned(), error: "untrusted".to_owned() };
+        let failed =
+            |peer: &str| Event::TlsFailed { peer: peer.to_owned(), error: "untrusted".to_owned() };
         for (other_voter, is_reported) in [("m3", true), ("m2", false)] {
             let voters = vec!["m1".to_owned(), other_voter.to_owned()];
-            let changed = Event::MembershipChanged { voters, outgoing: Vec::new(), learners: Vec::new() };
+            let changed =
+                Event::MembershipChanged { voters, outgoing: Vec::new(), learners: Vec::new() };
             let events = [("m1", failed("m3")), ("m3", failed("m1")), ("m1", changed)];
             let entries = (0..).zip(events).map(|(second, (member, event))| Entry {
                 at: Timestamp::from_second(second).unwrap(),
@@ -63,7 +74,10 @@ mod tests {
                 is_first: false,
                 clock: 1,
             });
-            assert_eq!(describe_failures(&Journals::merge(entries.collect())).is_some(), is_reported);
+            assert_eq!(
+                describe_failures(&Journals::merge(entries.collect())).is_some(),
+                is_reported
+            );
         }
     }
 }

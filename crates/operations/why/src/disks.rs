@@ -1,4 +1,5 @@
-//! Names the members whose disks are full. That stops writes without a leader change, so it comes first in the report.
+//! Names the members whose disks are full. That stops writes without a leader change, so it comes
+//! first in the report.
 
 use super::entry::Entry;
 use super::journals::Journals;
@@ -13,8 +14,15 @@ pub(super) fn describe_full(journals: &Journals) -> Option<String> {
     let first = full.values().min_by_key(|entry| entry.at)?;
     let members = format_list(full.keys().copied().collect());
     let since = format_time(first.at);
-    let subject = if full.len() == 1 { format!("the disk of {members} has") } else { format!("the disks of {members} have") };
-    Some(format!("Why: {subject} been full since {since}.\nWhat to do: {}. No restart is needed.\n", advice(journals, first)))
+    let subject = if full.len() == 1 {
+        format!("the disk of {members} has")
+    } else {
+        format!("the disks of {members} have")
+    };
+    Some(format!(
+        "Why: {subject} been full since {since}.\nWhat to do: {}. No restart is needed.\n",
+        advice(journals, first)
+    ))
 }
 
 /// The members whose disks were full at this time, with the entries that reported it.
@@ -24,7 +32,9 @@ pub(super) fn full_at(journals: &Journals, at: Timestamp) -> BTreeMap<&str, &Ent
         match entry.event {
             Event::DiskFull { .. } => drop(full.insert(entry.member.as_str(), entry)),
             // A process that starts on a full disk reports it again.
-            Event::DiskFreed { .. } | Event::Started { .. } => drop(full.remove(entry.member.as_str())),
+            Event::DiskFreed { .. } | Event::Started { .. } => {
+                drop(full.remove(entry.member.as_str()))
+            }
             _ => {}
         }
     }
@@ -37,6 +47,7 @@ pub(super) fn advice(journals: &Journals, report: &Entry) -> &'static str {
     } else if journals.is_raft_node() {
         "delete other files, or enlarge the disk"
     } else {
-        "compact the history with `quorate compact`, delete other files, or enlarge the disk; `quorate status` tells which applies"
+        "compact the history with `quorate compact`, delete other files, or enlarge the disk; \
+         `quorate status` tells which applies"
     }
 }

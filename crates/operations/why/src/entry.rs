@@ -3,7 +3,8 @@
 use jiff::{SignedDuration, Timestamp};
 use journal::{Event, ProbeResult, Reason, Source};
 
-/// Maximum duration taken from a journal: 100 years. A corrupt value must not overflow timestamp arithmetic.
+/// Maximum duration taken from a journal: 100 years. A corrupt value must not overflow timestamp
+/// arithmetic.
 const DURATION_MAX_MS: u64 = 100 * 365 * 86_400_000;
 
 /// One entry of a member's journal.
@@ -19,7 +20,8 @@ pub(super) struct Entry {
     pub(super) text: String,
     /// Whether this is the first entry of a process that started successfully.
     pub(super) is_first: bool,
-    /// The clock that timed this entry. Each process start and each clock jump counts as a new clock.
+    /// The clock that timed this entry. Each process start and each clock jump counts as a new
+    /// clock.
     pub(super) clock: usize,
 }
 
@@ -34,13 +36,32 @@ pub(super) struct QuorumLoss {
 
 impl Entry {
     /// Appends an entry to those of the same member. `is_first` marks the first entry of a process.
-    pub(super) fn push(entries: &mut Vec<Entry>, at: Timestamp, source: &Source, event: Event, text: String, is_first: bool) {
+    pub(super) fn push(
+        entries: &mut Vec<Entry>,
+        at: Timestamp,
+        source: &Source,
+        event: Event,
+        text: String,
+        is_first: bool,
+    ) {
         let is_zookeeper = matches!(source, Source::Server(_));
-        let event = if is_zookeeper { event.map_members(&|id| Source::Server(id.to_owned()).to_string()) } else { event };
+        let event = if is_zookeeper {
+            event.map_members(&|id| Source::Server(id.to_owned()).to_string())
+        } else {
+            event
+        };
         let is_new_clock = is_first || matches!(event, Event::ClockJumped { .. });
         let clock = entries.last().map_or(1, |last| last.clock + usize::from(is_new_clock));
         let is_first = is_first && !matches!(event, Event::StartFailed { .. });
-        entries.push(Entry { at, member: source.to_string(), is_zookeeper, event, text, is_first, clock });
+        entries.push(Entry {
+            at,
+            member: source.to_string(),
+            is_zookeeper,
+            event,
+            text,
+            is_first,
+            clock,
+        });
     }
 
     /// Whether the process that wrote the previous entry also wrote this one.
@@ -64,7 +85,10 @@ impl Entry {
     pub(super) fn lost_connection_to(&self, name: &str) -> bool {
         match &self.event {
             Event::Campaigned { reason: Reason::LeaderDown { leader }, .. }
-            | Event::LeaderLeft { leader, reason: Reason::ConnectionLost | Reason::ConnectionRefused }
+            | Event::LeaderLeft {
+                leader,
+                reason: Reason::ConnectionLost | Reason::ConnectionRefused,
+            }
             | Event::LeaderSuspected { leader, unanswered: 0, refused: 1.., .. }
             | Event::LeaderSuspected { leader, unanswered: 0, disconnected: true, .. }
             | Event::PeerDown { peer: leader } => leader == name,
@@ -90,12 +114,16 @@ impl Entry {
     pub(super) fn starts_transfer(&self) -> bool {
         matches!(
             self.event,
-            Event::TransferStarted { .. } | Event::TransferNeeded { .. } | Event::SteppedDown { reason: Reason::Transfer, .. }
+            Event::TransferStarted { .. }
+                | Event::TransferNeeded { .. }
+                | Event::SteppedDown { reason: Reason::Transfer, .. }
         )
     }
 
     pub(super) fn quorum_loss(&self) -> Option<QuorumLoss> {
-        let Reason::QuorumLost { reachable, voters, elapsed_ms } = *self.event.reason()? else { return None };
+        let Reason::QuorumLost { reachable, voters, elapsed_ms } = *self.event.reason()? else {
+            return None;
+        };
         Some(QuorumLoss { at: self.at, reachable, voters, elapsed: duration(elapsed_ms) })
     }
 

@@ -1,4 +1,5 @@
-//! Reconstructs when the link between a leader and each follower did not work, from the journals of both ends.
+//! Reconstructs when the link between a leader and each follower did not work, from the journals of
+//! both ends.
 
 use super::entry::{Entry, duration};
 use super::journals::Journals;
@@ -58,8 +59,13 @@ pub(super) struct Probe {
     pub(super) inbound: Option<bool>,
 }
 
-/// Returns the interruptions during `period`, ordered by their start. `until` is the time of the next election.
-pub(super) fn during<'a>(journals: &'a Journals, period: &'a LeaderPeriod, until: Timestamp) -> Vec<Interruption<'a>> {
+/// Returns the interruptions during `period`, ordered by their start. `until` is the time of the
+/// next election.
+pub(super) fn during<'a>(
+    journals: &'a Journals,
+    period: &'a LeaderPeriod,
+    until: Timestamp,
+) -> Vec<Interruption<'a>> {
     let leader = period.leader.as_str();
     let mut all: Vec<Interruption<'a>> = Vec::new();
     // A partitioned leader may outlast the election of its successor.
@@ -67,7 +73,10 @@ pub(super) fn during<'a>(journals: &'a Journals, period: &'a LeaderPeriod, until
     let mut has_stepped_down = false;
     for entry in journals.between(period.at, Timestamp::MAX) {
         let is_leader = entry.member == leader;
-        if is_leader && entry.at > period.at && (entry.is_first || matches!(entry.event, Event::SteppedDown { .. })) {
+        if is_leader
+            && entry.at > period.at
+            && (entry.is_first || matches!(entry.event, Event::SteppedDown { .. }))
+        {
             leads = false;
             has_stepped_down = true;
         }
@@ -80,10 +89,12 @@ pub(super) fn during<'a>(journals: &'a Journals, period: &'a LeaderPeriod, until
         if let Some((follower, mut observation)) = observation(entry, leader) {
             observation.since = observation.since.max(period.at);
             let latest = all.iter().rposition(|known| known.follower == follower);
-            let index = latest.filter(|&index| all[index].continues_with(observation, period)).unwrap_or_else(|| {
-                all.push(Interruption::new(leader, follower, observation));
-                all.len() - 1
-            });
+            let index = latest
+                .filter(|&index| all[index].continues_with(observation, period))
+                .unwrap_or_else(|| {
+                    all.push(Interruption::new(leader, follower, observation));
+                    all.len() - 1
+                });
             all[index].add(entry, observation);
         } else if let Some((follower, recovery)) = recovery(entry, period)
             // After a repair, TCP delivers the heartbeats of a leader that has long stepped down.
@@ -101,16 +112,22 @@ pub(super) fn during<'a>(journals: &'a Journals, period: &'a LeaderPeriod, until
     all
 }
 
-/// If `entry` reports a broken link of `leader`: the follower at its other end, and what was observed.
+/// If `entry` reports a broken link of `leader`: the follower at its other end, and what was
+/// observed.
 fn observation<'a>(entry: &'a Entry, leader: &str) -> Option<(&'a str, Observation)> {
     let (follower, silence, is_closed) = match &entry.event {
-        Event::ContactLost { peer, elapsed_ms } | Event::LearnerDropped { peer, reason: Reason::PeerSilent { elapsed_ms } }
+        Event::ContactLost { peer, elapsed_ms }
+        | Event::LearnerDropped { peer, reason: Reason::PeerSilent { elapsed_ms } }
             if entry.member == leader =>
         {
             (peer, duration(*elapsed_ms), false)
         }
-        Event::ContactLost { peer, elapsed_ms } if peer == leader => (&entry.member, duration(*elapsed_ms), false),
-        _ if entry.lost_connection_to(leader) => (&entry.member, entry.silence_of(leader).unwrap_or_default(), true),
+        Event::ContactLost { peer, elapsed_ms } if peer == leader => {
+            (&entry.member, duration(*elapsed_ms), false)
+        }
+        _ if entry.lost_connection_to(leader) => {
+            (&entry.member, entry.silence_of(leader).unwrap_or_default(), true)
+        }
         _ => (&entry.member, entry.silence_of(leader)?, false),
     };
     Some((follower, Observation { at: entry.at, since: entry.at - silence, is_closed }))
@@ -118,11 +135,17 @@ fn observation<'a>(entry: &'a Entry, leader: &str) -> Option<(&'a str, Observati
 
 fn recovery<'a>(entry: &'a Entry, period: &LeaderPeriod) -> Option<(&'a str, Recovery)> {
     match &entry.event {
-        Event::ContactRestored { peer, .. } | Event::SyncingLearner { peer, .. } if entry.member == period.leader => {
+        Event::ContactRestored { peer, .. } | Event::SyncingLearner { peer, .. }
+            if entry.member == period.leader =>
+        {
             Some((peer, Recovery::LeaderReceives))
         }
-        Event::ContactRestored { peer, .. } if *peer == period.leader => Some((&entry.member, Recovery::FollowerReceives)),
-        Event::Following { term, .. } if *term == period.term => Some((&entry.member, Recovery::FollowerRejoins)),
+        Event::ContactRestored { peer, .. } if *peer == period.leader => {
+            Some((&entry.member, Recovery::FollowerReceives))
+        }
+        Event::Following { term, .. } if *term == period.term => {
+            Some((&entry.member, Recovery::FollowerRejoins))
+        }
         _ => None,
     }
 }
@@ -133,10 +156,13 @@ impl<'a> Interruption<'a> {
         self.by_follower.is_some_and(|observation| observation.is_closed)
     }
 
-    /// Whether connection attempts went unanswered. The kernel of a paused or dead process would have answered them.
+    /// Whether connection attempts went unanswered. The kernel of a paused or dead process would
+    /// have answered them.
     pub(super) fn lost_packets(&self, journals: &Journals) -> bool {
         self.unanswered
-            || self.probes(journals).any(|probe| matches!(probe.result, ProbeResult::Unreachable | ProbeResult::Intermittent))
+            || self.probes(journals).any(|probe| {
+                matches!(probe.result, ProbeResult::Unreachable | ProbeResult::Intermittent)
+            })
     }
 
     /// The probes that this interruption triggered.
@@ -167,8 +193,11 @@ impl<'a> Interruption<'a> {
 
     /// A burst of delayed messages, followed by more silence or by a delayed FIN, is no recovery.
     fn continues_with(&self, observation: Observation, period: &LeaderPeriod) -> bool {
-        let may_be_delayed = !observation.is_closed || (self.suspected_at.is_some() && self.since > period.at);
-        self.restored_at.is_none_or(|restored_at| may_be_delayed && observation.since <= restored_at + TOLERANCE / 3)
+        let may_be_delayed =
+            !observation.is_closed || (self.suspected_at.is_some() && self.since > period.at);
+        self.restored_at.is_none_or(|restored_at| {
+            may_be_delayed && observation.since <= restored_at + TOLERANCE / 3
+        })
     }
 
     fn add(&mut self, entry: &Entry, observation: Observation) {
@@ -184,6 +213,10 @@ impl<'a> Interruption<'a> {
         }
         self.unanswered |= matches!(entry.event, Event::LeaderSuspected { unanswered: 1.., .. });
         let has_left = matches!(entry.event, Event::Campaigned { .. } | Event::LeaderLeft { .. });
-        self.ends_with = self.ends_with.max(if has_left { Recovery::FollowerRejoins } else { Recovery::FollowerReceives });
+        self.ends_with = self.ends_with.max(if has_left {
+            Recovery::FollowerRejoins
+        } else {
+            Recovery::FollowerReceives
+        });
     }
 }

@@ -23,7 +23,8 @@ impl Journals {
         entries.sort_by(|one, other| (one.at, &one.member).cmp(&(other.at, &other.member)));
         // The same journal may have been loaded from a data directory, a URL and a copy.
         entries.dedup_by(|one, other| {
-            (one.at, &one.member, &one.event, &one.text) == (other.at, &other.member, &other.event, &other.text)
+            (one.at, &one.member, &one.event, &one.text)
+                == (other.at, &other.member, &other.event, &other.text)
         });
         let members = entries.iter().map(|entry| entry.member.clone()).collect();
         Journals { entries, members, warnings }
@@ -49,7 +50,11 @@ impl Journals {
         self.entries.iter()
     }
 
-    pub(super) fn between(&self, from: Timestamp, to: Timestamp) -> impl DoubleEndedIterator<Item = &Entry> {
+    pub(super) fn between(
+        &self,
+        from: Timestamp,
+        to: Timestamp,
+    ) -> impl DoubleEndedIterator<Item = &Entry> {
         let later = &self.entries[self.entries.partition_point(|entry| entry.at < from)..];
         later[..later.partition_point(|entry| entry.at <= to)].iter()
     }
@@ -74,10 +79,11 @@ impl Journals {
 
     /// Maximum time for which a running leader keeps its role without a quorum.
     pub(super) fn step_down_delay_max(&self, at: Timestamp) -> SignedDuration {
-        let timeout_ms = self.between(Timestamp::MIN, at).rev().find_map(|entry| match entry.event {
-            Event::Started { timeout_ms, .. } => Some(timeout_ms),
-            _ => None,
-        });
+        let timeout_ms =
+            self.between(Timestamp::MIN, at).rev().find_map(|entry| match entry.event {
+                Event::Started { timeout_ms, .. } => Some(timeout_ms),
+                _ => None,
+            });
         duration(timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS)) * 2
     }
 }
@@ -87,7 +93,14 @@ pub(super) fn parse(journal: &str) -> Vec<Entry> {
     let mut entries = Vec::new();
     for record in journal::parse(journal) {
         if let Ok(at) = record.time.parse() {
-            Entry::push(&mut entries, at, &record.source, record.event, record.text, record.is_first);
+            Entry::push(
+                &mut entries,
+                at,
+                &record.source,
+                record.event,
+                record.text,
+                record.is_first,
+            );
         }
     }
     // Before it joins and after its removal, a member logs its hex id instead of its name.
@@ -105,12 +118,15 @@ mod tests {
 
     #[test]
     fn parse_normalizes_names_and_skips_torn_lines() {
-        let journal = "2026-12-22T04:57:03.639Z m1 (c16d at http://127.0.0.1:2380) refused an append of m3 (ac04 at http://a:1): has no (3, 52)\r\n\
-                       2026-12-22T04:57:0\n\n2026-12-22T04:58:00Z c16d is removed\n\n2026-12-22T04:59:00Z m1 did not start: its log is damaged\n";
+        let journal = "2026-12-22T04:57:03.639Z m1 (c16d at http://127.0.0.1:2380) refused an append of m3 \
+             (ac04 at http://a:1): has no (3, 52)\r\n2026-12-22T04:57:0\n\n2026-12-22T04:58:00Z \
+             c16d is removed\n\n2026-12-22T04:59:00Z m1 did not start: its log is damaged\n";
         let zookeeper = "2026-12-22T04:58:00Z server 2 left 3: its quorum link is gone\n";
         let entries = [parse(journal), parse(zookeeper)].concat();
-        let actual: Vec<(&str, &str, bool)> =
-            entries.iter().map(|entry| (entry.member.as_str(), entry.text.as_str(), entry.is_first)).collect();
+        let actual: Vec<(&str, &str, bool)> = entries
+            .iter()
+            .map(|entry| (entry.member.as_str(), entry.text.as_str(), entry.is_first))
+            .collect();
         let expected = [
             ("m1", "refused an append of m3: has no (3, 52)", true),
             ("m1", "is removed", true),
@@ -122,11 +138,18 @@ mod tests {
 
     #[test]
     fn header_repeated_after_rotation_is_not_a_restart() {
-        let header = "2026-12-22T04:00:00Z m1 began in cluster 7, with an election timeout of 1000 ms\n";
-        let old =
-            format!("2026-12-21T04:00:00Z m1 voted for m2 in term 2\n\n{header}2026-12-22T05:00:00Z m1 follows m2 in term 3\n");
-        let entries = parse(&format!("{old}{header}2026-12-22T06:00:00Z m1 follows m3 in term 4\n"));
-        assert_eq!(entries.iter().map(|entry| entry.is_first).collect::<Vec<_>>(), [true, true, false, false]);
+        let header =
+            "2026-12-22T04:00:00Z m1 began in cluster 7, with an election timeout of 1000 ms\n";
+        let old = format!(
+            "2026-12-21T04:00:00Z m1 voted for m2 in term 2\n\n{header}2026-12-22T05:00:00Z m1 \
+             follows m2 in term 3\n"
+        );
+        let entries =
+            parse(&format!("{old}{header}2026-12-22T06:00:00Z m1 follows m3 in term 4\n"));
+        assert_eq!(
+            entries.iter().map(|entry| entry.is_first).collect::<Vec<_>>(),
+            [true, true, false, false]
+        );
         assert_eq!(entries.iter().map(|entry| entry.clock).collect::<Vec<_>>(), [1, 2, 2, 2]);
     }
 }

@@ -9,8 +9,14 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 /// Formats an array with one element per cluster.
-pub(super) fn report(clusters: &[(Option<String>, Journals)], missing: &[MissingSource], all: bool) -> Result<String> {
-    let missing = Vec::from_iter(missing.iter().map(|source| json!({ "source": source.location, "error": source.error })));
+pub(super) fn report(
+    clusters: &[(Option<String>, Journals)],
+    missing: &[MissingSource],
+    all: bool,
+) -> Result<String> {
+    let missing = Vec::from_iter(
+        missing.iter().map(|source| json!({ "source": source.location, "error": source.error })),
+    );
     let mut elements = Vec::new();
     for (_, journals) in clusters {
         let text = match cluster_report(journals, all) {
@@ -20,9 +26,12 @@ pub(super) fn report(clusters: &[(Option<String>, Journals)], missing: &[Missing
         };
         let periods = leader_period::all(journals);
         let first = if all { 0 } else { periods.len().saturating_sub(1) };
-        let elections: Vec<Value> = (first..periods.len()).map(|index| election(journals, &periods, index)).collect();
+        let elections: Vec<Value> =
+            (first..periods.len()).map(|index| election(journals, &periods, index)).collect();
         let members: Vec<&str> = journals.members().collect();
-        elements.push(json!({ "members": members, "missing": missing, "elections": elections, "text": text }));
+        elements.push(
+            json!({ "members": members, "missing": missing, "elections": elections, "text": text }),
+        );
     }
     Ok(format!("{}\n", Value::Array(elements)))
 }
@@ -44,5 +53,7 @@ fn election(journals: &Journals, periods: &[LeaderPeriod], index: usize) -> Valu
 fn loss(journals: &Journals, ended: &LeaderPeriod, next: Option<&LeaderPeriod>) -> Option<Value> {
     let cause = LeadershipLossCause::diagnose(journals, ended, next)?;
     let outage_start = cause.outage_start.as_ref().map(ToString::to_string);
-    Some(json!({ "cause": cause.description, "advice": cause.advice, "outage_start": outage_start }))
+    Some(
+        json!({ "cause": cause.description, "advice": cause.advice, "outage_start": outage_start }),
+    )
 }

@@ -1,5 +1,6 @@
-//! `quorate why`: merges the members' journals to report the current leader, when it was elected, and why the previous leader
-//! lost leadership. It names a cause only if the journals show it, and otherwise says what they cannot tell.
+//! `quorate why`: merges the members' journals to report the current leader, when it was elected,
+//! and why the previous leader lost leadership. It names a cause only if the journals show it, and
+//! otherwise says what they cannot tell.
 
 #![forbid(unsafe_code)]
 
@@ -41,12 +42,13 @@ const DEV_DIRS: [&str; 2] = ["quorate-dev", "quorate-dev-zookeeper"];
 const LINES_MAX: usize = 40;
 /// Time after a leader change that its timeline still covers.
 const TIMELINE_MARGIN: SignedDuration = SignedDuration::from_millis(500);
-/// Time after an election in which the loss of the previous leader, such as its exit after a transfer, is no separate fault.
+/// Time after an election in which the loss of the previous leader, such as its exit after a
+/// transfer, is no separate fault.
 const AFTERMATH: SignedDuration = SignedDuration::from_secs(2);
 /// Minimum duration of a pause that is reported beside another fault.
 const PAUSE_MIN: SignedDuration = SignedDuration::from_secs(1);
-const NO_LATER_FAULT: &str = "No later fault was recorded. The journals cannot tell whether the network has since been slow, \
-                              lossy or briefly down.\n";
+const NO_LATER_FAULT: &str = "No later fault was recorded. The journals cannot tell whether the network has since been \
+     slow, lossy or briefly down.\n";
 
 /// Prints the report.
 pub fn run(options: &args::WhyArgs) -> ExitCode {
@@ -65,9 +67,13 @@ pub fn run(options: &args::WhyArgs) -> ExitCode {
 
 fn build_report(options: &args::WhyArgs) -> Result<String> {
     if options.user.is_given() {
-        eprintln!("quorate why: --user and --password are not needed: members serve their journals without a login");
+        eprintln!(
+            "quorate why: --user and --password are not needed: members serve their journals \
+             without a login"
+        );
     }
-    let sources::Sources { clusters, missing } = sources::read(&locations(options)?, &options.tls, options.timeout)?;
+    let sources::Sources { clusters, missing } =
+        sources::read(&locations(options)?, &options.tls, options.timeout)?;
     for source in &missing {
         eprintln!("quorate why: warning: {}", source.error);
     }
@@ -88,21 +94,32 @@ fn build_report(options: &args::WhyArgs) -> Result<String> {
         }
     }
     if !missing.is_empty() {
-        let locations = Vec::from_iter(missing.iter().map(|source| source.location.as_str())).join(", ");
-        output += &format!("\nThis report lacks journals from {locations}. For a member that is down, add its data directory.\n");
+        let locations =
+            Vec::from_iter(missing.iter().map(|source| source.location.as_str())).join(", ");
+        output += &format!(
+            "\nThis report lacks journals from {locations}. For a member that is down, add its \
+             data directory.\n"
+        );
     }
     Ok(output)
 }
 
-/// Returns the places and endpoints on the command line, else those of the environment, else the `quorate dev` directories.
+/// Returns the places and endpoints on the command line, else those of the environment, else the
+/// `quorate dev` directories.
 fn locations(options: &args::WhyArgs) -> Result<Vec<PathBuf>> {
     let mut endpoints = options.endpoints.clone();
     if endpoints.is_empty() && options.places.is_empty() {
-        endpoints = std::env::var("ETCDCTL_ENDPOINTS").unwrap_or_default().split(',').map(str::to_owned).collect();
+        endpoints = std::env::var("ETCDCTL_ENDPOINTS")
+            .unwrap_or_default()
+            .split(',')
+            .map(str::to_owned)
+            .collect();
     }
     endpoints.retain(|endpoint| !endpoint.is_empty());
     let mut locations = options.places.clone();
-    locations.extend(etcd_client::Endpoint::parse_all(&endpoints, &options.tls)?.into_iter().map(endpoint_url));
+    locations.extend(
+        etcd_client::Endpoint::parse_all(&endpoints, &options.tls)?.into_iter().map(endpoint_url),
+    );
     if locations.is_empty() { dev_dirs() } else { Ok(locations) }
 }
 
@@ -117,15 +134,21 @@ fn cluster_report(journals: &Journals, all: bool) -> Result<String> {
     };
     // The last leader may have failed without a successor.
     let end = LeadershipLossCause::diagnose(journals, last, None);
-    let mut sections: Vec<String> = journals.warnings.iter().map(|warning| format!("{warning}\n")).collect();
+    let mut sections: Vec<String> =
+        journals.warnings.iter().map(|warning| format!("{warning}\n")).collect();
     sections.extend(disks::describe_full(journals));
     sections.extend(certificates::describe_failures(journals));
     if all {
-        sections.extend((0..periods.len()).map(|index| describe_change(journals, &periods, index, "").0));
+        sections.extend(
+            (0..periods.len()).map(|index| describe_change(journals, &periods, index, "").0),
+        );
     }
     let mut faults = faults::during(journals, last, Timestamp::MAX);
     if let [.., previous, _] = &periods[..] {
-        faults.retain(|fault| fault.since() > last.at + AFTERMATH || fault.followers() != [previous.leader.as_str()].into());
+        faults.retain(|fault| {
+            fault.since() > last.at + AFTERMATH
+                || fault.followers() != [previous.leader.as_str()].into()
+        });
     }
     let latest = faults.last().zip(faults::describe_latest(&faults)).map(|(fault, description)| {
         if fault.is_pause_of_leader() {
@@ -136,17 +159,25 @@ fn cluster_report(journals: &Journals, all: bool) -> Result<String> {
     });
     match (end, latest) {
         (Some(end), _) => sections.push(describe_no_leader(journals, last, &end)),
-        (None, Some((_, description))) if all => sections.last_mut().expect("one section per period").push_str(&description),
+        (None, Some((_, description))) if all => {
+            sections.last_mut().expect("one section per period").push_str(&description)
+        }
         (None, None) if all => {}
-        // An operator who investigates this fault must not take the earlier leader change for its explanation.
+        // An operator who investigates this fault must not take the earlier leader change for its
+        // explanation.
         (None, Some((fault, description))) => {
-            let until = fault.restored_at().map_or(Timestamp::MAX, |restored_at| restored_at + TIMELINE_MARGIN);
+            let until = fault
+                .restored_at()
+                .map_or(Timestamp::MAX, |restored_at| restored_at + TIMELINE_MARGIN);
             sections.push(description + NO_LATER_FAULT + &timeline(journals, fault.since(), until));
             let (change, timeline) = describe_change(journals, &periods, periods.len() - 1, "");
-            sections.push(format!("What happened at the last election, before this fault:\n{change}{timeline}"));
+            sections.push(format!(
+                "What happened at the last election, before this fault:\n{change}{timeline}"
+            ));
         }
         (None, None) => {
-            let (change, timeline) = describe_change(journals, &periods, periods.len() - 1, NO_LATER_FAULT);
+            let (change, timeline) =
+                describe_change(journals, &periods, periods.len() - 1, NO_LATER_FAULT);
             sections.push(change + &timeline);
         }
     }
@@ -154,26 +185,38 @@ fn cluster_report(journals: &Journals, all: bool) -> Result<String> {
 }
 
 fn endpoint_url(endpoint: etcd_client::Endpoint) -> PathBuf {
-    let address = endpoint.url.split_once("://").map_or(endpoint.url.as_str(), |(_, address)| address);
+    let address =
+        endpoint.url.split_once("://").map_or(endpoint.url.as_str(), |(_, address)| address);
     format!("{}://{address}", if endpoint.tls.is_some() { "https" } else { "http" }).into()
 }
 
 fn dev_dirs() -> Result<Vec<PathBuf>> {
-    let found: Vec<PathBuf> = DEV_DIRS.into_iter().map(PathBuf::from).filter(|dir| dir.is_dir()).collect();
+    let found: Vec<PathBuf> =
+        DEV_DIRS.into_iter().map(PathBuf::from).filter(|dir| dir.is_dir()).collect();
     if found.is_empty() {
-        bail!("no `quorate dev` directory found; specify the members' data directories, journal files or URLs");
+        bail!(
+            "no `quorate dev` directory found; specify the members' data directories, journal \
+             files or URLs"
+        );
     }
     Ok(found)
 }
 
-/// Explains the leader change that started `periods[index]`. Returns the explanation, which includes `note`, and the timeline.
-fn describe_change(journals: &Journals, periods: &[LeaderPeriod], index: usize, note: &str) -> (String, String) {
+/// Explains the leader change that started `periods[index]`. Returns the explanation, which
+/// includes `note`, and the timeline.
+fn describe_change(
+    journals: &Journals,
+    periods: &[LeaderPeriod],
+    index: usize,
+    note: &str,
+) -> (String, String) {
     let period = &periods[index];
     let next = periods.get(index + 1);
     let leader_summary = leader_summary(journals, period, next);
     let clock_notes = clock_jump_notes(journals, period, next);
     let Some(previous) = index.checked_sub(1).map(|index| &periods[index]) else {
-        let no_predecessor = "No earlier leader found: the cluster is new, or the journals do not go back far enough.";
+        let no_predecessor = "No earlier leader found: the cluster is new, or the journals do not go back far \
+             enough.";
         return (format!("{leader_summary}\n{no_predecessor}\n{note}{clock_notes}"), String::new());
     };
     // Put the cause on the first line, where an operator looks first.
@@ -191,11 +234,19 @@ fn describe_change(journals: &Journals, periods: &[LeaderPeriod], index: usize, 
     (report, timeline(journals, cause.outage_start.unwrap_or(cause.onset), until))
 }
 
-fn outage_line(journals: &Journals, previous: &LeaderPeriod, period: &LeaderPeriod, cause: &LeadershipLossCause) -> String {
+fn outage_line(
+    journals: &Journals,
+    previous: &LeaderPeriod,
+    period: &LeaderPeriod,
+    cause: &LeadershipLossCause,
+) -> String {
     let old = &previous.leader;
     let new = &period.leader;
-    let unknown =
-        |event: String| format!("Unknown: how long writes were unavailable. The journals do not record when {event}.\n");
+    let unknown = |event: String| {
+        format!(
+            "Unknown: how long writes were unavailable. The journals do not record when {event}.\n"
+        )
+    };
     let Some(from) = cause.outage_start else { return unknown(format!("{old} last had a quorum")) };
     // A member that took no part in the election may have learned of it much later.
     let saw_election = journals.between(from, period.at).any(|entry| match &entry.event {
@@ -219,7 +270,11 @@ fn outage_line(journals: &Journals, previous: &LeaderPeriod, period: &LeaderPeri
     )
 }
 
-fn leader_summary(journals: &Journals, period: &LeaderPeriod, next: Option<&LeaderPeriod>) -> String {
+fn leader_summary(
+    journals: &Journals,
+    period: &LeaderPeriod,
+    next: Option<&LeaderPeriod>,
+) -> String {
     let unit = if period.is_zookeeper { "epoch" } else { "term" };
     let leader = &period.leader;
     let term = format!("{unit} {}", period.term);
@@ -236,7 +291,8 @@ fn leader_summary(journals: &Journals, period: &LeaderPeriod, next: Option<&Lead
         && journals.members().count() <= (voters - 1) / 2
     {
         output += &format!(
-            " A newer leader may exist; ruling that out requires the journals of {} of the {voters} members.",
+            " A newer leader may exist; ruling that out requires the journals of {} of the \
+             {voters} members.",
             voters.div_ceil(2)
         );
     }
@@ -244,10 +300,21 @@ fn leader_summary(journals: &Journals, period: &LeaderPeriod, next: Option<&Lead
 }
 
 /// Explains why the cluster has no leader.
-fn describe_no_leader(journals: &Journals, last: &LeaderPeriod, cause: &LeadershipLossCause) -> String {
+fn describe_no_leader(
+    journals: &Journals,
+    last: &LeaderPeriod,
+    cause: &LeadershipLossCause,
+) -> String {
     let from = cause.outage_start.unwrap_or(cause.onset);
-    let until = format!("The journals end without a leader. {} was leader until {}.\n", last.leader, format_time(from));
-    cause_line(cause) + &until + &loss_notes(journals, last, cause, Timestamp::MAX) + &timeline(journals, from, Timestamp::MAX)
+    let until = format!(
+        "The journals end without a leader. {} was leader until {}.\n",
+        last.leader,
+        format_time(from)
+    );
+    cause_line(cause)
+        + &until
+        + &loss_notes(journals, last, cause, Timestamp::MAX)
+        + &timeline(journals, from, Timestamp::MAX)
 }
 
 fn cause_line(cause: &LeadershipLossCause) -> String {
@@ -255,34 +322,66 @@ fn cause_line(cause: &LeadershipLossCause) -> String {
 }
 
 /// Formats the notes on a leadership loss: startup failures, pauses, advice and missing journals.
-fn loss_notes(journals: &Journals, previous: &LeaderPeriod, cause: &LeadershipLossCause, until: Timestamp) -> String {
+fn loss_notes(
+    journals: &Journals,
+    previous: &LeaderPeriod,
+    cause: &LeadershipLossCause,
+    until: Timestamp,
+) -> String {
     let mut report = String::new();
-    let mut leader_entries = journals.between(previous.at, Timestamp::MAX).rev().filter(|entry| entry.member == previous.leader);
+    let mut leader_entries = journals
+        .between(previous.at, Timestamp::MAX)
+        .rev()
+        .filter(|entry| entry.member == previous.leader);
     if let Some(Entry { at, event: Event::StartFailed { error }, .. }) = leader_entries.next() {
-        report += &format!("Also: {} has been failing to start since {}: {error}.\n", previous.leader, format_time(*at));
+        report += &format!(
+            "Also: {} has been failing to start since {}: {error}.\n",
+            previous.leader,
+            format_time(*at)
+        );
     }
     if !cause.is_pause {
-        report += &pause_note(journals, previous, cause.outage_start.unwrap_or(cause.onset)..=until).unwrap_or_default();
+        report +=
+            &pause_note(journals, previous, cause.outage_start.unwrap_or(cause.onset)..=until)
+                .unwrap_or_default();
     }
     if let Some(advice) = &cause.advice {
         report += &format!("What to do: {advice}.\n");
     }
     if !journals.has(&previous.leader) {
-        report += &format!("Unknown: events on {}, whose journal was not provided.\n", previous.leader);
+        report +=
+            &format!("Unknown: events on {}, whose journal was not provided.\n", previous.leader);
     }
     report
 }
 
 /// Reports the leader's longest pause that overlaps with another fault, which lasted for `fault`.
-fn pause_note(journals: &Journals, period: &LeaderPeriod, fault: RangeInclusive<Timestamp>) -> Option<String> {
-    let entries = journals.between(*fault.start(), Timestamp::MAX).filter(|entry| entry.member == period.leader);
+fn pause_note(
+    journals: &Journals,
+    period: &LeaderPeriod,
+    fault: RangeInclusive<Timestamp>,
+) -> Option<String> {
+    let entries = journals
+        .between(*fault.start(), Timestamp::MAX)
+        .filter(|entry| entry.member == period.leader);
     let pauses = entries.filter_map(|entry| Some((entry.pause()?, entry.at - entry.pause()?)));
-    let (length, start) = pauses.filter(|(length, start)| *length >= PAUSE_MIN && start <= fault.end()).max()?;
-    Some(format!("Also: {} was paused for {} from {}.\n", period.leader, format_duration(length), format_time(start)))
+    let (length, start) =
+        pauses.filter(|(length, start)| *length >= PAUSE_MIN && start <= fault.end()).max()?;
+    Some(format!(
+        "Also: {} was paused for {} from {}.\n",
+        period.leader,
+        format_duration(length),
+        format_time(start)
+    ))
 }
 
-/// Reports clock jumps during this leader period. Operators may suspect them, but they cannot cause a leader change.
-fn clock_jump_notes(journals: &Journals, period: &LeaderPeriod, next: Option<&LeaderPeriod>) -> String {
+/// Reports clock jumps during this leader period. Operators may suspect them, but they cannot cause
+/// a leader change.
+fn clock_jump_notes(
+    journals: &Journals,
+    period: &LeaderPeriod,
+    next: Option<&LeaderPeriod>,
+) -> String {
     let until = next.map_or(Timestamp::MAX, |next| next.at);
     let output = journals.between(period.at, until).filter_map(|entry| {
         let jump = entry.clock_jump()?;
@@ -291,8 +390,8 @@ fn clock_jump_notes(journals: &Journals, period: &LeaderPeriod, next: Option<&Le
         let member = &entry.member;
         let at = format_time(entry.at);
         Some(format!(
-            "Also: the clock jumped {direction} by {seconds:.3} s on {member} at {at}. Elections and leases do not use the \
-             wall clock.\n"
+            "Also: the clock jumped {direction} by {seconds:.3} s on {member} at {at}. Elections \
+             and leases do not use the wall clock.\n"
         ))
     });
     output.collect()
@@ -302,7 +401,9 @@ fn clock_jump_notes(journals: &Journals, period: &LeaderPeriod, next: Option<&Le
 fn timeline(journals: &Journals, from: Timestamp, to: Timestamp) -> String {
     let mut entries: Vec<(&Entry, u32)> = Vec::new();
     for entry in journals.between(from, to) {
-        let same = |(known, _): &&mut (&Entry, u32)| (&known.member, &known.text) == (&entry.member, &entry.text);
+        let same = |(known, _): &&mut (&Entry, u32)| {
+            (&known.member, &known.text) == (&entry.member, &entry.text)
+        };
         match entries.iter_mut().find(same) {
             Some((_, times)) => *times += 1,
             None => entries.push((entry, 1)),
@@ -316,7 +417,12 @@ fn timeline(journals: &Journals, from: Timestamp, to: Timestamp) -> String {
         let date_heading = if today == day { String::new() } else { format!("  {today}, UTC\n") };
         day = today;
         let repeat_suffix = if *times > 1 { format!(" ({times} times)") } else { String::new() };
-        format!("{date_heading}  {}  {}{colon} {}{repeat_suffix}\n", entry.at.strftime("%H:%M:%S%.3f"), entry.member, entry.text)
+        format!(
+            "{date_heading}  {}  {}{colon} {}{repeat_suffix}\n",
+            entry.at.strftime("%H:%M:%S%.3f"),
+            entry.member,
+            entry.text
+        )
     };
     let mut report = "What the members logged:\n".to_owned();
     let timeline: Vec<String> = entries.iter().map(line).collect();
@@ -337,7 +443,11 @@ fn format_time(at: Timestamp) -> String {
 /// Formats names as "a, b and c".
 fn format_list(mut names: BTreeSet<&str>) -> String {
     let last = names.pop_last().unwrap_or_default();
-    if names.is_empty() { last.to_owned() } else { format!("{} and {last}", Vec::from_iter(names).join(", ")) }
+    if names.is_empty() {
+        last.to_owned()
+    } else {
+        format!("{} and {last}", Vec::from_iter(names).join(", "))
+    }
 }
 
 fn format_duration(elapsed: SignedDuration) -> String {

@@ -1,6 +1,7 @@
 //! Reads etcd's variables as systemd reads an `EnvironmentFile=` (systemd.exec(5), `env-file.c`).
 //!
-//! A shell may source the same file, so the common differences are warnings. They omit the values, which may be secret.
+//! A shell may source the same file, so the common differences are warnings. They omit the values,
+//! which may be secret.
 //!
 //! Libraries for `.env` files follow other rules than systemd, and cannot report these differences.
 
@@ -13,13 +14,20 @@ const LINE_ENDS: [char; 2] = ['\n', '\r'];
 const BLANKS: [char; 2] = [' ', '\t'];
 const WHITESPACE: [char; 4] = [' ', '\t', '\n', '\r'];
 
-const BYTE_ORDER_MARK: &str = "ignored, because a byte order mark precedes it; save the file as UTF-8 without one";
-const EXPORT: &str = "checked, but systemd ignores a line with `export`; remove `export` unless a shell reads the file";
-const AFTER_COMMENT: &str = "systemd before 254 ignores it, because the comment above ends with a backslash; remove that";
-const INLINE_COMMENT: &str = "systemd reads `#` and the text after it as part of the value; move the comment to its own line";
-const EXPANSION: &str = "systemd does not expand `$` or backticks, but a shell does; write the literal value in single quotes";
-const INNER_QUOTE: &str = "systemd keeps the quotes inside the value, but a shell removes them; quote the whole value";
-const OPEN_QUOTE: &str = "a quote is not closed, so the value includes the rest of the file; close it";
+const BYTE_ORDER_MARK: &str =
+    "ignored, because a byte order mark precedes it; save the file as UTF-8 without one";
+const EXPORT: &str = "checked, but systemd ignores a line with `export`; remove `export` unless a shell reads the \
+     file";
+const AFTER_COMMENT: &str =
+    "systemd before 254 ignores it, because the comment above ends with a backslash; remove that";
+const INLINE_COMMENT: &str = "systemd reads `#` and the text after it as part of the value; move the comment to its own \
+     line";
+const EXPANSION: &str = "systemd does not expand `$` or backticks, but a shell does; write the literal value in single \
+     quotes";
+const INNER_QUOTE: &str =
+    "systemd keeps the quotes inside the value, but a shell removes them; quote the whole value";
+const OPEN_QUOTE: &str =
+    "a quote is not closed, so the value includes the rest of the file; close it";
 const NO_VALUE: &str = "ignored, because the line has no `=`";
 
 /// The variables of a file that configure etcd or its backup.
@@ -39,8 +47,8 @@ impl EnvironmentFile {
         let is_utf8 = content.as_bytes() == bytes;
         let mut file = EnvironmentFile::default();
         if content.contains('\r') {
-            let warning = "the file has CR line ends, which a shell keeps in the values, and systemd does not continue a line \
-                           across CRLF; convert them to LF";
+            let warning = "the file has CR line ends, which a shell keeps in the values, and systemd does \
+                 not continue a line across CRLF; convert them to LF";
             file.warnings.push(warning.to_owned());
         }
 
@@ -53,8 +61,15 @@ impl EnvironmentFile {
             if !is_comment && let Some((name, _)) = line.split_once('=') {
                 let mut chars = rest[name.len() + 1..].chars();
                 let mut value = Value::read(&mut chars);
-                if !is_utf8 && [name, value.text.as_str()].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER)) {
-                    return Err("systemd rejects a file with invalid UTF-8 in an assignment; save the file as UTF-8");
+                if !is_utf8
+                    && [name, value.text.as_str()]
+                        .iter()
+                        .any(|text| text.contains(char::REPLACEMENT_CHARACTER))
+                {
+                    return Err(
+                        "systemd rejects a file with invalid UTF-8 in an assignment; save the file \
+                         as UTF-8",
+                    );
                 }
                 value.ambiguities.extend(continues_comment.then_some(AFTER_COMMENT));
                 file.assign(name.trim_end_matches(BLANKS), value);
@@ -97,7 +112,11 @@ impl EnvironmentFile {
         let unmarked = written_name.trim_start_matches('\u{feff}');
         let name = unmarked.trim_start_matches("export ").trim_start_matches(BLANKS);
         // An open quote in any variable hides the later ones.
-        for ambiguity in value.ambiguities.into_iter().filter(|&ambiguity| is_etcd_variable(name) || ambiguity == OPEN_QUOTE) {
+        for ambiguity in value
+            .ambiguities
+            .into_iter()
+            .filter(|&ambiguity| is_etcd_variable(name) || ambiguity == OPEN_QUOTE)
+        {
             self.warn(name, ambiguity);
         }
         if !is_etcd_variable(name) && !name.starts_with("AWS_") {
@@ -169,7 +188,9 @@ impl Value {
         while let Some(next) = chars.next() {
             match next {
                 '\n' | '\r' => break,
-                '\\' => self.text.extend(chars.next().filter(|escaped| !LINE_ENDS.contains(escaped))),
+                '\\' => {
+                    self.text.extend(chars.next().filter(|escaped| !LINE_ENDS.contains(escaped)))
+                }
                 '#' if follows_blank => self.push_ambiguous(next, INLINE_COMMENT),
                 '$' | '`' => self.push_ambiguous(next, EXPANSION),
                 '"' | '\'' => self.push_ambiguous(next, INNER_QUOTE),
@@ -227,7 +248,11 @@ mod tests {
         ] {
             let file = EnvironmentFile::parse(content.as_bytes()).unwrap();
             assert_eq!(file.variables.get("ETCD_A").map(String::as_str), expected, "{content:?}");
-            assert!(matches!(&file.warnings[..], [only] if only.contains(warning)), "{content:?}: {:?}", file.warnings);
+            assert!(
+                matches!(&file.warnings[..], [only] if only.contains(warning)),
+                "{content:?}: {:?}",
+                file.warnings
+            );
         }
     }
 
@@ -240,7 +265,10 @@ mod tests {
 
     #[test]
     fn last_daemon_args_are_split_outside_quotes() {
-        let file = EnvironmentFile::parse(b"DAEMON_ARGS=--old\nDAEMON_ARGS=\"--name='m 1' \\\n  --cors ''\"").unwrap();
+        let file = EnvironmentFile::parse(
+            b"DAEMON_ARGS=--old\nDAEMON_ARGS=\"--name='m 1' \\\n  --cors ''\"",
+        )
+        .unwrap();
         assert_eq!(file.flags(), ["--name=m 1", "--cors", ""]);
     }
 }

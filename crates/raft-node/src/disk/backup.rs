@@ -12,7 +12,11 @@ use storage::{Disk, DiskOperation, disk_error};
 const BACKUP_ID: u64 = u64::from_be_bytes(*b"backup-1");
 
 /// Replaces the file at `path` only once the new one is complete and synced.
-pub(crate) fn write_backup(path: &Path, captured: CapturedSnapshot, shared: &Shared) -> Result<(), NodeError> {
+pub(crate) fn write_backup(
+    path: &Path,
+    captured: CapturedSnapshot,
+    shared: &Shared,
+) -> Result<(), NodeError> {
     let (dir, name) = split(path)?;
     let disk = Disk::real(dir);
     let temp_name = format!("{name}.m{}.tmp", shared.options.id);
@@ -31,10 +35,13 @@ pub(crate) fn write_backup(path: &Path, captured: CapturedSnapshot, shared: &Sha
     if let Some(error) = output.error {
         return Err(error);
     }
-    written.map_err(|error| NodeError::StateMachine(format!("cannot write a snapshot: {error}")))?;
+    written
+        .map_err(|error| NodeError::StateMachine(format!("cannot write a snapshot: {error}")))?;
     writer.finish()?;
 
-    disk.rename(&temp_name, name).map_err(disk_error(&disk, DiskOperation::Rename, name)).map_err(NodeError::disk)?;
+    disk.rename(&temp_name, name)
+        .map_err(disk_error(&disk, DiskOperation::Rename, name))
+        .map_err(NodeError::disk)?;
     disk.sync_dir("").map_err(disk_error(&disk, DiskOperation::Sync, "")).map_err(NodeError::disk)
 }
 
@@ -47,7 +54,10 @@ fn split(path: &Path) -> Result<(&Path, &str), NodeError> {
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     match path.file_name().and_then(|name| name.to_str()) {
         Some(name) => Ok((dir, name)),
-        None => Err(NodeError::InvalidOptions(format!("the backup is {}: expected a file name in UTF-8", path.display()))),
+        None => Err(NodeError::InvalidOptions(format!(
+            "the backup is {}: expected a file name in UTF-8",
+            path.display()
+        ))),
     }
 }
 

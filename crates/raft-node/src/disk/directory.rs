@@ -7,12 +7,16 @@ use runtime::space::SpaceMonitor;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use storage::{Disk, DiskError, DiskOperation, Identity, Lock, Log, LogOptions, disk_error, list_dir, replace_file};
+use storage::{
+    Disk, DiskError, DiskOperation, Identity, Lock, Log, LogOptions, disk_error, list_dir,
+    replace_file,
+};
 
 const LOCK: &str = "lock";
 const METADATA: &str = "raft-node";
 const METADATA_TEMP: &str = "raft-node.tmp";
-/// Exists until the WAL is created, which distinguishes an interrupted first start from lost metadata.
+/// Exists until the WAL is created, which distinguishes an interrupted first start from lost
+/// metadata.
 const METADATA_INITIAL: &str = "raft-node.new";
 pub(crate) const DATA_LOST: &str = "data-lost";
 pub(crate) const DIVERGED: &str = "diverged";
@@ -51,9 +55,13 @@ impl Directory {
     pub(crate) fn open(path: &Path, id: u64) -> Result<(Directory, Option<Metadata>), NodeError> {
         let space = SpaceMonitor::new(path, None);
         let disk = space.protect_data(Disk::test_override().unwrap_or(Disk::real)(path));
-        disk.create_dir("").map_err(disk_error(&disk, DiskOperation::Create, "")).map_err(NodeError::disk)?;
+        disk.create_dir("")
+            .map_err(disk_error(&disk, DiskOperation::Create, ""))
+            .map_err(NodeError::disk)?;
         let lock = disk.lock(LOCK).map_err(|error| match error.kind() {
-            ErrorKind::WouldBlock => NodeError::AlreadyRunning(format!("another process uses {}", path.display())),
+            ErrorKind::WouldBlock => {
+                NodeError::AlreadyRunning(format!("another process uses {}", path.display()))
+            }
             _ => NodeError::disk(disk_error(&disk, DiskOperation::Open, LOCK)(error)),
         })?;
         let directory = Directory { disk, space, snapshot: Mutex::default(), _lock: lock };
@@ -73,20 +81,30 @@ impl Directory {
         let metadata = exists(METADATA).then(|| directory.read_metadata()).transpose()?;
         if exists(&marker_name(DATA_LOST, id)) {
             let rejected = directory.read(&marker_name(DATA_LOST, id))?;
-            if metadata.as_ref().and_then(Metadata::dir_id).is_none_or(|dir_id| dir_id.to_string().as_bytes() == rejected) {
+            if metadata
+                .as_ref()
+                .and_then(Metadata::dir_id)
+                .is_none_or(|dir_id| dir_id.to_string().as_bytes() == rejected)
+            {
                 return Err(Directory::data_lost(path, id));
             }
         }
         let Some(metadata) = metadata else {
-            let used = ["log", storage::LOG_SUMMARY, SNAPSHOT].into_iter().find(|name| exists(name) && !exists(METADATA_INITIAL));
+            let used = ["log", storage::LOG_SUMMARY, SNAPSHOT]
+                .into_iter()
+                .find(|name| exists(name) && !exists(METADATA_INITIAL));
             return match used {
-                Some(name) => Err(NodeError::Corrupt(format!("{} contains {name}, but no file {METADATA}", path.display()))),
+                Some(name) => Err(NodeError::Corrupt(format!(
+                    "{} contains {name}, but no file {METADATA}",
+                    path.display()
+                ))),
                 None => Ok((directory, None)),
             };
         };
 
         if exists(SNAPSHOT) {
-            *directory.lock_snapshot() = Some(SnapshotFile::open(&directory.disk, SNAPSHOT, metadata.cluster())?);
+            *directory.lock_snapshot() =
+                Some(SnapshotFile::open(&directory.disk, SNAPSHOT, metadata.cluster())?);
         }
         Ok((directory, Some(metadata)))
     }
@@ -97,11 +115,17 @@ impl Directory {
     }
 
     /// Creates a member in `term` whose snapshot has the data of `backup`.
-    pub(crate) fn create_from_backup(&self, metadata: &Metadata, backup: &SnapshotFile, term: u64) -> Result<(), NodeError> {
+    pub(crate) fn create_from_backup(
+        &self,
+        metadata: &Metadata,
+        backup: &SnapshotFile,
+        term: u64,
+    ) -> Result<(), NodeError> {
         self.begin_creation(metadata).map_err(NodeError::disk)?;
 
         let base = backup.header.position();
-        let header = SnapshotHeader { term: base.epoch, index: base.index, roster: metadata.roster.clone() };
+        let header =
+            SnapshotHeader { term: base.epoch, index: base.index, roster: metadata.roster.clone() };
         let mut writer = SnapshotWriter::create(&self.disk, SNAPSHOT, metadata.cluster(), header)?;
         let mut reader = backup.reader();
         loop {
@@ -114,11 +138,14 @@ impl Directory {
         writer.finish()?;
 
         let hard_state = HardState { epoch: term, committed: base.index, ..HardState::default() };
-        self.finish_creation(metadata, base, hard_state).and_then(Log::close).map_err(NodeError::disk)
+        self.finish_creation(metadata, base, hard_state)
+            .and_then(Log::close)
+            .map_err(NodeError::disk)
     }
 
     pub(crate) fn recover_log(&self, metadata: &Metadata) -> Result<Log, NodeError> {
-        let mut log = Log::open(&self.disk, LogOptions::default(), identity(metadata)).map_err(NodeError::recovery)?;
+        let mut log = Log::open(&self.disk, LogOptions::default(), identity(metadata))
+            .map_err(NodeError::recovery)?;
         if self.snapshot_position().index < log.base().index {
             let path = self.disk.describe(SNAPSHOT);
             return Err(NodeError::Corrupt(format!(
@@ -137,7 +164,9 @@ impl Directory {
     /// Makes later starts of member `id` fail, even if no peer is reachable then.
     pub(crate) fn mark(&self, marker: &str, id: u64, dir_id: Option<DirId>) {
         let content = dir_id.map(|dir_id| dir_id.to_string()).unwrap_or_default();
-        if let Err(error) = replace_file(&self.disk, MARKER_TEMP, &marker_name(marker, id), content.as_bytes()) {
+        if let Err(error) =
+            replace_file(&self.disk, MARKER_TEMP, &marker_name(marker, id), content.as_bytes())
+        {
             tracing::error!(member = id, %error, "cannot mark the directory; do not start this member again");
         }
     }
@@ -151,7 +180,8 @@ impl Directory {
         self.lock_snapshot().as_ref().map_or(Position::ZERO, |file| file.header.position())
     }
 
-    /// Makes the synced file `name` the current snapshot, unless a newer one was installed in the meantime.
+    /// Makes the synced file `name` the current snapshot, unless a newer one was installed in the
+    /// meantime.
     pub(super) fn publish(&self, name: &str, file: &SnapshotFile) -> Result<(), DiskError> {
         let mut current = self.lock_snapshot();
         if current.as_ref().is_some_and(|current| current.header.index >= file.header.index) {
@@ -179,8 +209,14 @@ impl Directory {
         storage::remove_segments(&self.disk)
     }
 
-    fn finish_creation(&self, metadata: &Metadata, base: Position, hard_state: HardState) -> Result<Log, DiskError> {
-        let log = Log::create(&self.disk, LogOptions::default(), identity(metadata), base, hard_state)?;
+    fn finish_creation(
+        &self,
+        metadata: &Metadata,
+        base: Position,
+        hard_state: HardState,
+    ) -> Result<Log, DiskError> {
+        let log =
+            Log::create(&self.disk, LogOptions::default(), identity(metadata), base, hard_state)?;
         self.rename(METADATA_INITIAL, METADATA)?;
         Ok(log)
     }
@@ -194,9 +230,15 @@ impl Directory {
             log.reset_to(self.snapshot_position())?;
         }
 
-        if let Some(change) = metadata.roster.proven_commit(log.hard_state().committed, |change| log.contains(change)) {
+        if let Some(change) =
+            metadata.roster.proven_commit(log.hard_state().committed, |change| log.contains(change))
+        {
             let hard_state = HardState { committed: change.index, ..log.hard_state() };
-            log.write(&[Persist { ticket: Ticket::default(), hard_state: Some(hard_state), append: None }])?;
+            log.write(&[Persist {
+                ticket: Ticket::default(),
+                hard_state: Some(hard_state),
+                append: None,
+            }])?;
         }
         log.sync()
     }

@@ -1,4 +1,5 @@
-//! What a member knows about its cluster outside the log. It stores this in one file, and sends it in each handshake.
+//! What a member knows about its cluster outside the log. It stores this in one file, and sends it
+//! in each handshake.
 //!
 //! ```text
 //!   raft-node format 1
@@ -6,7 +7,8 @@
 //!   1f2e3d4c                                     CRC-32C of the lines above
 //! ```
 //!
-//! A recovery, a restore or a move raises the format to 2, because version 0.3.0 would ignore and then drop their fields.
+//! A recovery, a restore or a move raises the format to 2, because version 0.3.0 would ignore and
+//! then drop their fields.
 
 use crate::NodeError;
 use consensus::{DirId, DirIds, NodeId};
@@ -29,7 +31,8 @@ pub(crate) struct Metadata {
     pub(crate) founders: BTreeMap<u64, String>,
     #[serde(serialize_with = "serialize_dir_ids", deserialize_with = "deserialize_dir_ids")]
     pub(crate) dir_ids: DirIds,
-    /// The newest committed membership, which may come from a peer. It decides the connections, but never a quorum.
+    /// The newest committed membership, which may come from a peer. It decides the connections, but
+    /// never a quorum.
     pub(crate) roster: Roster,
     /// Changes with each recovery or restore. Members of different lineages never communicate.
     #[serde(default = "bootstrap_lineage")]
@@ -37,7 +40,8 @@ pub(crate) struct Metadata {
     /// Takes precedence over the roster's addresses.
     #[serde(default)]
     pub(crate) moves: Moves,
-    /// The operator's addresses for peers that have moved together with this member. Each is used until there is news of that peer.
+    /// The operator's addresses for peers that have moved together with this member. Each is used
+    /// until there is news of that peer.
     #[serde(default)]
     pub(crate) address_hints: BTreeMap<u64, String>,
 }
@@ -49,14 +53,20 @@ pub(crate) enum PeerRejection {
     StaleCopy(u64),
     #[error("it knows that this member has moved to another address")]
     Moved,
-    #[error("it has another history, because one side was recovered or restored; stop the members of the abandoned side")]
+    #[error(
+        "it has another history, because one side was recovered or restored; stop the members of \
+         the abandoned side"
+    )]
     OtherLineage,
     #[error(
-        "it belongs to another cluster, bootstrapped with {theirs:.500} instead of {ours}; give all initial members the same peers, \
-         and start later members with the join option"
+        "it belongs to another cluster, bootstrapped with {theirs:.500} instead of {ours}; give \
+         all initial members the same peers, and start later members with the join option"
     )]
     OtherCluster { theirs: String, ours: String },
-    #[error("it knows member {0} with another data directory; replace a member that lost its data under a new id")]
+    #[error(
+        "it knows member {0} with another data directory; replace a member that lost its data \
+         under a new id"
+    )]
     OtherDirectory(u64),
     #[error("it is member {0}; check the address")]
     OtherMember(u64),
@@ -87,7 +97,13 @@ impl Metadata {
     /// The current address of a member.
     pub(crate) fn address(&self, id: u64) -> Option<&str> {
         let registered = self.roster.addresses.get(&id)?;
-        Some(self.address_hints.get(&id).map(String::as_str).or(self.moves.address(id)).unwrap_or(registered))
+        Some(
+            self.address_hints
+                .get(&id)
+                .map(String::as_str)
+                .or(self.moves.address(id))
+                .unwrap_or(registered),
+        )
     }
 
     /// All members, with their current addresses.
@@ -111,30 +127,39 @@ impl Metadata {
         self.founders.contains_key(&id.0)
     }
 
-    /// Whether this is an initial member that has never accepted a peer, and so has never voted or stored an entry.
+    /// Whether this is an initial member that has never accepted a peer, and so has never voted or
+    /// stored an entry.
     pub(crate) fn is_empty_founder(&self) -> bool {
         self.is_founder(NodeId(self.id)) && self.dir_ids.iter().count() == 1
     }
 
     /// Whether the cluster continues without this directory, after a recovery or a move.
     pub(crate) fn is_superseded(&self, peer: &Metadata) -> bool {
-        let is_left_behind = self.moves.is_behind(&peer.moves, self.id) && self.verify(peer, NodeId(peer.id)).is_ok();
+        let is_left_behind = self.moves.is_behind(&peer.moves, self.id)
+            && self.verify(peer, NodeId(peer.id)).is_ok();
         is_left_behind || self.identity().is_abandoned_for(&peer.identity())
     }
 
     pub(crate) fn has_lost_data(&self, peer: &Metadata) -> bool {
-        // A restored cluster may have the ids and addresses of its predecessor, whose members know other directories.
+        // A restored cluster may have the ids and addresses of its predecessor, whose members know
+        // other directories.
         if self.lineage != bootstrap_lineage() && self.lineage != peer.lineage {
             return false;
         }
 
         let own = self.identity();
         let theirs = peer.identity();
-        own.has_lost_data(&theirs) || own.is_displaced(&theirs, &peer.roster.committed_dir_ids(), |id| self.is_founder(id))
+        own.has_lost_data(&theirs)
+            || own.is_displaced(&theirs, &peer.roster.committed_dir_ids(), |id| self.is_founder(id))
     }
 
-    /// Checks that `peer` is the member `expected` of this cluster. Returns the metadata with everything that it adds.
-    pub(crate) fn merge(&self, peer: &Metadata, expected: NodeId) -> Result<Metadata, PeerRejection> {
+    /// Checks that `peer` is the member `expected` of this cluster. Returns the metadata with
+    /// everything that it adds.
+    pub(crate) fn merge(
+        &self,
+        peer: &Metadata,
+        expected: NodeId,
+    ) -> Result<Metadata, PeerRejection> {
         let dir_ids = self.verify(peer, expected)?;
         if peer.moves.is_behind(&self.moves, peer.id) {
             return Err(PeerRejection::StaleCopy(peer.id));
@@ -147,7 +172,9 @@ impl Metadata {
         let is_needed = |id| id == self.id || !merged.roster.removed.contains(&id);
         merged.dir_ids = dir_ids.filtered(|id| self.is_founder(id) || is_needed(id.0));
         merged.moves = self.moves.merge(&peer.moves, is_needed);
-        merged.address_hints.retain(|&id, _| id != peer.id && !self.moves.is_behind(&peer.moves, id));
+        merged
+            .address_hints
+            .retain(|&id, _| id != peer.id && !self.moves.is_behind(&peer.moves, id));
         Ok(merged)
     }
 
@@ -156,10 +183,15 @@ impl Metadata {
         let committed = self.with_roster(&peer.roster).roster.committed_dir_ids();
         let own = self.identity().with_committed(&committed);
         let mut claim = Claim::new(peer.identity().with_committed(&committed));
-        claim.sender.history.dir_ids = own.relevant_dir_ids(&claim.sender, |id| self.is_founder(id));
+        claim.sender.history.dir_ids =
+            own.relevant_dir_ids(&claim.sender, |id| self.is_founder(id));
 
         own.verify(&claim, expected, &[]).map_err(|stranger| self.explain(stranger, peer))?;
-        Ok(own.history.dir_ids.merge(&claim.sender.history.dir_ids).expect("the histories are verified"))
+        Ok(own
+            .history
+            .dir_ids
+            .merge(&claim.sender.history.dir_ids)
+            .expect("the histories are verified"))
     }
 
     pub(crate) fn with_roster(&self, roster: &Roster) -> Metadata {
@@ -168,21 +200,34 @@ impl Metadata {
     }
 
     pub(super) fn encode(&self) -> String {
-        let fits_format_1 = self.lineage == bootstrap_lineage() && self.moves.is_empty() && self.address_hints.is_empty();
+        let fits_format_1 = self.lineage == bootstrap_lineage()
+            && self.moves.is_empty()
+            && self.address_hints.is_empty();
         let format = if fits_format_1 { FORMAT_1 } else { FORMAT_2 };
-        let lines = format!("{TITLE}{format}\n{}", serde_json::to_string(self).expect("metadata is valid JSON"));
+        let lines = format!(
+            "{TITLE}{format}\n{}",
+            serde_json::to_string(self).expect("metadata is valid JSON")
+        );
         format!("{lines}\n{}\n", checksum(&lines))
     }
 
     pub(super) fn decode(bytes: &[u8], path: &str) -> Result<Metadata, NodeError> {
         let corrupt = || NodeError::Corrupt(format!("{path} is invalid or has a wrong checksum"));
         let text = String::from_utf8_lossy(bytes);
-        let (lines, _) = text.trim_end().rsplit_once('\n').filter(|(lines, sum)| checksum(lines) == *sum).ok_or_else(corrupt)?;
-        match lines.strip_prefix(TITLE).and_then(|rest| rest.split_once('\n')).ok_or_else(corrupt)? {
+        let (lines, _) = text
+            .trim_end()
+            .rsplit_once('\n')
+            .filter(|(lines, sum)| checksum(lines) == *sum)
+            .ok_or_else(corrupt)?;
+        match lines
+            .strip_prefix(TITLE)
+            .and_then(|rest| rest.split_once('\n'))
+            .ok_or_else(corrupt)?
+        {
             (FORMAT_1 | FORMAT_2, json) => serde_json::from_str(json).map_err(|_| corrupt()),
-            (format, _) => {
-                Err(NodeError::Unsupported(format!("{path} has format {format}, but this release reads up to format {FORMAT_2}")))
-            }
+            (format, _) => Err(NodeError::Unsupported(format!(
+                "{path} has format {format}, but this release reads up to format {FORMAT_2}"
+            ))),
         }
     }
 
@@ -197,13 +242,22 @@ impl Metadata {
     }
 
     fn founder_list(&self) -> String {
-        self.founders.iter().map(|(id, address)| format!("{id}={address}")).collect::<Vec<_>>().join(",")
+        self.founders
+            .iter()
+            .map(|(id, address)| format!("{id}={address}"))
+            .collect::<Vec<_>>()
+            .join(",")
     }
 
     fn explain(&self, stranger: Stranger, peer: &Metadata) -> PeerRejection {
         match stranger {
-            _ if self.founders == peer.founders && self.lineage != peer.lineage => PeerRejection::OtherLineage,
-            Stranger::OtherCluster => PeerRejection::OtherCluster { theirs: peer.founder_list(), ours: self.founder_list() },
+            _ if self.founders == peer.founders && self.lineage != peer.lineage => {
+                PeerRejection::OtherLineage
+            }
+            Stranger::OtherCluster => PeerRejection::OtherCluster {
+                theirs: peer.founder_list(),
+                ours: self.founder_list(),
+            },
             Stranger::Diverged(mismatch) => PeerRejection::OtherDirectory(mismatch.member.0),
             Stranger::OtherMember(member) => PeerRejection::OtherMember(member.0),
             other => PeerRejection::Other(other),
@@ -211,7 +265,8 @@ impl Metadata {
     }
 }
 
-/// The lineage of every cluster until its first recovery. The id is not 0, which would match any other.
+/// The lineage of every cluster until its first recovery. The id is not 0, which would match any
+/// other.
 fn bootstrap_lineage() -> Lineage {
     Lineage::new(1)
 }
@@ -225,7 +280,8 @@ fn serialize_dir_ids<S: Serializer>(dir_ids: &DirIds, serializer: S) -> Result<S
 }
 
 fn deserialize_dir_ids<'de, D: Deserializer<'de>>(deserializer: D) -> Result<DirIds, D::Error> {
-    DirIds::parse(&String::deserialize(deserializer)?).ok_or_else(|| serde::de::Error::custom("invalid data directory ids"))
+    DirIds::parse(&String::deserialize(deserializer)?)
+        .ok_or_else(|| serde::de::Error::custom("invalid data directory ids"))
 }
 
 #[cfg(test)]
@@ -269,9 +325,13 @@ mod tests {
         let mut accepted = 0;
         for noisy in crate::tests::noise(file.trim_end().rsplit_once('\n').unwrap().0.as_bytes()) {
             let lines = String::from_utf8_lossy(&noisy);
-            if let Ok(peer) = Metadata::decode(format!("{lines}\n{}", checksum(&lines)).as_bytes(), "file") {
+            if let Ok(peer) =
+                Metadata::decode(format!("{lines}\n{}", checksum(&lines)).as_bytes(), "file")
+            {
                 peer.roster.configuration();
-                accepted += usize::from(!own.has_lost_data(&peer) && own.merge(&peer, NodeId(peer.id)).is_ok());
+                accepted += usize::from(
+                    !own.has_lost_data(&peer) && own.merge(&peer, NodeId(peer.id)).is_ok(),
+                );
             }
         }
         assert!(accepted > 0);
@@ -281,6 +341,9 @@ mod tests {
     fn later_format_is_not_reported_as_corruption() {
         let lines = "raft-node format 3\nanything";
         let file = format!("{lines}\n{}\n", checksum(lines));
-        assert!(matches!(Metadata::decode(file.as_bytes(), "file"), Err(NodeError::Unsupported(_))));
+        assert!(matches!(
+            Metadata::decode(file.as_bytes(), "file"),
+            Err(NodeError::Unsupported(_))
+        ));
     }
 }

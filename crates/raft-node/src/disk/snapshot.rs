@@ -1,4 +1,5 @@
-//! A snapshot file, as a sequence of [frames](crate::frame). No byte is used before its checksum is verified.
+//! A snapshot file, as a sequence of [frames](crate::frame). No byte is used before its checksum is
+//! verified.
 //!
 //! ```text
 //!   JSON: [cluster id, header] │ the user's data │ … │ an empty frame
@@ -61,11 +62,18 @@ impl SnapshotHeader {
 
 impl SnapshotFile {
     pub(super) fn open(disk: &Disk, name: &str, cluster: u64) -> Result<SnapshotFile, NodeError> {
-        let file = disk.open(name).map_err(disk_error(disk, DiskOperation::Open, name)).map_err(NodeError::disk)?;
+        let file = disk
+            .open(name)
+            .map_err(disk_error(disk, DiskOperation::Open, name))
+            .map_err(NodeError::disk)?;
         let mut data = FrameCursor { file: Arc::new(file), path: disk.describe(name), offset: 0 };
         match serde_json::from_slice::<(u64, SnapshotHeader)>(&data.read()?) {
-            Ok((owner, header)) if owner == cluster => Ok(SnapshotFile { header: Arc::new(header), data }),
-            _ => Err(NodeError::Corrupt(format!("{} is not a snapshot of this cluster", data.path))),
+            Ok((owner, header)) if owner == cluster => {
+                Ok(SnapshotFile { header: Arc::new(header), data })
+            }
+            _ => {
+                Err(NodeError::Corrupt(format!("{} is not a snapshot of this cluster", data.path)))
+            }
         }
     }
 
@@ -74,7 +82,10 @@ impl SnapshotFile {
     }
 
     pub(super) fn renamed(&self, path: String) -> SnapshotFile {
-        SnapshotFile { header: self.header.clone(), data: FrameCursor { path, ..self.data.clone() } }
+        SnapshotFile {
+            header: self.header.clone(),
+            data: FrameCursor { path, ..self.data.clone() },
+        }
     }
 }
 
@@ -106,11 +117,23 @@ impl Read for SnapshotReader {
 }
 
 impl SnapshotWriter {
-    pub(crate) fn create(disk: &Disk, name: &str, cluster: u64, header: SnapshotHeader) -> Result<SnapshotWriter, NodeError> {
-        let file = disk.create(name).map_err(disk_error(disk, DiskOperation::Create, name)).map_err(NodeError::disk)?;
+    pub(crate) fn create(
+        disk: &Disk,
+        name: &str,
+        cluster: u64,
+        header: SnapshotHeader,
+    ) -> Result<SnapshotWriter, NodeError> {
+        let file = disk
+            .create(name)
+            .map_err(disk_error(disk, DiskOperation::Create, name))
+            .map_err(NodeError::disk)?;
         let mut frames = FrameCursor { file: Arc::new(file), path: disk.describe(name), offset: 0 };
         frames.write(&serde_json::to_vec(&(cluster, &header)).expect("a header is valid JSON"))?;
-        Ok(SnapshotWriter { file: SnapshotFile { header: Arc::new(header), data: frames.clone() }, frames, synced: 0 })
+        Ok(SnapshotWriter {
+            file: SnapshotFile { header: Arc::new(header), data: frames.clone() },
+            frames,
+            synced: 0,
+        })
     }
 
     pub(crate) fn append(&mut self, data: &[u8]) -> Result<(), NodeError> {
@@ -148,10 +171,17 @@ impl FrameCursor {
     fn peek(&self) -> io::Result<Vec<u8>> {
         let read = |offset, bytes| {
             let mut buffer = vec![0; bytes];
-            if self.file.read_at(offset, &mut buffer)? == bytes { Ok(buffer) } else { Err(invalid("the file is truncated")) }
+            if self.file.read_at(offset, &mut buffer)? == bytes {
+                Ok(buffer)
+            } else {
+                Err(invalid("the file is truncated"))
+            }
         };
         let header = read(self.offset, HEADER_BYTES)?;
-        let payload = read(self.offset + HEADER_BYTES as u64, frame::payload_bytes(&header, CHUNK_BYTES_MAX)?)?;
+        let payload = read(
+            self.offset + HEADER_BYTES as u64,
+            frame::payload_bytes(&header, CHUNK_BYTES_MAX)?,
+        )?;
         frame::verify(&header, self.offset, &payload)?;
         Ok(payload)
     }
@@ -159,7 +189,9 @@ impl FrameCursor {
     fn write(&mut self, payload: &[u8]) -> Result<(), NodeError> {
         let mut buffer = Vec::with_capacity(HEADER_BYTES + payload.len());
         frame::put(&mut buffer, self.offset, |buffer| buffer.extend_from_slice(payload));
-        self.file.write_at(self.offset, &buffer).map_err(|error| self.error(DiskOperation::Write, error))?;
+        self.file
+            .write_at(self.offset, &buffer)
+            .map_err(|error| self.error(DiskOperation::Write, error))?;
         self.offset += buffer.len() as u64;
         Ok(())
     }
@@ -177,7 +209,11 @@ mod tests {
     fn noise_is_reported_as_corruption_or_changes_nothing() {
         let dir = tempfile::tempdir().unwrap();
         let disk = Disk::preview(dir.path());
-        let header = SnapshotHeader { term: 2, index: 9, roster: Roster::new([(1, "a:1".to_owned())].into()) };
+        let header = SnapshotHeader {
+            term: 2,
+            index: 9,
+            roster: Roster::new([(1, "a:1".to_owned())].into()),
+        };
         let mut writer = SnapshotWriter::create(&disk, "snapshot", 7, header).unwrap();
         writer.append(b"first").and_then(|()| writer.append(b"second")).unwrap();
         let file = writer.finish().unwrap().data.file;
@@ -193,7 +229,9 @@ mod tests {
             });
             match read {
                 Ok(data) => assert!(noisy.starts_with(&original) && data == b"firstsecond"),
-                Err(error) => assert!(noisy != original && matches!(error, NodeError::Corrupt(_)), "{error}"),
+                Err(error) => {
+                    assert!(noisy != original && matches!(error, NodeError::Corrupt(_)), "{error}")
+                }
             }
         }
     }

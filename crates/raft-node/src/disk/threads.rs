@@ -1,4 +1,5 @@
-//! One thread each to write the WAL, to read it, and to save snapshots. `runtime::disk_thread` batches the WAL's syncs.
+//! One thread each to write the WAL, to read it, and to save snapshots. `runtime::disk_thread`
+//! batches the WAL's syncs.
 
 use super::directory::{RECEIVED_SNAPSHOT, SAVED_SNAPSHOT};
 use super::{CHUNK_BYTES_MAX, Directory, SnapshotFile, SnapshotHeader, SnapshotWriter};
@@ -67,12 +68,19 @@ impl DiskQueues {
         Ok(DiskQueues {
             log: context.spawn("wal", threads, |context, commands| {
                 let mut worker = LogWorker { log, context };
-                write_log(&mut worker, commands).and_then(|()| worker.log.close()).map_err(NodeError::disk)
+                write_log(&mut worker, commands)
+                    .and_then(|()| worker.log.close())
+                    .map_err(NodeError::disk)
             })?,
             reads: context.spawn("reads", threads, move |context, fetches| {
                 fetches.iter().try_for_each(|fetch: Fetch| {
-                    let entries = reader.read(fetch.first, fetch.last, fetch.budget).map_err(NodeError::disk)?;
-                    context.report(LocalEvent::Input(Input::Fetched { reader: fetch.reader, entries }));
+                    let entries = reader
+                        .read(fetch.first, fetch.last, fetch.budget)
+                        .map_err(NodeError::disk)?;
+                    context.report(LocalEvent::Input(Input::Fetched {
+                        reader: fetch.reader,
+                        entries,
+                    }));
                     Ok(())
                 })
             })?,
@@ -92,12 +100,16 @@ impl Context {
     ) -> io::Result<Sender<C>> {
         let context = self.clone();
         let name = format!("raft-{}-{name}", self.shared.options.id);
-        let thread = DiskThread::start(name, self.shared.on_failure(NodeError::panicked), |commands| work(context, commands))?;
+        let thread =
+            DiskThread::start(name, self.shared.on_failure(NodeError::panicked), |commands| {
+                work(context, commands)
+            })?;
         threads.push(thread.handle);
         Ok(thread.commands)
     }
 
-    /// Abandons a snapshot that fails, because the log still has its entries. Its partial file would take the WAL's space.
+    /// Abandons a snapshot that fails, because the log still has its entries. Its partial file
+    /// would take the WAL's space.
     fn save(&self, captured: CapturedSnapshot) -> Result<(), NodeError> {
         let member = self.shared.options.id;
         let snapshot = captured.header.metadata();
@@ -124,32 +136,50 @@ impl Context {
     }
 
     /// Returns `None` if the member stops, or installs a newer snapshot.
-    fn write_snapshot(&self, CapturedSnapshot { header, data }: CapturedSnapshot) -> Result<Option<SnapshotFile>, NodeError> {
+    fn write_snapshot(
+        &self,
+        CapturedSnapshot { header, data }: CapturedSnapshot,
+    ) -> Result<Option<SnapshotFile>, NodeError> {
         // The user's code gets a thread without any file, which can be left behind.
         let (sender, chunks) = sync_channel(1);
         let shared = self.shared.clone();
-        let serializer = Builder::new().name(format!("raft-{}-serialize", shared.options.id)).spawn(move || {
-            let inner = BufWriter::with_capacity(CHUNK_BYTES_MAX, ChunkSender(sender));
-            let mut output = UntilStopped { inner, has_stopped: &shared.has_stopped };
-            data.write_to(&mut output).and_then(|()| output.flush())
-        });
+        let serializer =
+            Builder::new().name(format!("raft-{}-serialize", shared.options.id)).spawn(move || {
+                let inner = BufWriter::with_capacity(CHUNK_BYTES_MAX, ChunkSender(sender));
+                let mut output = UntilStopped { inner, has_stopped: &shared.has_stopped };
+                data.write_to(&mut output).and_then(|()| output.flush())
+            });
         let serializer = serializer.map_err(NodeError::thread)?;
 
         let Some(writer) = self.write_chunks(header, chunks)? else {
-            // Its next write fails. Until it returns, it may hold the state machine's files, which the program wants to reopen.
+            // Its next write fails. Until it returns, it may hold the state machine's files, which
+            // the program wants to reopen.
             wait_until(|| serializer.is_finished(), SERIALIZER_EXIT_TIMEOUT);
             return Ok(None);
         };
 
         let written = serializer.join().map_err(|_| NodeError::machine_panicked())?;
-        written.map_err(|error| NodeError::StateMachine(format!("cannot write a snapshot: {error}")))?;
+        written.map_err(|error| {
+            NodeError::StateMachine(format!("cannot write a snapshot: {error}"))
+        })?;
         writer.finish().map(Some)
     }
 
-    fn write_chunks(&self, header: SnapshotHeader, chunks: Receiver<Vec<u8>>) -> Result<Option<SnapshotWriter>, NodeError> {
+    fn write_chunks(
+        &self,
+        header: SnapshotHeader,
+        chunks: Receiver<Vec<u8>>,
+    ) -> Result<Option<SnapshotWriter>, NodeError> {
         let index = header.index;
-        let mut writer = SnapshotWriter::create(&self.directory.disk, SAVED_SNAPSHOT, self.shared.metadata().cluster(), header)?;
-        while !self.shared.has_stopped.load(Ordering::Relaxed) && self.shared.snapshot.load(Ordering::Relaxed) <= index {
+        let mut writer = SnapshotWriter::create(
+            &self.directory.disk,
+            SAVED_SNAPSHOT,
+            self.shared.metadata().cluster(),
+            header,
+        )?;
+        while !self.shared.has_stopped.load(Ordering::Relaxed)
+            && self.shared.snapshot.load(Ordering::Relaxed) <= index
+        {
             match chunks.recv_timeout(STOP_CHECK_INTERVAL) {
                 Ok(chunk) => writer.append(&chunk)?,
                 Err(RecvTimeoutError::Timeout) => {}
@@ -178,7 +208,10 @@ struct ChunkSender(SyncSender<Vec<u8>>);
 impl Write for ChunkSender {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
         let chunk = &data[..data.len().min(CHUNK_BYTES_MAX)];
-        self.0.send(chunk.to_vec()).map(|()| chunk.len()).map_err(|_| io::Error::other("the snapshot was abandoned"))
+        self.0
+            .send(chunk.to_vec())
+            .map(|()| chunk.len())
+            .map_err(|_| io::Error::other("the snapshot was abandoned"))
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -211,12 +244,15 @@ impl LogWriter for LogWorker {
     fn execute(&mut self, command: LogCommand) -> Result<(), DiskError> {
         match command {
             LogCommand::Persist(batch) => self.persist(&batch),
-            LogCommand::Compact { upto } => {
-                self.log.compact(upto, &DurablePosition::assume_durable(self.context.directory.snapshot_position()))
-            }
+            LogCommand::Compact { upto } => self.log.compact(
+                upto,
+                &DurablePosition::assume_durable(self.context.directory.snapshot_position()),
+            ),
             LogCommand::Install(received) => {
                 let position = received.file.header.position();
-                self.log.install_snapshot(position, || self.context.publish(RECEIVED_SNAPSHOT, &received.file))?;
+                self.log.install_snapshot(position, || {
+                    self.context.publish(RECEIVED_SNAPSHOT, &received.file)
+                })?;
                 self.context.report(LocalEvent::ToReplica(ToReplica::Installed(received.file)));
                 Ok(())
             }

@@ -1,7 +1,9 @@
-//! Keeps two initial members with empty directories apart while a third may have the cluster's data.
+//! Keeps two initial members with empty directories apart while a third may have the cluster's
+//! data.
 //!
-//! The check precedes the exchange of directory ids. A member that waits here has stored nothing about its peers, so it waits again
-//! after a restart, and stops with `DataLost` once the third member responds with its earlier directory.
+//! The check precedes the exchange of directory ids. A member that waits here has stored nothing
+//! about its peers, so it waits again after a restart, and stops with `DataLost` once the third
+//! member responds with its earlier directory.
 
 use super::{Transport, inquire};
 use crate::disk::Metadata;
@@ -11,11 +13,14 @@ use identity::FounderState;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-/// Fails if accepting `peer` would bootstrap a cluster beside another initial member that may have data.
+/// Fails if accepting `peer` would bootstrap a cluster beside another initial member that may have
+/// data.
 pub(super) async fn check(transport: &Arc<Transport>, peer: &Metadata) -> io::Result<()> {
     let options = &transport.shared.options;
     let own = transport.shared.metadata();
-    let is_bootstrap = own.is_empty_founder() && peer.is_empty_founder() && own.merge(peer, NodeId(peer.id)).is_ok();
+    let is_bootstrap = own.is_empty_founder()
+        && peer.is_empty_founder()
+        && own.merge(peer, NodeId(peer.id)).is_ok();
     if !is_bootstrap || options.force_bootstrap {
         return Ok(());
     }
@@ -29,13 +34,15 @@ pub(super) async fn check(transport: &Arc<Transport>, peer: &Metadata) -> io::Re
             continue;
         }
 
-        // A member with data either exposes this directory as wiped, or has only been quicker to bootstrap.
+        // A member with data either exposes this directory as wiped, or has only been quicker to
+        // bootstrap.
         let accepted = match response {
             Ok(theirs) => transport.accept(NodeId(id), theirs).await,
             Err(error) => Err(error),
         };
         if let Err(error) = accepted {
-            obstacles.push(format!("member {id} at {} ({error})", own.address(id).unwrap_or_default()));
+            obstacles
+                .push(format!("member {id} at {} ({error})", own.address(id).unwrap_or_default()));
         }
     }
 
@@ -43,8 +50,9 @@ pub(super) async fn check(transport: &Arc<Transport>, peer: &Metadata) -> io::Re
         return Ok(());
     }
     Err(invalid(format!(
-        "it is empty, like this member, so the bootstrap waits for {}, which may have the cluster's data; start, resume or reconnect \
-         that member; only if it has no data that you need, restart this one with the force_bootstrap option",
+        "it is empty, like this member, so the bootstrap waits for {}, which may have the \
+         cluster's data; start, resume or reconnect that member; only if it has no data that you \
+         need, restart this one with the force_bootstrap option",
         obstacles.join(" and ")
     )))
 }
@@ -55,7 +63,8 @@ fn classify(own: &Metadata, response: Result<&Metadata, &io::Error>) -> FounderS
         Ok(theirs) if theirs.is_empty_founder() => FounderState::Empty,
         Ok(_) => FounderState::HasData,
         Err(error) => match error.kind() {
-            // A proxy without a backend closes the connection, and another program responds with invalid data.
+            // A proxy without a backend closes the connection, and another program responds with
+            // invalid data.
             ErrorKind::ConnectionRefused
             | ErrorKind::ConnectionReset
             | ErrorKind::BrokenPipe

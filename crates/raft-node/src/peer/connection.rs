@@ -5,7 +5,8 @@
 //!   listener   "raft-node" │ version: u8 │ frame: Hello as JSON
 //! ```
 //!
-//! Unknown JSON fields are ignored, so a later release can announce extensions without a new version.
+//! Unknown JSON fields are ignored, so a later release can announce extensions without a new
+//! version.
 
 use super::security::{Security, Socket};
 use crate::Options;
@@ -88,10 +89,19 @@ impl Connection {
     ) -> Result<(Connection, Hello)> {
         let limit = network_timeout(options);
         let (host, port) = split_host_port(address)?;
-        let socket = timeout(limit, Resolver::system().connect_any(&[(host, port)], peer_socket::connect)).await??;
+        let socket =
+            timeout(limit, Resolver::system().connect_any(&[(host, port)], peer_socket::connect))
+                .await??;
 
-        let handshake =
-            async { Connection::greet(socket.peer_addr()?, security.connect(socket, host).await?, limit, request).await };
+        let handshake = async {
+            Connection::greet(
+                socket.peer_addr()?,
+                security.connect(socket, host).await?,
+                limit,
+                request,
+            )
+            .await
+        };
         timeout(limit, handshake).await?
     }
 
@@ -103,8 +113,11 @@ impl Connection {
     ) -> Result<(Connection, Request)> {
         let limit = network_timeout(options);
         peer_socket::configure(&socket);
-        timeout(limit, async { Connection::greet(socket.peer_addr()?, security.accept(socket).await?, limit, hello).await })
-            .await?
+        timeout(limit, async {
+            Connection::greet(socket.peer_addr()?, security.accept(socket).await?, limit, hello)
+                .await
+        })
+        .await?
     }
 
     async fn greet<T: DeserializeOwned>(
@@ -114,7 +127,8 @@ impl Connection {
         own: &impl Serialize,
     ) -> Result<(Connection, T)> {
         let (socket, writer) = tokio::io::split(socket);
-        let mut reader = Reader { socket, buffer: BytesMut::new(), silence_max, received_bytes: Arc::default() };
+        let mut reader =
+            Reader { socket, buffer: BytesMut::new(), silence_max, received_bytes: Arc::default() };
         let mut writer = Writer(writer);
 
         let json = serde_json::to_vec(own)?;
@@ -130,17 +144,22 @@ impl Connection {
             Some([VERSION, ..]) => reader.buffer.advance(MAGIC.len() + 1),
             Some([version, ..]) => {
                 return Err(invalid(format!(
-                    "it uses protocol version {version} instead of {VERSION}; upgrade the older member"
+                    "it uses protocol version {version} instead of {VERSION}; upgrade the older \
+                     member"
                 )));
             }
             _ => {
                 return Err(invalid(
-                    "it does not use raft-node's protocol; check the address, and that all members or none use TLS",
+                    "it does not use raft-node's protocol; check the address, and that all members \
+                     or none use TLS",
                 ));
             }
         }
         let theirs = serde_json::from_slice(&reader.frame(HANDSHAKE_BYTES_MAX).await?);
-        Ok((Connection { address, reader, writer }, theirs.map_err(|_| invalid("its handshake is malformed"))?))
+        Ok((
+            Connection { address, reader, writer },
+            theirs.map_err(|_| invalid("its handshake is malformed"))?,
+        ))
     }
 }
 
@@ -161,7 +180,12 @@ impl Reader {
         while self.buffer.len() < bytes {
             self.buffer.reserve(READ_BYTES);
             match timeout(self.silence_max, self.socket.read_buf(&mut self.buffer)).await?? {
-                0 => return Err(Error::new(ErrorKind::UnexpectedEof, "the peer closed the connection; see its journal")),
+                0 => {
+                    return Err(Error::new(
+                        ErrorKind::UnexpectedEof,
+                        "the peer closed the connection; see its journal",
+                    ));
+                }
                 count => self.received_bytes.fetch_add(count as u64, Ordering::Relaxed),
             };
         }

@@ -1,4 +1,5 @@
-//! Requests the metadata of other members once, without introducing this one. The peers therefore store nothing.
+//! Requests the metadata of other members once, without introducing this one. The peers therefore
+//! store nothing.
 
 use super::{Connection, Hello, Purpose, Request, Security};
 use crate::Options;
@@ -19,7 +20,12 @@ pub(crate) async fn inquire<'a>(
         let address = address.to_owned();
         inquiries.spawn(async move {
             let request = Request { to: id, purpose: Purpose::Inquire, caller: None };
-            (id, Connection::dial(&security, &options, &address, &request).await.map(|(_, hello)| hello))
+            (
+                id,
+                Connection::dial(&security, &options, &address, &request)
+                    .await
+                    .map(|(_, hello)| hello),
+            )
         });
     }
     inquiries.join_all().await.into_iter().collect()

@@ -25,7 +25,8 @@ use tokio::time::{sleep, timeout};
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(5);
 pub(crate) const REDIAL_DELAY_MAX: Duration = Duration::from_millis(250);
 const PING_INTERVAL: Duration = Duration::from_millis(500);
-/// Minimum silence before a link is closed, as in Go etcd. Its forwarded writes are then lost, and time out.
+/// Minimum silence before a link is closed, as in Go etcd. Its forwarded writes are then lost, and
+/// time out.
 const SILENCE_MIN: Duration = Duration::from_secs(5);
 const FRAME_BYTES_MAX: usize = 2 * COMMAND_BYTES_LIMIT;
 /// The size that each message counts in the inbox in addition to its bytes.
@@ -78,15 +79,24 @@ impl Link {
                     replacement = Some(accepted);
                 }
             }
-            delay = if opened_at.elapsed() > REDIAL_DELAY_MAX { Duration::ZERO } else { next_delay(delay) };
+            delay = if opened_at.elapsed() > REDIAL_DELAY_MAX {
+                Duration::ZERO
+            } else {
+                next_delay(delay)
+            };
         }
     }
 
-    async fn establish(&self, incoming: &mut Receiver<Incoming>, mut delay: Duration) -> (Connection, Box<Hello>) {
+    async fn establish(
+        &self,
+        incoming: &mut Receiver<Incoming>,
+        mut delay: Duration,
+    ) -> (Connection, Box<Hello>) {
         let mut is_reported_down = false;
         loop {
             if !delay.is_zero()
-                && let Ok(Some(Incoming::Link(connection, hello))) = timeout(delay, incoming.recv()).await
+                && let Ok(Some(Incoming::Link(connection, hello))) =
+                    timeout(delay, incoming.recv()).await
             {
                 return (connection, hello);
             }
@@ -116,7 +126,10 @@ impl Link {
         }
         if self.peer < self.transport.shared.id() {
             self.transport.dial(self.peer, Purpose::Invite).await?;
-            self.transport.shared.links.close(self.peer, "it is running, but has not connected to this member's address");
+            self.transport
+                .shared
+                .links
+                .close(self.peer, "it is running, but has not connected to this member's address");
             return Ok(None);
         }
 
@@ -128,26 +141,34 @@ impl Link {
 
     fn record_failure(&self, error: &io::Error) {
         let text = error.to_string();
-        if self.transport.shared.links.close(self.peer, &text) && error.kind() == ErrorKind::InvalidData {
+        if self.transport.shared.links.close(self.peer, &text)
+            && error.kind() == ErrorKind::InvalidData
+        {
             let event = Event::HandshakeFailed { peer: self.peer.to_string(), error: text };
-            self.transport.recorder.warn(event, &format!("rejected the process at the address of m{}: {error}", self.peer.0));
+            self.transport.recorder.warn(
+                event,
+                &format!("rejected the process at the address of m{}: {error}", self.peer.0),
+            );
         }
     }
 
     /// Reports a peer whose process has exited, so that its followers need no timeout.
     async fn report_if_down(&self) -> bool {
         let shared = &self.transport.shared;
-        let refuses = async { all_refuse(&self.current_addresses().await.unwrap_or_default()).await };
+        let refuses =
+            async { all_refuse(&self.current_addresses().await.unwrap_or_default()).await };
         let is_down = timeout(shared.options.election_timeout, refuses).await == Ok(true);
         if is_down {
             let text = format!("cannot connect to m{}: connection refused", self.peer.0);
             self.transport.recorder.warn(Event::PeerDown { peer: self.peer.to_string() }, &text);
-            self.transport.report(PeerEvent::Disconnected { peer: self.peer, cause: LinkLoss::Refused });
+            self.transport
+                .report(PeerEvent::Disconnected { peer: self.peer, cause: LinkLoss::Refused });
         }
         is_down
     }
 
-    /// The addresses of the peer's latest process. `None` if DNS fails, or the peer was never reached.
+    /// The addresses of the peer's latest process. `None` if DNS fails, or the peer was never
+    /// reached.
     async fn current_addresses(&self) -> Option<Vec<SocketAddr>> {
         let shared = &self.transport.shared;
         if let Some(address) = shared.links.current_address(self.peer) {
@@ -160,10 +181,19 @@ impl Link {
         Resolver::system().lookup(host, port).await.ok()
     }
 
-    async fn exchange(&self, Connection { reader, writer, .. }: Connection, hello: Box<Hello>) -> io::Result<Infallible> {
+    async fn exchange(
+        &self,
+        Connection { reader, writer, .. }: Connection,
+        hello: Box<Hello>,
+    ) -> io::Result<Infallible> {
         let process = hello.process;
-        let session = self.transport.shared.links.open(self.peer, process, reader.received_bytes.clone());
-        self.transport.report(PeerEvent::Connected { peer: self.peer, process, sends_reports: hello.sends_reports });
+        let session =
+            self.transport.shared.links.open(self.peer, process, reader.received_bytes.clone());
+        self.transport.report(PeerEvent::Connected {
+            peer: self.peer,
+            process,
+            sends_reports: hello.sends_reports,
+        });
         tokio::select! {
             biased;
             never = self.announce(&session) => Ok(never),
@@ -185,7 +215,12 @@ impl Link {
         }
     }
 
-    async fn read(&self, mut reader: Reader, session: &Session, dir_id: Option<DirId>) -> io::Result<Infallible> {
+    async fn read(
+        &self,
+        mut reader: Reader,
+        session: &Session,
+        dir_id: Option<DirId>,
+    ) -> io::Result<Infallible> {
         reader.silence_max = reader.silence_max.max(SILENCE_MIN);
         let mut fragments = Vec::new();
         let mut reassembled = None;
@@ -206,20 +241,34 @@ impl Link {
                     self.transport.report(PeerEvent::Ping { peer: self.peer, has_space, is_behind })
                 }
                 Frame::Acknowledged(_) => {}
-                Frame::Metadata(metadata) => self.transport.learn_update(self.peer, *metadata).await?,
+                Frame::Metadata(metadata) => {
+                    self.transport.learn_update(self.peer, *metadata).await?
+                }
                 Frame::Fragment { data, .. } if fragments.len() + data.len() > FRAME_BYTES_MAX => {
                     return Err(invalid("the peer sent an oversized message"));
                 }
                 Frame::Fragment { data, is_last } => {
                     fragments.extend_from_slice(&data);
-                    reassembled = is_last.then(|| std::mem::take(&mut fragments).into_boxed_slice().into());
+                    reassembled =
+                        is_last.then(|| std::mem::take(&mut fragments).into_boxed_slice().into());
                 }
                 Frame::Message(message) => {
                     if matches!(message.body, Body::Propose { .. }) {
                         session.on_peer_forwarded();
                     }
-                    let permit = self.transport.inbox.clone().acquire_many_owned(bytes).await.map_err(io::Error::other)?;
-                    self.transport.report(PeerEvent::Received { from: self.peer, dir_id, message, _permit: permit });
+                    let permit = self
+                        .transport
+                        .inbox
+                        .clone()
+                        .acquire_many_owned(bytes)
+                        .await
+                        .map_err(io::Error::other)?;
+                    self.transport.report(PeerEvent::Received {
+                        from: self.peer,
+                        dir_id,
+                        message,
+                        _permit: permit,
+                    });
                 }
             }
         }
@@ -227,7 +276,12 @@ impl Link {
 
     fn warn_of_outdated_peer(&self) {
         if !self.has_warned.swap(true, Ordering::Relaxed) {
-            tracing::warn!(member = self.transport.shared.options.id, peer = self.peer.0, "{}", outdated_peer::WARNING);
+            tracing::warn!(
+                member = self.transport.shared.options.id,
+                peer = self.peer.0,
+                "{}",
+                outdated_peer::WARNING
+            );
         }
     }
 

@@ -43,7 +43,8 @@ pub(crate) async fn serve(transport: Arc<Transport>, listeners: Vec<TcpListener>
                     }
                     oldest_first.push_back(greetings.spawn(greet(transport.clone(), socket, address.ip())));
 
-                    // A caller whose request has arrived must be read before later connections evict it.
+                    // A caller whose request has arrived must be read before later connections
+                    // evict it.
                     tokio::task::yield_now().await;
                 }
                 Err(error) => {
@@ -81,10 +82,28 @@ fn start_links(transport: &Arc<Transport>, links: &mut BTreeMap<NodeId, Sender<I
     }
 }
 
-async fn greet(transport: Arc<Transport>, socket: TcpStream, ip: IpAddr) -> Option<(Connection, Request)> {
+async fn greet(
+    transport: Arc<Transport>,
+    socket: TcpStream,
+    ip: IpAddr,
+) -> Option<(Connection, Request)> {
     // A probe sends nothing.
-    let Ok(Ok(1..)) = timeout(network_timeout(&transport.shared.options), socket.peek(&mut [0])).await else { return None };
-    recorded(&transport, ip, Connection::accept(&transport.security, &transport.shared.options, socket, &transport.hello()).await)
+    let Ok(Ok(1..)) =
+        timeout(network_timeout(&transport.shared.options), socket.peek(&mut [0])).await
+    else {
+        return None;
+    };
+    recorded(
+        &transport,
+        ip,
+        Connection::accept(
+            &transport.security,
+            &transport.shared.options,
+            socket,
+            &transport.hello(),
+        )
+        .await,
+    )
 }
 
 /// Records a rejection in the journal.
@@ -92,7 +111,10 @@ fn recorded<T>(transport: &Transport, ip: IpAddr, result: io::Result<T>) -> Opti
     match result {
         Err(error) if error.kind() == ErrorKind::InvalidData => {
             let text = format!("rejected a connection from {ip}: {error}");
-            transport.recorder.warn(Event::HandshakeFailed { peer: ip.to_string(), error: error.to_string() }, &text);
+            transport.recorder.warn(
+                Event::HandshakeFailed { peer: ip.to_string(), error: error.to_string() },
+                &text,
+            );
             None
         }
         result => result.ok(),
@@ -110,21 +132,29 @@ async fn handshake(
     let id = caller.metadata.id;
     let peer = NodeId(id);
     let own = shared.metadata();
-    // The caller may belong to a clone of this cluster. If it is right, the links learn that at the members' own addresses.
+    // The caller may belong to a clone of this cluster. If it is right, the links learn that at the
+    // members' own addresses.
     if own.has_lost_data(&caller.metadata) {
-        return Err(invalid(format!("it claims to be member {id}, and knows this member with another data directory")));
+        return Err(invalid(format!(
+            "it claims to be member {id}, and knows this member with another data directory"
+        )));
     }
     let merged = own.merge(&caller.metadata, peer).map_err(invalid)?;
     if to != own.id || id == own.id {
         return Err(invalid(format!("member {id} expects member {to} at this address")));
     }
 
-    // The caller may be newer than this member's roster, or may have moved. Its address is stored only once it is verified.
+    // The caller may be newer than this member's roster, or may have moved. Its address is stored
+    // only once it is verified.
     let known_address = own.address(id);
     let Some(address) = merged.address(id).or(known_address) else {
         return Err(invalid(format!("member {id} was removed from the cluster")));
     };
-    let not_the_member = || invalid(format!("it claims to be member {id}, but is not the process at {address}; stop the copy"));
+    let not_the_member = || {
+        invalid(format!(
+            "it claims to be member {id}, but is not the process at {address}; stop the copy"
+        ))
+    };
     match purpose {
         Purpose::Inquire => Ok(None),
         Purpose::Invite if known_address == Some(address) => Ok(Some((peer, Incoming::Invitation))),
@@ -135,7 +165,8 @@ async fn handshake(
             if !AddressProbeResult::Process(found.process).is_process(caller.process) {
                 return Err(not_the_member());
             }
-            Ok(matches!(purpose, Purpose::Link).then(|| (peer, Incoming::Link(connection, Box::new(caller)))))
+            Ok(matches!(purpose, Purpose::Link)
+                .then(|| (peer, Incoming::Link(connection, Box::new(caller)))))
         }
         Purpose::Snapshot { term, header } => {
             if shared.links.process(peer).map_err(io::Error::other)? != caller.process {

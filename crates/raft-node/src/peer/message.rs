@@ -39,7 +39,9 @@ pub(crate) enum Frame {
 
 pub(super) fn encode(buffer: &mut Vec<u8>, frame: &Frame) {
     match frame {
-        Frame::Ping { has_space, is_behind } => buffer.extend([PING, u8::from(*has_space), u8::from(*is_behind)]),
+        Frame::Ping { has_space, is_behind } => {
+            buffer.extend([PING, u8::from(*has_space), u8::from(*is_behind)])
+        }
         Frame::Metadata(metadata) => {
             buffer.push(METADATA);
             serde_json::to_writer(buffer, metadata).expect("metadata is valid JSON");
@@ -67,7 +69,9 @@ fn encode_message(buffer: &mut Vec<u8>, message: &Message) {
     match &message.body {
         Body::RequestPreVote { last } => put(1, &[last.epoch, last.index], &[]),
         Body::PreVote { granted } => put(2, &[u64::from(*granted)], &[]),
-        Body::RequestVote { last, transfer } => put(3, &[last.epoch, last.index, u64::from(*transfer)], &[]),
+        Body::RequestVote { last, transfer } => {
+            put(3, &[last.epoch, last.index, u64::from(*transfer)], &[])
+        }
         Body::Vote { granted } => put(4, &[u64::from(*granted)], &[]),
         Body::Append { previous, entries, commit } => {
             put(5, &[previous.epoch, previous.index, *commit], &[]);
@@ -107,10 +111,15 @@ pub(super) fn decode(mut payload: Bytes) -> io::Result<Frame> {
     let frame = match payload.try_get_u8() {
         Err(_) => None,
         Ok(PING) => match payload[..] {
-            [has_space, is_behind, ..] => Some(Frame::Ping { has_space: has_space != 0, is_behind: is_behind == 1 }),
+            [has_space, is_behind, ..] => {
+                Some(Frame::Ping { has_space: has_space != 0, is_behind: is_behind == 1 })
+            }
             _ => None,
         },
-        Ok(FRAGMENT) => payload.try_get_u8().ok().map(|flag| Frame::Fragment { data: payload, is_last: flag != 0 }),
+        Ok(FRAGMENT) => payload
+            .try_get_u8()
+            .ok()
+            .map(|flag| Frame::Fragment { data: payload, is_last: flag != 0 }),
         Ok(ACKNOWLEDGED) => Decoder(payload).position().map(Frame::Acknowledged),
         Ok(METADATA) => serde_json::from_slice(&payload).ok().map(Frame::Metadata),
         Ok(tag) => Decoder(payload).message(tag).map(Frame::Message),
@@ -132,7 +141,8 @@ impl Decoder {
                 let previous = self.position()?;
                 let commit = self.number()?;
                 let entries = self.list(|decoder, count| {
-                    let position = Position::new(decoder.number()?, previous.index.checked_add(count + 1)?);
+                    let position =
+                        Position::new(decoder.number()?, previous.index.checked_add(count + 1)?);
                     decoder.data().map(|(kind, data)| Entry { position, kind, data })
                 })?;
                 Body::Append { previous, entries, commit }
@@ -156,7 +166,8 @@ impl Decoder {
     }
 
     fn data(&mut self) -> Option<(EntryKind, Bytes)> {
-        let kind = *[EntryKind::Command, EntryKind::Configuration].get(usize::from(self.0.try_get_u8().ok()?))?;
+        let kind = *[EntryKind::Command, EntryKind::Configuration]
+            .get(usize::from(self.0.try_get_u8().ok()?))?;
         let length = self.0.try_get_u32().ok()? as usize;
         (length <= self.0.len()).then(|| (kind, self.0.split_to(length)))
     }
@@ -184,7 +195,8 @@ mod tests {
     fn frames_round_trip_and_noise_does_not_panic() {
         let last = Position::new(3, 7);
         let context = || Bytes::from("context");
-        let entry = |index, kind| Entry { position: Position::new(4, index), kind, data: context() };
+        let entry =
+            |index, kind| Entry { position: Position::new(4, index), kind, data: context() };
         let bodies = [
             Body::RequestPreVote { last },
             Body::PreVote { granted: true },
@@ -199,7 +211,12 @@ mod tests {
             Body::Refused { previous: 9, hint: last },
             Body::Heartbeat { commit: 6, context: context() },
             Body::HeartbeatAck { context: context() },
-            Body::Propose { proposals: vec![(EntryKind::Command, context()), (EntryKind::Configuration, Bytes::new())] },
+            Body::Propose {
+                proposals: vec![
+                    (EntryKind::Command, context()),
+                    (EntryKind::Configuration, Bytes::new()),
+                ],
+            },
             Body::ReadIndex { context: context() },
             Body::ReadIndexReady { context: context(), index: 6 },
             Body::TransferLeadership { to: NodeId(2) },
@@ -216,12 +233,16 @@ mod tests {
             assert_eq!(decode(encoded.clone().into()).unwrap(), *frame);
             encoded
         };
-        for frame in bodies.map(|body| Frame::Message(Message { term: 5, body })).iter().chain(&others) {
+        for frame in
+            bodies.map(|body| Frame::Message(Message { term: 5, body })).iter().chain(&others)
+        {
             let encoded = round_trip(frame);
             for length in 0..encoded.len() {
                 assert_ne!(decode(encoded[..length].to_vec().into()).ok().as_ref(), Some(frame));
             }
-            for decoded in crate::tests::noise(&encoded).filter_map(|noisy| decode(noisy.into()).ok()) {
+            for decoded in
+                crate::tests::noise(&encoded).filter_map(|noisy| decode(noisy.into()).ok())
+            {
                 round_trip(&decoded);
             }
         }

@@ -1,10 +1,11 @@
 //! The unsent frames of a link.
 //!
-//! A backlog of forwarded writes is sent in fragments, between which all other messages pass. Otherwise it would delay the
-//! acknowledgements until the leader steps down.
+//! A backlog of forwarded writes is sent in fragments, between which all other messages pass.
+//! Otherwise it would delay the acknowledgements until the leader steps down.
 //!
-//! A new commit index and its repeated acknowledgement would double the packets of a write. No caller waits for them unless the
-//! follower forwards writes, so they may wait briefly for the next frame.
+//! A new commit index and its repeated acknowledgement would double the packets of a write. No
+//! caller waits for them unless the follower forwards writes, so they may wait briefly for the next
+//! frame.
 
 use super::message::{self, Frame};
 use crate::frame;
@@ -13,8 +14,8 @@ use raft::{Body, Message};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// Maximum size of an outbox. It exceeds all admitted writes plus the appends in flight, so only a peer that has stopped
-/// reading loses messages.
+/// Maximum size of an outbox. It exceeds all admitted writes plus the appends in flight, so only a
+/// peer that has stopped reading loses messages.
 const BYTES_MAX: usize = 96 << 20;
 const FRAGMENT_BYTES_MAX: usize = 64 << 10;
 /// Time after a forwarded write in which its sender gets each commit index at once.
@@ -86,7 +87,9 @@ impl Outbox {
             Body::Append { entries, .. } if entries.is_empty() => {
                 self.peer_forwarded_at.is_some_and(|at| at.elapsed() < FORWARDING_PERIOD)
             }
-            Body::Appended { upto } => std::mem::replace(&mut self.acknowledged, (*term, *upto)) != (*term, *upto),
+            Body::Appended { upto } => {
+                std::mem::replace(&mut self.acknowledged, (*term, *upto)) != (*term, *upto)
+            }
             _ => true,
         }
     }
@@ -109,7 +112,10 @@ mod tests {
             outbox.may_wait()
         };
         let mut outbox = Outbox::default();
-        assert_eq!([1, 1, 2].map(|upto| may_wait(&mut outbox, Body::Appended { upto })), [false, true, false]);
+        assert_eq!(
+            [1, 1, 2].map(|upto| may_wait(&mut outbox, Body::Appended { upto })),
+            [false, true, false]
+        );
 
         let commit = || Body::Append { previous: Position::ZERO, entries: Vec::new(), commit: 1 };
         assert!(may_wait(&mut outbox, commit()));
@@ -121,7 +127,9 @@ mod tests {
     fn acknowledgement_passes_a_forwarded_write_that_is_partly_sent() {
         let frame = |body| Frame::Message(Message { term: 1, body });
         let mut outbox = Outbox::default();
-        outbox.push(&frame(Body::Propose { proposals: vec![(EntryKind::Command, vec![0; 1 << 20].into())] }));
+        outbox.push(&frame(Body::Propose {
+            proposals: vec![(EntryKind::Command, vec![0; 1 << 20].into())],
+        }));
         assert!(outbox.take(&mut Vec::new()));
 
         let mut expected = Vec::new();

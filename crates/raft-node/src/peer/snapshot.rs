@@ -1,10 +1,14 @@
 //! Streams a snapshot from file to file on a connection of its own, with one chunk in memory.
 //!
-//! An empty frame ends the data. The receiver responds with an empty frame once it has synced the file.
+//! An empty frame ends the data. The receiver responds with an empty frame once it has synced the
+//! file.
 
 use super::{Connection, PeerEvent, Purpose, Transport};
 use crate::NodeError;
-use crate::disk::{CHUNK_BYTES_MAX, RECEIVED_SNAPSHOT, ReceivedSnapshot, SnapshotFile, SnapshotHeader, SnapshotWriter};
+use crate::disk::{
+    CHUNK_BYTES_MAX, RECEIVED_SNAPSHOT, ReceivedSnapshot, SnapshotFile, SnapshotHeader,
+    SnapshotWriter,
+};
 use consensus::NodeId;
 use std::io;
 use std::sync::Arc;
@@ -30,9 +34,16 @@ pub(super) async fn send(transport: Arc<Transport>, to: NodeId, term: u64) {
 async fn stream(transport: &Arc<Transport>, to: NodeId, term: u64) -> io::Result<()> {
     let file = transport.on_disk(|transport| Ok(transport.directory.snapshot())).await?;
     let file = file.expect("the log is compacted only after a snapshot");
-    let (mut connection, _) = transport.dial(to, Purpose::Snapshot { term, header: SnapshotHeader::clone(&file.header) }).await?;
+    let (mut connection, _) = transport
+        .dial(to, Purpose::Snapshot { term, header: SnapshotHeader::clone(&file.header) })
+        .await?;
 
-    tracing::info!(member = transport.shared.options.id, to = to.0, index = file.header.index, "sending a snapshot");
+    tracing::info!(
+        member = transport.shared.options.id,
+        to = to.0,
+        index = file.header.index,
+        "sending a snapshot"
+    );
     let mut reader = file.reader();
     loop {
         let chunk;
@@ -56,7 +67,8 @@ pub(super) async fn receive(
     term: u64,
     header: SnapshotHeader,
 ) -> io::Result<()> {
-    let permit = transport.incoming_snapshot.clone().try_acquire_owned().map_err(io::Error::other)?;
+    let permit =
+        transport.incoming_snapshot.clone().try_acquire_owned().map_err(io::Error::other)?;
     match store(transport, &mut connection, from, header).await {
         Ok(file) => {
             let received = Box::new(ReceivedSnapshot { file, _permit: permit });
@@ -64,7 +76,11 @@ pub(super) async fn receive(
             connection.writer.frame(&[]).await
         }
         Err(error) => {
-            transport.on_disk(|transport| transport.directory.remove(RECEIVED_SNAPSHOT).map_err(NodeError::disk)).await?;
+            transport
+                .on_disk(|transport| {
+                    transport.directory.remove(RECEIVED_SNAPSHOT).map_err(NodeError::disk)
+                })
+                .await?;
             Err(error)
         }
     }
@@ -77,13 +93,15 @@ async fn store(
     header: SnapshotHeader,
 ) -> io::Result<SnapshotFile> {
     let cluster = transport.shared.metadata().cluster();
-    let create =
-        move |transport: &Transport| SnapshotWriter::create(&transport.directory.disk, RECEIVED_SNAPSHOT, cluster, header);
+    let create = move |transport: &Transport| {
+        SnapshotWriter::create(&transport.directory.disk, RECEIVED_SNAPSHOT, cluster, header)
+    };
     let mut writer = transport.on_disk(create).await?;
 
     connection.reader.silence_max = CHUNK_TIMEOUT;
     loop {
-        let chunk = while_connected(transport, from, connection.reader.frame(CHUNK_BYTES_MAX)).await?;
+        let chunk =
+            while_connected(transport, from, connection.reader.frame(CHUNK_BYTES_MAX)).await?;
         if chunk.is_empty() {
             return transport.on_disk(|_| writer.finish()).await;
         }
@@ -92,7 +110,11 @@ async fn store(
 }
 
 /// Ends `work` early if the peer is lost, so that a dead transfer does not block the next one.
-async fn while_connected<T>(transport: &Transport, peer: NodeId, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+async fn while_connected<T>(
+    transport: &Transport,
+    peer: NodeId,
+    work: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
     let mut work = std::pin::pin!(work);
     loop {
         match timeout(LINK_CHECK_INTERVAL, &mut work).await {

@@ -27,7 +27,9 @@ impl Transport {
 impl Survey {
     /// Returns a member with its response, or with `None` if it is unreachable.
     pub(crate) async fn next(&mut self) -> (u64, Option<Hello>) {
-        let Some(Ok((id, hello))) = self.inquiries.join_next().await else { return std::future::pending().await };
+        let Some(Ok((id, hello))) = self.inquiries.join_next().await else {
+            return std::future::pending().await;
+        };
         self.inquire(id, INTERVAL);
         (id, hello)
     }

@@ -59,14 +59,14 @@ impl EntryCache {
         while self.first <= index && self.pop() {}
     }
 
-    /// Evicts the oldest entries until at most `bytes_max` remain. Entries after `evictable_upto` stay, as they may exist nowhere
-    /// else.
+    /// Evicts the oldest entries until at most `bytes_max` remain. Entries after `evictable_upto`
+    /// stay, as they may exist nowhere else.
     pub(super) fn shrink(&mut self, bytes_max: usize, evictable_upto: u64) {
         while self.bytes > bytes_max && self.first <= evictable_upto && self.pop() {}
     }
 
-    /// Returns entries `first..=last`, limited to `budget` payload bytes but including at least the first. Returns `None` if
-    /// `first` has been evicted.
+    /// Returns entries `first..=last`, limited to `budget` payload bytes but including at least the
+    /// first. Returns `None` if `first` has been evicted.
     pub(super) fn slice(&self, first: u64, last: u64, budget: usize) -> Option<Vec<Entry>> {
         let skip = usize::try_from(first.checked_sub(self.first)?).ok()?;
         let mut remaining = budget;
@@ -100,7 +100,11 @@ mod tests {
     use proptest::prelude::*;
 
     fn entry(index: u64, bytes: usize) -> Entry {
-        Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::from(vec![0; bytes]) }
+        Entry {
+            position: Position::new(1, index),
+            kind: EntryKind::Command,
+            data: Bytes::from(vec![0; bytes]),
+        }
     }
 
     #[derive(Clone, Debug)]

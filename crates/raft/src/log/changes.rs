@@ -22,7 +22,9 @@ impl ConfChangeIndexes {
     pub(super) fn on_append(&mut self, after: u64, entries: &[Entry]) {
         self.unknown_upto = self.unknown_upto.min(after);
         self.known.retain(|&index| index <= after);
-        self.known.extend(entries.iter().filter(|entry| is_change(entry)).map(|entry| entry.position.index));
+        self.known.extend(
+            entries.iter().filter(|entry| is_change(entry)).map(|entry| entry.position.index),
+        );
     }
 
     pub(super) fn on_applied(&mut self, applied: u64) {
@@ -64,10 +66,16 @@ mod tests {
         let mut changes = ConfChangeIndexes::new(3);
         changes.on_append(3, &entries(4, ".c.c"));
         assert!(changes.may_have_change_in(2, 3), "recovered entries may be changes");
-        assert!(!changes.may_have_change_in(3, 4) && changes.may_have_change_in(3, 5), "appended entries are tracked exactly");
+        assert!(
+            !changes.may_have_change_in(3, 4) && changes.may_have_change_in(3, 5),
+            "appended entries are tracked exactly"
+        );
         assert!(!changes.may_have_change_in(5, 6) && changes.may_have_change_in(5, 7));
         changes.on_append(5, &entries(6, "c"));
-        assert!(changes.may_have_change_in(5, 6) && !changes.may_have_change_in(6, 9), "the suffix was truncated");
+        assert!(
+            changes.may_have_change_in(5, 6) && !changes.may_have_change_in(6, 9),
+            "the suffix was truncated"
+        );
         changes.on_applied(5);
         assert_eq!(changes.known, [6]);
         changes.on_append(1, &entries(2, "."));

@@ -1,14 +1,16 @@
 //! The term of each log entry, stored without the entries.
 //!
-//! Terms never decrease along a log, so they are run-length encoded: `1..=4 of term 1, 5..=9 of term 3`. This is all that
-//! elections and the append consistency check need, regardless of the log's length.
+//! Terms never decrease along a log, so they are run-length encoded:
+//! `1..=4 of term 1, 5..=9 of term 3`. This is all that elections and the append consistency check
+//! need, regardless of the log's length.
 
 use alloc::vec::Vec;
 use consensus::Position;
 
 /// The terms of all entries after `base`.
 ///
-/// Invariants: runs ascend in index and in term; the first begins at `base.index + 1`; none is empty; no term is below the base's.
+/// Invariants: runs ascend in index and in term; the first begins at `base.index + 1`; none is
+/// empty; no term is below the base's.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct TermHistory {
     base: Position,
@@ -18,14 +20,22 @@ pub(super) struct TermHistory {
 }
 
 impl TermHistory {
-    /// The history of a log that begins after `base` and ends at `last`. `runs` as in [`crate::Recovered::terms`].
+    /// The history of a log that begins after `base` and ends at `last`. `runs` as in
+    /// [`crate::Recovered::terms`].
     pub(super) fn new(base: Position, runs: Vec<(u64, u64)>, last: u64) -> TermHistory {
         assert!(last >= base.index, "last index {last} is before the log base {base}");
-        assert_eq!(runs.is_empty(), last == base.index, "term runs must be empty exactly when the log is empty");
+        assert_eq!(
+            runs.is_empty(),
+            last == base.index,
+            "term runs must be empty exactly when the log is empty"
+        );
         if let (Some(&(first, _)), Some(&(final_run, _))) = (runs.first(), runs.last()) {
             assert!(first == base.index + 1 && final_run <= last, "term runs are outside the log");
         }
-        assert!(runs.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1), "term runs are not ascending: {runs:?}");
+        assert!(
+            runs.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1),
+            "term runs are not ascending: {runs:?}"
+        );
         TermHistory { base, runs, last }
     }
 
@@ -56,20 +66,23 @@ impl TermHistory {
         self.term_at(index).map(|term| Position::new(term, index))
     }
 
-    /// Whether the log contains this entry. Two logs that share an entry are identical up to it (Log Matching, Raft §5.3).
+    /// Whether the log contains this entry. Two logs that share an entry are identical up to it
+    /// (Log Matching, Raft §5.3).
     pub(super) fn contains(&self, position: Position) -> bool {
         self.term_at(position.index) == Some(position.epoch)
     }
 
-    /// Returns the last entry at or before `index` whose term is at most `term`, or the base if there is none. This is the last
-    /// point at which the log can match one that has `term` at `index`, so probing skips a whole term at a time (end of §5.3). An
-    /// `index` before the base is returned unchanged with term 0, since its term is unknown.
+    /// Returns the last entry at or before `index` whose term is at most `term`, or the base if
+    /// there is none. This is the last point at which the log can match one that has `term` at
+    /// `index`, so probing skips a whole term at a time (end of §5.3). An `index` before the base
+    /// is returned unchanged with term 0, since its term is unknown.
     pub(super) fn find_conflict_by_term(&self, index: u64, term: u64) -> Position {
         if index < self.base.index {
             return Position::new(0, index);
         }
         let index = index.min(self.last);
-        let runs = self.runs.partition_point(|&(first, entry_term)| first <= index && entry_term <= term);
+        let runs =
+            self.runs.partition_point(|&(first, entry_term)| first <= index && entry_term <= term);
         match runs.checked_sub(1) {
             None => self.base,
             Some(run) => {
@@ -147,7 +160,9 @@ mod tests {
                 return Position::new(0, index);
             }
             let entries = (self.base.index + 1..=index.min(self.last())).rev();
-            let found = entries.map(|index| (index, self.term_at(index).unwrap())).find(|&(_, entry_term)| entry_term <= term);
+            let found = entries
+                .map(|index| (index, self.term_at(index).unwrap()))
+                .find(|&(_, entry_term)| entry_term <= term);
             found.map_or(self.base, |(index, entry_term)| Position::new(entry_term, index))
         }
     }
@@ -228,7 +243,11 @@ mod tests {
             ((12, 4), (4, 5)),
         ];
         for ((index, term), (entry_term, at)) in cases {
-            assert_eq!(history.find_conflict_by_term(index, term), Position::new(entry_term, at), "{index} of term {term}");
+            assert_eq!(
+                history.find_conflict_by_term(index, term),
+                Position::new(entry_term, at),
+                "{index} of term {term}"
+            );
         }
     }
 }

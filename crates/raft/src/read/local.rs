@@ -1,4 +1,5 @@
-//! This member's own reads, from their arrival until their read index is applied. They survive changes of role and leader.
+//! This member's own reads, from their arrival until their read index is applied. They survive
+//! changes of role and leader.
 
 use super::requests::{Confirmation, Leadership, ReadIndexRequests};
 use crate::Config;
@@ -22,14 +23,22 @@ pub(crate) struct LocalReads {
     confirmed: BTreeMap<u64, Vec<ReadId>>,
     /// Total number of reads, including those in a leader's rounds.
     count: usize,
-    /// Counter for contexts. It starts at a random value, so that contexts are not reused after a restart.
+    /// Counter for contexts. It starts at a random value, so that contexts are not reused after a
+    /// restart.
     attempts: u64,
 }
 
 impl LocalReads {
     pub(crate) fn new(member: NodeId, attempts: u64) -> LocalReads {
         let requests = ReadIndexRequests::default();
-        LocalReads { member, waiting: Vec::new(), requests, confirmed: BTreeMap::new(), count: 0, attempts }
+        LocalReads {
+            member,
+            waiting: Vec::new(),
+            requests,
+            confirmed: BTreeMap::new(),
+            count: 0,
+            attempts,
+        }
     }
 
     pub(crate) fn set_accepts_bound(&mut self, peer: NodeId, accepts: bool) {
@@ -49,12 +58,14 @@ impl LocalReads {
         !self.waiting.is_empty()
     }
 
-    /// Removes the waiting reads for a round or request. They count as pending, and must be confirmed or requeued.
+    /// Removes the waiting reads for a round or request. They count as pending, and must be
+    /// confirmed or requeued.
     pub(super) fn take_waiting(&mut self) -> Vec<ReadId> {
         mem::take(&mut self.waiting)
     }
 
-    /// Sets the recipient of requests. If it has changed, the reads in flight return to the front of the queue.
+    /// Sets the recipient of requests. If it has changed, the reads in flight return to the front
+    /// of the queue.
     pub(super) fn follow(&mut self, leadership: Option<Leadership>) {
         if let Some(reads) = self.requests.follow(leadership) {
             self.requeue(reads);
@@ -99,7 +110,8 @@ impl LocalReads {
     /// Removes and returns the reads whose index has been applied.
     pub(super) fn take_ready(&mut self, applied: u64) -> Vec<ReadId> {
         let mut ready = Vec::new();
-        while let Some(first) = self.confirmed.first_entry().filter(|first| *first.key() <= applied) {
+        while let Some(first) = self.confirmed.first_entry().filter(|first| *first.key() <= applied)
+        {
             ready.extend(first.remove());
         }
         self.count -= ready.len();

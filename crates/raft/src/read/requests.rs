@@ -1,7 +1,8 @@
 //! A follower's ReadIndex requests in flight, and the responses to their polls.
 //!
-//! Only the newest request is retried, because its response also serves the earlier ones. A retry [extends](retry_context) the
-//! context, so a response to any attempt is accepted, regardless of latency.
+//! Only the newest request is retried, because its response also serves the earlier ones. A retry
+//! [extends](retry_context) the context, so a response to any attempt is accepted, regardless of
+//! latency.
 
 use crate::Config;
 use alloc::format;
@@ -15,7 +16,8 @@ use core::time::Duration;
 pub(crate) const READ_INDEX_RETRY_HEARTBEATS: u32 = 5;
 /// Appended to the context in a response to a poll, which does not confirm the read by itself.
 const POLL_RESPONSE_SUFFIX: &[u8] = b"?";
-/// Response time of the leader below which a poll's messages cost more than the round trip that they save.
+/// Response time of the leader below which a poll's messages cost more than the round trip that
+/// they save.
 const NEAR_RESPONSE_TIME: Duration = Duration::from_micros(500);
 /// Time after such a response during which no poll is sent.
 const NEAR_PERIOD: Duration = Duration::from_secs(1);
@@ -74,7 +76,8 @@ impl ReadIndexRequests {
         now < self.leader_near_until
     }
 
-    /// Sets the recipient of requests. If it has changed, cancels those in flight and returns their reads.
+    /// Sets the recipient of requests. If it has changed, cancels those in flight and returns their
+    /// reads.
     pub(super) fn follow(&mut self, leadership: Option<Leadership>) -> Option<Vec<ReadId>> {
         if self.leadership == leadership {
             return None;
@@ -89,12 +92,25 @@ impl ReadIndexRequests {
     }
 
     pub(super) fn start(&mut self, now: Instant, context: Bytes, reads: Vec<ReadId>) {
-        self.in_flight.start(now, SentRequest { context, sent_at: now, reads, responders: SmallSet::new(), polled_index: None });
+        self.in_flight.start(
+            now,
+            SentRequest {
+                context,
+                sent_at: now,
+                reads,
+                responders: SmallSet::new(),
+                polled_index: None,
+            },
+        );
     }
 
     /// Returns the context of a retry, if one is due.
     pub(super) fn retry(&mut self, now: Instant, config: &Config) -> Option<Bytes> {
-        let newest = self.in_flight.rounds_mut().next_back().filter(|newest| newest.retry_at(config) <= now)?;
+        let newest = self
+            .in_flight
+            .rounds_mut()
+            .next_back()
+            .filter(|newest| newest.retry_at(config) <= now)?;
         newest.sent_at = now;
         Some(retry_context(&newest.context, now))
     }
@@ -106,10 +122,20 @@ impl ReadIndexRequests {
         start_at.min(newest.retry_at(config))
     }
 
-    /// Handles a response to a request or a poll. One with an unknown context is stale: its reads were served or resubmitted.
-    pub(super) fn on_response(&mut self, now: Instant, from: NodeId, context: &Bytes, index: u64) -> Option<Confirmation> {
-        let (older, request) =
-            self.in_flight.rounds_mut().enumerate().find(|(_, request)| context.starts_with(&request.context))?;
+    /// Handles a response to a request or a poll. One with an unknown context is stale: its reads
+    /// were served or resubmitted.
+    pub(super) fn on_response(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        context: &Bytes,
+        index: u64,
+    ) -> Option<Confirmation> {
+        let (older, request) = self
+            .in_flight
+            .rounds_mut()
+            .enumerate()
+            .find(|(_, request)| context.starts_with(&request.context))?;
         let is_poll_response = context[request.context.len()..].ends_with(POLL_RESPONSE_SUFFIX);
 
         // Members that do not lead respond to a poll with index 0.
@@ -129,17 +155,24 @@ impl ReadIndexRequests {
     }
 
     /// Finds the newest poll whose read index and responders `is_confirmed` accepts.
-    pub(super) fn find_polled(&self, is_confirmed: impl Fn(u64, &SmallSet<NodeId>) -> bool) -> Option<Confirmation> {
+    pub(super) fn find_polled(
+        &self,
+        is_confirmed: impl Fn(u64, &SmallSet<NodeId>) -> bool,
+    ) -> Option<Confirmation> {
         let confirmations = self.in_flight.rounds().enumerate().filter_map(|(older, request)| {
             let index = request.polled_index?;
-            is_confirmed(index, &request.responders).then_some(Confirmation { requests: older + 1, index })
+            is_confirmed(index, &request.responders)
+                .then_some(Confirmation { requests: older + 1, index })
         });
         confirmations.last()
     }
 
     /// Removes up to `count` requests, and returns their reads in order of arrival.
     pub(super) fn take_oldest(&mut self, count: usize) -> Vec<ReadId> {
-        iter::from_fn(|| self.in_flight.pop_if(|_| true)).take(count).flat_map(|request| request.reads).collect()
+        iter::from_fn(|| self.in_flight.pop_if(|_| true))
+            .take(count)
+            .flat_map(|request| request.reads)
+            .collect()
     }
 }
 
@@ -151,8 +184,9 @@ impl SentRequest {
 
 /// The context with which the request `context` is retried at `now`.
 ///
-/// No context may be sent twice. A Go leader uses it for its heartbeats, so a late response to the first attempt's heartbeat
-/// would confirm the retry, and every read that the leader has queued before it (etcd issue 20418).
+/// No context may be sent twice. A Go leader uses it for its heartbeats, so a late response to the
+/// first attempt's heartbeat would confirm the retry, and every read that the leader has queued
+/// before it (etcd issue 20418).
 pub(crate) fn retry_context(context: &[u8], now: Instant) -> Bytes {
     [context, format!("@{}", now.as_nanos()).as_bytes()].concat().into()
 }

@@ -71,17 +71,25 @@ impl ReadIndexRounds {
         self.in_flight.start(now, ReadIndexRound { context, acks: SmallSet::new(), batch });
     }
 
-    /// Records a heartbeat response for its round and the earlier ones. Returns true if that round is in flight.
+    /// Records a heartbeat response for its round and the earlier ones. Returns true if that round
+    /// is in flight.
     pub(super) fn on_ack(&mut self, from: NodeId, context: &Bytes) -> bool {
-        let Some(older) = self.in_flight.rounds().position(|round| round.context == *context) else { return false };
+        let Some(older) = self.in_flight.rounds().position(|round| round.context == *context)
+        else {
+            return false;
+        };
         for round in self.in_flight.rounds_mut().take(older + 1) {
             round.acks.insert(from);
         }
         true
     }
 
-    /// Completes the oldest round if `is_confirmed` accepts the followers that have acknowledged it.
-    pub(super) fn pop_confirmed(&mut self, is_confirmed: impl FnOnce(&SmallSet<NodeId>) -> bool) -> Option<ReadBatch> {
+    /// Completes the oldest round if `is_confirmed` accepts the followers that have acknowledged
+    /// it.
+    pub(super) fn pop_confirmed(
+        &mut self,
+        is_confirmed: impl FnOnce(&SmallSet<NodeId>) -> bool,
+    ) -> Option<ReadBatch> {
         self.in_flight.pop_if(|round| is_confirmed(&round.acks)).map(|round| round.batch)
     }
 
@@ -97,8 +105,8 @@ impl ReadIndexRounds {
     }
 
     pub(crate) fn on_heartbeat_sent(&mut self, context: &Bytes, now: Instant, retention: Duration) {
-        // A round repeats its context until it completes, and a response could be to any of these heartbeats. So the first send
-        // time stays, however old it is (thesis §6.4.1).
+        // A round repeats its context until it completes, and a response could be to any of these
+        // heartbeats. So the first send time stays, however old it is (thesis §6.4.1).
         if self.heartbeats.back().is_some_and(|(latest, _)| latest == context) {
             return;
         }

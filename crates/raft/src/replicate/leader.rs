@@ -33,7 +33,11 @@ pub(super) enum ReplicationAction {
 
 impl Replication {
     /// Starts probing `followers` at `last`, the end of the leader's log.
-    pub(crate) fn new(followers: impl Iterator<Item = NodeId>, last: u64, heartbeat_at: Instant) -> Replication {
+    pub(crate) fn new(
+        followers: impl Iterator<Item = NodeId>,
+        last: u64,
+        heartbeat_at: Instant,
+    ) -> Replication {
         let progress = followers.map(|id| (id, Progress::new(last))).collect();
         Replication { progress, heartbeat_at, uncommitted: VecDeque::new(), uncommitted_bytes: 0 }
     }
@@ -66,14 +70,20 @@ impl Replication {
     }
 
     /// Returns `None` if `to` is not a follower, or replication to it is paused.
-    pub(super) fn next_action(&self, to: NodeId, log: &Log, config: &Config) -> Option<ReplicationAction> {
+    pub(super) fn next_action(
+        &self,
+        to: NodeId,
+        log: &Log,
+        config: &Config,
+    ) -> Option<ReplicationAction> {
         let progress = self.follower(to).filter(|progress| !progress.is_paused())?;
         let next = progress.next();
         let last = log.last().index;
         if log.term_at(next - 1).is_none() {
             return Some(ReplicationAction::Snapshot);
         }
-        if next > last || progress.is_full(config.inflight_messages_max, config.inflight_bytes_max) {
+        if next > last || progress.is_full(config.inflight_messages_max, config.inflight_bytes_max)
+        {
             return Some(ReplicationAction::Append(Vec::new()));
         }
 
@@ -81,20 +91,33 @@ impl Replication {
             Some(entries) => Some(ReplicationAction::Append(entries)),
             None => {
                 // Read ahead a full window, so that disk latency does not limit throughput.
-                let budget = progress.send_budget(config.message_bytes_max, config.inflight_bytes_max);
+                let budget =
+                    progress.send_budget(config.message_bytes_max, config.inflight_bytes_max);
                 Some(ReplicationAction::Fetch { first: next, budget })
             }
         }
     }
 
     /// Builds the append that carries a follower's next `entries`, and records it as sent.
-    pub(super) fn prepare_append(&mut self, to: NodeId, entries: Vec<Entry>, log: &Log, now: Instant) -> Option<Body> {
+    pub(super) fn prepare_append(
+        &mut self,
+        to: NodeId,
+        entries: Vec<Entry>,
+        log: &Log,
+        now: Instant,
+    ) -> Option<Body> {
         let progress = self.follower_mut(to)?;
-        // The preceding entry may have been compacted during the fetch. Nothing is sent in that case.
+        // The preceding entry may have been compacted during the fetch. Nothing is sent in that
+        // case.
         let previous = log.position(progress.next() - 1)?;
         let commit = log.committed();
 
-        progress.on_sent(entries.len() as u64, entries.iter().map(|entry| entry.data.len()).sum(), commit, now);
+        progress.on_sent(
+            entries.len() as u64,
+            entries.iter().map(|entry| entry.data.len()).sum(),
+            commit,
+            now,
+        );
         // An append that only announces the commit index is not repeated if it is lost.
         if progress.matched() < log.last().index {
             progress.expect_response(RequestKind::Append, now);
@@ -103,9 +126,15 @@ impl Replication {
     }
 
     /// Builds a heartbeat for each follower, and records them as sent.
-    pub(super) fn prepare_heartbeats(&mut self, context: &Bytes, committed: u64, now: Instant) -> Vec<(NodeId, Body)> {
+    pub(super) fn prepare_heartbeats(
+        &mut self,
+        context: &Bytes,
+        committed: u64,
+        now: Instant,
+    ) -> Vec<(NodeId, Body)> {
         let heartbeats = self.progress.iter_mut().map(|(&to, progress)| {
-            // Cap the commit index at the match index: the follower's later entries may be from another leader (§5.3).
+            // Cap the commit index at the match index: the follower's later entries may be from
+            // another leader (§5.3).
             let commit = committed.min(progress.matched());
             progress.on_commit_sent(commit);
             progress.expect_response(RequestKind::Heartbeat, now);

@@ -1,4 +1,5 @@
-//! Per-peer replication state that outlasts a term: connections and snapshot transfers continue when the leader changes.
+//! Per-peer replication state that outlasts a term: connections and snapshot transfers continue
+//! when the leader changes.
 
 use consensus::{Instant, NodeId, SmallMap, SmallSet};
 
@@ -26,7 +27,8 @@ struct SnapshotLogPin {
 impl Peers {
     /// Records the incarnation of a new connection. Returns true if the peer may have restarted.
     pub(crate) fn on_connected(&mut self, peer: NodeId, incarnation: u64) -> bool {
-        // Incarnation 0 is unknown. The first known incarnation may follow a restart, so treat it as one.
+        // Incarnation 0 is unknown. The first known incarnation may follow a restart, so treat it
+        // as one.
         incarnation != 0 && self.incarnations.insert(peer, incarnation) != Some(incarnation)
     }
 

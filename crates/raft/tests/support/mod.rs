@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus, Entry, EntryKind, Fetch, HardState, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist,
-    Position, ReadId, Role, Snapshot,
+    Configuration, Consensus, Entry, EntryKind, Fetch, HardState, Input, Instant, LinkKind,
+    LinkLoss, NodeId, Output, Persist, Position, ReadId, Role, Snapshot,
 };
 use raft::{Body, Config, Decision, Joint, Message, Raft, Recovered};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -29,7 +29,8 @@ impl Disk {
             data: Bytes::new(),
         };
         let log: Vec<Entry> = terms.iter().enumerate().map(entry).collect();
-        let hard_state = HardState { epoch: terms.last().copied().unwrap_or(0), ..HardState::default() };
+        let hard_state =
+            HardState { epoch: terms.last().copied().unwrap_or(0), ..HardState::default() };
         Disk { hard_state, log, ..Disk::default() }
     }
 
@@ -121,7 +122,8 @@ impl Members {
     }
 
     pub fn joint(&self) -> Option<Joint> {
-        (!self.old.is_empty()).then(|| Joint::new(self.old.clone(), self.new.clone()).ended_by("end".into()))
+        (!self.old.is_empty())
+            .then(|| Joint::new(self.old.clone(), self.new.clone()).ended_by("end".into()))
     }
 
     /// The configuration to pass in `Recovered`.
@@ -134,7 +136,8 @@ impl Members {
     }
 
     pub fn is_quorum(&self, predicate: impl Fn(NodeId) -> bool) -> bool {
-        self.new.is_quorum(&predicate) && (self.old.is_empty() || Configuration::of(self.old.clone()).is_quorum(&predicate))
+        self.new.is_quorum(&predicate)
+            && (self.old.is_empty() || Configuration::of(self.old.clone()).is_quorum(&predicate))
     }
 }
 
@@ -182,7 +185,11 @@ pub fn at(term: u64, index: u64) -> Position {
 }
 
 pub fn entry(term: u64, index: u64, data: &str) -> Entry {
-    Entry { position: at(term, index), kind: EntryKind::Command, data: Bytes::copy_from_slice(data.as_bytes()) }
+    Entry {
+        position: at(term, index),
+        kind: EntryKind::Command,
+        data: Bytes::copy_from_slice(data.as_bytes()),
+    }
 }
 
 pub fn millis(count: u64) -> Duration {
@@ -198,7 +205,11 @@ pub struct SingleMember {
 
 impl SingleMember {
     pub fn new(config: Config, recovered: Recovered) -> SingleMember {
-        SingleMember { raft: Raft::new(config, recovered, 1, Instant::ZERO), now: Instant::ZERO, out: Vec::new() }
+        SingleMember {
+            raft: Raft::new(config, recovered, 1, Instant::ZERO),
+            now: Instant::ZERO,
+            out: Vec::new(),
+        }
     }
 
     /// Member 1 of 1..=3, whose log has these terms.
@@ -223,8 +234,9 @@ impl SingleMember {
 
     /// Completes the last step's writes, and keeps the outputs of both steps.
     pub fn sync(&mut self) -> &[Out] {
-        let tickets =
-            self.out.iter().filter_map(|out| if let Output::Persist(persist) = out { Some(persist.ticket) } else { None });
+        let tickets = self.out.iter().filter_map(|out| {
+            if let Output::Persist(persist) = out { Some(persist.ticket) } else { None }
+        });
         if let Some(ticket) = tickets.last() {
             let mut out = std::mem::take(&mut self.out);
             self.raft.step(self.now, Input::Persisted { ticket }, &mut out);
@@ -246,14 +258,23 @@ impl SingleMember {
     pub fn decisions(&self) -> Vec<String> {
         self.out
             .iter()
-            .filter_map(|out| if let Output::Explain(decision) = out { Some(decision.to_string()) } else { None })
+            .filter_map(|out| {
+                if let Output::Explain(decision) = out { Some(decision.to_string()) } else { None }
+            })
             .collect()
     }
 
     /// Elects this member in the next term by granting all its vote requests.
     pub fn elect(&mut self) -> &mut SingleMember {
         self.time_out();
-        let others: Vec<NodeId> = self.raft.configuration().voters.iter().copied().filter(|&it| it != self.raft.id()).collect();
+        let others: Vec<NodeId> = self
+            .raft
+            .configuration()
+            .voters
+            .iter()
+            .copied()
+            .filter(|&it| it != self.raft.id())
+            .collect();
         for &other in &others {
             if self.raft.role() == Role::PreCandidate {
                 self.receive(other.0, self.raft.term() + 1, Body::PreVote { granted: true });
@@ -292,7 +313,10 @@ impl Cluster {
         let configuration = Configuration::of((1..=disks.len() as u64).map(NodeId));
         let mut cluster = Cluster {
             now: Instant::ZERO,
-            changes: BTreeMap::from([(0, Members { new: configuration.clone(), old: BTreeSet::new() })]),
+            changes: BTreeMap::from([(
+                0,
+                Members { new: configuration.clone(), old: BTreeSet::new() },
+            )]),
             members: BTreeMap::new(),
             wire: VecDeque::new(),
             blocked_links: BTreeSet::new(),
@@ -385,13 +409,20 @@ impl Cluster {
                     Output::Apply { entries } => {
                         let position = entries.last().unwrap().position;
                         let mut more = Vec::new();
-                        for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Configuration) {
+                        for entry in
+                            entries.iter().filter(|entry| entry.kind == EntryKind::Configuration)
+                        {
                             let index = entry.position.index;
-                            let mut members = self.changes.range(..index).next_back().unwrap().1.clone();
+                            let mut members =
+                                self.changes.range(..index).next_back().unwrap().1.clone();
                             members.change(&entry.data);
                             match members.joint() {
-                                Some(joint) => member.raft.reconfigure_jointly(now, joint, &mut more),
-                                None => member.raft.reconfigure(now, members.new.clone(), &mut more),
+                                Some(joint) => {
+                                    member.raft.reconfigure_jointly(now, joint, &mut more)
+                                }
+                                None => {
+                                    member.raft.reconfigure(now, members.new.clone(), &mut more)
+                                }
                             }
                             self.changes.insert(index, members);
                         }
@@ -408,19 +439,26 @@ impl Cluster {
                         let mut entries = Vec::new();
                         for entry in &member.disk.log {
                             let fits = entries.is_empty() || entry.data.len() <= remaining;
-                            if entry.position.index >= first && entry.position.index <= last && fits {
+                            if entry.position.index >= first && entry.position.index <= last && fits
+                            {
                                 remaining = remaining.saturating_sub(entry.data.len());
                                 entries.push(entry.clone());
                             }
                         }
                         inputs.push_back(Input::Fetched { reader, entries });
                     }
-                    Output::SendSnapshot { to: peer, message } => member.snapshots.push((peer, message)),
+                    Output::SendSnapshot { to: peer, message } => {
+                        member.snapshots.push((peer, message))
+                    }
                     Output::InstallSnapshot { snapshot, .. } => member.installs.push(snapshot),
-                    Output::SideMessageReceived { from, note } => member.side_messages.push((from, note)),
+                    Output::SideMessageReceived { from, note } => {
+                        member.side_messages.push((from, note))
+                    }
                     Output::ChangeRole { epoch, role } => member.roles.push((epoch, role)),
                     Output::Explain(decision) => member.decisions.push(decision),
-                    Output::Connect { .. } | Output::Disconnect { .. } => unreachable!("Raft does not manage links"),
+                    Output::Connect { .. } | Output::Disconnect { .. } => {
+                        unreachable!("Raft does not manage links")
+                    }
                 }
             }
         }
@@ -443,7 +481,10 @@ impl Cluster {
     pub fn settle(&mut self) {
         for _ in 0..100_000 {
             let Some((from, to, message)) = self.wire.pop_front() else { return };
-            if !self.blocked_links.contains(&(from, to)) && !self.down.contains(&from) && !(self.drops)(from, &message.body) {
+            if !self.blocked_links.contains(&(from, to))
+                && !self.down.contains(&from)
+                && !(self.drops)(from, &message.body)
+            {
                 self.step(to.0, Input::Receive { from, message });
             }
         }
@@ -455,7 +496,10 @@ impl Cluster {
         let end = self.now + duration;
         loop {
             let up = self.members.iter().filter(|(id, _)| !self.down.contains(id));
-            let Some((deadline, next)) = up.map(|(&id, member)| (member.raft.deadline(), id)).min() else { break };
+            let Some((deadline, next)) = up.map(|(&id, member)| (member.raft.deadline(), id)).min()
+            else {
+                break;
+            };
             if deadline > end {
                 break;
             }
@@ -490,7 +534,10 @@ impl Cluster {
     }
 
     pub fn propose(&mut self, number: u64, data: &str) {
-        self.step(number, Input::Propose { commands: vec![Bytes::copy_from_slice(data.as_bytes())] });
+        self.step(
+            number,
+            Input::Propose { commands: vec![Bytes::copy_from_slice(data.as_bytes())] },
+        );
     }
 
     /// Proposes a membership change.
@@ -514,7 +561,8 @@ impl Cluster {
     }
 
     pub fn isolate(&mut self, number: u64) {
-        let others: Vec<u64> = self.members.keys().map(|id| id.0).filter(|&it| it != number).collect();
+        let others: Vec<u64> =
+            self.members.keys().map(|id| id.0).filter(|&it| it != number).collect();
         for other in others {
             self.partition(number, other);
         }
@@ -527,9 +575,14 @@ impl Cluster {
     /// Simulates `kill -9`: peers see their connections refused.
     pub fn kill(&mut self, number: u64) {
         self.down.insert(id(number));
-        let others: Vec<u64> = self.members.keys().map(|id| id.0).filter(|&it| it != number).collect();
+        let others: Vec<u64> =
+            self.members.keys().map(|id| id.0).filter(|&it| it != number).collect();
         for other in others {
-            let input = Input::Disconnected { peer: id(number), link: LinkKind::Peer, cause: LinkLoss::Refused };
+            let input = Input::Disconnected {
+                peer: id(number),
+                link: LinkKind::Peer,
+                cause: LinkLoss::Refused,
+            };
             self.step(other, input);
         }
     }
@@ -540,6 +593,10 @@ impl Cluster {
 
     pub fn data(&self, number: u64) -> Vec<String> {
         let applied = &self.members[&id(number)].applied;
-        applied.iter().filter(|it| !it.data.is_empty()).map(|it| String::from_utf8_lossy(&it.data).into_owned()).collect()
+        applied
+            .iter()
+            .filter(|it| !it.data.is_empty())
+            .map(|it| String::from_utf8_lossy(&it.data).into_owned())
+            .collect()
     }
 }

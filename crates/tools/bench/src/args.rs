@@ -102,13 +102,16 @@ pub struct ZooKeeperBenchArgs {
     /// Total number of requests
     #[arg(long, default_value_t = 500_000)]
     pub(crate) total: u64,
-    /// Number of unmeasured requests to send first, about 1000 at a time, so that a JVM compiles its code. Not for `create`
+    /// Number of unmeasured requests to send first, about 1000 at a time, so that a JVM compiles
+    /// its code. Not for `create`
     #[arg(long, default_value_t = 0)]
     pub(crate) warm_up: u64,
-    /// Also report the latency of a separate client that sends one setData at a time during the workload
+    /// Also report the latency of a separate client that sends one setData at a time during the
+    /// workload
     #[arg(long)]
     pub(crate) writer: bool,
-    /// Fill half of each measured write's value with random bytes, so that it compresses to about half its size
+    /// Fill half of each measured write's value with random bytes, so that it compresses to about
+    /// half its size
     #[arg(long)]
     pub(crate) random_values: bool,
     /// Data size per znode, in bytes
@@ -125,7 +128,8 @@ pub struct ZooKeeperBenchArgs {
 
 #[derive(Args, Clone, Debug)]
 pub struct FailoverArgs {
-    /// Server implementation to start [default: quorate]. With --hosts, a comma-separated list [default: all]
+    /// Server implementation to start [default: quorate]. With --hosts, a comma-separated list
+    /// [default: all]
     #[arg(long, value_delimiter = ',')]
     pub(crate) peer: Vec<FailoverServerKind>,
     /// Path of a different server binary to benchmark
@@ -186,14 +190,16 @@ impl FailoverServerKind {
 }
 
 /// The error for `--threads` with Go etcd or Java ZooKeeper.
-pub(crate) const THREADS_NEED_QUORATE: &str = "--threads applies only to Quorate; omit it, or use --peer quorate";
+pub(crate) const THREADS_NEED_QUORATE: &str =
+    "--threads applies only to Quorate; omit it, or use --peer quorate";
 
 /// The error for user options with a cluster that the benchmark starts.
-pub(crate) const USER_NEEDS_ENDPOINTS: &str = "--user and --password apply only to a running cluster; add --endpoints";
+pub(crate) const USER_NEEDS_ENDPOINTS: &str =
+    "--user and --password apply only to a running cluster; add --endpoints";
 
 /// The error for certificate options with a cluster that the benchmark starts.
-pub(crate) const TLS_NEEDS_ENDPOINTS: &str =
-    "certificate options apply only to a running cluster; add --endpoints, or use only --tls to generate certificates";
+pub(crate) const TLS_NEEDS_ENDPOINTS: &str = "certificate options apply only to a running cluster; add --endpoints, or use only --tls to \
+     generate certificates";
 
 /// The spelling of a value on the command line.
 pub(crate) fn value_name(value: &impl ValueEnum) -> String {

@@ -14,15 +14,16 @@ const CGROUP_V2_ROOT: &str = "/sys/fs/cgroup";
 /// A failure to limit a server's disk.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "cannot limit the disk: {path}: {cause}; --cloud-disk needs root, the blkio or io controller of cgroups, and a --dir on a \
-     block device"
+    "cannot limit the disk: {path}: {cause}; --cloud-disk needs root, the blkio or io controller \
+     of cgroups, and a --dir on a block device"
 )]
 pub(crate) struct CloudDiskError {
     path: PathBuf,
     cause: io::Error,
 }
 
-/// A server's cgroup. Drop it after the server has exited, because only an empty cgroup can be removed.
+/// A server's cgroup. Drop it after the server has exited, because only an empty cgroup can be
+/// removed.
 pub(crate) struct CloudDisk(PathBuf);
 
 impl CloudDisk {
@@ -50,17 +51,28 @@ impl Drop for CloudDisk {
 fn limits(is_v1: bool, device: &str) -> (&'static str, Vec<(&'static str, String)>) {
     if is_v1 {
         let bytes = ("blkio.throttle.write_bps_device", format!("{device} {BYTES_PER_SECOND}"));
-        let operations = ("blkio.throttle.write_iops_device", format!("{device} {OPERATIONS_PER_SECOND}"));
+        let operations =
+            ("blkio.throttle.write_iops_device", format!("{device} {OPERATIONS_PER_SECOND}"));
         (CGROUP_V1_ROOT, vec![bytes, operations])
     } else {
-        (CGROUP_V2_ROOT, vec![("io.max", format!("{device} wbps={BYTES_PER_SECOND} wiops={OPERATIONS_PER_SECOND}"))])
+        (
+            CGROUP_V2_ROOT,
+            vec![(
+                "io.max",
+                format!("{device} wbps={BYTES_PER_SECOND} wiops={OPERATIONS_PER_SECOND}"),
+            )],
+        )
     }
 }
 
 /// `MAJOR:MINOR` of the disk that holds `dir`. The kernel limits whole disks, not partitions.
 fn device(dir: &Path) -> Result<String, CloudDiskError> {
     let number = fs::metadata(dir).map_err(error_at(dir))?.dev() as rustix::fs::Dev;
-    let sysfs = PathBuf::from(format!("/sys/dev/block/{}:{}", rustix::fs::major(number), rustix::fs::minor(number)));
+    let sysfs = PathBuf::from(format!(
+        "/sys/dev/block/{}:{}",
+        rustix::fs::major(number),
+        rustix::fs::minor(number)
+    ));
     let path = sysfs.join(if sysfs.join("partition").exists() { "../dev" } else { "dev" });
     Ok(fs::read_to_string(&path).map_err(error_at(&path))?.trim().to_owned())
 }
@@ -75,7 +87,11 @@ mod tests {
 
     #[test]
     fn directory_without_a_block_device_is_an_error() {
-        let error = CloudDisk::attach(std::process::id(), Path::new("/proc")).err().unwrap().to_string();
-        assert!(error.contains("/sys/dev/block/") && error.contains("a --dir on a block device"), "{error}");
+        let error =
+            CloudDisk::attach(std::process::id(), Path::new("/proc")).err().unwrap().to_string();
+        assert!(
+            error.contains("/sys/dev/block/") && error.contains("a --dir on a block device"),
+            "{error}"
+        );
     }
 }

@@ -1,5 +1,6 @@
-//! The ZooKeeper client of the failover benchmark: an open-loop writer for one server, and the check of its writes. A server
-//! without a leader may disconnect its clients; the writer resumes its session as soon as the server accepts it.
+//! The ZooKeeper client of the failover benchmark: an open-loop writer for one server, and the
+//! check of its writes. A server without a leader may disconnect its clients; the writer resumes
+//! its session as soon as the server accepts it.
 
 use crate::writes::{WriterConfig, next_key};
 use anyhow::{Result, anyhow};
@@ -27,7 +28,9 @@ pub(super) struct ZooKeeperFailoverWriter {
 
 impl ZooKeeperFailoverWriter {
     pub(super) async fn connect(server: &str) -> Result<ZooKeeperFailoverWriter> {
-        let connection = Connection::open(server, SESSION_TIMEOUT).await.map_err(|error| anyhow!(error_message(error)))?;
+        let connection = Connection::open(server, SESSION_TIMEOUT)
+            .await
+            .map_err(|error| anyhow!(error_message(error)))?;
         Ok(ZooKeeperFailoverWriter {
             server: server.to_owned(),
             session: connection.session(),
@@ -82,22 +85,32 @@ impl ZooKeeperFailoverWriter {
 
 /// Creates `count` znodes with this data.
 pub(super) async fn fill(server: &str, count: usize, data: Bytes) -> Result<()> {
-    let mut connection = Connection::open(server, SESSION_TIMEOUT).await.map_err(|error| anyhow!(error_message(error)))?;
+    let mut connection = Connection::open(server, SESSION_TIMEOUT)
+        .await
+        .map_err(|error| anyhow!(error_message(error)))?;
     for _ in 0..count {
-        connection.write(create(&next_key(), data.clone())).await.map_err(|error| anyhow!(error_message(error)))?;
+        connection
+            .write(create(&next_key(), data.clone()))
+            .await
+            .map_err(|error| anyhow!(error_message(error)))?;
     }
     Ok(())
 }
 
-/// Lists the root's children. Opening a session is a write, so the server has applied all earlier ones.
+/// Lists the root's children. Opening a session is a write, so the server has applied all earlier
+/// ones.
 pub(super) async fn keys(server: &str) -> Result<BTreeSet<String>> {
-    let mut connection = Connection::open(server, SESSION_TIMEOUT).await.map_err(|error| anyhow!(error_message(error)))?;
+    let mut connection = Connection::open(server, SESSION_TIMEOUT)
+        .await
+        .map_err(|error| anyhow!(error_message(error)))?;
     match connection
         .read(QueryOp::GetChildren { path: "/".to_owned() }, false)
         .await
         .map_err(|error| anyhow!(error_message(error)))?
     {
-        ReplyBody::Response(OpResponse::Children { children, .. }) => Ok(children.into_iter().collect()),
+        ReplyBody::Response(OpResponse::Children { children, .. }) => {
+            Ok(children.into_iter().collect())
+        }
         other => Err(anyhow!("unexpected reply to getChildren: {other:?}")),
     }
 }
@@ -110,7 +123,9 @@ fn drain_replies(
 ) -> Result<(), ClientError> {
     while let Some(mut frame) = connection.buffered_frame()? {
         let Some((key, sent)) = in_flight.pop_front() else {
-            return Err(ClientError::Connection("received a reply with no request pending".to_owned()));
+            return Err(ClientError::Connection(
+                "received a reply with no request pending".to_owned(),
+            ));
         };
         let result = match (frame.try_get_i32(), frame.try_get_u64(), frame.try_get_i32()) {
             (Ok(_xid), Ok(zxid), Ok(0)) => Ok(zxid >> 32),

@@ -1,11 +1,13 @@
-//! A TCP proxy that delays the traffic between members. Unlike [`crate::relay`], it needs no privileges.
+//! A TCP proxy that delays the traffic between members. Unlike [`crate::relay`], it needs no
+//! privileges.
 //!
 //! ```text
 //!   socket ──▶ reader thread ── chunks, each with its due time ──▶ writer thread ──▶ socket      (in each direction)
 //! ```
 //!
-//! Chunks wait concurrently, as packets on a link do. Threads keep the time, because tokio's timer rounds up to a millisecond, and
-//! because the load generator occupies the runtime. The TCP handshake is not delayed.
+//! Chunks wait concurrently, as packets on a link do. Threads keep the time, because tokio's timer
+//! rounds up to a millisecond, and because the load generator occupies the runtime. The TCP
+//! handshake is not delayed.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpStream};
@@ -27,7 +29,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) struct DelayProxies(JoinSet<()>);
 
 impl DelayProxies {
-    /// Returns a new loopback port that leads to `target_port`, with half of `round_trip` in each direction.
+    /// Returns a new loopback port that leads to `target_port`, with half of `round_trip` in each
+    /// direction.
     pub(crate) async fn add(&mut self, target_port: u16, round_trip: Duration) -> io::Result<u16> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let port = listener.local_addr()?.port();
@@ -35,7 +38,9 @@ impl DelayProxies {
         self.0.spawn(async move {
             loop {
                 if let Err(error) = accept(&listener, target_port, round_trip / 2).await {
-                    eprintln!("quorate bench: cannot forward a connection between members: {error}");
+                    eprintln!(
+                        "quorate bench: cannot forward a connection between members: {error}"
+                    );
                     tokio::time::sleep(RETRY_INTERVAL).await;
                 }
             }
@@ -44,7 +49,8 @@ impl DelayProxies {
     }
 }
 
-/// Measures round trips through a proxy, which exceed `round_trip` by the time that its threads take to wake up.
+/// Measures round trips through a proxy, which exceed `round_trip` by the time that its threads
+/// take to wake up.
 pub(crate) async fn probe(round_trip: Duration, count: usize) -> io::Result<Vec<Duration>> {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -88,8 +94,8 @@ fn forward(inbound: &TcpStream, target_port: u16, delay: Duration) -> io::Result
     Ok(())
 }
 
-/// Retries on behalf of the member. A Java follower that connects before its leader listens retries a refused connection, but
-/// starts a new election after a closed one.
+/// Retries on behalf of the member. A Java follower that connects before its leader listens retries
+/// a refused connection, but starts a new election after a closed one.
 fn connect(port: u16) -> io::Result<TcpStream> {
     let deadline = Instant::now() + CONNECT_TIMEOUT;
     loop {
@@ -101,7 +107,11 @@ fn connect(port: u16) -> io::Result<TcpStream> {
 }
 
 /// The last chunk is empty, so that the end of the stream is also delayed.
-fn read_chunks(mut source: &TcpStream, delay: Duration, queue: mpsc::SyncSender<(Instant, Vec<u8>)>) {
+fn read_chunks(
+    mut source: &TcpStream,
+    delay: Duration,
+    queue: mpsc::SyncSender<(Instant, Vec<u8>)>,
+) {
     let mut buffer = vec![0; CHUNK_BYTES_MAX];
     loop {
         let length = match source.read(&mut buffer) {

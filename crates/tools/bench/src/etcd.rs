@@ -1,4 +1,5 @@
-//! `quorate bench etcd`: measures the performance and resource usage of etcd members. Quorate and Go etcd get the same requests.
+//! `quorate bench etcd`: measures the performance and resource usage of etcd members. Quorate and
+//! Go etcd get the same requests.
 
 mod fill;
 mod idle;
@@ -27,9 +28,13 @@ pub(super) async fn measure(workload: &WorkloadCommand) -> Result<String> {
             WorkloadCommand::Range { requests, consistency: Consistency::Linearizable } => {
                 requests::measure(Kind::Range, requests).await
             }
-            WorkloadCommand::Range { requests, .. } => requests::measure(Kind::SerializableRange, requests).await,
+            WorkloadCommand::Range { requests, .. } => {
+                requests::measure(Kind::SerializableRange, requests).await
+            }
             WorkloadCommand::Txn(options) => requests::measure(Kind::Txn, options).await,
-            WorkloadCommand::Watch(options) if options.never_read => stalled_watcher::measure(options).await,
+            WorkloadCommand::Watch(options) if options.never_read => {
+                stalled_watcher::measure(options).await
+            }
             WorkloadCommand::Watch(options) => watch::measure(options).await,
             WorkloadCommand::Lists(options) => lists::measure(options).await,
             WorkloadCommand::Lease(options) => lease::measure(options).await,

@@ -49,19 +49,27 @@ pub(super) async fn measure(options: &args::FailoverArgs) -> Result<FailoverResu
         hang: options.hang,
         members: options.members,
         timing: match server {
-            FailoverServerKind::Quorate | FailoverServerKind::Etcd => FailureDetectionTimeouts::Etcd {
-                heartbeat_interval: options.heartbeat_interval,
-                election_timeout: options.election_timeout,
-            },
+            FailoverServerKind::Quorate | FailoverServerKind::Etcd => {
+                FailureDetectionTimeouts::Etcd {
+                    heartbeat_interval: options.heartbeat_interval,
+                    election_timeout: options.election_timeout,
+                }
+            }
             FailoverServerKind::QuorateZookeeper | FailoverServerKind::Zookeeper => {
-                FailureDetectionTimeouts::ZooKeeper { tick_time: options.tick_time, sync_limit: options.sync_limit }
+                FailureDetectionTimeouts::ZooKeeper {
+                    tick_time: options.tick_time,
+                    sync_limit: options.sync_limit,
+                }
             }
         },
         rounds: results?,
     })
 }
 
-async fn rounds(options: &args::FailoverArgs, cluster: &mut FailoverTestCluster) -> Result<Vec<FailoverRound>> {
+async fn rounds(
+    options: &args::FailoverArgs,
+    cluster: &mut FailoverTestCluster,
+) -> Result<Vec<FailoverRound>> {
     let mut rounds = Vec::new();
     for number in 1..=options.kills {
         tokio::time::sleep(ROUND_PAUSE).await;
@@ -88,7 +96,8 @@ async fn round(cluster: &FailoverTestCluster, leader: usize, hang: bool) -> Resu
     cluster.signal(leader, if hang { Signal::STOP } else { Signal::KILL });
     let mut outcomes = Vec::new();
     loop {
-        let has_leader = outcomes.iter().any(|outcome: &WriteOutcome| is_acked_by_new_leader(outcome, killed));
+        let has_leader =
+            outcomes.iter().any(|outcome: &WriteOutcome| is_acked_by_new_leader(outcome, killed));
         let deadline = killed + if has_leader { LOAD_AFTER_KILL } else { NEW_LEADER_TIMEOUT };
         match tokio::time::timeout_at(deadline.into(), receiver.recv()).await {
             Ok(Some(outcome)) => outcomes.push(outcome),
@@ -114,8 +123,10 @@ fn summarize(outcomes: &[WriteOutcome], killed: Instant) -> Result<FailoverRound
     if acknowledged.clone().all(|outcome| outcome.completed >= killed) {
         bail!("no write was acknowledged before the leader was killed");
     }
-    let after =
-        acknowledged.filter(|outcome| is_acked_by_new_leader(outcome, killed)).map(|outcome| since(outcome.completed)).min();
+    let after = acknowledged
+        .filter(|outcome| is_acked_by_new_leader(outcome, killed))
+        .map(|outcome| since(outcome.completed))
+        .min();
     // Include writes that were in flight at the kill.
     let affected = || outcomes.iter().filter(|outcome| outcome.completed >= killed);
     let mut errors = BTreeMap::new();
@@ -124,7 +135,10 @@ fn summarize(outcomes: &[WriteOutcome], killed: Instant) -> Result<FailoverRound
     }
     Ok(FailoverRound {
         first_ack: after.context("no write was acknowledged after the leader was killed")?,
-        longest_wait: affected().map(|outcome| outcome.completed - outcome.sent).max().unwrap_or_default(),
+        longest_wait: affected()
+            .map(|outcome| outcome.completed - outcome.sent)
+            .max()
+            .unwrap_or_default(),
         writes: affected().count(),
         errors,
     })
@@ -156,8 +170,14 @@ mod tests {
             outcome(10, 55, None),
         ];
         let round = summarize(&outcomes, killed).expect("a write was acknowledged");
-        assert_eq!((round.first_ack.as_millis(), round.longest_wait.as_millis(), round.writes), (55, 902, 4));
+        assert_eq!(
+            (round.first_ack.as_millis(), round.longest_wait.as_millis(), round.writes),
+            (55, 902, 4)
+        );
         assert_eq!(round.errors.values().sum::<usize>(), 1);
-        assert!(summarize(&outcomes[..3], killed).is_err(), "no write was acknowledged after the kill");
+        assert!(
+            summarize(&outcomes[..3], killed).is_err(),
+            "no write was acknowledged after the kill"
+        );
     }
 }

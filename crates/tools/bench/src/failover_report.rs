@@ -38,7 +38,10 @@ impl fmt::Display for FailureDetectionTimeouts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             FailureDetectionTimeouts::Etcd { heartbeat_interval, election_timeout } => {
-                write!(f, "heartbeat {heartbeat_interval} ms, election timeout {election_timeout} ms")
+                write!(
+                    f,
+                    "heartbeat {heartbeat_interval} ms, election timeout {election_timeout} ms"
+                )
             }
             FailureDetectionTimeouts::ZooKeeper { tick_time, sync_limit } => {
                 write!(f, "tickTime {tick_time} ms, syncLimit {sync_limit}")
@@ -74,9 +77,10 @@ impl FailoverResults {
             "median",
             "max"
         );
-        for (label, durations) in
-            [("first acknowledged write", self.first_acks()), ("longest write latency", self.longest_waits())]
-        {
+        for (label, durations) in [
+            ("first acknowledged write", self.first_acks()),
+            ("longest write latency", self.longest_waits()),
+        ] {
             if let Some([min, median, max]) = min_median_max(&durations) {
                 text += &format!("{label:36}{min:>8}{median:>8}{max:>8}\n");
             }
@@ -92,7 +96,9 @@ impl FailoverResults {
     pub(super) fn json(&self) -> String {
         let durations = |durations: &[u64]| -> Value {
             match min_median_max(durations) {
-                Some([min, median, max]) => json!({"min": min, "median": median, "max": max, "all": durations}),
+                Some([min, median, max]) => {
+                    json!({"min": min, "median": median, "max": max, "all": durations})
+                }
                 None => Value::Null,
             }
         };
@@ -167,14 +173,26 @@ mod tests {
             peer: "quorate".to_owned(),
             hang: false,
             members: 3,
-            timing: FailureDetectionTimeouts::Etcd { heartbeat_interval: 100, election_timeout: 1000 },
+            timing: FailureDetectionTimeouts::Etcd {
+                heartbeat_interval: 100,
+                election_timeout: 1000,
+            },
             rounds: vec![round(40, 90), round(20, 70), round(30, 80)],
         };
         let text = results.text();
-        assert!(text.contains("first acknowledged write                  20      30      40\n"), "{text}");
+        assert!(
+            text.contains("first acknowledged write                  20      30      40\n"),
+            "{text}"
+        );
         assert!(text.contains("6 of 30 writes failed"), "{text}");
         let object: Value = serde_json::from_str(&results.json()).expect("valid JSON");
-        assert_eq!((&object["first_ack_ms"]["median"], &object["longest_wait_ms"]["max"]), (&30.into(), &90.into()));
-        assert_eq!((&object["failed"], &object["first_ack_ms"]["all"]), (&6.into(), &json!([40, 20, 30])));
+        assert_eq!(
+            (&object["first_ack_ms"]["median"], &object["longest_wait_ms"]["max"]),
+            (&30.into(), &90.into())
+        );
+        assert_eq!(
+            (&object["failed"], &object["first_ack_ms"]["all"]),
+            (&6.into(), &json!([40, 20, 30]))
+        );
     }
 }

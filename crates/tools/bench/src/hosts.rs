@@ -1,8 +1,9 @@
-//! `quorate bench failover --hosts`: host and network failures, with the kernel's TCP between the members.
+//! `quorate bench failover --hosts`: host and network failures, with the kernel's TCP between the
+//! members.
 //!
-//! A *run* is one scenario on one new cluster. A worker process executes it in private network and mount namespaces, which
-//! disappear with the process. Workers run in batches. All clusters of a batch start before any measurement does, because
-//! starting servers would slow down the others.
+//! A *run* is one scenario on one new cluster. A worker process executes it in private network and
+//! mount namespaces, which disappear with the process. Workers run in batches. All clusters of a
+//! batch start before any measurement does, because starting servers would slow down the others.
 //!
 //! ```text
 //!   this process ── spawn ──▶ worker: builds the network and starts the cluster
@@ -38,8 +39,12 @@ use tokio::signal::unix::{SignalKind, signal};
 pub(super) async fn measure(options: &FailoverArgs) -> Result<String> {
     let runs = Run::plan(options)?;
     if let Some(dir) = &options.hosts.worker {
-        let run = runs.iter().find(|run| dir.ends_with(run.name())).context("--worker is for internal use")?;
-        let result: RunResult = work(options, *run, dir).await.map_err(|error| format!("{error:#}"));
+        let run = runs
+            .iter()
+            .find(|run| dir.ends_with(run.name()))
+            .context("--worker is for internal use")?;
+        let result: RunResult =
+            work(options, *run, dir).await.map_err(|error| format!("{error:#}"));
         return Ok(serde_json::to_string(&result)?);
     }
     isolation::check_support()?;
@@ -72,7 +77,10 @@ async fn run_batches(options: &FailoverArgs, runs: &[Run], dir: &Path) -> Result
     // An implementation does not compete with another one for the CPUs.
     let implementations = runs.chunk_by(|one, other| one.server.shares_binary_with(other.server));
     for batch in implementations.flat_map(|runs| runs.chunks(options.hosts.jobs.into())) {
-        let mut workers = batch.iter().map(|run| spawn_worker(&dir.join(run.name()))).collect::<Result<Vec<_>, _>>()?;
+        let mut workers = batch
+            .iter()
+            .map(|run| spawn_worker(&dir.join(run.name())))
+            .collect::<Result<Vec<_>, _>>()?;
         for stdout in workers.iter_mut().filter_map(|worker| worker.stdout.as_mut()) {
             // A worker that has exited is reported below.
             let _ = stdout.read_u8().await;
@@ -80,7 +88,13 @@ async fn run_batches(options: &FailoverArgs, runs: &[Run], dir: &Path) -> Result
         workers.iter_mut().for_each(|worker| worker.stdin = None);
         for (run, worker) in batch.iter().zip(workers) {
             let result = worker_result(worker).await;
-            eprintln!("{} of {}: {}: {}", results.len() + 1, runs.len(), run.name(), report::summary(*run, &result));
+            eprintln!(
+                "{} of {}: {}: {}",
+                results.len() + 1,
+                runs.len(),
+                run.name(),
+                report::summary(*run, &result)
+            );
             results.push((*run, result));
         }
         // Deleting files delays fsync, so wait until the batch has finished.
@@ -96,13 +110,22 @@ async fn run_batches(options: &FailoverArgs, runs: &[Run], dir: &Path) -> Result
 fn spawn_worker(dir: &Path) -> Result<Child> {
     let mut command = Command::from(isolation::command());
     command.arg(cli::processes::current_executable()).kill_on_drop(true);
-    command.args(std::env::args_os().skip(1)).arg("--worker").arg(dir).stdin(Stdio::piped()).stdout(Stdio::piped());
+    command
+        .args(std::env::args_os().skip(1))
+        .arg("--worker")
+        .arg(dir)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
     command.spawn().context("cannot start a worker process")
 }
 
 async fn worker_result(worker: Child) -> RunResult {
-    let output = worker.wait_with_output().await.map_err(|error| format!("cannot wait for the worker process: {error}"))?;
-    serde_json::from_slice(&output.stdout).map_err(|_| format!("the worker process reported no result ({})", output.status))?
+    let output = worker
+        .wait_with_output()
+        .await
+        .map_err(|error| format!("cannot wait for the worker process: {error}"))?;
+    serde_json::from_slice(&output.stdout)
+        .map_err(|_| format!("the worker process reported no result ({})", output.status))?
 }
 
 async fn work(options: &FailoverArgs, run: Run, dir: &Path) -> Result<Measurements> {

@@ -1,6 +1,8 @@
-//! `quorate bench latency`: the latency of each operation at the leader and at a follower, with a delay between the members.
+//! `quorate bench latency`: the latency of each operation at the leader and at a follower, with a
+//! delay between the members.
 //!
-//! One cluster runs at a time, and is mostly idle, so that round trips and syncs decide the results.
+//! One cluster runs at a time, and is mostly idle, so that round trips and syncs decide the
+//! results.
 
 mod etcd;
 pub(crate) mod fairness;
@@ -33,7 +35,9 @@ const VALUE: &[u8] = &[b'x'; 256];
 
 pub(super) async fn measure(options: &LatencyArgs) -> Result<String> {
     let programs = Program::find_all(&options.servers, options.seconds)?;
-    let with_members = |&round_trip_ms| options.members.iter().map(move |&members| Topology { round_trip_ms, members });
+    let with_members = |&round_trip_ms| {
+        options.members.iter().map(move |&members| Topology { round_trip_ms, members })
+    };
     let topologies: BTreeSet<Topology> = options.round_trip.iter().flat_map(with_members).collect();
 
     let mut report = Report::default();
@@ -46,10 +50,15 @@ pub(super) async fn measure(options: &LatencyArgs) -> Result<String> {
                 let name = format!("{}, {topology}", value_name(&server));
                 eprintln!("round {round} of {}: {name}", options.rounds);
 
-                let layout =
-                    ClusterLayout::delayed(topology.members, options.servers.dir.as_deref(), false, Some(topology.round_trip_ms));
+                let layout = ClusterLayout::delayed(
+                    topology.members,
+                    options.servers.dir.as_deref(),
+                    false,
+                    Some(topology.round_trip_ms),
+                );
                 let cluster = program.start(layout.await?, &[]).await?;
-                let result = measure_cluster(&cluster, server, topology, options, &mut report).await;
+                let result =
+                    measure_cluster(&cluster, server, topology, options, &mut report).await;
                 cluster.shutdown().await;
                 result.with_context(|| name.to_string())?;
             }
@@ -63,7 +72,10 @@ fn validate(options: &ServerArgs, seconds: Duration) -> Result<()> {
         bail!("invalid --seconds 0: expected a positive duration, such as 1.5");
     }
     if options.binary.is_some() && !options.peer.iter().any(|server| server.is_quorate()) {
-        bail!("--binary applies only to Quorate; add quorate to --peer, or use --go-binary for Go etcd");
+        bail!(
+            "--binary applies only to Quorate; add quorate to --peer, or use --go-binary for Go \
+             etcd"
+        );
     }
     if options.go_binary.is_some() && !options.peer.contains(&FailoverServerKind::Etcd) {
         bail!("--go-binary applies only to Go etcd; omit it, or add go to --peer");
@@ -84,12 +96,21 @@ async fn measure_cluster(
     report: &mut Report,
 ) -> Result<()> {
     let addresses = cluster.client_addresses();
-    let sampler = Sampler { clients: options.clients, duration: options.seconds, round_trip: topology.round_trip() };
+    let sampler = Sampler {
+        clients: options.clients,
+        duration: options.seconds,
+        round_trip: topology.round_trip(),
+    };
     let leader = settle(cluster, server).await?;
-    for (role, member) in [(Role::Leader, leader), (Role::Follower, (leader + 1) % addresses.len())] {
+    for (role, member) in [(Role::Leader, leader), (Role::Follower, (leader + 1) % addresses.len())]
+    {
         let results = match cluster {
-            FailoverTestCluster::Etcd(cluster) => etcd::measure(&cluster.endpoints()[member], &sampler).await,
-            FailoverTestCluster::ZooKeeper(_) => zookeeper::measure(&addresses[member], &sampler).await,
+            FailoverTestCluster::Etcd(cluster) => {
+                etcd::measure(&cluster.endpoints()[member], &sampler).await
+            }
+            FailoverTestCluster::ZooKeeper(_) => {
+                zookeeper::measure(&addresses[member], &sampler).await
+            }
         };
         if cluster.wait_healthy().await? != leader {
             bail!("the leader changed during the measurement; repeat it on an idle machine");
@@ -129,17 +150,26 @@ impl Program {
             FailoverServerKind::Quorate => Ok(Program::Etcd(EtcdServerProgram::quorate(binary))),
             FailoverServerKind::Etcd => EtcdServerProgram::go(options.go_binary.as_deref())
                 .map(Program::Etcd)
-                .map_err(|_| anyhow!("Go etcd not found; fetch it with `cargo xtask peers`, or pass its path with --go-binary")),
+                .map_err(|_| anyhow!("Go etcd not found; fetch it with `cargo xtask peers`, or pass its path with \
+                     --go-binary")),
             FailoverServerKind::QuorateZookeeper => program(ZooKeeperServerKind::Quorate, binary).map(Program::ZooKeeper),
             FailoverServerKind::Zookeeper => program(ZooKeeperServerKind::Java, None).map(Program::ZooKeeper),
         }
     }
 
-    async fn start(&self, layout: ClusterLayout, etcd_flags: &[String]) -> Result<FailoverTestCluster> {
+    async fn start(
+        &self,
+        layout: ClusterLayout,
+        etcd_flags: &[String],
+    ) -> Result<FailoverTestCluster> {
         match self.clone() {
-            Program::Etcd(program) => LocalEtcdCluster::start(program, layout, etcd_flags).await.map(FailoverTestCluster::Etcd),
+            Program::Etcd(program) => LocalEtcdCluster::start(program, layout, etcd_flags)
+                .await
+                .map(FailoverTestCluster::Etcd),
             Program::ZooKeeper(program) => {
-                Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, &[]).await.map(FailoverTestCluster::ZooKeeper)
+                Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, &[])
+                    .await
+                    .map(FailoverTestCluster::ZooKeeper)
             }
         }
     }

@@ -34,12 +34,14 @@ pub(crate) struct MemberLayout {
     pub(crate) peer_listen_port: u16,
     /// ZooKeeper only.
     pub(crate) election_port: u16,
-    /// The file of the member's network namespace. With one, the member listens for peers on all addresses.
+    /// The file of the member's network namespace. With one, the member listens for peers on all
+    /// addresses.
     pub(crate) namespace: Option<PathBuf>,
 }
 
 impl ClusterLayout {
-    /// Like [`ClusterLayout::loopback`], with an optional delay on the peer ports. ZooKeeper's election ports have no delay.
+    /// Like [`ClusterLayout::loopback`], with an optional delay on the peer ports. ZooKeeper's
+    /// election ports have no delay.
     pub(crate) async fn delayed(
         count: u16,
         parent_dir: Option<&Path>,
@@ -47,7 +49,10 @@ impl ClusterLayout {
         round_trip_ms: Option<u64>,
     ) -> Result<ClusterLayout> {
         if round_trip_ms.is_some() && count < 2 {
-            bail!("--round-trip delays only the traffic between members; omit it, or use --members 2 or more");
+            bail!(
+                "--round-trip delays only the traffic between members; omit it, or use --members 2 \
+                 or more"
+            );
         }
 
         let mut layout = ClusterLayout::loopback(count, parent_dir, tls)?;
@@ -61,7 +66,11 @@ impl ClusterLayout {
     }
 
     /// Places `count` members on free loopback ports. With `tls`, all connections use mutual TLS.
-    pub(crate) fn loopback(count: u16, parent_dir: Option<&Path>, tls: bool) -> Result<ClusterLayout> {
+    pub(crate) fn loopback(
+        count: u16,
+        parent_dir: Option<&Path>,
+        tls: bool,
+    ) -> Result<ClusterLayout> {
         let ports = free_ports(4 * usize::from(count)).context("cannot find enough free ports")?;
         let members = ports.chunks(4).map(|ports| MemberLayout {
             client_ip: Ipv4Addr::LOCALHOST,
@@ -88,8 +97,8 @@ impl ClusterLayout {
     }
 }
 
-/// Creates a new, private directory, by default in the system temporary directory. An existing one is never reused, because the
-/// benchmark overwrites and deletes its contents, possibly as root.
+/// Creates a new, private directory, by default in the system temporary directory. An existing one
+/// is never reused, because the benchmark overwrites and deletes its contents, possibly as root.
 pub(crate) fn create_work_dir(parent: Option<&Path>) -> Result<PathBuf> {
     let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
     fs::create_dir_all(&parent).with_context(|| format!("cannot create {}", parent.display()))?;
@@ -99,7 +108,9 @@ pub(crate) fn create_work_dir(parent: Option<&Path>) -> Result<PathBuf> {
         match DirBuilder::new().mode(0o700).create(&dir) {
             Ok(()) => return Ok(dir),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
-            Err(error) => return Err(error).with_context(|| format!("cannot create {}", dir.display())),
+            Err(error) => {
+                return Err(error).with_context(|| format!("cannot create {}", dir.display()));
+            }
         }
     }
 }

@@ -96,6 +96,7 @@ fn progress(total: u64) -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::hidden());
     }
-    let style = ProgressStyle::with_template("{bar:40} {pos}/{len}, {per_sec}, ETA {eta}").expect("template is valid");
+    let style = ProgressStyle::with_template("{bar:40} {pos}/{len}, {per_sec}, ETA {eta}")
+        .expect("template is valid");
     ProgressBar::new(total).with_style(style)
 }

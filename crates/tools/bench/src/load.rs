@@ -16,7 +16,8 @@ pub(crate) type ProgressCallback = Rc<dyn Fn(u64)>;
 /// The number of requests between two calls of a [`ProgressCallback`].
 const PROGRESS_EVERY: u64 = 500;
 
-/// Returns `value`. With a seed, its first half is replaced by random bytes, so that it compresses to about half its size.
+/// Returns `value`. With a seed, its first half is replaced by random bytes, so that it compresses
+/// to about half its size.
 fn randomize(value: &Bytes, seed: Option<u64>) -> Bytes {
     let Some(mut rng) = seed.map(Rng::new) else { return value.clone() };
     let mut bytes = value.to_vec();

@@ -6,7 +6,8 @@ use serde_json::{Map, Value, json};
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
-/// Measures the resource usage of local servers and of this process, from the time the meter is created.
+/// Measures the resource usage of local servers and of this process, from the time the meter is
+/// created.
 pub(super) struct UsageMeter<'a> {
     servers: &'a [(String, u32)],
     before: Vec<Usage>,
@@ -17,7 +18,12 @@ pub(super) struct UsageMeter<'a> {
 impl<'a> UsageMeter<'a> {
     /// Starts measuring `servers`, given as (address, pid) pairs.
     pub(super) fn start(servers: &'a [(String, u32)]) -> UsageMeter<'a> {
-        UsageMeter { servers, before: usage(servers), client_usage: client_usage(), started: Instant::now() }
+        UsageMeter {
+            servers,
+            before: usage(servers),
+            client_usage: client_usage(),
+            started: Instant::now(),
+        }
     }
 
     pub(super) fn stop(self, stats: RequestStats) -> LoadResult {
@@ -25,11 +31,12 @@ impl<'a> UsageMeter<'a> {
         let client_after = client_usage();
         let after = usage(self.servers);
         let samples = self.servers.iter().zip(self.before.into_iter().zip(after));
-        let server_usage = |((address, _), (before, after)): (&(String, u32), (Usage, Usage))| ServerUsage {
-            address: address.clone(),
-            cpu: after.cpu.saturating_sub(before.cpu),
-            memory: after.memory,
-        };
+        let server_usage =
+            |((address, _), (before, after)): (&(String, u32), (Usage, Usage))| ServerUsage {
+                address: address.clone(),
+                cpu: after.cpu.saturating_sub(before.cpu),
+                memory: after.memory,
+            };
         LoadResult {
             elapsed,
             stats,
@@ -70,9 +77,17 @@ impl LoadResult {
     pub(super) fn merge(mut self, later: LoadResult) -> LoadResult {
         self.stats.merge(&later.stats);
         for (server_usage, other) in self.servers.iter_mut().zip(later.servers) {
-            *server_usage = ServerUsage { address: other.address, cpu: server_usage.cpu + other.cpu, memory: other.memory };
+            *server_usage = ServerUsage {
+                address: other.address,
+                cpu: server_usage.cpu + other.cpu,
+                memory: other.memory,
+            };
         }
-        LoadResult { elapsed: self.elapsed + later.elapsed, client_cpu: self.client_cpu + later.client_cpu, ..self }
+        LoadResult {
+            elapsed: self.elapsed + later.elapsed,
+            client_cpu: self.client_cpu + later.client_cpu,
+            ..self
+        }
     }
 
     pub(super) fn requests(&self) -> u64 {
@@ -88,7 +103,8 @@ impl LoadResult {
     }
 
     fn server_cpu(&self) -> Option<Duration> {
-        (!self.servers.is_empty()).then(|| self.servers.iter().map(|server_usage| server_usage.cpu).sum())
+        (!self.servers.is_empty())
+            .then(|| self.servers.iter().map(|server_usage| server_usage.cpu).sum())
     }
 
     /// Latency at `quantile`, in milliseconds.
@@ -96,12 +112,17 @@ impl LoadResult {
         self.stats.latency.value_at_quantile(quantile) as f64 / 1e6
     }
 
-    /// Formats one metric per line. `singular` and `plural` name the unit, such as "request" and "requests".
+    /// Formats one metric per line. `singular` and `plural` name the unit, such as "request" and
+    /// "requests".
     pub(super) fn text(&self, singular: &str, plural: &str) -> String {
         let mut text = String::new();
         line(&mut text, &format!("{plural} per second"), format!("{:.0}", self.throughput()));
         for (name, quantile) in [("p50", 0.5), ("p99", 0.99), ("p99.9", 0.999), ("longest", 1.0)] {
-            line(&mut text, &format!("{name}, milliseconds"), format!("{:.2}", self.quantile(quantile)));
+            line(
+                &mut text,
+                &format!("{name}, milliseconds"),
+                format!("{:.2}", self.quantile(quantile)),
+            );
         }
         if let Some(cpu) = self.server_cpu() {
             line(
@@ -110,7 +131,11 @@ impl LoadResult {
                 format!("{:.1}", self.cpu_per_request(cpu)),
             );
         }
-        line(&mut text, "load generator CPU, us", format!("{:.1}", self.cpu_per_request(self.client_cpu)));
+        line(
+            &mut text,
+            "load generator CPU, us",
+            format!("{:.1}", self.cpu_per_request(self.client_cpu)),
+        );
         for server_usage in &self.servers {
             line(
                 &mut text,
@@ -172,8 +197,11 @@ mod tests {
         (1..=1000).for_each(|n| stats.record_success(Duration::from_micros(n * 10)));
         stats.failed("no leader");
         stats.failed("too many requests");
-        let server_usage =
-            |address: &str, memory| ServerUsage { address: address.to_owned(), cpu: Duration::from_millis(50), memory };
+        let server_usage = |address: &str, memory| ServerUsage {
+            address: address.to_owned(),
+            cpu: Duration::from_millis(50),
+            memory,
+        };
         let measured = LoadResult {
             elapsed: Duration::from_secs(2),
             stats,
@@ -181,18 +209,26 @@ mod tests {
             client_cpu: Duration::from_millis(20),
         };
         let text = measured.text("event", "events");
-        for expected in
-            ["events per second                                500\n", "server CPU for an event, us                    100.0\n"]
-        {
+        for expected in [
+            "events per second                                500\n",
+            "server CPU for an event, us                    100.0\n",
+        ] {
             assert!(text.contains(expected), "{text}");
         }
         assert!(
-            text.contains("first error: no leader\n") && text.contains("failed                                             2\n"),
+            text.contains("first error: no leader\n")
+                && text.contains("failed                                             2\n"),
             "{text}"
         );
         let object = Value::Object(measured.json());
-        assert_eq!((&object["requests_per_second"], &object["client_cpu_us_per_request"]), (&json!(500.0), &json!(20.0)));
-        assert!((object["latency_ms"]["p50"].as_f64().expect("p50 is a number") - 5.0).abs() < 0.1, "{object}");
+        assert_eq!(
+            (&object["requests_per_second"], &object["client_cpu_us_per_request"]),
+            (&json!(500.0), &json!(20.0))
+        );
+        assert!(
+            (object["latency_ms"]["p50"].as_f64().expect("p50 is a number") - 5.0).abs() < 0.1,
+            "{object}"
+        );
         assert_eq!(object["server_memory"][1], json!({"server": "b:1", "bytes": 30_000_000}));
     }
 }

@@ -22,16 +22,36 @@ pub(super) struct Member {
 
 impl Member {
     /// Creates a member that logs to `dir`, without starting it.
-    pub(super) fn new(name: String, client: String, program: PathBuf, arguments: Vec<String>, dir: &Path) -> Member {
-        Member { process: MemberProcess::new(dir, &name), name, client, program, arguments, limited_dir: None, cloud_disk: None }
+    pub(super) fn new(
+        name: String,
+        client: String,
+        program: PathBuf,
+        arguments: Vec<String>,
+        dir: &Path,
+    ) -> Member {
+        Member {
+            process: MemberProcess::new(dir, &name),
+            name,
+            client,
+            program,
+            arguments,
+            limited_dir: None,
+            cloud_disk: None,
+        }
     }
 
     /// Makes the member run in the network namespace that is mounted at this path, if any.
     pub(super) fn in_namespace(mut self, namespace: Option<&Path>) -> Member {
         if let Some(namespace) = namespace {
             let program = std::mem::replace(&mut self.program, "nsenter".into());
-            self.arguments
-                .splice(..0, [format!("--net={}", namespace.display()), "--".to_owned(), program.display().to_string()]);
+            self.arguments.splice(
+                ..0,
+                [
+                    format!("--net={}", namespace.display()),
+                    "--".to_owned(),
+                    program.display().to_string(),
+                ],
+            );
         }
         self
     }

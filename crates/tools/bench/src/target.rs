@@ -25,15 +25,21 @@ pub(super) enum FailoverTestCluster {
 
 impl FailoverTestCluster {
     /// Fails if the server is an original that has not been fetched.
-    pub(super) fn check_installed(server: FailoverServerKind, options: &args::FailoverArgs) -> Result<()> {
+    pub(super) fn check_installed(
+        server: FailoverServerKind,
+        options: &args::FailoverArgs,
+    ) -> Result<()> {
         match server {
             FailoverServerKind::Etcd => EtcdServerProgram::go(options.binary.as_deref()).map(drop),
-            FailoverServerKind::Zookeeper => zookeeper::program(ZooKeeperServerKind::Java, None).map(drop),
+            FailoverServerKind::Zookeeper => {
+                zookeeper::program(ZooKeeperServerKind::Java, None).map(drop)
+            }
             FailoverServerKind::Quorate | FailoverServerKind::QuorateZookeeper => Ok(()),
         }
     }
 
-    /// Starts a cluster and waits until it has a leader. `settings` are additional etcd flags or zoo.cfg lines.
+    /// Starts a cluster and waits until it has a leader. `settings` are additional etcd flags or
+    /// zoo.cfg lines.
     pub(super) async fn start(
         server: FailoverServerKind,
         options: &args::FailoverArgs,
@@ -43,10 +49,15 @@ impl FailoverTestCluster {
         let binary = options.binary.as_deref();
         let program = match server {
             FailoverServerKind::Quorate => {
-                return Self::etcd(EtcdServerProgram::quorate(binary), options, layout, settings).await;
+                return Self::etcd(EtcdServerProgram::quorate(binary), options, layout, settings)
+                    .await;
             }
-            FailoverServerKind::Etcd => return Self::etcd(EtcdServerProgram::go(binary)?, options, layout, settings).await,
-            FailoverServerKind::QuorateZookeeper => zookeeper::program(ZooKeeperServerKind::Quorate, binary)?,
+            FailoverServerKind::Etcd => {
+                return Self::etcd(EtcdServerProgram::go(binary)?, options, layout, settings).await;
+            }
+            FailoverServerKind::QuorateZookeeper => {
+                zookeeper::program(ZooKeeperServerKind::Quorate, binary)?
+            }
             FailoverServerKind::Zookeeper => zookeeper::program(ZooKeeperServerKind::Java, binary)?,
         };
         Ensemble::start(program, layout, options.tick_time, options.sync_limit, settings)
@@ -105,7 +116,8 @@ impl FailoverTestCluster {
         }
     }
 
-    /// Starts writing to every member but `except`, in turn and once per `interval` each. Each result is sent to `outcomes`.
+    /// Starts writing to every member but `except`, in turn and once per `interval` each. Each
+    /// result is sent to `outcomes`.
     pub(super) async fn start_writers(
         &self,
         except: Option<usize>,
@@ -115,14 +127,18 @@ impl FailoverTestCluster {
         let addresses = self.client_addresses();
         let now = Instant::now();
         let mut writers = Vec::new();
-        for (member, address) in addresses.iter().enumerate().filter(|(member, _)| Some(*member) != except) {
+        for (member, address) in
+            addresses.iter().enumerate().filter(|(member, _)| Some(*member) != except)
+        {
             let start = now + interval * member as u32 / addresses.len() as u32;
             let config = WriterConfig { member, start, interval, outcomes: outcomes.clone() };
             writers.push(match self {
-                FailoverTestCluster::Etcd(_) => tokio::spawn(puts::send(puts::connect(address).await?, config)),
-                FailoverTestCluster::ZooKeeper(_) => {
-                    tokio::spawn(creates::ZooKeeperFailoverWriter::connect(address).await?.send(config))
+                FailoverTestCluster::Etcd(_) => {
+                    tokio::spawn(puts::send(puts::connect(address).await?, config))
                 }
+                FailoverTestCluster::ZooKeeper(_) => tokio::spawn(
+                    creates::ZooKeeperFailoverWriter::connect(address).await?.send(config),
+                ),
             });
         }
         Ok(writers)
@@ -132,8 +148,12 @@ impl FailoverTestCluster {
     pub(super) async fn keys(&self, member: usize) -> Result<BTreeSet<String>> {
         let address = &self.client_addresses()[member];
         let keys = match self {
-            FailoverTestCluster::Etcd(_) => tokio::time::timeout(READ_TIMEOUT, puts::keys(address)).await,
-            FailoverTestCluster::ZooKeeper(_) => tokio::time::timeout(READ_TIMEOUT, creates::keys(address)).await,
+            FailoverTestCluster::Etcd(_) => {
+                tokio::time::timeout(READ_TIMEOUT, puts::keys(address)).await
+            }
+            FailoverTestCluster::ZooKeeper(_) => {
+                tokio::time::timeout(READ_TIMEOUT, creates::keys(address)).await
+            }
         };
         keys.map_err(|_| anyhow!("no response within {} s", READ_TIMEOUT.as_secs()))?
     }

@@ -30,14 +30,21 @@ pub(crate) struct WriterConfig {
 impl WriterConfig {
     pub(crate) fn ticker(&self) -> Interval {
         let mut ticker = tokio::time::interval_at(self.start.into(), self.interval);
-        // Keep the offset from the other writers, and do not make up for writes missed while reconnecting.
+        // Keep the offset from the other writers, and do not make up for writes missed while
+        // reconnecting.
         ticker.set_missed_tick_behavior(MissedTickBehavior::Skip);
         ticker
     }
 
     pub(crate) fn report(&self, key: String, sent: Instant, result: Result<u64, String>) {
         // The receiver is gone if the measurement was aborted.
-        let _ = self.outcomes.send(WriteOutcome { member: self.member, key, sent, completed: Instant::now(), result });
+        let _ = self.outcomes.send(WriteOutcome {
+            member: self.member,
+            key,
+            sent,
+            completed: Instant::now(),
+            result,
+        });
     }
 }
 

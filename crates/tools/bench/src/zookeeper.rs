@@ -10,7 +10,8 @@ use super::load_result::UsageMeter;
 use super::progress;
 use super::usage::processes;
 use crate::args::{
-    THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS, USER_NEEDS_ENDPOINTS, ZooKeeperBenchArgs, ZooKeeperServerKind, ZooKeeperWorkload,
+    THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS, USER_NEEDS_ENDPOINTS, ZooKeeperBenchArgs,
+    ZooKeeperServerKind, ZooKeeperWorkload,
 };
 use crate::layout::ClusterLayout;
 use anyhow::{Result, bail};
@@ -29,15 +30,30 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String> {
         bail!(THREADS_NEED_QUORATE);
     }
     if options.warm_up > 0 && options.load == ZooKeeperWorkload::Create {
-        bail!("--warm-up would change the number of nodes that `create` measures; increase --total instead");
+        bail!(
+            "--warm-up would change the number of nodes that `create` measures; increase --total \
+             instead"
+        );
     }
     let files = [options.cacert.clone(), options.cert.clone(), options.key.clone()];
     let has_files = files.iter().any(Option::is_some);
     if !options.servers.is_empty() {
-        let tls = if options.tls || has_files { ZkTlsArgs::from_files(files) } else { ZkTlsArgs::default() };
+        let tls = if options.tls || has_files {
+            ZkTlsArgs::from_files(files)
+        } else {
+            ZkTlsArgs::default()
+        };
         let digest =
-            ZkUserArgs { user: options.user.user.clone(), password: options.user.password.clone() }.or_variables().digest()?;
-        return run_workload(options, &options.servers, &tls.or_variables(), digest.map(Bytes::from)).await;
+            ZkUserArgs { user: options.user.user.clone(), password: options.user.password.clone() }
+                .or_variables()
+                .digest()?;
+        return run_workload(
+            options,
+            &options.servers,
+            &tls.or_variables(),
+            digest.map(Bytes::from),
+        )
+        .await;
     }
     if has_files {
         bail!(TLS_NEEDS_ENDPOINTS);
@@ -46,10 +62,18 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String> {
         bail!(USER_NEEDS_ENDPOINTS);
     }
     let program = program(options.peer, options.binary.as_deref())?;
-    let layout = ClusterLayout::delayed(options.members, options.dir.as_deref(), options.tls, options.round_trip).await?;
+    let layout = ClusterLayout::delayed(
+        options.members,
+        options.dir.as_deref(),
+        options.tls,
+        options.round_trip,
+    )
+    .await?;
     let layout = ClusterLayout { cloud_disk: options.cloud_disk, ..layout };
     let threads = options.threads.map(|threads| format!("threads={threads}"));
-    let ensemble = Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, threads.as_deref().as_slice()).await?;
+    let ensemble =
+        Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, threads.as_deref().as_slice())
+            .await?;
     let (servers, tls) = ensemble.bench_endpoints();
     let result = run_workload(options, &servers, &tls, None).await;
     ensemble.shutdown().await;
@@ -70,7 +94,8 @@ async fn run_workload(
         let warm_up = ZooKeeperBenchArgs { total: options.warm_up, window, ..options.clone() };
         (clients, _) = clients::run(clients, &warm_up, &value, &progress(warm_up.total)).await?;
     }
-    let writer = clients::connect(servers, tls, digest.as_ref(), options.writer.into()).await?.pop();
+    let writer =
+        clients::connect(servers, tls, digest.as_ref(), options.writer.into()).await?.pop();
     let processes = processes(servers);
     let bar = progress(options.total);
     let meter = UsageMeter::start(&processes);
@@ -96,5 +121,9 @@ async fn run_workload(
     for client in clients {
         client.close().await;
     }
-    Ok(if options.output.is_json() { report::json(&result, writes, options) } else { report::text(&result, writes, options) })
+    Ok(if options.output.is_json() {
+        report::json(&result, writes, options)
+    } else {
+        report::text(&result, writes, options)
+    })
 }

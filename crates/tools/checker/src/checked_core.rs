@@ -14,7 +14,8 @@ pub struct CheckedCore<R: Rules> {
 }
 
 impl<R: Rules> CheckedCore<R> {
-    /// Wraps the core of a starting process, after [`Checker::on_started`](crate::Checker::on_started).
+    /// Wraps the core of a starting process, after
+    /// [`Checker::on_started`](crate::Checker::on_started).
     pub fn new(inner: R::Core, member: usize, checker: SharedChecker<R>) -> CheckedCore<R> {
         checker.borrow_mut().check_commit(member, inner.committed());
         CheckedCore { inner, member, checker: Some(checker), suspects_after_step: false }
@@ -25,7 +26,8 @@ impl<R: Rules> CheckedCore<R> {
         CheckedCore { inner, member: 0, checker: None, suspects_after_step: false }
     }
 
-    /// Points a clone at a [fork](SharedChecker::fork) of its checker. An unchecked core stays unchecked.
+    /// Points a clone at a [fork](SharedChecker::fork) of its checker. An unchecked core stays
+    /// unchecked.
     pub fn attach(&mut self, checker: SharedChecker<R>) {
         if let Some(attached) = &mut self.checker {
             *attached = checker;
@@ -75,7 +77,12 @@ impl<R: Rules> Consensus for CheckedCore<R> {
         }
     }
 
-    fn reconfigure(&mut self, now: Instant, configuration: Configuration, out: &mut Vec<CoreOutput<R>>) {
+    fn reconfigure(
+        &mut self,
+        now: Instant,
+        configuration: Configuration,
+        out: &mut Vec<CoreOutput<R>>,
+    ) {
         let before = out.len();
         self.inner.reconfigure(now, configuration, out);
         if let Some(checker) = &self.checker {

@@ -1,13 +1,15 @@
 //! Tracks the global state of the cluster and checks the invariants against it.
 //!
-//! The checker observes every protocol step ([`crate::CheckedCore`]), completed sync, recovery and applied entry. Each check
-//! takes constant time, because a log is stored as one hash per prefix.
+//! The checker observes every protocol step ([`crate::CheckedCore`]), completed sync, recovery and
+//! applied entry. Each check takes constant time, because a log is stored as one hash per prefix.
 
 use crate::history::{EntriesByEpoch, EntryRecord};
 use crate::invariant::{Invariant, Violation};
 use crate::rare_state::{Coverage, MemberStates, RareState};
 use crate::rules::Rules;
-use consensus::{Configuration, Entry, HardState, Instant, NodeId, Position, Role, SmallMap, Ticket};
+use consensus::{
+    Configuration, Entry, HardState, Instant, NodeId, Position, Role, SmallMap, Ticket,
+};
 use std::cell::{Ref, RefCell, RefMut};
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -29,7 +31,8 @@ impl<R: Rules> SharedChecker<R> {
         self.0.borrow_mut()
     }
 
-    /// Returns an independent copy. Each copied core must then be [attached](crate::CheckedCore::attach) to it.
+    /// Returns an independent copy. Each copied core must then be
+    /// [attached](crate::CheckedCore::attach) to it.
     pub fn fork(&self) -> SharedChecker<R> {
         SharedChecker::new(self.borrow().clone())
     }
@@ -89,7 +92,8 @@ pub struct Checker<R: Rules> {
     pub histories: EntriesByEpoch,
     /// All committed entries, starting at ordinal 1.
     pub committed: Vec<EntryRecord>,
-    /// The highest ordinal that a leader has written as its commit index before reporting it. A restart may reveal it.
+    /// The highest ordinal that a leader has written as its commit index before reporting it. A
+    /// restart may reveal it.
     pub(crate) committed_ahead: u64,
     /// The leader of each epoch (Raft: term), with its incarnation.
     pub leaders: SmallMap<u64, (NodeId, u64)>,
@@ -123,7 +127,8 @@ pub struct MemberRecord<R: Rules> {
     pub commit: u64,
     /// Highest ordinal applied to the state machine.
     pub applied: u64,
-    /// ZooKeeper: the last entry that was delivered in read-only mode, and may be applied without being committed.
+    /// ZooKeeper: the last entry that was delivered in read-only mode, and may be applied without
+    /// being committed.
     pub read_only_limit: Position,
     /// The log from ordinal 1, including unsynced entries.
     pub log: Vec<EntryRecord>,
@@ -142,9 +147,11 @@ pub struct MemberRecord<R: Rules> {
     pub disk_lost: bool,
     /// Synced data was corrupted. The member must abstain until a leader has repaired it.
     pub corrupt: bool,
-    /// Entries synced, and possibly acknowledged, before the corruption. A leader unaware of the corruption may still count them.
+    /// Entries synced, and possibly acknowledged, before the corruption. A leader unaware of the
+    /// corruption may still count them.
     pub lost_entries: Vec<EntryRecord>,
-    /// Number of committed entries at the member's first start after the corruption. Entries acknowledged later are intact.
+    /// Number of committed entries at the member's first start after the corruption. Entries
+    /// acknowledged later are intact.
     pub(crate) committed_at_start: Option<u64>,
     /// The start and the injected latency of the last Raft snapshot transfer to this member.
     pub snapshot_transfer: Option<(Instant, Duration)>,
@@ -207,14 +214,17 @@ impl<R: Rules> MemberRecord<R> {
 
     /// Whether the entry is synced, or was synced before the disk was corrupted.
     pub fn may_have_acknowledged(&self, ordinal: u64, logged: EntryRecord) -> bool {
-        self.lost_entries.get(ordinal as usize - 1) == Some(&logged) || !self.corrupt && self.has_synced(ordinal, logged)
+        self.lost_entries.get(ordinal as usize - 1) == Some(&logged)
+            || !self.corrupt && self.has_synced(ordinal, logged)
     }
 }
 
 impl<R: Rules> Checker<R> {
-    /// Creates the checker of a cluster whose `members` have not started yet. `members_max` includes those that may join.
+    /// Creates the checker of a cluster whose `members` have not started yet. `members_max`
+    /// includes those that may join.
     ///
-    /// `op_of` returns an entry's operation number, or 0 if it has none. The numbers are unique and small: they index a vector.
+    /// `op_of` returns an entry's operation number, or 0 if it has none. The numbers are unique and
+    /// small: they index a vector.
     pub fn new(
         members: usize,
         members_max: usize,
@@ -229,7 +239,9 @@ impl<R: Rules> Checker<R> {
             now: Instant::ZERO,
             steps: 0,
             configurations: vec![configuration],
-            members: (0..members).map(|member| MemberRecord::new(id(member), members_max)).collect(),
+            members: (0..members)
+                .map(|member| MemberRecord::new(id(member), members_max))
+                .collect(),
             histories: EntriesByEpoch::default(),
             committed: Vec::new(),
             committed_ahead: 0,
@@ -249,7 +261,8 @@ impl<R: Rules> Checker<R> {
         Checker { seed, ..self }
     }
 
-    /// Sets the time that a [`Violation`] reports. The invariants use each member's local time instead.
+    /// Sets the time that a [`Violation`] reports. The invariants use each member's local time
+    /// instead.
     pub fn set_time(&mut self, now: Instant) {
         self.now = now;
     }
@@ -278,7 +291,10 @@ impl<R: Rules> Checker<R> {
     pub(crate) fn count_step(&mut self, member: usize, outputs: usize) {
         self.steps += 1;
         if outputs > R::OUTPUTS_MAX {
-            self.violate(Invariant::NoCrash, format!("member {} produced {outputs} outputs in one step", member + 1));
+            self.violate(
+                Invariant::NoCrash,
+                format!("member {} produced {outputs} outputs in one step", member + 1),
+            );
         }
     }
 
@@ -303,7 +319,8 @@ impl<R: Rules> Checker<R> {
     }
 
     pub fn is_committed(&self, position: Position) -> bool {
-        position == Position::ZERO || self.committed.binary_search_by_key(&position, |entry| entry.position).is_ok()
+        position == Position::ZERO
+            || self.committed.binary_search_by_key(&position, |entry| entry.position).is_ok()
     }
 
     /// The ordinal at which `op` was committed, if any.

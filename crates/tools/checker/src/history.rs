@@ -1,9 +1,10 @@
 //! Records every entry that any member ever appended, with the history before it.
 //!
-//! In both Raft and Zab, two logs that contain the same position are identical up to it (Raft §5.3: Log Matching; Zab: only an
-//! established primary proposes transactions, after its entire initial history). Each position therefore has a unique prefix hash
-//! and a unique *ordinal*: its 1-based offset from the start of the history. In Raft the ordinal equals the index. In Zab they
-//! differ, because the index restarts at 1 in each epoch.
+//! In both Raft and Zab, two logs that contain the same position are identical up to it (Raft §5.3:
+//! Log Matching; Zab: only an established primary proposes transactions, after its entire initial
+//! history). Each position therefore has a unique prefix hash and a unique *ordinal*: its 1-based
+//! offset from the start of the history. In Raft the ordinal equals the index. In Zab they differ,
+//! because the index restarts at 1 in each epoch.
 
 use consensus::{Entry, Position};
 
@@ -88,8 +89,8 @@ impl EntriesByEpoch {
         chain.into_iter().collect()
     }
 
-    /// Compares a state machine's digest at `position` with the first one recorded there. Returns false if they differ, or if
-    /// nothing was ever appended there.
+    /// Compares a state machine's digest at `position` with the first one recorded there. Returns
+    /// false if they differ, or if nothing was ever appended there.
     pub(crate) fn digest_matches(&mut self, position: Position, digest: u64) -> bool {
         if position == Position::ZERO {
             return digest == 0;
@@ -114,7 +115,8 @@ impl EntriesByEpoch {
         }
     }
 
-    /// Records that `logged` was appended at `ordinal`, after the entry at `previous` with prefix hash `previous_hash`.
+    /// Records that `logged` was appended at `ordinal`, after the entry at `previous` with prefix
+    /// hash `previous_hash`.
     pub(crate) fn record(
         &mut self,
         ordinal: u64,
@@ -154,7 +156,8 @@ pub(crate) fn prefix_hash(previous_hash: u64, entry: &Entry) -> u64 {
     mix_bytes(mix(mix(previous_hash, entry.position.epoch), entry.position.index), &entry.data)
 }
 
-/// Mixes `value` into `hash` with a multiply and a rotate: fast, and strong enough to distinguish runs.
+/// Mixes `value` into `hash` with a multiply and a rotate: fast, and strong enough to distinguish
+/// runs.
 pub fn mix(hash: u64, value: u64) -> u64 {
     (hash ^ value).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29) ^ value
 }
@@ -189,7 +192,13 @@ mod tests {
         assert_eq!(histories.hash_before(at(4, 1)), Some(20));
         assert_eq!(histories.ordinal(at(4, 2)), None);
         assert_eq!(histories.log_up_to(at(4, 1)).map(|chain| chain.len()), Some(3));
-        assert!(histories.record(2, (at(1, 1), 10), logged(4, 1, 31)).is_err(), "conflicting ordinal");
-        assert!(histories.record(2, (at(1, 1), 10), logged(1, 2, 21)).is_err(), "conflicting contents");
+        assert!(
+            histories.record(2, (at(1, 1), 10), logged(4, 1, 31)).is_err(),
+            "conflicting ordinal"
+        );
+        assert!(
+            histories.record(2, (at(1, 1), 10), logged(1, 2, 21)).is_err(),
+            "conflicting contents"
+        );
     }
 }

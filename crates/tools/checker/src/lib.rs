@@ -1,8 +1,10 @@
-//! The safety invariants of Raft and Zab, for any driver that runs the production cores in one process.
+//! The safety invariants of Raft and Zab, for any driver that runs the production cores in one
+//! process.
 //!
-//! A [`Checker`] holds the global view of a cluster. Each member's core is wrapped in a [`CheckedCore`], which reports every step.
-//! The driver reports everything that happens outside the core, and reads the result with [`SharedChecker::violation`]. A member
-//! is identified by its index, which is its id minus one.
+//! A [`Checker`] holds the global view of a cluster. Each member's core is wrapped in a
+//! [`CheckedCore`], which reports every step. The driver reports everything that happens outside
+//! the core, and reads the result with [`SharedChecker::violation`]. A member is identified by its
+//! index, which is its id minus one.
 //!
 //! # What a driver reports
 //!
@@ -31,8 +33,8 @@
 //! | A disk is wiped, or put back to a copy | [`Checker::on_wiped`] or [`Checker::on_recoverable_wipe`] |
 //! | A data file is corrupt, and is replaced | [`Checker::on_snapshot_lost`], [`Checker::on_snapshot_replaced`] |
 //!
-//! Public fields are only for reading. To fork a cluster, call [`SharedChecker::fork`], clone each core, and call
-//! [`CheckedCore::attach`] on the clone.
+//! Public fields are only for reading. To fork a cluster, call [`SharedChecker::fork`], clone each
+//! core, and call [`CheckedCore::attach`] on the clone.
 //!
 //! See docs/VERIFICATION.md for the invariants.
 

@@ -1,7 +1,8 @@
 //! The liveness rule: which sets of members must recover while all other members stay broken.
 //!
-//! A set that must recover has to elect a leader, and then complete a write and a read at each of its members that belongs to the
-//! resulting membership. The rule uses only what the set itself knows, because it cannot learn anything from the others.
+//! A set that must recover has to elect a leader, and then complete a write and a read at each of
+//! its members that belongs to the resulting membership. The rule uses only what the set itself
+//! knows, because it cannot learn anything from the others.
 
 use consensus::{Configuration, NodeId, Position};
 
@@ -13,9 +14,11 @@ pub struct Standing {
     pub rank: (u64, Position),
     /// If it has lost entries, the rank that a candidate needs for its vote.
     pub lost_rank: Option<(u64, Position)>,
-    /// The latest membership that it knows to be committed, followed by the pending ones, each with its position.
+    /// The latest membership that it knows to be committed, followed by the pending ones, each with
+    /// its position.
     pub memberships: Vec<(Position, Configuration)>,
-    /// Whether it exchanges its knowledge of committed memberships while there is no leader. Go etcd does not.
+    /// Whether it exchanges its knowledge of committed memberships while there is no leader. Go
+    /// etcd does not.
     pub shares_commits: bool,
 }
 
@@ -24,26 +27,37 @@ impl Standing {
     pub const FORGOTTEN: (u64, Position) = (u64::MAX, Position::ZERO);
 }
 
-/// Whether these members must recover: they must contain a quorum of the latest membership that they know to be committed, and of
-/// every later one that any of them has logged.
+/// Whether these members must recover: they must contain a quorum of the latest membership that
+/// they know to be committed, and of every later one that any of them has logged.
 ///
-/// A member that has lost entries counts only if the set has an intact voter that it may vote for. The same holds for a removed
-/// voter if the set cannot share the commit of the removal: the others still need its vote, and it never campaigns.
+/// A member that has lost entries counts only if the set has an intact voter that it may vote for.
+/// The same holds for a removed voter if the set cannot share the commit of the removal: the others
+/// still need its vote, and it never campaigns.
 pub fn must_recover(set: &[&Standing]) -> bool {
-    let known = set.iter().filter_map(|member| member.memberships.first()).map(|(position, _)| *position);
-    let oldest_needed = if set.iter().all(|member| member.shares_commits) { known.max() } else { known.min() };
+    let known =
+        set.iter().filter_map(|member| member.memberships.first()).map(|(position, _)| *position);
+    let oldest_needed =
+        if set.iter().all(|member| member.shares_commits) { known.max() } else { known.min() };
     let Some(oldest_needed) = oldest_needed else { return false };
 
     let memberships = set.iter().flat_map(|member| &member.memberships);
-    let needed = memberships.filter(|(position, _)| *position >= oldest_needed).map(|(_, configuration)| configuration);
-    let is_voter = |id: NodeId| needed.clone().all(|configuration| configuration.voters.contains(&id));
+    let needed = memberships
+        .filter(|(position, _)| *position >= oldest_needed)
+        .map(|(_, configuration)| configuration);
+    let is_voter =
+        |id: NodeId| needed.clone().all(|configuration| configuration.voters.contains(&id));
     let candidates = set.iter().filter(|member| member.lost_rank.is_none() && is_voter(member.id));
     let best_rank = candidates.map(|member| member.rank).max();
 
     let is_removed = |member: &Standing| {
-        member.memberships.first().is_some_and(|(position, own)| *position > oldest_needed && !own.contains(member.id))
+        member
+            .memberships
+            .first()
+            .is_some_and(|(position, own)| *position > oldest_needed && !own.contains(member.id))
     };
-    let may_vote = |member: &Standing| member.lost_rank <= best_rank && (!is_removed(member) || Some(member.rank) <= best_rank);
+    let may_vote = |member: &Standing| {
+        member.lost_rank <= best_rank && (!is_removed(member) || Some(member.rank) <= best_rank)
+    };
     let counts = |id: NodeId| set.iter().any(|member| member.id == id && may_vote(member));
     needed.clone().all(|configuration| configuration.is_quorum(counts))
 }
@@ -53,10 +67,17 @@ mod tests {
     use super::*;
 
     fn member(id: u64, memberships: &[(u64, &[u64])]) -> Standing {
-        let membership =
-            |&(index, voters): &(u64, &[u64])| (Position::new(1, index), Configuration::of(voters.iter().copied().map(NodeId)));
+        let membership = |&(index, voters): &(u64, &[u64])| {
+            (Position::new(1, index), Configuration::of(voters.iter().copied().map(NodeId)))
+        };
         let memberships = memberships.iter().map(membership).collect();
-        Standing { id: NodeId(id), rank: (0, Position::new(1, 5)), lost_rank: None, memberships, shares_commits: true }
+        Standing {
+            id: NodeId(id),
+            rank: (0, Position::new(1, 5)),
+            lost_rank: None,
+            memberships,
+            shares_commits: true,
+        }
     }
 
     #[test]
@@ -79,8 +100,11 @@ mod tests {
     #[test]
     fn removed_voter_with_the_longest_log_counts_only_if_commits_are_shared() {
         let survivor = member(2, &[(1, &[1, 2]), (2, &[2])]);
-        let removed =
-            |index, shares_commits| Standing { rank: (0, Position::new(1, index)), shares_commits, ..member(1, &[(2, &[2])]) };
+        let removed = |index, shares_commits| Standing {
+            rank: (0, Position::new(1, index)),
+            shares_commits,
+            ..member(1, &[(2, &[2])])
+        };
         assert!(must_recover(&[&removed(6, true), &survivor]));
         assert!(must_recover(&[&removed(5, false), &survivor]));
         assert!(!must_recover(&[&removed(6, false), &survivor]));
@@ -89,7 +113,10 @@ mod tests {
     #[test]
     fn member_that_lost_entries_counts_if_a_candidate_has_them() {
         let intact = member(1, &[(1, &[1, 2, 3])]);
-        let damaged = |index| Standing { lost_rank: Some((0, Position::new(1, index))), ..member(2, &[(1, &[1, 2, 3])]) };
+        let damaged = |index| Standing {
+            lost_rank: Some((0, Position::new(1, index))),
+            ..member(2, &[(1, &[1, 2, 3])])
+        };
         assert!(must_recover(&[&intact, &damaged(5)]));
         assert!(!must_recover(&[&intact, &damaged(6)]));
     }

@@ -1,4 +1,5 @@
-//! Membership changes replicated through the log. Both the driver's state machine and the checker apply them.
+//! Membership changes replicated through the log. Both the driver's state machine and the checker
+//! apply them.
 
 use consensus::{Configuration, NodeId};
 use std::fmt;
@@ -6,7 +7,8 @@ use std::fmt;
 /// A single-member configuration change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MemberChange {
-    /// Registers an initial voter in the state machine's membership, without changing the configuration.
+    /// Registers an initial voter in the state machine's membership, without changing the
+    /// configuration.
     RegisterInitial(NodeId),
     /// A new member joins as a learner.
     Add(NodeId),
@@ -53,7 +55,9 @@ impl fmt::Display for MemberChange {
 pub(crate) fn quorums_intersect(one: &Configuration, other: &Configuration) -> bool {
     let common = one.voters.intersection(&other.voters).count();
     // Minimum number of common voters in any quorum.
-    let needed = |configuration: &Configuration| configuration.majority().saturating_sub(configuration.voters.len() - common);
+    let needed = |configuration: &Configuration| {
+        configuration.majority().saturating_sub(configuration.voters.len() - common)
+    };
     needed(one) + needed(other) > common
 }
 
@@ -71,7 +75,10 @@ mod tests {
             assert!(quorums_intersect(&with_voters(1..=count), &with_voters(1..=count)));
             assert!(quorums_intersect(&with_voters(1..=count), &with_voters(1..=count + 1)));
         }
-        assert!(!quorums_intersect(&with_voters(1..=5), &with_voters(1..=3)), "quorums [1, 4, 5] and [2, 3] are disjoint");
+        assert!(
+            !quorums_intersect(&with_voters(1..=5), &with_voters(1..=3)),
+            "quorums [1, 4, 5] and [2, 3] are disjoint"
+        );
         assert!(!quorums_intersect(&with_voters([1]), &with_voters(1..=3)));
         assert!(!quorums_intersect(&with_voters(1..=3), &with_voters([1, 2, 4])));
     }

@@ -1,4 +1,5 @@
-//! Short-lived states of a member that random faults seldom hit, and the counts of how often a run reaches them.
+//! Short-lived states of a member that random faults seldom hit, and the counts of how often a run
+//! reaches them.
 
 use crate::checker::{Checker, MemberRecord};
 use crate::rules::{CoreOutput, Message, Rules};
@@ -82,7 +83,8 @@ pub struct StateSet(u32);
 impl StateSet {
     pub const MEMBERSHIP: StateSet = StateSet::range(RareState::PendingChange, RareState::Learner);
     /// The steps of discovery and synchronization. A server is in at most one.
-    pub const ZAB_SYNC: StateSet = StateSet::range(RareState::LeaderDiscovery, RareState::NewLeaderAcked);
+    pub const ZAB_SYNC: StateSet =
+        StateSet::range(RareState::LeaderDiscovery, RareState::NewLeaderAcked);
 
     const fn range(first: RareState, last: RareState) -> StateSet {
         StateSet((2 << last as u32) - (1 << first as u32))
@@ -145,7 +147,13 @@ impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut separator = "rare states (reached/hit by a fault): ";
         for state in self.states() {
-            write!(f, "{separator}{} {}/{}", state.name(), self.reached[state as usize], self.hit[state as usize])?;
+            write!(
+                f,
+                "{separator}{} {}/{}",
+                state.name(),
+                self.reached[state as usize],
+                self.hit[state as usize]
+            )?;
             separator = ", ";
         }
         Ok(())
@@ -171,7 +179,9 @@ impl<R: Rules> MemberRecord<R> {
             Input::TransferLeadership { .. } => states.current.set(RareState::Transfer, true),
             Input::SnapshotSent { .. } => states.current.set(RareState::SnapshotSend, false),
             Input::Installed { .. } => states.current.set(RareState::SnapshotInstall, false),
-            Input::Persisted { ticket } => states.truncation = states.truncation.filter(|truncation| truncation > ticket),
+            Input::Persisted { ticket } => {
+                states.truncation = states.truncation.filter(|truncation| truncation > ticket)
+            }
             _ => {}
         }
     }
@@ -179,20 +189,28 @@ impl<R: Rules> MemberRecord<R> {
 
 impl<R: Rules> Checker<R> {
     /// Updates a member's states after a step, and queues those that it has entered.
-    pub(crate) fn track_states(&mut self, member: usize, outputs: &[CoreOutput<R>], core: &R::Core) {
+    pub(crate) fn track_states(
+        &mut self,
+        member: usize,
+        outputs: &[CoreOutput<R>],
+        core: &R::Core,
+    ) {
         let mut current = self.members[member].states.current;
         for output in outputs {
             match output {
                 Output::SendSnapshot { .. } => current.set(RareState::SnapshotSend, true),
                 Output::InstallSnapshot { .. } => current.set(RareState::SnapshotInstall, true),
-                Output::Drop { what: Dropped::Transfer, .. } => current.set(RareState::Transfer, false),
+                Output::Drop { what: Dropped::Transfer, .. } => {
+                    current.set(RareState::Transfer, false)
+                }
                 Output::ChangeRole { .. } => current.set(RareState::SnapshotSend, false),
                 _ => {}
             }
         }
         R::track_states(self, member, outputs, core, &mut current);
         let record = &self.members[member];
-        current.set(RareState::Transfer, current.contains(RareState::Transfer) && record.is_leader());
+        current
+            .set(RareState::Transfer, current.contains(RareState::Transfer) && record.is_leader());
         current.set(RareState::Truncation, record.states.truncation.is_some());
         current.set(RareState::Restore, current.contains(RareState::Restore) && !core.serving());
         self.set_states(member, current);
@@ -227,7 +245,9 @@ impl<R: Rules> Checker<R> {
     /// Counts a fault for the member's current states, at most once per occurrence.
     pub fn count_hit(&mut self, member: usize) {
         let states = &mut self.members[member].states;
-        for state in states.reached.without(std::mem::replace(&mut states.hit, states.reached)).iter() {
+        for state in
+            states.reached.without(std::mem::replace(&mut states.hit, states.reached)).iter()
+        {
             self.coverage.hit[state as usize] += 1;
         }
     }

@@ -47,17 +47,32 @@ pub trait Rules: Clone + 'static {
         states: &mut StateSet,
     );
     /// Called when a member requests to persist a new hard state.
-    fn on_hard_state(checker: &mut Checker<Self>, member: usize, before: HardState, hard_state: HardState);
+    fn on_hard_state(
+        checker: &mut Checker<Self>,
+        member: usize,
+        before: HardState,
+        hard_state: HardState,
+    );
     /// Called when the hard state is synced.
     fn on_hard_state_synced(checker: &mut Checker<Self>, member: usize, hard_state: HardState);
     /// Whether recovery may yield this hard state even though a different one was synced last.
-    fn accepts_recovered_hard_state(checker: &Checker<Self>, synced: HardState, recovered: HardState, last: Position) -> bool;
+    fn accepts_recovered_hard_state(
+        checker: &Checker<Self>,
+        synced: HardState,
+        recovered: HardState,
+        last: Position,
+    ) -> bool;
     /// Called when a process starts.
     fn on_start(checker: &mut Checker<Self>, member: usize, recovered: &RecoveredState);
     /// Called when the protocol is notified of a new configuration.
     fn on_reconfigured(_checker: &mut Checker<Self>, _member: usize, _now: Instant) {}
-    /// Whether the members that satisfy `holds` form a quorum in a configuration that this member may use.
-    fn is_quorum_for(checker: &Checker<Self>, _member: usize, holds: impl Fn(NodeId) -> bool) -> bool {
+    /// Whether the members that satisfy `holds` form a quorum in a configuration that this member
+    /// may use.
+    fn is_quorum_for(
+        checker: &Checker<Self>,
+        _member: usize,
+        holds: impl Fn(NodeId) -> bool,
+    ) -> bool {
         checker.is_quorum(holds)
     }
     /// Called when the checker first sees an entry committed.

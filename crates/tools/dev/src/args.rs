@@ -17,9 +17,9 @@ pub struct DevArgs {
     /// Number of additional observers
     #[arg(long, default_value_t = 0, requires = "zookeeper", value_parser = clap::value_parser!(u16).range(0..=9))]
     pub(crate) observers: u16,
-    /// Client port of the first member; each further member adds 100. Other ports are offsets from the client port. etcd: peer
-    /// port +1. ZooKeeper: quorum port +707, election port +1707 (2888 and 3888 for 2181), AdminServer port +1 [default: 2379, or
-    /// 2181]
+    /// Client port of the first member; each further member adds 100. Other ports are offsets from
+    /// the client port. etcd: peer port +1. ZooKeeper: quorum port +707, election port +1707 (2888
+    /// and 3888 for 2181), AdminServer port +1 [default: 2379, or 2181]
     #[arg(long)]
     pub(crate) base_port: Option<u16>,
     /// Directory for the cluster's data [default: quorate-dev, or quorate-dev-zookeeper]

@@ -41,8 +41,13 @@ impl CertificateDir {
 
     fn generate(&self, hosts: &[String]) -> Result<(), TlsSetupError> {
         let issuer = Issuer::new("quorate dev", VALIDITY)?;
-        let member = issuer.issue(CertificateParams { common_name: "member", hosts, validity: VALIDITY })?;
-        let client = issuer.issue(CertificateParams { common_name: "root", hosts: &[], validity: VALIDITY })?;
+        let member =
+            issuer.issue(CertificateParams { common_name: "member", hosts, validity: VALIDITY })?;
+        let client = issuer.issue(CertificateParams {
+            common_name: "root",
+            hosts: &[],
+            validity: VALIDITY,
+        })?;
         issuer.issued.write(&self.0, "ca")?;
         member.write(&self.0, "member")?;
         client.write(&self.0, "client").map(drop)
@@ -52,45 +57,76 @@ impl CertificateDir {
         self.0.join(name).display().to_string()
     }
 
-    /// Returns the client TLS files as absolute paths, because clients may run in another working directory.
+    /// Returns the client TLS files as absolute paths, because clients may run in another working
+    /// directory.
     pub fn files(&self) -> DevTlsFiles {
-        let absolute = CertificateDir(std::path::absolute(&self.0).unwrap_or_else(|_| self.0.clone()));
-        DevTlsFiles { cacert: absolute.path("ca.pem"), cert: absolute.path("client.pem"), key: absolute.path("client-key.pem") }
+        let absolute =
+            CertificateDir(std::path::absolute(&self.0).unwrap_or_else(|_| self.0.clone()));
+        DevTlsFiles {
+            cacert: absolute.path("ca.pem"),
+            cert: absolute.path("client.pem"),
+            key: absolute.path("client-key.pem"),
+        }
     }
 
     /// The TLS flags to pass to etcdctl.
     pub fn flags(&self) -> String {
-        format!("--cacert {} --cert {} --key {}", self.path("ca.pem"), self.path("client.pem"), self.path("client-key.pem"))
+        format!(
+            "--cacert {} --cert {} --key {}",
+            self.path("ca.pem"),
+            self.path("client.pem"),
+            self.path("client-key.pem")
+        )
     }
 
     /// The TLS connector for clients that query the members' status.
     pub(crate) fn connector(certificates: Option<&CertificateDir>) -> Result<Connector> {
-        let settings = certificates.map_or_else(Settings::default, |CertificateDir(dir)| Settings {
-            identity: Some(CertificateAndKeyPaths { certificate: dir.join("client.pem"), key: dir.join("client-key.pem") }),
-            ca_file: Some(dir.join("ca.pem")),
-            ..Settings::default()
-        });
+        let settings =
+            certificates.map_or_else(Settings::default, |CertificateDir(dir)| Settings {
+                identity: Some(CertificateAndKeyPaths {
+                    certificate: dir.join("client.pem"),
+                    key: dir.join("client-key.pem"),
+                }),
+                ca_file: Some(dir.join("ca.pem")),
+                ..Settings::default()
+            });
         Ok(Connector::new(settings, None)?)
     }
 
     /// The TLS flags to pass to a member.
     pub fn member_flags(&self) -> Vec<String> {
         let flags_with_prefix = |prefix: &str| {
-            [("cert-file", "member.pem"), ("key-file", "member-key.pem"), ("trusted-ca-file", "ca.pem")]
-                .map(|(flag, file)| format!("--{prefix}{flag}={}", self.path(file)))
+            [
+                ("cert-file", "member.pem"),
+                ("key-file", "member-key.pem"),
+                ("trusted-ca-file", "ca.pem"),
+            ]
+            .map(|(flag, file)| format!("--{prefix}{flag}={}", self.path(file)))
         };
         let client_auth = ["--client-cert-auth", "--peer-client-cert-auth"].map(str::to_owned);
-        flags_with_prefix("").into_iter().chain(flags_with_prefix("peer-")).chain(client_auth).collect()
+        flags_with_prefix("")
+            .into_iter()
+            .chain(flags_with_prefix("peer-"))
+            .chain(client_auth)
+            .collect()
     }
 
-    /// Returns the TLS settings for zoo.cfg, and writes the combined key and certificate file that ZooKeeper requires.
+    /// Returns the TLS settings for zoo.cfg, and writes the combined key and certificate file that
+    /// ZooKeeper requires.
     pub fn zoo_cfg(&self) -> std::io::Result<String> {
         let store = self.path("member-store.pem");
         let ca = self.path("ca.pem");
-        std::fs::write(&store, [std::fs::read(self.path("member-key.pem"))?, std::fs::read(self.path("member.pem"))?].concat())?;
-        let keys = ["ssl", "ssl.quorum"]
-            .map(|prefix| format!("{prefix}.keyStore.location={store}\n{prefix}.trustStore.location={ca}\n"));
-        Ok(keys.concat() + "sslQuorum=true\nserverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\n")
+        std::fs::write(
+            &store,
+            [std::fs::read(self.path("member-key.pem"))?, std::fs::read(self.path("member.pem"))?]
+                .concat(),
+        )?;
+        let keys = ["ssl", "ssl.quorum"].map(|prefix| {
+            format!("{prefix}.keyStore.location={store}\n{prefix}.trustStore.location={ca}\n")
+        });
+        Ok(keys.concat()
+            + "sslQuorum=true\n\
+                 serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\n")
     }
 
     /// Returns the TLS sections of an etcd configuration file.
@@ -100,8 +136,8 @@ impl CertificateDir {
             let cert = self.path("member.pem");
             let key = self.path("member-key.pem");
             format!(
-                "{name}-transport-security:\n  cert-file: {cert:?}\n  key-file: {key:?}\n  trusted-ca-file: {ca:?}\n  \
-                 client-cert-auth: true\n"
+                "{name}-transport-security:\n  cert-file: {cert:?}\n  key-file: {key:?}\n  \
+                 trusted-ca-file: {ca:?}\n  client-cert-auth: true\n"
             )
         };
         section("client") + &section("peer")

@@ -10,7 +10,8 @@ use std::time::{Instant, SystemTime};
 /// Maximum number of events kept for display.
 const EVENT_LOG_MAX: usize = 100;
 
-/// An event is dropped if it duplicates one of the last `DEDUP_EVENTS` events within `DEDUP_WINDOW_MS`.
+/// An event is dropped if it duplicates one of the last `DEDUP_EVENTS` events within
+/// `DEDUP_WINDOW_MS`.
 const DEDUP_EVENTS: usize = 8;
 const DEDUP_WINDOW_MS: u64 = 30_000;
 
@@ -34,14 +35,15 @@ pub(super) struct Member {
     pub(super) removed: bool,
     /// Member id in hex. Empty until the first status report.
     pub(super) id: String,
-    /// PID of the most recently spawned process, used to ignore responses that arrive after its exit.
+    /// PID of the most recently spawned process, used to ignore responses that arrive after its
+    /// exit.
     last_pid: u32,
     /// The latest status report.
     pub(super) report: Option<MemberReport>,
     /// The last decision added to the event log.
     last_decision: Option<StatusEvent>,
-    /// The cluster's commit index when this member started. Until that is applied, the membership changes it reports are log
-    /// replay.
+    /// The cluster's commit index when this member started. Until that is applied, the membership
+    /// changes it reports are log replay.
     replay_until: Option<u64>,
     /// A different server responds at this member's address.
     pub(super) address_conflict: bool,
@@ -68,10 +70,12 @@ pub(super) enum ProcessState {
 /// A human-readable event log entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct LogEntry {
-    /// Unix time in milliseconds, taken by the originating process. All processes share this machine's clock.
+    /// Unix time in milliseconds, taken by the originating process. All processes share this
+    /// machine's clock.
     pub(super) wall_ms: u64,
     pub(super) text: String,
-    /// The index of the reporting member, and its event without durations. `None` if there is no known event.
+    /// The index of the reporting member, and its event without durations. `None` if there is no
+    /// known event.
     pub(super) origin: Option<(usize, Event)>,
 }
 
@@ -87,9 +91,14 @@ pub(super) enum MemberEvent {
 }
 
 impl ClusterView {
-    pub(super) fn new(flavor: ClusterKind, members: impl IntoIterator<Item = (String, String, String)>) -> ClusterView {
+    pub(super) fn new(
+        flavor: ClusterKind,
+        members: impl IntoIterator<Item = (String, String, String)>,
+    ) -> ClusterView {
         let mut cluster = ClusterView { flavor, members: Vec::new(), event_log: VecDeque::new() };
-        members.into_iter().for_each(|(name, client, peer)| cluster.add_member(&name, client, peer));
+        members
+            .into_iter()
+            .for_each(|(name, client, peer)| cluster.add_member(&name, client, peer));
         cluster
     }
 
@@ -116,7 +125,8 @@ impl ClusterView {
 
     /// Records that a member's process was spawned.
     pub(super) fn on_start(&mut self, member: usize, pid: u32) {
-        let replay_until = self.members.iter().filter_map(|member| Some(member.report.as_ref()?.commit)).max();
+        let replay_until =
+            self.members.iter().filter_map(|member| Some(member.report.as_ref()?.commit)).max();
         let member = &mut self.members[member];
         let is_restart = member.last_pid != 0;
         member.replay_until = replay_until;
@@ -138,8 +148,13 @@ impl ClusterView {
         self.insert_event(LogEntry { wall_ms: wall_ms(), text, origin: None });
     }
 
-    /// Handles the result of a status poll (`None` if it failed or timed out) and returns the resulting events.
-    pub(super) fn on_report(&mut self, index: usize, report: Option<MemberReport>) -> Vec<MemberEvent> {
+    /// Handles the result of a status poll (`None` if it failed or timed out) and returns the
+    /// resulting events.
+    pub(super) fn on_report(
+        &mut self,
+        index: usize,
+        report: Option<MemberReport>,
+    ) -> Vec<MemberEvent> {
         let mut events = Vec::new();
         if self.members[index].removed && self.members[index].pid().is_none() {
             // Either a late response, or another process now uses the port.
@@ -152,18 +167,23 @@ impl ClusterView {
                 ProcessState::Running { responsive: responsive @ true, managed: true, .. } => {
                     *responsive = false;
                     // A removed member is expected to stop.
-                    events.extend((!member.removed).then_some(MemberEvent::Unresponsive { member: index }));
+                    events.extend(
+                        (!member.removed).then_some(MemberEvent::Unresponsive { member: index }),
+                    );
                 }
                 // A manually started process can be observed only through status polls.
-                ProcessState::Running { managed: false, .. } => {
-                    self.on_exit(index, "manually started process stopped responding".to_owned(), None)
-                }
+                ProcessState::Running { managed: false, .. } => self.on_exit(
+                    index,
+                    "manually started process stopped responding".to_owned(),
+                    None,
+                ),
                 _ => {}
             }
             return events;
         };
         // If the member was reported as unresponsive, report its recovery.
-        let was_unresponsive = matches!(member.state, ProcessState::Running { responsive: false, .. });
+        let was_unresponsive =
+            matches!(member.state, ProcessState::Running { responsive: false, .. });
         match &mut member.state {
             ProcessState::Running { responsive, .. } => *responsive = true,
             ProcessState::Down { .. } if report.pid == member.last_pid => return events,
@@ -172,18 +192,24 @@ impl ClusterView {
                 *state = ProcessState::Running { pid: report.pid, managed: false, responsive: true }
             }
         }
-        let changed = member
-            .report
-            .as_ref()
-            .is_none_or(|before| before.role != report.role || before.term != report.term || before.leader != report.leader);
+        let changed = member.report.as_ref().is_none_or(|before| {
+            before.role != report.role
+                || before.term != report.term
+                || before.leader != report.leader
+        });
         let first_new = match &member.last_decision {
-            Some(last_decision) => report.decisions.iter().rposition(|decision| decision == last_decision).map_or(0, |at| at + 1),
+            Some(last_decision) => report
+                .decisions
+                .iter()
+                .rposition(|decision| decision == last_decision)
+                .map_or(0, |at| at + 1),
             None => 0,
         };
         let mut decisions: Vec<StatusEvent> = report.decisions[first_new..].to_vec();
         if let Some(replay_end) = member.replay_until {
             decisions.retain(|decision| !matches!(decision.event, Event::MembershipChanged { .. }));
-            member.replay_until = Some(replay_end).filter(|&replay_end| report.applied < replay_end);
+            member.replay_until =
+                Some(replay_end).filter(|&replay_end| report.applied < replay_end);
         }
         member.last_decision = report.decisions.last().cloned().or(member.last_decision.take());
         let is_new = member.id.is_empty();
@@ -193,8 +219,13 @@ impl ClusterView {
             self.replace_id_in_event_log(index);
         }
         for decision in decisions {
-            let origin = (decision.event != Event::Unknown).then(|| (index, decision.event.without_durations()));
-            let entry = LogEntry { wall_ms: decision.wall_ms, text: self.event_text(index, &decision.text), origin };
+            let origin = (decision.event != Event::Unknown)
+                .then(|| (index, decision.event.without_durations()));
+            let entry = LogEntry {
+                wall_ms: decision.wall_ms,
+                text: self.event_text(index, &decision.text),
+                origin,
+            };
             if !is_short_pause(&decision.event) {
                 self.insert_event(entry.clone());
             }
@@ -206,25 +237,35 @@ impl ClusterView {
         events
     }
 
-    /// Returns `report` only if it came from this member. Another cluster's member may have bound the port while this member was
-    /// down.
-    fn verify_report(&mut self, index: usize, report: Option<MemberReport>) -> Option<MemberReport> {
+    /// Returns `report` only if it came from this member. Another cluster's member may have bound
+    /// the port while this member was down.
+    fn verify_report(
+        &mut self,
+        index: usize,
+        report: Option<MemberReport>,
+    ) -> Option<MemberReport> {
         let member = &mut self.members[index];
         let Some(report) = report else {
             member.address_conflict = false;
             return None;
         };
         let is_other_process = matches!(member.state, ProcessState::Running { pid, .. } if report.pid != 0 && report.pid != pid);
-        let differs = |reported: &str, expected: &str| !reported.is_empty() && !expected.is_empty() && reported != expected;
+        let differs = |reported: &str, expected: &str| {
+            !reported.is_empty() && !expected.is_empty() && reported != expected
+        };
         // Servers of two ensembles may share an id, but not a client port.
-        let is_other_member =
-            differs(&report.id, &member.id) || differs(&report.name, &member.name) || differs(&report.client, &member.client);
+        let is_other_member = differs(&report.id, &member.id)
+            || differs(&report.name, &member.name)
+            || differs(&report.client, &member.client);
         if !is_other_member && !is_other_process {
             member.address_conflict = false;
             return Some(report);
         }
         if is_other_member && !std::mem::replace(&mut member.address_conflict, true) {
-            let text = format!("a member of another cluster (pid {}) is using the address of {}", report.pid, member.name);
+            let text = format!(
+                "a member of another cluster (pid {}) is using the address of {}",
+                report.pid, member.name
+            );
             self.log(text);
         }
         None
@@ -235,15 +276,22 @@ impl ClusterView {
         let flavor = self.flavor;
         let member = &self.members[index];
         if flavor == ClusterKind::Etcd {
-            self.event_log.iter_mut().for_each(|entry| entry.text = entry.text.replace(&member.id, &member.name));
+            self.event_log
+                .iter_mut()
+                .for_each(|entry| entry.text = entry.text.replace(&member.id, &member.name));
         }
     }
 
     /// Returns the responsive member that claims leadership in the highest term.
     pub(super) fn leader(&self) -> Option<&Member> {
-        let is_leader =
-            |member: &&Member| member.responsive() && member.report.as_ref().is_some_and(|report| report.role == "leader");
-        self.members.iter().filter(is_leader).max_by_key(|member| member.report.as_ref().map(|report| report.term))
+        let is_leader = |member: &&Member| {
+            member.responsive()
+                && member.report.as_ref().is_some_and(|report| report.role == "leader")
+        };
+        self.members
+            .iter()
+            .filter(is_leader)
+            .max_by_key(|member| member.report.as_ref().map(|report| report.term))
     }
 
     pub(super) fn name_of(&self, id: &str) -> Option<&str> {
@@ -252,29 +300,45 @@ impl ClusterView {
 
     /// Whether there is a leader and every running member follows it.
     pub(super) fn is_settled(&self) -> bool {
-        let Some(leader) = self.leader().and_then(|leader| leader.report.as_ref()) else { return false };
+        let Some(leader) = self.leader().and_then(|leader| leader.report.as_ref()) else {
+            return false;
+        };
         self.members.iter().all(|member| {
-            let follows = |report: &MemberReport| report.leader.as_ref() == Some(&leader.id) && report.term == leader.term;
+            let follows = |report: &MemberReport| {
+                report.leader.as_ref() == Some(&leader.id) && report.term == leader.term
+            };
             member.responsive() && member.report.as_ref().is_some_and(follows)
         })
     }
 
-    /// Returns a warning to append to a membership change message if members other than `index` are unresponsive.
+    /// Returns a warning to append to a membership change message if members other than `index` are
+    /// unresponsive.
     pub(super) fn unresponsive_peers_warning(&self, index: usize) -> String {
-        let others = self.members.iter().enumerate().filter(|(other, member)| *other != index && !member.removed);
-        let missing: Vec<&str> =
-            others.filter(|(_, member)| !member.responsive()).map(|(_, member)| member.name.as_str()).collect();
+        let others = self
+            .members
+            .iter()
+            .enumerate()
+            .filter(|(other, member)| *other != index && !member.removed);
+        let missing: Vec<&str> = others
+            .filter(|(_, member)| !member.responsive())
+            .map(|(_, member)| member.name.as_str())
+            .collect();
         match &missing[..] {
             [] => String::new(),
-            [one] => format!(". {one} is not responding: the cluster rejects the change until it has been back for 5 s"),
+            [one] => format!(
+                ". {one} is not responding: the cluster rejects the change until it has been back \
+                 for 5 s"
+            ),
             more => format!(
-                ". {} are not responding: the cluster rejects the change until they have been back for 5 s",
+                ". {} are not responding: the cluster rejects the change until they have been back \
+                 for 5 s",
                 more.join(" and ")
             ),
         }
     }
 
-    /// Inserts an event in timestamp order. Members are polled independently, so events arrive out of order.
+    /// Inserts an event in timestamp order. Members are polled independently, so events arrive out
+    /// of order.
     fn insert_event(&mut self, entry: LogEntry) {
         // A member without a quorum reports the same event repeatedly.
         let is_duplicate = |earlier: &LogEntry| {
@@ -285,7 +349,11 @@ impl ClusterView {
         if self.event_log.iter().rev().take(DEDUP_EVENTS).any(is_duplicate) {
             return;
         }
-        let at = self.event_log.iter().rposition(|earlier| earlier.wall_ms <= entry.wall_ms).map_or(0, |at| at + 1);
+        let at = self
+            .event_log
+            .iter()
+            .rposition(|earlier| earlier.wall_ms <= entry.wall_ms)
+            .map_or(0, |at| at + 1);
         self.event_log.insert(at, entry);
         if self.event_log.len() > EVENT_LOG_MAX {
             self.event_log.pop_front();
@@ -294,9 +362,13 @@ impl ClusterView {
 
     /// Prefixes `text` with the member's name and, for etcd, replaces member ids with names.
     fn event_text(&self, member: usize, text: &str) -> String {
-        // ZooKeeper server ids are small integers, so replacing them would also match unrelated numbers.
+        // ZooKeeper server ids are small integers, so replacing them would also match unrelated
+        // numbers.
         if self.flavor == ClusterKind::Zookeeper {
-            return format!("{} (server {}): {text}", self.members[member].name, self.members[member].id);
+            return format!(
+                "{} (server {}): {text}",
+                self.members[member].name, self.members[member].id
+            );
         }
         let mut event_text = format!("{} {text}", self.members[member].name);
         for member in self.members.iter().filter(|member| !member.id.is_empty()) {
@@ -331,7 +403,8 @@ impl Member {
         if self.responsive() { self.report.as_ref() } else { None }
     }
 
-    /// Returns this member's report on its link to `other`, or `None` if this member is unresponsive.
+    /// Returns this member's report on its link to `other`, or `None` if this member is
+    /// unresponsive.
     pub(super) fn link_to(&self, other: &Member) -> Option<&LinkReport> {
         self.current_report()?.links.iter().find(|link| link.id == other.id)
     }
@@ -362,17 +435,25 @@ mod tests {
 
     fn cluster() -> ClusterView {
         let url = |port: u16| format!("http://127.0.0.1:{port}");
-        let mut cluster = ClusterView::new(ClusterKind::Etcd, (1..=3).map(|i| (format!("m{i}"), url(i), url(i + 10))));
+        let mut cluster = ClusterView::new(
+            ClusterKind::Etcd,
+            (1..=3).map(|i| (format!("m{i}"), url(i), url(i + 10))),
+        );
         for (i, id) in IDS.iter().enumerate() {
             cluster.on_start(i, 100 + i as u32);
-            cluster.on_report(i, Some(report(id, if i == 0 { "leader" } else { "follower" }, 2, IDS[0], &[])));
+            cluster.on_report(
+                i,
+                Some(report(id, if i == 0 { "leader" } else { "follower" }, 2, IDS[0], &[])),
+            );
         }
         cluster
     }
 
     fn report(id: &str, role: &str, term: u64, leader: &str, decisions: &[&str]) -> MemberReport {
-        let decisions =
-            decisions.iter().map(|text| StatusEvent { wall_ms: 1, text: (*text).to_owned(), event: Event::Unknown }).collect();
+        let decisions = decisions
+            .iter()
+            .map(|text| StatusEvent { wall_ms: 1, text: (*text).to_owned(), event: Event::Unknown })
+            .collect();
         MemberReport {
             id: id.to_owned(),
             role: role.to_owned(),
@@ -409,12 +490,16 @@ mod tests {
         let text = "m2 started an election in term 3: connection to m1 refused".to_owned();
         assert_eq!(
             events,
-            [MemberEvent::Decided(LogEntry { wall_ms: 1, text: text.clone(), origin: None }), MemberEvent::Role { member: 1 }]
+            [
+                MemberEvent::Decided(LogEntry { wall_ms: 1, text: text.clone(), origin: None }),
+                MemberEvent::Role { member: 1 }
+            ]
         );
         let events = cluster.on_report(1, Some(report(IDS[1], "candidate", 3, "", &[&decision])));
         assert_eq!(events, []);
         // The decision's timestamp precedes m1's exit.
-        let event_log: Vec<&str> = cluster.event_log.iter().map(|entry| entry.text.as_str()).collect();
+        let event_log: Vec<&str> =
+            cluster.event_log.iter().map(|entry| entry.text.as_str()).collect();
         assert_eq!(event_log, [text.as_str(), "m1 is down: killed by signal 9"]);
     }
 
@@ -424,10 +509,17 @@ mod tests {
         let campaign = |(term, elapsed_ms)| StatusEvent {
             wall_ms: 1,
             text: format!("{term} {elapsed_ms}"),
-            event: Event::Campaigned { term, pre_vote: true, reason: journal::Reason::NoLeader { elapsed_ms } },
+            event: Event::Campaigned {
+                term,
+                pre_vote: true,
+                reason: journal::Reason::NoLeader { elapsed_ms },
+            },
         };
         let decisions = [(3, 990), (3, 1_000), (4, 990), (5, 990)].map(campaign).into();
-        cluster.on_report(2, Some(MemberReport { decisions, ..report(IDS[2], "follower", 2, IDS[0], &[]) }));
+        cluster.on_report(
+            2,
+            Some(MemberReport { decisions, ..report(IDS[2], "follower", 2, IDS[0], &[]) }),
+        );
         assert_eq!(cluster.event_log.len(), 3, "{:?}", cluster.event_log);
     }
 
@@ -448,12 +540,20 @@ mod tests {
     fn foreign_server_on_down_members_port_is_ignored() {
         let mut cluster = cluster();
         cluster.on_exit(1, "killed by signal 9".to_owned(), None);
-        let foreign_report =
-            || Some(MemberReport { pid: 4711, name: "default".to_owned(), ..report("cafe", "leader", 9, "cafe", &[]) });
+        let foreign_report = || {
+            Some(MemberReport {
+                pid: 4711,
+                name: "default".to_owned(),
+                ..report("cafe", "leader", 9, "cafe", &[])
+            })
+        };
         for _ in 0..2 {
             assert_eq!(cluster.on_report(1, foreign_report()), []);
         }
-        assert_eq!((cluster.members[1].role(), cluster.leader().map(|leader| leader.name.as_str())), ("down", Some("m1")));
+        assert_eq!(
+            (cluster.members[1].role(), cluster.leader().map(|leader| leader.name.as_str())),
+            ("down", Some("m1"))
+        );
         let expected = "a member of another cluster (pid 4711) is using the address of m2";
         assert_eq!(cluster.event_log.iter().filter(|entry| entry.text == expected).count(), 1);
         // After a restart, the foreign server still holds the port and is still ignored.
@@ -467,12 +567,17 @@ mod tests {
         let client = |port: u16| format!("127.0.0.1:{port}");
         let servers = (1..=3).map(|i| (format!("m{i}"), client(i), client(i + 10)));
         let mut cluster = ClusterView::new(ClusterKind::Zookeeper, servers);
-        let server = |pid, port| Some(MemberReport { pid, client: client(port), ..report("2", "follower", 1, "3", &[]) });
+        let server = |pid, port| {
+            Some(MemberReport { pid, client: client(port), ..report("2", "follower", 1, "3", &[]) })
+        };
         cluster.on_start(1, 100);
         cluster.on_report(1, server(100, 2));
         cluster.on_exit(1, "killed by signal 9".to_owned(), None);
         cluster.on_report(1, server(4711, 21));
-        assert_eq!((cluster.members[1].role(), cluster.members[1].address_conflict), ("down", true));
+        assert_eq!(
+            (cluster.members[1].role(), cluster.members[1].address_conflict),
+            ("down", true)
+        );
         cluster.on_report(1, server(4712, 2));
         assert_eq!(
             (cluster.members[1].pid(), cluster.members[1].address_conflict),
@@ -489,7 +594,13 @@ mod tests {
         cluster.on_exit(2, "exited with code 0".to_owned(), None);
         let event_count = cluster.event_log.len();
         for pid in [102, 4711] {
-            assert_eq!(cluster.on_report(2, Some(MemberReport { pid, ..report(IDS[2], "leader", 9, IDS[2], &["leads"]) })), []);
+            assert_eq!(
+                cluster.on_report(
+                    2,
+                    Some(MemberReport { pid, ..report(IDS[2], "leader", 9, IDS[2], &["leads"]) })
+                ),
+                []
+            );
         }
         assert_eq!((cluster.members[2].role(), cluster.event_log.len()), ("down", event_count));
     }
@@ -497,34 +608,70 @@ mod tests {
     #[test]
     fn replayed_membership_changes_are_not_logged() {
         let mut cluster = cluster();
-        cluster.on_report(0, Some(MemberReport { commit: 9, ..report(IDS[0], "leader", 2, IDS[0], &["learners are 4444"]) }));
+        cluster.on_report(
+            0,
+            Some(MemberReport {
+                commit: 9,
+                ..report(IDS[0], "leader", 2, IDS[0], &["learners are 4444"])
+            }),
+        );
         cluster.add_member("m4", "http://127.0.0.1:4".to_owned(), "http://127.0.0.1:14".to_owned());
         cluster.on_start(3, 104);
         let membership_report = |applied, decisions: &[&str]| {
-            let mut report = MemberReport { applied, ..report("4444", "follower", 2, IDS[0], decisions) };
+            let mut report =
+                MemberReport { applied, ..report("4444", "follower", 2, IDS[0], decisions) };
             for decision in &mut report.decisions {
-                decision.event = Event::MembershipChanged { voters: vec![], outgoing: vec![], learners: vec![] };
+                decision.event =
+                    Event::MembershipChanged { voters: vec![], outgoing: vec![], learners: vec![] };
             }
             Some(report)
         };
-        assert_eq!(cluster.on_report(3, membership_report(3, &["voters are now 1"])), [MemberEvent::Role { member: 3 }]);
-        assert_eq!(cluster.on_report(3, membership_report(9, &["voters are now 1", "voters are now 2"])), []);
         assert_eq!(
-            cluster.on_report(3, membership_report(10, &["voters are now 1", "voters are now 2", "voters are now 3"])).len(),
+            cluster.on_report(3, membership_report(3, &["voters are now 1"])),
+            [MemberEvent::Role { member: 3 }]
+        );
+        assert_eq!(
+            cluster.on_report(3, membership_report(9, &["voters are now 1", "voters are now 2"])),
+            []
+        );
+        assert_eq!(
+            cluster
+                .on_report(
+                    3,
+                    membership_report(
+                        10,
+                        &["voters are now 1", "voters are now 2", "voters are now 3"]
+                    )
+                )
+                .len(),
             1
         );
-        let event_log: Vec<&str> = cluster.event_log.iter().map(|entry| entry.text.as_str()).collect();
-        assert_eq!(event_log, ["m1 learners are m4", "m4 voters are now 3"], "id should be replaced with the name");
+        let event_log: Vec<&str> =
+            cluster.event_log.iter().map(|entry| entry.text.as_str()).collect();
+        assert_eq!(
+            event_log,
+            ["m1 learners are m4", "m4 voters are now 3"],
+            "id should be replaced with the name"
+        );
     }
 
     #[test]
     fn manually_started_member_is_detected() {
         let mut cluster = cluster();
         cluster.on_exit(1, "exit code 1".to_owned(), None);
-        cluster.on_report(1, Some(MemberReport { pid: 101, ..report(IDS[1], "follower", 2, IDS[0], &[]) }));
+        cluster.on_report(
+            1,
+            Some(MemberReport { pid: 101, ..report(IDS[1], "follower", 2, IDS[0], &[]) }),
+        );
         assert_eq!(cluster.members[1].role(), "down", "late response from an exited process");
-        cluster.on_report(1, Some(MemberReport { pid: 4711, ..report(IDS[1], "follower", 2, IDS[0], &[]) }));
-        assert_eq!((cluster.members[1].pid(), cluster.members[1].managed_pid()), (Some(4711), None));
+        cluster.on_report(
+            1,
+            Some(MemberReport { pid: 4711, ..report(IDS[1], "follower", 2, IDS[0], &[]) }),
+        );
+        assert_eq!(
+            (cluster.members[1].pid(), cluster.members[1].managed_pid()),
+            (Some(4711), None)
+        );
         cluster.on_report(1, None);
         assert_eq!(cluster.members[1].role(), "down");
     }

@@ -46,10 +46,13 @@ impl Supervisor {
             },
             PageCommand::Cut(names) => self.cut(&names, true),
             PageCommand::Heal(names) => self.cut(&names, false),
-            PageCommand::Write(text) => writer::write_once(self.target(), text, self.sender.clone()),
+            PageCommand::Write(text) => {
+                writer::write_once(self.target(), text, self.sender.clone())
+            }
             PageCommand::Steady(on) => {
                 self.feed.continuous_writes = on;
-                self.background_writer = on.then(|| writer::write_continuously(self.target(), self.sender.clone()));
+                self.background_writer =
+                    on.then(|| writer::write_continuously(self.target(), self.sender.clone()));
             }
             PageCommand::Add => self.add_member(),
             PageCommand::Remove => self.remove_member(),
@@ -58,23 +61,25 @@ impl Supervisor {
 
     /// Restarts a member immediately if it is down.
     pub(super) fn restart_member(&mut self, member: usize) {
-        let is_down = self
-            .cluster
-            .members
-            .get(member)
-            .is_some_and(|member| !member.removed && matches!(member.state, ProcessState::Down { .. }));
+        let is_down = self.cluster.members.get(member).is_some_and(|member| {
+            !member.removed && matches!(member.state, ProcessState::Down { .. })
+        });
         if is_down && self.spawn(member).is_err() {
             self.cluster.on_exit(member, "failed to start".to_owned(), None);
         }
     }
 
     fn signal(&mut self, name: &str, signal: Signal) {
-        let Some(pid) = self.find(name).and_then(|member| self.cluster.members[member].managed_pid()) else {
+        let Some(pid) =
+            self.find(name).and_then(|member| self.cluster.members[member].managed_pid())
+        else {
             self.cluster.log(format!("{name} is not a running member started by `quorate dev`"));
             return;
         };
         let message = match signal {
-            Signal::STOP if self.feed.paused.insert(pid) => Some("paused (SIGSTOP): it neither sends nor processes messages"),
+            Signal::STOP if self.feed.paused.insert(pid) => {
+                Some("paused (SIGSTOP): it neither sends nor processes messages")
+            }
             Signal::CONT if self.feed.paused.remove(&pid) => Some("resumed"),
             _ => None,
         };
@@ -98,9 +103,19 @@ mod tests {
         let parse = |text: &str| serde_json::from_str::<PageCommand>(text);
         assert_eq!(parse(r#"{"kill":"m1"}"#).ok(), Some(PageCommand::Kill("m1".to_owned())));
         assert_eq!(parse(r#"{"steady":true}"#).ok(), Some(PageCommand::Steady(true)));
-        assert_eq!(parse(r#"{"cut":["m1","m2"]}"#).ok(), Some(PageCommand::Cut(["m1".to_owned(), "m2".to_owned()])));
+        assert_eq!(
+            parse(r#"{"cut":["m1","m2"]}"#).ok(),
+            Some(PageCommand::Cut(["m1".to_owned(), "m2".to_owned()]))
+        );
         assert_eq!(parse(r#""add""#).ok(), Some(PageCommand::Add));
-        for invalid in [r#"{"kill":1}"#, r#"{"cut":["m1"]}"#, r#"{"burn":"m1"}"#, r#"{"kill":"m1","pause":"m2"}"#, "{}", ""] {
+        for invalid in [
+            r#"{"kill":1}"#,
+            r#"{"cut":["m1"]}"#,
+            r#"{"burn":"m1"}"#,
+            r#"{"kill":"m1","pause":"m2"}"#,
+            "{}",
+            "",
+        ] {
             assert!(parse(invalid).is_err(), "{invalid}");
         }
     }

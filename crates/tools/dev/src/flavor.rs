@@ -32,8 +32,9 @@ impl ClusterKind {
         }
     }
 
-    /// Offsets of a member's other ports from its client port. For ZooKeeper on 2181, they give the quorum port 2888, the
-    /// election port 3888 and the admin port 2182 (Java's 8080 is often in use).
+    /// Offsets of a member's other ports from its client port. For ZooKeeper on 2181, they give the
+    /// quorum port 2888, the election port 3888 and the admin port 2182 (Java's 8080 is often in
+    /// use).
     pub(super) fn peer_port_offsets(self) -> &'static [u16] {
         match self {
             ClusterKind::Etcd => &[1],
@@ -105,7 +106,8 @@ impl ClusterKind {
     /// Creates the files that a member needs before it starts: `myid` for ZooKeeper.
     pub(super) fn prepare(self, member: &MemberPlan) -> Result<()> {
         if self == ClusterKind::Zookeeper {
-            fs::create_dir_all(&member.data_dir).with_context(|| format!("cannot create {}", member.data_dir.display()))?;
+            fs::create_dir_all(&member.data_dir)
+                .with_context(|| format!("cannot create {}", member.data_dir.display()))?;
             write(&member.data_dir.join("myid"), &member.number.to_string())?;
         }
         Ok(())
@@ -121,7 +123,8 @@ impl ClusterKind {
 }
 
 fn etcd(member: &MemberPlan, members: &[MemberPlan]) -> String {
-    let cluster: Vec<String> = members.iter().map(|member| format!("{}={}", member.name, member.peer())).collect();
+    let cluster: Vec<String> =
+        members.iter().map(|member| format!("{}={}", member.name, member.peer())).collect();
     let client = member.client();
     let peer = member.peer();
     format!(
@@ -167,7 +170,10 @@ fn zookeeper(member: &MemberPlan, members: &[MemberPlan]) -> String {
     for member in members {
         let role = if member.observer { ":observer" } else { "" };
         let ports = member.ports();
-        text.push_str(&format!("server.{}=127.0.0.1:{}:{}{role}\n", member.number, ports[1], ports[2]));
+        text.push_str(&format!(
+            "server.{}=127.0.0.1:{}:{}{role}\n",
+            member.number, ports[1], ports[2]
+        ));
     }
     text
 }

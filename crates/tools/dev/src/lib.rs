@@ -52,7 +52,8 @@ const FOLLOWERS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the cluster until the user stops it. Errors are printed on a single line.
 pub fn run(options: &args::DevArgs) -> ExitCode {
-    let prepared = plan::plan(options).and_then(|members| plan::prepare(options, &members).map(|()| members));
+    let prepared =
+        plan::plan(options).and_then(|members| plan::prepare(options, &members).map(|()| members));
     let members = match prepared {
         Ok(members) => members,
         Err(error) => return fail(&error),
@@ -105,8 +106,14 @@ async fn supervise(options: &args::DevArgs, members: Vec<plan::MemberPlan>) -> R
             return Err(error);
         }
     }
-    if let Err(error) = register_dev(product(options), &DevEndpointsFile { pid: std::process::id(), endpoints, tls }) {
-        eprintln!("quorate dev: cannot save the member endpoints ({error}); pass --endpoints to other commands");
+    if let Err(error) = register_dev(
+        product(options),
+        &DevEndpointsFile { pid: std::process::id(), endpoints, tls },
+    ) {
+        eprintln!(
+            "quorate dev: cannot save the member endpoints ({error}); pass --endpoints to other \
+             commands"
+        );
     }
     let result = if options.json {
         lines::show(&mut supervisor, &mut lines::JsonLines, &mut stop).await
@@ -119,7 +126,8 @@ async fn supervise(options: &args::DevArgs, members: Vec<plan::MemberPlan>) -> R
     result
 }
 
-/// Waits until all members follow one leader. Fails if no leader is elected in time, but tolerates slow followers.
+/// Waits until all members follow one leader. Fails if no leader is elected in time, but tolerates
+/// slow followers.
 async fn wait_until_ready(supervisor: &mut Supervisor) -> Result<()> {
     let started = Instant::now();
     let mut elected_at = None;
@@ -129,17 +137,28 @@ async fn wait_until_ready(supervisor: &mut Supervisor) -> Result<()> {
             None => started + LEADER_TIMEOUT,
         };
         match tokio::time::timeout_at(deadline, supervisor.next()).await {
-            // An exit before the cluster has formed is a startup failure, such as a corrupt data directory.
+            // An exit before the cluster has formed is a startup failure, such as a corrupt data
+            // directory.
             Ok(SupervisorEvent::Down(member)) => {
                 let name = &supervisor.cluster.members[member].name;
                 bail!("{name} failed to start: {}", supervisor.last_log_message(member));
             }
-            Ok(_) if supervisor.cluster.leader().is_some() => elected_at = elected_at.or_else(|| Some(Instant::now())),
+            Ok(_) if supervisor.cluster.leader().is_some() => {
+                elected_at = elected_at.or_else(|| Some(Instant::now()))
+            }
             Ok(_) => {}
             Err(_) if elected_at.is_some() => return Ok(()),
             Err(_) => {
-                let logs = supervisor.plans().iter().map(|member| member.log.display().to_string()).collect::<Vec<_>>();
-                bail!("no leader elected within {} s; see {}", LEADER_TIMEOUT.as_secs(), logs.join(", "));
+                let logs = supervisor
+                    .plans()
+                    .iter()
+                    .map(|member| member.log.display().to_string())
+                    .collect::<Vec<_>>();
+                bail!(
+                    "no leader elected within {} s; see {}",
+                    LEADER_TIMEOUT.as_secs(),
+                    logs.join(", ")
+                );
             }
         }
     }
@@ -165,13 +184,15 @@ fn stop_requested() -> Result<impl Future<Output = ()>> {
 fn program_invocation() -> String {
     let program = current_executable();
     let on_path = std::env::var_os("PATH").is_some_and(|path| {
-        std::env::split_paths(&path).any(|dir| dir.join("quorate").canonicalize().is_ok_and(|found| found == program))
+        std::env::split_paths(&path)
+            .any(|dir| dir.join("quorate").canonicalize().is_ok_and(|found| found == program))
     });
     if on_path {
         return "quorate".to_owned();
     }
     let cwd = std::env::current_dir().ok();
-    let relative = cwd.and_then(|cwd| program.strip_prefix(cwd).ok().map(|path| path.display().to_string()));
+    let relative =
+        cwd.and_then(|cwd| program.strip_prefix(cwd).ok().map(|path| path.display().to_string()));
     match relative {
         Some(relative) if relative.contains('/') => relative,
         Some(relative) => format!("./{relative}"),
@@ -188,7 +209,11 @@ fn wrap_command(command: &str) -> Vec<String> {
     let parts: Vec<&str> = command.split(" --").collect();
     let last = parts.len() - 1;
     let line = |(number, part): (usize, &&str)| {
-        format!("{}{part}{}", if number == 0 { "" } else { "    --" }, if number == last { "" } else { " \\" })
+        format!(
+            "{}{part}{}",
+            if number == 0 { "" } else { "    --" },
+            if number == last { "" } else { " \\" }
+        )
     };
     parts.iter().enumerate().map(line).collect()
 }
@@ -198,14 +223,20 @@ fn suggestions(supervisor: &Supervisor) -> Vec<(String, &'static str)> {
     let program = program_invocation();
     let leader = supervisor.cluster.leader().and_then(cluster_view::Member::pid);
     let mut suggestions: Vec<(String, &'static str)> = Vec::new();
-    suggestions.extend(leader.map(|pid| (format!("kill -9 {pid}"), "kill the leader and watch the failover")));
+    suggestions.extend(
+        leader.map(|pid| (format!("kill -9 {pid}"), "kill the leader and watch the failover")),
+    );
     let [write, read] = supervisor.cluster.flavor.examples();
     suggestions.push((format!("{program} {write}"), "writes still succeed"));
     suggestions.push((format!("{program} {read}"), "reads still succeed"));
     let first = supervisor.plans().first();
     if let Some((member, tls)) = first.and_then(|member| Some((member, member.tls.as_ref()?))) {
         // `ETCDCTL_ENDPOINTS` would add unrelated endpoints.
-        let etcdctl = format!("env -u ETCDCTL_ENDPOINTS etcdctl --endpoints {} {} {read}", member.client(), tls.flags());
+        let etcdctl = format!(
+            "env -u ETCDCTL_ENDPOINTS etcdctl --endpoints {} {} {read}",
+            member.client(),
+            tls.flags()
+        );
         suggestions.push((etcdctl, "read the key with etcdctl"));
     }
     suggestions

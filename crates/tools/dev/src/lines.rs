@@ -10,7 +10,8 @@ use serde::Serialize;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-/// Time to buffer events before sorting and printing them. Members are polled independently, so events arrive out of order.
+/// Time to buffer events before sorting and printing them. Members are polled independently, so
+/// events arrive out of order.
 const REORDER_DELAY: Duration = Duration::from_millis(300);
 
 /// A format for line-by-line output.
@@ -61,7 +62,10 @@ pub(super) async fn show(
 
 /// Returns `false` if stdout is closed.
 fn print(lines: Vec<String>) -> bool {
-    lines.iter().try_for_each(|line| cli::text::write_stdout(format!("{line}\n").as_bytes())).is_ok()
+    lines
+        .iter()
+        .try_for_each(|line| cli::text::write_stdout(format!("{line}\n").as_bytes()))
+        .is_ok()
 }
 
 /// Human-readable output.
@@ -92,9 +96,11 @@ impl LineFormat for PlainLines {
         for (command, description) in suggestions(supervisor) {
             match &wrap_command(&command)[..] {
                 [command] => lines.push(format!("  {command:40} {description}")),
-                parts => {
-                    lines.extend([format!("  # {description}:")].into_iter().chain(parts.iter().map(|part| format!("  {part}"))))
-                }
+                parts => lines.extend(
+                    [format!("  # {description}:")]
+                        .into_iter()
+                        .chain(parts.iter().map(|part| format!("  {part}"))),
+                ),
             }
         }
         lines.extend(supervisor.page_url.as_ref().map(|page| format!("web UI: {page}")));
@@ -104,11 +110,17 @@ impl LineFormat for PlainLines {
     fn format_event(&mut self, supervisor: &Supervisor, event: &SupervisorEvent) -> Vec<LogEntry> {
         let cluster = &supervisor.cluster;
         match event {
-            SupervisorEvent::Updates(update) => update.iter().filter_map(|update| log_entry(cluster, update)).collect(),
+            SupervisorEvent::Updates(update) => {
+                update.iter().filter_map(|update| log_entry(cluster, update)).collect()
+            }
             SupervisorEvent::Down(member) => vec![timestamped(down_message(supervisor, *member))],
             SupervisorEvent::Restarted(member) => {
                 let member = &cluster.members[*member];
-                vec![timestamped(format!("{} restarted (pid {})", member.name, member.pid().unwrap_or(0)))]
+                vec![timestamped(format!(
+                    "{} restarted (pid {})",
+                    member.name,
+                    member.pid().unwrap_or(0)
+                ))]
             }
         }
     }
@@ -125,9 +137,10 @@ fn timestamped(text: String) -> LogEntry {
 fn log_entry(cluster: &ClusterView, update: &MemberEvent) -> Option<LogEntry> {
     match update {
         MemberEvent::Decided(log_entry) => Some(log_entry.clone()),
-        MemberEvent::Unresponsive { member } => {
-            Some(timestamped(format!("{} is running but not responding", cluster.members[*member].name)))
-        }
+        MemberEvent::Unresponsive { member } => Some(timestamped(format!(
+            "{} is running but not responding",
+            cluster.members[*member].name
+        ))),
         MemberEvent::Role { member } => {
             let member = &cluster.members[*member];
             let report = member.report.as_ref()?;
@@ -135,9 +148,13 @@ fn log_entry(cluster: &ClusterView, update: &MemberEvent) -> Option<LogEntry> {
                 "leader" => {
                     let term_label = cluster.flavor.term_label();
                     let pid = member.pid().unwrap_or(0);
-                    Some(timestamped(format!("{} is leader in {term_label} {} (pid {pid})", member.name, report.term)))
+                    Some(timestamped(format!(
+                        "{} is leader in {term_label} {} (pid {pid})",
+                        member.name, report.term
+                    )))
                 }
-                // Followers are implied by the leader. A campaign is reported as a decision, with its reason.
+                // Followers are implied by the leader. A campaign is reported as a decision, with
+                // its reason.
                 _ => None,
             }
         }
@@ -147,10 +164,18 @@ fn log_entry(cluster: &ClusterView, update: &MemberEvent) -> Option<LogEntry> {
 fn down_message(supervisor: &Supervisor, index: usize) -> String {
     let member = &supervisor.cluster.members[index];
     match &member.state {
-        ProcessState::Down { .. } if member.removed => format!("{} was removed and has stopped", member.name),
-        ProcessState::Down { reason, restart: Some(_) } => format!("{} is down ({reason}); restarting in 5 s", member.name),
+        ProcessState::Down { .. } if member.removed => {
+            format!("{} was removed and has stopped", member.name)
+        }
+        ProcessState::Down { reason, restart: Some(_) } => {
+            format!("{} is down ({reason}); restarting in 5 s", member.name)
+        }
         ProcessState::Down { reason, restart: None } => {
-            format!("{} is down ({reason}); restart it with: {}", member.name, supervisor.manual_start_command(index))
+            format!(
+                "{} is down ({reason}); restart it with: {}",
+                member.name,
+                supervisor.manual_start_command(index)
+            )
         }
         ProcessState::Running { .. } => format!("{} was down", member.name),
     }
@@ -193,15 +218,22 @@ struct RoleChangeJson<'a> {
 
 impl LineFormat for JsonLines {
     fn ready(&mut self, supervisor: &Supervisor) -> Vec<String> {
-        let members = supervisor.cluster.members.iter().zip(supervisor.plans()).map(|(member, plan)| MemberJson {
-            name: &member.name,
-            pid: member.pid(),
-            client: &member.client,
-            peer: &member.peer,
-            dir: plan.data_dir.display().to_string(),
-        });
+        let members =
+            supervisor.cluster.members.iter().zip(supervisor.plans()).map(|(member, plan)| {
+                MemberJson {
+                    name: &member.name,
+                    pid: member.pid(),
+                    client: &member.client,
+                    peer: &member.peer,
+                    dir: plan.data_dir.display().to_string(),
+                }
+            });
         let leader = supervisor.cluster.leader().map(|leader| leader.name.as_str());
-        let tls = supervisor.plans().first().and_then(|member| member.tls.as_ref()).map(CertificateDir::files);
+        let tls = supervisor
+            .plans()
+            .first()
+            .and_then(|member| member.tls.as_ref())
+            .map(CertificateDir::files);
         vec![line(&ClusterReadyJson {
             ready: true,
             leader,
@@ -215,17 +247,26 @@ impl LineFormat for JsonLines {
         let changed = |index: usize| {
             let member = &supervisor.cluster.members[index];
             let term = member.report.as_ref().map(|report| report.term);
-            timestamped(line(&RoleChangeJson { member: &member.name, role: member.role(), term, pid: member.pid() }))
+            timestamped(line(&RoleChangeJson {
+                member: &member.name,
+                role: member.role(),
+                term,
+                pid: member.pid(),
+            }))
         };
         match event {
             SupervisorEvent::Updates(update) => update
                 .iter()
                 .filter_map(|update| match update {
-                    MemberEvent::Role { member } | MemberEvent::Unresponsive { member } => Some(changed(*member)),
+                    MemberEvent::Role { member } | MemberEvent::Unresponsive { member } => {
+                        Some(changed(*member))
+                    }
                     MemberEvent::Decided(_) => None,
                 })
                 .collect(),
-            SupervisorEvent::Down(member) | SupervisorEvent::Restarted(member) => vec![changed(*member)],
+            SupervisorEvent::Down(member) | SupervisorEvent::Restarted(member) => {
+                vec![changed(*member)]
+            }
         }
     }
 

@@ -1,5 +1,5 @@
-//! Cuts and heals links between members. Commands are sent over a member's stdin, which only its parent can write to. See
-//! `server::cuts`.
+//! Cuts and heals links between members. Commands are sent over a member's stdin, which only its
+//! parent can write to. See `server::cuts`.
 
 use super::cluster_view::ClusterView;
 use super::plan::MemberPlan;
@@ -27,10 +27,15 @@ impl LinkController {
     /// Returns the space-separated addresses that a member must block from startup.
     pub(super) fn blocked_addresses(&self, member: usize, plans: &[MemberPlan]) -> String {
         let others = plans.iter().enumerate().filter(|(other, _)| self.is_cut(member, *other));
-        others.flat_map(|(_, other)| other.peer_addresses()).map(|address| address.to_string()).collect::<Vec<_>>().join(" ")
+        others
+            .flat_map(|(_, other)| other.peer_addresses())
+            .map(|address| address.to_string())
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
-    /// Registers a member that was just started. Later link commands are written to its standard input.
+    /// Registers a member that was just started. Later link commands are written to its standard
+    /// input.
     pub(super) fn register(&mut self, member: usize, mut input: ChildStdin) {
         let (commands, mut receiver) = mpsc::unbounded_channel::<String>();
         tokio::spawn(async move {
@@ -45,13 +50,21 @@ impl LinkController {
     }
 
     fn change(&mut self, [one, other]: [usize; 2], cut: bool, plans: &[MemberPlan]) {
-        let changed = if cut { self.cut.insert(pair(one, other)) } else { self.cut.remove(&pair(one, other)) };
+        let changed = if cut {
+            self.cut.insert(pair(one, other))
+        } else {
+            self.cut.remove(&pair(one, other))
+        };
         if !changed {
             return;
         }
         let verb = if cut { "cut" } else { "heal" };
         for (member, to) in [(one, other), (other, one)] {
-            let text: String = plans[to].peer_addresses().iter().map(|address| format!("{verb} {address}\n")).collect();
+            let text: String = plans[to]
+                .peer_addresses()
+                .iter()
+                .map(|address| format!("{verb} {address}\n"))
+                .collect();
             if let Some(commands) = self.commands.get(&member) {
                 let _ = commands.send(text);
             }
@@ -72,7 +85,10 @@ impl Supervisor {
                 self.links.change(ends, cut, &self.plans);
                 let [one, other] = names;
                 if cut {
-                    format!("link between {one} and {other} cut: messages are dropped in both directions")
+                    format!(
+                        "link between {one} and {other} cut: messages are dropped in both \
+                         directions"
+                    )
                 } else {
                     format!("link between {one} and {other} healed")
                 }
@@ -85,12 +101,14 @@ impl Supervisor {
 /// Resolves two member names to indexes and checks that their link can be cut.
 fn resolve_link(cluster: &ClusterView, names: &[String; 2]) -> Result<[usize; 2]> {
     let find = |name: &String| {
-        let index = cluster.members.iter().position(|member| member.name == *name && !member.removed);
+        let index =
+            cluster.members.iter().position(|member| member.name == *name && !member.removed);
         let index = index.with_context(|| format!("unknown member {name}"))?;
         match cluster.members[index].pid() {
-            Some(_) if cluster.members[index].managed_pid().is_none() => {
-                Err(anyhow!("{name} was started manually: only links between members started by `quorate dev` can be cut"))
-            }
+            Some(_) if cluster.members[index].managed_pid().is_none() => Err(anyhow!(
+                "{name} was started manually: only links between members started by `quorate dev` \
+                 can be cut"
+            )),
             _ => Ok(index),
         }
     };
@@ -106,12 +124,25 @@ mod tests {
     #[test]
     fn link_requires_two_distinct_managed_members() {
         let url = |port: u16| format!("http://127.0.0.1:{port}");
-        let mut cluster = ClusterView::new(ClusterKind::Etcd, (1..=3).map(|i| (format!("m{i}"), url(i), url(i + 10))));
+        let mut cluster = ClusterView::new(
+            ClusterKind::Etcd,
+            (1..=3).map(|i| (format!("m{i}"), url(i), url(i + 10))),
+        );
         let names = |one: &str, other: &str| [one.to_owned(), other.to_owned()];
         cluster.on_start(0, 101);
-        assert_eq!(resolve_link(&cluster, &names("m3", "m1")).unwrap(), [2, 0], "a member can be partitioned while it is down");
-        assert!(resolve_link(&cluster, &names("m1", "m4")).is_err_and(|error| error.to_string().contains("unknown member m4")));
-        assert!(resolve_link(&cluster, &names("m1", "m1")).is_err_and(|error| error.to_string().contains("no link to itself")));
+        assert_eq!(
+            resolve_link(&cluster, &names("m3", "m1")).unwrap(),
+            [2, 0],
+            "a member can be partitioned while it is down"
+        );
+        assert!(
+            resolve_link(&cluster, &names("m1", "m4"))
+                .is_err_and(|error| error.to_string().contains("unknown member m4"))
+        );
+        assert!(
+            resolve_link(&cluster, &names("m1", "m1"))
+                .is_err_and(|error| error.to_string().contains("no link to itself"))
+        );
         cluster.members[1].removed = true;
         assert!(resolve_link(&cluster, &names("m1", "m2")).is_err());
     }

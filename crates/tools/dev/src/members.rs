@@ -30,7 +30,9 @@ impl Supervisor {
 
     /// Requests the removal of the last member, which then exits.
     pub(super) fn remove_member(&mut self) {
-        let Some(last) = self.cluster.members.iter().rposition(|member| !member.removed) else { return };
+        let Some(last) = self.cluster.members.iter().rposition(|member| !member.removed) else {
+            return;
+        };
         if !self.may_change() {
             return;
         }
@@ -39,12 +41,18 @@ impl Supervisor {
         let name = self.cluster.members[last].name.clone();
         let warning = self.cluster.unresponsive_peers_warning(last);
         self.cluster.log(format!("removing {name} from the cluster{warning}"));
-        self.begin_change(move || MemberChangeResult::Removed(last, remove_member(endpoints, tls, name)));
+        self.begin_change(move || {
+            MemberChangeResult::Removed(last, remove_member(endpoints, tls, name))
+        });
     }
 
     fn may_change(&mut self) -> bool {
         if self.cluster.flavor == ClusterKind::Zookeeper {
-            self.cluster.log("cannot change ZooKeeper membership interactively; edit the configuration files instead".to_owned());
+            self.cluster.log(
+                "cannot change ZooKeeper membership interactively; edit the configuration files \
+                 instead"
+                    .to_owned(),
+            );
         }
         self.cluster.flavor == ClusterKind::Etcd && !self.change_in_flight
     }
@@ -62,9 +70,14 @@ impl Supervisor {
         self.change_in_flight = false;
         let result = match change {
             MemberChangeResult::Added(_, Err(error)) => Err(error.context("failed to add member")),
-            // The member is already known to be removed, so the result of the request does not matter.
-            MemberChangeResult::Removed(member, _) if self.cluster.members[member].removed => Ok(()),
-            MemberChangeResult::Removed(_, Err(error)) => Err(error.context("failed to remove member")),
+            // The member is already known to be removed, so the result of the request does not
+            // matter.
+            MemberChangeResult::Removed(member, _) if self.cluster.members[member].removed => {
+                Ok(())
+            }
+            MemberChangeResult::Removed(_, Err(error)) => {
+                Err(error.context("failed to remove member"))
+            }
             MemberChangeResult::Added(new, Ok(())) => self.start_added(new),
             MemberChangeResult::Removed(member, Ok(())) => self.mark_removed(member),
         };
@@ -89,13 +102,18 @@ impl Supervisor {
         let mut members: Vec<MemberPlan> = self.current_members().cloned().collect();
         members.push(new.clone());
         plan::write_added(&new, &members)?;
-        self.cluster.log(format!("{} was added and will become a voter once it has caught up", new.name));
+        self.cluster
+            .log(format!("{} was added and will become a voter once it has caught up", new.name));
         self.cluster.add_member(&new.name, new.client(), new.peer());
         self.supervise_added(new)
     }
 
     fn current_members(&self) -> impl Iterator<Item = &MemberPlan> {
-        self.plans().iter().zip(&self.cluster.members).filter(|(_, member)| !member.removed).map(|(member_plan, _)| member_plan)
+        self.plans()
+            .iter()
+            .zip(&self.cluster.members)
+            .filter(|(_, member)| !member.removed)
+            .map(|(member_plan, _)| member_plan)
     }
 
     /// Returns the connection settings for client writes.
@@ -108,10 +126,14 @@ impl Supervisor {
         certificates.map_or_else(TlsArgs::default, |certificates| certificates.files().into())
     }
 
-    /// Returns the client endpoints, excluding any whose port is now used by a member of another cluster.
+    /// Returns the client endpoints, excluding any whose port is now used by a member of another
+    /// cluster.
     fn endpoints(&self) -> Vec<String> {
-        let present =
-            self.plans().iter().zip(&self.cluster.members).filter(|(_, member)| !member.removed && !member.address_conflict);
+        let present = self
+            .plans()
+            .iter()
+            .zip(&self.cluster.members)
+            .filter(|(_, member)| !member.removed && !member.address_conflict);
         present.map(|(member_plan, _)| member_plan.client()).collect()
     }
 }

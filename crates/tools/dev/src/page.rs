@@ -6,8 +6,8 @@
 //!   POST /order   kill, cut, write, … ──▶ the supervisor
 //! ```
 //!
-//! Any local user can view the page. Commands require the access key from the URL that `quorate dev` prints. The key is in the
-//! URL fragment, which browsers never send automatically.
+//! Any local user can view the page. Commands require the access key from the URL that
+//! `quorate dev` prints. The key is in the URL fragment, which browsers never send automatically.
 
 mod diagnosis;
 mod feed;
@@ -46,7 +46,10 @@ struct PageHttpHandler {
 }
 
 /// Serves the web UI on an ephemeral port. Returns its URL, including the access key.
-pub(super) async fn open(view: watch::Receiver<Arc<str>>, commands: mpsc::UnboundedSender<SupervisorInput>) -> Result<String> {
+pub(super) async fn open(
+    view: watch::Receiver<Arc<str>>,
+    commands: mpsc::UnboundedSender<SupervisorInput>,
+) -> Result<String> {
     let context = "cannot start the web UI";
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.context(context)?;
     let port = listener.local_addr().context(context)?.port();
@@ -59,7 +62,10 @@ pub(super) async fn open(view: watch::Receiver<Arc<str>>, commands: mpsc::Unboun
 impl web::HttpHandler for PageHttpHandler {
     async fn handle(&self, request: Request<Incoming>) -> Response<Body> {
         if !self.guard.is_valid_host(request.headers()) {
-            return text_response(StatusCode::MISDIRECTED_REQUEST, "invalid Host header: use 127.0.0.1 or localhost");
+            return text_response(
+                StatusCode::MISDIRECTED_REQUEST,
+                "invalid Host header: use 127.0.0.1 or localhost",
+            );
         }
         match (request.method(), request.uri().path()) {
             (&Method::GET, "/events") => self.events(),
@@ -81,14 +87,16 @@ impl web::HttpHandler for PageHttpHandler {
 
 impl PageHttpHandler {
     async fn command(&self, request: Request<Incoming>) -> Result<(), (StatusCode, String)> {
-        self.guard.authorize_command(request.headers()).map_err(|reason| (StatusCode::FORBIDDEN, reason.to_owned()))?;
+        self.guard
+            .authorize_command(request.headers())
+            .map_err(|reason| (StatusCode::FORBIDDEN, reason.to_owned()))?;
         let bad_request = |reason: String| (StatusCode::BAD_REQUEST, reason);
         let body = Limited::new(request.into_body(), COMMAND_BYTES_MAX)
             .collect()
             .await
             .map_err(|error| bad_request(error.to_string()))?;
-        let command: PageCommand =
-            serde_json::from_slice(&body.to_bytes()).map_err(|error| bad_request(format!("invalid command: {error}")))?;
+        let command: PageCommand = serde_json::from_slice(&body.to_bytes())
+            .map_err(|error| bad_request(format!("invalid command: {error}")))?;
         self.commands
             .send(SupervisorInput::UserCommand(command))
             .map_err(|_| (StatusCode::GONE, "the cluster is stopping".to_owned()))
@@ -97,7 +105,8 @@ impl PageHttpHandler {
     fn events(&self) -> Response<Body> {
         let (sender, receiver) = mpsc::channel(1);
         let mut view = self.view.clone();
-        // The stored view is stale, because it is updated only while a browser is connected. The next status poll refreshes it.
+        // The stored view is stale, because it is updated only while a browser is connected. The
+        // next status poll refreshes it.
         view.mark_unchanged();
         tokio::spawn(async move {
             loop {
@@ -106,12 +115,17 @@ impl PageHttpHandler {
                     () = sender.closed() => return,
                 }
                 let event = format!("data: {}\n\n", *view.borrow_and_update());
-                if sender.send(Ok::<_, Infallible>(Frame::data(Bytes::from(event)))).await.is_err() {
+                if sender.send(Ok::<_, Infallible>(Frame::data(Bytes::from(event)))).await.is_err()
+                {
                     return;
                 }
                 tokio::time::sleep(UPDATE_INTERVAL).await;
             }
         });
-        http_response(StatusCode::OK, "text/event-stream", StreamBody::new(ReceiverStream::new(receiver)).boxed_unsync())
+        http_response(
+            StatusCode::OK,
+            "text/event-stream",
+            StreamBody::new(ReceiverStream::new(receiver)).boxed_unsync(),
+        )
     }
 }

@@ -123,7 +123,11 @@ impl ClusterLayout {
 
     /// The command-line options that select this layout.
     fn options(&self) -> String {
-        let observers = if self.observers > 0 { format!(" --observers {}", self.observers) } else { String::new() };
+        let observers = if self.observers > 0 {
+            format!(" --observers {}", self.observers)
+        } else {
+            String::new()
+        };
         let flavor = match self.flavor {
             ClusterKind::Zookeeper => "--zookeeper ",
             ClusterKind::Etcd if self.tls => "--tls ",
@@ -142,7 +146,8 @@ pub(super) fn plan(options: &args::DevArgs) -> Result<Vec<MemberPlan>> {
     let stored = if options.fresh { None } else { try_read_layout(&cluster_dir(options)) };
     let ClusterLayout { flavor, members, observers, base_port, tls, added, removed } =
         ClusterLayout::of(options).with_changes_of(stored);
-    let span = u32::from(members + observers - 1) * u32::from(PORT_STRIDE) + u32::from(flavor.highest_offset());
+    let span = u32::from(members + observers - 1) * u32::from(PORT_STRIDE)
+        + u32::from(flavor.highest_offset());
     if base_port == 0 || u32::from(base_port) + span > u32::from(u16::MAX) {
         bail!(
             "--base-port {base_port} is out of range for {} members; expected 1 to {}",
@@ -192,7 +197,8 @@ pub(super) fn next(members: &[MemberPlan]) -> Option<MemberPlan> {
     })
 }
 
-/// Writes the configuration of an added member and records it in the layout. `members` includes `new`.
+/// Writes the configuration of an added member and records it in the layout. `members` includes
+/// `new`.
 pub(super) fn write_added(new: &MemberPlan, members: &[MemberPlan]) -> Result<()> {
     write(&new.config, &new.flavor.configuration(new, members))?;
     update_layout(new, |layout| layout.added.push(new.number))
@@ -214,33 +220,52 @@ fn update_layout(member: &MemberPlan, change: impl FnOnce(&mut ClusterLayout)) -
 pub(super) fn prepare(options: &args::DevArgs, members: &[MemberPlan]) -> Result<()> {
     for port in members.iter().flat_map(MemberPlan::ports) {
         if !wait_until_free(port) {
-            bail!("port {port} is in use by {}; stop it, or choose other ports with --base-port", port_owner(port));
+            bail!(
+                "port {port} is in use by {}; stop it, or choose other ports with --base-port",
+                port_owner(port)
+            );
         }
     }
     let dir = &cluster_dir(options);
-    let layout = ClusterLayout::of(options).with_changes_of(if options.fresh { None } else { try_read_layout(dir) });
+    let layout = ClusterLayout::of(options).with_changes_of(if options.fresh {
+        None
+    } else {
+        try_read_layout(dir)
+    });
     for data_dir in member_dirs(dir) {
         match contents(&data_dir) {
             DirContents::Unrelated(name) if options.fresh => {
-                return Err(unusable_dir_error(&data_dir, &format!("files not created by Quorate ({name})")));
+                return Err(unusable_dir_error(
+                    &data_dir,
+                    &format!("files not created by Quorate ({name})"),
+                ));
             }
             DirContents::Empty | DirContents::Unrelated(_) | DirContents::Quorate => {}
-            // Quorate uses ZooKeeper's file format, so the files suit this cluster no matter which server wrote them.
-            DirContents::Foreign(_) if layout.flavor == ClusterKind::Zookeeper && data_dir.join("version-2").is_dir() => {}
-            DirContents::Foreign(_) if read_layout(dir)?.is_some_and(|stored| stored.flavor != layout.flavor) => {}
-            DirContents::Foreign(description) => return Err(unusable_dir_error(&data_dir, &description)),
-            DirContents::Unreadable(reason) => bail!("cannot read {}: {reason}", data_dir.display()),
+            // Quorate uses ZooKeeper's file format, so the files suit this cluster no matter which
+            // server wrote them.
+            DirContents::Foreign(_)
+                if layout.flavor == ClusterKind::Zookeeper
+                    && data_dir.join("version-2").is_dir() => {}
+            DirContents::Foreign(_)
+                if read_layout(dir)?.is_some_and(|stored| stored.flavor != layout.flavor) => {}
+            DirContents::Foreign(description) => {
+                return Err(unusable_dir_error(&data_dir, &description));
+            }
+            DirContents::Unreadable(reason) => {
+                bail!("cannot read {}: {reason}", data_dir.display())
+            }
         }
     }
     let stored = read_layout(dir)?;
     if options.fresh {
         for data_dir in member_dirs(dir) {
-            fs::remove_dir_all(&data_dir).with_context(|| format!("--fresh cannot delete {}", data_dir.display()))?;
+            fs::remove_dir_all(&data_dir)
+                .with_context(|| format!("--fresh cannot delete {}", data_dir.display()))?;
         }
     } else if let Some(stored) = stored.filter(|stored| *stored != layout) {
         bail!(
-            "{} contains a cluster of {}{} with --base-port {}; start it with {}, choose another --dir, or delete it with \
-             --fresh",
+            "{} contains a cluster of {}{} with --base-port {}; start it with {}, choose another \
+             --dir, or delete it with --fresh",
             dir.display(),
             stored.members + stored.observers,
             match (stored.tls, layout.tls) {
@@ -268,20 +293,28 @@ fn try_read_layout(dir: &Path) -> Option<ClusterLayout> {
     serde_json::from_str(&fs::read_to_string(dir.join("cluster.json")).ok()?).ok()
 }
 
-/// Reads the layout stored in `dir`. Returns `None` if `dir` is empty or missing, and fails if it contains unrelated files.
+/// Reads the layout stored in `dir`. Returns `None` if `dir` is empty or missing, and fails if it
+/// contains unrelated files.
 fn read_layout(dir: &Path) -> Result<Option<ClusterLayout>> {
     if let Ok(text) = fs::read_to_string(dir.join("cluster.json")) {
-        return serde_json::from_str(&text)
-            .map(Some)
-            .map_err(|error| anyhow!("{} is corrupt ({error}); choose another --dir", dir.join("cluster.json").display()));
+        return serde_json::from_str(&text).map(Some).map_err(|error| {
+            anyhow!(
+                "{} is corrupt ({error}); choose another --dir",
+                dir.join("cluster.json").display()
+            )
+        });
     }
     match contents(dir) {
         DirContents::Empty => {
             fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
             Ok(None)
         }
-        DirContents::Quorate => Err(unusable_dir_error(dir, "a single member's data, not a `quorate dev` cluster")),
-        DirContents::Unrelated(name) => Err(unusable_dir_error(dir, &format!("files not created by Quorate ({name})"))),
+        DirContents::Quorate => {
+            Err(unusable_dir_error(dir, "a single member's data, not a `quorate dev` cluster"))
+        }
+        DirContents::Unrelated(name) => {
+            Err(unusable_dir_error(dir, &format!("files not created by Quorate ({name})")))
+        }
         DirContents::Foreign(description) => Err(unusable_dir_error(dir, &description)),
         DirContents::Unreadable(reason) => Err(anyhow!("cannot read {}: {reason}", dir.display())),
     }
@@ -293,10 +326,15 @@ fn unusable_dir_error(dir: &Path, description: &str) -> anyhow::Error {
 
 /// Lists the existing member directories, including those left by an earlier, larger cluster.
 fn member_dirs(dir: &Path) -> Vec<PathBuf> {
-    let is_member = |name: &str| name.strip_prefix('m').is_some_and(|n| !n.is_empty() && n.chars().all(|c| c.is_ascii_digit()));
+    let is_member = |name: &str| {
+        name.strip_prefix('m')
+            .is_some_and(|n| !n.is_empty() && n.chars().all(|c| c.is_ascii_digit()))
+    };
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    let mut dirs: Vec<PathBuf> =
-        entries.filter(|entry| is_member(&entry.file_name().to_string_lossy())).map(|entry| entry.path()).collect();
+    let mut dirs: Vec<PathBuf> = entries
+        .filter(|entry| is_member(&entry.file_name().to_string_lossy()))
+        .map(|entry| entry.path())
+        .collect();
     dirs.sort();
     dirs
 }

@@ -20,7 +20,10 @@ const COLUMN_WIDTHS: [usize; 6] = [6, 8, 13, 5, 8, 14];
 const HINTS_HEIGHT: usize = 7;
 
 /// Runs the UI until `stop` completes or the user presses q or Ctrl-C.
-pub(super) async fn show(supervisor: &mut Supervisor, stop: &mut Pin<&mut impl Future<Output = ()>>) -> Result<()> {
+pub(super) async fn show(
+    supervisor: &mut Supervisor,
+    stop: &mut Pin<&mut impl Future<Output = ()>>,
+) -> Result<()> {
     let mut terminal = Terminal::enter().context("cannot initialize the terminal")?;
     let mut keys = keys();
     loop {
@@ -59,9 +62,13 @@ fn keys() -> mpsc::UnboundedReceiver<KeyAction> {
             let key = match event {
                 Event::Key(key) if key.kind == KeyEventKind::Release => continue,
                 Event::Key(key) => match key.code {
-                    KeyCode::Char('c') if key.modifiers.contains(KeyModifiers::CONTROL) => KeyAction::Quit,
+                    KeyCode::Char('c') if key.modifiers.contains(KeyModifiers::CONTROL) => {
+                        KeyAction::Quit
+                    }
                     KeyCode::Char('q') | KeyCode::Esc => KeyAction::Quit,
-                    KeyCode::Char(digit @ '1'..='9') => KeyAction::Restart(digit as usize - '1' as usize),
+                    KeyCode::Char(digit @ '1'..='9') => {
+                        KeyAction::Restart(digit as usize - '1' as usize)
+                    }
                     KeyCode::Char('a') => KeyAction::Add,
                     KeyCode::Char('r') => KeyAction::Remove,
                     _ => KeyAction::Other,
@@ -86,17 +93,24 @@ fn draw(supervisor: &Supervisor, width: usize, height: usize) -> Vec<Line> {
 }
 
 fn members(supervisor: &Supervisor) -> Vec<Line> {
-    let rows = supervisor.cluster.members.iter().enumerate().map(|(index, member)| row(supervisor.cluster.flavor, index, member));
+    let rows = supervisor
+        .cluster
+        .members
+        .iter()
+        .enumerate()
+        .map(|(index, member)| row(supervisor.cluster.flavor, index, member));
     let [term_label, first, second] = match supervisor.cluster.flavor {
         ClusterKind::Etcd => ["TERM", "COMMIT", "APPLIED"],
         ClusterKind::Zookeeper => ["EPOCH", "ROUND", "ZXID"],
     };
-    let heading = ["MEMBER", "PID", "ROLE", term_label, first, second, "ENDPOINT"].map(str::to_owned);
+    let heading =
+        ["MEMBER", "PID", "ROLE", term_label, first, second, "ENDPOINT"].map(str::to_owned);
     [cells(heading, ContentStyle::new().bold())].into_iter().chain(rows).collect()
 }
 
 fn cells([cells @ .., last]: [String; 7], style: ContentStyle) -> Line {
-    let cell = |(text, width)| [fit(vec![style.apply(text)], width, ' '), vec![plain(" ")]].concat();
+    let cell =
+        |(text, width)| [fit(vec![style.apply(text)], width, ' '), vec![plain(" ")]].concat();
     cells.into_iter().zip(COLUMN_WIDTHS).flat_map(cell).chain([style.apply(last)]).collect()
 }
 
@@ -106,14 +120,23 @@ fn row(flavor: ClusterKind, index: usize, member: &Member) -> Line {
     let endpoint = match &member.state {
         ProcessState::Running { .. } => member.client.clone(),
         ProcessState::Down { restart: Some(at), .. } => {
-            format!("restart in {} s, or press {}", at.saturating_duration_since(Instant::now()).as_secs() + 1, index + 1)
+            format!(
+                "restart in {} s, or press {}",
+                at.saturating_duration_since(Instant::now()).as_secs() + 1,
+                index + 1
+            )
         }
         ProcessState::Down { .. } if member.removed => "removed from the cluster".to_owned(),
         ProcessState::Down { restart: None, .. } => format!("press {} to start it", index + 1),
     };
     let (first, second) = match flavor {
-        ClusterKind::Etcd => (number(report.map(|report| report.commit)), number(report.map(|report| report.applied))),
-        ClusterKind::Zookeeper => report.map_or_else(Default::default, |report| (report.round.to_string(), report.zxid.clone())),
+        ClusterKind::Etcd => (
+            number(report.map(|report| report.commit)),
+            number(report.map(|report| report.applied)),
+        ),
+        ClusterKind::Zookeeper => report.map_or_else(Default::default, |report| {
+            (report.round.to_string(), report.zxid.clone())
+        }),
     };
     let style = match member.role() {
         "leader" => ContentStyle::new().dark_green().bold(),
@@ -136,14 +159,20 @@ fn row(flavor: ClusterKind, index: usize, member: &Member) -> Line {
 /// Returns the last `count` events.
 fn recent_events(supervisor: &Supervisor, count: usize) -> Vec<Line> {
     let event_log = &supervisor.cluster.event_log;
-    event_log.iter().skip(event_log.len().saturating_sub(count)).map(|entry| vec![plain(&entry.text)]).collect()
+    event_log
+        .iter()
+        .skip(event_log.len().saturating_sub(count))
+        .map(|entry| vec![plain(&entry.text)])
+        .collect()
 }
 
 fn hints(supervisor: &Supervisor) -> Vec<Line> {
     let mut lines: Vec<Line> = suggestions(supervisor)
         .into_iter()
         .flat_map(|(command, description)| match &wrap_command(&command)[..] {
-            [command] => vec![vec![format!("{command:40}").bold(), format!("  {description}").dim()]],
+            [command] => {
+                vec![vec![format!("{command:40}").bold(), format!("  {description}").dim()]]
+            }
             parts => {
                 let parts = parts.iter().map(|part| vec![part.clone().bold()]);
                 [vec![format!("# {description}:").dim()]].into_iter().chain(parts).collect()
@@ -154,7 +183,9 @@ fn hints(supervisor: &Supervisor) -> Vec<Line> {
         ClusterKind::Etcd => "a: add member   r: remove member   q or Ctrl-C: stop (data is kept)",
         ClusterKind::Zookeeper => "q or Ctrl-C: stop (data is kept)",
     };
-    lines.extend(supervisor.page_url.as_ref().map(|page| vec![page.clone().bold(), plain("  web UI").dim()]));
+    lines.extend(
+        supervisor.page_url.as_ref().map(|page| vec![page.clone().bold(), plain("  web UI").dim()]),
+    );
     lines.push(vec![plain(keys).dim()]);
     lines
 }

@@ -82,8 +82,13 @@ impl Supervisor {
     pub(super) fn start(plans: Vec<MemberPlan>, restart: bool) -> Result<Supervisor> {
         let (sender, receiver) = mpsc::unbounded_channel();
         let flavor = plans.first().map_or(ClusterKind::Etcd, |member| member.flavor);
-        let cluster = ClusterView::new(flavor, plans.iter().map(|member| (member.name.clone(), member.client(), member.peer())));
-        let status_client = StatusClient::new(CertificateDir::connector(plans.first().and_then(|member| member.tls.as_ref()))?);
+        let cluster = ClusterView::new(
+            flavor,
+            plans.iter().map(|member| (member.name.clone(), member.client(), member.peer())),
+        );
+        let status_client = StatusClient::new(CertificateDir::connector(
+            plans.first().and_then(|member| member.tls.as_ref()),
+        )?);
         let mut supervisor = Supervisor {
             plans,
             cluster,
@@ -114,7 +119,12 @@ impl Supervisor {
     fn spawn_and_poll(&mut self, member: usize) -> Result<()> {
         self.feed.add_member(self.status_client.clone(), self.plans[member].status_url());
         self.spawn(member)?;
-        tokio::spawn(poll_status(self.status_client.clone(), member, self.plans[member].status_url(), self.sender.clone()));
+        tokio::spawn(poll_status(
+            self.status_client.clone(),
+            member,
+            self.plans[member].status_url(),
+            self.sender.clone(),
+        ));
         Ok(())
     }
 
@@ -124,8 +134,10 @@ impl Supervisor {
         let mut command = member_command(&current_executable(), plan.flavor.arguments(plan));
         command.env(CUT_ENV_VAR, self.links.blocked_addresses(member, &self.plans));
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(open_log(&plan.log)?);
-        let mut child =
-            Command::from(command).kill_on_drop(true).spawn().with_context(|| format!("cannot start {}", plan.name))?;
+        let mut child = Command::from(command)
+            .kill_on_drop(true)
+            .spawn()
+            .with_context(|| format!("cannot start {}", plan.name))?;
         let pid = child.id().with_context(|| format!("{} exited immediately", plan.name))?;
         self.cluster.on_start(member, pid);
         if let Some(input) = child.stdin.take() {
@@ -154,7 +166,9 @@ impl Supervisor {
     /// Handles one input or scheduled restart. Returns `None` if there is nothing to display.
     async fn step(&mut self) -> Option<SupervisorEvent> {
         let next_restart = self.next_restart();
-        let wait = next_restart.map_or(Duration::from_secs(3600), |(_, at)| at.saturating_duration_since(Instant::now()));
+        let wait = next_restart.map_or(Duration::from_secs(3600), |(_, at)| {
+            at.saturating_duration_since(Instant::now())
+        });
         let input = tokio::time::timeout(wait, self.receiver.recv()).await;
         match (input, next_restart) {
             (Ok(Some(SupervisorInput::Polled(member, report))), _) => {
@@ -162,15 +176,18 @@ impl Supervisor {
                 return (!updates.is_empty()).then_some(SupervisorEvent::Updates(updates));
             }
             (Ok(Some(SupervisorInput::Exited(member, status))), _) => {
-                // The member may exit before the removal request returns, or another client may have removed it.
-                let is_removed = status.success() && self.last_log_message(member).contains(&FatalError::Removed.to_string());
+                // The member may exit before the removal request returns, or another client may
+                // have removed it.
+                let is_removed = status.success()
+                    && self.last_log_message(member).contains(&FatalError::Removed.to_string());
                 if is_removed
                     && !self.cluster.members[member].removed
                     && let Err(error) = self.mark_removed(member)
                 {
                     self.cluster.log(format!("{error:#}"));
                 }
-                let should_restart = self.restart && !self.stopping && !self.cluster.members[member].removed;
+                let should_restart =
+                    self.restart && !self.stopping && !self.cluster.members[member].removed;
                 let restart = should_restart.then(|| Instant::now() + RESTART_DELAY);
                 self.cluster.on_exit(member, describe_exit(status), restart);
                 return Some(SupervisorEvent::Down(member));
@@ -194,7 +211,11 @@ impl Supervisor {
                 if self.spawn(member).is_ok() {
                     return Some(SupervisorEvent::Restarted(member));
                 }
-                self.cluster.on_exit(member, "failed to start".to_owned(), Some(Instant::now() + RESTART_DELAY));
+                self.cluster.on_exit(
+                    member,
+                    "failed to start".to_owned(),
+                    Some(Instant::now() + RESTART_DELAY),
+                );
             }
             (Err(_) | Ok(None), _) => {}
         }
@@ -203,9 +224,11 @@ impl Supervisor {
 
     /// Returns the member and time of the earliest scheduled restart.
     fn next_restart(&self) -> Option<(usize, Instant)> {
-        let restarts = self.cluster.members.iter().enumerate().filter_map(|(index, member)| match member.state {
-            ProcessState::Down { restart: Some(at), .. } => Some((index, at)),
-            _ => None,
+        let restarts = self.cluster.members.iter().enumerate().filter_map(|(index, member)| {
+            match member.state {
+                ProcessState::Down { restart: Some(at), .. } => Some((index, at)),
+                _ => None,
+            }
         });
         restarts.min_by_key(|(_, at)| *at)
     }
@@ -220,7 +243,9 @@ impl Supervisor {
     pub(super) fn manual_start_command(&self, member: usize) -> String {
         let plan = &self.plans[member];
         let args = plan.flavor.arguments(plan);
-        args.iter().fold(super::program_invocation(), |command, arg| format!("{command} {}", arg.to_string_lossy()))
+        args.iter().fold(super::program_invocation(), |command, arg| {
+            format!("{command} {}", arg.to_string_lossy())
+        })
     }
 
     pub(super) fn plans(&self) -> &[MemberPlan] {
@@ -248,10 +273,14 @@ impl Supervisor {
     /// Waits up to `STOP_TIMEOUT` until at most `count` members are running.
     async fn wait_for_exits(&mut self, count: usize) {
         let deadline = Instant::now() + STOP_TIMEOUT;
-        while self.cluster.members.iter().filter(|member| member.managed_pid().is_some()).count() > count {
+        while self.cluster.members.iter().filter(|member| member.managed_pid().is_some()).count()
+            > count
+        {
             let remaining = deadline.saturating_duration_since(Instant::now());
             match tokio::time::timeout(remaining, self.receiver.recv()).await {
-                Ok(Some(SupervisorInput::Exited(member, status))) => self.cluster.on_exit(member, describe_exit(status), None),
+                Ok(Some(SupervisorInput::Exited(member, status))) => {
+                    self.cluster.on_exit(member, describe_exit(status), None)
+                }
                 Ok(Some(
                     SupervisorInput::Polled(..)
                     | SupervisorInput::MembershipResult(_)
@@ -265,7 +294,12 @@ impl Supervisor {
     }
 }
 
-async fn poll_status(status_client: StatusClient, member: usize, url: String, sender: mpsc::UnboundedSender<SupervisorInput>) {
+async fn poll_status(
+    status_client: StatusClient,
+    member: usize,
+    url: String,
+    sender: mpsc::UnboundedSender<SupervisorInput>,
+) {
     loop {
         let report = status_client.status(&url, POLL_TIMEOUT).await;
         if sender.send(SupervisorInput::Polled(member, report)).is_err() {
@@ -287,7 +321,8 @@ fn describe_exit(status: ExitStatus) -> String {
 fn parse_log_message(line: &str) -> String {
     match serde_json::from_str::<serde_json::Value>(line) {
         Ok(line) if line["msg"].is_string() => {
-            let error = line["error"].as_str().map_or_else(String::new, |error| format!(": {error}"));
+            let error =
+                line["error"].as_str().map_or_else(String::new, |error| format!(": {error}"));
             format!("{}{error}", line["msg"].as_str().unwrap_or_default())
         }
         _ => line.trim_start_matches("quorate: ").to_owned(),

@@ -24,7 +24,8 @@ impl Terminal {
         Ok(terminal)
     }
 
-    /// Draws `lines(width, height)`. Only changed lines are rewritten, so that text selection keeps working.
+    /// Draws `lines(width, height)`. Only changed lines are rewritten, so that text selection keeps
+    /// working.
     pub(super) fn draw(&mut self, lines: impl FnOnce(usize, usize) -> Vec<Line>) -> io::Result<()> {
         let size @ (width, height) = terminal::size()?;
         let mut out = Vec::new();
@@ -33,7 +34,10 @@ impl Terminal {
             self.last_frame.0.clear();
         }
         let lines = lines(width.into(), height.into());
-        for (row, line) in (0..height).zip(&lines).filter(|(row, line)| self.last_frame.0.get(usize::from(*row)) != Some(line)) {
+        for (row, line) in (0..height)
+            .zip(&lines)
+            .filter(|(row, line)| self.last_frame.0.get(usize::from(*row)) != Some(line))
+        {
             queue!(out, MoveTo(0, row))?;
             line.iter().try_for_each(|span| {
                 let text = storage::escape_controls(span.content(), &[]);
@@ -56,9 +60,11 @@ impl Drop for Terminal {
 /// Frames `lines` in a box of exactly the given size, truncating any overflow.
 pub(super) fn boxed(title: &str, lines: Vec<Line>, width: usize, height: usize) -> Vec<Line> {
     let inner = width.saturating_sub(2);
-    let framed =
-        |left: &str, line, filler, right: &str| [vec![plain(left)], fit(line, inner, filler), vec![plain(right)]].concat();
-    let body = lines.into_iter().chain(std::iter::repeat_with(Line::new)).take(height.saturating_sub(2));
+    let framed = |left: &str, line, filler, right: &str| {
+        [vec![plain(left)], fit(line, inner, filler), vec![plain(right)]].concat()
+    };
+    let body =
+        lines.into_iter().chain(std::iter::repeat_with(Line::new)).take(height.saturating_sub(2));
     let mut all = vec![framed("┌", vec![plain(&format!(" {title} "))], '─', "┐")];
     all.extend(body.map(|line| framed("│", line, ' ', "│")));
     all.push(framed("└", Line::new(), '─', "┘"));
@@ -97,9 +103,13 @@ mod tests {
     #[test]
     fn box_has_fixed_size_and_strips_control_characters() {
         let lines = ["a\x1b[2J\n", "日本語です", "too long for it"].map(|text| vec![plain(text)]);
-        let text = |line: &Line| line.iter().map(|span| span.content().as_str()).collect::<String>();
+        let text =
+            |line: &Line| line.iter().map(|span| span.content().as_str()).collect::<String>();
         let drawn: Vec<String> = boxed("why", lines.into(), 9, 6).iter().map(text).collect();
-        assert_eq!(drawn, ["┌ why ──┐", "│a[2J   │", "│日本語 │", "│too lon│", "│       │", "└───────┘"]);
+        assert_eq!(
+            drawn,
+            ["┌ why ──┐", "│a[2J   │", "│日本語 │", "│too lon│", "│       │", "└───────┘"]
+        );
         assert!(boxed("why", Vec::new(), 0, 0).is_empty());
     }
 }

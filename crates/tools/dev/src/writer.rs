@@ -44,7 +44,11 @@ impl Drop for BackgroundWriterHandle {
 }
 
 /// Performs one write on a background thread.
-pub(super) fn write_once(target: TargetCluster, text: String, sender: UnboundedSender<SupervisorInput>) {
+pub(super) fn write_once(
+    target: TargetCluster,
+    text: String,
+    sender: UnboundedSender<SupervisorInput>,
+) {
     thread::spawn(move || {
         // The receiver is dropped during shutdown.
         let _ = sender.send(SupervisorInput::WriteFinished(write(&target, &text, &sender), true));
@@ -52,14 +56,20 @@ pub(super) fn write_once(target: TargetCluster, text: String, sender: UnboundedS
 }
 
 /// Writes continuously until the returned handle is dropped.
-pub(super) fn write_continuously(target: TargetCluster, sender: UnboundedSender<SupervisorInput>) -> BackgroundWriterHandle {
+pub(super) fn write_continuously(
+    target: TargetCluster,
+    sender: UnboundedSender<SupervisorInput>,
+) -> BackgroundWriterHandle {
     let stop = Arc::new(AtomicBool::new(false));
     let should_stop = stop.clone();
     thread::spawn(move || {
         for number in 1_u64.. {
             if should_stop.load(Ordering::Relaxed)
                 || sender
-                    .send(SupervisorInput::WriteFinished(write(&target, &format!("hello {number}"), &sender), false))
+                    .send(SupervisorInput::WriteFinished(
+                        write(&target, &format!("hello {number}"), &sender),
+                        false,
+                    ))
                     .is_err()
             {
                 return;
@@ -70,13 +80,21 @@ pub(super) fn write_continuously(target: TargetCluster, sender: UnboundedSender<
     BackgroundWriterHandle(stop)
 }
 
-fn write(target: &TargetCluster, text: &str, sender: &UnboundedSender<SupervisorInput>) -> FinishedWrite {
+fn write(
+    target: &TargetCluster,
+    text: &str,
+    sender: &UnboundedSender<SupervisorInput>,
+) -> FinishedWrite {
     let at = wall_ms();
     let start = Instant::now();
     let _ = sender.send(SupervisorInput::WriteStarted(at));
     let result = match target.flavor {
-        ClusterKind::Etcd => etcd_client::write_key(target.endpoints.clone(), target.tls.clone(), KEY, text),
-        ClusterKind::Zookeeper => zookeeper_client::write_node(target.endpoints.clone(), NODE, text),
+        ClusterKind::Etcd => {
+            etcd_client::write_key(target.endpoints.clone(), target.tls.clone(), KEY, text)
+        }
+        ClusterKind::Zookeeper => {
+            zookeeper_client::write_node(target.endpoints.clone(), NODE, text)
+        }
     };
     let took = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
     FinishedWrite { at, took, failed: result.err().map(|error| format!("{error:#}")) }
@@ -87,7 +105,11 @@ impl FinishedWrite {
     pub(super) fn describe(&self) -> String {
         match &self.failed {
             None => format!("client wrote {KEY} in {} ms", self.took),
-            Some(reason) => format!("client write of {KEY} failed after {} ms: {}", self.took, reason.replace('\n', "; ")),
+            Some(reason) => format!(
+                "client write of {KEY} failed after {} ms: {}",
+                self.took,
+                reason.replace('\n', "; ")
+            ),
         }
     }
 }

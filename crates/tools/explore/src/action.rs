@@ -105,78 +105,143 @@ impl Kind {
         let timeout = setup.timeout_ms;
 
         match self {
-            Kind::Step => [1, 1, 2, 3, 5, 8].map(Action::Step).into_iter().chain([Action::Stabilize; 2]).collect(),
+            Kind::Step => [1, 1, 2, 3, 5, 8]
+                .map(Action::Step)
+                .into_iter()
+                .chain([Action::Stabilize; 2])
+                .collect(),
             Kind::Run => [timeout / 10, timeout / 2, timeout * 2].map(Action::Run).into(),
-            Kind::Delay => [timeout / 100, timeout / 10, timeout / 2, timeout * 11 / 10, timeout * 2].map(Action::Delay).into(),
-            Kind::Reorder => selectable_messages(view).filter(|it| is_deliverable(view, it)).map(Action::Deliver).collect(),
-            Kind::Drop => selectable_messages(view).filter(|it| !it.is_on_connection).map(Action::Drop).collect(),
-            Kind::Copy => selectable_messages(view).filter(|it| P::may_copy(it, view)).map(Action::Copy).collect(),
+            Kind::Delay => {
+                [timeout / 100, timeout / 10, timeout / 2, timeout * 11 / 10, timeout * 2]
+                    .map(Action::Delay)
+                    .into()
+            }
+            Kind::Reorder => selectable_messages(view)
+                .filter(|it| is_deliverable(view, it))
+                .map(Action::Deliver)
+                .collect(),
+            Kind::Drop => selectable_messages(view)
+                .filter(|it| !it.is_on_connection)
+                .map(Action::Drop)
+                .collect(),
+            Kind::Copy => selectable_messages(view)
+                .filter(|it| P::may_copy(it, view))
+                .map(Action::Copy)
+                .collect(),
             Kind::Cut => {
                 let intact = || links().filter(|link| !view.cuts.contains(link));
-                let both_ways = intact().filter(|(a, b)| a < b).map(|(a, b)| Action::OnLink("cut", a, b));
+                let both_ways =
+                    intact().filter(|(a, b)| a < b).map(|(a, b)| Action::OnLink("cut", a, b));
                 let one_way = intact().map(|(from, to)| Action::CutOneWay(from, to));
                 both_ways.chain(one_way).chain(alive().map(on("isolate", ""))).collect()
             }
-            Kind::Heal => view.cuts.iter().flat_map(|&(a, b)| [Action::OnLink("heal", a, b), Action::HealAll]).collect(),
-            Kind::Crash => alive().map(on("crash", "")).chain(alive().map(on("kill", ""))).collect(),
+            Kind::Heal => view
+                .cuts
+                .iter()
+                .flat_map(|&(a, b)| [Action::OnLink("heal", a, b), Action::HealAll])
+                .collect(),
+            Kind::Crash => {
+                alive().map(on("crash", "")).chain(alive().map(on("kill", ""))).collect()
+            }
             Kind::Restart => in_state(ProcessState::Down).map(on("restart", "")).collect(),
             // The entries of a member that has forgotten may have only one other copy.
-            Kind::Corrupt if all().any(|it| it.standing.lost_rank == Some(Standing::FORGOTTEN)) => Vec::new(),
-            Kind::Corrupt => in_state(ProcessState::Down).filter(|it| !it.is_original).flat_map(P::corruptions).collect(),
-            // After a removal, a member can be the only voter, and so have the only copy of a committed entry.
+            Kind::Corrupt if all().any(|it| it.standing.lost_rank == Some(Standing::FORGOTTEN)) => {
+                Vec::new()
+            }
+            Kind::Corrupt => in_state(ProcessState::Down)
+                .filter(|it| !it.is_original)
+                .flat_map(P::corruptions)
+                .collect(),
+            // After a removal, a member can be the only voter, and so have the only copy of a
+            // committed entry.
             Kind::Revert if setup.changes_members => Vec::new(),
             Kind::Revert => {
                 let commands = [("save", ""), ("revert", "tolerated=on"), ("wipe", "tolerated=on")];
                 let members = all().filter(|_| setup.commands[0].contains("records=on"));
-                members.flat_map(|member| commands.map(|(verb, rest)| on(verb, rest)(member))).collect()
+                members
+                    .flat_map(|member| commands.map(|(verb, rest)| on(verb, rest)(member)))
+                    .collect()
             }
             Kind::Pause => running().map(on("pause", "")).collect(),
             Kind::Resume => {
-                let replicas = alive().filter(|member| member.is_replica_paused).map(on("replica", "resume"));
+                let replicas =
+                    alive().filter(|member| member.is_replica_paused).map(on("replica", "resume"));
                 in_state(ProcessState::Paused).map(on("resume", "")).chain(replicas).collect()
             }
-            Kind::SlowDisk => all().map(|it| on("disk", if it.is_disk_manual { "instant" } else { "manual" })(it)).collect(),
+            Kind::SlowDisk => all()
+                .map(|it| on("disk", if it.is_disk_manual { "instant" } else { "manual" })(it))
+                .collect(),
             Kind::Sync => {
                 let waiting = || alive().filter(|member| member.has_unsynced_writes);
                 waiting().map(on("sync", "count=1")).chain(waiting().map(on("sync", ""))).collect()
             }
-            Kind::SlowReplica => alive().filter(|member| !member.is_replica_paused).map(on("replica", "pause")).collect(),
+            Kind::SlowReplica => alive()
+                .filter(|member| !member.is_replica_paused)
+                .map(on("replica", "pause"))
+                .collect(),
             Kind::Suspect => {
                 let refusal = |member: &MemberView| {
-                    let peer = member.role.leader(member.id).filter(|&leader| leader != member.id)?;
+                    let peer =
+                        member.role.leader(member.id).filter(|&leader| leader != member.id)?;
                     Some(Action::Refuse { peer, at: member.id })
                 };
-                running().filter(|it| it.monitors_leader).map(on("suspect", "")).chain(running().filter_map(refusal)).collect()
+                running()
+                    .filter(|it| it.monitors_leader)
+                    .map(on("suspect", ""))
+                    .chain(running().filter_map(refusal))
+                    .collect()
             }
             Kind::Write => running().map(on("propose", "x")).collect(),
             Kind::Read => running().map(on("read", "")).collect(),
-            Kind::Cancel => alive().filter(|it| it.pending_writes > 0 && !P::ORDERS_WRITES).map(on("cancel", "")).collect(),
+            Kind::Cancel => alive()
+                .filter(|it| it.pending_writes > 0 && !P::ORDERS_WRITES)
+                .map(on("cancel", ""))
+                .collect(),
             Kind::Transfer => {
-                let leaders = running().filter(|member| member.role == consensus::Role::Leader || !P::ORDERS_WRITES);
-                let targets =
-                    |id| others(id).map(move |to| Action::Transfer(id, to)).chain([Action::OnMember("transfer", id, "")]);
+                let leaders = running()
+                    .filter(|member| member.role == consensus::Role::Leader || !P::ORDERS_WRITES);
+                let targets = |id| {
+                    others(id)
+                        .map(move |to| Action::Transfer(id, to))
+                        .chain([Action::OnMember("transfer", id, "")])
+                };
                 leaders.flat_map(|member| targets(member.id)).collect()
             }
             Kind::Change if !setup.rollout.is_empty() => setup.rollout.clone(),
-            Kind::Change => running().filter(|_| setup.changes_members).flat_map(|member| P::changes(member, view)).collect(),
-            Kind::Snapshot => running().filter(|member| member.applied > member.base).map(on("snapshot", "")).collect(),
-            Kind::Gap => running().filter(|member| member.is_original && P::ORDERS_WRITES).map(on("gap", "")).collect(),
+            Kind::Change => running()
+                .filter(|_| setup.changes_members)
+                .flat_map(|member| P::changes(member, view))
+                .collect(),
+            Kind::Snapshot => running()
+                .filter(|member| member.applied > member.base)
+                .map(on("snapshot", ""))
+                .collect(),
+            Kind::Gap => running()
+                .filter(|member| member.is_original && P::ORDERS_WRITES)
+                .map(on("gap", ""))
+                .collect(),
         }
     }
 }
 
-/// The messages that a command can select: the oldest of each name on a link, but on a connection only the oldest of all.
+/// The messages that a command can select: the oldest of each name on a link, but on a connection
+/// only the oldest of all.
 fn selectable_messages(view: &ClusterView) -> impl Iterator<Item = MessageView> {
     let hides = |older: &MessageView, message: &MessageView| {
-        let is_same_stream = older.name == message.name || older.is_on_connection && message.is_on_connection;
+        let is_same_stream =
+            older.name == message.name || older.is_on_connection && message.is_on_connection;
         (older.from, older.to) == (message.from, message.to) && is_same_stream
     };
-    let is_first = move |&(at, message): &(usize, &MessageView)| !view.messages[..at].iter().any(|older| hides(older, message));
+    let is_first = move |&(at, message): &(usize, &MessageView)| {
+        !view.messages[..at].iter().any(|older| hides(older, message))
+    };
     view.messages.iter().enumerate().filter(is_first).map(|(_, message)| *message)
 }
 
 fn is_deliverable(view: &ClusterView, message: &MessageView) -> bool {
-    view.members.iter().any(|member| member.id == message.to && member.process == ProcessState::Running)
+    view.members
+        .iter()
+        .any(|member| member.id == message.to && member.process == ProcessState::Running)
 }
 
 impl Action {
@@ -203,11 +268,20 @@ impl Action {
 
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let on_message = |f: &mut fmt::Formatter<'_>, verb: &str, MessageView { from, to, name, .. }: MessageView| {
-            let quote = if name.contains('(') { "\"" } else { "" };
-            write!(f, "{verb} from={from} to={to} {quote}{name}{quote} count=1")
+        let on_message =
+            |f: &mut fmt::Formatter<'_>,
+             verb: &str,
+             MessageView { from, to, name, .. }: MessageView| {
+                let quote = if name.contains('(') { "\"" } else { "" };
+                write!(f, "{verb} from={from} to={to} {quote}{name}{quote} count=1")
+            };
+        let ids = |bits: u16| {
+            (1..10)
+                .filter(|id| bits >> id & 1 == 1)
+                .map(|id| id.to_string())
+                .collect::<Vec<_>>()
+                .join(" ")
         };
-        let ids = |bits: u16| (1..10).filter(|id| bits >> id & 1 == 1).map(|id| id.to_string()).collect::<Vec<_>>().join(" ");
 
         match *self {
             Action::Step(count) => write!(f, "step {count}"),
@@ -225,12 +299,18 @@ impl fmt::Display for Action {
             Action::Refuse { peer, at } => write!(f, "refuse {peer} at {at}"),
             Action::Transfer(from, to) => write!(f, "transfer {from} {to}"),
             Action::Change(at, verb, id) => write!(f, "change {at} \"{verb} {id}\""),
-            Action::Reconfig { at, voters, observers: 0 } => write!(f, "reconfig {at} {}", ids(voters)),
+            Action::Reconfig { at, voters, observers: 0 } => {
+                write!(f, "reconfig {at} {}", ids(voters))
+            }
             Action::Reconfig { at, voters, observers } => {
                 write!(f, "reconfig {at} {} observers=\"{}\"", ids(voters), ids(observers))
             }
-            Action::Corrupt { id, after, has_bound: true } => write!(f, "corrupt {id} after={after}"),
-            Action::Corrupt { id, after, has_bound: false } => write!(f, "corrupt {id} after={after} bound=off"),
+            Action::Corrupt { id, after, has_bound: true } => {
+                write!(f, "corrupt {id} after={after}")
+            }
+            Action::Corrupt { id, after, has_bound: false } => {
+                write!(f, "corrupt {id} after={after} bound=off")
+            }
         }
     }
 }

@@ -30,8 +30,13 @@ pub(crate) enum Failure {
 
 impl Failure {
     pub(crate) fn of(error: Box<dyn Error>) -> Failure {
-        let busy_loop = |error: Box<dyn Error>| error.downcast().map(|busy_loop| Failure::BusyLoop(*busy_loop));
-        error.downcast().map(Failure::Violation).or_else(busy_loop).unwrap_or_else(Failure::InvalidCommand)
+        let busy_loop =
+            |error: Box<dyn Error>| error.downcast().map(|busy_loop| Failure::BusyLoop(*busy_loop));
+        error
+            .downcast()
+            .map(Failure::Violation)
+            .or_else(busy_loop)
+            .unwrap_or_else(Failure::InvalidCommand)
     }
 
     pub(crate) fn is_fault(&self) -> bool {
@@ -42,10 +47,15 @@ impl Failure {
     fn is_like(&self, other: &Failure) -> bool {
         match (self, other) {
             (Failure::Violation(one), Failure::Violation(other)) => match (&**one, &**other) {
-                (Violation::Checked { invariant: one, .. }, Violation::Checked { invariant: other, .. }) => one == other,
+                (
+                    Violation::Checked { invariant: one, .. },
+                    Violation::Checked { invariant: other, .. },
+                ) => one == other,
                 (one, other) => mem::discriminant(one) == mem::discriminant(other),
             },
-            (Failure::Panic { location: one, .. }, Failure::Panic { location: other, .. }) => one == other,
+            (Failure::Panic { location: one, .. }, Failure::Panic { location: other, .. }) => {
+                one == other
+            }
             _ => mem::discriminant(self) == mem::discriminant(other),
         }
     }
@@ -67,7 +77,8 @@ impl Finding {
     pub(crate) fn replay<P: Explored>(mut commands: Vec<String>) -> Option<Finding> {
         let mut runner = run::runner_for::<P>(&commands);
         let mut outcomes = commands.iter().map(|command| run::execute(&mut runner, command));
-        let (at, failure) = (0..).zip(&mut outcomes).find_map(|(at, outcome)| Some((at, outcome.err()?)))?;
+        let (at, failure) =
+            (0..).zip(&mut outcomes).find_map(|(at, outcome)| Some((at, outcome.err()?)))?;
         commands.truncate(at + 1);
         Some(Finding { commands, failure })
     }
@@ -76,7 +87,9 @@ impl Finding {
     pub(crate) fn shrink<P: Explored>(mut self) -> Finding {
         loop {
             let is_alike = |smaller: &Finding| smaller.failure.is_like(&self.failure);
-            let Some(smaller) = smaller_scripts(&self.commands).filter_map(Finding::replay::<P>).find(is_alike) else {
+            let Some(smaller) =
+                smaller_scripts(&self.commands).filter_map(Finding::replay::<P>).find(is_alike)
+            else {
                 return self;
             };
             self = smaller;
@@ -86,22 +99,31 @@ impl Finding {
     pub(crate) fn golden_script(&self, protocol: &str) -> String {
         let mut link = format!("{LAB_URL}#{protocol}");
         for command in &self.commands {
-            write!(link, "&{}", command.replace(' ', "+").replace('"', "%22")).expect("a string accepts any text");
+            write!(link, "&{}", command.replace(' ', "+").replace('"', "%22"))
+                .expect("a string accepts any text");
         }
         format!("# {}\n# In `quorate lab`: {link}\n{}\n---", self.failure, self.commands.join("\n"))
     }
 }
 
-/// Variants of a script without a range of commands, without a pair of commands, or without a setting. Large cuts come first.
+/// Variants of a script without a range of commands, without a pair of commands, or without a
+/// setting. Large cuts come first.
 fn smaller_scripts(commands: &[String]) -> impl Iterator<Item = Vec<String>> {
     let count = commands.len();
     let without = move |is_removed: &dyn Fn(usize) -> bool| -> Vec<String> {
-        (0..).zip(commands).filter(|&(at, _)| !is_removed(at)).map(|(_, command)| command.clone()).collect()
+        (0..)
+            .zip(commands)
+            .filter(|&(at, _)| !is_removed(at))
+            .map(|(_, command)| command.clone())
+            .collect()
     };
 
-    let lengths = std::iter::successors(Some(count / 2), |length| Some(length / 2)).take_while(|&length| length > 0);
-    let ranges = lengths.flat_map(move |length| (1..count).step_by(length).map(move |start| start..start + length));
-    let pairs = (1..count).flat_map(move |first| (first + 1..count).map(move |second| [first, second]));
+    let lengths = std::iter::successors(Some(count / 2), |length| Some(length / 2))
+        .take_while(|&length| length > 0);
+    let ranges = lengths
+        .flat_map(move |length| (1..count).step_by(length).map(move |start| start..start + length));
+    let pairs =
+        (1..count).flat_map(move |first| (first + 1..count).map(move |second| [first, second]));
     let words: Vec<&str> = commands[0].split(' ').collect();
     let with_fewer_settings = (2..words.len()).map(move |removed| {
         let cluster = [&words[..removed], &words[removed + 1..]].concat().join(" ");
@@ -132,17 +154,29 @@ mod tests {
             "restart 3",
             "recover 2 3 others=send-only",
         ];
-        let finding = Finding::replay::<Raft>(script.map(String::from).into()).unwrap().shrink::<Raft>();
+        let finding =
+            Finding::replay::<Raft>(script.map(String::from).into()).unwrap().shrink::<Raft>();
 
-        assert_eq!(finding.commands, ["cluster 3 replica=on checkquorum=off", "run 2s", "recover 2 3 others=send-only"]);
+        assert_eq!(
+            finding.commands,
+            ["cluster 3 replica=on checkquorum=off", "run 2s", "recover 2 3 others=send-only"]
+        );
         let printed = finding.golden_script("raft");
         assert!(printed.starts_with("# a healthy quorum did not recover"), "{printed}");
-        assert!(printed.contains("#raft&cluster+3+replica=on+checkquorum=off&run+2s&"), "{printed}");
+        assert!(
+            printed.contains("#raft&cluster+3+replica=on+checkquorum=off&run+2s&"),
+            "{printed}"
+        );
     }
 
     #[test]
     fn invalid_command_is_no_fault() {
-        let finding = Finding::replay::<Raft>(vec!["cluster 3 replica=on".into(), "read 7".into(), "read 1".into()]).unwrap();
+        let finding = Finding::replay::<Raft>(vec![
+            "cluster 3 replica=on".into(),
+            "read 7".into(),
+            "read 1".into(),
+        ])
+        .unwrap();
         assert!(!finding.failure.is_fault());
         assert_eq!(finding.commands.len(), 2);
     }

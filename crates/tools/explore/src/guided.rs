@@ -1,7 +1,8 @@
-//! Runs random schedules on one cluster, and resumes them from rarely seen states (as in ModelFuzz, OOPSLA 2025).
+//! Runs random schedules on one cluster, and resumes them from rarely seen states (as in ModelFuzz,
+//! OOPSLA 2025).
 //!
-//! Each run uses a random subset of the cluster's kinds of actions ("swarm testing", Groce et al., 2012), so that some runs have
-//! many actions of one kind. A search is a function of its seed.
+//! Each run uses a random subset of the cluster's kinds of actions ("swarm testing", Groce et al.,
+//! 2012), so that some runs have many actions of one kind. A search is a function of its seed.
 
 use crate::action::{Action, Kind};
 use crate::finding::Finding;
@@ -14,7 +15,8 @@ use std::collections::HashMap;
 
 const RUNS_PER_CLUSTER: usize = 400;
 const ACTIONS_PER_RUN_MAX: u64 = 40;
-/// Maximum length of a script from which a run resumes. It bounds the cost of a fork, and of shrinking.
+/// Maximum length of a script from which a run resumes. It bounds the cost of a fork, and of
+/// shrinking.
 const RESUMED_ACTIONS_MAX: usize = 200;
 /// Number of saved states, of which the rarest is resumed.
 const CANDIDATES: usize = 4;
@@ -24,7 +26,11 @@ const RECOVERY_ODDS: u64 = 4;
 /// The kinds that undo a fault. Every run has them.
 const REPAIRS: [Kind; 4] = [Kind::Heal, Kind::Restart, Kind::Resume, Kind::Sync];
 
-pub(crate) fn search<P: Explored>(seed: u64, settings: &[String], counts: &mut Counts) -> Result<(), Finding> {
+pub(crate) fn search<P: Explored>(
+    seed: u64,
+    settings: &[String],
+    counts: &mut Counts,
+) -> Result<(), Finding> {
     let mut rng = Rng::new(seed).fork();
     let mut setup = P::random_setup(&mut rng);
     setup.set(settings);
@@ -32,7 +38,11 @@ pub(crate) fn search<P: Explored>(seed: u64, settings: &[String], counts: &mut C
 }
 
 /// Searches one cluster from several of its states.
-pub(crate) fn search_from<P: Explored>(starts: Vec<Run<P>>, seed: u64, counts: &mut Counts) -> Result<(), Finding> {
+pub(crate) fn search_from<P: Explored>(
+    starts: Vec<Run<P>>,
+    seed: u64,
+    counts: &mut Counts,
+) -> Result<(), Finding> {
     Search::new(starts, Rng::new(seed).fork(), counts).run()
 }
 
@@ -49,7 +59,8 @@ struct Search<'a, P: Explored> {
 
 impl<'a, P: Explored> Search<'a, P> {
     fn new(starts: Vec<Run<P>>, mut rng: Rng, counts: &'a mut Counts) -> Self {
-        let kinds = Kind::deviations().filter(|kind| REPAIRS.contains(kind) || rng.one_in(2, 3)).collect();
+        let kinds =
+            Kind::deviations().filter(|kind| REPAIRS.contains(kind) || rng.one_in(2, 3)).collect();
         Search { rng, kinds, starts, saved: Vec::new(), visits: HashMap::new(), counts }
     }
 
@@ -74,7 +85,9 @@ impl<'a, P: Explored> Search<'a, P> {
             *visits += 1;
             if *visits == 1 && self.rng.one_in(1, RECOVERY_ODDS) {
                 self.check_recovery(&run, &view)?;
-                self.saved.extend((run.actions.len() <= RESUMED_ACTIONS_MAX).then(|| (state, run.clone())));
+                self.saved.extend(
+                    (run.actions.len() <= RESUMED_ACTIONS_MAX).then(|| (state, run.clone())),
+                );
             }
         }
         self.check_recovery(&run, &view)
@@ -85,9 +98,11 @@ impl<'a, P: Explored> Search<'a, P> {
             return self.starts[number % self.starts.len()].clone();
         }
 
-        let candidates = (0..CANDIDATES).map(|_| &self.saved[self.rng.below(self.saved.len() as u64) as usize]);
-        let (state, run) =
-            candidates.min_by_key(|(state, run)| (self.visits[state], run.actions.len())).expect("there are candidates");
+        let candidates =
+            (0..CANDIDATES).map(|_| &self.saved[self.rng.below(self.saved.len() as u64) as usize]);
+        let (state, run) = candidates
+            .min_by_key(|(state, run)| (self.visits[state], run.actions.len()))
+            .expect("there are candidates");
         *self.visits.entry(*state).or_default() += 1;
         run.clone()
     }
@@ -96,8 +111,11 @@ impl<'a, P: Explored> Search<'a, P> {
     fn choose_kinds(&mut self) -> Vec<Kind> {
         let mut kinds = Vec::new();
         for &kind in &self.kinds {
-            let weight =
-                if REPAIRS.contains(&kind) { 1 + self.rng.below(3) } else { [0, 0, 0, 1, 1, 3][self.rng.below(6) as usize] };
+            let weight = if REPAIRS.contains(&kind) {
+                1 + self.rng.below(3)
+            } else {
+                [0, 0, 0, 1, 1, 3][self.rng.below(6) as usize]
+            };
             kinds.extend((0..weight).map(|_| kind));
         }
 
@@ -112,8 +130,9 @@ impl<'a, P: Explored> Search<'a, P> {
             let mut actions = kind.actions::<P>(view, &run.setup);
 
             // Most faults and requests matter only at the leader.
-            let concerns_leader =
-                |action: &Action| view.members.iter().any(|it| it.role == Role::Leader && action.concerns(it.id));
+            let concerns_leader = |action: &Action| {
+                view.members.iter().any(|it| it.role == Role::Leader && action.concerns(it.id))
+            };
             if self.rng.one_in(1, 3) && actions.iter().any(concerns_leader) {
                 actions.retain(concerns_leader);
             }
@@ -130,8 +149,10 @@ impl<'a, P: Explored> Search<'a, P> {
             sets.retain(|&(_, is_minimal)| is_minimal);
         }
 
-        let others = pick(&mut self.rng, run.setup.tolerated_faults).expect("isolation is always tolerated");
-        pick(&mut self.rng, &sets).map_or(Ok(()), |(set, _)| run.check_recovery(set, others, self.counts))
+        let others =
+            pick(&mut self.rng, run.setup.tolerated_faults).expect("isolation is always tolerated");
+        pick(&mut self.rng, &sets)
+            .map_or(Ok(()), |(set, _)| run.check_recovery(set, others, self.counts))
     }
 }
 
@@ -147,7 +168,14 @@ mod tests {
     #[test]
     fn search_finds_that_a_lease_needs_check_quorum() {
         let settings = ["checkquorum=off".to_owned()];
-        let finding = (1..=5).try_for_each(|seed| search::<Raft>(seed, &settings, &mut Counts::default())).err().unwrap();
-        assert!(finding.failure.to_string().starts_with("a healthy quorum did not recover"), "{}", finding.failure);
+        let finding = (1..=5)
+            .try_for_each(|seed| search::<Raft>(seed, &settings, &mut Counts::default()))
+            .err()
+            .unwrap();
+        assert!(
+            finding.failure.to_string().starts_with("a healthy quorum did not recover"),
+            "{}",
+            finding.failure
+        );
     }
 }

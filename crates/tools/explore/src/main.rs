@@ -1,7 +1,8 @@
 //! Searches the production protocols and the replica for faults: `cargo xtask explore`.
 //!
-//! The explorer runs [script](script) commands on a cluster with `replica=on`, and forks it to try several continuations. The
-//! cluster checks the simulator's invariants at every step, and the `recover` command checks liveness. So a finding is a script.
+//! The explorer runs [script](script) commands on a cluster with `replica=on`, and forks it to try
+//! several continuations. The cluster checks the simulator's invariants at every step, and the
+//! `recover` command checks liveness. So a finding is a script.
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -37,7 +38,8 @@ use std::io;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// Search Raft, or Fast Leader Election with Zab, for faults. A finding is printed as a golden script.
+/// Search Raft, or Fast Leader Election with Zab, for faults. A finding is printed as a golden
+/// script.
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask explore")]
 struct Args {
@@ -95,7 +97,11 @@ enum Mode {
 fn main() -> ExitCode {
     let args = Args::parse();
     run::capture_panics();
-    if args.protocol == "raft" { explore::<script::Raft>(&args) } else { explore::<script::Zab>(&args) }
+    if args.protocol == "raft" {
+        explore::<script::Raft>(&args)
+    } else {
+        explore::<script::Zab>(&args)
+    }
 }
 
 fn explore<P: Explored>(args: &Args) -> ExitCode {
@@ -113,8 +119,14 @@ fn explore<P: Explored>(args: &Args) -> ExitCode {
             }
 
             let kinds = if kinds.is_empty() { Kind::deviations().collect() } else { kinds.clone() };
-            let bounds = exhaustive::Bounds { deviations: *deviations, window: window.unwrap_or(usize::MAX), kinds };
-            scenarios.iter().try_for_each(|scenario| exhaustive::search::<P>(scenario, &args.settings, &bounds, &mut counts))
+            let bounds = exhaustive::Bounds {
+                deviations: *deviations,
+                window: window.unwrap_or(usize::MAX),
+                kinds,
+            };
+            scenarios.iter().try_for_each(|scenario| {
+                exhaustive::search::<P>(scenario, &args.settings, &bounds, &mut counts)
+            })
         }
         Mode::Guided { seed, clusters, seconds } => {
             let seed = seed.unwrap_or_else(random_seed);

@@ -1,7 +1,9 @@
-//! Searches around the golden scripts. They lead to the states of past faults, which random runs seldom reach.
+//! Searches around the golden scripts. They lead to the states of past faults, which random runs
+//! seldom reach.
 //!
-//! Each cluster of a script is replayed with `replica=on`, up to the first command that such a cluster does not support. After each
-//! command, every minimal set of members must recover beside every tolerated fault. A guided search then resumes from these states.
+//! Each cluster of a script is replayed with `replica=on`, up to the first command that such a
+//! cluster does not support. After each command, every minimal set of members must recover beside
+//! every tolerated fault. A guided search then resumes from these states.
 
 use crate::finding::Finding;
 use crate::guided;
@@ -22,16 +24,25 @@ pub(crate) struct Origin {
 
 /// Reads the golden scripts of the protocol from the source tree.
 pub(crate) fn origins<P: Explored>() -> io::Result<Vec<Origin>> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("script").join("tests/scripts").join(P::NAME);
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .with_file_name("script")
+        .join("tests/scripts")
+        .join(P::NAME);
     let mut origins = Vec::new();
     for path in files(&directory)? {
-        let setups = clusters(&fs::read_to_string(&path)?).into_iter().filter_map(P::scripted_setup);
+        let setups =
+            clusters(&fs::read_to_string(&path)?).into_iter().filter_map(P::scripted_setup);
         origins.extend(setups.map(|setup| Origin { path: path.clone(), setup }));
     }
     Ok(origins)
 }
 
-pub(crate) fn search<P: Explored>(origin: &Origin, seed: u64, settings: &[String], counts: &mut Counts) -> Result<(), Finding> {
+pub(crate) fn search<P: Explored>(
+    origin: &Origin,
+    seed: u64,
+    settings: &[String],
+    counts: &mut Counts,
+) -> Result<(), Finding> {
     let mut starts = Vec::new();
     for length in 1..=origin.setup.commands.len() {
         let mut setup = origin.setup.clone();
@@ -47,7 +58,11 @@ pub(crate) fn search<P: Explored>(origin: &Origin, seed: u64, settings: &[String
 
     for start in &starts {
         for set in run::minimal_sets(&start.view()) {
-            start.setup.tolerated_faults.iter().try_for_each(|others| start.check_recovery(&set, others, counts))?;
+            start
+                .setup
+                .tolerated_faults
+                .iter()
+                .try_for_each(|others| start.check_recovery(&set, others, counts))?;
         }
     }
     if starts.is_empty() { Ok(()) } else { guided::search_from(starts, seed, counts) }
@@ -66,15 +81,19 @@ fn files(directory: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// The commands of each cluster in a golden script.
 fn clusters(script: &str) -> Vec<Vec<String>> {
-    let inputs = script.split("\n\n").flat_map(|block| block.lines().take_while(|&line| line != "---"));
-    let commands = inputs.map(|line| line.strip_prefix('(').and_then(|line| line.strip_suffix(')')).unwrap_or(line));
+    let inputs =
+        script.split("\n\n").flat_map(|block| block.lines().take_while(|&line| line != "---"));
+    let commands = inputs
+        .map(|line| line.strip_prefix('(').and_then(|line| line.strip_suffix(')')).unwrap_or(line));
 
     let mut clusters: Vec<Vec<String>> = Vec::new();
     for command in commands {
         match command.split(' ').next().unwrap_or_default() {
             "cluster" => clusters.push(vec![format!("{command} replica=on")]),
             verb if verb.is_empty() || verb.starts_with('#') || INSPECTIONS.contains(&verb) => {}
-            _ => clusters.last_mut().into_iter().for_each(|cluster| cluster.push(command.to_owned())),
+            _ => {
+                clusters.last_mut().into_iter().for_each(|cluster| cluster.push(command.to_owned()))
+            }
         }
     }
     clusters
@@ -86,8 +105,11 @@ mod tests {
 
     #[test]
     fn script_is_split_into_the_commands_of_its_clusters() {
-        let script =
-            "# A comment.\n(cluster 3)\nrun 1s\nstatus\n---\n1 is leader\nkill 1\n\ncluster 5 seed=1\n(kill 2)\n---\nok\n";
-        assert_eq!(clusters(script), [["cluster 3 replica=on", "run 1s"], ["cluster 5 seed=1 replica=on", "kill 2"]]);
+        let script = "# A comment.\n(cluster 3)\nrun 1s\nstatus\n---\n1 is leader\nkill 1\n\ncluster 5 \
+             seed=1\n(kill 2)\n---\nok\n";
+        assert_eq!(
+            clusters(script),
+            [["cluster 3 replica=on", "run 1s"], ["cluster 5 seed=1 replica=on", "kill 2"]]
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! Reduces a cluster to an abstract state, which decides whether a run has found something new.
 //!
-//! The abstract state omits times, ids and injected faults, and keeps only the order of epochs and positions. It only steers the
-//! search: two different clusters may have the same one.
+//! The abstract state omits times, ids and injected faults, and keeps only the order of epochs and
+//! positions. It only steers the search: two different clusters may have the same one.
 
 use consensus::Role;
 use script::{ClusterView, MemberView};
@@ -17,8 +17,9 @@ pub(crate) fn abstract_state(view: &ClusterView) -> u64 {
 fn abstract_member(member: &MemberView, view: &ClusterView) -> [u8; 10] {
     let standing = &member.standing;
     let last = member.standing.rank.1;
-    let ahead =
-        |is_ahead: &dyn Fn(&MemberView) -> bool| view.members.iter().filter(|&other| is_ahead(other)).count().min(2) as u8;
+    let ahead = |is_ahead: &dyn Fn(&MemberView) -> bool| {
+        view.members.iter().filter(|&other| is_ahead(other)).count().min(2) as u8
+    };
     let (known_at, known) = &standing.memberships[0];
     let role = match member.role {
         Role::Follower { leader } => u8::from(leader.is_some()),

@@ -31,8 +31,10 @@ pub(crate) struct Counts {
 
 impl<P: Explored> Run<P> {
     pub(crate) fn start(setup: Setup) -> Result<Run<P>, Finding> {
-        let mut run = Run { runner: runner_for(&setup.commands), setup: Rc::new(setup), actions: Vec::new() };
-        let outcome = run.setup.commands.iter().try_for_each(|command| execute(&mut run.runner, command));
+        let mut run =
+            Run { runner: runner_for(&setup.commands), setup: Rc::new(setup), actions: Vec::new() };
+        let outcome =
+            run.setup.commands.iter().try_for_each(|command| execute(&mut run.runner, command));
         outcome.map_err(|failure| run.finding(None, failure))?;
 
         run.runner.mute();
@@ -46,36 +48,59 @@ impl<P: Explored> Run<P> {
     pub(crate) fn apply(&mut self, action: Action, counts: &mut Counts) -> Result<(), Finding> {
         counts.states += 1;
         self.actions.push(action);
-        execute(&mut self.runner, &action.to_string()).map_err(|failure| self.finding(None, failure))
+        execute(&mut self.runner, &action.to_string())
+            .map_err(|failure| self.finding(None, failure))
     }
 
     /// Checks on a fork that `set` recovers while the other members have the fault `others`.
-    pub(crate) fn check_recovery(&self, set: &[NodeId], others: &str, counts: &mut Counts) -> Result<(), Finding> {
+    pub(crate) fn check_recovery(
+        &self,
+        set: &[NodeId],
+        others: &str,
+        counts: &mut Counts,
+    ) -> Result<(), Finding> {
         counts.recoveries += 1;
         let ids: Vec<String> = set.iter().map(NodeId::to_string).collect();
         let command = format!("recover {} others={others}", ids.join(" "));
-        execute(&mut self.runner.clone(), &command).map_err(|failure| self.finding(Some(command), failure))
+        execute(&mut self.runner.clone(), &command)
+            .map_err(|failure| self.finding(Some(command), failure))
     }
 
     fn finding(&self, last: Option<String>, failure: Failure) -> Finding {
         let actions = self.actions.iter().map(Action::to_string);
-        Finding { commands: self.setup.commands.iter().cloned().chain(actions).chain(last).collect(), failure }
+        Finding {
+            commands: self.setup.commands.iter().cloned().chain(actions).chain(last).collect(),
+            failure,
+        }
     }
 }
 
 /// A runner for these commands. It is muted, which is faster, unless one of them needs the output.
 pub(crate) fn runner_for<P: Explored>(commands: &[String]) -> Runner<P> {
-    if commands.iter().any(|command| command.starts_with("expire")) { Runner::default() } else { Runner::muted() }
+    if commands.iter().any(|command| command.starts_with("expire")) {
+        Runner::default()
+    } else {
+        Runner::muted()
+    }
 }
 
 /// The sets of members that must recover, each with whether it is minimal.
 pub(crate) fn recovering_sets(view: &ClusterView) -> Vec<(Vec<NodeId>, bool)> {
-    let members = |bits: u32| (0..).zip(&view.members).filter(move |(bit, _)| bits >> bit & 1 == 1).map(|(_, member)| member);
-    let must_recover = |&bits: &u32| checker::must_recover(&members(bits).map(|it| &it.standing).collect::<Vec<&Standing>>());
+    let members = |bits: u32| {
+        (0..)
+            .zip(&view.members)
+            .filter(move |(bit, _)| bits >> bit & 1 == 1)
+            .map(|(_, member)| member)
+    };
+    let must_recover = |&bits: &u32| {
+        checker::must_recover(&members(bits).map(|it| &it.standing).collect::<Vec<&Standing>>())
+    };
     let sets: Vec<u32> = (1..1 << view.members.len()).filter(must_recover).collect();
 
     let is_minimal = |bits: u32| sets.iter().all(|&other| other == bits || other & bits != other);
-    sets.iter().map(|&bits| (members(bits).map(|member| member.id).collect(), is_minimal(bits))).collect()
+    sets.iter()
+        .map(|&bits| (members(bits).map(|member| member.id).collect(), is_minimal(bits)))
+        .collect()
 }
 
 pub(crate) fn minimal_sets(view: &ClusterView) -> impl Iterator<Item = Vec<NodeId>> + use<> {
@@ -93,7 +118,8 @@ pub(crate) fn capture_panics() {
     panic::set_hook(Box::new(move |info| {
         if IS_IN_COMMAND.get() {
             let location = info.location().map(ToString::to_string).unwrap_or_default();
-            LAST_PANIC.set(Some(Failure::Panic { location, text: info.to_string().replace('\n', " ") }));
+            LAST_PANIC
+                .set(Some(Failure::Panic { location, text: info.to_string().replace('\n', " ") }));
         } else {
             print(info);
         }
@@ -118,8 +144,8 @@ impl Counts {
         let Counts { clusters, runs, states, recoveries } = *self;
         let seconds = elapsed.as_secs_f64();
         format!(
-            "{clusters} clusters, {runs} runs, {states} states and {recoveries} liveness checks in {seconds:.1} s \
-             ({:.0} states and {:.0} checks per second)",
+            "{clusters} clusters, {runs} runs, {states} states and {recoveries} liveness checks in \
+             {seconds:.1} s ({:.0} states and {:.0} checks per second)",
             states as f64 / seconds,
             recoveries as f64 / seconds
         )
@@ -155,7 +181,8 @@ mod tests {
         execute(&mut runner, "cluster 3 replica=on").unwrap();
 
         let set = |ids: &[u64], is_minimal| (ids.iter().copied().map(NodeId).collect(), is_minimal);
-        let expected = [set(&[1, 2], true), set(&[1, 3], true), set(&[2, 3], true), set(&[1, 2, 3], false)];
+        let expected =
+            [set(&[1, 2], true), set(&[1, 3], true), set(&[2, 3], true), set(&[1, 2, 3], false)];
         assert_eq!(recovering_sets(&runner.view()), expected);
     }
 }

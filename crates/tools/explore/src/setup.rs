@@ -44,27 +44,37 @@ pub(crate) struct Setup {
     pub(crate) tolerated_faults: &'static [&'static str],
 }
 
-/// A normal schedule: the actions of clients and operators, each followed by a number of single steps.
+/// A normal schedule: the actions of clients and operators, each followed by a number of single
+/// steps.
 pub(crate) struct Scenario {
     pub(crate) name: &'static str,
     pub(crate) setup: Setup,
     pub(crate) schedule: Vec<(Action, usize)>,
 }
 
-const ALL_FAULTS: [&str; 7] = ["isolated", "send-only", "receive-only", "paused", "stalled", "blocked", "partial"];
+const ALL_FAULTS: [&str; 7] =
+    ["isolated", "send-only", "receive-only", "paused", "stalled", "blocked", "partial"];
 
 const COMMON_SETTINGS: [&str; 5] = ["replica=", "seed=", "originals=", "detector=", "early="];
 
 impl Setup {
     fn new(commands: &[&str], timeout_ms: u64) -> Setup {
         let commands = commands.iter().map(|&command| command.to_owned()).collect();
-        Setup { commands, timeout_ms, changes_members: true, rollout: Vec::new(), tolerated_faults: &ALL_FAULTS }
+        Setup {
+            commands,
+            timeout_ms,
+            changes_members: true,
+            rollout: Vec::new(),
+            tolerated_faults: &ALL_FAULTS,
+        }
     }
 
     /// Takes `commands` if all settings of their cluster begin with one of `supported`.
     fn scripted(commands: Vec<String>, supported: &[&str], timeout_ms: u64) -> Option<Setup> {
         let mut settings = commands[0].split(' ').filter(|word| word.contains('='));
-        let is_supported = settings.all(|setting| COMMON_SETTINGS.iter().chain(supported).any(|it| setting.starts_with(it)));
+        let is_supported = settings.all(|setting| {
+            COMMON_SETTINGS.iter().chain(supported).any(|it| setting.starts_with(it))
+        });
         is_supported.then_some(Setup {
             commands,
             timeout_ms,
@@ -91,7 +101,8 @@ impl Setup {
     /// Makes some of the first `count` members originals, but not all.
     fn set_originals(&mut self, rng: &mut Rng, count: u64) {
         let bits = 1 + rng.below((1 << count) - 2);
-        let ids: Vec<String> = (1..=count).filter(|id| bits >> (id - 1) & 1 == 1).map(|id| id.to_string()).collect();
+        let ids: Vec<String> =
+            (1..=count).filter(|id| bits >> (id - 1) & 1 == 1).map(|id| id.to_string()).collect();
         self.set(&[format!("originals=\"{}\"", ids.join(" "))]);
     }
 }

@@ -1,4 +1,5 @@
-//! `quorate lab`: interactive visualization of elections in a browser, using the same protocol code as the servers.
+//! `quorate lab`: interactive visualization of elections in a browser, using the same protocol code
+//! as the servers.
 //!
 //! ```text
 //!   GET /            HTML, CSS and JavaScript, embedded in the binary      browser
@@ -55,8 +56,13 @@ type RequestError = (StatusCode, String);
 
 /// Serves the page until a signal stops it.
 pub fn run(options: &args::LabArgs) -> ExitCode {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(CONCURRENT_SCRIPTS_MAX).build();
-    let result = runtime.context("cannot start the async runtime").and_then(|runtime| runtime.block_on(serve(options)));
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .max_blocking_threads(CONCURRENT_SCRIPTS_MAX)
+        .build();
+    let result = runtime
+        .context("cannot start the async runtime")
+        .and_then(|runtime| runtime.block_on(serve(options)));
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -78,7 +84,10 @@ async fn serve(options: &args::LabArgs) -> Result<()> {
     };
     let port = listener.local_addr()?.port();
     // Ignore a closed stdout.
-    let _ = writeln!(std::io::stdout(), "http://127.0.0.1:{port}/  Open this URL in a browser. Press Ctrl-C to stop.");
+    let _ = writeln!(
+        std::io::stdout(),
+        "http://127.0.0.1:{port}/  Open this URL in a browser. Press Ctrl-C to stop."
+    );
     tokio::select! {
         () = web::accept(listener, Arc::new(LabHttpHandler { port })) => {}
         () = signals.wait_for_shutdown() => {}
@@ -109,13 +118,16 @@ async fn route(request: Request<Incoming>) -> Result<Response<Body>, RequestErro
         (&Method::GET, "/stories") => run_blocking(|| json(&stories::list())).await,
         (&Method::GET, path) => {
             if let Some(id) = path.strip_prefix("/story/") {
-                let story =
-                    stories::find(id).ok_or_else(|| not_found(&format!("unknown story {id:?}; see /stories for the list")))?;
+                let story = stories::find(id).ok_or_else(|| {
+                    not_found(&format!("unknown story {id:?}; see /stories for the list"))
+                })?;
                 return run_blocking(|| json(&play::story(story))).await;
             }
             let name = if path == "/" { "index.html" } else { &path[1..] };
-            let (name, text) =
-                browser::FILES.iter().find(|(file, _)| *file == name).ok_or_else(|| not_found("page not found"))?;
+            let (name, text) = browser::FILES
+                .iter()
+                .find(|(file, _)| *file == name)
+                .ok_or_else(|| not_found("page not found"))?;
             let content_type = match name.rsplit('.').next() {
                 Some("js") => JAVASCRIPT,
                 Some("css") => "text/css; charset=utf-8",
@@ -130,17 +142,23 @@ async fn route(request: Request<Incoming>) -> Result<Response<Body>, RequestErro
         (&Method::POST, "/keep") => {
             let saved: save::SavedRecording = read_json(request, RECORDING_BYTES_MAX).await?;
             run_blocking(move || {
-                let mut file = full_response(StatusCode::OK, "text/html; charset=utf-8", &save::page(&saved));
-                file.headers_mut()
-                    .insert(CONTENT_DISPOSITION, HeaderValue::from_static("attachment; filename=\"quorate-lab.html\""));
+                let mut file =
+                    full_response(StatusCode::OK, "text/html; charset=utf-8", &save::page(&saved));
+                file.headers_mut().insert(
+                    CONTENT_DISPOSITION,
+                    HeaderValue::from_static("attachment; filename=\"quorate-lab.html\""),
+                );
                 file
             })
             .await
         }
-        (&Method::POST, _) => Err(not_found("not found: use POST /play to run a script or POST /keep to export a recording")),
-        _ => {
-            Err((StatusCode::METHOD_NOT_ALLOWED, "method not allowed: use GET for the page or POST /play to run a script".into()))
-        }
+        (&Method::POST, _) => Err(not_found(
+            "not found: use POST /play to run a script or POST /keep to export a recording",
+        )),
+        _ => Err((
+            StatusCode::METHOD_NOT_ALLOWED,
+            "method not allowed: use GET for the page or POST /play to run a script".into(),
+        )),
     }
 }
 
@@ -149,20 +167,36 @@ fn not_found(reason: &str) -> RequestError {
 }
 
 /// Runs `work` on the blocking pool, so that other requests are not delayed.
-async fn run_blocking(work: impl FnOnce() -> Response<Body> + Send + 'static) -> Result<Response<Body>, RequestError> {
+async fn run_blocking(
+    work: impl FnOnce() -> Response<Body> + Send + 'static,
+) -> Result<Response<Body>, RequestError> {
     let result = tokio::task::spawn_blocking(work).await;
     result.map_err(|_| {
-        (StatusCode::INTERNAL_SERVER_ERROR, "internal error; see the terminal output of `quorate lab` for details".into())
+        (
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "internal error; see the terminal output of `quorate lab` for details".into(),
+        )
     })
 }
 
 fn json(value: &impl Serialize) -> Response<Body> {
-    full_response(StatusCode::OK, "application/json", &serde_json::to_string(value).expect("serialize to JSON"))
+    full_response(
+        StatusCode::OK,
+        "application/json",
+        &serde_json::to_string(value).expect("serialize to JSON"),
+    )
 }
 
-async fn read_json<T: DeserializeOwned>(request: Request<Incoming>, bytes_max: usize) -> Result<T, RequestError> {
+async fn read_json<T: DeserializeOwned>(
+    request: Request<Incoming>,
+    bytes_max: usize,
+) -> Result<T, RequestError> {
     let body = Limited::new(request.into_body(), bytes_max).collect().await.map_err(|error| {
-        (StatusCode::PAYLOAD_TOO_LARGE, format!("{error}: the maximum request size is {} KB", bytes_max >> 10))
+        (
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("{error}: the maximum request size is {} KB", bytes_max >> 10),
+        )
     })?;
-    serde_json::from_slice(&body.to_bytes()).map_err(|error| (StatusCode::BAD_REQUEST, format!("invalid request body: {error}")))
+    serde_json::from_slice(&body.to_bytes())
+        .map_err(|error| (StatusCode::BAD_REQUEST, format!("invalid request body: {error}")))
 }

@@ -12,7 +12,8 @@ const COMMANDS_MAX: usize = 500;
 const COMMAND_BYTES_MAX: usize = 1000;
 /// Wall-clock timeout for a user script.
 const SCRIPT_TIMEOUT: Duration = Duration::from_millis(1500);
-/// Timeout for a story. Stories are known to terminate, so this is generous enough for slow machines.
+/// Timeout for a story. Stories are known to terminate, so this is generous enough for slow
+/// machines.
 const STORY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A script written by the user.
@@ -24,8 +25,15 @@ pub(super) struct PlayScriptRequest {
 
 /// Records a user script as a single run with one step per command.
 pub(super) fn script(script: &PlayScriptRequest) -> Recording {
-    let steps = script.commands.iter().map(|command| StoryStep { commands: vec![command.clone()], ..StoryStep::default() });
-    let too_long = script.commands.iter().position(|command| command.len() > COMMAND_BYTES_MAX).unwrap_or(usize::MAX);
+    let steps = script
+        .commands
+        .iter()
+        .map(|command| StoryStep { commands: vec![command.clone()], ..StoryStep::default() });
+    let too_long = script
+        .commands
+        .iter()
+        .position(|command| command.len() > COMMAND_BYTES_MAX)
+        .unwrap_or(usize::MAX);
     let accepted = too_long.min(COMMANDS_MAX);
     let limit_error = (accepted < script.commands.len()).then(|| match accepted {
         COMMANDS_MAX => format!("script exceeds the limit of {COMMANDS_MAX} commands"),
@@ -36,7 +44,12 @@ pub(super) fn script(script: &PlayScriptRequest) -> Recording {
         vec![RecordedRun { steps: steps.take(accepted).collect(), ..RecordedRun::default() }],
         SCRIPT_TIMEOUT,
     );
-    recording.fault = recording.fault.or(limit_error.map(|text| PlaybackError { take: 0, step: accepted, broken: false, text }));
+    recording.fault = recording.fault.or(limit_error.map(|text| PlaybackError {
+        take: 0,
+        step: accepted,
+        broken: false,
+        text,
+    }));
     recording
 }
 
@@ -63,12 +76,18 @@ pub(super) fn runs(story: &Story) -> Vec<RecordedRun> {
 /// Executes `runs` and fills in the recorded states of each step.
 fn play(protocol: Protocol, runs: Vec<RecordedRun>, timeout: Duration) -> Recording {
     let deadline = Instant::now() + timeout;
-    let limits = ScriptLimits { duration: Duration::from_secs(3600), steps: 200_000, bytes: 24 << 20, deadline };
+    let limits = ScriptLimits {
+        duration: Duration::from_secs(3600),
+        steps: 200_000,
+        bytes: 24 << 20,
+        deadline,
+    };
     let mut player = match protocol {
         Protocol::Raft => script::raft_player(limits),
         Protocol::Zab => script::zab_player(limits),
     };
-    let mut recording = Recording { protocol, era: protocol.term_label().into(), takes: Vec::new(), fault: None };
+    let mut recording =
+        Recording { protocol, era: protocol.term_label().into(), takes: Vec::new(), fault: None };
     for (run_index, mut planned) in runs.into_iter().enumerate() {
         let steps = std::mem::take(&mut planned.steps);
         recording.takes.push(planned);
@@ -79,7 +98,12 @@ fn play(protocol: Protocol, runs: Vec<RecordedRun>, timeout: Duration) -> Record
                 recording.takes[run_index].steps.push(planned);
             }
             if let Some(error) = failure {
-                recording.fault = Some(PlaybackError { take: run_index, step, broken: error.is_violation, text: error.text });
+                recording.fault = Some(PlaybackError {
+                    take: run_index,
+                    step,
+                    broken: error.is_violation,
+                    text: error.text,
+                });
                 return recording;
             }
         }
@@ -92,7 +116,12 @@ fn run(player: &mut dyn Player, step: &mut StoryStep) -> Option<script::ScriptFa
     for line in &step.commands {
         let command = match Command::parse(line) {
             Ok(command) => command,
-            Err(syntax_error) => return Some(script::ScriptFailure { is_violation: false, text: syntax_error.to_string() }),
+            Err(syntax_error) => {
+                return Some(script::ScriptFailure {
+                    is_violation: false,
+                    text: syntax_error.to_string(),
+                });
+            }
         };
         let (recorded_steps, outcome) = player.run(&command);
         step.moments.extend(recorded_steps);
@@ -113,7 +142,10 @@ mod tests {
     use super::*;
 
     fn play_commands(protocol: Protocol, commands: &[&str]) -> Recording {
-        script(&PlayScriptRequest { protocol, commands: commands.iter().map(|command| (*command).to_owned()).collect() })
+        script(&PlayScriptRequest {
+            protocol,
+            commands: commands.iter().map(|command| (*command).to_owned()).collect(),
+        })
     }
 
     fn playback_error(recording: &Recording) -> (usize, bool, &str) {
@@ -131,14 +163,19 @@ mod tests {
             let recording = play_commands(Protocol::Raft, &["cluster 3", "run 2s", bad, "run 1s"]);
             assert_eq!(recording.takes[0].steps.len(), 2, "{bad}");
             assert!(recording.takes[0].steps.iter().all(|step| !step.moments.is_empty()));
-            assert!(matches!(playback_error(&recording), (2, false, text) if text.contains(expected)), "{:?}", recording.fault);
+            assert!(
+                matches!(playback_error(&recording), (2, false, text) if text.contains(expected)),
+                "{:?}",
+                recording.fault
+            );
         }
     }
 
     #[test]
     fn limit_errors_name_the_limit() {
         let long = "x".repeat(COMMAND_BYTES_MAX);
-        let recording = play_commands(Protocol::Zab, &["cluster 3", &format!("propose 1 {long}"), "run 1s"]);
+        let recording =
+            play_commands(Protocol::Zab, &["cluster 3", &format!("propose 1 {long}"), "run 1s"]);
         assert_eq!(
             (recording.takes[0].steps.len(), playback_error(&recording)),
             (1, (1, false, "command exceeds the limit of 1000 bytes"))

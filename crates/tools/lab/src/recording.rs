@@ -1,5 +1,5 @@
-//! The recording sent to the browser. It contains every event, so the player can seek freely. `browser/film.d.ts` declares the
-//! same types.
+//! The recording sent to the browser. It contains every event, so the player can seek freely.
+//! `browser/film.d.ts` declares the same types.
 
 use script::RecordedStep;
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,8 @@ impl Protocol {
     }
 }
 
-/// One run of a story, from its `cluster` command on. Runs may differ, for example in whether a mechanism is on.
+/// One run of a story, from its `cluster` command on. Runs may differ, for example in whether a
+/// mechanism is on.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RecordedRun {
     /// The name of this run, if the story has several.
@@ -54,7 +55,8 @@ pub(crate) struct StoryStep {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct PlaybackError {
     pub(crate) take: usize,
-    /// Index of the failed step. The step is included in the recording only if it violated an invariant.
+    /// Index of the failed step. The step is included in the recording only if it violated an
+    /// invariant.
     pub step: usize,
     /// `true` for an invariant violation, `false` for an invalid command.
     pub(crate) broken: bool,

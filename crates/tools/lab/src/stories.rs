@@ -1,7 +1,7 @@
 //! Stories: golden scripts with an English and a Chinese caption for each step.
 //!
-//! A step is the group of commands between two comments in a script. `stories/R1.txt` contains a title and one paragraph per
-//! step:
+//! A step is the group of commands between two comments in a script. `stories/R1.txt` contains a
+//! title and one paragraph per step:
 //!
 //! ```text
 //! en title | zh title
@@ -10,7 +10,8 @@
 //! 第一步说明了什么。
 //! ```
 //!
-//! Each `cluster` command starts a separate run. If there are several, the second line names them: `en / en | zh / zh`.
+//! Each `cluster` command starts a separate run. If there are several, the second line names them:
+//! `en / en | zh / zh`.
 
 use super::recording::{Protocol, StoryStep};
 use serde::Serialize;
@@ -89,9 +90,19 @@ struct BilingualStoryTitle {
 
 pub(super) fn list() -> Vec<StoryListItem> {
     let list_item = |story: &Story| {
-        let (en, zh) = story.captions.lines().next().and_then(|titles| titles.split_once(" | ")).unwrap_or((story.id, story.id));
+        let (en, zh) = story
+            .captions
+            .lines()
+            .next()
+            .and_then(|titles| titles.split_once(" | "))
+            .unwrap_or((story.id, story.id));
         let script = story.path.rsplit('/').next().unwrap_or(story.path);
-        StoryListItem { id: story.id, title: BilingualStoryTitle { en, zh }, protocol: story.protocol, script }
+        StoryListItem {
+            id: story.id,
+            title: BilingualStoryTitle { en, zh },
+            protocol: story.protocol,
+            script,
+        }
     };
     STORIES.iter().map(list_item).collect()
 }
@@ -113,17 +124,28 @@ impl Story {
 
     /// The names of the story's runs, in both languages.
     pub(super) fn run_names(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let (en, zh) = self.captions.lines().nth(1).and_then(|run_names| run_names.split_once(" | ")).unwrap_or_default();
+        let (en, zh) = self
+            .captions
+            .lines()
+            .nth(1)
+            .and_then(|run_names| run_names.split_once(" | "))
+            .unwrap_or_default();
         en.split(" / ").zip(zh.split(" / "))
     }
 
     fn paragraphs(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let paragraphs = self.captions.split("\n\n").skip(1).map(str::trim).filter(|paragraph| !paragraph.is_empty());
+        let paragraphs = self
+            .captions
+            .split("\n\n")
+            .skip(1)
+            .map(str::trim)
+            .filter(|paragraph| !paragraph.is_empty());
         paragraphs.map(|paragraph| paragraph.split_once('\n').unwrap_or((paragraph, "")))
     }
 }
 
-/// Extracts a golden script's commands, grouped by step. Skips the expected output, which runs from `---` to the next blank line.
+/// Extracts a golden script's commands, grouped by step. Skips the expected output, which runs from
+/// `---` to the next blank line.
 fn commands(golden: &str) -> Vec<Vec<String>> {
     let mut steps: Vec<Vec<String>> = Vec::new();
     let mut in_output = false;
@@ -159,19 +181,35 @@ mod tests {
             );
             let steps = commands(story.golden);
             let captions = story.paragraphs().collect::<Vec<_>>();
-            assert_eq!(steps.len(), captions.len(), "{id}.txt must have one paragraph per step of {}.txt", story.path);
+            assert_eq!(
+                steps.len(),
+                captions.len(),
+                "{id}.txt must have one paragraph per step of {}.txt",
+                story.path
+            );
             for (step, (en, zh)) in captions.iter().enumerate() {
                 assert!(
                     !en.is_empty() && !zh.is_empty() && !zh.contains('\n'),
                     "{id}.txt, step {}: expected one line per language: {en}",
                     step + 1
                 );
-                let is_chinese = |text: &str| text.chars().any(|c| ('\u{4e00}'..'\u{a000}').contains(&c));
-                assert!(!is_chinese(en) && is_chinese(zh), "{id}.txt, step {}: expected English, then Chinese", step + 1);
+                let is_chinese =
+                    |text: &str| text.chars().any(|c| ('\u{4e00}'..'\u{a000}').contains(&c));
+                assert!(
+                    !is_chinese(en) && is_chinese(zh),
+                    "{id}.txt, step {}: expected English, then Chinese",
+                    step + 1
+                );
             }
             for commands in steps {
-                let at = commands.iter().position(|command| command.trim_start_matches('(').starts_with("cluster"));
-                assert!(at.is_none_or(|at| at == 0), "{}.txt: `cluster` must start a step; add a comment above it", story.path);
+                let at = commands
+                    .iter()
+                    .position(|command| command.trim_start_matches('(').starts_with("cluster"));
+                assert!(
+                    at.is_none_or(|at| at == 0),
+                    "{}.txt: `cluster` must start a step; add a comment above it",
+                    story.path
+                );
             }
         }
     }
@@ -182,13 +220,22 @@ mod tests {
             let runs = super::super::play::runs(story);
             let named = runs.iter().filter(|run| !run.en.is_empty() && !run.zh.is_empty()).count();
             let expected = if runs.len() > 1 { runs.len() } else { 0 };
-            assert_eq!((named, story.run_names().count().max(1)), (expected, runs.len()), "{}.txt", story.id);
+            assert_eq!(
+                (named, story.run_names().count().max(1)),
+                (expected, runs.len()),
+                "{}.txt",
+                story.id
+            );
         }
     }
 
     #[test]
     fn comments_delimit_steps() {
-        let golden = "# a\n#\n# b\ncluster 3\nrun 1s\n---\n1: # no comment\n\n(run 2s)\n---\nok\n\n# c\n\n# d\nstatus\n# e\nshow\n---\nok\n";
-        assert_eq!(commands(golden), [&["cluster 3", "run 1s", "(run 2s)"][..], &["status"], &["show"]]);
+        let golden = "# a\n#\n# b\ncluster 3\nrun 1s\n---\n1: # no comment\n\n(run 2s)\n---\nok\n\n# c\n\n# \
+             d\nstatus\n# e\nshow\n---\nok\n";
+        assert_eq!(
+            commands(golden),
+            [&["cluster 3", "run 1s", "(run 2s)"][..], &["status"], &["show"]]
+        );
     }
 }

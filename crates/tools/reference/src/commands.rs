@@ -1,5 +1,5 @@
-//! ZooKeeper's four-letter words and admin server commands. `tests/deployment/compatibility.rs` checks the commands against a
-//! running server.
+//! ZooKeeper's four-letter words and admin server commands. `tests/deployment/compatibility.rs`
+//! checks the commands against a running server.
 
 use super::table::{code, table};
 use zookeeper_wire::words::FourLetterWord;
@@ -15,7 +15,9 @@ fn describe(word: FourLetterWord) -> Option<&'static str> {
         FourLetterWord::Envi => "version, host and operating system; no JVM properties",
         FourLetterWord::GetTraceMask => "the trace mask; tracing is not implemented",
         FourLetterWord::Hash => "digests of the tree after recent transactions",
-        FourLetterWord::Isro => "`ro` in read-only mode, otherwise `rw`; `null` if the server is not serving",
+        FourLetterWord::Isro => {
+            "`ro` in read-only mode, otherwise `rw`; `null` if the server is not serving"
+        }
         FourLetterWord::Mntr => "[metrics](zookeeper-metrics.md), one per line",
         FourLetterWord::Ruok => "`imok` once the data is loaded, even if the server is not serving",
         FourLetterWord::SetTraceMask => "sets the trace mask; tracing is not implemented",
@@ -39,18 +41,30 @@ const COMMANDS: [(&[&str], &str); 28] = [
     (&["environment", "env", "envi"], "version, host and operating system; no JVM properties"),
     (&["get_trace_mask", "gtmk"], "the trace mask; tracing is not implemented"),
     (&["hash"], "digests of the tree after recent transactions"),
-    (&["initial_configuration", "icfg"], "the known settings in zoo.cfg at startup, without secrets"),
+    (
+        &["initial_configuration", "icfg"],
+        "the known settings in zoo.cfg at startup, without secrets",
+    ),
     (&["is_read_only", "isro"], "whether the server is in read-only mode"),
     (&["last_snapshot", "lsnp"], "zxid and time of the newest snapshot"),
     (&["leader", "lead"], "id and address of the leader"),
     (&["monitor", "mntr"], "[metrics](zookeeper-metrics.md)"),
-    (&["observer_connection_stat_reset", "orst"], "no effect: Quorate has no observer connections of this kind"),
+    (
+        &["observer_connection_stat_reset", "orst"],
+        "no effect: Quorate has no observer connections of this kind",
+    ),
     (&["observers", "obsr"], "observers that follow this server"),
-    (&["restore", "rest"], "replaces the ensemble's data with the uploaded snapshot (POST; requires authentication)"),
+    (
+        &["restore", "rest"],
+        "replaces the ensemble's data with the uploaded snapshot (POST; requires authentication)",
+    ),
     (&["ruok"], "an empty response if the server is serving"),
     (&["server_stats", "srvr"], "version, latency, last zxid, mode and number of nodes"),
     (&["set_trace_mask", "stmk"], "sets the trace mask; tracing is not implemented"),
-    (&["snapshot", "snap"], "takes a snapshot and streams it, unless `streaming=false` (requires authentication)"),
+    (
+        &["snapshot", "snap"],
+        "takes a snapshot and streams it, unless `streaming=false` (requires authentication)",
+    ),
     (&["stat_reset", "srst"], "resets the statistics of the server"),
     (&["stats", "stat"], "`server_stats` and a list of clients"),
     (&["system_properties", "sysp"], "empty: there are no Java system properties"),
@@ -62,22 +76,26 @@ const COMMANDS: [(&[&str], &str); 28] = [
 ];
 
 pub(super) fn page() -> String {
-    let words = FourLetterWord::ALL.into_iter().filter_map(|word| Some([code(word.name()), describe(word)?.to_owned()]));
+    let words = FourLetterWord::ALL
+        .into_iter()
+        .filter_map(|word| Some([code(word.name()), describe(word)?.to_owned()]));
     let commands = COMMANDS.map(|(names, description)| {
         let aliases: Vec<String> = names[1..].iter().map(|name| code(name)).collect();
         [code(names[0]), aliases.join(", "), description.to_owned()]
     });
     format!(
-        "# ZooKeeper four-letter words and admin commands\n\n## Four-letter words\n\nSend the command to the client port: \
-         `echo srvr | nc HOST 2181`. Only commands in `4lw.commands.whitelist` are enabled. The default is `srvr`, as in \
-         Java.\n\n{}\n`dump`, `wchc` and `wchp` are streamed, so that large responses do not delay other clients. Concurrent \
-         changes may or may not be included, whereas Java returns a point-in-time view.\n\n## Admin commands\n\nSend `GET \
-         /commands/NAME` to `admin.serverPort` (default 8080). Responses are JSON. On the same port, `/quorate/status` \
-         returns the server's role, epoch and latest decisions, `/quorate/journal` returns all decisions, \
-         `/quorate/facts` and `/quorate/top` return the data of `quorate zk status` and `quorate zk top`, and `/quorate/` is \
-         a status page for the ensemble.\n\n**The admin server listens on 127.0.0.1 unless `admin.serverAddress` is set.** \
-         Java listens on all addresses. Paths and data need the client port's \
-         [login and ACLs](../zookeeper/security.md#admin-server).\n\n{}",
+        "# ZooKeeper four-letter words and admin commands\n\n## Four-letter words\n\nSend the \
+         command to the client port: `echo srvr | nc HOST 2181`. Only commands in \
+         `4lw.commands.whitelist` are enabled. The default is `srvr`, as in Java.\n\n{}\n`dump`, \
+         `wchc` and `wchp` are streamed, so that large responses do not delay other clients. \
+         Concurrent changes may or may not be included, whereas Java returns a point-in-time \
+         view.\n\n## Admin commands\n\nSend `GET /commands/NAME` to `admin.serverPort` (default \
+         8080). Responses are JSON. On the same port, `/quorate/status` returns the server's role, \
+         epoch and latest decisions, `/quorate/journal` returns all decisions, `/quorate/facts` \
+         and `/quorate/top` return the data of `quorate zk status` and `quorate zk top`, and \
+         `/quorate/` is a status page for the ensemble.\n\n**The admin server listens on 127.0.0.1 \
+         unless `admin.serverAddress` is set.** Java listens on all addresses. Paths and data need \
+         the client port's [login and ACLs](../zookeeper/security.md#admin-server).\n\n{}",
         table(["word", "response"], words),
         table(["command", "aliases", "response"], commands)
     )

@@ -13,7 +13,11 @@ const OPERATIONS: [(&str, i32, &str); 30] = [
     ("getACL", opcode::GET_ACL, ""),
     ("setACL", opcode::SET_ACL, ""),
     ("getChildren", opcode::GET_CHILDREN, ""),
-    ("sync", opcode::SYNC, "linearizable under a Quorate leader, which confirms its leadership with a quorum"),
+    (
+        "sync",
+        opcode::SYNC,
+        "linearizable under a Quorate leader, which confirms its leadership with a quorum",
+    ),
     ("ping", opcode::PING, ""),
     ("getChildren2", opcode::GET_CHILDREN2, ""),
     ("check", opcode::CHECK, "part of a multi"),
@@ -22,7 +26,8 @@ const OPERATIONS: [(&str, i32, &str); 30] = [
     (
         "reconfig",
         opcode::RECONFIG,
-        "requires `reconfigEnabled=true` on every server; returns RECONFIGDISABLED otherwise and in standalone mode",
+        "requires `reconfigEnabled=true` on every server; returns RECONFIGDISABLED otherwise and \
+         in standalone mode",
     ),
     ("checkWatches", opcode::CHECK_WATCHES, ""),
     ("removeWatches", opcode::REMOVE_WATCHES, ""),
@@ -30,18 +35,24 @@ const OPERATIONS: [(&str, i32, &str); 30] = [
     (
         "deleteContainer",
         opcode::DELETE_CONTAINER,
-        "returns UNIMPLEMENTED to clients: only the leader deletes containers. Java allows it without a permission check",
+        "returns UNIMPLEMENTED to clients: only the leader deletes containers. Java allows it \
+         without a permission check",
     ),
     ("createTTL", opcode::CREATE_TTL, "requires `extendedTypesEnabled=true`, as in Java"),
     ("multiRead", opcode::MULTI_READ, ""),
     (
         "auth",
         opcode::AUTH,
-        "schemes `digest`, `ip` and, if configured, `ensemble`; returns AUTHFAILED for other schemes, and above 4,096 \
-         identities or 512 KiB of identities per connection",
+        "schemes `digest`, `ip` and, if configured, `ensemble`; returns AUTHFAILED for other \
+         schemes, and above 4,096 identities or 512 KiB of identities per connection",
     ),
     ("setWatches", opcode::SET_WATCHES, ""),
-    ("sasl", opcode::SASL, "Kerberos and DIGEST-MD5; see [SASL authentication](../zookeeper/security.md#sasl-authentication)"),
+    (
+        "sasl",
+        opcode::SASL,
+        "Kerberos and DIGEST-MD5; see [SASL \
+         authentication](../zookeeper/security.md#sasl-authentication)",
+    ),
     ("getEphemerals", opcode::GET_EPHEMERALS, ""),
     ("getAllChildrenNumber", opcode::GET_ALL_CHILDREN_NUMBER, ""),
     ("setWatches2", opcode::SET_WATCHES2, ""),

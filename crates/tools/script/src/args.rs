@@ -124,7 +124,8 @@ pub(crate) fn switch(arg: &str) -> Result<bool, Box<dyn Error>> {
     }
 }
 
-/// Parses a duration such as `150ms` or `2s`. The maximum of one hour exceeds every protocol timeout.
+/// Parses a duration such as `150ms` or `2s`. The maximum of one hour exceeds every protocol
+/// timeout.
 pub(crate) fn duration(arg: &str) -> Result<Duration, Box<dyn Error>> {
     let invalid = || BadArgument::boxed(arg, "a duration such as 150ms or 2s");
     let (digits, unit) = match arg.strip_suffix("ms") {
@@ -132,18 +133,27 @@ pub(crate) fn duration(arg: &str) -> Result<Duration, Box<dyn Error>> {
         None => (arg.strip_suffix('s').ok_or_else(invalid)?, Duration::from_secs(1)),
     };
     let duration = unit * digits.parse::<u32>().map_err(|_| invalid())?;
-    if duration > DURATION_MAX { Err(BadArgument::boxed(arg, "at most one hour")) } else { Ok(duration) }
+    if duration > DURATION_MAX {
+        Err(BadArgument::boxed(arg, "at most one hour"))
+    } else {
+        Ok(duration)
+    }
 }
 
 /// Parses a nonzero duration. A timer with a zero interval would fire endlessly.
 pub(crate) fn interval(arg: &str) -> Result<Duration, Box<dyn Error>> {
     let interval = duration(arg)?;
-    if interval.is_zero() { Err(BadArgument::boxed(arg, "a nonzero duration")) } else { Ok(interval) }
+    if interval.is_zero() {
+        Err(BadArgument::boxed(arg, "a nonzero duration"))
+    } else {
+        Ok(interval)
+    }
 }
 
 /// Parses a link such as `1-2`.
 pub(crate) fn link(arg: &str) -> Result<(NodeId, NodeId), Box<dyn Error>> {
-    let (a, b) = arg.split_once('-').ok_or_else(|| BadArgument::boxed(arg, "a link such as 1-2"))?;
+    let (a, b) =
+        arg.split_once('-').ok_or_else(|| BadArgument::boxed(arg, "a link such as 1-2"))?;
     Ok((node(a)?, node(b)?))
 }
 
@@ -157,6 +167,9 @@ mod tests {
         assert_eq!(duration("2s").unwrap(), Duration::from_secs(2));
         assert!(duration("2").is_err() && duration("3601s").is_err() && interval("0ms").is_err());
         assert_eq!(link("1-2").unwrap(), (NodeId(1), NodeId(2)));
-        assert_eq!(link("1").unwrap_err().to_string(), "invalid argument \"1\": expected a link such as 1-2");
+        assert_eq!(
+            link("1").unwrap_err().to_string(),
+            "invalid argument \"1\": expected a link such as 1-2"
+        );
     }
 }

@@ -43,7 +43,8 @@ impl fmt::Display for SyntaxError {
 impl Error for SyntaxError {}
 
 impl Command {
-    /// Parses one line of a golden script. The command may be in parentheses and may be followed by a comment.
+    /// Parses one line of a golden script. The command may be in parentheses and may be followed by
+    /// a comment.
     pub fn parse(line: &str) -> Result<Command, SyntaxError> {
         let mut parser = LineParser { rest: line.trim() };
         let silent = parser.take('(');
@@ -62,7 +63,10 @@ impl Command {
             let word = parser.string("a word, key=value or a quoted string")?;
             arguments.push(if parser.take('=') {
                 let is_empty = parser.rest.is_empty() || parser.rest.starts_with([' ', '\t', ')']);
-                Argument::KeyValue(word, if is_empty { String::new() } else { parser.string("a value")? })
+                Argument::KeyValue(
+                    word,
+                    if is_empty { String::new() } else { parser.string("a value")? },
+                )
             } else {
                 Argument::Positional(word)
             });
@@ -71,7 +75,11 @@ impl Command {
             return Err(parser.error("a closing parenthesis"));
         }
         parser.rest = parser.rest.trim_start();
-        if parser.is_at_end() { Ok(Command { name, arguments, silent }) } else { Err(parser.error("the end of the line")) }
+        if parser.is_at_end() {
+            Ok(Command { name, arguments, silent })
+        } else {
+            Err(parser.error("the end of the line"))
+        }
     }
 }
 
@@ -106,7 +114,10 @@ impl LineParser<'_> {
         match self.rest.chars().next() {
             Some(quote @ ('"' | '\'')) => self.quoted(quote),
             Some(first) if is_word_start(first) => {
-                let end = self.rest.find(|c: char| !is_word_start(c) && !"-./@".contains(c)).unwrap_or(self.rest.len());
+                let end = self
+                    .rest
+                    .find(|c: char| !is_word_start(c) && !"-./@".contains(c))
+                    .unwrap_or(self.rest.len());
                 let (word, rest) = self.rest.split_at(end);
                 self.rest = rest;
                 Ok(word.to_owned())
@@ -136,14 +147,22 @@ impl LineParser<'_> {
             Some('t') => Some('\t'),
             Some('0') => Some('\0'),
             Some(same @ ('\\' | '\'' | '"')) => Some(same),
-            Some('x') => self.rest.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok()).map(|byte| {
-                self.rest = &self.rest[2..];
-                char::from(byte)
-            }),
-            Some('u') => self.rest.strip_prefix('{').and_then(|rest| rest.split_once('}')).and_then(|(digits, rest)| {
-                self.rest = rest;
-                u32::from_str_radix(digits, 16).ok().and_then(char::from_u32)
-            }),
+            Some('x') => {
+                self.rest.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok()).map(
+                    |byte| {
+                        self.rest = &self.rest[2..];
+                        char::from(byte)
+                    },
+                )
+            }
+            Some('u') => {
+                self.rest.strip_prefix('{').and_then(|rest| rest.split_once('}')).and_then(
+                    |(digits, rest)| {
+                        self.rest = rest;
+                        u32::from_str_radix(digits, 16).ok().and_then(char::from_u32)
+                    },
+                )
+            }
             _ => None,
         };
         decoded.ok_or(error)
@@ -166,14 +185,26 @@ mod tests {
     fn parses_golden_script_lines() {
         let key = |key: &str, value: &str| Argument::KeyValue(key.into(), value.into());
         assert_eq!(Command::parse("run 2s"), Ok(command("run", &[word("2s")])));
-        assert_eq!(Command::parse("(run 2s)"), Ok(Command { silent: true, ..command("run", &[word("2s")]) }));
-        assert_eq!(Command::parse(" partition \"1 2\" '3' # two sides"), Ok(command("partition", &[word("1 2"), word("3")])));
-        assert_eq!(Command::parse("cut from=1 group.1=\"1:2\""), Ok(command("cut", &[key("from", "1"), key("group.1", "1:2")])));
+        assert_eq!(
+            Command::parse("(run 2s)"),
+            Ok(Command { silent: true, ..command("run", &[word("2s")]) })
+        );
+        assert_eq!(
+            Command::parse(" partition \"1 2\" '3' # two sides"),
+            Ok(command("partition", &[word("1 2"), word("3")]))
+        );
+        assert_eq!(
+            Command::parse("cut from=1 group.1=\"1:2\""),
+            Ok(command("cut", &[key("from", "1"), key("group.1", "1:2")]))
+        );
         assert_eq!(
             Command::parse(r#"propose 1 "\"\\\n\x41\u{4e2d} 文""#),
             Ok(command("propose", &[word("1"), word("\"\\\nA中 文")]))
         );
-        assert_eq!(Command::parse("propose 1 \"\""), Ok(command("propose", &[word("1"), word("")])));
+        assert_eq!(
+            Command::parse("propose 1 \"\""),
+            Ok(command("propose", &[word("1"), word("")]))
+        );
     }
 
     #[test]
@@ -181,13 +212,21 @@ mod tests {
         for (line, expected) in [
             ("", "unexpected end of line: expected a command"),
             ("(run 2s", "unexpected end of line: expected a closing parenthesis"),
-            ("propose 1 <b>", "syntax error at \"<b>\": expected a word, key=value or a quoted string"),
+            (
+                "propose 1 <b>",
+                "syntax error at \"<b>\": expected a word, key=value or a quoted string",
+            ),
             ("propose 1 \"x", "unexpected end of line: expected a closing quote"),
             ("run \"2s\"\"3s\"", "syntax error at \"\\\"3s\\\"\": expected a space"),
             ("(run 2s) now", "syntax error at \"now\": expected the end of the line"),
         ] {
             assert_eq!(Command::parse(line).expect_err(line).to_string(), expected);
         }
-        assert!(Command::parse(r#"propose 1 "\q""#).expect_err("invalid escape").to_string().contains(r"\n \r"));
+        assert!(
+            Command::parse(r#"propose 1 "\q""#)
+                .expect_err("invalid escape")
+                .to_string()
+                .contains(r"\n \r")
+        );
     }
 }

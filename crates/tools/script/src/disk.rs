@@ -73,7 +73,8 @@ impl Disk {
         self.written = self.synced.clone();
     }
 
-    /// Discards the snapshot and the log, as a ZooKeeper server does at each start until its repair has ended.
+    /// Discards the snapshot and the log, as a ZooKeeper server does at each start until its repair
+    /// has ended.
     pub(crate) fn discard_history(&mut self) {
         self.snapshot = None;
         self.synced = DiskImage { base: Position::ZERO, entries: Vec::new(), ..self.synced };
@@ -103,8 +104,8 @@ impl DiskImage {
         self.entries.last().map_or(self.base, |entry| entry.position)
     }
 
-    /// Whether the log contains `position` or has compacted it. For index 0 of an epoch (Zab's NEWLEADER), whether the log was
-    /// synchronized with that epoch's leader.
+    /// Whether the log contains `position` or has compacted it. For index 0 of an epoch (Zab's
+    /// NEWLEADER), whether the log was synchronized with that epoch's leader.
     pub(crate) fn contains(&self, position: Position) -> bool {
         if position.index == 0 && position.epoch > 0 {
             return self.hard_state.current >= position.epoch;
@@ -128,7 +129,11 @@ impl DiskImage {
             self.repair_bound.take_if(|_| hard_state.current == hard_state.epoch);
         }
         if let Some(append) = &persist.append {
-            assert!(append.after == self.base || self.contains(append.after), "log gap before {:?}", append.after);
+            assert!(
+                append.after == self.base || self.contains(append.after),
+                "log gap before {:?}",
+                append.after
+            );
             self.entries.truncate(self.prefix_len(append.after));
             self.entries.extend(append.entries.iter().cloned());
             let last = self.last();
@@ -137,7 +142,9 @@ impl DiskImage {
     }
 
     fn compact(&mut self, compact_index: u64) {
-        if let Some(at) = self.entries.iter().position(|entry| entry.position.index == compact_index) {
+        if let Some(at) =
+            self.entries.iter().position(|entry| entry.position.index == compact_index)
+        {
             self.base = self.entries[at].position;
             self.entries.drain(..=at);
         }
@@ -151,11 +158,19 @@ mod tests {
     use consensus::{Append, EntryKind, Ticket};
 
     fn entry(epoch: u64, index: u64) -> Entry {
-        Entry { position: Position::new(epoch, index), kind: EntryKind::Command, data: Bytes::new() }
+        Entry {
+            position: Position::new(epoch, index),
+            kind: EntryKind::Command,
+            data: Bytes::new(),
+        }
     }
 
     fn append(ticket: u64, after: Position, entries: Vec<Entry>) -> Persist {
-        Persist { ticket: Ticket(ticket), hard_state: None, append: Some(Append { after, entries }) }
+        Persist {
+            ticket: Ticket(ticket),
+            hard_state: None,
+            append: Some(Append { after, entries }),
+        }
     }
 
     #[test]

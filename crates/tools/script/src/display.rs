@@ -17,7 +17,10 @@ pub(crate) fn entries(entries: &[Entry]) -> String {
     let mut parts = Vec::new();
     let mut rest = entries;
     while let Some(first) = rest.first() {
-        let run = rest.iter().take_while(|entry| is_filler(entry) && entry.position.epoch == first.position.epoch).count();
+        let run = rest
+            .iter()
+            .take_while(|entry| is_filler(entry) && entry.position.epoch == first.position.epoch)
+            .count();
         if run > 1 {
             parts.push(format!("{}–{}", first.position, rest[run - 1].position));
         } else {
@@ -34,7 +37,9 @@ fn is_filler(entry: &Entry) -> bool {
 
 fn entry(entry: &Entry) -> String {
     match entry.kind {
-        EntryKind::Configuration => format!("{} change: {}", entry.position, String::from_utf8_lossy(&entry.data)),
+        EntryKind::Configuration => {
+            format!("{} change: {}", entry.position, String::from_utf8_lossy(&entry.data))
+        }
         EntryKind::Command if is_filler(entry) => entry.position.to_string(),
         EntryKind::Command if entry.data.is_empty() => format!("{} no-op", entry.position),
         EntryKind::Command => format!("{} {}", entry.position, command(&entry.data)),

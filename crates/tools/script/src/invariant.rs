@@ -18,7 +18,8 @@ pub(crate) struct InvariantChecker {
     votes: SmallMap<(NodeId, u64), NodeId>,
     /// The highest epoch that each member has persisted.
     epochs: SmallMap<NodeId, u64>,
-    /// The last position that was verified as synced on a quorum when a member reported it committed.
+    /// The last position that was verified as synced on a quorum when a member reported it
+    /// committed.
     verified_commit: Position,
     /// Whether a disk was lost.
     pub(crate) disk_lost: bool,
@@ -68,12 +69,25 @@ impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let one = |entry: &Entry| display::entries(core::slice::from_ref(entry));
         match self {
-            Violation::TwoLeaders { epoch, first, second } => write!(f, "{first} and {second} are both leader in epoch {epoch}"),
-            Violation::TwoVotes { voter, epoch } => write!(f, "{voter} voted twice in epoch {epoch}"),
-            Violation::HardStateRegressed { member } => write!(f, "the persisted epoch of {member} decreased"),
-            Violation::CommitRegressed { member } => write!(f, "the commit position of {member} decreased"),
+            Violation::TwoLeaders { epoch, first, second } => {
+                write!(f, "{first} and {second} are both leader in epoch {epoch}")
+            }
+            Violation::TwoVotes { voter, epoch } => {
+                write!(f, "{voter} voted twice in epoch {epoch}")
+            }
+            Violation::HardStateRegressed { member } => {
+                write!(f, "the persisted epoch of {member} decreased")
+            }
+            Violation::CommitRegressed { member } => {
+                write!(f, "the commit position of {member} decreased")
+            }
             Violation::DivergentApply { member, entry, expected } => {
-                write!(f, "{member} applied {}, but other members applied {}", one(entry), one(expected))
+                write!(
+                    f,
+                    "{member} applied {}, but other members applied {}",
+                    one(entry),
+                    one(expected)
+                )
             }
             Violation::NotOnQuorum { member, position } => {
                 write!(f, "{member} committed {position} before a quorum synced it")
@@ -82,13 +96,21 @@ impl fmt::Display for Violation {
                 write!(f, "leader {leader} is missing committed entry {}", one(entry))
             }
             Violation::LogsDiffer { one, other, position } => {
-                write!(f, "the logs of {one} and {other} both contain {position}, but differ at or before it")
+                write!(
+                    f,
+                    "the logs of {one} and {other} both contain {position}, but differ at or \
+                     before it"
+                )
             }
             Violation::StaleRead { member, entry } => {
                 write!(f, "{member} served a stale read that misses committed entry {}", one(entry))
             }
-            Violation::Checked { invariant, detail } => write!(f, "invariant {invariant} violated: {detail}"),
-            Violation::NoRecovery { detail } => write!(f, "a healthy quorum did not recover: {detail}"),
+            Violation::Checked { invariant, detail } => {
+                write!(f, "invariant {invariant} violated: {detail}")
+            }
+            Violation::NoRecovery { detail } => {
+                write!(f, "a healthy quorum did not recover: {detail}")
+            }
         }
     }
 }
@@ -101,7 +123,8 @@ impl InvariantChecker {
         self.committed.len()
     }
 
-    /// Among the first `upto` committed entries, returns the oldest one missing from a state machine that has applied `count`.
+    /// Among the first `upto` committed entries, returns the oldest one missing from a state
+    /// machine that has applied `count`.
     pub(crate) fn missing(&self, count: usize, upto: usize) -> Option<&Entry> {
         self.committed[..upto].get(count)
     }
@@ -120,7 +143,12 @@ impl InvariantChecker {
     }
 
     /// Checks Election Safety and Leader Completeness for a new leader.
-    pub(crate) fn check_leader(&mut self, member: NodeId, epoch: u64, log: &DiskImage) -> Result<(), Violation> {
+    pub(crate) fn check_leader(
+        &mut self,
+        member: NodeId,
+        epoch: u64,
+        log: &DiskImage,
+    ) -> Result<(), Violation> {
         if self.allows_fork {
             return Ok(());
         }
@@ -129,13 +157,19 @@ impl InvariantChecker {
             return Err(Violation::TwoLeaders { epoch, first, second: member });
         }
         match self.committed.iter().find(|entry| !log.contains(entry.position)) {
-            Some(entry) => Err(Violation::LeaderMissingEntry { leader: member, entry: entry.clone() }),
+            Some(entry) => {
+                Err(Violation::LeaderMissingEntry { leader: member, entry: entry.clone() })
+            }
             None => Ok(()),
         }
     }
 
     /// Checks a hard state that `member` has synced. Unsynced hard state is not binding.
-    pub(crate) fn check_hard_state(&mut self, member: NodeId, hard_state: &HardState) -> Result<(), Violation> {
+    pub(crate) fn check_hard_state(
+        &mut self,
+        member: NodeId,
+        hard_state: &HardState,
+    ) -> Result<(), Violation> {
         let epoch = self.epochs.get_or_default(member);
         if hard_state.epoch < *epoch {
             return Err(Violation::HardStateRegressed { member });
@@ -149,13 +183,21 @@ impl InvariantChecker {
         Ok(())
     }
 
-    /// Checks State Machine Safety for `entry`, which `member` applies after `count` earlier entries.
-    pub(crate) fn check_apply(&mut self, member: NodeId, count: usize, entry: &Entry) -> Result<(), Violation> {
+    /// Checks State Machine Safety for `entry`, which `member` applies after `count` earlier
+    /// entries.
+    pub(crate) fn check_apply(
+        &mut self,
+        member: NodeId,
+        count: usize,
+        entry: &Entry,
+    ) -> Result<(), Violation> {
         match self.committed.get(count) {
             _ if self.allows_fork => Ok(()),
-            Some(expected) if expected != entry => {
-                Err(Violation::DivergentApply { member, entry: entry.clone(), expected: expected.clone() })
-            }
+            Some(expected) if expected != entry => Err(Violation::DivergentApply {
+                member,
+                entry: entry.clone(),
+                expected: expected.clone(),
+            }),
             Some(_) => Ok(()),
             None => {
                 assert_eq!(count, self.committed.len(), "{member} skipped an entry when applying");
@@ -165,7 +207,8 @@ impl InvariantChecker {
         }
     }
 
-    /// Checks that a quorum of `members` has synced `position`, which `member` reports as committed.
+    /// Checks that a quorum of `members` has synced `position`, which `member` reports as
+    /// committed.
     pub(crate) fn check_commit(
         &mut self,
         member: NodeId,
@@ -190,10 +233,18 @@ pub(crate) fn logs_match(logs: &SmallMap<NodeId, &DiskImage>) -> Result<(), Viol
     for (&one, a) in logs {
         for (&other, b) in logs.range(one..).skip(1) {
             let base = a.base.max(b.base);
-            let above = |log: &DiskImage| log.entries.iter().filter(|entry| entry.position > base).cloned().collect::<Vec<_>>();
+            let above = |log: &DiskImage| {
+                log.entries
+                    .iter()
+                    .filter(|entry| entry.position > base)
+                    .cloned()
+                    .collect::<Vec<_>>()
+            };
             let a = above(a);
             let b = above(b);
-            let shared = a.iter().rposition(|entry| b.iter().any(|theirs| theirs.position == entry.position));
+            let shared = a
+                .iter()
+                .rposition(|entry| b.iter().any(|theirs| theirs.position == entry.position));
             let Some(end) = shared.map(|at| at + 1) else { continue };
             if b.len() < end || a[..end] != b[..end] {
                 return Err(Violation::LogsDiffer { one, other, position: a[end - 1].position });
@@ -210,7 +261,11 @@ mod tests {
     use consensus::{Configuration, EntryKind};
 
     fn entry(epoch: u64, index: u64, data: &'static str) -> Entry {
-        Entry { position: Position::new(epoch, index), kind: EntryKind::Command, data: Bytes::from_static(data.as_bytes()) }
+        Entry {
+            position: Position::new(epoch, index),
+            kind: EntryKind::Command,
+            data: Bytes::from_static(data.as_bytes()),
+        }
     }
 
     fn log(entries: &[Entry]) -> DiskImage {
@@ -224,17 +279,30 @@ mod tests {
         let full = log(&[entry(1, 1, "x")]);
         checker.check_leader(NodeId(1), 2, &full).unwrap();
         checker.check_leader(NodeId(1), 2, &full).unwrap();
-        assert!(matches!(checker.check_leader(NodeId(2), 2, &full), Err(Violation::TwoLeaders { .. })));
-        assert!(matches!(checker.check_leader(NodeId(2), 3, &log(&[])), Err(Violation::LeaderMissingEntry { .. })));
+        assert!(matches!(
+            checker.check_leader(NodeId(2), 2, &full),
+            Err(Violation::TwoLeaders { .. })
+        ));
+        assert!(matches!(
+            checker.check_leader(NodeId(2), 3, &log(&[])),
+            Err(Violation::LeaderMissingEntry { .. })
+        ));
     }
 
     #[test]
     fn detects_double_vote_and_epoch_regression() {
         let mut checker = InvariantChecker::default();
-        let hard_state = |epoch, vote| HardState { epoch, vote: Some(NodeId(vote)), ..HardState::default() };
+        let hard_state =
+            |epoch, vote| HardState { epoch, vote: Some(NodeId(vote)), ..HardState::default() };
         checker.check_hard_state(NodeId(1), &hard_state(3, 1)).unwrap();
-        assert!(matches!(checker.check_hard_state(NodeId(1), &hard_state(3, 2)), Err(Violation::TwoVotes { .. })));
-        assert!(matches!(checker.check_hard_state(NodeId(1), &hard_state(2, 2)), Err(Violation::HardStateRegressed { .. })));
+        assert!(matches!(
+            checker.check_hard_state(NodeId(1), &hard_state(3, 2)),
+            Err(Violation::TwoVotes { .. })
+        ));
+        assert!(matches!(
+            checker.check_hard_state(NodeId(1), &hard_state(2, 2)),
+            Err(Violation::HardStateRegressed { .. })
+        ));
         checker.check_hard_state(NodeId(1), &hard_state(4, 2)).unwrap();
     }
 
@@ -243,7 +311,10 @@ mod tests {
         let mut checker = InvariantChecker::default();
         checker.check_apply(NodeId(1), 0, &entry(1, 1, "x")).unwrap();
         checker.check_apply(NodeId(2), 0, &entry(1, 1, "x")).unwrap();
-        assert!(matches!(checker.check_apply(NodeId(3), 0, &entry(1, 1, "y")), Err(Violation::DivergentApply { .. })));
+        assert!(matches!(
+            checker.check_apply(NodeId(3), 0, &entry(1, 1, "y")),
+            Err(Violation::DivergentApply { .. })
+        ));
         assert_eq!(checker.missing(0, 1), Some(&entry(1, 1, "x")));
         assert_eq!(checker.missing(1, 1), None);
     }
@@ -252,10 +323,17 @@ mod tests {
     fn committed_means_synced_on_a_quorum() {
         let full = log(&[entry(1, 1, "x")]);
         let empty = log(&[]);
-        let members = ClusterMembership::initial(&Configuration::of([NodeId(1), NodeId(2), NodeId(3)]));
-        let mut one = SmallMap::from([(NodeId(1), &full), (NodeId(2), &empty), (NodeId(3), &empty)]);
+        let members =
+            ClusterMembership::initial(&Configuration::of([NodeId(1), NodeId(2), NodeId(3)]));
+        let mut one =
+            SmallMap::from([(NodeId(1), &full), (NodeId(2), &empty), (NodeId(3), &empty)]);
         let commit = |synced: &SmallMap<NodeId, &DiskImage>| {
-            InvariantChecker::default().check_commit(NodeId(1), Position::new(1, 1), &members, synced)
+            InvariantChecker::default().check_commit(
+                NodeId(1),
+                Position::new(1, 1),
+                &members,
+                synced,
+            )
         };
         assert!(matches!(commit(&one), Err(Violation::NotOnQuorum { .. })));
         one.insert(NodeId(3), &full);
@@ -267,8 +345,13 @@ mod tests {
         let a = log(&[entry(1, 1, "x"), entry(2, 2, "y")]);
         let b = log(&[entry(1, 1, "x"), entry(2, 2, "y"), entry(2, 3, "z")]);
         let c = log(&[entry(1, 1, "other"), entry(2, 2, "y")]);
-        let compacted = DiskImage { base: Position::new(1, 1), entries: vec![entry(2, 2, "y")], ..DiskImage::default() };
-        logs_match(&SmallMap::from([(NodeId(1), &a), (NodeId(2), &b), (NodeId(3), &compacted)])).unwrap();
+        let compacted = DiskImage {
+            base: Position::new(1, 1),
+            entries: vec![entry(2, 2, "y")],
+            ..DiskImage::default()
+        };
+        logs_match(&SmallMap::from([(NodeId(1), &a), (NodeId(2), &b), (NodeId(3), &compacted)]))
+            .unwrap();
         let differ = logs_match(&SmallMap::from([(NodeId(1), &a), (NodeId(2), &c)]));
         assert!(matches!(differ, Err(Violation::LogsDiffer { .. })));
     }

@@ -1,8 +1,9 @@
 //! Golden scripts for consensus protocols.
 //!
-//! A script is a list of commands, with their expected output below `---`. The file name states the property under test, and the
-//! comments explain the scenario. Scripts live in `tests/scripts/`. `UPDATE_GOLDENFILES=1 cargo test -p script` regenerates the
-//! output; *review* the diff before committing it.
+//! A script is a list of commands, with their expected output below `---`. The file name states the
+//! property under test, and the comments explain the scenario. Scripts live in `tests/scripts/`.
+//! `UPDATE_GOLDENFILES=1 cargo test -p script` regenerates the output; *review* the diff before
+//! committing it.
 //!
 //! ```text
 //! # Three followers and no leader. The election timer of 1 fires first.
@@ -18,9 +19,10 @@
 //!
 //! # Execution model
 //!
-//! Members run the production protocol code, and the script controls their environment. There is a single clock, moved only by
-//! `advance`, `run` and `expire`. A message stays in flight until the script delivers it. Disks sync immediately unless set to
-//! `manual`. The state machine stores the latest command, which reads return.
+//! Members run the production protocol code, and the script controls their environment. There is a
+//! single clock, moved only by `advance`, `run` and `expire`. A message stays in flight until the
+//! script delivers it. Disks sync immediately unless set to `manual`. The state machine stores the
+//! latest command, which reads return.
 //!
 //! # Commands
 //!
@@ -82,12 +84,14 @@
 //!
 //! # Clusters with replicas
 //!
-//! With `replica=on`, each member also runs the production replica, and every step is checked against the simulator's invariants
-//! (the `checker` crate). `cargo xtask explore` searches such clusters, and prints its findings as scripts. Each write gets a number,
-//! as in `"x #21"`. `change` takes one member: `learn` adds it, `add` promotes it. `log`, `slow-install` and Zab's `join`
-//! are unavailable.
+//! With `replica=on`, each member also runs the production replica, and every step is checked
+//! against the simulator's invariants (the `checker` crate). `cargo xtask explore` searches such
+//! clusters, and prints its findings as scripts. Each write gets a number, as in `"x #21"`.
+//! `change` takes one member: `learn` adds it, `add` promotes it. `log`, `slow-install` and Zab's
+//! `join` are unavailable.
 //!
-//! The `originals` lack Quorate's extensions, and have the bugs that `raft/go` and `zab/java` describe.
+//! The `originals` lack Quorate's extensions, and have the bugs that `raft/go` and `zab/java`
+//! describe.
 //!
 //! | Command | |
 //! |---|---|
@@ -98,27 +102,29 @@
 //!
 //! # Output
 //!
-//! `1 → 2 …` is a delivered message, with its effects indented below. `1 ✗ 2 …` is a dropped message, `1 sends to 2: …` is a
-//! message in flight, and `1: …` is a protocol decision. Heartbeats with no effect are summarized in one line at the end.
-//! `(command)` runs silently. After every command, the runner checks the protocol's invariants. A [`Violation`] fails the script
-//! and prints the output that led to it.
+//! `1 → 2 …` is a delivered message, with its effects indented below. `1 ✗ 2 …` is a dropped
+//! message, `1 sends to 2: …` is a message in flight, and `1: …` is a protocol decision. Heartbeats
+//! with no effect are summarized in one line at the end. `(command)` runs silently. After every
+//! command, the runner checks the protocol's invariants. A [`Violation`] fails the script and
+//! prints the output that led to it.
 //!
 //! # Recording
 //!
-//! A [`Player`] runs the same commands and captures a [`RecordedStep`] after each message, timer and command. For a silent
-//! `(command)`, it keeps the final state and the members' decisions. `quorate lab` displays recordings in a browser. Recording
-//! does not affect a script's output.
+//! A [`Player`] runs the same commands and captures a [`RecordedStep`] after each message, timer
+//! and command. For a silent `(command)`, it keeps the final state and the members' decisions.
+//! `quorate lab` displays recordings in a browser. Recording does not affect a script's output.
 //!
 //! # Connection-oriented links
 //!
-//! Zab explicitly opens and closes the connection between a leader and a learner. When the connection breaks, its in-flight
-//! messages are lost and both sides are notified. This happens when either side closes it, when the peer is killed or restarted,
-//! and when a cut link is healed.
+//! Zab explicitly opens and closes the connection between a leader and a learner. When the
+//! connection breaks, its in-flight messages are lost and both sides are notified. This happens
+//! when either side closes it, when the peer is killed or restarted, and when a cut link is healed.
 //!
 //! # Adding a protocol
 //!
-//! The runner is generic over [`Protocol`], which is implemented in `raft/` and `zab/`. An implementation names and formats its
-//! messages, starts a member from a disk image, and may add commands.
+//! The runner is generic over [`Protocol`], which is implemented in `raft/` and `zab/`. An
+//! implementation names and formats its messages, starts a member from a disk image, and may add
+//! commands.
 
 #![forbid(unsafe_code)]
 
@@ -158,7 +164,10 @@ pub use members::ClusterMembership;
 pub use player::{Player, ScriptFailure, ScriptLimits, raft_player, zab_player};
 pub use protocol::{CommandResult, Protocol, RecoveredState};
 pub use raft::Raft;
-pub use recorded_step::{DisplayEntry, DisplayRole, FollowerProgress, MemberState, RecordedEvent, RecordedStep, SentMessage};
+pub use recorded_step::{
+    DisplayEntry, DisplayRole, FollowerProgress, MemberState, RecordedEvent, RecordedStep,
+    SentMessage,
+};
 pub use runner::Runner;
 pub use view::{ClusterView, MemberView, MessageView, ProcessState};
 pub use world::{BusyLoop, World};

@@ -1,4 +1,5 @@
-//! Connection-oriented links that a protocol opens and closes explicitly, such as ZooKeeper's leader-learner connection.
+//! Connection-oriented links that a protocol opens and closes explicitly, such as ZooKeeper's
+//! leader-learner connection.
 
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
@@ -18,7 +19,9 @@ struct OpenLink {
 
 impl<P: Protocol> World<P> {
     pub(crate) fn is_link_open(&self, from: NodeId, to: NodeId, link: LinkKind) -> bool {
-        let is_open = |one, other| self.links.0.get(&(one, other)).is_some_and(|connection| connection.link == link);
+        let is_open = |one, other| {
+            self.links.0.get(&(one, other)).is_some_and(|connection| connection.link == link)
+        };
         link == P::LINK || is_open(from, to) || is_open(to, from)
     }
 
@@ -35,11 +38,15 @@ impl<P: Protocol> World<P> {
         inputs: &mut VecDeque<Input<P::Message>>,
     ) -> CommandResult {
         let listening = self.member(peer)?.is_listening();
-        let reachable =
-            self.network.can_reach(id, peer) && self.network.can_reach(peer, id) && !self.network.is_blocked(id, peer);
+        let reachable = self.network.can_reach(id, peer)
+            && self.network.can_reach(peer, id)
+            && !self.network.is_blocked(id, peer);
         if !(listening && reachable) {
             let loss = if reachable { LinkLoss::Refused } else { LinkLoss::Lost };
-            self.emit(format!("{id} cannot connect to {peer}: {}", if reachable { "connection refused" } else { "unreachable" }));
+            self.emit(format!(
+                "{id} cannot connect to {peer}: {}",
+                if reachable { "connection refused" } else { "unreachable" }
+            ));
             inputs.push_back(Input::Disconnected { peer, link, cause: loss });
             return Ok(());
         }
@@ -51,10 +58,17 @@ impl<P: Protocol> World<P> {
     }
 
     /// Notifies the accepting side of a connection when its first message arrives.
-    pub(crate) fn accept_link(&mut self, id: NodeId, opener: NodeId, link: LinkKind) -> CommandResult {
+    pub(crate) fn accept_link(
+        &mut self,
+        id: NodeId,
+        opener: NodeId,
+        link: LinkKind,
+    ) -> CommandResult {
         let incarnation = self.member(opener)?.incarnation;
         match self.links.0.get_mut(&(opener, id)) {
-            Some(connection) if connection.link == link && !connection.accepted => connection.accepted = true,
+            Some(connection) if connection.link == link && !connection.accepted => {
+                connection.accepted = true
+            }
             _ => return Ok(()),
         }
         self.step(id, Input::Connected { peer: opener, link, incarnation })
@@ -77,11 +91,9 @@ impl<P: Protocol> World<P> {
 
     /// Removes the connection to a dead peer, and returns its kind if member `id` knew of it.
     pub(crate) fn forget_link(&mut self, id: NodeId, dead_peer: NodeId) -> Option<LinkKind> {
-        let connection = self
-            .links
-            .0
-            .remove(&(id, dead_peer))
-            .or_else(|| self.links.0.remove(&(dead_peer, id)).filter(|connection| connection.accepted));
+        let connection = self.links.0.remove(&(id, dead_peer)).or_else(|| {
+            self.links.0.remove(&(dead_peer, id)).filter(|connection| connection.accepted)
+        });
         connection.map(|connection| connection.link)
     }
 
@@ -93,7 +105,8 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    /// Restores delivery from `from` to `to`. A connection that was open during the cut has lost messages, so it breaks.
+    /// Restores delivery from `from` to `to`. A connection that was open during the cut has lost
+    /// messages, so it breaks.
     pub(crate) fn heal(&mut self, from: NodeId, to: NodeId) -> CommandResult {
         let was_cut = !self.network.can_reach(from, to) || self.network.is_blocked(from, to);
         self.network.heal(from, to);
@@ -114,17 +127,27 @@ impl<P: Protocol> World<P> {
     }
 
     fn established(&self, one: NodeId, other: NodeId) -> Option<LinkKind> {
-        self.links.0.get(&(one, other)).or_else(|| self.links.0.get(&(other, one))).map(|established| established.link)
+        self.links
+            .0
+            .get(&(one, other))
+            .or_else(|| self.links.0.get(&(other, one)))
+            .map(|established| established.link)
     }
 
-    /// Removes a connection and drops its in-flight messages. Returns `Some(true)` if it had been accepted.
-    fn remove_link(&mut self, one: NodeId, other: NodeId) -> Result<Option<bool>, Box<dyn std::error::Error>> {
-        let connection = self.links.0.remove(&(one, other)).or_else(|| self.links.0.remove(&(other, one)));
+    /// Removes a connection and drops its in-flight messages. Returns `Some(true)` if it had been
+    /// accepted.
+    fn remove_link(
+        &mut self,
+        one: NodeId,
+        other: NodeId,
+    ) -> Result<Option<bool>, Box<dyn std::error::Error>> {
+        let connection =
+            self.links.0.remove(&(one, other)).or_else(|| self.links.0.remove(&(other, one)));
         let Some(connection) = connection else { return Ok(None) };
         let between = |from, to| (from, to) == (one, other) || (from, to) == (other, one);
-        for envelope in
-            self.network.take_all(|envelope| between(envelope.from, envelope.to) && P::link(&envelope.message) == connection.link)
-        {
+        for envelope in self.network.take_all(|envelope| {
+            between(envelope.from, envelope.to) && P::link(&envelope.message) == connection.link
+        }) {
             self.drop_message(envelope)?;
         }
         Ok(Some(connection.accepted))

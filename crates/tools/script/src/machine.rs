@@ -34,7 +34,9 @@ impl StateMachine {
         if entry.kind == EntryKind::Configuration {
             self.changed_at = entry.position;
             let (text, op) = request::decode(&entry.data);
-            let Some(change) = request::member_change(text).filter(|_| op != 0) else { return self.members.change(text) };
+            let Some(change) = request::member_change(text).filter(|_| op != 0) else {
+                return self.members.change(text);
+            };
             self.members.new = change.applied_to(&self.members.new);
             return Ok(());
         }

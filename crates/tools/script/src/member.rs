@@ -99,7 +99,12 @@ pub(crate) struct StartContext<'a, P: Protocol> {
 
 impl<P: Protocol> Member<P> {
     /// Creates a member without starting it.
-    pub(crate) fn new(id: NodeId, settings: P::Settings, has_detector: bool, timer: Duration) -> Member<P> {
+    pub(crate) fn new(
+        id: NodeId,
+        settings: P::Settings,
+        has_detector: bool,
+        timer: Duration,
+    ) -> Member<P> {
         Member {
             id,
             process: None,
@@ -128,8 +133,8 @@ impl<P: Protocol> Member<P> {
         }
     }
 
-    /// Starts the process from its disk. The state machine is restored from the last snapshot, or starts empty with the initial
-    /// membership.
+    /// Starts the process from its disk. The state machine is restored from the last snapshot, or
+    /// starts empty with the initial membership.
     pub(crate) fn start(&mut self, context: &StartContext<'_, P>) {
         if self.disk.synced.repair_bound.is_some() {
             self.disk.discard_history();
@@ -139,7 +144,8 @@ impl<P: Protocol> Member<P> {
 
         // A replica's reads need other contexts after each start.
         let is_seeded = context.seed.is_some() || context.checker.is_some();
-        let seed = checker::mix(checker::mix(context.seed.unwrap_or(0), self.id.0), self.incarnation);
+        let seed =
+            checker::mix(checker::mix(context.seed.unwrap_or(0), self.id.0), self.incarnation);
         let mut core = P::start(
             &self.settings,
             RecoveredState {
@@ -173,22 +179,40 @@ impl<P: Protocol> Member<P> {
         });
     }
 
-    fn add_replica(&self, core: P::Core, shared: &SharedChecker<P::Rules>, sends_probes: bool) -> Process<P> {
+    fn add_replica(
+        &self,
+        core: P::Core,
+        shared: &SharedChecker<P::Rules>,
+        sends_probes: bool,
+    ) -> Process<P> {
         let index = checker::member_index(self.id);
         let mut checker = shared.borrow_mut();
         P::on_start(&mut checker, self.id, &self.disk.synced, self.is_original);
         checker.restored(index, self.machine.applied, None);
-        checker.on_started(index, &reports::recovered_state(&self.disk.synced, self.machine.applied));
+        checker
+            .on_started(index, &reports::recovered_state(&self.disk.synced, self.machine.applied));
         drop(checker);
 
         let core = CheckedCore::new(core, index, shared.clone());
-        let options = Options { failure_detector: self.has_detector && sends_probes, ..P::replica_options(&self.settings) };
-        Process::Replicated(Box::new(Host::new(self.id, core, self.machine.clone(), options, self.is_original)))
+        let options = Options {
+            failure_detector: self.has_detector && sends_probes,
+            ..P::replica_options(&self.settings)
+        };
+        Process::Replicated(Box::new(Host::new(
+            self.id,
+            core,
+            self.machine.clone(),
+            options,
+            self.is_original,
+        )))
     }
 
     /// The state machine in the last snapshot.
     fn saved_machine(&self, initial: &Configuration) -> StateMachine {
-        self.disk.snapshot.as_ref().map_or_else(|| StateMachine::new(initial), |saved| saved.machine.clone())
+        self.disk
+            .snapshot
+            .as_ref()
+            .map_or_else(|| StateMachine::new(initial), |saved| saved.machine.clone())
     }
 
     /// What this member contributes to a recovery. If it is down, that is what its disk holds.
@@ -199,8 +223,12 @@ impl<P: Protocol> Member<P> {
         Standing {
             id: self.id,
             rank: (hard_state.current, last),
-            lost_rank: self.has_forgotten().then_some(Standing::FORGOTTEN).or(lost.map(|bound| (hard_state.current, bound))),
-            memberships: P::saved_memberships(&self.extra_state).unwrap_or_else(|| self.logged_memberships(initial)),
+            lost_rank: self
+                .has_forgotten()
+                .then_some(Standing::FORGOTTEN)
+                .or(lost.map(|bound| (hard_state.current, bound))),
+            memberships: P::saved_memberships(&self.extra_state)
+                .unwrap_or_else(|| self.logged_memberships(initial)),
             shares_commits: !self.is_original || P::ORDERS_WRITES,
         }
     }
@@ -211,12 +239,17 @@ impl<P: Protocol> Member<P> {
 
     fn logged_memberships(&self, initial: &Configuration) -> Vec<(Position, Configuration)> {
         let log = &self.disk.written;
-        let committed = if self.process.is_some() { self.committed.index } else { log.hard_state.committed };
+        let committed =
+            if self.process.is_some() { self.committed.index } else { log.hard_state.committed };
         let mut machine = self.saved_machine(initial);
         let mut memberships = vec![(machine.changed_at, machine.members.configuration())];
 
         let saved = machine.applied;
-        for entry in log.entries.iter().filter(|entry| entry.kind == EntryKind::Configuration && entry.position > saved) {
+        for entry in log
+            .entries
+            .iter()
+            .filter(|entry| entry.kind == EntryKind::Configuration && entry.position > saved)
+        {
             machine.apply(entry).expect("the change was validated");
             if entry.position.index <= committed {
                 memberships.clear();
@@ -245,7 +278,8 @@ impl<P: Protocol> Member<P> {
         self.host().map_or_else(|| self.core().deadline(), Host::deadline)
     }
 
-    /// Whether an input reaches the process. One with a replica queues its inputs while it is paused.
+    /// Whether an input reaches the process. One with a replica queues its inputs while it is
+    /// paused.
     pub(crate) fn accepts_input(&self) -> bool {
         self.is_running() || self.host().is_some()
     }
@@ -272,10 +306,18 @@ impl<P: Protocol> Member<P> {
         match self.role {
             _ if self.process.is_none() => "is down".into(),
             Role::Leader => format!("is leader in {epoch_label} {epoch}"),
-            Role::Follower { leader: Some(leader) } => format!("follows {leader} in {epoch_label} {epoch}"),
-            Role::Follower { leader: None } => format!("is a follower with no leader in {epoch_label} {epoch}"),
-            Role::Learner { leader: Some(leader) } => format!("is a learner following {leader} in {epoch_label} {epoch}"),
-            Role::Learner { leader: None } => format!("is a learner with no leader in {epoch_label} {epoch}"),
+            Role::Follower { leader: Some(leader) } => {
+                format!("follows {leader} in {epoch_label} {epoch}")
+            }
+            Role::Follower { leader: None } => {
+                format!("is a follower with no leader in {epoch_label} {epoch}")
+            }
+            Role::Learner { leader: Some(leader) } => {
+                format!("is a learner following {leader} in {epoch_label} {epoch}")
+            }
+            Role::Learner { leader: None } => {
+                format!("is a learner with no leader in {epoch_label} {epoch}")
+            }
             Role::PreCandidate => format!("is a pre-candidate in {epoch_label} {epoch}"),
             Role::Candidate => format!("{} in {epoch_label} {epoch}", P::CANDIDATE),
         }

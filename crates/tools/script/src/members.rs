@@ -21,7 +21,8 @@ impl ClusterMembership {
         ClusterMembership { new: configuration.clone(), old: BTreeSet::new() }
     }
 
-    /// Applies a change in script syntax: `add 4`, `learn 4`, `remove 4`, a comma-separated list of these, or `end`.
+    /// Applies a change in script syntax: `add 4`, `learn 4`, `remove 4`, a comma-separated list of
+    /// these, or `end`.
     pub(crate) fn change(&mut self, change: &str) -> Result<(), Box<dyn Error>> {
         let before = core::mem::take(&mut self.old);
         if change == "end" {
@@ -30,7 +31,8 @@ impl ClusterMembership {
         let old = if before.is_empty() { self.new.voters.clone() } else { before };
         let parts: Vec<&str> = change.split(", ").collect();
         for part in &parts {
-            let invalid = || BadArgument::boxed(part, "add, learn or remove, followed by a member id");
+            let invalid =
+                || BadArgument::boxed(part, "add, learn or remove, followed by a member id");
             let (verb, member) = part.split_once(' ').ok_or_else(invalid)?;
             let member = args::node(member)?;
             self.new.voters.remove(&member);
@@ -48,7 +50,8 @@ impl ClusterMembership {
         Ok(())
     }
 
-    /// Flattens the membership into a single configuration. Outgoing voters that are not in the new one become learners.
+    /// Flattens the membership into a single configuration. Outgoing voters that are not in the new
+    /// one become learners.
     pub(crate) fn configuration(&self) -> Configuration {
         let mut configuration = self.new.clone();
         configuration.learners.extend(self.old.difference(&self.new.voters));
@@ -71,6 +74,10 @@ impl fmt::Display for ClusterMembership {
         if !self.old.is_empty() {
             write!(f, "; outgoing voters {}", list_or_none(&self.old))?;
         }
-        if self.new.learners.is_empty() { Ok(()) } else { write!(f, "; learners {}", list_or_none(&self.new.learners)) }
+        if self.new.learners.is_empty() {
+            Ok(())
+        } else {
+            write!(f, "; learners {}", list_or_none(&self.new.learners))
+        }
     }
 }

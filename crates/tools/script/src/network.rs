@@ -13,7 +13,8 @@ pub(crate) struct Network<P: Protocol> {
     in_flight: VecDeque<InFlight<P>>,
     /// Directed links that drop all messages.
     cut: SmallSet<(NodeId, NodeId)>,
-    /// Directed links that drop the messages that replicate the log, as a firewall on one port or a broken stream would.
+    /// Directed links that drop the messages that replicate the log, as a firewall on one port or a
+    /// broken stream would.
     blocked: SmallSet<(NodeId, NodeId)>,
 }
 
@@ -35,7 +36,14 @@ impl<P: Protocol> Clone for InFlight<P> {
         let InFlight { from, to, message, attachment, snapshot, text } = self;
         let message = message.clone();
         let attachment = attachment.clone();
-        InFlight { from: *from, to: *to, message, attachment, snapshot: snapshot.clone(), text: text.clone() }
+        InFlight {
+            from: *from,
+            to: *to,
+            message,
+            attachment,
+            snapshot: snapshot.clone(),
+            text: text.clone(),
+        }
     }
 }
 
@@ -70,7 +78,10 @@ impl<P: Protocol> Network<P> {
     }
 
     /// Removes all messages that match `predicate`, oldest first.
-    pub(crate) fn take_all(&mut self, predicate: impl Fn(&InFlight<P>) -> bool) -> Vec<InFlight<P>> {
+    pub(crate) fn take_all(
+        &mut self,
+        predicate: impl Fn(&InFlight<P>) -> bool,
+    ) -> Vec<InFlight<P>> {
         let mut taken = Vec::new();
         while let Some(envelope) = self.take(&predicate) {
             taken.push(envelope);

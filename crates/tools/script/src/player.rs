@@ -1,4 +1,5 @@
-//! Runs scripts for a viewer. Every command returns its recorded steps, and no command can hang or crash the caller.
+//! Runs scripts for a viewer. Every command returns its recorded steps, and no command can hang or
+//! crash the caller.
 
 use crate::command::Command;
 use crate::invariant::Violation;
@@ -39,12 +40,14 @@ fn recording_runner<P: Protocol>(limits: ScriptLimits) -> Box<dyn Player> {
 
 impl<P: Protocol> Player for Runner<P> {
     fn run(&mut self, command: &Command) -> (Vec<RecordedStep>, Result<(), ScriptFailure>) {
-        // Members assert their own invariants. A script that makes such an assertion fail has found a bug.
+        // Members assert their own invariants. A script that makes such an assertion fail has found
+        // a bug.
         let outcome = catch_unwind(AssertUnwindSafe(|| {
             self.world.check_limits()?;
             self.execute(command)
         }));
-        let mut frames = catch_unwind(AssertUnwindSafe(|| self.world.take_frames())).unwrap_or_default();
+        let mut frames =
+            catch_unwind(AssertUnwindSafe(|| self.world.take_frames())).unwrap_or_default();
         if command.silent && matches!(outcome, Ok(Ok(()))) {
             frames = Vec::from_iter(RecordedStep::merge(frames));
         }
@@ -52,18 +55,25 @@ impl<P: Protocol> Player for Runner<P> {
         let outcome = match outcome {
             Ok(outcome) => outcome.map_err(|error| ScriptFailure {
                 is_violation: error.is::<Violation>() || error.is::<BusyLoop>(),
-                // No protocol tolerates lost hard state. In production, an etcd member that lost its disk is barred from voting
-                // (DESIGN: identity).
+                // No protocol tolerates lost hard state. In production, an etcd member that lost
+                // its disk is barred from voting (DESIGN: identity).
                 text: if error.is::<Violation>() && self.world.checker.disk_lost {
-                    format!("{error}: a member lost its disk and then voted without its previous state")
+                    format!(
+                        "{error}: a member lost its disk and then voted without its previous state"
+                    )
                 } else {
                     error.to_string()
                 },
             }),
             Err(panic) => {
-                let message =
-                    panic.downcast_ref::<String>().cloned().or_else(|| Some((*panic.downcast_ref::<&str>()?).to_owned()));
-                Err(ScriptFailure { is_violation: true, text: message.unwrap_or_else(|| "a member panicked".into()) })
+                let message = panic
+                    .downcast_ref::<String>()
+                    .cloned()
+                    .or_else(|| Some((*panic.downcast_ref::<&str>()?).to_owned()));
+                Err(ScriptFailure {
+                    is_violation: true,
+                    text: message.unwrap_or_else(|| "a member panicked".into()),
+                })
             }
         };
         (frames, outcome)
@@ -73,7 +83,8 @@ impl<P: Protocol> Player for Runner<P> {
 /// The error that ended a script early.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ScriptFailure {
-    /// `true` for an invariant violation, which is a bug. `false` for an invalid command or an exceeded limit.
+    /// `true` for an invariant violation, which is a bug. `false` for an invalid command or an
+    /// exceeded limit.
     pub is_violation: bool,
     /// The error message.
     pub text: String,
@@ -93,7 +104,12 @@ pub struct ScriptLimits {
 }
 
 impl ScriptLimits {
-    pub(crate) fn check(&self, now: Instant, steps: u64, bytes: usize) -> Result<(), LimitExceeded> {
+    pub(crate) fn check(
+        &self,
+        now: Instant,
+        steps: u64,
+        bytes: usize,
+    ) -> Result<(), LimitExceeded> {
         if now.since(Instant::ZERO) > self.duration {
             Err(LimitExceeded::Time(self.duration))
         } else if steps > self.steps {
@@ -123,8 +139,12 @@ impl fmt::Display for LimitExceeded {
             LimitExceeded::Time(duration) => {
                 write!(f, "script exceeds the limit of {} simulated seconds", duration.as_secs())
             }
-            LimitExceeded::Steps(steps) => write!(f, "script exceeds the limit of {steps} messages and timers"),
-            LimitExceeded::Bytes(bytes) => write!(f, "recording exceeds the limit of {} MB", bytes >> 20),
+            LimitExceeded::Steps(steps) => {
+                write!(f, "script exceeds the limit of {steps} messages and timers")
+            }
+            LimitExceeded::Bytes(bytes) => {
+                write!(f, "recording exceeds the limit of {} MB", bytes >> 20)
+            }
             LimitExceeded::Timeout => write!(f, "script timed out; try a shorter script"),
         }
     }
@@ -140,7 +160,12 @@ mod tests {
 
     fn limits() -> ScriptLimits {
         let deadline = std::time::Instant::now() + Duration::from_secs(60);
-        ScriptLimits { duration: Duration::from_secs(3600), steps: 100_000, bytes: 8 << 20, deadline }
+        ScriptLimits {
+            duration: Duration::from_secs(3600),
+            steps: 100_000,
+            bytes: 8 << 20,
+            deadline,
+        }
     }
 
     fn play(player: &mut dyn Player, line: &str) -> (Vec<RecordedStep>, Result<(), ScriptFailure>) {
@@ -164,10 +189,16 @@ mod tests {
         let mut player = raft_player(limits());
         let timer = frames(player.as_mut(), &["cluster 3 election=150ms prevote=off", "expire 1"]);
         assert_eq!(timer.len(), 1);
-        assert_eq!((timer[0].at, timer[0].members[0].role, timer[0].flying.len()), (165.0, DisplayRole::Candidate, 2));
+        assert_eq!(
+            (timer[0].at, timer[0].members[0].role, timer[0].flying.len()),
+            (165.0, DisplayRole::Candidate, 2)
+        );
         let votes = frames(player.as_mut(), &["deliver"]);
-        let requests: Vec<_> =
-            votes.iter().filter_map(|frame| frame.moved.as_ref()).map(|sent| (sent.from, sent.to, sent.arrived)).collect();
+        let requests: Vec<_> = votes
+            .iter()
+            .filter_map(|frame| frame.moved.as_ref())
+            .map(|sent| (sent.from, sent.to, sent.arrived))
+            .collect();
         assert_eq!(requests, [(1, 2, Some(true)), (1, 3, Some(true))]);
         assert_eq!(votes[1].members[2].vote, Some(1));
         let elected = frames(player.as_mut(), &["stabilize"]);
@@ -182,8 +213,10 @@ mod tests {
     fn each_dropped_message_gets_a_frame() {
         let mut player = raft_player(limits());
         let crash = frames(player.as_mut(), &["cluster 3", "expire 1", "crash 2"]);
-        let moved: Vec<_> =
-            crash.iter().map(|frame| (frame.lines.len(), frame.moved.as_ref().and_then(|sent| sent.arrived))).collect();
+        let moved: Vec<_> = crash
+            .iter()
+            .map(|frame| (frame.lines.len(), frame.moved.as_ref().and_then(|sent| sent.arrived)))
+            .collect();
         assert_eq!(moved, [(1, None), (1, Some(false))], "{crash:?}");
         let cut = frames(player.as_mut(), &["cut 1-3"]);
         assert_eq!((cut.len(), cut[0].cut.len()), (1, 2));
@@ -191,7 +224,9 @@ mod tests {
         let steady_state = frames(player.as_mut(), &["cluster 3", "run 2s", "run 5s"]);
         assert!(
             steady_state.len() < 20
-                && steady_state.last().is_some_and(|frame| frame.lines.concat().contains("Heartbeat delivered")),
+                && steady_state
+                    .last()
+                    .is_some_and(|frame| frame.lines.concat().contains("Heartbeat delivered")),
             "{}",
             steady_state.len()
         );
@@ -201,8 +236,15 @@ mod tests {
     fn silent_command_is_one_frame_with_decisions_and_drops() {
         let mut player = raft_player(limits());
         let elected = frames(player.as_mut(), &["cluster 3", "(expire 1)", "(stabilize)"]);
-        assert_eq!((elected.len(), elected[0].members[0].role, &elected[0].moved), (1, DisplayRole::Leader, &None));
-        assert!(elected[0].lines.contains(&"1: won the election of term 1: 2 of 3 votes".into()), "{:?}", elected[0].lines);
+        assert_eq!(
+            (elected.len(), elected[0].members[0].role, &elected[0].moved),
+            (1, DisplayRole::Leader, &None)
+        );
+        assert!(
+            elected[0].lines.contains(&"1: won the election of term 1: 2 of 3 votes".into()),
+            "{:?}",
+            elected[0].lines
+        );
         assert!(elected[0].lines.iter().all(|line| !line.contains('→')), "{:?}", elected[0].lines);
         let dropped = frames(player.as_mut(), &["cluster 3", "expire 1", "(drop to=2)"]);
         assert_eq!((dropped.len(), Vec::from_iter(&dropped[0].lost)), (1, vec![&(1, 2)]));
@@ -247,23 +289,49 @@ mod tests {
             let mut player = raft_player(limits());
             frames(player.as_mut(), &["cluster 3"]);
             let failure = play(player.as_mut(), line).1.expect_err(line);
-            assert!(!failure.is_violation && failure.text.contains(expected), "{line}: {failure:?}");
+            assert!(
+                !failure.is_violation && failure.text.contains(expected),
+                "{line}: {failure:?}"
+            );
         }
     }
 
     #[test]
     fn disk_loss_can_violate_leader_completeness() {
         let mut player = raft_player(limits());
-        let lost = ["cluster 3", "run 2s", "isolate 3", "propose 1 \"x\"", "run 100ms", "kill 1", "wipe 2", "restart 2", "heal"];
+        let lost = [
+            "cluster 3",
+            "run 2s",
+            "isolate 3",
+            "propose 1 \"x\"",
+            "run 100ms",
+            "kill 1",
+            "wipe 2",
+            "restart 2",
+            "heal",
+        ];
         frames(player.as_mut(), &lost);
         let failure = play(player.as_mut(), "run 5s").1.expect_err("3 is elected without x");
         assert!(
             failure.is_violation
-                && failure.text.contains("leader 3 is missing committed entry (1, 2) \"x\": a member lost its disk"),
+                && failure.text.contains(
+                    "leader 3 is missing committed entry (1, 2) \"x\": a member lost its disk"
+                ),
             "{failure:?}"
         );
         // With no other failure, a wiped member catches up from its peers.
-        frames(player.as_mut(), &["cluster 3", "run 2s", "propose 1 \"x\"", "run 100ms", "wipe 2", "restart 2", "run 1s"]);
+        frames(
+            player.as_mut(),
+            &[
+                "cluster 3",
+                "run 2s",
+                "propose 1 \"x\"",
+                "run 100ms",
+                "wipe 2",
+                "restart 2",
+                "run 1s",
+            ],
+        );
     }
 
     /// Random scripts never violate an invariant or trigger a protocol assertion.
@@ -278,7 +346,12 @@ mod tests {
             script.extend((0..60).map(|_| random_command(&mut rng, count)));
             for (at, line) in script.iter().enumerate() {
                 if let Err(failure) = play(player.as_mut(), line).1 {
-                    assert!(!failure.is_violation, "{}\n{}", script[..=at].join("\n"), failure.text);
+                    assert!(
+                        !failure.is_violation,
+                        "{}\n{}",
+                        script[..=at].join("\n"),
+                        failure.text
+                    );
                 }
             }
         }

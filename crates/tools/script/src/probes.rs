@@ -1,12 +1,14 @@
 //! Drives each member's [`FailureDetector`] in a cluster with `detector=probes`.
 //!
-//! A reachable host answers a probe at once: it accepts for a running or paused process, and refuses for a killed one. After
-//! `crash`, or on a cut link, the probe times out.
+//! A reachable host answers a probe at once: it accepts for a running or paused process, and
+//! refuses for a killed one. After `crash`, or on a cut link, the probe times out.
 
 use crate::protocol::{CommandResult, Protocol};
 use crate::transcript::MessageOutcome;
 use crate::world::World;
-use consensus::{Consensus, DetectorAction, FailureDetector, HostProbe, Instant, NodeId, ProbeOutcome};
+use consensus::{
+    Consensus, DetectorAction, FailureDetector, HostProbe, Instant, NodeId, ProbeOutcome,
+};
 use core::time::Duration;
 use journal::Event;
 use std::collections::VecDeque;
@@ -57,7 +59,8 @@ impl<P: Protocol> World<P> {
         // Scripts have no proxies, so a closed link adds nothing to the probes.
         match prober.detector.poll(now, leader, true) {
             Some(DetectorAction::Probe(probe)) => {
-                let is_routine = leader.is_some_and(|leader| now.since(leader.last_contact) <= leader.interval);
+                let is_routine =
+                    leader.is_some_and(|leader| now.since(leader.last_contact) <= leader.interval);
                 self.probe(id, probe, is_routine)
             }
             Some(DetectorAction::Suspect(suspicion)) => {
@@ -73,15 +76,24 @@ impl<P: Protocol> World<P> {
     }
 
     /// The outcome of a probe that member `id` sends to the host of `peer` now.
-    pub(crate) fn probe_outcome(&self, id: NodeId, peer: NodeId) -> Result<ProbeOutcome, Box<dyn Error>> {
+    pub(crate) fn probe_outcome(
+        &self,
+        id: NodeId,
+        peer: NodeId,
+    ) -> Result<ProbeOutcome, Box<dyn Error>> {
         let host = self.member(peer)?;
-        Ok(if host.is_powered_off || !self.network.can_reach(id, peer) || !self.network.can_reach(peer, id) {
-            ProbeOutcome::Unanswered
-        } else if host.process.is_some() {
-            ProbeOutcome::Accepted(Duration::ZERO)
-        } else {
-            ProbeOutcome::Refused
-        })
+        Ok(
+            if host.is_powered_off
+                || !self.network.can_reach(id, peer)
+                || !self.network.can_reach(peer, id)
+            {
+                ProbeOutcome::Unanswered
+            } else if host.process.is_some() {
+                ProbeOutcome::Accepted(Duration::ZERO)
+            } else {
+                ProbeOutcome::Refused
+            },
+        )
     }
 
     /// A routine probe only measures the round-trip time, and is counted instead of printed.

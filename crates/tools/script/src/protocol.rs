@@ -5,7 +5,9 @@ use crate::disk::{Disk, DiskImage};
 use crate::members::ClusterMembership;
 use crate::world::World;
 use checker::{Checker, Rules, SharedChecker};
-use consensus::{Configuration, Consensus, Entry, HardState, Instant, LinkKind, NodeId, Output, Position, Role};
+use consensus::{
+    Configuration, Consensus, Entry, HardState, Instant, LinkKind, NodeId, Output, Position, Role,
+};
 use core::fmt;
 use core::time::Duration;
 use std::error::Error;
@@ -44,7 +46,8 @@ pub trait Protocol: Clone + 'static {
     const HAS_INITIAL_SNAPSHOT: bool = false;
     /// Whether snapshots include the membership. Zab sends it separately.
     const SNAPSHOT_HAS_MEMBERSHIP: bool = true;
-    /// Whether a client's writes keep their order, as in ZooKeeper. Otherwise they are independent and can be canceled.
+    /// Whether a client's writes keep their order, as in ZooKeeper. Otherwise they are independent
+    /// and can be canceled.
     const ORDERS_WRITES: bool = false;
     /// Whether the original accepts connection-oriented links only while it leads.
     const ORIGINAL_LISTENS_ONLY_AS_LEADER: bool = false;
@@ -54,8 +57,8 @@ pub trait Protocol: Clone + 'static {
         Configuration::of((1..=count).map(NodeId))
     }
 
-    /// The link kind that carries `message`. Any kind other than [`Protocol::LINK`] is connection-oriented and must be opened by
-    /// the protocol.
+    /// The link kind that carries `message`. Any kind other than [`Protocol::LINK`] is
+    /// connection-oriented and must be opened by the protocol.
     fn link(_message: &Self::Message) -> LinkKind {
         Self::LINK
     }
@@ -65,7 +68,8 @@ pub trait Protocol: Clone + 'static {
         Position::new(epoch, previous.index + 1)
     }
 
-    /// Offset in `log` of the first entry to return for a fetch from `first`, if available. `log` starts after `base`.
+    /// Offset in `log` of the first entry to return for a fetch from `first`, if available. `log`
+    /// starts after `base`.
     fn fetch_offset(_base: Position, log: &[Entry], first: u64) -> Option<usize> {
         log.iter().position(|entry| entry.position.index == first)
     }
@@ -77,7 +81,10 @@ pub trait Protocol: Clone + 'static {
 
     /// Formats the hard state for `status`.
     fn hard_state(hard_state: &HardState) -> String {
-        format!("voted for {}", hard_state.vote.map_or("no candidate".into(), |vote| vote.to_string()))
+        format!(
+            "voted for {}",
+            hard_state.vote.map_or("no candidate".into(), |vote| vote.to_string())
+        )
     }
 
     /// The candidate that a member last voted for.
@@ -121,7 +128,12 @@ pub trait Protocol: Clone + 'static {
     fn receive_attachment(_core: &mut Self::Core, _attachment: Self::Attachment) {}
 
     /// Updates the extra state to restore after a restart.
-    fn save_extra_state(_core: &Self::Core, _state: &mut Self::ExtraState, _checker: Option<&SharedChecker<Self::Rules>>) {}
+    fn save_extra_state(
+        _core: &Self::Core,
+        _state: &mut Self::ExtraState,
+        _checker: Option<&SharedChecker<Self::Rules>>,
+    ) {
+    }
 
     /// Erases the part of the extra state that is in the data directory.
     fn wipe_extra_state(state: &mut Self::ExtraState) {
@@ -139,18 +151,31 @@ pub trait Protocol: Clone + 'static {
     }
 
     /// The protocol's part of the simulator's checker, for a new cluster.
-    fn checker_record(settings: &Self::Settings, configuration: &Configuration) -> <Self::Rules as Rules>::ProtocolRecord;
+    fn checker_record(
+        settings: &Self::Settings,
+        configuration: &Configuration,
+    ) -> <Self::Rules as Rules>::ProtocolRecord;
 
     /// The options of a member's replica.
     fn replica_options(settings: &Self::Settings) -> replica::Options {
         let timeout = Self::election_timeout(settings);
-        // Messages take no time, so the hang timeout would always expire in the same instant as a timer of which it is a multiple.
+        // Messages take no time, so the hang timeout would always expire in the same instant as a
+        // timer of which it is a multiple.
         let stall_timeout = Duration::from_millis(1013);
-        replica::Options { request_timeout: timeout * 7, stall_timeout, ..replica::Options::default() }
+        replica::Options {
+            request_timeout: timeout * 7,
+            stall_timeout,
+            ..replica::Options::default()
+        }
     }
 
     /// Reports the damage that a starting member finds on its disk.
-    fn on_start(checker: &mut Checker<Self::Rules>, id: NodeId, disk: &DiskImage, is_original: bool);
+    fn on_start(
+        checker: &mut Checker<Self::Rules>,
+        id: NodeId,
+        disk: &DiskImage,
+        is_original: bool,
+    );
 
     /// Reports a client's write and its operation number.
     fn on_write(_checker: &mut Checker<Self::Rules>, _text: &str, _op: u64) {}
@@ -158,10 +183,18 @@ pub trait Protocol: Clone + 'static {
     /// Checks the other members when member `id` becomes leader.
     fn check_election(_world: &World<Self>, _id: NodeId, _epoch: u64) {}
 
-    /// Tells a core with a replica whether a peer that has just connected is an original, as the handshake would.
-    fn identify_peer(settings: &Self::Settings, core: &mut Self::Core, peer: NodeId, is_peer_original: bool, is_original: bool);
+    /// Tells a core with a replica whether a peer that has just connected is an original, as the
+    /// handshake would.
+    fn identify_peer(
+        settings: &Self::Settings,
+        core: &mut Self::Core,
+        peer: NodeId,
+        is_peer_original: bool,
+        is_original: bool,
+    );
 
-    /// Whether a leader must handle `message` after the writes that its sender has forwarded before.
+    /// Whether a leader must handle `message` after the writes that its sender has forwarded
+    /// before.
     fn follows_forwarded_writes(_message: &Self::Message) -> bool {
         false
     }
@@ -171,7 +204,8 @@ pub trait Protocol: Clone + 'static {
         true
     }
 
-    /// The memberships in a member's extra state: the active one, followed by the pending ones. `None` if only its log has them.
+    /// The memberships in a member's extra state: the active one, followed by the pending ones.
+    /// `None` if only its log has them.
     fn saved_memberships(_state: &Self::ExtraState) -> Option<Vec<(Position, Configuration)>> {
         None
     }
@@ -190,14 +224,19 @@ pub trait Protocol: Clone + 'static {
     /// Formats a message, starting with its name.
     fn describe(names: &mut Self::Names, message: &Self::Message) -> String;
 
-    /// Whether the message needs the path that carries the log: etcd's append stream, or Zab's quorum port.
+    /// Whether the message needs the path that carries the log: etcd's append stream, or Zab's
+    /// quorum port.
     fn replicates_log(message: &Self::Message) -> bool;
 
     /// Whether the message is periodic background traffic, such as a heartbeat.
     fn is_routine(settings: &Self::Settings, message: &Self::Message) -> bool;
 
     /// Runs a protocol-specific command. Returns `false` for an unknown command.
-    fn command(world: &mut World<Self>, name: &str, args: &mut Args<'_>) -> Result<bool, Box<dyn Error>>;
+    fn command(
+        world: &mut World<Self>,
+        name: &str,
+        args: &mut Args<'_>,
+    ) -> Result<bool, Box<dyn Error>>;
 }
 
 /// Rewrites the messages of a member, so that its peers see the original implementation.

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// One frame of a recording: a delivered or dropped message, a fired timer or a command, with its immediate effects.
+/// One frame of a recording: a delivered or dropped message, a fired timer or a command, with its
+/// immediate effects.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct RecordedStep {
     /// Milliseconds since the start of the script.
@@ -33,7 +34,8 @@ pub struct RecordedStep {
 }
 
 impl RecordedStep {
-    /// Merges frames into one that has the final state, all decisions and the links that dropped messages.
+    /// Merges frames into one that has the final state, all decisions and the links that dropped
+    /// messages.
     pub(crate) fn merge(frames: Vec<RecordedStep>) -> Option<RecordedStep> {
         let mut lines = Vec::new();
         let mut events = Vec::new();
@@ -43,9 +45,19 @@ impl RecordedStep {
                 lines.push(frame.lines[event.line].trim_start().to_owned());
             }
         }
-        let lost = frames.iter().filter_map(|frame| frame.moved.as_ref()).filter(|sent| sent.arrived == Some(false));
+        let lost = frames
+            .iter()
+            .filter_map(|frame| frame.moved.as_ref())
+            .filter(|sent| sent.arrived == Some(false));
         let lost = lost.map(|sent| (sent.from, sent.to)).collect();
-        Some(RecordedStep { lines, events, progress: Vec::new(), moved: None, lost, ..frames.into_iter().next_back()? })
+        Some(RecordedStep {
+            lines,
+            events,
+            progress: Vec::new(),
+            moved: None,
+            lost,
+            ..frames.into_iter().next_back()?
+        })
     }
 }
 

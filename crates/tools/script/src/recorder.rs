@@ -6,7 +6,9 @@ use crate::member::Member;
 use crate::network::InFlight;
 use crate::player::{LimitExceeded, ScriptLimits};
 use crate::protocol::Protocol;
-use crate::recorded_step::{DisplayEntry, DisplayRole, MemberState, RecordedEvent, RecordedStep, SentMessage};
+use crate::recorded_step::{
+    DisplayEntry, DisplayRole, MemberState, RecordedEvent, RecordedStep, SentMessage,
+};
 use crate::transcript::LineKind;
 use crate::world::World;
 use consensus::{Consensus, Entry, EntryKind, Instant, NodeId, Position, Role, SmallMap};
@@ -36,7 +38,8 @@ pub(crate) struct Recorder {
     recorded_lines: usize,
     /// Messages dropped since the last frame.
     lost: Vec<SentMessage>,
-    /// Counts of messages with no effect in the current command, keyed by sender, receiver, type and outcome.
+    /// Counts of messages with no effect in the current command, keyed by sender, receiver, type
+    /// and outcome.
     repeats: SmallMap<(u64, u64, &'static str, bool), u32>,
 }
 
@@ -47,7 +50,13 @@ impl Recorder {
     }
 
     /// Counts a repeated message and returns whether it exceeds `REPEATS_MAX`.
-    fn exceeds_repeat_limit(&mut self, from: NodeId, to: NodeId, name: &'static str, arrived: bool) -> bool {
+    fn exceeds_repeat_limit(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        name: &'static str,
+        arrived: bool,
+    ) -> bool {
         let repeats = self.repeats.get_or_default((from.0, to.0, name, arrived));
         *repeats += 1;
         *repeats > REPEATS_MAX
@@ -57,10 +66,13 @@ impl Recorder {
 impl<P: Protocol> World<P> {
     /// Checks the resource limits, if recording is on.
     pub(crate) fn check_limits(&self) -> Result<(), LimitExceeded> {
-        self.recorder.as_ref().map_or(Ok(()), |recorder| recorder.limits.check(self.now, recorder.steps, recorder.size))
+        self.recorder.as_ref().map_or(Ok(()), |recorder| {
+            recorder.limits.check(self.now, recorder.steps, recorder.size)
+        })
     }
 
-    /// The text of a message, if recording is on. It uses a copy of the names, so recording does not change the order in which names are assigned.
+    /// The text of a message, if recording is on. It uses a copy of the names, so recording does
+    /// not change the order in which names are assigned.
     pub(crate) fn text_for_recording(&self, message: &P::Message) -> Option<Rc<str>> {
         self.recorder.as_ref().map(|_| P::describe(&mut self.names.clone(), message).into())
     }
@@ -71,21 +83,29 @@ impl<P: Protocol> World<P> {
         let Some(recorder) = &mut self.recorder else { return Ok(()) };
         recorder.steps += 1;
         recorder.depth += 1;
-        if recorder.depth == 1 && (self.transcript.len() > recorder.recorded_lines || !recorder.lost.is_empty()) {
+        if recorder.depth == 1
+            && (self.transcript.len() > recorder.recorded_lines || !recorder.lost.is_empty())
+        {
             self.record_frame(None);
         }
         Ok(())
     }
 
     /// Ends the current frame. `quiet` means that the step had no visible effect.
-    pub(crate) fn end_frame(&mut self, message: Option<(NodeId, NodeId, &'static str, String)>, quiet: bool) {
+    pub(crate) fn end_frame(
+        &mut self,
+        message: Option<(NodeId, NodeId, &'static str, String)>,
+        quiet: bool,
+    ) {
         let Some(recorder) = &mut self.recorder else { return };
         recorder.depth -= 1;
         if recorder.depth > 0 {
             return;
         }
         let skip = match &message {
-            Some((from, to, name, _)) => quiet && recorder.exceeds_repeat_limit(*from, *to, name, true),
+            Some((from, to, name, _)) => {
+                quiet && recorder.exceeds_repeat_limit(*from, *to, name, true)
+            }
             None => quiet,
         };
         if !skip {
@@ -117,7 +137,8 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Returns the frames of the command that just finished or failed. There is always at least one, with the current state.
+    /// Returns the frames of the command that just finished or failed. There is always at least
+    /// one, with the current state.
     pub(crate) fn take_frames(&mut self) -> Vec<RecordedStep> {
         self.transcript.summarize();
         let Some(recorder) = &mut self.recorder else { return Vec::new() };
@@ -135,13 +156,20 @@ impl<P: Protocol> World<P> {
         core::mem::take(&mut recorder.frames)
     }
 
-    /// Records the current state with the output since the last frame, followed by one frame per dropped message.
+    /// Records the current state with the output since the last frame, followed by one frame per
+    /// dropped message.
     fn record_frame(&mut self, message: Option<SentMessage>) {
         let Some(recorder) = &mut self.recorder else { return };
         let from = recorder.recorded_lines;
         recorder.recorded_lines = self.transcript.len();
-        let lost = |line: &str| recorder.lost.iter().any(|sent| *line.trim_start() == lost_line(sent));
-        let lines = self.transcript.since(from).filter(|(line, _)| !lost(line)).cloned().collect::<Vec<_>>();
+        let lost =
+            |line: &str| recorder.lost.iter().any(|sent| *line.trim_start() == lost_line(sent));
+        let lines = self
+            .transcript
+            .since(from)
+            .filter(|(line, _)| !lost(line))
+            .cloned()
+            .collect::<Vec<_>>();
         // Skip this frame if dropping messages was the only effect.
         if message.is_some() || !lines.is_empty() || recorder.lost.is_empty() {
             self.push_frame(lines, message);
@@ -162,14 +190,23 @@ impl<P: Protocol> World<P> {
         let mut progress = Vec::new();
         for (line, kind) in kinds.into_iter().enumerate() {
             match kind {
-                LineKind::Decision { member, event, text } => events.push(RecordedEvent { member, event, text, line }),
+                LineKind::Decision { member, event, text } => {
+                    events.push(RecordedEvent { member, event, text, line })
+                }
                 LineKind::Progress(follower) => progress.push(follower),
                 LineKind::Plain | LineKind::TimeHeading => {}
             }
         }
         let in_flight = self.network.in_flight().take(IN_FLIGHT_MAX);
-        let in_flight =
-            in_flight.map(|envelope| sent(envelope.from, envelope.to, P::name(&envelope.message), message_text(envelope), None));
+        let in_flight = in_flight.map(|envelope| {
+            sent(
+                envelope.from,
+                envelope.to,
+                P::name(&envelope.message),
+                message_text(envelope),
+                None,
+            )
+        });
         let frame = RecordedStep {
             at: milliseconds(self.now.since(Instant::ZERO)),
             lines,
@@ -208,7 +245,10 @@ fn milliseconds(duration: Duration) -> f64 {
 /// Estimates the size of a frame as JSON.
 fn size(frame: &RecordedStep) -> usize {
     let texts = |sent: &SentMessage| 60 + sent.name.len() + sent.text.len();
-    let members = frame.members.iter().map(|member| 120 + member.log.iter().map(|entry| 70 + entry.text.len()).sum::<usize>());
+    let members = frame
+        .members
+        .iter()
+        .map(|member| 120 + member.log.iter().map(|entry| 70 + entry.text.len()).sum::<usize>());
     let lines = frame.lines.iter().map(String::len).sum::<usize>();
     80 + lines
         + 200 * frame.events.len()
@@ -220,8 +260,15 @@ fn member_state<P: Protocol>(member: &Member<P>, now: Instant) -> MemberState {
     let DiskImage { hard_state, entries, .. } = &member.disk.written;
     let core = member.process.as_deref();
     let members = &member.machine.members;
-    let has_weight = members.new.hierarchy.as_ref().is_none_or(|hierarchy| hierarchy.weights.get(&member.id) != Some(&0));
-    let deadline = core.filter(|_| !member.paused).map(Consensus::deadline).filter(|deadline| *deadline < Instant::NEVER);
+    let has_weight = members
+        .new
+        .hierarchy
+        .as_ref()
+        .is_none_or(|hierarchy| hierarchy.weights.get(&member.id) != Some(&0));
+    let deadline = core
+        .filter(|_| !member.paused)
+        .map(Consensus::deadline)
+        .filter(|deadline| *deadline < Instant::NEVER);
     MemberState {
         id: member.id.0,
         role: match member.role {
@@ -234,13 +281,20 @@ fn member_state<P: Protocol>(member: &Member<P>, now: Instant) -> MemberState {
             Role::Candidate => DisplayRole::Candidate,
         },
         era: member.epoch,
-        follows: core.and(member.role.leader(member.id)).filter(|&leader| leader != member.id).map(|leader| leader.0),
+        follows: core
+            .and(member.role.leader(member.id))
+            .filter(|&leader| leader != member.id)
+            .map(|leader| leader.0),
         vote: P::vote(core, hard_state).map(|vote| vote.0),
-        log: entries[entries.len().saturating_sub(ENTRIES_MAX)..].iter().map(|entry| display_entry(member, entry)).collect(),
+        log: entries[entries.len().saturating_sub(ENTRIES_MAX)..]
+            .iter()
+            .map(|entry| display_entry(member, entry))
+            .collect(),
         committed: member.committed.index,
         applied: member.machine.applied.index,
         timer: deadline.map(|deadline| milliseconds(deadline.since(now))),
-        voter: has_weight && (members.new.voters.contains(&member.id) || members.old.contains(&member.id)),
+        voter: has_weight
+            && (members.new.voters.contains(&member.id) || members.old.contains(&member.id)),
     }
 }
 

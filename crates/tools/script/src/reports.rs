@@ -5,7 +5,8 @@ use crate::invariant::Violation;
 use checker::{Checker, RecoveredState, Rules, SharedChecker};
 use consensus::Position;
 
-/// The recipient of all events outside the cores. A clone has its own checker, to which the cloned cores must be attached.
+/// The recipient of all events outside the cores. A clone has its own checker, to which the cloned
+/// cores must be attached.
 pub(crate) struct Reports<R: Rules>(Option<SharedChecker<R>>);
 
 impl<R: Rules> Reports<R> {
@@ -27,7 +28,9 @@ impl<R: Rules> Reports<R> {
     /// Fails if the checker has found a violation.
     pub(crate) fn check(&self) -> Result<(), Violation> {
         let violation = self.0.as_ref().and_then(SharedChecker::violation);
-        violation.map_or(Ok(()), |it| Err(Violation::Checked { invariant: it.invariant, detail: it.detail }))
+        violation.map_or(Ok(()), |it| {
+            Err(Violation::Checked { invariant: it.invariant, detail: it.detail })
+        })
     }
 }
 
@@ -40,5 +43,12 @@ impl<R: Rules> Clone for Reports<R> {
 /// Describes a disk for [`Checker::on_started`].
 pub(crate) fn recovered_state(disk: &DiskImage, applied: Position) -> RecoveredState {
     let runs = disk.entries.iter().map(|entry| (entry.position, 1)).collect();
-    RecoveredState { hard_state: disk.hard_state, base: disk.base, runs, last: disk.last(), applied, configuration: None }
+    RecoveredState {
+        hard_state: disk.hard_state,
+        base: disk.base,
+        runs,
+        last: disk.last(),
+        applied,
+        configuration: None,
+    }
 }

@@ -14,24 +14,39 @@ impl<P: Protocol> World<P> {
     /// Handles a client write on member `id`. A follower forwards it to its leader.
     pub(crate) fn write(&mut self, id: NodeId, commands: Vec<Bytes>) -> CommandResult {
         if self.is_replicated() {
-            return commands.iter().try_for_each(|command| self.call_write(id, &String::from_utf8_lossy(command)).map(drop));
+            return commands.iter().try_for_each(|command| {
+                self.call_write(id, &String::from_utf8_lossy(command)).map(drop)
+            });
         }
         let member = self.running(id)?;
         let leader = member.role.leader(id).filter(|&leader| leader != id);
         match (member.core().next(), leader) {
             (None, Some(leader)) => {
-                if matches!(member.role, Role::Learner { .. }) && matches!(self.member(leader)?.role, Role::Follower { .. }) {
-                    self.clients.relayed.extend(commands.iter().map(|data| ((leader, data.clone()), id)));
+                if matches!(member.role, Role::Learner { .. })
+                    && matches!(self.member(leader)?.role, Role::Follower { .. })
+                {
+                    self.clients
+                        .relayed
+                        .extend(commands.iter().map(|data| ((leader, data.clone()), id)));
                 }
-                let requests = commands.into_iter().map(|data| (EntryKind::Command, data)).collect();
-                self.step(id, Input::SendSideMessage { to: leader, note: SideMessage::Request(requests) })
+                let requests =
+                    commands.into_iter().map(|data| (EntryKind::Command, data)).collect();
+                self.step(
+                    id,
+                    Input::SendSideMessage { to: leader, note: SideMessage::Request(requests) },
+                )
             }
             _ => self.propose_locally(id, commands, id),
         }
     }
 
     /// Proposes on member `id`, if it can, commands from the clients of `origin`.
-    pub(crate) fn propose_locally(&mut self, id: NodeId, commands: Vec<Bytes>, origin: NodeId) -> CommandResult {
+    pub(crate) fn propose_locally(
+        &mut self,
+        id: NodeId,
+        commands: Vec<Bytes>,
+        origin: NodeId,
+    ) -> CommandResult {
         let Some(Position { epoch, index }) = self.running(id)?.core().next() else {
             self.emit(format!("{id} rejects the write: not an active leader"));
             return Ok(());
@@ -45,7 +60,9 @@ impl<P: Protocol> World<P> {
 
     /// Responds to the client that wrote `entry`, if it is connected to member `id`.
     pub(crate) fn complete_write(&mut self, id: NodeId, entry: &Entry) -> CommandResult {
-        let Some(command) = self.clients.writes.remove(&(id, entry.position)) else { return Ok(()) };
+        let Some(command) = self.clients.writes.remove(&(id, entry.position)) else {
+            return Ok(());
+        };
         match self.clients.log_reads.remove(&command) {
             Some(pending) => self.serve_read(id, &command, pending),
             None => {
@@ -80,7 +97,10 @@ impl<P: Protocol> World<P> {
         let machine = &self.running(id)?.machine;
         let mut line = format!("{id} serves a local read: {}", describe_value(machine));
         if let Some(entry) = self.checker.newest_missing(machine.count, pending_read.committed) {
-            line += &format!(" — STALE: {} is committed", display::entries(core::slice::from_ref(entry)));
+            line += &format!(
+                " — STALE: {} is committed",
+                display::entries(core::slice::from_ref(entry))
+            );
         }
         self.emit(line);
         Ok(())

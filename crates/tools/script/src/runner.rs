@@ -20,14 +20,16 @@ impl<P: Protocol> Default for Runner<P> {
 }
 
 impl<P: Protocol> Clone for Runner<P> {
-    /// Forks the cluster. The forks of a cluster with replicas may run commands in any order, but not at the same time.
+    /// Forks the cluster. The forks of a cluster with replicas may run commands in any order, but
+    /// not at the same time.
     fn clone(&self) -> Self {
         Runner { world: self.world.fork() }
     }
 }
 
 impl<P: Protocol> Runner<P> {
-    /// Creates a runner that formats no output, which is many times faster. `expire` needs the output.
+    /// Creates a runner that formats no output, which is many times faster. `expire` needs the
+    /// output.
     pub fn muted() -> Runner<P> {
         let mut runner = Runner::default();
         runner.world.transcript.is_muted = true;
@@ -70,7 +72,11 @@ struct FailedCommand {
 
 impl core::fmt::Display for FailedCommand {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        if self.output.is_empty() { write!(f, "{}", self.error) } else { write!(f, "{}\nafter\n{}", self.error, self.output) }
+        if self.output.is_empty() {
+            write!(f, "{}", self.error)
+        } else {
+            write!(f, "{}\nafter\n{}", self.error, self.output)
+        }
     }
 }
 

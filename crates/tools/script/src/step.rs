@@ -9,8 +9,8 @@ use crate::world::World;
 use bytes::Bytes;
 use checker::member_index;
 use consensus::{
-    Append, Consensus, Dropped, Entry, EntryKind, Fetch, FetchRecipient, Input, NodeId, Output, Persist, Position, Role,
-    SideMessage, Ticket,
+    Append, Consensus, Dropped, Entry, EntryKind, Fetch, FetchRecipient, Input, NodeId, Output,
+    Persist, Position, Role, SideMessage, Ticket,
 };
 use std::collections::VecDeque;
 use std::error::Error;
@@ -26,7 +26,8 @@ struct Broadcast {
 }
 
 impl<P: Protocol> World<P> {
-    /// Steps member `id` and executes its outputs until the disk and state machine generate no further input.
+    /// Steps member `id` and executes its outputs until the disk and state machine generate no
+    /// further input.
     pub(crate) fn step(&mut self, id: NodeId, input: Input<P::Message>) -> CommandResult {
         self.step_all(id, FollowUpInputs::<P>::from([input]))
     }
@@ -93,18 +94,31 @@ impl<P: Protocol> World<P> {
                     message.map_or(Ok(()), |message| self.send(id, to, message, &mut broadcast))?;
                 }
                 Output::Apply { entries } => {
-                    let new_commit = new_commit.take_if(|position| entries.last().is_some_and(|last| last.position == *position));
+                    let new_commit = new_commit.take_if(|position| {
+                        entries.last().is_some_and(|last| last.position == *position)
+                    });
                     self.apply(id, &entries, new_commit.is_some(), inputs)?;
                 }
                 Output::ReadReady { id: read } => self.complete_read(id, read)?,
                 Output::Drop { what: request, reason } => self.drop_request(id, request, reason),
                 Output::Fetch(fetch) => self.fetch(id, fetch, inputs)?,
-                Output::SendSnapshot { to, message } => self.send_snapshot(id, to, message, inputs)?,
-                Output::InstallSnapshot { snapshot, entries } => self.install(id, snapshot, &entries, inputs)?,
-                Output::SideMessageReceived { from, note: side_message } => self.handle_forwarded(id, from, side_message)?,
+                Output::SendSnapshot { to, message } => {
+                    self.send_snapshot(id, to, message, inputs)?
+                }
+                Output::InstallSnapshot { snapshot, entries } => {
+                    self.install(id, snapshot, &entries, inputs)?
+                }
+                Output::SideMessageReceived { from, note: side_message } => {
+                    self.handle_forwarded(id, from, side_message)?
+                }
                 Output::ChangeRole { epoch, role } => self.change_role(id, epoch, role)?,
                 Output::Explain(_) if self.transcript.is_muted => {}
-                Output::Explain(decision) => self.transcript.decision(self.now, id, P::event(&decision), decision.to_string()),
+                Output::Explain(decision) => self.transcript.decision(
+                    self.now,
+                    id,
+                    P::event(&decision),
+                    decision.to_string(),
+                ),
                 Output::Connect { peer, link } => self.open_link(id, peer, link, inputs)?,
                 Output::Disconnect { peer, link, .. } => self.close_link(id, peer, link)?,
             }
@@ -118,11 +132,16 @@ impl<P: Protocol> World<P> {
     }
 
     /// Checks and records the commit position of member `id`, and returns it if it advanced.
-    fn update_commit(&mut self, id: NodeId, committed: Position) -> Result<Option<Position>, Box<dyn Error>> {
+    fn update_commit(
+        &mut self,
+        id: NodeId,
+        committed: Position,
+    ) -> Result<Option<Position>, Box<dyn Error>> {
         let is_replicated = self.is_replicated();
         let member = self.member_mut(id)?;
         if is_replicated {
-            return Ok((core::mem::replace(&mut member.committed, committed) < committed).then_some(committed));
+            return Ok((core::mem::replace(&mut member.committed, committed) < committed)
+                .then_some(committed));
         }
         if committed < member.committed {
             return Err(crate::invariant::Violation::CommitRegressed { member: id }.into());
@@ -137,8 +156,14 @@ impl<P: Protocol> World<P> {
         Ok(Some(committed))
     }
 
-    fn persist(&mut self, id: NodeId, persist: Persist, inputs: &mut FollowUpInputs<P>) -> CommandResult {
-        let description = if self.transcript.is_muted { None } else { self.describe_persist(id, &persist)? };
+    fn persist(
+        &mut self,
+        id: NodeId,
+        persist: Persist,
+        inputs: &mut FollowUpInputs<P>,
+    ) -> CommandResult {
+        let description =
+            if self.transcript.is_muted { None } else { self.describe_persist(id, &persist)? };
         let ticket = persist.ticket;
         let disk = &mut self.member_mut(id)?.disk;
         let manual = disk.manual;
@@ -149,14 +174,20 @@ impl<P: Protocol> World<P> {
         }
         match (description, manual) {
             (Some(description), false) => self.emit(format!("{id} syncs {description}")),
-            (Some(description), true) => self.emit(format!("{id} writes {description} (write {}, not synced)", ticket.0)),
+            (Some(description), true) => {
+                self.emit(format!("{id} writes {description} (write {}, not synced)", ticket.0))
+            }
             (None, _) => {} // only hints changed
         }
         Ok(())
     }
 
     /// Syncs the `count` oldest writes of member `id`, and returns the last one's ticket.
-    pub(crate) fn sync(&mut self, id: NodeId, count: usize) -> Result<Option<Ticket>, Box<dyn Error>> {
+    pub(crate) fn sync(
+        &mut self,
+        id: NodeId,
+        count: usize,
+    ) -> Result<Option<Ticket>, Box<dyn Error>> {
         let synced = self.member_mut(id)?.disk.sync(count);
         let ticket = synced.last().map(|persist| persist.ticket);
         if let Some(ticket) = ticket.filter(|_| self.is_replicated()) {
@@ -170,7 +201,11 @@ impl<P: Protocol> World<P> {
     }
 
     /// Describes a write. Returns `None` if it changes only hints.
-    fn describe_persist(&self, id: NodeId, persist: &Persist) -> Result<Option<String>, Box<dyn Error>> {
+    fn describe_persist(
+        &self,
+        id: NodeId,
+        persist: &Persist,
+    ) -> Result<Option<String>, Box<dyn Error>> {
         let written = &self.member(id)?.disk.written;
         let mut parts = Vec::new();
         if let Some(hard_state) = persist.hard_state {
@@ -178,7 +213,8 @@ impl<P: Protocol> World<P> {
                 parts.push(format!("{} {}", P::EPOCH, hard_state.epoch));
             }
             if let Some(candidate) = hard_state.vote
-                && (hard_state.epoch, hard_state.vote) != (written.hard_state.epoch, written.hard_state.vote)
+                && (hard_state.epoch, hard_state.vote)
+                    != (written.hard_state.epoch, written.hard_state.vote)
             {
                 parts.push(format!("vote for {candidate}"));
             }
@@ -195,10 +231,21 @@ impl<P: Protocol> World<P> {
         Ok((!parts.is_empty()).then(|| parts.join("; ")))
     }
 
-    fn send(&mut self, from: NodeId, to: NodeId, message: P::Message, broadcast: &mut Broadcast) -> CommandResult {
+    fn send(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        message: P::Message,
+        broadcast: &mut Broadcast,
+    ) -> CommandResult {
         assert!(from != to, "{from} sent a message to itself");
         let text = self.text_for_recording(&message);
-        let attachment = self.member(from)?.process.as_deref().map(|core| P::attachment(core, &message)).unwrap_or_default();
+        let attachment = self
+            .member(from)?
+            .process
+            .as_deref()
+            .map(|core| P::attachment(core, &message))
+            .unwrap_or_default();
         let envelope = InFlight { from, to, message, attachment, snapshot: None, text };
         // The receiver may be a new member whose process has never run.
         if !self.members.contains_key(&to)
@@ -231,7 +278,13 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    fn apply(&mut self, id: NodeId, entries: &[Entry], newly_committed: bool, inputs: &mut FollowUpInputs<P>) -> CommandResult {
+    fn apply(
+        &mut self,
+        id: NodeId,
+        entries: &[Entry],
+        newly_committed: bool,
+        inputs: &mut FollowUpInputs<P>,
+    ) -> CommandResult {
         let mut changes = Vec::new();
         for entry in entries {
             let member = self.members.get_mut(&id).expect("member exists");
@@ -263,7 +316,8 @@ impl<P: Protocol> World<P> {
         let image = &self.member(id)?.disk.written;
         let log = &image.entries;
         let mut bytes = 0;
-        let available = P::fetch_offset(image.base, log, fetch.first).map_or(&[][..], |at| &log[at..]);
+        let available =
+            P::fetch_offset(image.base, log, fetch.first).map_or(&[][..], |at| &log[at..]);
         let entries: Vec<Entry> = available
             .iter()
             .take_while(|entry| {
@@ -277,15 +331,25 @@ impl<P: Protocol> World<P> {
             FetchRecipient::Machine => "its state machine".into(),
             FetchRecipient::Peer(peer) => format!("{peer}"),
         };
-        self.emit_with(|| format!("{id} reads from its disk for {reader}: {}", display::entries(&entries)));
+        self.emit_with(|| {
+            format!("{id} reads from its disk for {reader}: {}", display::entries(&entries))
+        });
         inputs.push_back(Input::Fetched { reader: fetch.reader, entries });
         Ok(())
     }
 
-    fn send_snapshot(&mut self, from: NodeId, to: NodeId, message: P::Message, inputs: &mut FollowUpInputs<P>) -> CommandResult {
-        let empty = || P::HAS_INITIAL_SNAPSHOT.then(|| SavedSnapshot::empty(self.configuration.clone()));
+    fn send_snapshot(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        message: P::Message,
+        inputs: &mut FollowUpInputs<P>,
+    ) -> CommandResult {
+        let empty =
+            || P::HAS_INITIAL_SNAPSHOT.then(|| SavedSnapshot::empty(self.configuration.clone()));
         let snapshot = self.member(from)?.disk.snapshot.clone().or_else(empty);
-        let reachable = self.network.passes(from, to, &message) && self.is_link_open(from, to, P::link(&message));
+        let reachable = self.network.passes(from, to, &message)
+            && self.is_link_open(from, to, P::link(&message));
         let Some(snapshot) = snapshot.filter(|_| reachable) else {
             let description = P::describe(&mut self.names, &message);
             self.emit(format!("{from} ✗ {to} {description}"));
@@ -297,7 +361,14 @@ impl<P: Protocol> World<P> {
             self.emit(format!("{from} sends to {to}: {description}"));
         }
         let text = self.text_for_recording(&message);
-        self.network.send(InFlight { from, to, message, attachment: P::Attachment::default(), snapshot: Some(snapshot), text });
+        self.network.send(InFlight {
+            from,
+            to,
+            message,
+            attachment: P::Attachment::default(),
+            snapshot: Some(snapshot),
+            text,
+        });
         Ok(())
     }
 
@@ -324,14 +395,21 @@ impl<P: Protocol> World<P> {
         if let Some(core) = &mut self.member_mut(to)?.process {
             P::receive_attachment(core, attachment);
         }
-        let Some(snapshot) = snapshot else { return self.step(to, Input::Receive { from, message }) };
+        let Some(snapshot) = snapshot else {
+            return self.step(to, Input::Receive { from, message });
+        };
         self.member_mut(to)?.received_snapshot = Some(snapshot);
         self.step(to, Input::SnapshotArrived { from, message })?;
         self.snapshot_sent(from, to, true)
     }
 
     /// Reports the result of a snapshot transfer to the sender.
-    pub(crate) fn snapshot_sent(&mut self, from: NodeId, to: NodeId, delivered: bool) -> CommandResult {
+    pub(crate) fn snapshot_sent(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        delivered: bool,
+    ) -> CommandResult {
         if !self.member(from)?.accepts_input() {
             return Ok(());
         }
@@ -349,9 +427,11 @@ impl<P: Protocol> World<P> {
             inputs.extend(self.sync(id, usize::MAX)?.map(|ticket| Input::Persisted { ticket }));
         }
         let member = self.member_mut(id)?;
-        let mut received = member.received_snapshot.take().expect("snapshot was received before install");
+        let mut received =
+            member.received_snapshot.take().expect("snapshot was received before install");
         let is_same = received.metadata.position == snapshot.position
-            && (received.metadata.configuration == snapshot.configuration || !P::SNAPSHOT_HAS_MEMBERSHIP);
+            && (received.metadata.configuration == snapshot.configuration
+                || !P::SNAPSHOT_HAS_MEMBERSHIP);
         assert!(is_same, "{id} installs {snapshot:?}, but received {:?}", received.metadata);
         let position = snapshot.position;
         for entry in entries {
@@ -362,13 +442,20 @@ impl<P: Protocol> World<P> {
         match member.host_mut() {
             Some(host) => {
                 let machine = Box::new(received.machine.clone());
-                host.events.push_back(replica::Event::Installed { snapshot: snapshot.clone(), machine });
+                host.events
+                    .push_back(replica::Event::Installed { snapshot: snapshot.clone(), machine });
             }
             None => member.machine = received.machine.clone(),
         }
         member.disk.install(received);
-        let suffix = if entries.is_empty() { String::new() } else { format!(" and {}", display::entries(entries)) };
-        self.emit(format!("{id} installs the snapshot at {position}{suffix}, replacing its log and state machine"));
+        let suffix = if entries.is_empty() {
+            String::new()
+        } else {
+            format!(" and {}", display::entries(entries))
+        };
+        self.emit(format!(
+            "{id} installs the snapshot at {position}{suffix}, replacing its log and state machine"
+        ));
         let member = self.member_mut(id)?;
         if member.host().is_some() {
             // The replica reports it.
@@ -401,8 +488,12 @@ impl<P: Protocol> World<P> {
     /// Checks the leader invariants once per epoch, when the member starts serving as leader.
     fn check_leader(&mut self, id: NodeId) -> CommandResult {
         let member = self.member_mut(id)?;
-        let check_leader = member.role == Role::Leader && member.process.as_deref().is_some_and(Consensus::serving);
-        if !check_leader || member.host().is_some() || member.last_leader_epoch == Some(member.epoch) {
+        let check_leader = member.role == Role::Leader
+            && member.process.as_deref().is_some_and(Consensus::serving);
+        if !check_leader
+            || member.host().is_some()
+            || member.last_leader_epoch == Some(member.epoch)
+        {
             return Ok(());
         }
         member.last_leader_epoch = Some(member.epoch);
@@ -411,10 +502,18 @@ impl<P: Protocol> World<P> {
     }
 
     /// Handles client writes forwarded by a follower.
-    fn handle_forwarded(&mut self, id: NodeId, from: NodeId, side_message: SideMessage) -> CommandResult {
+    fn handle_forwarded(
+        &mut self,
+        id: NodeId,
+        from: NodeId,
+        side_message: SideMessage,
+    ) -> CommandResult {
         let SideMessage::Request(requests) = side_message else { return Ok(()) };
-        let commands: Vec<Bytes> =
-            requests.into_iter().filter(|(kind, _)| *kind == EntryKind::Command).map(|(_, data)| data).collect();
+        let commands: Vec<Bytes> = requests
+            .into_iter()
+            .filter(|(kind, _)| *kind == EntryKind::Command)
+            .map(|(_, data)| data)
+            .collect();
         self.emit(format!("{id} receives writes forwarded by {from}"));
         self.propose_locally(id, commands, from)
     }

@@ -52,7 +52,10 @@ impl Transcript {
     /// Adds a member's decision.
     pub(crate) fn decision(&mut self, now: Instant, member: NodeId, event: Event, text: String) {
         self.advance_to(now);
-        self.push(format!("{member}: {text}"), LineKind::Decision { member: member.0, event, text });
+        self.push(
+            format!("{member}: {text}"),
+            LineKind::Decision { member: member.0, event, text },
+        );
     }
 
     pub(crate) fn push(&mut self, line: String, kind: LineKind) {
@@ -60,7 +63,8 @@ impl Transcript {
     }
 
     fn advance_to(&mut self, now: Instant) {
-        // Compare formatted times, so that the nanosecond by which a deadline exceeds the election timeout adds no heading.
+        // Compare formatted times, so that the nanosecond by which a deadline exceeds the election
+        // timeout adds no heading.
         if display::instant(now) != display::instant(self.last_time) {
             self.push(format!("at {}", display::instant(now)), LineKind::TimeHeading);
         }
@@ -80,7 +84,10 @@ impl Transcript {
     /// Inserts a line at index `at` and indents the following lines as its effects.
     pub(crate) fn insert_cause(&mut self, at: usize, line: String) {
         // Keep a time heading above the inserted line.
-        let at = at + usize::from(self.lines.get(at).is_some_and(|(_, kind)| *kind == LineKind::TimeHeading));
+        let at = at
+            + usize::from(
+                self.lines.get(at).is_some_and(|(_, kind)| *kind == LineKind::TimeHeading),
+            );
         for (effect, _) in &mut self.lines[at..] {
             effect.insert_str(0, "  ");
         }
@@ -88,7 +95,13 @@ impl Transcript {
     }
 
     /// Counts a message instead of printing it.
-    pub(crate) fn count(&mut self, from: NodeId, to: NodeId, name: &'static str, outcome: MessageOutcome) {
+    pub(crate) fn count(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        name: &'static str,
+        outcome: MessageOutcome,
+    ) {
         if !self.is_muted {
             *self.routine.get_or_default((name, outcome)).get_or_default((from, to)) += 1;
         }
@@ -107,7 +120,8 @@ impl Transcript {
                 MessageOutcome::Arrived => "delivered with no effect",
                 MessageOutcome::Lost => "lost",
             };
-            let links: Vec<String> = links.into_iter().map(|((from, to), n)| format!("{from} → {to} {n}×")).collect();
+            let links: Vec<String> =
+                links.into_iter().map(|((from, to), n)| format!("{from} → {to} {n}×")).collect();
             self.emit_untimed(format!("({name} {verb}: {})", links.join(", ")));
         }
     }

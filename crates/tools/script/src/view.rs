@@ -91,7 +91,8 @@ impl<P: Protocol> World<P> {
             applied: member.machine.applied,
             base: member.disk.written.base,
             accepts_proposals: core.and_then(Consensus::next).is_some(),
-            monitors_leader: member.has_detector && core.and_then(Consensus::monitored_leader).is_some(),
+            monitors_leader: member.has_detector
+                && core.and_then(Consensus::monitored_leader).is_some(),
             is_disk_manual: member.disk.manual,
             has_unsynced_writes: !member.disk.pending.is_empty(),
             is_replica_paused: host.is_some_and(|host| host.is_replica_paused),

@@ -66,7 +66,9 @@ impl fmt::Display for UnavailableMember {
         match self {
             UnavailableMember::Unknown(id) => write!(f, "unknown member {id}"),
             UnavailableMember::NotRunning(id) => write!(f, "member {id} is not running"),
-            UnavailableMember::NoReplica(id) => write!(f, "member {id} has no replica: create the cluster with replica=on"),
+            UnavailableMember::NoReplica(id) => {
+                write!(f, "member {id} has no replica: create the cluster with replica=on")
+            }
         }
     }
 }
@@ -176,7 +178,8 @@ impl<P: Protocol> World<P> {
         let before = self.transcript.len();
         let non_routine_sent = self.non_routine_sent;
         self.receive(envelope)?;
-        let quiet = routine && self.transcript.len() == before && self.non_routine_sent == non_routine_sent;
+        let quiet =
+            routine && self.transcript.len() == before && self.non_routine_sent == non_routine_sent;
         if quiet {
             self.transcript.count(from, to, name, MessageOutcome::Arrived);
         } else {
@@ -196,7 +199,8 @@ impl<P: Protocol> World<P> {
     pub(crate) fn drop_message(&mut self, envelope: InFlight<P>) -> CommandResult {
         let from = envelope.from;
         let to = envelope.to;
-        let quiet = (self.auto_deliver || self.summarize_routine) && P::is_routine(&self.settings, &envelope.message);
+        let quiet = (self.auto_deliver || self.summarize_routine)
+            && P::is_routine(&self.settings, &envelope.message);
         self.record_drop(&envelope, quiet);
         if quiet || self.transcript.is_muted {
             self.transcript.count(from, to, P::name(&envelope.message), MessageOutcome::Lost);
@@ -227,8 +231,8 @@ impl<P: Protocol> World<P> {
         self.network.take(|envelope| members.get(&envelope.to).is_none_or(|member| !member.paused))
     }
 
-    /// Delivers the oldest message, or else fires the next timer. If none is due by `until`, advances the clock to that time and
-    /// returns false.
+    /// Delivers the oldest message, or else fires the next timer. If none is due by `until`,
+    /// advances the clock to that time and returns false.
     pub(crate) fn next_step(&mut self, until: Instant) -> Result<bool, Box<dyn Error>> {
         if let Some(envelope) = self.take_deliverable() {
             self.deliver(envelope)?;
@@ -241,7 +245,8 @@ impl<P: Protocol> World<P> {
         Ok(true)
     }
 
-    /// Advances the clock by `duration`, firing timers in order. With `auto_deliver`, messages are delivered immediately.
+    /// Advances the clock by `duration`, firing timers in order. With `auto_deliver`, messages are
+    /// delivered immediately.
     pub(crate) fn advance(&mut self, duration: Duration, auto_deliver: bool) -> CommandResult {
         let until = self.now + duration;
         if auto_deliver {
@@ -272,10 +277,12 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    /// Advances the clock to the earliest deadline, unless it is after `until`, and returns the member that is due.
+    /// Advances the clock to the earliest deadline, unless it is after `until`, and returns the
+    /// member that is due.
     pub(crate) fn wake(&mut self, until: Instant) -> Result<Option<NodeId>, Box<dyn Error>> {
         let running = self.members.values().filter(|member| member.is_running());
-        let deadlines = running.map(|member| (member.deadline().min(self.detector_deadline(member.id)), member.id));
+        let deadlines = running
+            .map(|member| (member.deadline().min(self.detector_deadline(member.id)), member.id));
         let Some((deadline, id)) = deadlines.min() else { return Ok(None) };
         if deadline > until {
             return Ok(None);
@@ -313,7 +320,8 @@ impl<P: Protocol> World<P> {
         if self.checker.allows_fork {
             return Ok(());
         }
-        let logs: SmallMap<_, _> = self.members.iter().map(|(&id, member)| (id, &member.disk.written)).collect();
+        let logs: SmallMap<_, _> =
+            self.members.iter().map(|(&id, member)| (id, &member.disk.written)).collect();
         Ok(invariant::logs_match(&logs)?)
     }
 }

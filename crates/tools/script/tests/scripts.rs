@@ -19,18 +19,28 @@ struct Golden<P: Protocol>(Runner<P>);
 impl<P: Protocol> goldenscript::Runner for Golden<P> {
     type Command = goldenscript::Command;
 
-    fn run(&mut self, given: &goldenscript::Command, context: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
+    fn run(
+        &mut self,
+        given: &goldenscript::Command,
+        context: &goldenscript::Context,
+    ) -> Result<String, Box<dyn Error>> {
         let arguments = given.args.iter().map(argument).collect();
         let command = Command { name: given.name.clone(), arguments, silent: context.silent };
         let line = if context.silent { format!("({given})") } else { given.to_string() };
-        assert_eq!(Command::parse(&line), Ok(command.clone()), "parser disagrees with goldenscript");
+        assert_eq!(
+            Command::parse(&line),
+            Ok(command.clone()),
+            "parser disagrees with goldenscript"
+        );
         self.0.run(&command)
     }
 }
 
 fn argument(given: &goldenscript::Argument) -> Argument {
     match given {
-        goldenscript::Argument::KeyValue(key, value) => Argument::KeyValue(key.clone(), value.clone()),
+        goldenscript::Argument::KeyValue(key, value) => {
+            Argument::KeyValue(key.clone(), value.clone())
+        }
         goldenscript::Argument::Positional(word) => Argument::Positional(word.clone()),
         other => unreachable!("unsupported argument {other}"),
     }

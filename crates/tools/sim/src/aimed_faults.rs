@@ -1,7 +1,8 @@
 //! Injects faults and requests when a member enters a [`RareState`].
 //!
-//! Most of these states last for a round trip or a sync, while random faults come about once a second. Each seed selects some
-//! states and some kinds of faults. The faults are short, so that the cluster soon reaches the next such state.
+//! Most of these states last for a round trip or a sync, while random faults come about once a
+//! second. Each seed selects some states and some kinds of faults. The faults are short, so that
+//! the cluster soon reaches the next such state.
 
 use crate::chaos::format_paths;
 use crate::disk::{DiskFault, SimDisk};
@@ -48,14 +49,27 @@ pub(crate) enum AimedFault {
     Transfer,
     /// The target's disk and state machine stall, and the leader changes meanwhile.
     Stall,
-    /// Any member's storage is corrupted, and the leader is killed before it can repair that member.
+    /// Any member's storage is corrupted, and the leader is killed before it can repair that
+    /// member.
     Corrupt,
 }
 
 impl AimedFault {
     const ALL: [AimedFault; 11] = {
         use AimedFault::*;
-        [Crash, CrashInWrite, CrashQuorum, KillLeader, Isolate, Split, Reset, Pause, Transfer, Stall, Corrupt]
+        [
+            Crash,
+            CrashInWrite,
+            CrashQuorum,
+            KillLeader,
+            Isolate,
+            Split,
+            Reset,
+            Pause,
+            Transfer,
+            Stall,
+            Corrupt,
+        ]
     };
 
     /// The faults that test the rules of a state most directly. They make up half of its faults.
@@ -112,11 +126,17 @@ pub(crate) fn aim_faults<P: SystemUnderTest>(world: &mut World<P>) {
         if !world.faults.is_active() || !holds || world.members[member].paused {
             continue;
         }
-        if matches!(state, RareState::NewLeader | RareState::PendingChange | RareState::RemovedLeader) {
+        if matches!(
+            state,
+            RareState::NewLeader | RareState::PendingChange | RareState::RemovedLeader
+        ) {
             send_untimely_requests(world, member);
         }
         let is_selected = world.faults.aim.due[state as usize] != Instant::NEVER;
-        if state == RareState::UnappliedChange && is_selected && world.checker.leader() != Some(member) && world.rng.one_in(1, 8)
+        if state == RareState::UnappliedChange
+            && is_selected
+            && world.checker.leader() != Some(member)
+            && world.rng.one_in(1, 8)
         {
             world.process(member).queues.replica_stalled_until =
                 Some(world.time.now() + world.plan.random_timeouts(&mut world.rng, 1));
@@ -139,24 +159,39 @@ fn send_untimely_requests<P: SystemUnderTest>(world: &mut World<P>, leader: usiz
 }
 
 fn aim_at<P: SystemUnderTest>(world: &mut World<P>, member: usize, state: RareState) {
-    world.faults.aim.due[state as usize] = world.time.now() + world.plan.random_timeouts(&mut world.rng, INTERVAL_TIMEOUTS_MAX);
+    world.faults.aim.due[state as usize] =
+        world.time.now() + world.plan.random_timeouts(&mut world.rng, INTERVAL_TIMEOUTS_MAX);
     if world.rng.one_in(1, 4) {
         // Let the cluster make progress, while the fault leaves a member behind.
-        let until = world.time.now() + world.plan.random_timeouts(&mut world.rng, DURATION_TIMEOUTS_MAX * 2);
+        let until = world.time.now()
+            + world.plan.random_timeouts(&mut world.rng, DURATION_TIMEOUTS_MAX * 2);
         world.faults.aim.due.iter_mut().for_each(|due| *due = until.max(*due));
     }
-    let faults = if world.rng.one_in(1, 2) { AimedFault::preferred(state) } else { &world.faults.aim.faults };
+    let faults = if world.rng.one_in(1, 2) {
+        AimedFault::preferred(state)
+    } else {
+        &world.faults.aim.faults
+    };
     let fault = faults[world.rng.below(faults.len() as u64) as usize];
-    world.trace.record(world.time.now(), 43, || TraceLine::Fault(format!("aiming at m{}: {}", member + 1, state.name())));
+    world.trace.record(world.time.now(), 43, || {
+        TraceLine::Fault(format!("aiming at m{}: {}", member + 1, state.name()))
+    });
     if world.rng.one_in(2, 3) {
         return inject_aimed(world, member, fault);
     }
     // Let some of the state's messages and writes complete.
-    let delay = world.rng.between(Duration::ZERO, world.plan.healthy_conditions.delay.1 * 2 + world.plan.sync_latency.1);
+    let delay = world.rng.between(
+        Duration::ZERO,
+        world.plan.healthy_conditions.delay.1 * 2 + world.plan.sync_latency.1,
+    );
     world.schedule_after(delay, SimEvent::AimedFault { member, fault });
 }
 
-pub(crate) fn inject_aimed<P: SystemUnderTest>(world: &mut World<P>, member: usize, fault: AimedFault) {
+pub(crate) fn inject_aimed<P: SystemUnderTest>(
+    world: &mut World<P>,
+    member: usize,
+    fault: AimedFault,
+) {
     if !world.faults.is_active() || world.members[member].process.is_none() {
         return;
     }
@@ -164,8 +199,9 @@ pub(crate) fn inject_aimed<P: SystemUnderTest>(world: &mut World<P>, member: usi
     if !matches!(fault, AimedFault::CrashInWrite | AimedFault::Transfer) {
         world.checker.borrow_mut().count_hit(member);
     }
-    let mut others: Vec<usize> =
-        (0..world.members.len()).filter(|&other| other != member && world.members[other].process.is_some()).collect();
+    let mut others: Vec<usize> = (0..world.members.len())
+        .filter(|&other| other != member && world.members[other].process.is_some())
+        .collect();
     // Requests are in flight during every fault.
     liveness::probe_core(world, &others);
     let duration = world.plan.random_timeouts(&mut world.rng, DURATION_TIMEOUTS_MAX);
@@ -178,7 +214,9 @@ pub(crate) fn inject_aimed<P: SystemUnderTest>(world: &mut World<P>, member: usi
             others.into_iter().chain([member]).for_each(|member| crash_aimed(world, member));
         }
         AimedFault::KillLeader | AimedFault::Corrupt => {
-            if fault == AimedFault::Corrupt && P::supports_fault(&world.plan.config, Fault::CorruptLog) {
+            if fault == AimedFault::Corrupt
+                && P::supports_fault(&world.plan.config, Fault::CorruptLog)
+            {
                 P::damage_storage(world);
             }
             let leader = world.checker.leader().unwrap_or(member);
@@ -198,19 +236,27 @@ pub(crate) fn inject_aimed<P: SystemUnderTest>(world: &mut World<P>, member: usi
             others.into_iter().for_each(|other| P::reset(world, member, other));
         }
         AimedFault::Pause => {
-            world.fault(Fault::Pause, || format!("m{} pauses for {} ms", member + 1, duration.as_millis()));
+            world.fault(Fault::Pause, || {
+                format!("m{} pauses for {} ms", member + 1, duration.as_millis())
+            });
             world.pause(member, duration);
         }
-        AimedFault::Transfer => chaos::transfer_to(world, (world.checker.leader() != Some(member)).then(|| id(member))),
+        AimedFault::Transfer => {
+            chaos::transfer_to(world, (world.checker.leader() != Some(member)).then(|| id(member)))
+        }
         AimedFault::Stall => stall(world, member, duration),
     }
 }
 
-/// Sometimes makes a member's next read fail, to hit a task that seldom reads. The caller clears the fault after that task.
-pub(crate) fn aim_read_fault<P: SystemUnderTest>(world: &World<P>, member: usize) -> Option<SimDisk> {
+/// Sometimes makes a member's next read fail, to hit a task that seldom reads. The caller clears
+/// the fault after that task.
+pub(crate) fn aim_read_fault<P: SystemUnderTest>(
+    world: &World<P>,
+    member: usize,
+) -> Option<SimDisk> {
     let disk = &world.members[member].disk;
-    let is_due =
-        world.trace.faults.of(Fault::FailedRead) * READ_FAULT_INTERVAL_SECONDS < world.time.now().since(Instant::ZERO).as_secs();
+    let is_due = world.trace.faults.of(Fault::FailedRead) * READ_FAULT_INTERVAL_SECONDS
+        < world.time.now().since(Instant::ZERO).as_secs();
     (world.faults.is_active() && is_due && !disk.has_pending_fault()).then(|| {
         disk.inject(DiskFault::Read);
         disk.clone()
@@ -221,11 +267,17 @@ fn crash_aimed<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
     let power_loss = world.rng.one_in(2, 3);
     world.on_crash(member, world.members[member].incarnation, power_loss);
     if world.rng.one_in(1, 2) {
-        world.members[member].next_read_delay = world.plan.random_timeouts(&mut world.rng, DURATION_TIMEOUTS_MAX);
+        world.members[member].next_read_delay =
+            world.plan.random_timeouts(&mut world.rng, DURATION_TIMEOUTS_MAX);
     }
 }
 
-fn partition_aimed<P: SystemUnderTest>(world: &mut World<P>, member: usize, paths: BlockedPaths, duration: Duration) {
+fn partition_aimed<P: SystemUnderTest>(
+    world: &mut World<P>,
+    member: usize,
+    paths: BlockedPaths,
+    duration: Duration,
+) {
     world.fault(Fault::Partition, || format!("blocked {}", format_paths(&paths)));
     let duration = duration + P::election_timeout(&world.plan.config) / 2;
     compound_faults::block_for(world, paths, duration, duration + Duration::from_millis(1));
@@ -233,18 +285,26 @@ fn partition_aimed<P: SystemUnderTest>(world: &mut World<P>, member: usize, path
     let writes = [1, 100][world.rng.below(2) as usize];
     liveness::probe_core(world, &vec![member; writes]);
     if world.rng.one_in(1, 3) {
-        world.schedule_after(duration, SimEvent::AimedFault { member, fault: AimedFault::KillLeader });
+        world.schedule_after(
+            duration,
+            SimEvent::AimedFault { member, fault: AimedFault::KillLeader },
+        );
     }
 }
 
-/// Selects `member` and others that form a quorum of only some configurations, or else only if non-voters are counted.
+/// Selects `member` and others that form a quorum of only some configurations, or else only if
+/// non-voters are counted.
 fn almost_a_quorum<P: SystemUnderTest>(world: &mut World<P>, member: usize) -> Vec<bool> {
     let configurations = P::configurations_in_use(world);
-    let is_quorum = |configuration: &Configuration, side: &[bool]| configuration.is_quorum(|voter| side[member_index(voter)]);
+    let is_quorum = |configuration: &Configuration, side: &[bool]| {
+        configuration.is_quorum(|voter| side[member_index(voter)])
+    };
     let mut members: Vec<usize> = (0..world.members.len()).collect();
     for _ in 0..SPLIT_ATTEMPTS {
-        let side: Vec<bool> = members.iter().map(|&other| other == member || world.rng.one_in(1, 2)).collect();
-        let quorums = configurations.iter().filter(|configuration| is_quorum(configuration, &side)).count();
+        let side: Vec<bool> =
+            members.iter().map(|&other| other == member || world.rng.one_in(1, 2)).collect();
+        let quorums =
+            configurations.iter().filter(|configuration| is_quorum(configuration, &side)).count();
         if quorums > 0 && quorums < configurations.len() {
             return side;
         }
@@ -259,7 +319,9 @@ fn almost_a_quorum<P: SystemUnderTest>(world: &mut World<P>, member: usize) -> V
 }
 
 fn stall<P: SystemUnderTest>(world: &mut World<P>, member: usize, duration: Duration) {
-    world.fault(Fault::StuckSync, || format!("m{}'s disk and state machine stall for {} ms", member + 1, duration.as_millis()));
+    world.fault(Fault::StuckSync, || {
+        format!("m{}'s disk and state machine stall for {} ms", member + 1, duration.as_millis())
+    });
     world.process(member).queues.replica_stalled_until = Some(world.time.now() + duration);
     if world.driver.thread_delays.is_none() || world.rng.one_in(1, 3) {
         world.members[member].next_sync_delay = duration;

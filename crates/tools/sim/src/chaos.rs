@@ -36,7 +36,11 @@ pub(crate) enum Phase {
 
 impl FaultInjector {
     pub(crate) fn new(options: &SimOptions, members: usize) -> FaultInjector {
-        let phase = if options.measures_recovery() { Phase::Calm { core: (0..members).collect() } } else { Phase::Chaos };
+        let phase = if options.measures_recovery() {
+            Phase::Calm { core: (0..members).collect() }
+        } else {
+            Phase::Chaos
+        };
         FaultInjector { phase, aim: AimPlan::new(options), corrupted_members: Vec::new() }
     }
 
@@ -61,12 +65,20 @@ pub(crate) fn on_chaos<P: SystemUnderTest>(world: &mut World<P>) {
     let index = world.rng.below(world.plan.enabled.len() as u64) as usize;
     let fault = world.plan.enabled[index];
     match fault {
-        Fault::Drop | Fault::Duplicate | Fault::Reorder | Fault::Delay | Fault::PacketLoss => degrade_network(world, fault),
-        Fault::OneWay | Fault::Partition | Fault::Bridge | Fault::Ring | Fault::IsolateLeader | Fault::Flapping => {
+        Fault::Drop | Fault::Duplicate | Fault::Reorder | Fault::Delay | Fault::PacketLoss => {
+            degrade_network(world, fault)
+        }
+        Fault::OneWay
+        | Fault::Partition
+        | Fault::Bridge
+        | Fault::Ring
+        | Fault::IsolateLeader
+        | Fault::Flapping => {
             partition_network(world, fault);
         }
         Fault::SilentHost => {
-            if let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) {
+            if let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng)
+            {
                 hosts::silence_host(world, member);
             }
         }
@@ -97,7 +109,9 @@ pub(crate) fn on_chaos<P: SystemUnderTest>(world: &mut World<P>) {
         Fault::FailedWrite => inject_disk_fault(world, DiskFault::Write),
         Fault::FailedRead => inject_disk_fault(world, DiskFault::Read),
         Fault::SlowDisk | Fault::StuckSync => slow_disk(world, fault),
-        Fault::ClockDrift | Fault::ClockJump | Fault::ClockFreeze => inject_clock_fault(world, fault),
+        Fault::ClockDrift | Fault::ClockJump | Fault::ClockFreeze => {
+            inject_clock_fault(world, fault)
+        }
         Fault::Transfer if P::begin_restore(world) => {}
         Fault::Transfer => {
             let times = [0, 3, 12][world.rng.below(3) as usize];
@@ -115,7 +129,8 @@ fn degrade_network<P: SystemUnderTest>(world: &mut World<P>, fault: Fault) {
     let members = world.members.len();
     let everywhere = world.rng.one_in(1, 2);
     let target = world.members.pick_member(&world.checker, &mut world.rng);
-    let paths = topology::matching(members, |from, to| everywhere || from == target || to == target);
+    let paths =
+        topology::matching(members, |from, to| everywhere || from == target || to == target);
     let rate = [2_000, 30_000, 300_000][world.rng.below(3) as usize];
     for &(from, to) in &paths {
         let conditions = &mut world.network.path_mut(from, to).conditions;
@@ -131,7 +146,10 @@ fn degrade_network<P: SystemUnderTest>(world: &mut World<P>, fault: Fault) {
         world.trace.faults.count(fault);
     }
     world.trace.record(world.time.now(), 16, || {
-        TraceLine::Fault(format!("degraded network: {fault} at {rate} ppm on {} paths", paths.len()))
+        TraceLine::Fault(format!(
+            "degraded network: {fault} at {rate} ppm on {} paths",
+            paths.len()
+        ))
     });
     let duration = world.plan.random_duration(&mut world.rng, 200, 10_000);
     world.schedule_after(duration, SimEvent::FaultEnds(FaultEnd::RestoreNetwork(paths)));
@@ -144,7 +162,9 @@ fn partition_network<P: SystemUnderTest>(world: &mut World<P>, fault: Fault) {
         Fault::OneWay => topology::one_way(members, &mut world.rng),
         Fault::Bridge => topology::bridge(members, &mut world.rng),
         Fault::Ring => topology::ring(members),
-        Fault::IsolateLeader => topology::isolate(members, world.checker.leader().unwrap_or(target), &mut world.rng),
+        Fault::IsolateLeader => {
+            topology::isolate(members, world.checker.leader().unwrap_or(target), &mut world.rng)
+        }
         _ => topology::partition(members, &mut world.rng),
     };
     if paths.is_empty() {
@@ -153,7 +173,9 @@ fn partition_network<P: SystemUnderTest>(world: &mut World<P>, fault: Fault) {
     world.fault(fault, || format!("blocked {}", format_paths(&paths)));
     block(world, &paths);
     let fault_end = match fault {
-        Fault::Flapping => FaultEnd::Flap { paths, remaining: 2 + world.rng.below(10) as u32, blocked: true },
+        Fault::Flapping => {
+            FaultEnd::Flap { paths, remaining: 2 + world.rng.below(10) as u32, blocked: true }
+        }
         _ => FaultEnd::Reconnect(paths),
     };
     let duration = if fault == Fault::Flapping {
@@ -175,7 +197,9 @@ fn reset<P: SystemUnderTest>(world: &mut World<P>) {
 }
 
 fn crash_one<P: SystemUnderTest>(world: &mut World<P>, fault: Fault) {
-    let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else { return };
+    let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else {
+        return;
+    };
     if fault == Fault::Kill && world.rng.one_in(1, 3) {
         world.fault(fault, || format!("m{}, with a graceful shutdown", member + 1));
         return shutdown::begin(world, member);
@@ -188,13 +212,17 @@ fn crash_one<P: SystemUnderTest>(world: &mut World<P>, fault: Fault) {
 }
 
 fn interrupt_writes<P: SystemUnderTest>(world: &mut World<P>) {
-    let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else { return };
+    let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else {
+        return;
+    };
     let operations = 1 + world.rng.below(25);
     world.members[member].disk.crash_after(operations);
 }
 
 fn interrupt_recovery<P: SystemUnderTest>(world: &mut World<P>) {
-    let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else { return };
+    let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else {
+        return;
+    };
     world.members[member].interrupt_recovery = true;
     world.fault(Fault::PowerFailure, || format!("m{}, and again during recovery", member + 1));
     world.crash(member, true);
@@ -206,7 +234,9 @@ fn restart_all<P: SystemUnderTest>(world: &mut World<P>) {
         return;
     }
     let power_loss = world.rng.one_in(3, 4);
-    world.fault(Fault::RestartAll, || (if power_loss { "all members lose power" } else { "all members are killed" }).to_owned());
+    world.fault(Fault::RestartAll, || {
+        (if power_loss { "all members lose power" } else { "all members are killed" }).to_owned()
+    });
     for member in 0..world.members.len() {
         if world.members[member].process.is_some() {
             world.crash(member, power_loss);
@@ -215,11 +245,15 @@ fn restart_all<P: SystemUnderTest>(world: &mut World<P>) {
 }
 
 fn pause_one<P: SystemUnderTest>(world: &mut World<P>) {
-    let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else { return };
+    let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else {
+        return;
+    };
     let high = [100, 3_000, 60_000][world.rng.below(3) as usize];
     let duration = world.plan.random_duration(&mut world.rng, 10, high);
     if !world.members[member].paused {
-        world.fault(Fault::Pause, || format!("m{} pauses for {} ms", member + 1, duration.as_millis()));
+        world.fault(Fault::Pause, || {
+            format!("m{} pauses for {} ms", member + 1, duration.as_millis())
+        });
         world.pause(member, duration);
     }
 }
@@ -239,7 +273,8 @@ fn wipe_one<P: SystemUnderTest>(world: &mut World<P>) {
         world.checker.borrow_mut().on_wiped(member);
     }
     // Restart the member even if it must not rejoin: it has to detect the data loss itself.
-    let delay = pause.unwrap_or(Duration::ZERO) + world.plan.random_duration(&mut world.rng, 5, 3_000);
+    let delay =
+        pause.unwrap_or(Duration::ZERO) + world.plan.random_duration(&mut world.rng, 5, 3_000);
     world.members[member].restart_policy = member::RestartPolicy::Restart;
     world.schedule_after(delay, SimEvent::Start { member });
 }
@@ -248,7 +283,8 @@ fn wipe_one<P: SystemUnderTest>(world: &mut World<P>) {
 fn pick_data_loss_victim<P: SystemUnderTest>(world: &mut World<P>) -> Option<usize> {
     let member = world.members.pick_member(&world.checker, &mut world.rng);
     let node = &world.members[member];
-    let eligible = node.has_started && node.is_healthy() && !world.faults.corrupted_members.contains(&member);
+    let eligible =
+        node.has_started && node.is_healthy() && !world.faults.corrupted_members.contains(&member);
     // Skip half of the attempts, so that some corruption occurs late in the run.
     if !eligible || !P::can_lose(world, member) || world.rng.one_in(1, 2) {
         return None;
@@ -269,17 +305,22 @@ fn inject_disk_fault<P: SystemUnderTest>(world: &mut World<P>, disk_fault: DiskF
 }
 
 fn slow_disk<P: SystemUnderTest>(world: &mut World<P>, fault: Fault) {
-    let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else { return };
+    let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else {
+        return;
+    };
     if fault == Fault::StuckSync {
         let duration = world.plan.random_duration(&mut world.rng, 300, 8_000);
-        world.fault(fault, || format!("m{}'s next sync takes {} ms", member + 1, duration.as_millis()));
+        world.fault(fault, || {
+            format!("m{}'s next sync takes {} ms", member + 1, duration.as_millis())
+        });
         world.members[member].next_sync_delay = duration;
         if world.rng.one_in(1, 3) {
             compound_faults::partition_during_sync(world, member);
         }
     } else {
         world.fault(fault, || format!("m{}", member + 1));
-        world.members[member].sync_latency = (Duration::from_millis(20), Duration::from_millis(400));
+        world.members[member].sync_latency =
+            (Duration::from_millis(20), Duration::from_millis(400));
         let duration = world.plan.random_duration(&mut world.rng, 500, 10_000);
         world.schedule_after(duration, SimEvent::FaultEnds(FaultEnd::RestoreDisk(member)));
     }
@@ -311,10 +352,20 @@ fn clock_changed<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
 }
 
 fn transfer<P: SystemUnderTest>(world: &mut World<P>) {
-    let Some(member) = world.checker.leader().filter(|&leader| !world.members[leader].paused) else { return };
-    // A transfer back to the previous leader is the hardest case: old messages to it may arrive only now.
-    let previous_leader =
-        world.checker.borrow().leaders.values().rev().map(|&(leader_id, _)| leader_id).find(|&leader_id| leader_id != id(member));
+    let Some(member) = world.checker.leader().filter(|&leader| !world.members[leader].paused)
+    else {
+        return;
+    };
+    // A transfer back to the previous leader is the hardest case: old messages to it may arrive
+    // only now.
+    let previous_leader = world
+        .checker
+        .borrow()
+        .leaders
+        .values()
+        .rev()
+        .map(|&(leader_id, _)| leader_id)
+        .find(|&leader_id| leader_id != id(member));
     let random_member = world.rng.below(world.members.len() as u64 + 1) as usize;
     let to = match previous_leader {
         Some(previous_leader) if world.rng.one_in(1, 2) => Some(previous_leader),
@@ -325,7 +376,10 @@ fn transfer<P: SystemUnderTest>(world: &mut World<P>) {
 }
 
 pub(crate) fn transfer_to<P: SystemUnderTest>(world: &mut World<P>, to: Option<consensus::NodeId>) {
-    let Some(member) = world.checker.leader().filter(|&leader| !world.members[leader].paused) else { return };
+    let Some(member) = world.checker.leader().filter(|&leader| !world.members[leader].paused)
+    else {
+        return;
+    };
     let token = world.operator_tokens.issue();
     let target = to.map_or("the most up-to-date member".to_owned(), |to| format!("m{to}"));
     world.fault(Fault::Transfer, || format!("from m{} to {target}", member + 1));
@@ -338,7 +392,9 @@ pub(crate) fn on_fault_ends<P: SystemUnderTest>(world: &mut World<P>, fault_end:
         return;
     }
     match fault_end {
-        FaultEnd::Reconnect(paths) => unblock(&mut world.network, &mut world.trace, world.time.now(), &paths),
+        FaultEnd::Reconnect(paths) => {
+            unblock(&mut world.network, &mut world.trace, world.time.now(), &paths)
+        }
         FaultEnd::Flap { paths, remaining: left, blocked: cut } => {
             if cut {
                 unblock(&mut world.network, &mut world.trace, world.time.now(), &paths);
@@ -349,7 +405,11 @@ pub(crate) fn on_fault_ends<P: SystemUnderTest>(world: &mut World<P>, fault_end:
                 let duration = world.plan.random_duration(&mut world.rng, 20, 1_500);
                 world.schedule_after(
                     duration,
-                    SimEvent::FaultEnds(FaultEnd::Flap { paths, remaining: left.saturating_sub(1), blocked: !cut }),
+                    SimEvent::FaultEnds(FaultEnd::Flap {
+                        paths,
+                        remaining: left.saturating_sub(1),
+                        blocked: !cut,
+                    }),
                 );
             }
         }
@@ -359,13 +419,18 @@ pub(crate) fn on_fault_ends<P: SystemUnderTest>(world: &mut World<P>, fault_end:
                 world.network.path_mut(from, to).conditions = healthy_conditions;
             }
         }
-        FaultEnd::RestoreDisk(member) => world.members[member].sync_latency = world.plan.sync_latency,
+        FaultEnd::RestoreDisk(member) => {
+            world.members[member].sync_latency = world.plan.sync_latency
+        }
         FaultEnd::RestoreClock(member) => restore_clock(world, member),
         FaultEnd::TransferAgain(left) => {
             transfer(world);
             if left > 0 {
                 let duration = world.plan.random_duration(&mut world.rng, 5, 300);
-                world.schedule_after(duration, SimEvent::FaultEnds(FaultEnd::TransferAgain(left - 1)));
+                world.schedule_after(
+                    duration,
+                    SimEvent::FaultEnds(FaultEnd::TransferAgain(left - 1)),
+                );
             }
         }
     }
@@ -378,7 +443,12 @@ pub(crate) fn block<P: SystemUnderTest>(world: &mut World<P>, paths: &BlockedPat
     }
 }
 
-pub(crate) fn unblock(network: &mut Network, trace: &mut Trace, now: Instant, paths: &BlockedPaths) {
+pub(crate) fn unblock(
+    network: &mut Network,
+    trace: &mut Trace,
+    now: Instant,
+    paths: &BlockedPaths,
+) {
     for &(from, to) in paths {
         network.unblock(from, to);
     }
@@ -394,7 +464,11 @@ pub(crate) fn restore_clock<P: SystemUnderTest>(world: &mut World<P>, member: us
 }
 
 pub(crate) fn format_paths(paths: &BlockedPaths) -> String {
-    paths.iter().map(|(from, to)| format!("m{}→m{}", from + 1, to + 1)).collect::<Vec<_>>().join(" ")
+    paths
+        .iter()
+        .map(|(from, to)| format!("m{}→m{}", from + 1, to + 1))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 impl<P: SystemUnderTest> Members<P> {
@@ -403,13 +477,18 @@ impl<P: SystemUnderTest> Members<P> {
         match checker.leader() {
             Some(leader) if rng.one_in(1, 3) => leader,
             _ => {
-                let candidates: Vec<usize> = (0..self.len()).filter(|&member| !self[member].out_of_service).collect();
+                let candidates: Vec<usize> =
+                    (0..self.len()).filter(|&member| !self[member].out_of_service).collect();
                 candidates[rng.below(candidates.len() as u64) as usize]
             }
         }
     }
 
-    pub(crate) fn pick_running_member(&self, checker: &SharedChecker<P::Rules>, rng: &mut Rng) -> Option<usize> {
+    pub(crate) fn pick_running_member(
+        &self,
+        checker: &SharedChecker<P::Rules>,
+        rng: &mut Rng,
+    ) -> Option<usize> {
         let member = self.pick_member(checker, rng);
         self[member].process.is_some().then_some(member)
     }
@@ -417,6 +496,9 @@ impl<P: SystemUnderTest> Members<P> {
 
 impl<P: SystemUnderTest> Plan<P> {
     pub(crate) fn random_duration(&self, rng: &mut Rng, low: u64, high: u64) -> Duration {
-        rng.between(Duration::from_millis(low), Duration::from_millis(high).min(self.fault_duration_max))
+        rng.between(
+            Duration::from_millis(low),
+            Duration::from_millis(high).min(self.fault_duration_max),
+        )
     }
 }

@@ -12,7 +12,8 @@ use consensus::Rng;
 use replica::{CallGuard, CallHandle, Event, RequestToken};
 use std::time::Duration;
 
-/// The tokens of leadership transfers and membership changes. They count down from `u64::MAX`, and so never meet a client's.
+/// The tokens of leadership transfers and membership changes. They count down from `u64::MAX`, and
+/// so never meet a client's.
 #[derive(Default)]
 pub(crate) struct OperatorTokens {
     issued: u64,
@@ -51,16 +52,23 @@ pub(crate) fn on_client<P: SystemUnderTest>(world: &mut World<P>, client: usize)
 pub(crate) fn think_time<P: SystemUnderTest>(world: &mut World<P>) -> Duration {
     let think_time = world.workload.think_time(world.time.now());
     match world.workload.pacer.idle_time_max(world.time.now()).filter(|_| P::HAS_DATA_FILE) {
-        Some(idle_time_max) => think_time.max(world.rng.between(Duration::ZERO, PACED_THINK_TIME_MAX).min(idle_time_max)),
+        Some(idle_time_max) => think_time
+            .max(world.rng.between(Duration::ZERO, PACED_THINK_TIME_MAX).min(idle_time_max)),
         None => think_time,
     }
 }
 
-pub(crate) fn on_calls_arrive<P: SystemUnderTest>(world: &mut World<P>, member: usize, incarnation: u64, calls: Vec<ClientCall>) {
+pub(crate) fn on_calls_arrive<P: SystemUnderTest>(
+    world: &mut World<P>,
+    member: usize,
+    incarnation: u64,
+    calls: Vec<ClientCall>,
+) {
     if !world.is_running(member, incarnation) || crate::shutdown::is_draining(world, member) {
         return;
     }
-    if P::SESSIONS && !world.workload.accepts_calls(&world.members, &world.checker, member, &calls) {
+    if P::SESSIONS && !world.workload.accepts_calls(&world.members, &world.checker, member, &calls)
+    {
         return reject_calls(world, calls);
     }
     let committed_before = world.checker.borrow().committed.len() as u64;
@@ -73,14 +81,23 @@ pub(crate) fn on_calls_arrive<P: SystemUnderTest>(world: &mut World<P>, member: 
             format!("m{} receives request: {}", member + 1, crate::describe::describe_call(&call))
         });
         match call {
-            ClientCall::Write(op, command) => requests.push((RequestToken(op), Machine::<P>::request(member, command))),
-            ClientCall::Read(op, key) => queries.push((RequestToken(op), Machine::<P>::query(member, key))),
-            ClientCall::LocalRead(op, key) => local_queries.push((RequestToken(op), Machine::<P>::query(member, key))),
+            ClientCall::Write(op, command) => {
+                requests.push((RequestToken(op), Machine::<P>::request(member, command)))
+            }
+            ClientCall::Read(op, key) => {
+                queries.push((RequestToken(op), Machine::<P>::query(member, key)))
+            }
+            ClientCall::LocalRead(op, key) => {
+                local_queries.push((RequestToken(op), Machine::<P>::query(member, key)))
+            }
         }
     }
     if !requests.is_empty() {
-        let event =
-            if P::SESSIONS { Event::Requests(requests) } else { Event::CancelableRequests(begin_calls(world, member, requests)) };
+        let event = if P::SESSIONS {
+            Event::Requests(requests)
+        } else {
+            Event::CancelableRequests(begin_calls(world, member, requests))
+        };
         world.feed(member, event);
     }
     if !queries.is_empty() && world.is_running(member, incarnation) {
@@ -101,14 +118,17 @@ fn begin_calls<P: SystemUnderTest, R>(
     let calls = &mut world.members[member].write_calls;
     writes
         .into_iter()
-        .map(|(token, write)| (token, write, calls.entry(token.0).or_insert_with(CallGuard::begin).handle()))
+        .map(|(token, write)| {
+            (token, write, calls.entry(token.0).or_insert_with(CallGuard::begin).handle())
+        })
         .collect()
 }
 
 /// Ends a call. A client that was still waiting continues on another member.
 pub(crate) fn on_client_timeout<P: SystemUnderTest>(world: &mut World<P>, op: u64) {
     for member in 0..world.members.len() {
-        if world.members[member].write_calls.remove(&op).is_some() && !world.workload.succeeded(op) {
+        if world.members[member].write_calls.remove(&op).is_some() && !world.workload.succeeded(op)
+        {
             world.checker.borrow_mut().on_write_abandoned(member, op);
         }
     }
@@ -121,7 +141,8 @@ pub(crate) fn on_client_timeout<P: SystemUnderTest>(world: &mut World<P>, op: u6
 
 /// Rejects the calls and moves their clients to other members.
 fn reject_calls<P: SystemUnderTest>(world: &mut World<P>, calls: Vec<ClientCall>) {
-    let clients: Vec<usize> = calls.iter().filter_map(|call| world.workload.time_out(call.op())).collect();
+    let clients: Vec<usize> =
+        calls.iter().filter_map(|call| world.workload.time_out(call.op())).collect();
     for client in clients {
         world.workload.choose_other_member(client, world.members.len());
         let delay = world.rng.between(Duration::from_millis(5), Duration::from_millis(50));
@@ -149,8 +170,8 @@ impl Workload {
         time.schedule_after(latency, SimEvent::CallsArrive { member, incarnation, calls });
     }
 
-    /// A server rejects calls while it is not serving, or if the client has seen more than the server has applied (ZooKeeper:
-    /// `lastZxidSeen`).
+    /// A server rejects calls while it is not serving, or if the client has seen more than the
+    /// server has applied (ZooKeeper: `lastZxidSeen`).
     fn accepts_calls<P: SystemUnderTest>(
         &self,
         members: &Members<P>,
@@ -160,6 +181,7 @@ impl Workload {
     ) -> bool {
         let seen = calls.first().map_or(0, |call| self.seen_by(call.op()));
         let applied = checker.borrow().members[member].applied;
-        members[member].process.as_ref().is_some_and(|process| process.replica.serving()) && applied >= seen
+        members[member].process.as_ref().is_some_and(|process| process.replica.serving())
+            && applied >= seen
     }
 }

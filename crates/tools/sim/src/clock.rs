@@ -6,7 +6,8 @@ use std::time::Duration;
 /// Denominator of rates in parts per million.
 const MILLION: u64 = 1_000_000;
 
-/// Maps simulated time to a member's local time. The clock may be offset, drift or freeze, but is monotonic.
+/// Maps simulated time to a member's local time. The clock may be offset, drift or freeze, but is
+/// monotonic.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     /// Simulated time of the last adjustment.
@@ -18,7 +19,8 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// A clock that shows `local` at the start of the simulation and runs at `rate` parts per million.
+    /// A clock that shows `local` at the start of the simulation and runs at `rate` parts per
+    /// million.
     pub(crate) fn new(local: Instant, rate: u64) -> Clock {
         Clock { anchor: Instant::ZERO, local, rate }
     }
@@ -29,7 +31,8 @@ impl Clock {
         self.local + Duration::from_nanos(scale(elapsed, self.rate, MILLION))
     }
 
-    /// The first simulated time at which the clock shows at least `local`. `None` if the clock is frozen before that.
+    /// The first simulated time at which the clock shows at least `local`. `None` if the clock is
+    /// frozen before that.
     pub(crate) fn sim_time_at(&self, local: Instant) -> Option<Instant> {
         if local == Instant::NEVER {
             return None;
@@ -39,7 +42,9 @@ impl Clock {
             (0, _) => Some(self.anchor),
             (_, 0) => None,
             (remaining, MILLION) => Some(self.anchor + Duration::from_nanos(remaining)),
-            (remaining, rate) => Some(self.anchor + Duration::from_nanos(scale(remaining, MILLION, rate) + 1)),
+            (remaining, rate) => {
+                Some(self.anchor + Duration::from_nanos(scale(remaining, MILLION, rate) + 1))
+            }
         }
     }
 

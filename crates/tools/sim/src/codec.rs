@@ -63,8 +63,11 @@ impl RegisterMapCodec {
         let old = rest.get_u64();
         let new = rest.get_u64();
         let padding = rest.get_u16();
-        // All bytes are equal if each equals the next. One slice comparison is much faster than a loop over bytes.
-        let padding_valid = rest.split_first().is_none_or(|(&first, others)| first == op as u8 && rest.starts_with(others));
+        // All bytes are equal if each equals the next. One slice comparison is much faster than a
+        // loop over bytes.
+        let padding_valid = rest
+            .split_first()
+            .is_none_or(|(&first, others)| first == op as u8 && rest.starts_with(others));
         if rest.len() != usize::from(padding) || !padding_valid {
             return Err(invalid("corrupt padding"));
         }
@@ -95,14 +98,22 @@ impl Codec for RegisterMapCodec {
     }
 
     fn kind(&self, request: &Command) -> EntryKind {
-        if matches!(request.change, Change::Members(_)) { EntryKind::Configuration } else { EntryKind::Command }
+        if matches!(request.change, Change::Members(_)) {
+            EntryKind::Configuration
+        } else {
+            EntryKind::Command
+        }
     }
 
     fn encode_request(&self, _id: RequestId, request: &Command) -> Bytes {
         RegisterMapCodec::write(request)
     }
 
-    fn decode_request(&self, _: EntryKind, data: &Bytes) -> Result<(RequestId, Command), Undecodable> {
+    fn decode_request(
+        &self,
+        _: EntryKind,
+        data: &Bytes,
+    ) -> Result<(RequestId, Command), Undecodable> {
         let command = RegisterMapCodec::read(data)?;
         Ok((RequestId(u128::from(command.op)), command))
     }
@@ -126,8 +137,13 @@ mod tests {
 
     #[test]
     fn command_round_trips() {
-        let command =
-            Command { op: 300, key: 7, change: Change::CompareAndSwap { old: 1, new: 2 }, padding: 5, position: Position::ZERO };
+        let command = Command {
+            op: 300,
+            key: 7,
+            change: Change::CompareAndSwap { old: 1, new: 2 },
+            padding: 5,
+            position: Position::ZERO,
+        };
         let bytes = RegisterMapCodec::write(&command);
         assert_eq!(RegisterMapCodec::read(&bytes), Ok(command));
         assert!(RegisterMapCodec::read(&bytes.slice(..bytes.len() - 1)).is_err());

@@ -1,4 +1,5 @@
-//! An in-memory disk that can lose unsynced writes, return errors, and lose power between any two operations.
+//! An in-memory disk that can lose unsynced writes, return errors, and lose power between any two
+//! operations.
 
 mod file;
 
@@ -92,7 +93,8 @@ impl NameChange {
         }
     }
 
-    /// Applies the change to the durable names. A lost change leaves the old name in place, and no file ever has two names.
+    /// Applies the change to the durable names. A lost change leaves the old name in place, and no
+    /// file ever has two names.
     fn apply(&self, names: &mut SmallMap<String, usize>) {
         match self {
             NameChange::Created { path, inode } => {
@@ -147,7 +149,11 @@ impl SimDisk {
         let copy = SimDisk::new(rng);
         let from = self.state();
         let mut to = copy.state();
-        for (path, &inode) in from.durable_names.iter().filter(|(path, _)| from.durable_dirs.contains(parent_dir(path))) {
+        for (path, &inode) in from
+            .durable_names
+            .iter()
+            .filter(|(path, _)| from.durable_dirs.contains(parent_dir(path)))
+        {
             let copied = to.files.len();
             to.files.push(from.files[inode].copy());
             to.names.insert(path.clone(), copied);
@@ -190,7 +196,8 @@ impl SimDisk {
     /// Whether an upcoming write or sync will fail.
     pub(crate) fn has_pending_write_fault(&self) -> bool {
         let state = self.state();
-        state.countdown.is_some() || matches!(state.disk_fault, Some(DiskFault::Sync | DiskFault::Write))
+        state.countdown.is_some()
+            || matches!(state.disk_fault, Some(DiskFault::Sync | DiskFault::Write))
     }
 
     /// Removes the injected faults.
@@ -200,7 +207,8 @@ impl SimDisk {
         state.disk_fault = None;
     }
 
-    /// Simulates a crash. With `power_loss`, unsynced writes may be lost; otherwise the page cache survives.
+    /// Simulates a crash. With `power_loss`, unsynced writes may be lost; otherwise the page cache
+    /// survives.
     pub(crate) fn crash(&self, power_loss: bool) -> CrashLosses {
         let mut state = self.state();
         let state = &mut *state;
@@ -231,7 +239,8 @@ impl SimDisk {
         self.corrupt_file(dir, File::corrupt)
     }
 
-    /// Corrupts log data that precedes newer synced data, which proves that the log did not end there.
+    /// Corrupts log data that precedes newer synced data, which proves that the log did not end
+    /// there.
     pub(crate) fn corrupt_before_last_sync(&self) -> bool {
         self.corrupt_file("log/", File::corrupt_before_last_sync)
     }
@@ -239,7 +248,12 @@ impl SimDisk {
     fn corrupt_file(&self, dir: &str, corrupt: impl Fn(&mut File, &mut Rng) -> bool) -> bool {
         let mut state = self.state();
         let state = &mut *state;
-        let logs: Vec<usize> = state.names.iter().filter(|(path, _)| path.starts_with(dir)).map(|(_, &inode)| inode).collect();
+        let logs: Vec<usize> = state
+            .names
+            .iter()
+            .filter(|(path, _)| path.starts_with(dir))
+            .map(|(_, &inode)| inode)
+            .collect();
         if logs.is_empty() {
             return false;
         }
@@ -271,7 +285,11 @@ impl SimDisk {
                 state.power_is_cut = true;
             }
         }
-        if state.power_is_cut { Err(io::Error::other("simulated power failure")) } else { Ok(state) }
+        if state.power_is_cut {
+            Err(io::Error::other("simulated power failure"))
+        } else {
+            Ok(state)
+        }
     }
 
     /// Number of directory syncs so far.
@@ -288,7 +306,9 @@ impl DiskState {
     /// Frees files that are closed and unlinked, and that no power failure can bring back.
     fn free_unreachable_files(&mut self) {
         let pending = self.unsynced.iter().map(|change| match change {
-            NameChange::Created { inode, .. } | NameChange::Renamed { inode, .. } | NameChange::Removed { inode, .. } => inode,
+            NameChange::Created { inode, .. }
+            | NameChange::Renamed { inode, .. }
+            | NameChange::Removed { inode, .. } => inode,
         });
         let named = self.names.values().chain(self.durable_names.values()).chain(pending);
         for (inode, file) in self.files.iter_mut().enumerate() {
@@ -342,7 +362,8 @@ impl DiskState {
             }
         }
         for dir in &self.dirs {
-            if loss == UnsyncedLoss::Nothing || loss == UnsyncedLoss::Tail && self.rng.one_in(1, 2) {
+            if loss == UnsyncedLoss::Nothing || loss == UnsyncedLoss::Tail && self.rng.one_in(1, 2)
+            {
                 self.durable_dirs.insert(dir.clone());
             }
         }
@@ -389,7 +410,11 @@ impl FileSystem for SimDisk {
         let mut state = self.begin()?;
         let inode = state.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
         state.names.insert(to.to_owned(), inode);
-        state.unsynced.push(NameChange::Renamed { from: from.to_owned(), to: to.to_owned(), inode });
+        state.unsynced.push(NameChange::Renamed {
+            from: from.to_owned(),
+            to: to.to_owned(),
+            inode,
+        });
         Ok(())
     }
 
@@ -459,7 +484,8 @@ impl DiskFile for SimFile {
         let mut state = match self.disk.begin() {
             Ok(state) => state,
             Err(power_is_cut) => {
-                // Torn write: only a prefix reaches the page cache, and only part of that reaches the disk.
+                // Torn write: only a prefix reaches the page cache, and only part of that reaches
+                // the disk.
                 let mut state = self.disk.state();
                 let written = state.rng.below(data.len() as u64 + 1) as usize;
                 state.files[self.inode].write_at(offset, &data[..whole_sectors(offset, written)]);
@@ -544,7 +570,10 @@ mod tests {
             file.read_at(0, &mut read).unwrap();
             // The written range, split at sector boundaries.
             let sectors = [&read[100..512], &read[512..1_024], &read[1_024..1_536]];
-            assert!(sectors.iter().all(|sector| sector.iter().all(|&byte| byte == sector[0])), "partial sector write");
+            assert!(
+                sectors.iter().all(|sector| sector.iter().all(|&byte| byte == sector[0])),
+                "partial sector write"
+            );
             torn += u32::from(sectors[0][0] == 2 && sectors[2][0] == 1);
         }
         assert!(torn > 10, "too few torn writes: {torn}");

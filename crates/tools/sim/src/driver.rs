@@ -12,7 +12,8 @@ use replica::{Effect, Event, RequestResult};
 use std::time::Duration;
 
 /// An event for a simulated replica.
-pub(crate) type ReplicaEvent<P> = Event<Machine<P>, <Machine<P> as StateMachine>::Request, <Machine<P> as StateMachine>::Query>;
+pub(crate) type ReplicaEvent<P> =
+    Event<Machine<P>, <Machine<P> as StateMachine>::Request, <Machine<P> as StateMachine>::Query>;
 pub(crate) type ReplicaEffect<P> = Effect<ResponseOf<P>, <Machine<P> as StateMachine>::Event>;
 
 /// Maximum number of back-to-back timeouts before a member is considered to be busy-looping.
@@ -22,7 +23,8 @@ impl<P: SystemUnderTest> World<P> {
     /// Feeds an input to a member's protocol.
     pub(crate) fn step(&mut self, member: usize, input: Input<Message<P>>) {
         if self.recording.is_some()
-            && let Input::Receive { from, message } | Input::SnapshotArrived { from, message } = &input
+            && let Input::Receive { from, message } | Input::SnapshotArrived { from, message } =
+                &input
         {
             recording::record_arrival(self, from.0, member as u64 + 1, message);
         }
@@ -50,7 +52,12 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     /// Passes an event to the replica of a running process.
-    pub(crate) fn step_replica(&mut self, member: usize, event: ReplicaEvent<P>, effects: &mut Vec<ReplicaEffect<P>>) {
+    pub(crate) fn step_replica(
+        &mut self,
+        member: usize,
+        event: ReplicaEvent<P>,
+        effects: &mut Vec<ReplicaEffect<P>>,
+    ) {
         let now = self.members[member].clock.read(self.time.now());
         let replica = &mut self.process(member).replica;
         let before = replica.resubmissions();
@@ -74,19 +81,31 @@ impl<P: SystemUnderTest> World<P> {
     fn execute_effect(&mut self, member: usize, effect: ReplicaEffect<P>) {
         match effect {
             Effect::Command(command) => self.process(member).queues.commands.push_back(command),
-            Effect::Respond { token, result: response } => self.on_replica_response(member, token.0, response),
-            Effect::Notify { position, events } => P::on_machine_events(self, member, position, &events),
+            Effect::Respond { token, result: response } => {
+                self.on_replica_response(member, token.0, response)
+            }
+            Effect::Notify { position, events } => {
+                P::on_machine_events(self, member, position, &events)
+            }
             Effect::SessionMessage(note) => P::on_session_note(self, member, note),
             Effect::Serving(serving) => P::on_serving(self, member, serving),
             Effect::Reconfigured(_) => {}
-            Effect::Stop(reason) => self.violate(Invariant::NoCrash, format!("member {} stopped: {reason}", member + 1)),
+            Effect::Stop(reason) => {
+                self.violate(Invariant::NoCrash, format!("member {} stopped: {reason}", member + 1))
+            }
         }
     }
 
-    fn on_replica_response(&mut self, member: usize, token: u64, response: RequestResult<ResponseOf<P>>) {
+    fn on_replica_response(
+        &mut self,
+        member: usize,
+        token: u64,
+        response: RequestResult<ResponseOf<P>>,
+    ) {
         let operator = self.operator_tokens.was_issued(token);
         self.trace.record(self.time.now(), token << 8 | 3, || {
-            let recipient = if operator { "the operator".to_owned() } else { format!("operation {token}") };
+            let recipient =
+                if operator { "the operator".to_owned() } else { format!("operation {token}") };
             let text = format!(
                 "m{} responds to {recipient}: {}",
                 member + 1,
@@ -100,8 +119,13 @@ impl<P: SystemUnderTest> World<P> {
         if token >= FIRST_CLIENT_TOKEN {
             return P::respond_to_client(self, member, token, response);
         }
-        let idle_client =
-            self.workload.on_response::<P>(member, self.time.now(), token, &response, &mut self.checker.borrow_mut());
+        let idle_client = self.workload.on_response::<P>(
+            member,
+            self.time.now(),
+            token,
+            &response,
+            &mut self.checker.borrow_mut(),
+        );
         if let Some(client) = idle_client {
             let think_time = client_calls::think_time(self);
             self.schedule_after(think_time, SimEvent::ClientActs { client });
@@ -120,8 +144,10 @@ impl<P: SystemUnderTest> World<P> {
         if protocol_due || process.replica.deadline() <= now {
             self.members[member].spins += 1;
             if self.members[member].spins > SPINS_MAX {
-                return self
-                    .violate(Invariant::NoCrash, format!("member {} is busy-looping: its deadline never advances", member + 1));
+                return self.violate(
+                    Invariant::NoCrash,
+                    format!("member {} is busy-looping: its deadline never advances", member + 1),
+                );
             }
             if protocol_due {
                 run_protocol(self, member, |batch| batch.timeout = true);
@@ -158,7 +184,8 @@ impl<P: SystemUnderTest> World<P> {
     }
 
     pub(crate) fn submit_log_job(&mut self, member: usize, job: LogJob<P>) {
-        let process = self.members[member].process.as_mut().expect("only a running process has log jobs");
+        let process =
+            self.members[member].process.as_mut().expect("only a running process has log jobs");
         process.log_jobs.push_back(job);
         if process.log_thread == LogThreadState::Idle {
             process.log_thread = LogThreadState::Waking;

@@ -10,7 +10,8 @@ const SLOT_BITS: u32 = 24;
 /// Events ordered by time, with ties broken by insertion order so that runs are deterministic.
 #[derive(Debug)]
 pub(crate) struct EventQueue<T> {
-    /// Time, sequence and slot in one number, so that the heap moves little data and compares without branches.
+    /// Time, sequence and slot in one number, so that the heap moves little data and compares
+    /// without branches.
     heap: BinaryHeap<Reverse<u128>>,
     slots: Vec<Option<T>>,
     free: Vec<usize>,
@@ -34,8 +35,14 @@ impl<T> EventQueue<T> {
                 self.slots.len() - 1
             }
         };
-        assert!(slot >> SLOT_BITS == 0 && self.sequence >> (64 - SLOT_BITS) == 0, "too many events");
-        self.heap.push(Reverse(u128::from(time.as_nanos()) << 64 | u128::from(self.sequence << SLOT_BITS | slot as u64)));
+        assert!(
+            slot >> SLOT_BITS == 0 && self.sequence >> (64 - SLOT_BITS) == 0,
+            "too many events"
+        );
+        self.heap.push(Reverse(
+            u128::from(time.as_nanos()) << 64
+                | u128::from(self.sequence << SLOT_BITS | slot as u64),
+        ));
         self.sequence += 1;
     }
 
@@ -70,7 +77,8 @@ mod tests {
             event_queue.push(Instant::from_nanos(time), name);
         }
         assert_eq!(event_queue.scheduled().copied().collect::<String>(), "abcd");
-        let order: Vec<&str> = std::iter::from_fn(|| event_queue.pop().map(|(_, name)| name)).collect();
+        let order: Vec<&str> =
+            std::iter::from_fn(|| event_queue.pop().map(|(_, name)| name)).collect();
         assert_eq!(order, ["a", "b", "c", "d"]);
     }
 }

@@ -87,27 +87,32 @@ faults! {
     ClockJump => "clock jump",
     /// A clock stops.
     ClockFreeze => "clock freeze",
-    /// The membership changes: by rolling restart with a new server list in ZooKeeper, and through the log in Raft.
+    /// The membership changes: by rolling restart with a new server list in ZooKeeper, and through
+    /// the log in Raft.
     ServerListChange => "membership change",
     /// An operator transfers leadership.
     Transfer => "transfer",
     /// The disks of a quorum are replaced at once, and a new cluster is created on them.
     ClusterRecreated => "re-bootstrap",
-    /// A second process starts elsewhere on a copy of a member's data directory, and connects to the peers with that member's id.
+    /// A second process starts elsewhere on a copy of a member's data directory, and connects to
+    /// the peers with that member's id.
     Copy => "copy",
     /// The queue between a member's protocol and its state machine stalls while both keep running.
     StalledThread => "stalled thread",
     /// Packets are lost. TCP retransmits them, and later messages wait.
     PacketLoss => "packet loss",
-    /// A host loses power without closing its connections, and answers no packet until it has rebooted.
+    /// A host loses power without closing its connections, and answers no packet until it has
+    /// rebooted.
     SilentHost => "silent host",
     /// A probe of the failure detector has a random outcome.
     FalseProbe => "false probe",
     /// A member suspects its leader without any evidence.
     FalseSuspicion => "false suspicion",
-    /// A firewall blocks a member's peer port or quorum port, or the connections that an etcd member opens. The others keep working.
+    /// A firewall blocks a member's peer port or quorum port, or the connections that an etcd
+    /// member opens. The others keep working.
     BlockedPort => "blocked port",
-    /// etcd: open streams silently lose all traffic, while other connections between the same members keep working.
+    /// etcd: open streams silently lose all traffic, while other connections between the same
+    /// members keep working.
     DeadStream => "dead stream",
 }
 

@@ -9,7 +9,8 @@ pub(crate) enum Feature {
     Auth,
     /// etcd: NOSPACE and CORRUPT alarms.
     Alarms,
-    /// etcd: members validate membership changes, and promote new voters automatically. Without this, changes are riskier.
+    /// etcd: members validate membership changes, and promote new voters automatically. Without
+    /// this, changes are riskier.
     MembershipChecks,
     /// ZooKeeper: restrictive ACLs.
     Acls,
@@ -43,11 +44,16 @@ impl Feature {
         (Feature::DiskSizes, SimTarget::ZooKeeper, 25),
     ];
 
-    /// Draws a run's features. The recovery scenario has none, because it measures the default settings.
+    /// Draws a run's features. The recovery scenario has none, because it measures the default
+    /// settings.
     pub(crate) fn select(options: &SimOptions) -> Vec<Feature> {
         let mut rng = Rng::new(options.seed ^ 0x6665_6174);
-        let candidates =
-            Feature::ALL.into_iter().filter(|&(_, target, _)| target == options.protocol && !options.measures_recovery());
-        candidates.filter(|&(.., percent)| rng.below(100) < percent).map(|(feature, ..)| feature).collect()
+        let candidates = Feature::ALL
+            .into_iter()
+            .filter(|&(_, target, _)| target == options.protocol && !options.measures_recovery());
+        candidates
+            .filter(|&(.., percent)| rng.below(100) < percent)
+            .map(|(feature, ..)| feature)
+            .collect()
     }
 }

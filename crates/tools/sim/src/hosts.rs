@@ -1,4 +1,5 @@
-//! The members' hosts: their kernels and proxies, how they answer the failure detector's probes, and how they fail.
+//! The members' hosts: their kernels and proxies, how they answer the failure detector's probes,
+//! and how they fail.
 
 use crate::fault::Fault;
 use crate::members::Members;
@@ -15,7 +16,8 @@ use consensus::{HostProbe, Input, ProbeOutcome, Rng};
 use std::time::Duration;
 
 /// The faults that are selected together with the [`HostPlan`].
-pub(crate) const HOST_FAULTS: [Fault; 4] = [Fault::PacketLoss, Fault::SilentHost, Fault::FalseProbe, Fault::FalseSuspicion];
+pub(crate) const HOST_FAULTS: [Fault; 4] =
+    [Fault::PacketLoss, Fault::SilentHost, Fault::FalseProbe, Fault::FalseSuspicion];
 
 /// The hosts of a run.
 #[derive(Clone, Copy, Debug)]
@@ -24,8 +26,9 @@ pub(crate) struct HostPlan {
     detectors: u64,
     /// Whether a proxy accepts connections for each member, even if the process has exited.
     pub(crate) has_proxies: bool,
-    /// Whether a partition stalls connections as in TCP: in both directions, and without losing data. Otherwise a one-way
-    /// partition lets messages pass in the other direction, and Raft loses the blocked ones.
+    /// Whether a partition stalls connections as in TCP: in both directions, and without losing
+    /// data. Otherwise a one-way partition lets messages pass in the other direction, and Raft
+    /// loses the blocked ones.
     pub(crate) stalls_connections: bool,
     pub(crate) rto: RtoLimits,
 }
@@ -38,7 +41,11 @@ impl HostPlan {
             _ => u64::MAX,
         };
         HostPlan {
-            detectors: if options.is_enabled(SwitchableMechanism::FailureDetector) { detectors } else { 0 },
+            detectors: if options.is_enabled(SwitchableMechanism::FailureDetector) {
+                detectors
+            } else {
+                0
+            },
             has_proxies: rng.one_in(1, 5),
             stalls_connections: rng.one_in(1, 2) || options.measures_recovery(),
             rto: if rng.one_in(1, 2) { RtoLimits::TUNED } else { RtoLimits::UNTUNED },
@@ -54,18 +61,26 @@ impl HostPlan {
     }
 
     pub(crate) fn describe(&self, members: usize) -> String {
-        let detectors: Vec<usize> = (1..=members).filter(|number| self.has_detector(number - 1)).collect();
+        let detectors: Vec<usize> =
+            (1..=members).filter(|number| self.has_detector(number - 1)).collect();
         let HostPlan { has_proxies, stalls_connections, rto, .. } = self;
         format!(
-            "failure detector on {detectors:?}, proxies {has_proxies}, stalling connections {stalls_connections}, minimum RTO {:?}",
+            "failure detector on {detectors:?}, proxies {has_proxies}, stalling connections \
+             {stalls_connections}, minimum RTO {:?}",
             rto.min
         )
     }
 }
 
 /// Executes a probe as the servers do: an accepted connection is reported even after the timeout.
-pub(crate) fn probe_host<P: SystemUnderTest>(world: &mut World<P>, member: usize, probe: HostProbe) {
-    let lies = world.faults.is_active() && world.plan.is_enabled(Fault::FalseProbe) && world.rng.one_in(9, 10);
+pub(crate) fn probe_host<P: SystemUnderTest>(
+    world: &mut World<P>,
+    member: usize,
+    probe: HostProbe,
+) {
+    let lies = world.faults.is_active()
+        && world.plan.is_enabled(Fault::FalseProbe)
+        && world.rng.one_in(9, 10);
     let answer = if lies {
         false_answer(&mut world.trace, &mut world.rng, probe)
     } else {
@@ -77,13 +92,20 @@ pub(crate) fn probe_host<P: SystemUnderTest>(world: &mut World<P>, member: usize
     if times_out {
         world.schedule_after(probe.timeout, event(ProbeOutcome::Unanswered));
     }
-    if let Some((delay, outcome)) = answer.filter(|&(_, outcome)| !times_out || outcome != ProbeOutcome::Refused) {
+    if let Some((delay, outcome)) =
+        answer.filter(|&(_, outcome)| !times_out || outcome != ProbeOutcome::Refused)
+    {
         world.schedule_after(delay, event(outcome));
     }
 }
 
-/// An answer that is unrelated to the host's state. Most are failures, so that a whole series can fail.
-fn false_answer(trace: &mut Trace, rng: &mut Rng, probe: HostProbe) -> Option<(Duration, ProbeOutcome)> {
+/// An answer that is unrelated to the host's state. Most are failures, so that a whole series can
+/// fail.
+fn false_answer(
+    trace: &mut Trace,
+    rng: &mut Rng,
+    probe: HostProbe,
+) -> Option<(Duration, ProbeOutcome)> {
     trace.faults.count(Fault::FalseProbe);
     let delay = rng.between(Duration::ZERO, probe.timeout / 2);
     match rng.below(8) {
@@ -104,7 +126,9 @@ pub(crate) fn on_host_probed<P: SystemUnderTest>(
         world.trace.record(world.time.now(), (member as u64) << 8 | 40, || {
             format!("m{} probed m{}: {outcome:?}", member + 1, probe.peer)
         });
-        run_protocol(world, member, |batch| batch.peers.push(PeerEvent::HostProbed(probe, outcome)));
+        run_protocol(world, member, |batch| {
+            batch.peers.push(PeerEvent::HostProbed(probe, outcome))
+        });
         world.exchange(member, false);
     }
 }
@@ -120,7 +144,10 @@ pub(crate) fn silence_host<P: SystemUnderTest>(world: &mut World<P>, member: usi
 
 /// Makes a member suspect its leader without any evidence.
 pub(crate) fn suspect_falsely<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
-    if world.plan.hosts.has_detector(member) && world.members[member].process.is_some() && !world.members[member].paused {
+    if world.plan.hosts.has_detector(member)
+        && world.members[member].process.is_some()
+        && !world.members[member].paused
+    {
         world.fault(Fault::FalseSuspicion, || format!("m{}", member + 1));
         world.process(member).protocol.consensus_mut().suspect_after_next_step();
         world.step(member, Input::Timeout);
@@ -141,7 +168,11 @@ impl Network {
             let round_trip = round_trip + self.extra_delay(member, peer);
             (
                 round_trip,
-                if members.refuses_connections(plan, peer) { ProbeOutcome::Refused } else { ProbeOutcome::Accepted(round_trip) },
+                if members.refuses_connections(plan, peer) {
+                    ProbeOutcome::Refused
+                } else {
+                    ProbeOutcome::Accepted(round_trip)
+                },
             )
         })
     }

@@ -1,7 +1,7 @@
 //! Deterministic cluster simulation with fault injection.
 //!
-//! Members run the production code: [`replica`], [`raft`] or [`zab`], and [`storage`]. Sockets, threads, files and clocks are
-//! replaced by an event queue ordered by simulated time:
+//! Members run the production code: [`replica`], [`raft`] or [`zab`], and [`storage`]. Sockets,
+//! threads, files and clocks are replaced by an event queue ordered by simulated time:
 //!
 //! ```text
 //!              plan ◀── seed ──▶ chaos, workload
@@ -16,17 +16,20 @@
 //!                 CheckedCore ──▶ checker ──▶ invariants, after every step
 //! ```
 //!
-//! A run has three phases. The *chaos* phase injects the faults selected by the seed. The *calm* phase heals a subset of the
-//! members, the *core*, which must become available again. Finally, the client history is checked for linearizability. The same
-//! seed always produces the same run: [`Outcome::hash`] covers every event.
+//! A run has three phases. The *chaos* phase injects the faults selected by the seed. The *calm*
+//! phase heals a subset of the members, the *core*, which must become available again. Finally, the
+//! client history is checked for linearizability. The same seed always produces the same run:
+//! [`Outcome::hash`] covers every event.
 //!
-//! Each seed also runs the *recovery* scenario on a separate cluster, which bounds the outage after single faults.
+//! Each seed also runs the *recovery* scenario on a separate cluster, which bounds the outage after
+//! single faults.
 //!
-//! The `World` consists of parts, such as the `Timeline`, the `Members` and the `FaultInjector`. A function borrows only the parts
-//! that it uses. It takes the whole world if it runs a member's code, calls the `SystemUnderTest` or coordinates many parts.
+//! The `World` consists of parts, such as the `Timeline`, the `Members` and the `FaultInjector`. A
+//! function borrows only the parts that it uses. It takes the whole world if it runs a member's
+//! code, calls the `SystemUnderTest` or coordinates many parts.
 //!
-//! The `SystemUnderTest` trait covers everything protocol-specific: settings, links and storage. It is implemented in `on_raft`
-//! and `on_zab`. The [`checker`] crate has the protocols' invariants.
+//! The `SystemUnderTest` trait covers everything protocol-specific: settings, links and storage. It
+//! is implemented in `on_raft` and `on_zab`. The [`checker`] crate has the protocols' invariants.
 //!
 //! See docs/VERIFICATION.md for the invariants and the faults.
 

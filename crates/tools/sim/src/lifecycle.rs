@@ -18,7 +18,9 @@ use storage::LogSchedule;
 impl<P: SystemUnderTest> World<P> {
     /// Starts a member's process and recovers its state from disk.
     pub(crate) fn start(&mut self, member: usize) {
-        if self.members[member].process.is_some() || self.members[member].restart_policy == member::RestartPolicy::StayDown {
+        if self.members[member].process.is_some()
+            || self.members[member].restart_policy == member::RestartPolicy::StayDown
+        {
             return;
         }
         if std::mem::take(&mut self.members[member].interrupt_recovery) {
@@ -33,20 +35,41 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn start_failed(&mut self, member: usize, error: &dyn std::fmt::Display) {
         let cause = self.members[member].disk.cause();
         match cause {
-            Some(FailureCause::PowerCut) => self.fault(Fault::CrashInRecovery, || format!("m{}: {error}", member + 1)),
-            Some(FailureCause::Sync) => self.fault(Fault::FailedSync, || format!("m{} in recovery: {error}", member + 1)),
-            Some(FailureCause::Write) => self.fault(Fault::FailedWrite, || format!("m{} in recovery: {error}", member + 1)),
-            Some(FailureCause::Read) => self.fault(Fault::FailedRead, || format!("m{} in recovery: {error}", member + 1)),
-            None => return self.violate(Invariant::NoCrash, format!("member {} cannot start: {error}", member + 1)),
+            Some(FailureCause::PowerCut) => {
+                self.fault(Fault::CrashInRecovery, || format!("m{}: {error}", member + 1))
+            }
+            Some(FailureCause::Sync) => {
+                self.fault(Fault::FailedSync, || format!("m{} in recovery: {error}", member + 1))
+            }
+            Some(FailureCause::Write) => {
+                self.fault(Fault::FailedWrite, || format!("m{} in recovery: {error}", member + 1))
+            }
+            Some(FailureCause::Read) => {
+                self.fault(Fault::FailedRead, || format!("m{} in recovery: {error}", member + 1))
+            }
+            None => {
+                return self.violate(
+                    Invariant::NoCrash,
+                    format!("member {} cannot start: {error}", member + 1),
+                );
+            }
         }
         self.crash(member, !matches!(cause, Some(FailureCause::Read | FailureCause::Write)));
     }
 
-    fn start_process(&mut self, member: usize, mut store: P::Store, mut recovered: RecoveredState, mut machine: Machine<P>) {
+    fn start_process(
+        &mut self,
+        member: usize,
+        mut store: P::Store,
+        mut recovered: RecoveredState,
+        mut machine: Machine<P>,
+    ) {
         recovered.applied = machine.applied();
         self.checker.borrow_mut().on_started(member, &recovered);
-        let configuration =
-            machine.configuration().or_else(|| recovered.configuration.clone()).unwrap_or_else(|| self.plan.configuration());
+        let configuration = machine
+            .configuration()
+            .or_else(|| recovered.configuration.clone())
+            .unwrap_or_else(|| self.plan.configuration());
         machine.set_members(&configuration);
         let now = self.members[member].clock.read(self.time.now());
         let core = P::new_core(self, member, &recovered, &mut store, &configuration, now);
@@ -57,7 +80,14 @@ impl<P: SystemUnderTest> World<P> {
             ..self.plan.replica.clone()
         };
         let protocol = ProtocolRunner::new(id(member), checked, options);
-        let replica = Replica::new(id(member), protocol.state(), machine, P::codec(), configuration, self.plan.replica.clone());
+        let replica = Replica::new(
+            id(member),
+            protocol.state(),
+            machine,
+            P::codec(),
+            configuration,
+            self.plan.replica.clone(),
+        );
         self.members[member].process = Some(Process {
             protocol: ProtocolLoop::new(protocol, now),
             has_backpressure: false,
@@ -79,7 +109,11 @@ impl<P: SystemUnderTest> World<P> {
         node.spins = 0;
         let incarnation = node.incarnation;
         self.trace.record(self.time.now(), (member as u64) << 8 | 9, || {
-            format!("m{} starts incarnation {incarnation} {}", member + 1, P::describe_start(&recovered))
+            format!(
+                "m{} starts incarnation {incarnation} {}",
+                member + 1,
+                P::describe_start(&recovered)
+            )
         });
         P::begin_links(self, member);
         self.schedule_wake(member);
@@ -119,9 +153,11 @@ impl<P: SystemUnderTest> World<P> {
         }
         let node = &mut self.members[member];
         node.paused = false;
-        // Some queued events affect other members: a sender must learn that its snapshot was not delivered.
+        // Some queued events affect other members: a sender must learn that its snapshot was not
+        // delivered.
         let outlives = |event: &SimEvent<P>| matches!(event, SimEvent::Link(link_event) if link_event.outlives_process());
-        let waiting = unread.into_iter().flatten().chain(std::mem::take(&mut node.backlog)).filter(outlives);
+        let waiting =
+            unread.into_iter().flatten().chain(std::mem::take(&mut node.backlog)).filter(outlives);
         for link_event in waiting.collect::<Vec<_>>() {
             self.schedule_after(Duration::from_millis(1), link_event);
         }
@@ -144,7 +180,8 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// Clears the `corrupt` flag once the member stops abstaining, which means that a leader has repaired it.
+    /// Clears the `corrupt` flag once the member stops abstaining, which means that a leader has
+    /// repaired it.
     pub(crate) fn update_corrupt(&mut self, member: usize) {
         let node = &mut self.members[member];
         if let Some(process) = &node.process {
@@ -155,12 +192,17 @@ impl<P: SystemUnderTest> World<P> {
     fn downtime(&mut self, member: usize) -> Duration {
         let quick = self.members[member].crash_loop > 0 || !self.faults.is_active();
         let millis_max = if quick { 100 } else { [50, 2_000, 15_000][self.rng.below(3) as usize] };
-        self.rng.between(Duration::from_millis(5), Duration::from_millis(millis_max).min(self.plan.fault_duration_max))
+        self.rng.between(
+            Duration::from_millis(5),
+            Duration::from_millis(millis_max).min(self.plan.fault_duration_max),
+        )
     }
 
     pub(crate) fn on_crash(&mut self, member: usize, incarnation: u64, power_loss: bool) {
         if self.is_running(member, incarnation) {
-            self.fault(if power_loss { Fault::PowerFailure } else { Fault::Kill }, || format!("m{}", member + 1));
+            self.fault(if power_loss { Fault::PowerFailure } else { Fault::Kill }, || {
+                format!("m{}", member + 1)
+            });
             self.crash(member, power_loss);
         }
     }
@@ -179,7 +221,9 @@ impl<P: SystemUnderTest> World<P> {
         if !std::mem::take(&mut self.members[member].paused) {
             return;
         }
-        self.trace.record(self.time.now(), (member as u64) << 8 | 11, || format!("m{} resumes", member + 1));
+        self.trace.record(self.time.now(), (member as u64) << 8 | 11, || {
+            format!("m{} resumes", member + 1)
+        });
         // Timers that have fired meanwhile are handled with the first event.
         while let Some(event) = self.members[member].backlog.pop_front() {
             self.handle(event);

@@ -1,8 +1,10 @@
-//! Checks linearizability: each operation must take effect atomically between its invocation and its response.
+//! Checks linearizability: each operation must take effect atomically between its invocation and
+//! its response.
 //!
-//! The general problem takes exponential time. Here it is cheap, because each response carries its log ordinal and the committed
-//! log orders all writes. The operations are replayed in that order against a model, and a single sweep then checks that the
-//! order is consistent with real time. The checker's log supplies the outcome of writes that got no response.
+//! The general problem takes exponential time. Here it is cheap, because each response carries its
+//! log ordinal and the committed log orders all writes. The operations are replayed in that order
+//! against a model, and a single sweep then checks that the order is consistent with real time. The
+//! checker's log supplies the outcome of writes that got no response.
 
 use crate::registers::{self, Change};
 use checker::real_time_violations;
@@ -28,8 +30,11 @@ pub(crate) struct ClientOperationRecord {
 
 /// Returns the first violation as an error.
 pub(crate) fn check(mut operations: Vec<ClientOperationRecord>) -> Result<(), String> {
-    // Reads sort after the write with the same ordinal. This sort is fast on the nearly sorted input.
-    operations.sort_by_key(|operation| (operation.ordinal, operation.change.is_none(), operation.invoked_at, operation.op));
+    // Reads sort after the write with the same ordinal. This sort is fast on the nearly sorted
+    // input.
+    operations.sort_by_key(|operation| {
+        (operation.ordinal, operation.change.is_none(), operation.invoked_at, operation.op)
+    });
     replay(&operations)?;
     sweep(&operations)
 }
@@ -44,7 +49,10 @@ fn replay(operations: &[ClientOperationRecord]) -> Result<(), String> {
             let op = operation.op;
             let key = operation.key;
             let ordinal = operation.ordinal;
-            return Err(format!("operation {op} observed value {observed} in register {key} at {ordinal}; expected {register}"));
+            return Err(format!(
+                "operation {op} observed value {observed} in register {key} at {ordinal}; expected \
+                 {register}"
+            ));
         }
         if let Some(change) = operation.change {
             *register = registers::change(*register, change);
@@ -57,7 +65,8 @@ fn replay(operations: &[ClientOperationRecord]) -> Result<(), String> {
             let key = operation.key;
             let ordinal = operation.ordinal;
             return Err(format!(
-                "operation {op} observed version {observed_version} of register {key} at {ordinal}; expected {version}"
+                "operation {op} observed version {observed_version} of register {key} at \
+                 {ordinal}; expected {version}"
             ));
         }
     }
@@ -67,13 +76,21 @@ fn replay(operations: &[ClientOperationRecord]) -> Result<(), String> {
 /// Checks real-time order: an operation invoked after another completed must take effect after it.
 fn sweep(operations: &[ClientOperationRecord]) -> Result<(), String> {
     // Reads at the same ordinal may take effect in any order.
-    let effect = |operation: &ClientOperationRecord| (operation.ordinal, operation.change.is_none());
+    let effect =
+        |operation: &ClientOperationRecord| (operation.ordinal, operation.change.is_none());
     let groups = operations.chunk_by(|one, other| effect(one) == effect(other));
-    let violations = real_time_violations(groups, |operation| (operation.invoked_at, operation.completed_at));
+    let violations =
+        real_time_violations(groups, |operation| (operation.invoked_at, operation.completed_at));
     let Some((operation, later)) = violations.first() else { return Ok(()) };
     Err(format!(
-        "operation {} took effect at {}, before operation {} at {}, but was invoked at {}, after the latter completed at {}",
-        operation.op, operation.ordinal, later.op, later.ordinal, operation.invoked_at, later.completed_at
+        "operation {} took effect at {}, before operation {} at {}, but was invoked at {}, after \
+         the latter completed at {}",
+        operation.op,
+        operation.ordinal,
+        later.op,
+        later.ordinal,
+        operation.invoked_at,
+        later.completed_at
     ))
 }
 
@@ -103,7 +120,10 @@ mod tests {
 
     #[test]
     fn accepts_read_after_write() {
-        assert_eq!(check(vec![operation(1, Some(7), 0, 10, 0, 1), operation(2, None, 11, 12, 7, 1)]), Ok(()));
+        assert_eq!(
+            check(vec![operation(1, Some(7), 0, 10, 0, 1), operation(2, None, 11, 12, 7, 1)]),
+            Ok(())
+        );
     }
 
     #[test]
@@ -118,13 +138,25 @@ mod tests {
 
     #[test]
     fn detects_incorrect_response() {
-        let result = check(vec![operation(1, Some(7), 0, 10, 0, 1), operation(2, None, 11, 12, 9, 1)]);
+        let result =
+            check(vec![operation(1, Some(7), 0, 10, 0, 1), operation(2, None, 11, 12, 9, 1)]);
         assert!(result.unwrap_err().contains("observed value 9"));
     }
 
     #[test]
     fn indeterminate_write_may_take_effect_late() {
-        let lost = ClientOperationRecord { completed_at: Instant::NEVER, observed: None, ..operation(1, Some(7), 0, 0, 0, 2) };
-        assert_eq!(check(vec![lost, operation(2, Some(5), 50, 60, 0, 1), operation(3, None, 70, 80, 7, 2)]), Ok(()));
+        let lost = ClientOperationRecord {
+            completed_at: Instant::NEVER,
+            observed: None,
+            ..operation(1, Some(7), 0, 0, 0, 2)
+        };
+        assert_eq!(
+            check(vec![
+                lost,
+                operation(2, Some(5), 50, 60, 0, 1),
+                operation(3, None, 70, 80, 7, 2)
+            ]),
+            Ok(())
+        );
     }
 }

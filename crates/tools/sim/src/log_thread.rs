@@ -15,16 +15,25 @@ use std::time::Duration;
 use storage::LogStep;
 
 /// Handles the completion of a disk operation.
-pub(crate) fn on_disk<P: SystemUnderTest>(world: &mut World<P>, member: usize, incarnation: u64, event: DiskEvent) {
+pub(crate) fn on_disk<P: SystemUnderTest>(
+    world: &mut World<P>,
+    member: usize,
+    incarnation: u64,
+    event: DiskEvent,
+) {
     if !world.is_running(member, incarnation) {
         return;
     }
     match event {
         DiskEvent::Wake => take_jobs(world, member),
         DiskEvent::Synced => finish_log_job(world, member),
-        DiskEvent::Fetched(reader, entries) => world.step(member, Input::Fetched { reader, entries }),
+        DiskEvent::Fetched(reader, entries) => {
+            world.step(member, Input::Fetched { reader, entries })
+        }
         DiskEvent::ChunkWritten(position) => {
-            if let Some((snapshot, chunks)) = world.process(member).saving.take_if(|(saved, _)| saved.position == position) {
+            if let Some((snapshot, chunks)) =
+                world.process(member).saving.take_if(|(saved, _)| saved.position == position)
+            {
                 write_snapshot_chunk(world, member, snapshot, chunks);
             }
         }
@@ -45,7 +54,8 @@ fn take_jobs<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
     let written = loop {
         let result = match log_schedule.next(|| log_jobs.pop_front(), into_writes) {
             LogStep::Write(batch) => {
-                *log_thread = LogThreadState::Syncing(batch.last().map_or(Ticket(0), |last| last.ticket));
+                *log_thread =
+                    LogThreadState::Syncing(batch.last().map_or(Ticket(0), |last| last.ticket));
                 blocking_syncs = disk.dir_syncs() - syncs_before;
                 break store.write(&batch);
             }
@@ -80,7 +90,10 @@ fn take_jobs<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
         LogThreadState::Syncing(_) | LogThreadState::Installing => Some(DiskEvent::Synced),
     };
     if blocking_syncs > 1 && !P::SESSIONS {
-        let detail = format!("member {} ran {blocking_syncs} directory syncs while writes were pending", member + 1);
+        let detail = format!(
+            "member {} ran {blocking_syncs} directory syncs while writes were pending",
+            member + 1
+        );
         return world.violate(Invariant::Liveness, detail);
     }
     if let Err(error) = written {
@@ -97,7 +110,9 @@ fn finish_log_job<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
     match world.process(member).log_thread {
         LogThreadState::Syncing(ticket) => finish_sync(world, member, ticket),
         LogThreadState::Installing => finish_install(world, member),
-        LogThreadState::Idle | LogThreadState::Waking => unreachable!("log thread has no active job"),
+        LogThreadState::Idle | LogThreadState::Waking => {
+            unreachable!("log thread has no active job")
+        }
     }
     if world.is_running(member, incarnation) {
         take_jobs(world, member);
@@ -116,7 +131,11 @@ fn finish_sync<P: SystemUnderTest>(world: &mut World<P>, member: usize, ticket: 
 }
 
 /// Queues the installation of the received snapshot behind all earlier writes.
-pub(crate) fn install<P: SystemUnderTest>(world: &mut World<P>, member: usize, entries: Vec<Entry>) {
+pub(crate) fn install<P: SystemUnderTest>(
+    world: &mut World<P>,
+    member: usize,
+    entries: Vec<Entry>,
+) {
     match world.process(member).received_snapshot.take() {
         Some(arrived) => world.submit_log_job(member, LogJob::Install(arrived, entries)),
         None => world.violate(
@@ -127,7 +146,8 @@ pub(crate) fn install<P: SystemUnderTest>(world: &mut World<P>, member: usize, e
 }
 
 fn finish_install<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
-    // The checker tracks one state machine per member, so drain the old one before creating the new one.
+    // The checker tracks one state machine per member, so drain the old one before creating the new
+    // one.
     world.drain_reports(member);
     if world.members[member].process.is_none() {
         return;
@@ -143,7 +163,11 @@ fn finish_install<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
 }
 
 /// Restores a state machine from the chunks of a snapshot. `None` if they are invalid.
-pub(crate) fn restore<P: SystemUnderTest>(world: &mut World<P>, member: usize, chunks: Vec<Bytes>) -> Option<Machine<P>>
+pub(crate) fn restore<P: SystemUnderTest>(
+    world: &mut World<P>,
+    member: usize,
+    chunks: Vec<Bytes>,
+) -> Option<Machine<P>>
 where
     Machine<P>: Restore,
 {
@@ -159,7 +183,8 @@ where
     }
 }
 
-/// Writes the next chunk while the state machine keeps running. Syncs the snapshot after the last chunk.
+/// Writes the next chunk while the state machine keeps running. Syncs the snapshot after the last
+/// chunk.
 pub(crate) fn write_snapshot_chunk<P: SystemUnderTest>(
     world: &mut World<P>,
     member: usize,
@@ -197,7 +222,11 @@ fn publish<P: SystemUnderTest>(world: &mut World<P>, member: usize, snapshot: Sn
 }
 
 /// Reports a failed disk operation and stops the process.
-pub(crate) fn disk_failed<P: SystemUnderTest>(world: &mut World<P>, member: usize, error: &dyn std::fmt::Display) {
+pub(crate) fn disk_failed<P: SystemUnderTest>(
+    world: &mut World<P>,
+    member: usize,
+    error: &dyn std::fmt::Display,
+) {
     let cause = world.members[member].disk.cause();
     let line = || format!("m{}: {error}", member + 1);
     match cause {
@@ -208,12 +237,15 @@ pub(crate) fn disk_failed<P: SystemUnderTest>(world: &mut World<P>, member: usiz
         // The member reports the corrupt file and stays down until it is repaired.
         None if P::restarts_for_repair(world, member) => {}
         None => {
-            return world
-                .violate(Invariant::NoCrash, format!("member {} stopped without an injected fault: {error}", member + 1));
+            return world.violate(
+                Invariant::NoCrash,
+                format!("member {} stopped without an injected fault: {error}", member + 1),
+            );
         }
     }
     // The page cache cannot be trusted after a failed sync, so keep only durable data.
-    let power_loss = !matches!(cause, Some(crate::disk::FailureCause::Read | crate::disk::FailureCause::Write));
+    let power_loss =
+        !matches!(cause, Some(crate::disk::FailureCause::Read | crate::disk::FailureCause::Write));
     world.crash(member, power_loss);
 }
 
@@ -225,6 +257,7 @@ fn into_writes<P: SystemUnderTest>(job: LogJob<P>) -> Result<Vec<Persist>, LogJo
 impl<P: SystemUnderTest> Members<P> {
     pub(crate) fn sync_latency(&mut self, member: usize) -> Duration {
         let member = &mut self[member];
-        member.rng.between(member.sync_latency.0, member.sync_latency.1) + std::mem::take(&mut member.next_sync_delay)
+        member.rng.between(member.sync_latency.0, member.sync_latency.1)
+            + std::mem::take(&mut member.next_sync_delay)
     }
 }

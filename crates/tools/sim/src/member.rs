@@ -43,7 +43,8 @@ pub(crate) struct Member<P: SystemUnderTest> {
     pub(crate) rng: Rng,
     /// The log is corrupt, and no leader has repaired it yet.
     pub(crate) corrupt: bool,
-    /// The data file is corrupt, and has not been replaced yet. The member may detect this at any time.
+    /// The data file is corrupt, and has not been replaced yet. The member may detect this at any
+    /// time.
     pub(crate) silently_corrupt: bool,
     pub(crate) wiped: bool,
     /// The disk was put back to a copy. Once the member notices, it counts as `corrupt` instead.
@@ -59,12 +60,20 @@ pub(crate) struct Member<P: SystemUnderTest> {
 impl<P: SystemUnderTest> Member<P> {
     /// Whether the member has all its synced data and may vote.
     pub(crate) fn is_healthy(&self) -> bool {
-        !self.wiped && !self.reverted && !self.corrupt && !self.silently_corrupt && self.restart_policy == RestartPolicy::Restart
+        !self.wiped
+            && !self.reverted
+            && !self.corrupt
+            && !self.silently_corrupt
+            && self.restart_policy == RestartPolicy::Restart
     }
 
     /// Takes the oldest event that backpressure has delayed, if the process reads it now.
     pub(crate) fn next_unread(&mut self) -> Option<SimEvent<P>> {
-        self.process.as_mut().filter(|process| !process.has_backpressure && !self.paused)?.unread.pop_front()
+        self.process
+            .as_mut()
+            .filter(|process| !process.has_backpressure && !self.paused)?
+            .unread
+            .pop_front()
     }
 }
 

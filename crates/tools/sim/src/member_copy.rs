@@ -1,7 +1,9 @@
-//! Copies of members, such as an operator might start to test a backup while the original cluster is running.
+//! Copies of members, such as an operator might start to test a backup while the original cluster
+//! is running.
 //!
-//! A copy runs elsewhere on a copy of a member's data directory, and connects to the peers with the original's id. Whether they
-//! accept it depends on the protocol ([`SystemUnderTest::accepts_copy`]). The checker does not observe copies, but detects the
+//! A copy runs elsewhere on a copy of a member's data directory, and connects to the peers with the
+//! original's id. Whether they accept it depends on the protocol
+//! ([`SystemUnderTest::accepts_copy`]). The checker does not observe copies, but detects the
 //! violations that they cause in members.
 //!
 //! Copies use a separate RNG, so a run is unaffected by them unless a member accepts one.
@@ -19,7 +21,8 @@ use std::time::Duration;
 /// Latency between a copy and a member. Constant, to preserve message order.
 const DELAY: Duration = Duration::from_millis(1);
 /// Minimum and maximum interval between a copy's connection attempts.
-const CONNECT_INTERVAL: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(300));
+const CONNECT_INTERVAL: (Duration, Duration) =
+    (Duration::from_millis(50), Duration::from_millis(300));
 /// First incarnation number for copies, beyond any that a member reaches.
 const FIRST_INCARNATION: u64 = 1 << 32;
 
@@ -31,7 +34,8 @@ pub(crate) struct MemberCopyInjector<P: SystemUnderTest> {
     incarnation: u64,
 }
 
-/// A copy of a member. It has a protocol core and a log, but no state machine. Its disk never fails and takes no time.
+/// A copy of a member. It has a protocol core and a log, but no state machine. Its disk never fails
+/// and takes no time.
 struct MemberCopy<P: SystemUnderTest> {
     original: usize,
     core: P::Core,
@@ -81,14 +85,22 @@ impl<P: SystemUnderTest> CopyEvent<P> {
             | CopyEvent::Deliver { to: member, .. }
             | CopyEvent::LinkClosed { member }
             | CopyEvent::LinkLost { member, .. } => Some(*member),
-            CopyEvent::Start | CopyEvent::Stop | CopyEvent::Timeout | CopyEvent::ConnectToAll | CopyEvent::Receive(_) => None,
+            CopyEvent::Start
+            | CopyEvent::Stop
+            | CopyEvent::Timeout
+            | CopyEvent::ConnectToAll
+            | CopyEvent::Receive(_) => None,
         }
     }
 }
 
 impl<P: SystemUnderTest> MemberCopyInjector<P> {
     pub(crate) fn new(seed: u64) -> MemberCopyInjector<P> {
-        MemberCopyInjector { rng: Rng::new(seed ^ 0x00c0_91e5), running: None, incarnation: FIRST_INCARNATION }
+        MemberCopyInjector {
+            rng: Rng::new(seed ^ 0x00c0_91e5),
+            running: None,
+            incarnation: FIRST_INCARNATION,
+        }
     }
 
     /// Randomly decides whether this run has copies.
@@ -108,16 +120,24 @@ impl<P: SystemUnderTest> MemberCopyInjector<P> {
 
     pub(crate) fn stop(&mut self, trace: &mut Trace, time: &mut Timeline<P>) {
         let Some(copy) = self.running.take() else { return };
-        trace.record(time.now(), 24, || TraceLine::Fault(format!("the copy of m{} is stopped", copy.original + 1)));
+        trace.record(time.now(), 24, || {
+            TraceLine::Fault(format!("the copy of m{} is stopped", copy.original + 1))
+        });
         for (member, incarnation) in copy.accepted_by.iter().enumerate() {
             if let &Some(incarnation) = incarnation {
-                self.schedule(time, Duration::ZERO, CopyEvent::LinkLost { member, original: copy.original, incarnation });
+                self.schedule(
+                    time,
+                    Duration::ZERO,
+                    CopyEvent::LinkLost { member, original: copy.original, incarnation },
+                );
             }
         }
     }
 
     fn wake(&mut self, time: &mut Timeline<P>) {
-        let Some(copy) = self.running.as_mut().filter(|copy| copy.wake_at <= time.now()) else { return };
+        let Some(copy) = self.running.as_mut().filter(|copy| copy.wake_at <= time.now()) else {
+            return;
+        };
         copy.wake_at = Instant::NEVER;
         self.step(time, Input::Timeout);
     }
@@ -129,25 +149,40 @@ impl<P: SystemUnderTest> MemberCopyInjector<P> {
         let mut outputs = Vec::new();
         while let Some(input) = inputs.pop_front() {
             copy.core.step(time.now(), input, &mut outputs);
-            inputs.extend(outputs.drain(..).filter_map(|output| self.execute(time, &mut copy.store, output)));
+            inputs.extend(
+                outputs.drain(..).filter_map(|output| self.execute(time, &mut copy.store, output)),
+            );
         }
         let due = copy.core.deadline();
         if due < copy.wake_at {
             copy.wake_at = due.max(time.now() + DELAY);
-            time.schedule_at(copy.wake_at, SimEvent::Copy { incarnation: self.incarnation, event: CopyEvent::Timeout });
+            time.schedule_at(
+                copy.wake_at,
+                SimEvent::Copy { incarnation: self.incarnation, event: CopyEvent::Timeout },
+            );
         }
         self.running = Some(copy);
     }
 
     /// Executes an output. Returns the resulting input, if it is available immediately.
-    fn execute(&self, time: &mut Timeline<P>, store: &mut P::Store, output: CoreOutput<P>) -> Option<Input<Message<P>>> {
+    fn execute(
+        &self,
+        time: &mut Timeline<P>,
+        store: &mut P::Store,
+        output: CoreOutput<P>,
+    ) -> Option<Input<Message<P>>> {
         match output {
             Output::Persist(persist) => {
                 let ticket = persist.ticket;
-                store.write(&[persist]).and_then(|()| store.sync()).expect("the disk of a copy never fails");
+                store
+                    .write(&[persist])
+                    .and_then(|()| store.sync())
+                    .expect("the disk of a copy never fails");
                 Some(Input::Persisted { ticket })
             }
-            Output::Apply { entries } => entries.last().map(|last| Input::Applied { position: last.position }),
+            Output::Apply { entries } => {
+                entries.last().map(|last| Input::Applied { position: last.position })
+            }
             Output::Fetch(fetch) => {
                 let entries = store.fetch(&fetch).expect("the disk of a copy never fails");
                 Some(Input::Fetched { reader: fetch.reader, entries })
@@ -166,9 +201,16 @@ impl<P: SystemUnderTest> MemberCopyInjector<P> {
     }
 
     /// Whether a member has accepted the copy in place of the original.
-    pub(crate) fn is_linked_to_copy(&self, members: &Members<P>, member: usize, original: usize) -> bool {
-        let accepts_copy =
-            |copy: &MemberCopy<P>| copy.original == original && copy.accepted_by[member] == Some(members[member].incarnation);
+    pub(crate) fn is_linked_to_copy(
+        &self,
+        members: &Members<P>,
+        member: usize,
+        original: usize,
+    ) -> bool {
+        let accepts_copy = |copy: &MemberCopy<P>| {
+            copy.original == original
+                && copy.accepted_by[member] == Some(members[member].incarnation)
+        };
         self.running.as_ref().is_some_and(accepts_copy)
     }
 
@@ -182,19 +224,36 @@ impl<P: SystemUnderTest> MemberCopyInjector<P> {
     }
 
     /// Closes `member`'s link to `original`, if the copy is at the other end.
-    pub(crate) fn close_link_to_copy(&self, members: &Members<P>, time: &mut Timeline<P>, member: usize, original: usize) {
+    pub(crate) fn close_link_to_copy(
+        &self,
+        members: &Members<P>,
+        time: &mut Timeline<P>,
+        member: usize,
+        original: usize,
+    ) {
         if self.is_linked_to_copy(members, member, original) {
             self.schedule(time, Duration::ZERO, CopyEvent::LinkClosed { member });
         }
     }
 }
 
-pub(crate) fn on_copy<P: SystemUnderTest>(world: &mut World<P>, incarnation: u64, event: CopyEvent<P>) {
+pub(crate) fn on_copy<P: SystemUnderTest>(
+    world: &mut World<P>,
+    incarnation: u64,
+    event: CopyEvent<P>,
+) {
     match event {
         CopyEvent::Start => start_copy(world),
         CopyEvent::LinkLost { member, original, incarnation } => {
             if world.is_running(member, incarnation) {
-                world.step(member, Input::Disconnected { peer: id(original), link: P::LINK, cause: LinkLoss::Lost });
+                world.step(
+                    member,
+                    Input::Disconnected {
+                        peer: id(original),
+                        link: P::LINK,
+                        cause: LinkLoss::Lost,
+                    },
+                );
             }
         }
         _ if world.copies.running.is_none() || world.copies.incarnation != incarnation => {}
@@ -243,8 +302,8 @@ fn start_copy<P: SystemUnderTest>(world: &mut World<P>) {
     }
 }
 
-/// Opens the copied disk and starts a core through the normal startup path. Returns `None` if the disk holds no valid member,
-/// which is a violation.
+/// Opens the copied disk and starts a core through the normal startup path. Returns `None` if the
+/// disk holds no valid member, which is a violation.
 fn open_copy<P: SystemUnderTest>(world: &mut World<P>, original: usize) -> Option<MemberCopy<P>> {
     let disk = world.members[original].disk.copy(world.copies.rng.fork());
     let rng = world.copies.rng.fork();
@@ -253,9 +312,17 @@ fn open_copy<P: SystemUnderTest>(world: &mut World<P>, original: usize) -> Optio
     let copy = P::open(world, original).map(|(mut store, mut recovered)| {
         // Without a state machine, all entries in the log are still to be applied.
         recovered.applied = recovered.base;
-        let configuration = recovered.configuration.clone().unwrap_or_else(|| world.plan.configuration());
-        let core = P::new_core(world, original, &recovered, &mut store, &configuration, world.time.now());
-        MemberCopy { original, core, store, wake_at: world.time.now(), accepted_by: vec![None; world.plan.members_max()] }
+        let configuration =
+            recovered.configuration.clone().unwrap_or_else(|| world.plan.configuration());
+        let core =
+            P::new_core(world, original, &recovered, &mut store, &configuration, world.time.now());
+        MemberCopy {
+            original,
+            core,
+            store,
+            wake_at: world.time.now(),
+            accepted_by: vec![None; world.plan.members_max()],
+        }
     });
     world.members[original].disk = disk;
     world.members[original].rng = rng;
@@ -273,7 +340,8 @@ fn on_copy_connects<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
         return;
     }
     if !P::accepts_copy(world, member, original, world.copies.incarnation) {
-        let refused = Input::Disconnected { peer: id(member), link: P::LINK, cause: LinkLoss::Lost };
+        let refused =
+            Input::Disconnected { peer: id(member), link: P::LINK, cause: LinkLoss::Lost };
         return world.copies.schedule(&mut world.time, DELAY, CopyEvent::Receive(refused));
     }
     world.trace.record(world.time.now(), (member << 8 | original << 16 | 25) as u64, || {
@@ -292,13 +360,21 @@ fn on_copy_connects<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
         DELAY,
         CopyEvent::Receive(Input::Connected { peer: id(member), link: P::LINK, incarnation }),
     );
-    world.step(member, Input::Connected { peer: id(original), link: P::LINK, incarnation: world.copies.incarnation });
+    world.step(
+        member,
+        Input::Connected {
+            peer: id(original),
+            link: P::LINK,
+            incarnation: world.copies.incarnation,
+        },
+    );
 }
 
 fn on_copy_sends<P: SystemUnderTest>(world: &mut World<P>, to: usize, message: Message<P>) {
     let Some(copy) = world.copies.running.take() else { return };
     let original = copy.original;
-    let accepted_without_link = to != original && P::receives_without_link(world, to, original, &copy.core, &message);
+    let accepted_without_link =
+        to != original && P::receives_without_link(world, to, original, &copy.core, &message);
     world.copies.running = Some(copy);
     if accepted_without_link || world.copies.is_linked_to_copy(&world.members, to, original) {
         world.step(to, Input::Receive { from: id(original), message });
@@ -306,7 +382,11 @@ fn on_copy_sends<P: SystemUnderTest>(world: &mut World<P>, to: usize, message: M
 }
 
 /// Disconnects `member` from the copy, because it reached the original or closed the link.
-pub(crate) fn unlink_copy<P: SystemUnderTest>(world: &mut World<P>, member: usize, original: usize) {
+pub(crate) fn unlink_copy<P: SystemUnderTest>(
+    world: &mut World<P>,
+    member: usize,
+    original: usize,
+) {
     if !world.copies.is_linked_to_copy(&world.members, member, original) {
         return;
     }
@@ -316,7 +396,14 @@ pub(crate) fn unlink_copy<P: SystemUnderTest>(world: &mut World<P>, member: usiz
     world.copies.schedule(
         &mut world.time,
         DELAY,
-        CopyEvent::Receive(Input::Disconnected { peer: id(member), link: P::LINK, cause: LinkLoss::Lost }),
+        CopyEvent::Receive(Input::Disconnected {
+            peer: id(member),
+            link: P::LINK,
+            cause: LinkLoss::Lost,
+        }),
     );
-    world.step(member, Input::Disconnected { peer: id(original), link: P::LINK, cause: LinkLoss::Lost });
+    world.step(
+        member,
+        Input::Disconnected { peer: id(original), link: P::LINK, cause: LinkLoss::Lost },
+    );
 }

@@ -20,7 +20,11 @@ impl<P: SystemUnderTest> Members<P> {
 
     /// Adds a stopped member with an empty disk, and returns its index.
     pub(crate) fn add(&mut self, plan: &Plan<P>, rng: &mut Rng) -> usize {
-        self.0.push(Member { restart_policy: RestartPolicy::StayDown, out_of_service: true, ..new_member(plan, rng) });
+        self.0.push(Member {
+            restart_policy: RestartPolicy::StayDown,
+            out_of_service: true,
+            ..new_member(plan, rng)
+        });
         self.0.len() - 1
     }
 

@@ -1,4 +1,5 @@
-//! The simulated network, which decides whether and when messages arrive. Each protocol tracks its own link state.
+//! The simulated network, which decides whether and when messages arrive. Each protocol tracks its
+//! own link state.
 
 use crate::hosts::HostPlan;
 use consensus::{Instant, LinkLoss, Rng};
@@ -18,7 +19,8 @@ pub(crate) struct Network {
 pub(crate) struct Path {
     /// Number of faults that currently block the path.
     block_count: u32,
-    /// Number of faults that currently block the connections that the sender opens to the receiver's peer port.
+    /// Number of faults that currently block the connections that the sender opens to the
+    /// receiver's peer port.
     pub(crate) dial_block_count: u32,
     /// ZooKeeper: until when, and how, connections to the receiver's quorum port fail.
     pub(crate) quorum_port_block: Option<(Instant, LinkLoss)>,
@@ -45,7 +47,14 @@ pub(crate) struct PathConditions {
 impl PathConditions {
     /// No losses and no long delays.
     pub(crate) fn healthy(low: Duration, high: Duration) -> PathConditions {
-        PathConditions { delay: (low, high), drop: 0, packet_loss: 0, duplicate: 0, reorder: 0, long_delay: 0 }
+        PathConditions {
+            delay: (low, high),
+            drop: 0,
+            packet_loss: 0,
+            duplicate: 0,
+            reorder: 0,
+            long_delay: 0,
+        }
     }
 }
 
@@ -69,8 +78,14 @@ pub(crate) enum Delivery {
 const MILLION: u64 = 1_000_000;
 
 impl Network {
-    pub(crate) fn new(members: usize, conditions: PathConditions, hosts: HostPlan, rng: Rng) -> Network {
-        let path = Path { block_count: 0, dial_block_count: 0, quorum_port_block: None, conditions };
+    pub(crate) fn new(
+        members: usize,
+        conditions: PathConditions,
+        hosts: HostPlan,
+        rng: Rng,
+    ) -> Network {
+        let path =
+            Path { block_count: 0, dial_block_count: 0, quorum_port_block: None, conditions };
         Network { members, paths: vec![path; members * members], hosts, rng }
     }
 
@@ -91,7 +106,8 @@ impl Network {
         self.can_send(one, other) && self.can_send(other, one)
     }
 
-    /// Whether an open connection delivers data. TCP stops sending when its acknowledgements are blocked.
+    /// Whether an open connection delivers data. TCP stops sending when its acknowledgements are
+    /// blocked.
     pub(crate) fn carries_data(&self, from: usize, to: usize) -> bool {
         self.can_send(from, to) && (!self.hosts.stalls_connections || self.can_send(to, from))
     }
@@ -103,7 +119,10 @@ impl Network {
 
     /// Samples whether a SYN and its answer both arrive.
     pub(crate) fn completes_handshake(&mut self, from: usize, to: usize) -> bool {
-        self.may_dial(from, to) && self.is_connected(from, to) && !self.loses_packet(from, to) && !self.loses_packet(to, from)
+        self.may_dial(from, to)
+            && self.is_connected(from, to)
+            && !self.loses_packet(from, to)
+            && !self.loses_packet(to, from)
     }
 
     /// Samples the time that a message loses to retransmissions.
@@ -116,7 +135,12 @@ impl Network {
     }
 
     /// Time until the next retransmission of a message that is late by `elapsed`.
-    pub(crate) fn retransmission_timeout(&self, from: usize, to: usize, elapsed: Duration) -> Duration {
+    pub(crate) fn retransmission_timeout(
+        &self,
+        from: usize,
+        to: usize,
+        elapsed: Duration,
+    ) -> Duration {
         let (low, high) = self.path(from, to).conditions.delay;
         self.hosts.rto.timeout(low + high, elapsed)
     }
@@ -155,24 +179,36 @@ impl Network {
     /// Samples an additional long delay, which is usually zero.
     pub(crate) fn extra_delay(&mut self, from: usize, to: usize) -> Duration {
         let long_delay = self.path(from, to).conditions.long_delay;
-        if long_delay > 0 && self.rng.one_in(long_delay, MILLION) { heavy_tailed_delay(&mut self.rng) } else { Duration::ZERO }
+        if long_delay > 0 && self.rng.one_in(long_delay, MILLION) {
+            heavy_tailed_delay(&mut self.rng)
+        } else {
+            Duration::ZERO
+        }
     }
 
-    /// Decides the outcome of a message sent at `now`. `last` is the arrival time of the stream's previous message, which must
-    /// not be overtaken.
-    pub(crate) fn send(&mut self, now: Instant, from: usize, to: usize, last: &mut Instant) -> Delivery {
+    /// Decides the outcome of a message sent at `now`. `last` is the arrival time of the stream's
+    /// previous message, which must not be overtaken.
+    pub(crate) fn send(
+        &mut self,
+        now: Instant,
+        from: usize,
+        to: usize,
+        last: &mut Instant,
+    ) -> Delivery {
         let retransmission_delay = self.retransmission_delay(from, to);
         let rng = &mut self.rng;
         let path = &self.paths[from * self.members + to];
         if path.block_count > 0 && !self.hosts.stalls_connections {
             return Delivery::Blocked;
         }
-        let PathConditions { delay: (low, high), drop, duplicate, reorder, long_delay, .. } = path.conditions;
+        let PathConditions { delay: (low, high), drop, duplicate, reorder, long_delay, .. } =
+            path.conditions;
         if drop > 0 && rng.one_in(drop, MILLION) {
             return Delivery::Lost;
         }
         let delayed = long_delay > 0 && rng.one_in(long_delay, MILLION);
-        let delay = retransmission_delay + if delayed { heavy_tailed_delay(rng) } else { rng.between(low, high) };
+        let delay = retransmission_delay
+            + if delayed { heavy_tailed_delay(rng) } else { rng.between(low, high) };
         let reordered = reorder > 0 && rng.one_in(reorder, MILLION);
         let at = if reordered {
             // Usually overtaken by a few messages, sometimes by a full second's worth.
@@ -191,7 +227,8 @@ impl Network {
     }
 }
 
-/// A random delay with a heavy tail: mostly some milliseconds, sometimes seconds (Pareto, shape about 1).
+/// A random delay with a heavy tail: mostly some milliseconds, sometimes seconds (Pareto, shape
+/// about 1).
 fn heavy_tailed_delay(rng: &mut Rng) -> Duration {
     let divisor = 1 + rng.below(5_000);
     Duration::from_micros((5_000 * 5_000 / divisor).min(5_000_000))
@@ -203,14 +240,21 @@ mod tests {
 
     #[test]
     fn retransmission_delays_messages_but_preserves_order() {
-        let conditions = PathConditions::healthy(Duration::from_micros(10), Duration::from_millis(9));
+        let conditions =
+            PathConditions::healthy(Duration::from_micros(10), Duration::from_millis(9));
         let mut hosts = HostPlan::new(&crate::SimOptions::new(1), &mut Rng::new(1));
         hosts.stalls_connections = false;
-        let mut network = Network::new(2, PathConditions { packet_loss: 100_000, ..conditions }, hosts, Rng::new(5));
+        let mut network = Network::new(
+            2,
+            PathConditions { packet_loss: 100_000, ..conditions },
+            hosts,
+            Rng::new(5),
+        );
         let mut last = Instant::ZERO;
         let mut before = Instant::ZERO;
         for step in 0..1_000 {
-            let Delivery::Arrives { at, duplicate_at: None, .. } = network.send(Instant::from_nanos(step), 0, 1, &mut last)
+            let Delivery::Arrives { at, duplicate_at: None, .. } =
+                network.send(Instant::from_nanos(step), 0, 1, &mut last)
             else {
                 panic!()
             };

@@ -12,7 +12,8 @@ pub struct SimOptions {
     pub protocol: SimTarget,
     /// The source of all random numbers.
     pub seed: u64,
-    /// Number of voters: at least 1, and at most 64 including observers. A few seeds override this with a single member.
+    /// Number of voters: at least 1, and at most 64 including observers. A few seeds override this
+    /// with a single member.
     pub members: usize,
     /// Number of additional non-voting members.
     pub observers: usize,
@@ -20,7 +21,8 @@ pub struct SimOptions {
     pub seconds: u64,
     /// The scenario to run. If `None`, both run.
     pub scenario: Option<Scenario>,
-    /// The kinds of faults in the chaos phase. If empty, the seed decides, and also aims faults at rare states.
+    /// The kinds of faults in the chaos phase. If empty, the seed decides, and also aims faults at
+    /// rare states.
     pub faults: Vec<Fault>,
     /// Mechanisms to disable, to demonstrate the failures that they prevent.
     pub disabled: Vec<SwitchableMechanism>,
@@ -152,9 +154,10 @@ impl FromStr for SwitchableMechanism {
 
     fn from_str(name: &str) -> Result<SwitchableMechanism, UnknownName> {
         let found = SwitchableMechanism::ALL.iter().find(|(_, known)| *known == name);
-        found
-            .map(|&(mechanism, _)| mechanism)
-            .ok_or_else(|| UnknownName { name: name.into(), known: SwitchableMechanism::names().collect() })
+        found.map(|&(mechanism, _)| mechanism).ok_or_else(|| UnknownName {
+            name: name.into(),
+            known: SwitchableMechanism::names().collect(),
+        })
     }
 }
 
@@ -179,7 +182,10 @@ impl FromStr for SimTarget {
             "etcd" => Ok(SimTarget::Etcd),
             "zab" => Ok(SimTarget::Zab),
             "zookeeper" => Ok(SimTarget::ZooKeeper),
-            _ => Err(UnknownName { name: name.into(), known: vec!["raft", "etcd", "zab", "zookeeper"] }),
+            _ => Err(UnknownName {
+                name: name.into(),
+                known: vec!["raft", "etcd", "zab", "zookeeper"],
+            }),
         }
     }
 }

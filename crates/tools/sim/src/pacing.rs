@@ -1,7 +1,8 @@
 //! Spends a run's CPU time near its faults.
 //!
-//! With a data file, flushes and writes dominate the run time, and most of them repeat a steady state. Both run at full rate
-//! around each disturbance, and slowly in between. Every check still applies to every operation.
+//! With a data file, flushes and writes dominate the run time, and most of them repeat a steady
+//! state. Both run at full rate around each disturbance, and slowly in between. Every check still
+//! applies to every operation.
 
 use consensus::Instant;
 use std::time::Duration;
@@ -43,7 +44,8 @@ impl LoadPacer {
 
     /// Maximum time that a client may idle now, or `None` at full rate.
     pub(crate) fn idle_time_max(&self, now: Instant) -> Option<Duration> {
-        let until_fault = self.next_fault.filter(|&at| at >= now).map_or(Duration::MAX, |at| at.since(now));
+        let until_fault =
+            self.next_fault.filter(|&at| at >= now).map_or(Duration::MAX, |at| at.since(now));
         until_fault.checked_sub(RAMP_UP).filter(|_| self.operations > OPERATIONS_PER_DISTURBANCE)
     }
 }

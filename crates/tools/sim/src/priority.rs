@@ -1,7 +1,8 @@
-//! Gives the members of some runs random leader priorities, and checks that leadership settles at the best one.
+//! Gives the members of some runs random leader priorities, and checks that leadership settles at
+//! the best one.
 //!
-//! Priority transfers run during the chaos phase. They are suspended for the liveness checks, which expect a stable leader, and
-//! resume for a final trial.
+//! Priority transfers run during the chaos phase. They are suspended for the liveness checks, which
+//! expect a stable leader, and resume for a final trial.
 
 use crate::liveness;
 use crate::members::Members;
@@ -14,7 +15,8 @@ use consensus::{LinkKind, Rng};
 use replica::{LeaderPriority, PriorityAnnouncement, PriorityView};
 use std::time::Duration;
 
-/// Maximum time for leadership to reach a higher priority. Covers a resignation and the longest probation.
+/// Maximum time for leadership to reach a higher priority. Covers a resignation and the longest
+/// probation.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(900);
 /// Time between checks of the leader. Exceeds the shortest probation.
 const CHECK_INTERVAL: Duration = Duration::from_secs(8);
@@ -32,7 +34,10 @@ impl Priorities {
     pub(crate) fn new(options: &SimOptions, members_max: usize) -> Priorities {
         let mut rng = Rng::new(options.seed ^ 0x7072_696f);
         let is_enabled = options.seed % 5 == 4;
-        let values = (0..members_max).filter(|_| is_enabled).filter_map(|_| LeaderPriority::new(rng.below(5) * 25)).collect();
+        let values = (0..members_max)
+            .filter(|_| is_enabled)
+            .filter_map(|_| LeaderPriority::new(rng.below(5) * 25))
+            .collect();
         Priorities { values, in_final_trial: false, transfers: 0 }
     }
 
@@ -45,17 +50,25 @@ pub(crate) fn poll_priority<P: SystemUnderTest>(world: &mut World<P>, member: us
     if world.priorities.values.is_empty() {
         return;
     }
-    let peers =
-        (0..world.members.len()).filter(|&peer| P::LINK != LinkKind::Peer && world.members.reaches(&world.network, member, peer));
+    let peers = (0..world.members.len()).filter(|&peer| {
+        P::LINK != LinkKind::Peer && world.members.reaches(&world.network, member, peer)
+    });
     let election_links = peers.map(id).collect();
     let keeps_leadership = !world.faults.is_active() && !world.priorities.in_final_trial;
     let protocol = &mut world.process(member).protocol;
-    protocol.poll_priority(|checked| PriorityView { election_links, keeps_leadership, ..P::priority_view(checked.core()) });
+    protocol.poll_priority(|checked| PriorityView {
+        election_links,
+        keeps_leadership,
+        ..P::priority_view(checked.core())
+    });
 }
 
 /// Checks that a voter with the core's highest priority becomes the leader and remains it.
 pub(crate) fn settle_by_priority<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
-    if world.priorities.values.is_empty() || world.plan.has_slow_network() || P::load_changes_leaders(&world.plan.config) {
+    if world.priorities.values.is_empty()
+        || world.plan.has_slow_network()
+        || P::load_changes_leaders(&world.plan.config)
+    {
         return true;
     }
     let configuration = P::final_configuration(world);
@@ -85,14 +98,23 @@ pub(crate) fn settle_by_priority<P: SystemUnderTest>(world: &mut World<P>, core:
             return world.checker.violation().is_none();
         }
     }
-    let priorities: Vec<u32> = world.priorities.values.iter().map(|priority| priority.get()).collect();
-    world.violate(Invariant::Liveness, format!("leadership did not move to the core's best voter; priorities: {priorities:?}"));
+    let priorities: Vec<u32> =
+        world.priorities.values.iter().map(|priority| priority.get()).collect();
+    world.violate(
+        Invariant::Liveness,
+        format!("leadership did not move to the core's best voter; priorities: {priorities:?}"),
+    );
     false
 }
 
 impl<P: SystemUnderTest> Members<P> {
     /// Delivers an announcement to the reachable peers. The others keep a stale one.
-    pub(crate) fn announce_priority(&mut self, network: &Network, member: usize, announcement: PriorityAnnouncement) {
+    pub(crate) fn announce_priority(
+        &mut self,
+        network: &Network,
+        member: usize,
+        announcement: PriorityAnnouncement,
+    ) {
         for peer in 0..self.len() {
             if self.reaches(network, member, peer) {
                 self.process(peer).protocol.on_peer_priority(id(member), Some(announcement));

@@ -7,7 +7,10 @@ use crate::world::{World, member_index};
 use crate::{hosts, log_thread, priority};
 use checker::{CheckedCore, RareState, Rules};
 use consensus::{HostProbe, Input, ProbeOutcome, Role};
-use replica::{Diagnostic, InputBatch, NetworkOp, Notice, ProtocolCommand, ProtocolIo, ProtocolLoop, ProtocolReport, StorageOp};
+use replica::{
+    Diagnostic, InputBatch, NetworkOp, Notice, ProtocolCommand, ProtocolIo, ProtocolLoop,
+    ProtocolReport, StorageOp,
+};
 use std::time::Duration;
 
 /// The process has exited.
@@ -19,10 +22,16 @@ pub(crate) enum PeerEvent<M> {
     HostProbed(HostProbe, ProbeOutcome),
 }
 
-pub(crate) type ProtocolBatch<P> = InputBatch<PeerEvent<Message<P>>, Input<Message<P>>, ProtocolCommand>;
+pub(crate) type ProtocolBatch<P> =
+    InputBatch<PeerEvent<Message<P>>, Input<Message<P>>, ProtocolCommand>;
 
-/// Runs one iteration of a member's protocol on the inputs that `fill` adds. Reports for the replica are queued.
-pub(crate) fn run_protocol<P: SystemUnderTest>(world: &mut World<P>, member: usize, fill: impl FnOnce(&mut ProtocolBatch<P>)) {
+/// Runs one iteration of a member's protocol on the inputs that `fill` adds. Reports for the
+/// replica are queued.
+pub(crate) fn run_protocol<P: SystemUnderTest>(
+    world: &mut World<P>,
+    member: usize,
+    fill: impl FnOnce(&mut ProtocolBatch<P>),
+) {
     if world.members[member].process.is_none() {
         return;
     }
@@ -30,7 +39,8 @@ pub(crate) fn run_protocol<P: SystemUnderTest>(world: &mut World<P>, member: usi
     let mut batch = std::mem::take(&mut world.driver.batch);
     batch.timeout = false;
     fill(&mut batch);
-    let result = replica::event_loop::run_iteration(&mut SimProtocolIo { world, member }, now, &mut batch);
+    let result =
+        replica::event_loop::run_iteration(&mut SimProtocolIo { world, member }, now, &mut batch);
     world.driver.batch = batch;
     if result.is_ok() {
         let process = world.process(member);
@@ -52,7 +62,8 @@ impl<P: SystemUnderTest> SimProtocolIo<'_, P> {
     }
 
     fn pass(&mut self, input: Input<Message<P>>) {
-        self.protocol().step(|protocol, now, effects| P::pass_to_protocol(protocol, now, input, effects));
+        self.protocol()
+            .step(|protocol, now, effects| P::pass_to_protocol(protocol, now, input, effects));
     }
 }
 
@@ -100,7 +111,9 @@ impl<P: SystemUnderTest> ProtocolIo for SimProtocolIo<'_, P> {
         let world = &mut *self.world;
         let member = self.member;
         match op {
-            StorageOp::Write(writes) => writes.into_iter().for_each(|write| world.submit_log_job(member, LogJob::Persist(write))),
+            StorageOp::Write(writes) => writes
+                .into_iter()
+                .for_each(|write| world.submit_log_job(member, LogJob::Persist(write))),
             StorageOp::Fetch(request) => fetch(world, member, &request),
             StorageOp::SaveSnapshot { snapshot, chunks } => {
                 world.checker.borrow_mut().check_stored_state(member, snapshot.position);
@@ -121,11 +134,19 @@ impl<P: SystemUnderTest> ProtocolIo for SimProtocolIo<'_, P> {
         let member = self.member;
         match op {
             NetworkOp::Send { to, message } => P::send(world, member, member_index(to), message),
-            NetworkOp::SendSnapshot { to, message } => P::send_snapshot(world, member, member_index(to), message),
-            NetworkOp::Connect { peer, link } => P::connect(world, member, member_index(peer), link),
-            NetworkOp::Disconnect { peer, link } => P::disconnect(world, member, member_index(peer), link),
+            NetworkOp::SendSnapshot { to, message } => {
+                P::send_snapshot(world, member, member_index(to), message)
+            }
+            NetworkOp::Connect { peer, link } => {
+                P::connect(world, member, member_index(peer), link)
+            }
+            NetworkOp::Disconnect { peer, link } => {
+                P::disconnect(world, member, member_index(peer), link)
+            }
             NetworkOp::ProbeHost(probe) => hosts::probe_host(world, member, probe),
-            NetworkOp::AnnouncePriority(announcement) => world.members.announce_priority(&world.network, member, announcement),
+            NetworkOp::AnnouncePriority(announcement) => {
+                world.members.announce_priority(&world.network, member, announcement)
+            }
         }
         self.check_running()
     }
@@ -141,7 +162,12 @@ impl<P: SystemUnderTest> ProtocolIo for SimProtocolIo<'_, P> {
                 }
                 let hash_input = (member as u64) << 8 | role_number(role);
                 world.trace.record(now, hash_input ^ epoch << 16, || {
-                    format!("m{} is {role} in {} {epoch}{}", member + 1, P::Rules::EPOCH, leader_suffix(role))
+                    format!(
+                        "m{} is {role} in {} {epoch}{}",
+                        member + 1,
+                        P::Rules::EPOCH,
+                        leader_suffix(role)
+                    )
                 });
             }
             Diagnostic::Decision(decision) => world.trace.record(now, 7, || TraceLine::Decision {
@@ -150,10 +176,13 @@ impl<P: SystemUnderTest> ProtocolIo for SimProtocolIo<'_, P> {
                 text: decision.to_string(),
             }),
             Diagnostic::Notice(notice @ Notice::LeaderSuspected(_)) => {
-                world.trace.record(now, 41, || TraceLine::Disconnect(format!("m{} {notice}", member + 1)));
+                world
+                    .trace
+                    .record(now, 41, || TraceLine::Disconnect(format!("m{} {notice}", member + 1)));
             }
             Diagnostic::Notice(notice) => {
-                world.priorities.transfers += u64::from(matches!(notice, Notice::PriorityTransfer(_)));
+                world.priorities.transfers +=
+                    u64::from(matches!(notice, Notice::PriorityTransfer(_)));
                 world.trace.record(now, 8, || format!("m{} {notice}", member + 1));
             }
         }

@@ -1,7 +1,8 @@
 //! Bounds the time to recover from one fault at a time.
 //!
-//! After random faults and with random timers, only loose bounds hold. This scenario therefore has its own cluster, with the
-//! default settings of the product. Each bound is the time until a client's write is acknowledged.
+//! After random faults and with random timers, only loose bounds hold. This scenario therefore has
+//! its own cluster, with the default settings of the product. Each bound is the time until a
+//! client's write is acknowledged.
 
 use crate::chaos::format_paths;
 use crate::fault::Fault;
@@ -30,7 +31,8 @@ const ATTEMPTS: u32 = 20;
 /// Packet loss that must cause no election, in parts per million.
 const TOLERATED_LOSS: u64 = 100_000;
 
-/// Runs the scenario. Here and below, `None` means that an invariant was violated or that the run was aborted.
+/// Runs the scenario. Here and below, `None` means that an invariant was violated or that the run
+/// was aborted.
 pub(crate) fn check_recovery<P: SystemUnderTest>(world: &mut World<P>) -> Option<()> {
     await_writes(world, world.members.len(), P::TIMEOUT_FAILOVER_MAX, "startup")?;
     if world.plan.voter_count() >= 3 {
@@ -55,7 +57,9 @@ fn fail_leader<P: SystemUnderTest>(world: &mut World<P>) -> Option<()> {
         (Fault::Pause, "the leader hung", false, false),
     ][world.rng.below(6) as usize];
     world.fault(fault, || format!("m{}: {cause}", leader + 1));
-    let paths = topology::matching(world.members.len(), |from, to| mute && from == leader || deaf && to == leader);
+    let paths = topology::matching(world.members.len(), |from, to| {
+        mute && from == leader || deaf && to == leader
+    });
     chaos::block(world, &paths);
     match fault {
         Fault::SilentHost | Fault::Kill => {
@@ -65,7 +69,10 @@ fn fail_leader<P: SystemUnderTest>(world: &mut World<P>) -> Option<()> {
         Fault::Pause => world.pause(leader, P::TIMEOUT_FAILOVER_MAX * 2),
         _ => {}
     }
-    let bound = world.plan.bound(&world.members, if fault == Fault::Pause { SLOW_FAILOVER_MAX } else { FAILOVER_MAX });
+    let bound = world.plan.bound(
+        &world.members,
+        if fault == Fault::Pause { SLOW_FAILOVER_MAX } else { FAILOVER_MAX },
+    );
     await_writes(world, 1, bound, cause)?;
     idle(world, Duration::from_secs(3))?;
     world.members[leader].restart_policy = RestartPolicy::Restart;
@@ -90,9 +97,17 @@ fn disturb_followers<P: SystemUnderTest>(world: &mut World<P>) -> Option<()> {
     }
     world.network.set_packet_loss(&world.members, 0);
     if world.checker.borrow().leader_changes != changes {
-        world.violate(Invariant::Liveness, "packet loss or a minority's suspicion caused an election");
+        world.violate(
+            Invariant::Liveness,
+            "packet loss or a minority's suspicion caused an election",
+        );
     }
-    await_writes(world, world.members.len(), world.plan.bound(&world.members, REJOIN_MAX), "the packet loss ended")
+    await_writes(
+        world,
+        world.members.len(),
+        world.plan.bound(&world.members, REJOIN_MAX),
+        "the packet loss ended",
+    )
 }
 
 /// Writes must resume, and continue, while a partial partition lasts.
@@ -103,7 +118,13 @@ fn partition_partially<P: SystemUnderTest>(world: &mut World<P>) -> Option<()> {
     chaos::block(world, &paths);
     for _ in 0..6 {
         let bound = world.plan.bound(&world.members, SLOW_FAILOVER_MAX);
-        await_writes_with_tolerance(world, 1, bound, P::LOSS_TOLERANCE, "a request in a partial partition")?;
+        await_writes_with_tolerance(
+            world,
+            1,
+            bound,
+            P::LOSS_TOLERANCE,
+            "a request in a partial partition",
+        )?;
         idle(world, Duration::from_secs(3))?;
     }
     repair(world, &paths)
@@ -113,7 +134,9 @@ fn partition_partially<P: SystemUnderTest>(world: &mut World<P>) -> Option<()> {
 fn isolate_minority<P: SystemUnderTest>(world: &mut World<P>) -> Option<()> {
     let voters = settle(world)?;
     let minority = &voters[voters.len() / 2 + 1..];
-    let paths = topology::matching(world.members.len(), |from, to| minority.contains(&from) != minority.contains(&to));
+    let paths = topology::matching(world.members.len(), |from, to| {
+        minority.contains(&from) != minority.contains(&to)
+    });
     world.fault(Fault::Partition, || format!("blocked {}", format_paths(&paths)));
     chaos::block(world, &paths);
     idle(world, P::TIMEOUT_FAILOVER_MAX)?;
@@ -131,8 +154,8 @@ fn repair<P: SystemUnderTest>(world: &mut World<P>, paths: &BlockedPaths) -> Opt
     )
 }
 
-/// Waits for stalled connections to recover. Returns the voters in random order, but the leader first. Sometimes leaves
-/// writes in flight, so that the next fault makes the logs differ.
+/// Waits for stalled connections to recover. Returns the voters in random order, but the leader
+/// first. Sometimes leaves writes in flight, so that the next fault makes the logs differ.
 pub(crate) fn settle<P: SystemUnderTest>(world: &mut World<P>) -> Option<Vec<usize>> {
     run_for(world, world.plan.hosts.rto.max)?;
     idle(world, Duration::from_secs(1))?;
@@ -170,35 +193,62 @@ fn await_writes_with_tolerance<P: SystemUnderTest>(
 ) -> Option<()> {
     let started = world.time.now();
     let bound = bound + world.plan.round() * ROUNDS_MAX;
-    let mut waiting: Vec<(usize, Vec<u64>)> = (0..world.members.len()).map(|member| (member, Vec::new())).collect();
+    let mut waiting: Vec<(usize, Vec<u64>)> =
+        (0..world.members.len()).map(|member| (member, Vec::new())).collect();
     for attempt in 0.. {
-        let is_overdue = attempt >= ATTEMPTS && bound / ATTEMPTS * (attempt - ATTEMPTS) >= tolerance;
-        if is_overdue && !waiting.iter().any(|&(member, _)| is_delayed_by_snapshot(world, member, started, bound)) {
+        let is_overdue =
+            attempt >= ATTEMPTS && bound / ATTEMPTS * (attempt - ATTEMPTS) >= tolerance;
+        if is_overdue
+            && !waiting
+                .iter()
+                .any(|&(member, _)| is_delayed_by_snapshot(world, member, started, bound))
+        {
             break;
         }
         for (member, writes) in &mut waiting {
             let write = world.workload.probe_write(world.time.now());
             writes.push(write.op());
-            world.workload.call(&world.members, &mut world.rng, &mut world.time, *member, vec![write]);
+            world.workload.call(
+                &world.members,
+                &mut world.rng,
+                &mut world.time,
+                *member,
+                vec![write],
+            );
         }
         run_for(world, bound / ATTEMPTS)?;
         waiting.retain(|(_, writes)| !writes.iter().any(|&write| world.workload.succeeded(write)));
         if world.members.len() - waiting.len() >= required {
             let elapsed = world.time.now().since(started).as_millis();
-            world.trace.record(world.time.now(), 42, || format!("writes succeed {elapsed} ms after {cause}"));
+            world.trace.record(world.time.now(), 42, || {
+                format!("writes succeed {elapsed} ms after {cause}")
+            });
             return Some(());
         }
     }
-    let states: Vec<String> = waiting.iter().map(|&(member, _)| world.checker.describe(member)).collect();
-    let detail = format!("no write succeeded within {} ms after {cause}: {}", bound.as_millis(), states.join("; "));
+    let states: Vec<String> =
+        waiting.iter().map(|&(member, _)| world.checker.describe(member)).collect();
+    let detail = format!(
+        "no write succeeded within {} ms after {cause}: {}",
+        bound.as_millis(),
+        states.join("; ")
+    );
     world.violate(Invariant::RecoveryTime, detail);
     None
 }
 
-/// The simulator chooses how long a snapshot is in transit, and no protocol can shorten that. So one transfer extends the bound.
-fn is_delayed_by_snapshot<P: SystemUnderTest>(world: &World<P>, member: usize, started: Instant, bound: Duration) -> bool {
+/// The simulator chooses how long a snapshot is in transit, and no protocol can shorten that. So
+/// one transfer extends the bound.
+fn is_delayed_by_snapshot<P: SystemUnderTest>(
+    world: &World<P>,
+    member: usize,
+    started: Instant,
+    bound: Duration,
+) -> bool {
     let transfer = world.checker.borrow().members[member].snapshot_transfer;
-    transfer.is_some_and(|(sent_at, latency)| sent_at >= started && world.time.now() < started + bound + latency)
+    transfer.is_some_and(|(sent_at, latency)| {
+        sent_at >= started && world.time.now() < started + bound + latency
+    })
 }
 
 fn idle<P: SystemUnderTest>(world: &mut World<P>, duration_max: Duration) -> Option<()> {

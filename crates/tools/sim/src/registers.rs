@@ -1,8 +1,12 @@
-//! A minimal register map state machine, and the traits that let the simulator use any state machine as a set of registers.
+//! A minimal register map state machine, and the traits that let the simulator use any state
+//! machine as a set of registers.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use checker::{MemberChange, Rules, SharedChecker, mix};
-use consensus::{Configuration, Instant, NodeId, Position, Restore, RestoreError, SmallMap, StateMachine, WallTime};
+use consensus::{
+    Configuration, Instant, NodeId, Position, Restore, RestoreError, SmallMap, StateMachine,
+    WallTime,
+};
 use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::rc::Rc;
@@ -38,7 +42,8 @@ pub(crate) enum Change {
     Servers(ServerList),
 }
 
-/// A ZooKeeper membership as bitmaps, where bit n is server n + 1. Servers in neither bitmap are non-members.
+/// A ZooKeeper membership as bitmaps, where bit n is server n + 1. Servers in neither bitmap are
+/// non-members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ServerList {
     pub(crate) voters: u64,
@@ -47,8 +52,15 @@ pub(crate) struct ServerList {
 
 impl ServerList {
     pub(crate) fn configuration(self) -> Configuration {
-        let ids = |bits: u64| (0..u64::BITS).filter(move |bit| bits >> bit & 1 == 1).map(|bit| NodeId(u64::from(bit) + 1));
-        Configuration { learners: ids(self.observers).collect(), ..Configuration::of(ids(self.voters)) }
+        let ids = |bits: u64| {
+            (0..u64::BITS)
+                .filter(move |bit| bits >> bit & 1 == 1)
+                .map(|bit| NodeId(u64::from(bit) + 1))
+        };
+        Configuration {
+            learners: ids(self.observers).collect(),
+            ..Configuration::of(ids(self.voters))
+        }
     }
 }
 
@@ -66,7 +78,8 @@ pub(crate) struct RegisterMap<F> {
     applied: Position,
     /// A hash of all applied commands, in order.
     digest: u64,
-    /// The membership, if it changes through the log. Stored in a snapshot's configuration, not its data.
+    /// The membership, if it changes through the log. Stored in a snapshot's configuration, not its
+    /// data.
     members: Option<Configuration>,
     /// The owning member and the checker.
     listener: Option<(usize, Rc<dyn ApplyListener>)>,
@@ -81,10 +94,11 @@ pub(crate) trait RegisterMachine: StateMachine + 'static {
     fn set_listener(&mut self, member: usize, listener: Rc<dyn ApplyListener>);
     /// Sets the membership as of the current applied position.
     fn set_members(&mut self, _members: &Configuration) {}
-    /// A digest that is equal on all members that have applied the same entries. `None` while the state is fuzzy: see
-    /// [`StateMachine::begin_snapshot`].
+    /// A digest that is equal on all members that have applied the same entries. `None` while the
+    /// state is fuzzy: see [`StateMachine::begin_snapshot`].
     fn digest(&self) -> Option<u64>;
-    /// Marks the state as consistent, after restoring a peer's snapshot and applying the entries sent with it.
+    /// Marks the state as consistent, after restoring a peer's snapshot and applying the entries
+    /// sent with it.
     fn settle(&mut self) {}
     /// Converts a client's write to a request of this machine.
     fn request(member: usize, command: Command) -> Self::Request;
@@ -144,7 +158,8 @@ impl<F: SnapshotFormat> RegisterMachine for RegisterMap<F> {
 
 /// A listener for everything that a state machine applies.
 pub(crate) trait ApplyListener {
-    /// The machine of `member` has applied (or skipped) the entry at `position`. `digest` is `None` while it has none.
+    /// The machine of `member` has applied (or skipped) the entry at `position`. `digest` is `None`
+    /// while it has none.
     fn applied(&self, member: usize, position: Position, op: u64, digest: Option<u64>);
     /// The current epoch of `member`.
     fn epoch(&self, member: usize) -> u64;
@@ -251,7 +266,14 @@ pub(crate) fn restore_error(offset: usize, expected: &str) -> RestoreError {
 impl<F: SnapshotFormat> RegisterMap<F> {
     pub(crate) fn new() -> RegisterMap<F> {
         let registers = Rc::new(SmallMap::new());
-        RegisterMap { registers, applied: Position::ZERO, digest: 0, members: None, listener: None, format: PhantomData }
+        RegisterMap {
+            registers,
+            applied: Position::ZERO,
+            digest: 0,
+            members: None,
+            listener: None,
+            format: PhantomData,
+        }
     }
 
     fn report_applied(&self, op: u64) {
@@ -278,11 +300,22 @@ impl<F: SnapshotFormat> StateMachine for RegisterMap<F> {
     type Event = Infallible;
     type Cursor = SnapshotWriteCursor;
 
-    fn prepare(&mut self, next: Position, _wall: WallTime, _from: NodeId, request: Command) -> Command {
+    fn prepare(
+        &mut self,
+        next: Position,
+        _wall: WallTime,
+        _from: NodeId,
+        request: Command,
+    ) -> Command {
         Command { position: next, ..request }
     }
 
-    fn apply(&mut self, position: Position, command: Command, _events: &mut Vec<Infallible>) -> Response {
+    fn apply(
+        &mut self,
+        position: Position,
+        command: Command,
+        _events: &mut Vec<Infallible>,
+    ) -> Response {
         let value = self.registers.get(&command.key).copied().unwrap_or(0);
         let new = change(value, command.change);
         if new != value {
@@ -357,7 +390,14 @@ impl<F: SnapshotFormat> Restore for RegisterMap<F> {
             bytes.extend_from_slice(&chunk);
         }
         let SnapshotContent { applied, digest, registers } = F::decode(bytes.freeze())?;
-        Ok(RegisterMap { registers: Rc::new(registers), applied, digest, members: None, listener: None, format: PhantomData })
+        Ok(RegisterMap {
+            registers: Rc::new(registers),
+            applied,
+            digest,
+            members: None,
+            listener: None,
+            format: PhantomData,
+        })
     }
 }
 
@@ -368,7 +408,13 @@ mod tests {
     #[test]
     fn snapshot_is_point_in_time() {
         let mut map = RegisterMap::<PlainFormat>::new();
-        let put = |op, key, value| Command { op, key, change: Change::Put(value), padding: 0, position: Position::ZERO };
+        let put = |op, key, value| Command {
+            op,
+            key,
+            change: Change::Put(value),
+            padding: 0,
+            position: Position::ZERO,
+        };
         for op in 1..=20 {
             map.apply(Position::new(1, op), put(op, op as u16, op * 10), &mut Vec::new());
         }

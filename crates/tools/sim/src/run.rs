@@ -42,13 +42,15 @@ pub struct Outcome {
     pub(crate) recorded_steps: Vec<RecordedStep>,
 }
 
-/// Runs the scenarios of one seed, up to the first violation. A recording shows the last scenario that ran.
+/// Runs the scenarios of one seed, up to the first violation. A recording shows the last scenario
+/// that ran.
 pub fn run(options: &SimOptions) -> Outcome {
     // The recovery bounds hold only with all mechanisms.
     if options.scenario.is_some() || !options.disabled.is_empty() {
         return run_scenario(options);
     }
-    let recovery = run_scenario(&SimOptions { scenario: Some(Scenario::Recovery), ..options.clone() });
+    let recovery =
+        run_scenario(&SimOptions { scenario: Some(Scenario::Recovery), ..options.clone() });
     if recovery.violation.is_some() {
         return recovery;
     }
@@ -88,7 +90,8 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
             }
         } else if world.run_until(until) {
             if P::interrupts_run(&mut world, options) {
-                // Every prefix of a linearizable history is linearizable, so the cluster need not have recovered.
+                // Every prefix of a linearizable history is linearizable, so the cluster need not
+                // have recovered.
                 if world.checker.violation().is_none() {
                     operations = check_history(&world);
                 }
@@ -100,9 +103,14 @@ fn run_system<P: SystemUnderTest>(options: &SimOptions) -> Outcome {
     }));
     if let Err(panic) = result {
         // A failed assertion in a member is a violation, too.
-        let message =
-            panic.downcast_ref::<String>().cloned().or_else(|| panic.downcast_ref::<&str>().map(|message| (*message).to_owned()));
-        world.violate(Invariant::NoCrash, format!("a member panicked: {}", message.unwrap_or_default()));
+        let message = panic
+            .downcast_ref::<String>()
+            .cloned()
+            .or_else(|| panic.downcast_ref::<&str>().map(|message| (*message).to_owned()));
+        world.violate(
+            Invariant::NoCrash,
+            format!("a member panicked: {}", message.unwrap_or_default()),
+        );
     }
     let violation = world.checker.violation();
     let recorded_steps = recording::finish_recording(&mut world, violation.as_ref());

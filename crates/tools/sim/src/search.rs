@@ -85,28 +85,40 @@ impl fmt::Display for Summary {
         let Summary { seeds, steps, faults, leader_changes, operations, violations, .. } = self;
         write!(
             f,
-            "{seeds} seeds, {steps} steps, {} steps/s per core, {} violations, {leader_changes} leader changes, \
-             {operations} operations checked, faults (median per seed {}): {faults}",
+            "{seeds} seeds, {steps} steps, {} steps/s per core, {} violations, {leader_changes} \
+             leader changes, {operations} operations checked, faults (median per seed {}): \
+             {faults}",
             self.steps_per_second(),
             violations.len(),
             self.median_faults(),
         )?;
         if !self.checks.is_empty() {
-            let checks: Vec<String> = self.checks.iter().map(|(name, count)| format!("{name} {count}")).collect();
+            let checks: Vec<String> =
+                self.checks.iter().map(|(name, count)| format!("{name} {count}")).collect();
             write!(f, "; checks: {}", checks.join(", "))?;
         }
         write!(f, "; {}", self.coverage)?;
 
         if !self.seeds_without_operations.is_empty() {
             let count = self.seeds_without_operations.len();
-            let first: Vec<String> = self.seeds_without_operations.iter().take(LISTED_SEEDS_MAX).map(u64::to_string).collect();
-            write!(f, "; {count} of {seeds} seeds checked no operation (first: {})", first.join(", "))?;
+            let first: Vec<String> = self
+                .seeds_without_operations
+                .iter()
+                .take(LISTED_SEEDS_MAX)
+                .map(u64::to_string)
+                .collect();
+            write!(
+                f,
+                "; {count} of {seeds} seeds checked no operation (first: {})",
+                first.join(", ")
+            )?;
         }
         Ok(())
     }
 }
 
-/// Measures this thread's CPU time, which excludes other processes. Falls back to wall-clock time where it is unavailable.
+/// Measures this thread's CPU time, which excludes other processes. Falls back to wall-clock time
+/// where it is unavailable.
 struct CpuStopwatch {
     started: std::time::Instant,
     cpu_time: Option<Duration>,
@@ -131,8 +143,8 @@ fn cpu_time() -> Option<Duration> {
     Some(Duration::from_nanos(schedstat.split(' ').next()?.parse().ok()?))
 }
 
-/// Runs a range of seeds, `threads` at a time. Calls `progress` for each finished seed, in any order. No new seeds are started
-/// once it returns `false`.
+/// Runs a range of seeds, `threads` at a time. Calls `progress` for each finished seed, in any
+/// order. No new seeds are started once it returns `false`.
 pub fn search(
     seeds: RangeInclusive<u64>,
     options: &SimOptions,
@@ -188,7 +200,11 @@ mod tests {
 
     #[test]
     fn summary_names_the_first_seeds_without_operations() {
-        let outcome = run(&SimOptions { members: 1, scenario: Some(Scenario::Recovery), ..SimOptions::new(1) });
+        let outcome = run(&SimOptions {
+            members: 1,
+            scenario: Some(Scenario::Recovery),
+            ..SimOptions::new(1)
+        });
         let mut summary = Summary::default();
         summary.add(&outcome, Duration::ZERO);
         assert!(!summary.to_string().contains("no operation"), "{summary}");
@@ -196,6 +212,11 @@ mod tests {
         for seed in [7, 3, 2, 6, 4, 5] {
             summary.add(&Outcome { seed, operations: 0, ..outcome.clone() }, Duration::ZERO);
         }
-        assert!(summary.to_string().ends_with("; 6 of 7 seeds checked no operation (first: 2, 3, 4, 5, 6)"), "{summary}");
+        assert!(
+            summary
+                .to_string()
+                .ends_with("; 6 of 7 seeds checked no operation (first: 2, 3, 4, 5, 6)"),
+            "{summary}"
+        );
     }
 }

@@ -34,16 +34,23 @@ pub(crate) fn poll<P: SystemUnderTest>(world: &mut World<P>, member: usize, inca
     let status = process.replica.status();
     let shutdown = process.shutdown.as_mut().expect("a shutdown has begun");
     let is_step_finished = match shutdown.step() {
-        Some(ShutdownStep::TransferLeadership) => status.leader.is_some_and(|leader| leader != id(member)),
+        Some(ShutdownStep::TransferLeadership) => {
+            status.leader.is_some_and(|leader| leader != id(member))
+        }
         Some(ShutdownStep::DrainClients) => status.pending == 0,
         _ => true,
     };
-    let view =
-        ShutdownView { is_leader: status.role == Role::Leader, has_pending_requests: status.pending > 0, is_step_finished };
+    let view = ShutdownView {
+        is_leader: status.role == Role::Leader,
+        has_pending_requests: status.pending > 0,
+        is_step_finished,
+    };
     let step = shutdown.poll(now, view);
     schedule_poll(world, member);
     let Some(step) = step else { return };
-    world.trace.record(world.time.now(), (member as u64) << 8 | 42, || format!("m{} shuts down: {step:?}", member + 1));
+    world.trace.record(world.time.now(), (member as u64) << 8 | 42, || {
+        format!("m{} shuts down: {step:?}", member + 1)
+    });
     match step {
         ShutdownStep::TransferLeadership => {
             let token = world.operator_tokens.issue();
@@ -60,6 +67,9 @@ pub(crate) fn poll<P: SystemUnderTest>(world: &mut World<P>, member: usize, inca
 
 /// Whether the member has closed its client port.
 pub(crate) fn is_draining<P: SystemUnderTest>(world: &World<P>, member: usize) -> bool {
-    let step = world.members[member].process.as_ref().and_then(|process| process.shutdown.as_ref()?.step());
+    let step = world.members[member]
+        .process
+        .as_ref()
+        .and_then(|process| process.shutdown.as_ref()?.step());
     step.is_some_and(|step| step != ShutdownStep::TransferLeadership)
 }

@@ -1,6 +1,8 @@
-//! The interface between the simulator and a protocol, implemented in [`crate::on_raft`] and [`crate::on_zab`].
+//! The interface between the simulator and a protocol, implemented in [`crate::on_raft`] and
+//! [`crate::on_zab`].
 //!
-//! The other modules are protocol-independent: time, disks, processes, clients, and most faults and invariants.
+//! The other modules are protocol-independent: time, disks, processes, clients, and most faults and
+//! invariants.
 
 use crate::chaos;
 use crate::driver::{ReplicaEffect, ReplicaEvent};
@@ -14,8 +16,8 @@ use crate::world::World;
 use bytes::Bytes;
 use checker::{CheckedCore, Checker, RecoveredState, Rules, Standing};
 use consensus::{
-    Configuration, Consensus, Entry, Fetch, Input, Instant, LinkKind, Output, Persist, Position, Rng, SessionMessage, SmallMap,
-    Snapshot, StateMachine,
+    Configuration, Consensus, Entry, Fetch, Input, Instant, LinkKind, Output, Persist, Position,
+    Rng, SessionMessage, SmallMap, Snapshot, StateMachine,
 };
 use replica::{ProtocolEffects, ProtocolRunner, RequestResult, ShutdownPlan};
 use std::fmt;
@@ -28,7 +30,10 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// The protocol's invariants.
     type Rules: Rules<Core = Self::Core>;
     /// The protocol's script adapter, which provides message names.
-    type Script: script::Protocol<Message = <Self::Core as Consensus>::Message, Decision = <Self::Core as Consensus>::Decision>;
+    type Script: script::Protocol<
+            Message = <Self::Core as Consensus>::Message,
+            Decision = <Self::Core as Consensus>::Decision,
+        >;
     /// The state machine.
     type Machine: RegisterMachine;
     /// Encodes the commands.
@@ -44,8 +49,9 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// A member's log and snapshots.
     type Store: Store;
 
-    /// Whether clients are bound to one server at a time (ZooKeeper). Such a server serves only in the broadcast phase, rejects
-    /// clients that have seen more than it has applied, and serves reads locally.
+    /// Whether clients are bound to one server at a time (ZooKeeper). Such a server serves only in
+    /// the broadcast phase, rejects clients that have seen more than it has applied, and serves
+    /// reads locally.
     const SESSIONS: bool;
     /// Maximum time to recover by timeouts alone, with the default settings.
     const TIMEOUT_FAILOVER_MAX: Duration;
@@ -61,7 +67,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
 
     // ---- plan ----
 
-    /// The typical interval between faults and their maximum duration, if a check needs time without faults.
+    /// The typical interval between faults and their maximum duration, if a check needs time
+    /// without faults.
     fn calm_period(_: &Self::Config) -> Option<Duration> {
         None
     }
@@ -74,7 +81,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     fn adjust_replica_options(_options: &mut replica::Options) {}
     /// Whether a kind of fault makes sense with these settings.
     fn supports_fault(config: &Self::Config, fault: Fault) -> bool;
-    /// Minimum downtime before a wiped member rejoins, initially abstaining. `None` if it must not rejoin.
+    /// Minimum downtime before a wiped member rejoins, initially abstaining. `None` if it must not
+    /// rejoin.
     fn wiped_member_returns_after(_config: &Self::Config) -> Option<Duration> {
         None
     }
@@ -104,7 +112,11 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     /// Opens a member's disk. `None` if the process has failed.
     fn open(world: &mut World<Self>, member: usize) -> Option<(Self::Store, RecoveredState)>;
     /// Restores the state machine from storage. `None` if the process has failed.
-    fn restore(world: &mut World<Self>, member: usize, store: &mut Self::Store) -> Option<Machine<Self>>;
+    fn restore(
+        world: &mut World<Self>,
+        member: usize,
+        store: &mut Self::Store,
+    ) -> Option<Machine<Self>>;
     /// Creates the protocol core of a starting process.
     fn new_core(
         world: &mut World<Self>,
@@ -177,12 +189,13 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
 
     // ---- membership ----
 
-    /// Maximum number of members that may join in this run. 0 disables membership changes through the log.
+    /// Maximum number of members that may join in this run. 0 disables membership changes through
+    /// the log.
     fn joins_max(_options: &SimOptions) -> usize {
         0
     }
-    /// Whether the cluster can tolerate losing one more member's data. Members with data loss must remain a minority of the
-    /// voters.
+    /// Whether the cluster can tolerate losing one more member's data. Members with data loss must
+    /// remain a minority of the voters.
     fn can_lose(world: &World<Self>, _member: usize) -> bool {
         world.faults.corrupted_members.len() < (world.members.len() - world.plan.observers - 1) / 2
     }
@@ -197,9 +210,11 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     }
     /// Starts a random membership change.
     fn change_membership(_world: &mut World<Self>) {}
-    /// Requests a membership change through the log, if the run has such changes, even if the leader is not ready for it.
+    /// Requests a membership change through the log, if the run has such changes, even if the
+    /// leader is not ready for it.
     fn request_change(world: &mut World<Self>, leader: usize);
-    /// What a member contributes to a recovery. `None` if the liveness rule cannot express that, so that all members are needed.
+    /// What a member contributes to a recovery. `None` if the liveness rule cannot express that, so
+    /// that all members are needed.
     fn standing(world: &World<Self>, member: usize) -> Option<Standing>;
     /// Completes any membership change immediately.
     fn finish_membership_change(_world: &mut World<Self>) {}
@@ -230,10 +245,23 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     ) {
         protocol.handle(now, input, effects);
     }
-    /// Delivers a response to a stack-specific client. Their tokens start at [`FIRST_CLIENT_TOKEN`].
-    fn respond_to_client(_world: &mut World<Self>, _member: usize, _token: u64, _response: RequestResult<ResponseOf<Self>>) {}
+    /// Delivers a response to a stack-specific client. Their tokens start at
+    /// [`FIRST_CLIENT_TOKEN`].
+    fn respond_to_client(
+        _world: &mut World<Self>,
+        _member: usize,
+        _token: u64,
+        _response: RequestResult<ResponseOf<Self>>,
+    ) {
+    }
     /// Called when a state machine emits events, such as those for watches.
-    fn on_machine_events(_world: &mut World<Self>, _member: usize, _position: Position, _events: &[MachineEventOf<Self>]) {}
+    fn on_machine_events(
+        _world: &mut World<Self>,
+        _member: usize,
+        _position: Position,
+        _events: &[MachineEventOf<Self>],
+    ) {
+    }
     /// Called when a member starts or stops serving clients.
     fn on_serving(_world: &mut World<Self>, _member: usize, _serving: bool) {}
     /// Called when a member receives a session notification.
@@ -261,7 +289,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
         false
     }
 
-    /// Called at the end of the chaos phase. Returns true if another scenario replaced the rest of the run.
+    /// Called at the end of the chaos phase. Returns true if another scenario replaced the rest of
+    /// the run.
     fn interrupts_run(_world: &mut World<Self>, _options: &SimOptions) -> bool {
         false
     }
@@ -279,7 +308,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
 
     /// Creates the initial cluster-wide checker state.
     fn protocol_record(plan: &Plan<Self>) -> <Self::Rules as Rules>::ProtocolRecord;
-    /// Whether the member entered its current term because a leader told it to campaign, which skips Pre-Vote.
+    /// Whether the member entered its current term because a leader told it to campaign, which
+    /// skips Pre-Vote.
     fn is_in_transfer_term(_checker: &Checker<Self::Rules>, _member: usize) -> bool {
         false
     }
@@ -297,7 +327,8 @@ pub(crate) trait SystemUnderTest: Sized + 'static {
     }
     /// The entry's operation number, or 0 if it has none.
     fn op_of(entry: &Entry) -> u64;
-    /// Called when a member becomes leader. No other member may still act as leader of an older epoch.
+    /// Called when a member becomes leader. No other member may still act as leader of an older
+    /// epoch.
     fn on_leadership(world: &mut World<Self>, member: usize, epoch: u64);
 }
 
@@ -321,7 +352,8 @@ pub(crate) type ReceivedSnapshot<P> = <<P as SystemUnderTest>::Store as Store>::
 
 /// An event on a link.
 pub(crate) trait LinkEvent: fmt::Debug {
-    /// The member that must be running to handle this event. The event is queued while that member is paused.
+    /// The member that must be running to handle this event. The event is queued while that member
+    /// is paused.
     fn process(&self) -> Option<usize>;
     /// Whether the process learns of this event by reading from a peer.
     fn is_from_peer(&self) -> bool;
@@ -345,7 +377,8 @@ pub(crate) trait Store {
     /// Reads entries from the log.
     fn fetch(&mut self, fetch: &Fetch) -> Result<Vec<Entry>, storage::DiskError>;
     /// Writes a chunk of the snapshot in progress.
-    fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes) -> Result<(), storage::DiskError>;
+    fn write_chunk(&mut self, snapshot: &Snapshot, chunk: &Bytes)
+    -> Result<(), storage::DiskError>;
     /// The position of the snapshot in progress.
     fn snapshot_in_progress(&self) -> Option<Position>;
     /// Syncs and publishes the snapshot in progress, and removes old ones.

@@ -14,9 +14,11 @@ pub(crate) struct RtoLimits {
 
 impl RtoLimits {
     /// The limits that the servers request.
-    pub(crate) const TUNED: RtoLimits = RtoLimits { min: Duration::from_millis(20), max: Duration::from_secs(1) };
+    pub(crate) const TUNED: RtoLimits =
+        RtoLimits { min: Duration::from_millis(20), max: Duration::from_secs(1) };
     /// A kernel that ignores the request. Its real maximum of two minutes would outlast a run.
-    pub(crate) const UNTUNED: RtoLimits = RtoLimits { min: Duration::from_millis(200), max: Duration::from_secs(2) };
+    pub(crate) const UNTUNED: RtoLimits =
+        RtoLimits { min: Duration::from_millis(200), max: Duration::from_secs(2) };
 
     /// Time until the next retransmission of a segment that was first sent `elapsed` ago.
     pub(crate) fn timeout(self, round_trip: Duration, elapsed: Duration) -> Duration {

@@ -15,7 +15,9 @@ pub(crate) fn partition(members: usize, rng: &mut Rng) -> BlockedPaths {
 pub(crate) fn bridge(members: usize, rng: &mut Rng) -> BlockedPaths {
     let side = sides(members, rng);
     let bridge_member = rng.below(members as u64) as usize;
-    all_pairs(members).filter(|&(a, b)| side[a] != side[b] && a != bridge_member && b != bridge_member).collect()
+    all_pairs(members)
+        .filter(|&(a, b)| side[a] != side[b] && a != bridge_member && b != bridge_member)
+        .collect()
 }
 
 /// Blocks all paths except those between neighbours.
@@ -31,7 +33,9 @@ pub(crate) fn isolate(members: usize, member: usize, rng: &mut Rng) -> BlockedPa
         1 => (false, true),
         _ => (false, false),
     };
-    all_pairs(members).filter(|&(a, b)| a == member && !can_send || b == member && !can_receive).collect()
+    all_pairs(members)
+        .filter(|&(a, b)| a == member && !can_send || b == member && !can_receive)
+        .collect()
 }
 
 /// Blocks one direction between one member and one or more others.
@@ -41,17 +45,23 @@ pub(crate) fn one_way(members: usize, rng: &mut Rng) -> BlockedPaths {
     let mut others: Vec<usize> = (0..members).filter(|&other| other != from).collect();
     shuffle(&mut others, rng);
     let inbound = rng.one_in(1, 2);
-    others.into_iter().take(count).map(|other| if inbound { (other, from) } else { (from, other) }).collect()
+    others
+        .into_iter()
+        .take(count)
+        .map(|other| if inbound { (other, from) } else { (from, other) })
+        .collect()
 }
 
-/// Blocks links between voters so that some can still form a quorum. `voters` starts with the leader.
+/// Blocks links between voters so that some can still form a quorum. `voters` starts with the
+/// leader.
 pub(crate) fn partial(voters: &[usize], rng: &mut Rng) -> BlockedPaths {
     let shape = rng.below(3);
     let majority = 1..=voters.len() / 2 + 1;
     let is_blocked = |&(a, b): &(usize, usize)| {
         let in_majority = majority.contains(&a) && majority.contains(&b);
         match shape {
-            // All reach only one follower (Ng, Haridi and Carbone, "Omni-Paxos", 2023: quorum loss).
+            // All reach only one follower (Ng, Haridi and Carbone, "Omni-Paxos", 2023: quorum
+            // loss).
             0 => a != 1 && b != 1,
             // The followers have a connected majority, but one of them still reaches the leader.
             1 => !in_majority && (a, b) != (0, 1),
@@ -103,7 +113,9 @@ mod tests {
     fn bridge_member_reaches_all_others() {
         for seed in 0..50 {
             let blocked = bridge(5, &mut Rng::new(seed));
-            assert!((0..5).any(|bridge_member| blocked.iter().all(|&(a, b)| a != bridge_member && b != bridge_member)));
+            assert!((0..5).any(|bridge_member| {
+                blocked.iter().all(|&(a, b)| a != bridge_member && b != bridge_member)
+            }));
         }
     }
 }

@@ -41,7 +41,9 @@ impl From<String> for TraceLine {
 impl fmt::Display for TraceLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            TraceLine::Plain(text) | TraceLine::Traffic(text) | TraceLine::Disconnect(text) => f.write_str(text),
+            TraceLine::Plain(text) | TraceLine::Traffic(text) | TraceLine::Disconnect(text) => {
+                f.write_str(text)
+            }
             TraceLine::Fault(text) => write!(f, "** {text}"),
             TraceLine::Decision { member, text, .. } => write!(f, "m{member}: {text}"),
         }
@@ -55,7 +57,12 @@ impl Trace {
 
     /// Records an event: `hash_input` goes into the hash, and `line` into the text.
     #[inline]
-    pub(crate) fn record<L: Into<TraceLine>>(&mut self, now: Instant, hash_input: u64, line: impl FnOnce() -> L) {
+    pub(crate) fn record<L: Into<TraceLine>>(
+        &mut self,
+        now: Instant,
+        hash_input: u64,
+        line: impl FnOnce() -> L,
+    ) {
         self.hash = mix(mix(self.hash, now.as_nanos()), hash_input);
         if self.text_enabled {
             self.lines.push((now, line().into()));
@@ -85,8 +92,13 @@ impl Trace {
         let mut text = String::new();
         for (now, line) in self.lines.drain(..) {
             let nanos = now.as_nanos();
-            writeln!(text, "{:>6}.{:06} s  {line}", nanos / 1_000_000_000, nanos / 1_000 % 1_000_000)
-                .expect("writing to a string never fails");
+            writeln!(
+                text,
+                "{:>6}.{:06} s  {line}",
+                nanos / 1_000_000_000,
+                nanos / 1_000 % 1_000_000
+            )
+            .expect("writing to a string never fails");
         }
         text
     }

@@ -1,4 +1,5 @@
-//! Runs a sequence of disruptions against the healed core. Only one of them requires a leader change.
+//! Runs a sequence of disruptions against the healed core. Only one of them requires a leader
+//! change.
 
 use crate::system_under_test::SystemUnderTest;
 use crate::topology::{BlockedPaths, shuffle};
@@ -16,21 +17,29 @@ pub(crate) fn run_trials<P: SystemUnderTest>(world: &mut World<P>, core: &[usize
     let stable_under_load = !P::load_changes_leaders(&world.plan.config);
     pause_all(world, core)
         && (!P::tolerates_isolated_members(&world.plan.config) || pause_quorum(world, core))
-        && (!stable_under_load || block_redundant_paths(world, core) && keep_leader_busy(world, core))
+        && (!stable_under_load
+            || block_redundant_paths(world, core) && keep_leader_busy(world, core))
         && (P::SESSIONS || slow_all_disks(world, core))
         && (!P::replaces_stuck_leaders(&world.plan.config) || stall_leader_disk(world, core))
 }
 
-/// Blocks random paths, but none between the leader and a quorum. Members that cannot reach the leader must not disrupt the
-/// others.
+/// Blocks random paths, but none between the leader and a quorum. Members that cannot reach the
+/// leader must not disrupt the others.
 fn block_redundant_paths<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
-    let Some(leader) = world.members.agreed_leader(&world.checker, core).filter(|_| !world.plan.isolated_members_disrupt) else {
+    let Some(leader) = world
+        .members
+        .agreed_leader(&world.checker, core)
+        .filter(|_| !world.plan.isolated_members_disrupt)
+    else {
         return true;
     };
     let changes = world.checker.borrow().leader_changes;
     let configurations = P::configurations_in_use(world);
-    let is_voter = |member: usize| configurations.iter().any(|configuration| configuration.voters.contains(&id(member)));
-    let mut others: Vec<usize> = core.iter().copied().filter(|&member| member != leader && is_voter(member)).collect();
+    let is_voter = |member: usize| {
+        configurations.iter().any(|configuration| configuration.voters.contains(&id(member)))
+    };
+    let mut others: Vec<usize> =
+        core.iter().copied().filter(|&member| member != leader && is_voter(member)).collect();
     shuffle(&mut others, &mut world.rng);
     let mut quorum = vec![leader];
     for other in others {
@@ -40,8 +49,10 @@ fn block_redundant_paths<P: SystemUnderTest>(world: &mut World<P>, core: &[usize
     }
     let needed = |one: usize, other: usize| one == leader && quorum.contains(&other);
     let pairs = core.iter().flat_map(|&from| core.iter().map(move |&to| (from, to)));
-    let redundant = pairs.filter(|&(from, to)| from != to && !needed(from, to) && !needed(to, from));
-    let paths: BlockedPaths = redundant.collect::<Vec<_>>().into_iter().filter(|_| world.rng.one_in(1, 2)).collect();
+    let redundant =
+        pairs.filter(|&(from, to)| from != to && !needed(from, to) && !needed(to, from));
+    let paths: BlockedPaths =
+        redundant.collect::<Vec<_>>().into_iter().filter(|_| world.rng.one_in(1, 2)).collect();
     world.trace.record(world.time.now(), 26, || {
         TraceLine::Fault(format!(
             "blocked paths that leader m{} does not need: {}",
@@ -69,19 +80,27 @@ fn block_redundant_paths<P: SystemUnderTest>(world: &mut World<P>, core: &[usize
 /// Whether `members` form a quorum of every configuration in use.
 fn is_quorum<P: SystemUnderTest>(world: &World<P>, members: &[usize]) -> bool {
     let configurations = P::configurations_in_use(world);
-    configurations.iter().all(|configuration| configuration.is_quorum(|voter| members.iter().any(|&member| id(member) == voter)))
+    configurations.iter().all(|configuration| {
+        configuration.is_quorum(|voter| members.iter().any(|&member| id(member) == voter))
+    })
 }
 
-/// Pauses the leader while requests are pending, so that its peers observe only silence. At most one leader change may
-/// follow.
+/// Pauses the leader while requests are pending, so that its peers observe only silence. At most
+/// one leader change may follow.
 fn keep_leader_busy<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
     let Some(leader) = world.members.agreed_leader(&world.checker, core) else { return true };
     let changes = world.checker.borrow().leader_changes;
-    // A former ZooKeeper voter may win under a list that some server has kept, and then transfers its leadership.
+    // A former ZooKeeper voter may win under a list that some server has kept, and then transfers
+    // its leadership.
     let voters = P::final_configuration(world).voters;
-    let has_former_voters =
-        P::SESSIONS && P::configurations_in_use(world).iter().flat_map(|list| &list.voters).any(|id| !voters.contains(id));
-    world.trace.record(world.time.now(), 27, || TraceLine::Fault(format!("m{} is busy", leader + 1)));
+    let has_former_voters = P::SESSIONS
+        && P::configurations_in_use(world)
+            .iter()
+            .flat_map(|list| &list.voters)
+            .any(|id| !voters.contains(id));
+    world
+        .trace
+        .record(world.time.now(), 27, || TraceLine::Fault(format!("m{} is busy", leader + 1)));
     liveness::probe_core(world, core);
     let delay = world.rng.between(Duration::ZERO, Duration::from_millis(2));
     if !world.run_until(world.time.now() + delay) {
@@ -95,11 +114,17 @@ fn keep_leader_busy<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) ->
     }
     let changed = world.checker.borrow().leader_changes - changes;
     let changes_max =
-        u64::from(P::SESSIONS || BUSY_DURATION > P::election_timeout(&world.plan.config)) + u64::from(has_former_voters);
+        u64::from(P::SESSIONS || BUSY_DURATION > P::election_timeout(&world.plan.config))
+            + u64::from(has_former_voters);
     let may_be_unstable = world.plan.isolated_members_disrupt || world.plan.has_slow_network();
-    if world.members.agreed_leader(&world.checker, core).is_none() || changed > changes_max && !may_be_unstable {
-        let detail =
-            format!("m{} was busy for {} ms, and the leader changed {changed} times", leader + 1, BUSY_DURATION.as_millis());
+    if world.members.agreed_leader(&world.checker, core).is_none()
+        || changed > changes_max && !may_be_unstable
+    {
+        let detail = format!(
+            "m{} was busy for {} ms, and the leader changed {changed} times",
+            leader + 1,
+            BUSY_DURATION.as_millis()
+        );
         world.violate(Invariant::Liveness, detail);
     }
     check_serving(world, core)
@@ -115,9 +140,14 @@ fn check_serving<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bo
     liveness::check_convergence(world, core)
 }
 
-/// Like [`check_serving`], where the requests may fill the backlog of the `stalled` leader, which then transfers its leadership. Only
-/// a write that was forwarded to it without a term, as to Go etcd, may fail (docs/failover.md). The next leader must serve all requests.
-fn check_serving_through_transfer<P: SystemUnderTest>(world: &mut World<P>, core: &[usize], stalled: usize) -> bool {
+/// Like [`check_serving`], where the requests may fill the backlog of the `stalled` leader, which
+/// then transfers its leadership. Only a write that was forwarded to it without a term, as to Go
+/// etcd, may fail (docs/failover.md). The next leader must serve all requests.
+fn check_serving_through_transfer<P: SystemUnderTest>(
+    world: &mut World<P>,
+    core: &[usize],
+    stalled: usize,
+) -> bool {
     if !liveness::await_convergence(world, core) {
         return false;
     }
@@ -125,13 +155,17 @@ fn check_serving_through_transfer<P: SystemUnderTest>(world: &mut World<P>, core
     let Some(last) = liveness::probe_and_wait(world, core) else { return false };
 
     let has_transferred = world.checker.borrow().leader_changes != changes;
-    let is_excused =
-        |op: u64| has_transferred && !world.workload.succeeded(op) && world.workload.unbound_writes.contains(&(op, stalled));
+    let is_excused = |op: u64| {
+        has_transferred
+            && !world.workload.succeeded(op)
+            && world.workload.unbound_writes.contains(&(op, stalled))
+    };
     let (excused, required): (Vec<u64>, Vec<u64>) = last.iter().partition(|&&op| is_excused(op));
     if !excused.is_empty() {
         world.calm_cases.push("transfers that lost an unbound write");
         liveness::check_succeeded(world, &required);
-        return world.run_until(world.time.now() + world.plan.replica.request_timeout) && check_serving(world, core);
+        return world.run_until(world.time.now() + world.plan.replica.request_timeout)
+            && check_serving(world, core);
     }
     liveness::check_responses(world, core, &last);
     liveness::check_convergence(world, core)
@@ -141,13 +175,16 @@ fn check_serving_through_transfer<P: SystemUnderTest>(world: &mut World<P>, core
 fn pause_quorum<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
     let Some(leader) = world.members.agreed_leader(&world.checker, core) else { return true };
     let configuration = P::final_configuration(world);
-    let voter_count = |members: &[usize]| members.iter().filter(|&&member| configuration.voters.contains(&id(member))).count();
+    let voter_count = |members: &[usize]| {
+        members.iter().filter(|&&member| configuration.voters.contains(&id(member))).count()
+    };
     let mut running: Vec<usize> = core.iter().copied().filter(|&member| member != leader).collect();
     shuffle(&mut running, &mut world.rng);
     let mut paused = vec![leader];
     while let Some(member) = running.pop() {
         paused.push(member);
-        // ZooKeeper followers disconnect from a silent leader, so it stays leader only if a quorum is paused with it.
+        // ZooKeeper followers disconnect from a silent leader, so it stays leader only if a quorum
+        // is paused with it.
         let forced = P::SESSIONS && !is_quorum(world, &paused);
         if voter_count(&running) < configuration.majority() && !forced && world.rng.one_in(2, 3) {
             break;
@@ -161,15 +198,16 @@ fn pause_all<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
     pause_core(world, core, core)
 }
 
-/// Pauses members for longer than any timeout. The rest cannot make progress either, so the leader must not change.
+/// Pauses members for longer than any timeout. The rest cannot make progress either, so the leader
+/// must not change.
 fn pause_core<P: SystemUnderTest>(world: &mut World<P>, core: &[usize], paused: &[usize]) -> bool {
     let timeout = world.plan.liveness_timeout();
     let Some(leader) = world.members.agreed_leader(&world.checker, core) else { return true };
     let changes = world.checker.borrow().leader_changes;
     let legitimate = P::legitimate_leader_changes(&world.checker.borrow());
-    world
-        .trace
-        .record(world.time.now(), 24, || TraceLine::Fault(format!("{} members are paused, including the leader", paused.len())));
+    world.trace.record(world.time.now(), 24, || {
+        TraceLine::Fault(format!("{} members are paused, including the leader", paused.len()))
+    });
     for &member in paused {
         let jitter = world.rng.between(Duration::ZERO, Duration::from_millis(20));
         world.pause(member, timeout * 2 + jitter);
@@ -183,8 +221,8 @@ fn pause_core<P: SystemUnderTest>(world: &mut World<P>, core: &[usize], paused: 
     world.checker.violation().is_none()
 }
 
-/// Stalls the leader's disk under write load. The followers have the entries that it cannot sync, so clients are served,
-/// and one of the followers takes over in the end.
+/// Stalls the leader's disk under write load. The followers have the entries that it cannot sync,
+/// so clients are served, and one of the followers takes over in the end.
 fn stall_leader_disk<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
     let timeout = world.plan.liveness_timeout();
     let Some(leader) = world.members.agreed_leader(&world.checker, core) else { return true };
@@ -192,29 +230,41 @@ fn stall_leader_disk<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -
     if !is_quorum(world, &rest) || world.plan.has_slow_network() {
         return true;
     }
-    world.trace.record(world.time.now(), 28, || TraceLine::Fault(format!("the disk of m{} hangs", leader + 1)));
+    world.trace.record(world.time.now(), 28, || {
+        TraceLine::Fault(format!("the disk of m{} hangs", leader + 1))
+    });
     world.members[leader].next_sync_delay = timeout * 20;
     liveness::probe_core(world, core);
-    if !world.run_until(world.time.now() + timeout * 8) || !check_serving_through_transfer(world, &rest, leader) {
+    if !world.run_until(world.time.now() + timeout * 8)
+        || !check_serving_through_transfer(world, &rest, leader)
+    {
         return false;
     }
     if !world.run_until(world.time.now() + timeout * 8) {
         return false;
     }
     if world.members.agreed_leader(&world.checker, &rest).is_none() {
-        let detail = format!("no healthy member took over within 16 election timeouts after the disk of m{} hung", leader + 1);
+        let detail = format!(
+            "no healthy member took over within 16 election timeouts after the disk of m{} hung",
+            leader + 1
+        );
         world.violate(Invariant::Liveness, detail);
         return false;
     }
-    world.run_until(world.time.now() + timeout * 8) && liveness::await_leader(world, core) && check_serving(world, core)
+    world.run_until(world.time.now() + timeout * 8)
+        && liveness::await_leader(world, core)
+        && check_serving(world, core)
 }
 
-/// Slows down all disks of the core while clients write. No other leader would be faster, so the leader must stay.
+/// Slows down all disks of the core while clients write. No other leader would be faster, so the
+/// leader must stay.
 fn slow_all_disks<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
     let timeout = P::election_timeout(&world.plan.config);
     let Some(leader) = world.members.agreed_leader(&world.checker, core) else { return true };
     let changes = world.checker.borrow().leader_changes;
-    world.trace.record(world.time.now(), 25, || TraceLine::Fault("all disks of the core are slow".to_owned()));
+    world.trace.record(world.time.now(), 25, || {
+        TraceLine::Fault("all disks of the core are slow".to_owned())
+    });
     for &member in core {
         world.members[member].sync_latency = (timeout * 11 / 20, timeout * 13 / 20);
     }

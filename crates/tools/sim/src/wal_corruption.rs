@@ -1,4 +1,5 @@
-//! Corrupts a Raft member's WAL. The member is not told: it must detect and repair the corruption itself.
+//! Corrupts a Raft member's WAL. The member is not told: it must detect and repair the corruption
+//! itself.
 
 use crate::fault::Fault;
 use crate::system_under_test::SystemUnderTest;

@@ -83,7 +83,9 @@ impl ClientCall {
     /// Returns the operation id.
     pub(crate) fn op(&self) -> u64 {
         match self {
-            ClientCall::Write(op, _) | ClientCall::Read(op, _) | ClientCall::LocalRead(op, _) => *op,
+            ClientCall::Write(op, _) | ClientCall::Read(op, _) | ClientCall::LocalRead(op, _) => {
+                *op
+            }
         }
     }
 }
@@ -121,17 +123,21 @@ impl Workload {
     pub(crate) fn burst(&mut self, client: usize, now: Instant) -> Vec<ClientCall> {
         let count = 1 + self.rng.below(self.options.burst);
         (0..count)
-            .map(
-                |_| {
-                    if self.rng.below(100) < self.options.read_percent { self.read(client, now) } else { self.write(client, now) }
-                },
-            )
+            .map(|_| {
+                if self.rng.below(100) < self.options.read_percent {
+                    self.read(client, now)
+                } else {
+                    self.write(client, now)
+                }
+            })
             .collect()
     }
 
     pub(crate) fn read(&mut self, client: usize, now: Instant) -> ClientCall {
         let (op, key) = self.begin(client, now, None);
-        if self.options.local_read_percent > 0 && self.rng.below(100) < self.options.local_read_percent {
+        if self.options.local_read_percent > 0
+            && self.rng.below(100) < self.options.local_read_percent
+        {
             self.operations[op as usize].is_local = true;
             return ClientCall::LocalRead(op, key);
         }
@@ -175,7 +181,13 @@ impl Workload {
         let (op, key) = self.begin(client, now, Some(change));
         ClientCall::Write(
             op,
-            Command { op, key, change, padding: self.rng.below(self.options.padding) as u16, position: Position::ZERO },
+            Command {
+                op,
+                key,
+                change,
+                padding: self.rng.below(self.options.padding) as u16,
+                position: Position::ZERO,
+            },
         )
     }
 
@@ -183,7 +195,8 @@ impl Workload {
         let op = self.operations.len() as u64;
         let key = self.rng.below(self.options.keys) as u16;
         if self.operations.len() == self.operations.capacity() {
-            // Grow aggressively: reallocation copies every operation, while untouched memory is free.
+            // Grow aggressively: reallocation copies every operation, while untouched memory is
+            // free.
             self.operations.reserve(7 * self.operations.len());
         }
         self.operations.push(Operation {
@@ -210,11 +223,15 @@ impl Workload {
         self.member[client] = self.rng.below(members as u64) as usize;
     }
 
-    /// Draws the time until a client's next call. Clients that are ahead of the rate limit wait longer.
+    /// Draws the time until a client's next call. Clients that are ahead of the rate limit wait
+    /// longer.
     pub(crate) fn think_time(&mut self, now: Instant) -> std::time::Duration {
         let seconds = now.since(Instant::ZERO).as_secs() + 1;
         if self.operations.len() as u64 > seconds * self.options.operations_per_second_max {
-            return self.rng.between(self.options.think_time, self.options.think_time * 2 + std::time::Duration::from_secs(1));
+            return self.rng.between(
+                self.options.think_time,
+                self.options.think_time * 2 + std::time::Duration::from_secs(1),
+            );
         }
         self.rng.between(std::time::Duration::from_micros(100), self.options.think_time)
     }
@@ -246,20 +263,31 @@ impl Workload {
         let operation = &mut self.operations[op as usize];
         let client = operation.client;
         // The position is validated below.
-        let to_succeeded = |position: &Position, response: &ResponseOf<P>, checker: &mut Checker<P::Rules>| {
-            let ordinal = checker.histories.ordinal(*position).unwrap_or(0);
-            let register = Machine::<P>::observe_register(response).unwrap_or_else(|message| {
-                checker.violate(Invariant::ResponsesAreDurable, format!("operation {op} at {position} failed: {message}"));
-                RegisterObservation { value: None, version: None }
-            });
-            OperationState::Succeeded { at: now, register, ordinal }
-        };
+        let to_succeeded =
+            |position: &Position, response: &ResponseOf<P>, checker: &mut Checker<P::Rules>| {
+                let ordinal = checker.histories.ordinal(*position).unwrap_or(0);
+                let register = Machine::<P>::observe_register(response).unwrap_or_else(|message| {
+                    checker.violate(
+                        Invariant::ResponsesAreDurable,
+                        format!("operation {op} at {position} failed: {message}"),
+                    );
+                    RegisterObservation { value: None, version: None }
+                });
+                OperationState::Succeeded { at: now, register, ordinal }
+            };
         match outcome {
             RequestResult::Applied(position, _) => checker.check_response(op, *position),
             RequestResult::Read(..) if operation.is_local => {}
-            RequestResult::Read(position, _) => checker.check_read(member, operation.committed_before, *position),
-            RequestResult::Rejected(Rejection::TooManyRequests) if P::SESSIONS && operation.change.is_some() => {
-                checker.violate(Invariant::FifoClientOrder, format!("member {} rejected write {op} because of load", member + 1));
+            RequestResult::Read(position, _) => {
+                checker.check_read(member, operation.committed_before, *position)
+            }
+            RequestResult::Rejected(Rejection::TooManyRequests)
+                if P::SESSIONS && operation.change.is_some() =>
+            {
+                checker.violate(
+                    Invariant::FifoClientOrder,
+                    format!("member {} rejected write {op} because of load", member + 1),
+                );
             }
             RequestResult::Transferred | RequestResult::Rejected(_) => {}
         }
@@ -268,14 +296,16 @@ impl Workload {
         }
         operation.state = match outcome {
             RequestResult::Applied(..) if operation.is_void => OperationState::Failed,
-            RequestResult::Applied(position, response) | RequestResult::Read(position, response) => {
+            RequestResult::Applied(position, response)
+            | RequestResult::Read(position, response) => {
                 self.success_count += 1;
                 let state = to_succeeded(position, response, checker);
                 let OperationState::Succeeded { ordinal, .. } = state else {
                     unreachable!("the closure always returns a success")
                 };
                 let seen = self.last_seen[client];
-                // A client that has moved may have calls pending on two members. Their responses are not ordered.
+                // A client that has moved may have calls pending on two members. Their responses
+                // are not ordered.
                 let (source, seen_at) = self.seen_from[client];
                 let is_ordered = source == member || seen_at < operation.called;
                 if !operation.is_probe && ordinal > seen {
@@ -283,8 +313,10 @@ impl Workload {
                     self.seen_from[client] = (member, now);
                 }
                 if P::SESSIONS && !operation.is_probe && is_ordered && ordinal < seen {
-                    let message =
-                        format!("client {client} had seen ordinal {seen}, but member {} returned {ordinal}", member + 1);
+                    let message = format!(
+                        "client {client} had seen ordinal {seen}, but member {} returned {ordinal}",
+                        member + 1
+                    );
                     checker.violate(Invariant::MonotonicReads, message);
                 }
                 state
@@ -298,7 +330,8 @@ impl Workload {
         self.remove_pending(client, op)
     }
 
-    /// Times out an operation, so its client never learns the outcome. Returns the client if it has no more pending operations.
+    /// Times out an operation, so its client never learns the outcome. Returns the client if it has
+    /// no more pending operations.
     pub(crate) fn time_out(&mut self, op: u64) -> Option<usize> {
         let operation = &mut self.operations[op as usize];
         if operation.state != OperationState::Pending {
@@ -328,13 +361,22 @@ impl Workload {
         format!("operation {op} of client {client}, called at {called}: {state:?}")
     }
 
-    /// Checks after the run that the history is linearizable. Returns the number of operations checked.
-    pub(crate) fn check<R: Rules>(&self, checker: &mut Checker<R>, other_operations: Vec<ClientOperationRecord>) -> u64 {
+    /// Checks after the run that the history is linearizable. Returns the number of operations
+    /// checked.
+    pub(crate) fn check<R: Rules>(
+        &self,
+        checker: &mut Checker<R>,
+        other_operations: Vec<ClientOperationRecord>,
+    ) -> u64 {
         for (op, operation) in (0..).zip(&self.operations) {
             check_rejection(op, operation, checker);
         }
         let mut history = Vec::with_capacity(self.operations.len() + other_operations.len());
-        history.extend((0..).zip(&self.operations).filter_map(|(op, operation)| completed(op, operation, checker)));
+        history.extend(
+            (0..)
+                .zip(&self.operations)
+                .filter_map(|(op, operation)| completed(op, operation, checker)),
+        );
         history.extend(other_operations);
         let count = history.len() as u64;
         if let Err(message) = linear::check(history) {
@@ -344,30 +386,56 @@ impl Workload {
     }
 }
 
-/// `TooManyRequests` and `NeverSent` guarantee that the operation had no effect. A rejection after a leader change does not: the
-/// forwarded operation may still reach a later leader.
+/// `TooManyRequests` and `NeverSent` guarantee that the operation had no effect. A rejection after
+/// a leader change does not: the forwarded operation may still reach a later leader.
 fn check_rejection<R: Rules>(op: u64, operation: &Operation, checker: &mut Checker<R>) {
-    let OperationState::Rejected(reason @ (Rejection::TooManyRequests | Rejection::NeverSent)) = operation.state else { return };
+    let OperationState::Rejected(reason @ (Rejection::TooManyRequests | Rejection::NeverSent)) =
+        operation.state
+    else {
+        return;
+    };
     if let Some(ordinal) = checker.committed_at(op) {
-        let message = format!("operation {op} was rejected ({reason:?}) but committed at ordinal {ordinal}");
+        let message =
+            format!("operation {op} was rejected ({reason:?}) but committed at ordinal {ordinal}");
         checker.violate(Invariant::ResponsesAreDurable, message);
     }
 }
 
-/// Returns the record of an operation that took effect. The checker supplies the outcome if the client never learned it.
-fn completed<R: Rules>(op: u64, operation: &Operation, checker: &Checker<R>) -> Option<ClientOperationRecord> {
+/// Returns the record of an operation that took effect. The checker supplies the outcome if the
+/// client never learned it.
+fn completed<R: Rules>(
+    op: u64,
+    operation: &Operation,
+    checker: &Checker<R>,
+) -> Option<ClientOperationRecord> {
     let Operation { key, change, mut called, is_local, state, .. } = *operation;
     if is_local {
-        // A local read may be stale but must be valid, so treat it as concurrent with the whole run.
+        // A local read may be stale but must be valid, so treat it as concurrent with the whole
+        // run.
         called = Instant::ZERO;
     }
     let (returned, register, ordinal) = match (state, change) {
         _ if operation.is_void => return None,
-        (OperationState::Succeeded { register, ordinal, .. }, None) if is_local => (Instant::NEVER, register, ordinal),
+        (OperationState::Succeeded { register, ordinal, .. }, None) if is_local => {
+            (Instant::NEVER, register, ordinal)
+        }
         (OperationState::Succeeded { at, register, ordinal }, _) => (at, register, ordinal),
-        (_, Some(_)) => (Instant::NEVER, RegisterObservation { value: None, version: None }, checker.committed_at(op)?),
+        (_, Some(_)) => (
+            Instant::NEVER,
+            RegisterObservation { value: None, version: None },
+            checker.committed_at(op)?,
+        ),
         (_, None) => return None,
     };
     let RegisterObservation { value: held, version } = register;
-    Some(ClientOperationRecord { op, key, change, invoked_at: called, completed_at: returned, observed: held, version, ordinal })
+    Some(ClientOperationRecord {
+        op,
+        key,
+        change,
+        invoked_at: called,
+        completed_at: returned,
+        observed: held,
+        version,
+        ordinal,
+    })
 }

@@ -19,7 +19,9 @@ use crate::timeline::Timeline;
 use crate::topology::BlockedPaths;
 use crate::trace::Trace;
 use crate::workload::{ClientCall, Workload};
-use crate::{aimed_faults, chaos, client_calls, hosts, log_thread, member_copy, recording, shutdown};
+use crate::{
+    aimed_faults, chaos, client_calls, hosts, log_thread, member_copy, recording, shutdown,
+};
 use checker::{Checker, Invariant, SharedChecker};
 pub(crate) use checker::{id, member_index};
 use consensus::{HostProbe, Instant, ProbeOutcome, Rng};
@@ -32,7 +34,8 @@ pub(crate) struct World<P: SystemUnderTest> {
     pub(crate) rng: Rng,
     pub(crate) members: Members<P>,
     pub(crate) driver: DriverState<P>,
-    /// The rare cases that the calm phase has checked, for [`Outcome::checks`](crate::Outcome::checks).
+    /// The rare cases that the calm phase has checked, for
+    /// [`Outcome::checks`](crate::Outcome::checks).
     pub(crate) calm_cases: Vec<&'static str>,
     pub(crate) priorities: Priorities,
     pub(crate) network: Network,
@@ -117,9 +120,16 @@ impl<P: SystemUnderTest> World<P> {
     pub(crate) fn new(options: &SimOptions) -> World<P> {
         let mut rng = Rng::new(options.seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x5eed);
         let plan = Plan::new(options, &mut rng);
-        let checker = Checker::new(plan.members, plan.members_max(), plan.configuration(), P::protocol_record(&plan), P::op_of);
+        let checker = Checker::new(
+            plan.members,
+            plan.members_max(),
+            plan.configuration(),
+            P::protocol_record(&plan),
+            P::op_of,
+        );
         let checker = SharedChecker::new(checker.with_seed(options.seed));
-        let network = Network::new(plan.members_max(), plan.healthy_conditions, plan.hosts, rng.fork());
+        let network =
+            Network::new(plan.members_max(), plan.healthy_conditions, plan.hosts, rng.fork());
         let mut workload = Workload::new(plan.workload, plan.members, rng.fork());
         workload.is_stopped = options.measures_recovery();
         let members = Members::new(&plan, &mut rng);
@@ -154,17 +164,26 @@ impl<P: SystemUnderTest> World<P> {
     fn begin(&mut self) {
         let Plan { enabled, members, config, .. } = &self.plan;
         let copied = self.faults.is_active() && self.copies.choose_enabled();
-        let others = [copied.then_some(&Fault::Copy), self.driver.thread_delays.is_some().then_some(&Fault::StalledThread)];
-        let names: Vec<&str> = enabled.iter().chain(others.into_iter().flatten()).map(|fault| fault.name()).collect();
+        let others = [
+            copied.then_some(&Fault::Copy),
+            self.driver.thread_delays.is_some().then_some(&Fault::StalledThread),
+        ];
+        let names: Vec<&str> =
+            enabled.iter().chain(others.into_iter().flatten()).map(|fault| fault.name()).collect();
         let scenario = match self.faults.phase {
             Phase::Chaos => format!("enabled faults: {}", names.join(", ")),
             Phase::Calm { .. } => "recovery scenario".to_owned(),
         };
-        let line =
-            format!("{members} members; {}; {}; {scenario}", P::describe_config(config), self.plan.hosts.describe(*members));
+        let line = format!(
+            "{members} members; {}; {}; {scenario}",
+            P::describe_config(config),
+            self.plan.hosts.describe(*members)
+        );
         self.trace.record(self.time.now(), 0, || line);
         if !self.plan.features.is_empty() {
-            self.trace.record(self.time.now(), 0, || format!("enabled features: {:?}", self.plan.features));
+            self.trace.record(self.time.now(), 0, || {
+                format!("enabled features: {:?}", self.plan.features)
+            });
         }
         for member in 0..self.members.len() {
             let delay = self.rng.between(Duration::ZERO, Duration::from_millis(100));
@@ -181,7 +200,8 @@ impl<P: SystemUnderTest> World<P> {
         }
     }
 
-    /// Handles events until `end`. Returns false on an invariant violation or at the wall-clock deadline.
+    /// Handles events until `end`. Returns false on an invariant violation or at the wall-clock
+    /// deadline.
     pub(crate) fn run_until(&mut self, end: Instant) -> bool {
         self.time.schedule_at(end, SimEvent::FaultEnds(FaultEnd::Reconnect(Vec::new())));
         while let Some(event) = self.time.advance() {
@@ -207,11 +227,14 @@ impl<P: SystemUnderTest> World<P> {
 
     pub(crate) fn handle(&mut self, event: SimEvent<P>) {
         let Some(member) = event.process() else { return self.dispatch(event) };
-        let is_from_peer = matches!(&event, SimEvent::Link(link_event) if link_event.is_from_peer());
+        let is_from_peer =
+            matches!(&event, SimEvent::Link(link_event) if link_event.is_from_peer());
         let node = &mut self.members[member];
         match &mut node.process {
             _ if node.paused => return node.backlog.push_back(event),
-            Some(process) if is_from_peer && (process.has_backpressure || !process.unread.is_empty()) => {
+            Some(process)
+                if is_from_peer && (process.has_backpressure || !process.unread.is_empty()) =>
+            {
                 process.unread.push_back(event);
             }
             _ => self.dispatch(event),
@@ -232,7 +255,9 @@ impl<P: SystemUnderTest> World<P> {
             SimEvent::HostProbed { member, incarnation, probe, outcome } => {
                 hosts::on_host_probed(self, member, incarnation, probe, outcome)
             }
-            SimEvent::Disk { member, incarnation, event } => log_thread::on_disk(self, member, incarnation, event),
+            SimEvent::Disk { member, incarnation, event } => {
+                log_thread::on_disk(self, member, incarnation, event)
+            }
             SimEvent::ClientActs { client } => client_calls::on_client(self, client),
             SimEvent::CallsArrive { member, incarnation, calls } => {
                 client_calls::on_calls_arrive(self, member, incarnation, calls)
@@ -240,13 +265,17 @@ impl<P: SystemUnderTest> World<P> {
             SimEvent::ClientTimeout { op } => client_calls::on_client_timeout(self, op),
             SimEvent::Copy { incarnation, event } => member_copy::on_copy(self, incarnation, event),
             SimEvent::Chaos => chaos::on_chaos(self),
-            SimEvent::AimedFault { member, fault } => aimed_faults::inject_aimed(self, member, fault),
+            SimEvent::AimedFault { member, fault } => {
+                aimed_faults::inject_aimed(self, member, fault)
+            }
             SimEvent::FaultEnds(fault_end) => chaos::on_fault_ends(self, fault_end),
             // Stale event from an earlier pause that ended early.
             SimEvent::Resume { member } if self.time.now() < self.members[member].paused_until => {}
             SimEvent::Resume { member } => self.resume(member),
             SimEvent::Shutdown { member, incarnation } => shutdown::poll(self, member, incarnation),
-            SimEvent::Crash { member, incarnation, power } => self.on_crash(member, incarnation, power),
+            SimEvent::Crash { member, incarnation, power } => {
+                self.on_crash(member, incarnation, power)
+            }
         }
     }
 
@@ -275,7 +304,8 @@ impl<P: SystemUnderTest> World<P> {
 }
 
 impl<P: SystemUnderTest> SimEvent<P> {
-    /// Returns the member whose process handles this event. The event is deferred while that process is paused.
+    /// Returns the member whose process handles this event. The event is deferred while that
+    /// process is paused.
     fn process(&self) -> Option<usize> {
         match self {
             SimEvent::Wake { member, .. }

@@ -12,17 +12,20 @@ pub(crate) struct SimArgs {
     /// Consensus protocol: raft or zab [default: raft]
     #[arg(long)]
     pub(crate) protocol: Option<String>,
-    /// State machine: map (a small key-value map), etcd (on raft; the real keyspace, data file, leases, watches and encoding), or
-    /// zookeeper (on zab; the real data tree, sessions and encoding)
+    /// State machine: map (a small key-value map), etcd (on raft; the real keyspace, data file,
+    /// leases, watches and encoding), or zookeeper (on zab; the real data tree, sessions and
+    /// encoding)
     #[arg(long, default_value = "map", value_parser = ["map", "etcd", "zookeeper"])]
     pub(crate) stack: String,
-    /// Run an inclusive range of seeds, such as 1..2000; `random` starts at a random seed, and prints it
+    /// Run an inclusive range of seeds, such as 1..2000; `random` starts at a random seed, and
+    /// prints it
     #[arg(long, value_name = "FROM..TO", conflicts_with = "seed")]
     pub(crate) seeds: Option<String>,
     /// Stop starting new seeds after this many seconds; without --seeds, count up from seed 1
     #[arg(long = "for", value_name = "SECONDS", value_parser = seconds, conflicts_with = "seed")]
     pub(crate) time_limit: Option<Duration>,
-    /// Fail unless every rare state, such as a pending membership change, was reached and hit by a fault
+    /// Fail unless every rare state, such as a pending membership change, was reached and hit by a
+    /// fault
     #[arg(long, conflicts_with = "seed")]
     pub(crate) require_coverage: bool,
     /// Run a single seed
@@ -40,14 +43,16 @@ pub(crate) struct SimArgs {
     /// Print a human-readable trace; the output is deterministic for a given seed
     #[arg(long, requires = "seed")]
     pub(crate) trace: bool,
-    /// Save the end of the run, up to the invariant violation if any, as a standalone HTML recording
+    /// Save the end of the run, up to the invariant violation if any, as a standalone HTML
+    /// recording
     #[arg(long, requires = "seed", value_name = "FILE.html")]
     pub(crate) film: Option<PathBuf>,
-    /// Run only one scenario: chaos (random, overlapping faults) or recovery (single faults, with bounds on the outage)
+    /// Run only one scenario: chaos (random, overlapping faults) or recovery (single faults, with
+    /// bounds on the outage)
     #[arg(long)]
     pub(crate) scenario: Option<sim::Scenario>,
-    /// Disable mechanisms to see the effect: prevote, check-quorum, lease, early-election, lease-reads, failure-detector;
-    /// zab: early-finalize
+    /// Disable mechanisms to see the effect: prevote, check-quorum, lease, early-election,
+    /// lease-reads, failure-detector; zab: early-finalize
     #[arg(long, value_delimiter = ',')]
     pub(crate) off: Vec<String>,
 }

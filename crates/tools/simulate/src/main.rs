@@ -1,6 +1,7 @@
 //! The simulator's command line: `cargo xtask sim`.
 //!
-//! It is separate from [`sim`], so that the simulator and its tests build without the lab's web server.
+//! It is separate from [`sim`], so that the simulator and its tests build without the lab's web
+//! server.
 
 #![forbid(unsafe_code)]
 
@@ -25,13 +26,16 @@ const UNBOUNDED_SEEDS: RangeInclusive<u64> = 1..=1 << 60;
 /// Runs one seed or many. The exit code is 0 only if no invariant was violated.
 fn main() -> ExitCode {
     let options = SimArgs::parse();
-    let prepared = seeds(&options).and_then(|seeds| settings(&options, *seeds.start()).map(|settings| (seeds, settings)));
+    let prepared = seeds(&options)
+        .and_then(|seeds| settings(&options, *seeds.start()).map(|settings| (seeds, settings)));
     match prepared {
         Ok((_, settings)) if options.seed.is_some() => match &options.film {
             None => sim::cli::run_one(&settings),
             Some(file) => film(&settings, file),
         },
-        Ok((seeds, settings)) => sim::cli::run_many(seeds, options.time_limit, options.require_coverage, &settings),
+        Ok((seeds, settings)) => {
+            sim::cli::run_many(seeds, options.time_limit, options.require_coverage, &settings)
+        }
         Err(error) => usage_error(&format!("{error:#}")),
     }
 }
@@ -72,12 +76,15 @@ fn settings(options: &SimArgs, seed: u64) -> Result<SimOptions> {
     Ok(settings)
 }
 
-/// Resolves the simulation target. `--stack zookeeper` implies Zab, and `--stack etcd` implies Raft.
+/// Resolves the simulation target. `--stack zookeeper` implies Zab, and `--stack etcd` implies
+/// Raft.
 fn protocol(options: &SimArgs) -> Result<SimTarget> {
     let explicit = options.protocol.as_deref();
     let protocol = explicit.unwrap_or("raft").parse().context("--protocol")?;
     match (options.stack.as_str(), protocol) {
-        ("zookeeper", SimTarget::Raft) if explicit.is_some() => Err(anyhow!("--stack zookeeper requires --protocol zab")),
+        ("zookeeper", SimTarget::Raft) if explicit.is_some() => {
+            Err(anyhow!("--stack zookeeper requires --protocol zab"))
+        }
         ("zookeeper", _) => Ok(SimTarget::ZooKeeper),
         ("etcd", SimTarget::Zab) => Err(anyhow!("--stack etcd requires --protocol raft")),
         ("etcd", _) => Ok(SimTarget::Etcd),
@@ -99,12 +106,15 @@ fn seeds(options: &SimArgs) -> Result<RangeInclusive<u64>> {
         return Ok(first..=offset + default.end());
     }
 
-    let parsed = text
-        .split_once("..")
-        .and_then(|(from, to)| Some(from.trim().parse().ok()?..=to.trim_start_matches('=').trim().parse().ok()?));
-    parsed
-        .filter(|seeds| !seeds.is_empty())
-        .with_context(|| format!("invalid --seeds {text:?}: expected an inclusive range FROM..TO, such as 1..2000, or `random`"))
+    let parsed = text.split_once("..").and_then(|(from, to)| {
+        Some(from.trim().parse().ok()?..=to.trim_start_matches('=').trim().parse().ok()?)
+    });
+    parsed.filter(|seeds| !seeds.is_empty()).with_context(|| {
+        format!(
+            "invalid --seeds {text:?}: expected an inclusive range FROM..TO, such as 1..2000, or \
+             `random`"
+        )
+    })
 }
 
 #[cfg(test)]
@@ -136,23 +146,36 @@ mod tests {
 
     #[test]
     fn mechanisms_are_disabled_by_name() {
-        let off = settings(&options("--seed 1 --off prevote,lease"), 1).expect("known mechanisms").disabled;
+        let off = settings(&options("--seed 1 --off prevote,lease"), 1)
+            .expect("known mechanisms")
+            .disabled;
         assert_eq!(off, [sim::SwitchableMechanism::PreVote, sim::SwitchableMechanism::Lease]);
-        let error = format!("{:#}", settings(&options("--seed 1 --off gravity"), 1).expect_err("unknown mechanism"));
+        let error = format!(
+            "{:#}",
+            settings(&options("--seed 1 --off gravity"), 1).expect_err("unknown mechanism")
+        );
         assert!(error.contains("gravity") && error.contains("check-quorum"), "{error}");
     }
 
     #[test]
     fn only_zab_has_observers() {
-        let zab = settings(&options("--seed 1 --protocol zab --members 3 --observers 2"), 1).expect("valid options");
+        let zab = settings(&options("--seed 1 --protocol zab --members 3 --observers 2"), 1)
+            .expect("valid options");
         assert_eq!((zab.protocol, zab.members, zab.observers), (SimTarget::Zab, 3, 2));
         assert!(settings(&options("--seed 1 --observers 2"), 1).is_err());
     }
 
     #[test]
     fn zookeeper_stack_requires_zab() {
-        for line in ["--seed 1 --stack zookeeper --observers 2", "--seed 1 --protocol zab --stack zookeeper"] {
-            assert_eq!(settings(&options(line), 1).expect("valid options").protocol, SimTarget::ZooKeeper, "{line}");
+        for line in [
+            "--seed 1 --stack zookeeper --observers 2",
+            "--seed 1 --protocol zab --stack zookeeper",
+        ] {
+            assert_eq!(
+                settings(&options(line), 1).expect("valid options").protocol,
+                SimTarget::ZooKeeper,
+                "{line}"
+            );
         }
         assert!(settings(&options("--seed 1 --protocol raft --stack zookeeper"), 1).is_err());
     }
@@ -160,7 +183,11 @@ mod tests {
     #[test]
     fn etcd_stack_requires_raft() {
         for line in ["--seed 1 --stack etcd", "--seed 1 --protocol raft --stack etcd"] {
-            assert_eq!(settings(&options(line), 1).expect("valid options").protocol, SimTarget::Etcd, "{line}");
+            assert_eq!(
+                settings(&options(line), 1).expect("valid options").protocol,
+                SimTarget::Etcd,
+                "{line}"
+            );
         }
         assert!(settings(&options("--seed 1 --protocol zab --stack etcd"), 1).is_err());
         assert!(settings(&options("--seed 1 --stack etcd --observers 2"), 1).is_err());

@@ -1,13 +1,16 @@
-//! Detects that other voters cannot connect to this server's quorum port, although its election port works.
+//! Detects that other voters cannot connect to this server's quorum port, although its election
+//! port works.
 //!
-//! Such a server keeps the best vote, and Java elects it again and again. Here it withdraws (see `withdrawal`) after a leadership
-//! to which no quorum connected in time, or after two that the voters abandoned. It campaigns again unless the others elect a
-//! leader meanwhile.
+//! Such a server keeps the best vote, and Java elects it again and again. Here it withdraws (see
+//! `withdrawal`) after a leadership to which no quorum connected in time, or after two that the
+//! voters abandoned. It campaigns again unless the others elect a leader meanwhile.
 //!
-//! A Java winner does not withdraw. Its voters give up connecting a little later, and elect another while it still waits for them.
+//! A Java winner does not withdraw. Its voters give up connecting a little later, and elect another
+//! while it still waits for them.
 //!
-//! Connections can also be slow everywhere, as when the first name server is down. So only the first attempt after a period of
-//! service has a short timeout. A server that has since seen a connection fail waits for initLimit, as Java does.
+//! Connections can also be slow everywhere, as when the first name server is down. So only the
+//! first attempt after a period of service has a short timeout. A server that has since seen a
+//! connection fail waits for initLimit, as Java does.
 
 use crate::ensemble::Ensemble;
 use crate::follow::{Following, Stage};
@@ -16,7 +19,8 @@ use crate::poll::Polls;
 use crate::{EpochPhase, LeaveReason, State, StepDownReason};
 use consensus::{Instant, NodeId, SmallSet};
 
-/// Number of polls for which the first leader waits for connections from voters that report following it.
+/// Number of polls for which the first leader waits for connections from voters that report
+/// following it.
 pub(crate) const CONNECT_POLLS: u32 = 8;
 /// Number of polls that the other voters have to elect a leader.
 const WITHDRAWN_POLLS: u32 = 8;
@@ -30,7 +34,8 @@ pub(crate) struct Reachability {
     was_unreached: bool,
     /// Whether this server has withdrawn for that reason.
     has_withdrawn: bool,
-    /// The voters that followed this server without connecting, in the second half of its first attempt to lead.
+    /// The voters that followed this server without connecting, in the second half of its first
+    /// attempt to lead.
     stalled_voters: SmallSet<NodeId>,
     /// Number of polls until this server campaigns again.
     withdrawn_polls: u32,
@@ -44,12 +49,15 @@ impl Reachability {
     }
 
     pub(crate) fn on_left_leader(&mut self, following: &Following, reason: LeaveReason) {
-        // A failed leader counts as a poll. Those whose history is behind this server's can fail faster than the poll interval.
+        // A failed leader counts as a poll. Those whose history is behind this server's can fail
+        // faster than the poll interval.
         self.withdrawn_polls = self.withdrawn_polls.saturating_sub(1);
         self.has_failed_to_connect |= match reason {
             LeaveReason::Unreachable { .. } => true,
             // Only a proxy had accepted the connection when the leader gave up.
-            LeaveReason::Silence { .. } => following.stage == Stage::Discovery && following.leader_seems_gone,
+            LeaveReason::Silence { .. } => {
+                following.stage == Stage::Discovery && following.leader_seems_gone
+            }
             _ => false,
         };
     }
@@ -71,9 +79,13 @@ impl Reachability {
         polls: &Polls,
         now: Instant,
     ) -> Result<(), StepDownReason> {
-        // A leadership that ended in a split vote has not tested the port, so it does not use up the short timeout.
+        // A leadership that ended in a split vote has not tested the port, so it does not use up
+        // the short timeout.
         let has_seen_failure = self.has_failed_to_connect || self.has_withdrawn;
-        if has_seen_failure || leading.phase != Some(EpochPhase::Epoch) || polls.count < CONNECT_POLLS / 2 {
+        if has_seen_failure
+            || leading.phase != Some(EpochPhase::Epoch)
+            || polls.count < CONNECT_POLLS / 2
+        {
             return Ok(());
         }
 
@@ -82,7 +94,11 @@ impl Reachability {
             return Ok(());
         }
 
-        for voter in ensemble.lists.voters().filter(|&id| follows(polls, id, me) && !leading.learners.contains_key(&id)) {
+        for voter in ensemble
+            .lists
+            .voters()
+            .filter(|&id| follows(polls, id, me) && !leading.learners.contains_key(&id))
+        {
             self.stalled_voters.insert(voter);
         }
 
@@ -95,13 +111,22 @@ impl Reachability {
         Err(StepDownReason::QuorumTimeout { step: EpochPhase::Epoch, came, of, waited })
     }
 
-    pub(crate) fn on_step_down(&mut self, leading: &Leading, ensemble: &Ensemble, reason: &StepDownReason, now: Instant) {
+    pub(crate) fn on_step_down(
+        &mut self,
+        leading: &Leading,
+        ensemble: &Ensemble,
+        reason: &StepDownReason,
+        now: Instant,
+    ) {
         let stalled_voters = core::mem::take(&mut self.stalled_voters);
         let withdraws = match reason {
             _ if leading.phase != Some(EpochPhase::Epoch) => return,
             StepDownReason::QuorumTimeout { .. } => true,
-            // The first time, a voter may just have preferred another candidate, or have timed out before this leader.
-            StepDownReason::VoterLooksElsewhere { voter, .. } => self.was_unreached || stalled_voters.contains(voter),
+            // The first time, a voter may just have preferred another candidate, or have timed out
+            // before this leader.
+            StepDownReason::VoterLooksElsewhere { voter, .. } => {
+                self.was_unreached || stalled_voters.contains(voter)
+            }
             _ => return,
         };
 
@@ -116,23 +141,30 @@ impl Reachability {
         }
     }
 
-    /// Counts a poll of this LOOKING server. The other voters' time starts once none of them tries to connect to it.
+    /// Counts a poll of this LOOKING server. The other voters' time starts once none of them tries
+    /// to connect to it.
     pub(crate) fn on_poll(&mut self, ensemble: &Ensemble, polls: &Polls, now: Instant) {
         if self.is_unreachable() {
-            let is_followed = now < self.connects_end_at && ensemble.lists.voters().any(|id| follows(polls, id, ensemble.id()));
+            let is_followed = now < self.connects_end_at
+                && ensemble.lists.voters().any(|id| follows(polls, id, ensemble.id()));
             let waits = is_followed && !self.has_untried_quorum(ensemble, polls);
             self.withdrawn_polls = if waits { WITHDRAWN_POLLS } else { self.withdrawn_polls - 1 };
         }
     }
 
-    /// Whether LOOKING voters that did not fail in the first attempt could elect this server. Only the others' paths may be blocked.
+    /// Whether LOOKING voters that did not fail in the first attempt could elect this server. Only
+    /// the others' paths may be blocked.
     fn has_untried_quorum(&self, ensemble: &Ensemble, polls: &Polls) -> bool {
         let is_looking = |id| polls.latest(id).is_some_and(|reply| reply.state == State::Looking);
         !self.stalled_voters.is_empty()
-            && ensemble.lists.is_quorum(|id| id == ensemble.id() || is_looking(id) && !self.stalled_voters.contains(&id))
+            && ensemble.lists.is_quorum(|id| {
+                id == ensemble.id() || is_looking(id) && !self.stalled_voters.contains(&id)
+            })
     }
 }
 
 fn follows(polls: &Polls, voter: NodeId, leader: NodeId) -> bool {
-    polls.latest(voter).is_some_and(|reply| reply.state == State::Following && reply.vote.leader == leader.0 as i64)
+    polls.latest(voter).is_some_and(|reply| {
+        reply.state == State::Following && reply.vote.leader == leader.0 as i64
+    })
 }

@@ -1,21 +1,27 @@
 //! Withdraws a candidate that cannot reach a quorum, or whose disk or state machine is slow.
 //!
-//! In a partial partition, the best vote can spread to servers that cannot reach its candidate, and Java elects that candidate
-//! again and again. Here only a server that is connected to a quorum campaigns (Ng, Haridi and Carbone, "Omni-Paxos", 2023). A
-//! voter is *isolated* if the peers that reply to its polls form no quorum with it. It then withdraws:
+//! In a partial partition, the best vote can spread to servers that cannot reach its candidate, and
+//! Java elects that candidate again and again. Here only a server that is connected to a quorum
+//! campaigns (Ng, Haridi and Carbone, "Omni-Paxos", 2023). A voter is *isolated* if the peers that
+//! reply to its polls form no quorum with it. It then withdraws:
 //!
-//! - It votes like an observer: only for others, and only for a history at least as recent as its own.
-//! - It cannot count a quorum of votes, so it follows any server with such a history that reports LEADING.
+//! - It votes like an observer: only for others, and only for a history at least as recent as its
+//!   own.
+//! - It cannot count a quorum of votes, so it follows any server with such a history that reports
+//!   LEADING.
 //! - It campaigns again as soon as it hears from a quorum.
 //!
-//! A voter whose quorum port is unreachable withdraws in the same way, for a limited time; see `reachability`.
+//! A voter whose quorum port is unreachable withdraws in the same way, for a limited time; see
+//! `reachability`.
 //!
-//! So does a voter with a slow disk, because an epoch waits for several syncs of its leader. Java has a similar effect by flushing
-//! its log before it votes (`SyncRequestProcessor.shutdown`). The withdrawal lasts about as long as one sync, so if all disks are
-//! slow, the fastest campaigns first. A voter whose state machine hangs could never serve its epoch, and stays withdrawn meanwhile.
+//! So does a voter with a slow disk, because an epoch waits for several syncs of its leader. Java
+//! has a similar effect by flushing its log before it votes (`SyncRequestProcessor.shutdown`). The
+//! withdrawal lasts about as long as one sync, so if all disks are slow, the fastest campaigns
+//! first. A voter whose state machine hangs could never serve its epoch, and stays withdrawn
+//! meanwhile.
 //!
-//! These rules only choose which server attempts discovery. That server still needs a quorum in which no history is newer, so
-//! there is no leader while the only connected server is behind.
+//! These rules only choose which server attempts discovery. That server still needs a quorum in
+//! which no history is newer, so there is no leader while the only connected server is behind.
 
 use super::ROUND_MAX;
 use crate::election::Election;
@@ -37,7 +43,8 @@ impl Election<'_> {
 
     fn yields_to_faster_disks(&self) -> bool {
         let me = self.ensemble.id();
-        let is_disk_stalled = self.log.disk.stalled_since().is_some_and(|since| self.now.since(since) >= SLOW_SYNC);
+        let is_disk_stalled =
+            self.log.disk.stalled_since().is_some_and(|since| self.now.since(since) >= SLOW_SYNC);
         if is_disk_stalled || self.applier.is_stalled(&self.ensemble.config, self.now) {
             return self.ensemble.lists.is_local_quorum(|id| id != me);
         }
@@ -49,39 +56,55 @@ impl Election<'_> {
         }
 
         // If every quorum needs this server, the epoch waits for its disk under any leader.
-        let is_dispensable = self.ensemble.lists.is_local_quorum(|id| id != me && !self.is_absent(id));
+        let is_dispensable =
+            self.ensemble.lists.is_local_quorum(|id| id != me && !self.is_absent(id));
         // The poll interval exceeds the finalize wait of the other voters.
-        let duration = latency.min(self.ensemble.config.tick).max(self.ensemble.config.poll_interval());
+        let duration =
+            latency.min(self.ensemble.config.tick).max(self.ensemble.config.poll_interval());
         is_dispensable && self.now < self.looking.begin_at + duration
     }
 
-    /// After a poll, withdraws if this server must and its vote can spread, or else ends a withdrawal.
+    /// After a poll, withdraws if this server must and its vote can spread, or else ends a
+    /// withdrawal.
     pub(crate) fn update_candidacy(&mut self) {
         self.election_state.reachability.on_poll(self.ensemble, self.polls, self.now);
         let Some(election) = &self.looking.election else { return };
-        if !self.must_withdraw(election.initial) || self.ensemble.lists.voters().all(|id| self.polls.latest(id).is_none()) {
+        if !self.must_withdraw(election.initial)
+            || self.ensemble.lists.voters().all(|id| self.polls.latest(id).is_none())
+        {
             return self.resume_campaign();
         }
 
         let Some(election) = &mut self.looking.election else { return };
         election.is_withdrawn = true;
         if election.proposal.leader == self.ensemble.config.id.0 as i64 {
-            // A vote never gets worse within a round, so only a new round releases the peers that have adopted it.
+            // A vote never gets worse within a round, so only a new round releases the peers that
+            // have adopted it.
             election.proposal = Vote::NONE;
             election.votes.clear();
             self.election_state.round = self.election_state.round.saturating_add(1).min(ROUND_MAX);
-            self.out.explain(Decision::ElectionStarted { round: self.election_state.round, vote: Vote::NONE });
+            self.out.explain(Decision::ElectionStarted {
+                round: self.election_state.round,
+                vote: Vote::NONE,
+            });
             self.broadcast_vote();
         }
     }
 
     /// Ends a withdrawal whose cause has passed.
     pub(crate) fn resume_campaign(&mut self) {
-        let must_withdraw = self.looking.election.as_ref().is_some_and(|election| self.must_withdraw(election.initial));
+        let must_withdraw = self
+            .looking
+            .election
+            .as_ref()
+            .is_some_and(|election| self.must_withdraw(election.initial));
         let Some(election) = &mut self.looking.election else { return };
         let initial = election.initial;
         let proposal = election.proposal;
-        if !must_withdraw && core::mem::take(&mut election.is_withdrawn) && self.ensemble.is_better(initial, proposal) {
+        if !must_withdraw
+            && core::mem::take(&mut election.is_withdrawn)
+            && self.ensemble.is_better(initial, proposal)
+        {
             self.change_vote(initial);
             self.count_votes();
         }

@@ -30,25 +30,42 @@ impl Durable {
     /// All entries, including those in the snapshot.
     pub fn history(&self) -> Vec<Entry> {
         let (position, state) = &self.snapshot;
-        state.iter().chain(self.log.iter().filter(|entry| entry.position > *position)).cloned().collect()
+        state
+            .iter()
+            .chain(self.log.iter().filter(|entry| entry.position > *position))
+            .cloned()
+            .collect()
     }
 
     pub fn recovered(&self, tail: usize) -> Recovered {
-        let after: Vec<Entry> = self.log.iter().filter(|entry| entry.position > self.snapshot.0).cloned().collect();
+        let after: Vec<Entry> =
+            self.log.iter().filter(|entry| entry.position > self.snapshot.0).cloned().collect();
         let tail = after[after.len().saturating_sub(tail)..].to_vec();
         let before = match tail.first() {
             None => self.last(),
             Some(first) => {
-                let earlier = self.log.iter().map(|entry| entry.position).filter(|&position| position < first.position);
+                let earlier = self
+                    .log
+                    .iter()
+                    .map(|entry| entry.position)
+                    .filter(|&position| position < first.position);
                 earlier.max().map_or(self.snapshot.0, |position| position.max(self.snapshot.0))
             }
         };
         let trusted = !self.untrusted;
-        Recovered { hard_state: self.hard_state, snapshot: self.snapshot.0, last: self.last(), tail, before, trusted }
+        Recovered {
+            hard_state: self.hard_state,
+            snapshot: self.snapshot.0,
+            last: self.last(),
+            tail,
+            before,
+            trusted,
+        }
     }
 
     pub fn write(&mut self, persist: &Persist) {
-        // The log is written before the hard state. `Simulation::crash` can tear the write between them.
+        // The log is written before the hard state. `Simulation::crash` can tear the write between
+        // them.
         if let Some(append) = &persist.append {
             self.append(append, append.entries.len());
         }
@@ -61,7 +78,11 @@ impl Durable {
 
     pub fn append(&mut self, append: &Append, count: usize) {
         self.log.retain(|entry| entry.position <= append.after);
-        assert!(append.after <= self.last() || append.entries.is_empty(), "a gap in the log: {append:?} after {}", self.last());
+        assert!(
+            append.after <= self.last() || append.entries.is_empty(),
+            "a gap in the log: {append:?} after {}",
+            self.last()
+        );
         assert_eq!(self.last(), append.after, "append does not start at the end of the log");
         self.log.extend(append.entries[..count].iter().cloned());
     }

@@ -10,8 +10,12 @@ impl Simulation {
         let disk = &self.disks[&node];
         let is_durable = match *packet {
             Packet::LeaderInfo { epoch } => disk.hard_state.epoch >= epoch,
-            Packet::AckEpoch { .. } => disk.hard_state.epoch >= self.nodes[&node].zab.accepted_epoch(),
-            Packet::Ack { position } if position.index == 0 => disk.hard_state.current >= position.epoch,
+            Packet::AckEpoch { .. } => {
+                disk.hard_state.epoch >= self.nodes[&node].zab.accepted_epoch()
+            }
+            Packet::Ack { position } if position.index == 0 => {
+                disk.hard_state.current >= position.epoch
+            }
             Packet::Ack { position } => disk.last() >= position,
             _ => true,
         };
@@ -38,7 +42,8 @@ impl Simulation {
             let committed = zab.committed();
             if self.committed.last().is_none_or(|last| last.position < committed) {
                 let history = self.history_of(node);
-                let committed: Vec<Entry> = history.into_iter().filter(|entry| entry.position <= committed).collect();
+                let committed: Vec<Entry> =
+                    history.into_iter().filter(|entry| entry.position <= committed).collect();
                 self.record_committed(node, &committed);
             }
         }
@@ -57,7 +62,8 @@ impl Simulation {
 
     pub fn record_committed(&mut self, node: NodeId, committed: &[Entry]) {
         assert!(
-            committed.len() >= self.committed.len() && committed[..self.committed.len()] == self.committed[..],
+            committed.len() >= self.committed.len()
+                && committed[..self.committed.len()] == self.committed[..],
             "{}: {node} lost or changed committed entries:\n{:?}\n{:?}",
             self.label,
             committed.iter().map(|entry| entry.position).collect::<Vec<_>>(),

@@ -1,4 +1,5 @@
-//! A small ensemble simulator, with FIFO connections that can fail and disks that lose unsynced writes in a crash.
+//! A small ensemble simulator, with FIFO connections that can fail and disks that lose unsynced
+//! writes in a crash.
 #![allow(unreachable_pub, reason = "shared by the modules of one test binary")]
 
 mod durable;
@@ -9,8 +10,8 @@ pub mod single;
 
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus as _, Entry, EntryKind, Input, Instant, LinkKind, LinkLoss, NodeId, Output, Persist, Position,
-    ReadId, Rng, SideMessage, Snapshot,
+    Configuration, Consensus as _, Entry, EntryKind, Input, Instant, LinkKind, LinkLoss, NodeId,
+    Output, Persist, Position, ReadId, Rng, SideMessage, Snapshot,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -33,7 +34,11 @@ pub fn millis(millis: u64) -> Duration {
 }
 
 pub fn entry(epoch: u64, index: u64, data: &str) -> Entry {
-    Entry { position: at(epoch, index), kind: EntryKind::Command, data: Bytes::copy_from_slice(data.as_bytes()) }
+    Entry {
+        position: at(epoch, index),
+        kind: EntryKind::Command,
+        data: Bytes::copy_from_slice(data.as_bytes()),
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -136,7 +141,8 @@ impl Simulation {
         let mut config = Config::new(node, self.configuration.clone());
         (self.setup)(&mut config);
         let seed = self.rng.next_u64();
-        let mut zab = Zab::new(config, durable.recovered(self.tail), seed, self.now).with_read_only_after(self.read_only_after);
+        let mut zab = Zab::new(config, durable.recovered(self.tail), seed, self.now)
+            .with_read_only_after(self.read_only_after);
         if self.has_detector {
             zab.enable_failure_detector();
         }
@@ -174,7 +180,8 @@ impl Simulation {
             disk.append(append, part);
         }
         self.elections.retain(|&(from, to), _| from != node && to != node);
-        let pairs: Vec<_> = self.conns.keys().copied().filter(|&(a, b)| a == node || b == node).collect();
+        let pairs: Vec<_> =
+            self.conns.keys().copied().filter(|&(a, b)| a == node || b == node).collect();
         for (learner, leader) in pairs {
             let peer = if learner == node { leader } else { learner };
             self.close(learner, leader, peer);
@@ -203,8 +210,16 @@ impl Simulation {
             state.zab.suspect_leader(self.now, &mut out);
         }
         let after = (state.zab.accepted_epoch(), state.zab.current_epoch());
-        assert!(before.0 <= after.0 && before.1 <= after.1, "{}: {node}: epoch decreased", self.label);
-        assert!(state.zab.deadline() > self.now, "{}: {node}: deadline is not in the future", self.label);
+        assert!(
+            before.0 <= after.0 && before.1 <= after.1,
+            "{}: {node}: epoch decreased",
+            self.label
+        );
+        assert!(
+            state.zab.deadline() > self.now,
+            "{}: {node}: deadline is not in the future",
+            self.label
+        );
         for output in out {
             self.execute(node, output);
         }
@@ -221,11 +236,19 @@ impl Simulation {
         match output {
             Output::Persist(persist) => self.node(node).writes.push_back(persist),
             Output::Send { to, message: message @ Message::Notification(_) } => {
-                assert!(self.configuration.contains(to) && to != node, "{}: {node} notified the invalid peer {to}", self.label);
+                assert!(
+                    self.configuration.contains(to) && to != node,
+                    "{}: {node} notified the invalid peer {to}",
+                    self.label
+                );
                 if self.is_reachable(node, to) {
                     self.elections.entry((node, to)).or_default().push_back(message);
                 } else {
-                    let cause = if self.nodes.contains_key(&to) { LinkLoss::Lost } else { LinkLoss::Refused };
+                    let cause = if self.nodes.contains_key(&to) {
+                        LinkLoss::Lost
+                    } else {
+                        LinkLoss::Refused
+                    };
                     let input = Input::Disconnected { peer: to, link: LinkKind::Election, cause };
                     self.node(node).pending_inputs.push_back(input);
                 }
@@ -235,9 +258,15 @@ impl Simulation {
                 self.enqueue(node, to, Item::Packet(packet));
             }
             Output::SendSnapshot { to, message } => {
-                let Message::Packet(Packet::Snapshot { position }) = message else { panic!("{message:?}") };
+                let Message::Packet(Packet::Snapshot { position }) = message else {
+                    panic!("{message:?}")
+                };
                 let (stored, state) = self.disks[&node].snapshot.clone();
-                assert!(stored >= position, "{}: {node} sends a snapshot that it does not have", self.label);
+                assert!(
+                    stored >= position,
+                    "{}: {node} sends a snapshot that it does not have",
+                    self.label
+                );
                 // Real snapshots may be fuzzy; simulated ones end exactly at `position`.
                 let state = state.into_iter().filter(|entry| entry.position <= position).collect();
                 let delivered = self.conn_of(node, to).is_some();
@@ -246,7 +275,11 @@ impl Simulation {
             }
             Output::Apply { entries } => {
                 let applied = self.node(node).zab.applied();
-                assert!(entries[0].position > applied, "{}: {node} applied an entry twice", self.label);
+                assert!(
+                    entries[0].position > applied,
+                    "{}: {node} applied an entry twice",
+                    self.label
+                );
                 let position = entries.last().expect("Apply is not empty").position;
                 self.node(node).machine.extend(entries);
                 self.node(node).pending_inputs.push_back(Input::Applied { position });
@@ -256,28 +289,47 @@ impl Simulation {
                 let first = Position::from_zxid(fetch.first);
                 let floor = log.iter().rposition(|entry| entry.position <= first).unwrap_or(0);
                 let mut bytes = 0;
-                let entries = log[floor..].iter().filter(|entry| entry.position.zxid() <= fetch.last);
+                let entries =
+                    log[floor..].iter().filter(|entry| entry.position.zxid() <= fetch.last);
                 let entries = entries.take_while(|entry| {
                     let fits = bytes == 0 || bytes < fetch.budget;
                     bytes += entry.data.len().max(1);
                     fits
                 });
                 let entries = entries.cloned().collect();
-                self.node(node).pending_inputs.push_back(Input::Fetched { reader: fetch.reader, entries });
+                self.node(node)
+                    .pending_inputs
+                    .push_back(Input::Fetched { reader: fetch.reader, entries });
             }
             Output::Connect { peer, link } => {
                 assert_eq!(link, LinkKind::Quorum);
                 if let Some(&cause) = self.blocked_ports.get(&peer) {
                     if cause == LinkLoss::Refused {
-                        self.node(node).pending_inputs.push_back(Input::Disconnected { peer, link, cause });
+                        self.node(node).pending_inputs.push_back(Input::Disconnected {
+                            peer,
+                            link,
+                            cause,
+                        });
                     }
                 } else if self.is_reachable(node, peer) {
                     self.drop_conn(node, peer);
                     self.conns.insert((node, peer), Conn::default());
-                    self.node(node).pending_inputs.push_back(Input::Connected { peer, link, incarnation: 0 });
+                    self.node(node).pending_inputs.push_back(Input::Connected {
+                        peer,
+                        link,
+                        incarnation: 0,
+                    });
                 } else {
-                    let cause = if self.nodes.contains_key(&peer) { LinkLoss::Lost } else { LinkLoss::Refused };
-                    self.node(node).pending_inputs.push_back(Input::Disconnected { peer, link, cause });
+                    let cause = if self.nodes.contains_key(&peer) {
+                        LinkLoss::Lost
+                    } else {
+                        LinkLoss::Refused
+                    };
+                    self.node(node).pending_inputs.push_back(Input::Disconnected {
+                        peer,
+                        link,
+                        cause,
+                    });
                 }
             }
             Output::Disconnect { peer, .. } => {
@@ -285,15 +337,20 @@ impl Simulation {
                 self.drop_conn(peer, node);
             }
             Output::InstallSnapshot { snapshot, entries } => {
-                let (position, mut state) = self.node(node).received_snapshot.take().expect("a snapshot was received");
+                let (position, mut state) =
+                    self.node(node).received_snapshot.take().expect("a snapshot was received");
                 assert_eq!(position, snapshot.position, "{}", self.label);
                 let last = entries.last().map_or(position, |entry| entry.position);
                 state.extend(entries);
                 self.node(node).install = Some((last, state));
             }
             Output::ReadReady { id } => self.node(node).ready.push(id),
-            Output::SideMessageReceived { from, note } => self.node(node).side_messages.push((from, note)),
-            Output::Drop { what: consensus::Dropped::Snapshot, .. } => self.node(node).received_snapshot = None,
+            Output::SideMessageReceived { from, note } => {
+                self.node(node).side_messages.push((from, note))
+            }
+            Output::Drop { what: consensus::Dropped::Snapshot, .. } => {
+                self.node(node).received_snapshot = None
+            }
             Output::Drop { .. } => self.node(node).dropped += 1,
             Output::Explain(decision) => {
                 if let Decision::SyncStarted { sync, .. } = &decision {
@@ -333,12 +390,21 @@ impl Simulation {
         disk.log.clear();
         disk.snapshot = (position, machine);
         disk.untrusted = false;
-        self.step(node, Input::Installed { snapshot: Snapshot { position, configuration: self.configuration.clone() } });
+        self.step(
+            node,
+            Input::Installed {
+                snapshot: Snapshot { position, configuration: self.configuration.clone() },
+            },
+        );
         true
     }
 
     pub fn deliver_input(&mut self, node: NodeId) -> bool {
-        let Some(input) = self.nodes.get_mut(&node).and_then(|state| state.pending_inputs.pop_front()) else { return false };
+        let Some(input) =
+            self.nodes.get_mut(&node).and_then(|state| state.pending_inputs.pop_front())
+        else {
+            return false;
+        };
         self.step(node, input);
         true
     }
@@ -357,7 +423,9 @@ impl Simulation {
     pub fn snapshot(&mut self, node: NodeId, compact_log: bool) {
         let Some(state) = self.nodes.get(&node) else { return };
         // The state machine must not be read between `Apply` and `Applied`.
-        if state.pending_inputs.iter().any(|input| matches!(input, Input::Applied { .. })) || state.install.is_some() {
+        if state.pending_inputs.iter().any(|input| matches!(input, Input::Applied { .. }))
+            || state.install.is_some()
+        {
             return;
         }
         let position = state.zab.applied();
@@ -398,7 +466,8 @@ impl Simulation {
                 progressed |= self.deliver_election(from, to);
             }
             for (learner, leader) in self.conns.keys().copied().collect::<Vec<_>>() {
-                progressed |= self.deliver(learner, leader, true) | self.deliver(learner, leader, false);
+                progressed |=
+                    self.deliver(learner, leader, true) | self.deliver(learner, leader, false);
             }
             if !progressed {
                 return;
@@ -411,7 +480,8 @@ impl Simulation {
         let until = self.now + duration;
         loop {
             self.run();
-            let next = self.nodes.values().map(|node| node.zab.deadline()).min().unwrap_or(Instant::NEVER);
+            let next =
+                self.nodes.values().map(|node| node.zab.deadline()).min().unwrap_or(Instant::NEVER);
             if next > until {
                 self.now = until;
                 return;
@@ -428,18 +498,30 @@ impl Simulation {
             if self.all_serve() {
                 return;
             }
-            assert!(self.now < until, "{}: not all servers are serving after {timeout:?}: {}", self.label, self.describe());
+            assert!(
+                self.now < until,
+                "{}: not all servers are serving after {timeout:?}: {}",
+                self.label,
+                self.describe()
+            );
             self.next_deadline();
         }
     }
 
     pub fn all_serve(&self) -> bool {
-        self.members().iter().all(|member| self.nodes.get(member).is_some_and(|node| node.zab.serving()))
+        self.members()
+            .iter()
+            .all(|member| self.nodes.get(member).is_some_and(|node| node.zab.serving()))
     }
 
     pub fn leader(&self) -> Option<NodeId> {
-        let serves = |(_, node): &(&NodeId, &Node)| node.zab.established().is_some() && node.zab.serving();
-        self.nodes.iter().filter(serves).max_by_key(|(_, node)| node.zab.established()).map(|(&id, _)| id)
+        let serves =
+            |(_, node): &(&NodeId, &Node)| node.zab.established().is_some() && node.zab.serving();
+        self.nodes
+            .iter()
+            .filter(serves)
+            .max_by_key(|(_, node)| node.zab.established())
+            .map(|(&id, _)| id)
     }
 
     pub fn describe(&self) -> String {

@@ -35,7 +35,11 @@ impl Simulation {
     pub fn enqueue(&mut self, from: NodeId, to: NodeId, item: Item) {
         let Some(pair) = self.conn_of(from, to) else { return };
         let conn = self.conns.get_mut(&pair).expect("connection exists");
-        if pair.0 == from { conn.to_leader.push_back(item) } else { conn.to_learner.push_back(item) }
+        if pair.0 == from {
+            conn.to_leader.push_back(item)
+        } else {
+            conn.to_learner.push_back(item)
+        }
     }
 
     /// Drops a connection and its in-flight packets.
@@ -45,7 +49,11 @@ impl Simulation {
             for (side, connected) in [(leader, conn.accepted), (learner, true)] {
                 let peer = if side == leader { learner } else { leader };
                 if connected && let Some(node) = self.nodes.get_mut(&side) {
-                    node.pending_inputs.push_back(Input::Disconnected { peer, link: LinkKind::Quorum, cause: LinkLoss::Lost });
+                    node.pending_inputs.push_back(Input::Disconnected {
+                        peer,
+                        link: LinkKind::Quorum,
+                        cause: LinkLoss::Lost,
+                    });
                 }
             }
         }
@@ -59,7 +67,9 @@ impl Simulation {
 
     pub fn deliver_item(&mut self, from: NodeId, to: NodeId, item: Item) {
         match item {
-            Item::Packet(packet) => self.step(to, Input::Receive { from, message: Message::Packet(packet) }),
+            Item::Packet(packet) => {
+                self.step(to, Input::Receive { from, message: Message::Packet(packet) })
+            }
             Item::Snapshot(position, state) => {
                 self.node(to).received_snapshot = Some((position, state));
                 let message = Message::Packet(Packet::Snapshot { position });
@@ -73,12 +83,12 @@ impl Simulation {
         // Packets must not overtake pending connect or disconnect events for this link.
         let (from, to) = if to_leader { (learner, leader) } else { (leader, learner) };
         let is_link_event = |input: &Input<Message>| match input {
-            Input::Connected { peer, link: LinkKind::Quorum, .. } | Input::Disconnected { peer, link: LinkKind::Quorum, .. } => {
-                *peer == from
-            }
+            Input::Connected { peer, link: LinkKind::Quorum, .. }
+            | Input::Disconnected { peer, link: LinkKind::Quorum, .. } => *peer == from,
             _ => false,
         };
-        if !self.nodes.contains_key(&to) || self.nodes[&to].pending_inputs.iter().any(is_link_event) {
+        if !self.nodes.contains_key(&to) || self.nodes[&to].pending_inputs.iter().any(is_link_event)
+        {
             return false;
         }
         let Some(conn) = self.conns.get_mut(&(learner, leader)) else { return false };
@@ -93,7 +103,10 @@ impl Simulation {
     }
 
     pub fn deliver_election(&mut self, from: NodeId, to: NodeId) -> bool {
-        let Some(message) = self.elections.get_mut(&(from, to)).and_then(VecDeque::pop_front) else { return false };
+        let Some(message) = self.elections.get_mut(&(from, to)).and_then(VecDeque::pop_front)
+        else {
+            return false;
+        };
         self.step(to, Input::Receive { from, message });
         true
     }

@@ -14,7 +14,8 @@ pub fn small_limits(config: &mut Config) {
     config.observer_election_delay = millis(20);
 }
 
-/// Like `small_limits`, but also provokes zxid rollover and dropped learners, and disables early finalize.
+/// Like `small_limits`, but also provokes zxid rollover and dropped learners, and disables early
+/// finalize.
 pub fn tiny_limits(config: &mut Config) {
     small_limits(config);
     config.early_finalize = false;
@@ -25,7 +26,8 @@ pub fn tiny_limits(config: &mut Config) {
 
 fn random_step(sim: &mut Simulation) {
     let members = sim.members();
-    let random_member = |sim: &mut Simulation| members[sim.rng.below(members.len() as u64) as usize];
+    let random_member =
+        |sim: &mut Simulation| members[sim.rng.below(members.len() as u64) as usize];
     if sim.rng.one_in(1, 400) {
         sim.slow_disks = members.iter().copied().filter(|_| sim.rng.one_in(1, 3)).collect();
     }
@@ -43,7 +45,8 @@ fn random_step(sim: &mut Simulation) {
             sim.crash(node);
         }
         3..=12 => {
-            let down: Vec<_> = members.iter().copied().filter(|node| !sim.nodes.contains_key(node)).collect();
+            let down: Vec<_> =
+                members.iter().copied().filter(|node| !sim.nodes.contains_key(node)).collect();
             if let Some(&node) = pick(sim, &down) {
                 sim.tail = sim.rng.below(4) as usize;
                 sim.start(node);
@@ -87,7 +90,8 @@ fn random_step(sim: &mut Simulation) {
             let slow = sim.slow_disks.clone();
             let include_slow = sim.rng.one_in(1, 30);
             let busy = sim.nodes.iter().filter(|(node, state)| {
-                (!state.writes.is_empty() || state.install.is_some()) && (include_slow || !slow.contains(node))
+                (!state.writes.is_empty() || state.install.is_some())
+                    && (include_slow || !slow.contains(node))
             });
             let busy: Vec<_> = busy.map(|(&node, _)| node).collect();
             if let Some(&node) = pick(sim, &busy) {
@@ -95,14 +99,23 @@ fn random_step(sim: &mut Simulation) {
             }
         }
         280..=479 => {
-            let pending: Vec<_> =
-                sim.nodes.iter().filter(|(_, state)| !state.pending_inputs.is_empty()).map(|(&node, _)| node).collect();
+            let pending: Vec<_> = sim
+                .nodes
+                .iter()
+                .filter(|(_, state)| !state.pending_inputs.is_empty())
+                .map(|(&node, _)| node)
+                .collect();
             if let Some(&node) = pick(sim, &pending) {
                 sim.deliver_input(node);
             }
         }
         480..=649 => {
-            let nonempty: Vec<_> = sim.elections.iter().filter(|(_, queue)| !queue.is_empty()).map(|(&pair, _)| pair).collect();
+            let nonempty: Vec<_> = sim
+                .elections
+                .iter()
+                .filter(|(_, queue)| !queue.is_empty())
+                .map(|(&pair, _)| pair)
+                .collect();
             if let Some(&(from, to)) = pick(sim, &nonempty) {
                 sim.deliver_election(from, to);
             }
@@ -126,7 +139,8 @@ fn pick<'a, T>(sim: &mut Simulation, items: &'a [T]) -> Option<&'a T> {
 
 /// Injects random faults, then heals the cluster and checks that all servers converge.
 pub fn run(seed: u64, setup: fn(&mut Config)) -> Simulation {
-    let (voters, observers) = [(3, 0), (5, 0), (3, 1), (1, 0), (2, 0), (4, 1), (3, 0)][(seed % 7) as usize];
+    let (voters, observers) =
+        [(3, 0), (5, 0), (3, 1), (1, 0), (2, 0), (4, 1), (3, 0)][(seed % 7) as usize];
     let mut sim = Simulation::new(voters, observers, seed, setup);
     if voters == 5 && seed.is_multiple_of(2) {
         // Server 3 forms a quorum with 1 or 2. Server 5 is never elected.
@@ -134,7 +148,8 @@ pub fn run(seed: u64, setup: fn(&mut Config)) -> Simulation {
         let weights = BTreeMap::from([(NodeId(3), 2), (NodeId(5), 0), (NodeId(4), 0)]);
         sim.configuration.hierarchy = Some(Hierarchy { groups, weights });
     }
-    // Read-only mode applies uncommitted transactions after a restart. They must be discarded before normal service resumes.
+    // Read-only mode applies uncommitted transactions after a restart. They must be discarded
+    // before normal service resumes.
     sim.read_only_after = (seed % 4 == 3).then_some(millis(0));
     sim.has_detector = seed % 5 < 2;
     sim.has_false_alarms = sim.has_detector;
@@ -158,6 +173,10 @@ pub fn run(seed: u64, setup: fn(&mut Config)) -> Simulation {
     assert_eq!(sim.committed.len(), before + 1, "{}: proposal was not committed", sim.label);
     sim.run_for(millis(400));
     sim.assert_all_equal();
-    assert!(sim.nodes.values().all(|node| node.zab.serving()), "{}: a server stopped serving", sim.label);
+    assert!(
+        sim.nodes.values().all(|node| node.zab.serving()),
+        "{}: a server stopped serving",
+        sim.label
+    );
     sim
 }

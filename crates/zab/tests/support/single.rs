@@ -3,7 +3,8 @@
 use super::{Durable, Out, id, millis};
 use bytes::Bytes;
 use consensus::{
-    Configuration, Consensus as _, Entry, Fetch, Input, Instant, LinkKind, NodeId, Output, Persist, Position, Snapshot,
+    Configuration, Consensus as _, Entry, Fetch, Input, Instant, LinkKind, NodeId, Output, Persist,
+    Position, Snapshot,
 };
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -29,7 +30,8 @@ impl TestServer {
         let now = Instant::ZERO + millis(1);
         let configuration = config.configuration.clone();
         let zab = Zab::new(config, durable.recovered(tail), 7, now);
-        let mut server = TestServer { zab, now, out: Vec::new(), writes: VecDeque::new(), configuration };
+        let mut server =
+            TestServer { zab, now, out: Vec::new(), writes: VecDeque::new(), configuration };
         server.step(Input::Timeout);
         server
     }
@@ -37,9 +39,9 @@ impl TestServer {
     pub fn step(&mut self, input: Input<Message>) {
         let from = self.out.len();
         self.zab.step(self.now, input, &mut self.out);
-        let writes = self.out[from..]
-            .iter()
-            .filter_map(|out| if let Output::Persist(persist) = out { Some(persist.clone()) } else { None });
+        let writes = self.out[from..].iter().filter_map(|out| {
+            if let Output::Persist(persist) = out { Some(persist.clone()) } else { None }
+        });
         self.writes.extend(writes);
     }
 
@@ -62,7 +64,9 @@ impl TestServer {
             let applies: Vec<Vec<Entry>> = self
                 .out
                 .extract_if(.., |out| matches!(out, Output::Apply { .. }))
-                .filter_map(|out| if let Output::Apply { entries } = out { Some(entries) } else { None })
+                .filter_map(
+                    |out| if let Output::Apply { entries } = out { Some(entries) } else { None },
+                )
                 .collect();
             if applies.is_empty() {
                 return all;
@@ -92,16 +96,28 @@ impl TestServer {
     pub fn packets(&mut self, to: u64) -> Vec<Packet> {
         let sent = |out: &mut Out| matches!(out, Output::Send { to: peer, message: Message::Packet(_) } if *peer == id(to));
         let sent = self.out.extract_if(.., sent);
-        sent.filter_map(|out| if let Output::Send { message: Message::Packet(packet), .. } = out { Some(packet) } else { None })
-            .collect()
+        sent.filter_map(|out| {
+            if let Output::Send { message: Message::Packet(packet), .. } = out {
+                Some(packet)
+            } else {
+                None
+            }
+        })
+        .collect()
     }
 
     /// Drains the notifications sent to `to`.
     pub fn notifications(&mut self, to: u64) -> Vec<Notification> {
         let sent = |out: &mut Out| matches!(out, Output::Send { to: peer, message: Message::Notification(_) } if *peer == id(to));
         let sent = self.out.extract_if(.., sent);
-        sent.filter_map(|out| if let Output::Send { message: Message::Notification(sent), .. } = out { Some(sent) } else { None })
-            .collect()
+        sent.filter_map(|out| {
+            if let Output::Send { message: Message::Notification(sent), .. } = out {
+                Some(sent)
+            } else {
+                None
+            }
+        })
+        .collect()
     }
 
     pub fn fetches(&mut self) -> Vec<Fetch> {
@@ -113,7 +129,11 @@ impl TestServer {
 
     pub fn decisions(&mut self) -> Vec<String> {
         let decisions = self.out.extract_if(.., |out| matches!(out, Output::Explain(_)));
-        decisions.filter_map(|out| if let Output::Explain(decision) = out { Some(decision.to_string()) } else { None }).collect()
+        decisions
+            .filter_map(|out| {
+                if let Output::Explain(decision) = out { Some(decision.to_string()) } else { None }
+            })
+            .collect()
     }
 
     pub fn decided(&self, predicate: impl Fn(&Decision) -> bool) -> bool {
@@ -121,7 +141,9 @@ impl TestServer {
     }
 
     pub fn disconnected(&self, peer: u64) -> bool {
-        self.out.iter().any(|out| matches!(out, Output::Disconnect { peer: closed, .. } if *closed == id(peer)))
+        self.out.iter().any(
+            |out| matches!(out, Output::Disconnect { peer: closed, .. } if *closed == id(peer)),
+        )
     }
 
     /// Makes all other voters vote for this server.
@@ -162,12 +184,16 @@ impl TestServer {
         self.out.clear();
     }
 
-    /// Elects this server and completes discovery with `follower`, which reports `current` and `last`. Returns the new epoch.
+    /// Elects this server and completes discovery with `follower`, which reports `current` and
+    /// `last`. Returns the new epoch.
     pub fn lead_with(&mut self, follower: u64, current: u64, last: Option<Position>) -> u64 {
         self.win_election();
         self.connect(follower);
         let accepted = self.zab.accepted_epoch();
-        self.receive(follower, Packet::LearnerInfo { accepted, observer: false, config_version: 0 });
+        self.receive(
+            follower,
+            Packet::LearnerInfo { accepted, observer: false, config_version: 0 },
+        );
         self.sync();
         let epoch = self.zab.accepted_epoch();
         assert_eq!(self.packets(follower), [Packet::LeaderInfo { epoch }]);

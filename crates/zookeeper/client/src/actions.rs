@@ -2,7 +2,8 @@
 
 use super::connection::{ClientError, Connection};
 use super::options::{
-    AclAction, ConfigArgs, ConnectionArgs, CreateArgs, MultiOperation, QuotaAction, ReconfigArgs, ZkSubcommand,
+    AclAction, ConfigArgs, ConnectionArgs, CreateArgs, MultiOperation, QuotaAction, ReconfigArgs,
+    ZkSubcommand,
 };
 use super::reconfig::{ReconfigRequest, client_config};
 use super::{access, quota, show};
@@ -16,7 +17,11 @@ use zookeeper_wire::opcode;
 /// The znode that holds the ensemble configuration.
 pub(super) const CONFIG_PATH: &str = "/zookeeper/config";
 
-pub(super) async fn perform(connection: &mut Connection, connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Result<()> {
+pub(super) async fn perform(
+    connection: &mut Connection,
+    connection_args: &ConnectionArgs,
+    action: &ZkSubcommand,
+) -> Result<()> {
     match action {
         ZkSubcommand::Ls { path, recursive: false } => {
             let (names, _) = connection.children(path, false).await.map_err(failure_at(path))?;
@@ -32,7 +37,11 @@ pub(super) async fn perform(connection: &mut Connection, connection_args: &Conne
         }
         ZkSubcommand::Create(options) => create(connection, connection_args, options).await,
         ZkSubcommand::Set { path, data, version } => {
-            let op = WriteOp::SetData { path: path.clone(), data: Some(data_or_stdin(data.as_deref())?), version: *version };
+            let op = WriteOp::SetData {
+                path: path.clone(),
+                data: Some(data_or_stdin(data.as_deref())?),
+                version: *version,
+            };
             let stat = connection.set(op).await.map_err(failure_at(path))?;
             print(&show::stat(path, &stat, connection_args.json))
         }
@@ -47,10 +56,12 @@ pub(super) async fn perform(connection: &mut Connection, connection_args: &Conne
             }
             print(&show::changed(path, connection_args.json))
         }
-        ZkSubcommand::Stat { path } => match connection.exists(path, false).await.map_err(failure_at(path))? {
-            Some(stat) => print(&show::stat(path, &stat, connection_args.json)),
-            None => Err(failure_at(path)(ClientError::Rejected(ErrorCode::NoNode.number()))),
-        },
+        ZkSubcommand::Stat { path } => {
+            match connection.exists(path, false).await.map_err(failure_at(path))? {
+                Some(stat) => print(&show::stat(path, &stat, connection_args.json)),
+                None => Err(failure_at(path)(ClientError::Rejected(ErrorCode::NoNode.number()))),
+            }
+        }
         ZkSubcommand::Acl { action } => acl(connection, connection_args, action).await,
         ZkSubcommand::Quota { action } => quotas(connection, connection_args, action).await,
         ZkSubcommand::Multi { operations } => multi(connection, connection_args, operations).await,
@@ -70,18 +81,30 @@ pub(super) async fn perform(connection: &mut Connection, connection_args: &Conne
     }
 }
 
-async fn create(connection: &mut Connection, connection_args: &ConnectionArgs, options: &CreateArgs) -> Result<()> {
+async fn create(
+    connection: &mut Connection,
+    connection_args: &ConnectionArgs,
+    options: &CreateArgs,
+) -> Result<()> {
     let path = &options.path;
     if options.parents {
         for (end, _) in path.match_indices('/').skip(1) {
-            match connection.write(create_op(&path[..end], Bytes::new(), CreateMode::Persistent { sequential: false })).await {
+            match connection
+                .write(create_op(
+                    &path[..end],
+                    Bytes::new(),
+                    CreateMode::Persistent { sequential: false },
+                ))
+                .await
+            {
                 Ok(_) => {}
                 Err(ClientError::Rejected(code)) if code == ErrorCode::NodeExists.number() => {}
                 Err(error) => return Err(failure_at(&path[..end])(error)),
             }
         }
     }
-    let created = connection.create(create_op_from_args(options)).await.map_err(failure_at(path))?;
+    let created =
+        connection.create(create_op_from_args(options)).await.map_err(failure_at(path))?;
     print(&show::created(&created, connection_args.json))
 }
 
@@ -115,21 +138,32 @@ pub(super) fn create_op(path: &str, data: Bytes, mode: CreateMode) -> WriteOp {
     }
 }
 
-async fn acl(connection: &mut Connection, connection_args: &ConnectionArgs, action: &AclAction) -> Result<()> {
+async fn acl(
+    connection: &mut Connection,
+    connection_args: &ConnectionArgs,
+    action: &AclAction,
+) -> Result<()> {
     match action {
         AclAction::Get { path } => {
             let (acl, stat) = connection.acl(path).await.map_err(failure_at(path))?;
             if access::hides_hashes(&acl) && !connection_args.json {
-                eprintln!("password hashes are shown as x because you lack ADMIN permission on this node");
+                eprintln!(
+                    "password hashes are shown as x because you lack ADMIN permission on this node"
+                );
             }
             print(&show::acl(path, &acl, &stat, connection_args.json))
         }
         AclAction::Set { path, acl, recursive, version } => {
             let acl: Vec<Acl> = acl.iter().flat_map(|list| list.0.clone()).collect();
-            let paths = if *recursive { connection.tree(path).await.map_err(failure_at(path))? } else { vec![path.clone()] };
+            let paths = if *recursive {
+                connection.tree(path).await.map_err(failure_at(path))?
+            } else {
+                vec![path.clone()]
+            };
             // Update children first: the new ACL may deny access to them.
             for path in paths.into_iter().rev() {
-                let op = WriteOp::SetAcl { path: path.clone(), acl: acl.clone(), version: *version };
+                let op =
+                    WriteOp::SetAcl { path: path.clone(), acl: acl.clone(), version: *version };
                 connection.set(op).await.map_err(failure_at(&path))?;
             }
             print(&show::changed(path, connection_args.json))
@@ -137,30 +171,39 @@ async fn acl(connection: &mut Connection, connection_args: &ConnectionArgs, acti
     }
 }
 
-async fn quotas(connection: &mut Connection, connection_args: &ConnectionArgs, action: &QuotaAction) -> Result<()> {
+async fn quotas(
+    connection: &mut Connection,
+    connection_args: &ConnectionArgs,
+    action: &QuotaAction,
+) -> Result<()> {
     match action {
         QuotaAction::List { path } => {
             let mut found = Vec::new();
             for path in quota::all(connection, path).await.map_err(failure_at(path))? {
-                if let Some((limits, used)) = quota::read(connection, &path).await.map_err(failure_at(&path))? {
+                if let Some((limits, used)) =
+                    quota::read(connection, &path).await.map_err(failure_at(&path))?
+                {
                     found.push((path, limits, used));
                 }
             }
             print(&show::quotas(&found, connection_args.json))
         }
-        QuotaAction::Set { path, limits } => match quota::set(connection, path, &limits.usage()).await {
-            Ok(quota) => {
-                if !connection_args.json && quota::is_exceeded(&quota) {
-                    eprintln!("{path} already exceeds the quota");
+        QuotaAction::Set { path, limits } => {
+            match quota::set(connection, path, &limits.usage()).await {
+                Ok(quota) => {
+                    if !connection_args.json && quota::is_exceeded(&quota) {
+                        eprintln!("{path} already exceeds the quota");
+                    }
+                    print(&show::quotas(&[(path.clone(), quota.0, quota.1)], connection_args.json))
                 }
-                print(&show::quotas(&[(path.clone(), quota.0, quota.1)], connection_args.json))
+                Err(quota::Failure::Message(reason)) => Err(anyhow!(reason)),
+                Err(quota::Failure::Client(error)) => Err(failure_at(path)(error)),
             }
-            Err(quota::Failure::Message(reason)) => Err(anyhow!(reason)),
-            Err(quota::Failure::Client(error)) => Err(failure_at(path)(error)),
-        },
+        }
         QuotaAction::Delete { path, count, bytes, hard_count, hard_bytes } => {
             let flags = quota::KEYS.iter().zip([count, bytes, hard_count, hard_bytes]);
-            let keys: Vec<&str> = flags.filter(|(_, is_set)| **is_set).map(|((_, key), _)| *key).collect();
+            let keys: Vec<&str> =
+                flags.filter(|(_, is_set)| **is_set).map(|((_, key), _)| *key).collect();
             match quota::delete(connection, path, &keys).await.map_err(failure_at(path))? {
                 true => print(&show::changed(path, connection_args.json)),
                 false => Err(anyhow!("{path} has no quota")),
@@ -169,7 +212,11 @@ async fn quotas(connection: &mut Connection, connection_args: &ConnectionArgs, a
     }
 }
 
-async fn multi(connection: &mut Connection, connection_args: &ConnectionArgs, operations: &[MultiOperation]) -> Result<()> {
+async fn multi(
+    connection: &mut Connection,
+    connection_args: &ConnectionArgs,
+    operations: &[MultiOperation],
+) -> Result<()> {
     let mut from_stdin = Vec::new();
     if operations.is_empty() {
         let bytes = data_or_stdin(None)?;
@@ -177,8 +224,13 @@ async fn multi(connection: &mut Connection, connection_args: &ConnectionArgs, op
         if is_malformed {
             bail!("multi: input is not valid UTF-8; no operations were applied");
         }
-        for (line_index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
-            from_stdin.push(super::options::operation(line).with_context(|| format!("line {}", line_index + 1))?);
+        for (line_index, line) in
+            text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty())
+        {
+            from_stdin.push(
+                super::options::operation(line)
+                    .with_context(|| format!("line {}", line_index + 1))?,
+            );
         }
     }
     let ops: Vec<WriteOp> = operations.iter().chain(&from_stdin).map(write_op).collect();
@@ -187,13 +239,20 @@ async fn multi(connection: &mut Connection, connection_args: &ConnectionArgs, op
     let ReplyBody::Response(OpResponse::Multi(results)) = reply else {
         bail!("multi: {}", super::calls::UNEXPECTED_REPLY);
     };
-    // Ops before the failed one have code 0, and later ones report a runtime inconsistency (Java: `DataTree.processTxn`).
-    let failed = results.iter().position(|result| matches!(result, MultiOpResult::Failed { code } if *code != 0));
+    // Ops before the failed one have code 0, and later ones report a runtime inconsistency (Java:
+    // `DataTree.processTxn`).
+    let failed = results
+        .iter()
+        .position(|result| matches!(result, MultiOpResult::Failed { code } if *code != 0));
     if let Some(index) = failed
         && let MultiOpResult::Failed { code } = results[index]
     {
         let path = paths.get(index).map_or("", String::as_str);
-        bail!("operation {} ({path}): {}; no operations were applied", index + 1, show::error(code));
+        bail!(
+            "operation {} ({path}): {}; no operations were applied",
+            index + 1,
+            show::error(code)
+        );
     }
     let created = results.into_iter().filter_map(|result| match result {
         MultiOpResult::Done { response: OpResponse::Created { path, .. }, .. } => Some(path),
@@ -205,7 +264,9 @@ async fn multi(connection: &mut Connection, connection_args: &ConnectionArgs, op
 fn write_op(operation: &MultiOperation) -> WriteOp {
     match operation.clone() {
         MultiOperation::Create(options) => create_op_from_args(&options),
-        MultiOperation::Set { path, data, version } => WriteOp::SetData { path, data: Some(data.into()), version },
+        MultiOperation::Set { path, data, version } => {
+            WriteOp::SetData { path, data: Some(data.into()), version }
+        }
         MultiOperation::Rm { path, version } => WriteOp::Delete { path, version },
         MultiOperation::Check { path, version } => WriteOp::Check { path, version },
     }
@@ -221,9 +282,14 @@ fn path_of(op: &WriteOp) -> &str {
     }
 }
 
-async fn config(connection: &mut Connection, connection_args: &ConnectionArgs, options: &ConfigArgs) -> Result<()> {
+async fn config(
+    connection: &mut Connection,
+    connection_args: &ConnectionArgs,
+    options: &ConfigArgs,
+) -> Result<()> {
     loop {
-        let (data, stat) = connection.data(CONFIG_PATH, options.watch).await.map_err(failure_at(CONFIG_PATH))?;
+        let (data, stat) =
+            connection.data(CONFIG_PATH, options.watch).await.map_err(failure_at(CONFIG_PATH))?;
         let list = String::from_utf8_lossy(data.as_deref().unwrap_or_default()).into_owned();
         let text = if options.clients { client_config(&list) } else { list };
         print(&show::config(&text, options.stat.then_some(&stat), connection_args.json))?;
@@ -234,7 +300,11 @@ async fn config(connection: &mut Connection, connection_args: &ConnectionArgs, o
     }
 }
 
-async fn reconfig(connection: &mut Connection, connection_args: &ConnectionArgs, options: &ReconfigArgs) -> Result<()> {
+async fn reconfig(
+    connection: &mut Connection,
+    connection_args: &ConnectionArgs,
+    options: &ReconfigArgs,
+) -> Result<()> {
     let joined = |items: &[String]| (!items.is_empty()).then(|| items.join(","));
     let change = ReconfigRequest {
         add: joined(&options.add),
@@ -249,19 +319,26 @@ async fn reconfig(connection: &mut Connection, connection_args: &ConnectionArgs,
             anyhow!("reconfig is not supported by a standalone server")
         }
         ClientError::Rejected(code) if code == ErrorCode::BadArguments.number() => anyhow!(
-            "the new membership is invalid: --add takes server.ID=HOST:PORT:PORT, followed by ;CLIENT_PORT or ;;SECURE_PORT if \
-             all current lines have a client address or Java leads; a server's ports must differ, and enough participants must remain"
+            "the new membership is invalid: --add takes server.ID=HOST:PORT:PORT, followed by \
+             ;CLIENT_PORT or ;;SECURE_PORT if all current lines have a client address or Java \
+             leads; a server's ports must differ, and enough participants must remain"
         ),
         error => failure_at("reconfig")(error),
     })?;
-    print(&show::config(&String::from_utf8_lossy(&list), options.stat.then_some(&stat), connection_args.json))
+    print(&show::config(
+        &String::from_utf8_lossy(&list),
+        options.stat.then_some(&stat),
+        connection_args.json,
+    ))
 }
 
 /// Describes a server or connection error that affects `path`.
 pub(super) fn failure_at(path: &str) -> impl Fn(ClientError) -> anyhow::Error {
     move |error| match error {
         ClientError::Rejected(code) => anyhow!("{path}: {}", show::error(code)),
-        ClientError::Connection(reason) => anyhow!("{path}: {reason}; the operation may or may not have been applied"),
+        ClientError::Connection(reason) => {
+            anyhow!("{path}: {reason}; the operation may or may not have been applied")
+        }
     }
 }
 

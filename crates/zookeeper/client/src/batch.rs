@@ -1,4 +1,5 @@
-//! A blocking client for tools that read and write many nodes. It pipelines the requests, and retries them across elections.
+//! A blocking client for tools that read and write many nodes. It pipelines the requests, and
+//! retries them across elections.
 
 use crate::connect_string::ConnectString;
 use crate::options::ConnectionArgs;
@@ -18,22 +19,32 @@ pub struct BatchClient {
 }
 
 impl BatchClient {
-    /// Connects with the options and the environment variables of `quorate zk`. Kerberos settings may re-execute the process.
+    /// Connects with the options and the environment variables of `quorate zk`. Kerberos settings
+    /// may re-execute the process.
     pub fn connect(arguments: &[String]) -> Result<BatchClient> {
-        let parser = ConnectionArgs::augment_args(clap::Command::new("quorate").no_binary_name(true).disable_help_flag(true));
-        let parsed = parser.try_get_matches_from(arguments).and_then(|matches| ConnectionArgs::from_arg_matches(&matches));
-        let args = parsed.map_err(|error| anyhow!("{}", error.to_string().trim_start_matches("error: ").trim_end()))?;
+        let parser = ConnectionArgs::augment_args(
+            clap::Command::new("quorate").no_binary_name(true).disable_help_flag(true),
+        );
+        let parsed = parser
+            .try_get_matches_from(arguments)
+            .and_then(|matches| ConnectionArgs::from_arg_matches(&matches));
+        let args = parsed.map_err(|error| {
+            anyhow!("{}", error.to_string().trim_start_matches("error: ").trim_end())
+        })?;
         let args = args.with_variables()?.load()?;
-        let has_credentials =
-            args.digest.is_some() || args.security.sasl.is_some() || args.auth.iter().any(|auth| auth.scheme == "digest");
+        let has_credentials = args.digest.is_some()
+            || args.security.sasl.is_some()
+            || args.auth.iter().any(|auth| auth.scheme == "digest");
 
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.context("cannot start the async runtime")?;
-        let connect_string = ConnectString { servers: crate::servers(&args), chroot: String::new() };
+        let connect_string =
+            ConnectString { servers: crate::servers(&args), chroot: String::new() };
         let tree = runtime.block_on(TreeClient::open(&connect_string, &args))?;
 
         // A server that requires SASL grants the session, and rejects its first request.
-        let mut client = BatchClient { tree, servers: connect_string.to_string(), has_credentials, runtime };
+        let mut client =
+            BatchClient { tree, servers: connect_string.to_string(), has_credentials, runtime };
         client.sync()?;
         Ok(client)
     }
@@ -43,7 +54,8 @@ impl BatchClient {
         &self.servers
     }
 
-    /// Whether the client authenticates with a digest or SASL, so that its ACLs can use the `auth` scheme.
+    /// Whether the client authenticates with a digest or SASL, so that its ACLs can use the `auth`
+    /// scheme.
     pub fn has_credentials(&self) -> bool {
         self.has_credentials
     }
@@ -55,17 +67,22 @@ impl BatchClient {
     }
 
     pub fn read_all(&mut self, ops: impl IntoIterator<Item = QueryOp>) -> Result<Vec<ServerReply>> {
-        let mut calls: Vec<_> = ops.into_iter().map(|op| RequestWithHeader::read(0, op, false)).collect();
+        let mut calls: Vec<_> =
+            ops.into_iter().map(|op| RequestWithHeader::read(0, op, false)).collect();
         self.runtime.block_on(self.tree.send_batch(&mut calls))
     }
 
     /// After a connection loss, all writes are sent again.
-    pub fn write_all(&mut self, ops: impl IntoIterator<Item = WriteOp>) -> Result<Vec<ServerReply>> {
+    pub fn write_all(
+        &mut self,
+        ops: impl IntoIterator<Item = WriteOp>,
+    ) -> Result<Vec<ServerReply>> {
         let mut calls: Vec<_> = ops.into_iter().map(|op| RequestWithHeader::write(0, op)).collect();
         self.runtime.block_on(self.tree.send_batch(&mut calls))
     }
 
-    /// Raises a node's sequence counter by at least `lag`. The inner error is the server's rejection.
+    /// Raises a node's sequence counter by at least `lag`. The inner error is the server's
+    /// rejection.
     pub fn raise_counter(&mut self, path: &str, lag: u32) -> Result<Result<()>> {
         self.runtime.block_on(crate::copy::raise_counter(&mut self.tree, path, lag, || ()))
     }

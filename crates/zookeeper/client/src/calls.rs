@@ -8,14 +8,22 @@ use zookeeper_wire::opcode;
 
 impl Connection {
     /// Returns `None` if the node does not exist.
-    pub(super) async fn exists(&mut self, path: &str, watch: bool) -> Result<Option<Stat>, ClientError> {
+    pub(super) async fn exists(
+        &mut self,
+        path: &str,
+        watch: bool,
+    ) -> Result<Option<Stat>, ClientError> {
         match self.read(QueryOp::Exists { path: path.to_owned() }, watch).await {
             Err(ClientError::Rejected(code)) if code == ErrorCode::NoNode.number() => Ok(None),
             reply => stat(reply?).map(Some),
         }
     }
 
-    pub(super) async fn data(&mut self, path: &str, watch: bool) -> Result<(Option<Bytes>, Stat), ClientError> {
+    pub(super) async fn data(
+        &mut self,
+        path: &str,
+        watch: bool,
+    ) -> Result<(Option<Bytes>, Stat), ClientError> {
         match self.read(QueryOp::GetData { path: path.to_owned() }, watch).await? {
             ReplyBody::Response(OpResponse::Data { data, stat }) => Ok((data, stat)),
             _ => Err(unexpected_reply()),
@@ -23,7 +31,11 @@ impl Connection {
     }
 
     /// Returns the children sorted by name.
-    pub(super) async fn children(&mut self, path: &str, watch: bool) -> Result<(Vec<String>, Stat), ClientError> {
+    pub(super) async fn children(
+        &mut self,
+        path: &str,
+        watch: bool,
+    ) -> Result<(Vec<String>, Stat), ClientError> {
         match self.read(QueryOp::GetChildren { path: path.to_owned() }, watch).await? {
             ReplyBody::Response(OpResponse::Children { mut children, stat }) => {
                 children.sort();
@@ -38,14 +50,22 @@ impl Connection {
         Ok(self.tree_with_stats(path, false).await?.into_iter().map(|(path, _)| path).collect())
     }
 
-    /// Returns the nodes of the subtree in pre-order, without descendants that are deleted meanwhile. With `watch`, sets a child
-    /// watch on each.
-    pub(super) async fn tree_with_stats(&mut self, path: &str, watch: bool) -> Result<Vec<(String, Stat)>, ClientError> {
+    /// Returns the nodes of the subtree in pre-order, without descendants that are deleted
+    /// meanwhile. With `watch`, sets a child watch on each.
+    pub(super) async fn tree_with_stats(
+        &mut self,
+        path: &str,
+        watch: bool,
+    ) -> Result<Vec<(String, Stat)>, ClientError> {
         let mut nodes = Vec::new();
         let mut pending = vec![path.to_owned()];
         while let Some(path) = pending.pop() {
             let (children, stat) = match self.children(&path, watch).await {
-                Err(ClientError::Rejected(code)) if code == ErrorCode::NoNode.number() && !nodes.is_empty() => continue,
+                Err(ClientError::Rejected(code))
+                    if code == ErrorCode::NoNode.number() && !nodes.is_empty() =>
+                {
+                    continue;
+                }
                 result => result?,
             };
             let prefix = if path == "/" { "" } else { &path };
@@ -87,15 +107,24 @@ impl Connection {
     }
 
     /// Adds an identity to the connection, like `addauth`.
-    pub async fn authenticate(&mut self, scheme: &str, credentials: Option<Bytes>) -> Result<(), ClientError> {
+    pub async fn authenticate(
+        &mut self,
+        scheme: &str,
+        credentials: Option<Bytes>,
+    ) -> Result<(), ClientError> {
         let request = RequestBody::Auth { scheme: scheme.to_owned(), auth: credentials };
         self.request(opcode::AUTH, request).await.map(|_| ())
     }
 
     /// Returns the new configuration.
-    pub(super) async fn reconfigure(&mut self, change: Reconfig) -> Result<(Bytes, Stat), ClientError> {
+    pub(super) async fn reconfigure(
+        &mut self,
+        change: Reconfig,
+    ) -> Result<(Bytes, Stat), ClientError> {
         match self.request(opcode::RECONFIG, RequestBody::Reconfig(change)).await? {
-            ReplyBody::Response(OpResponse::Data { data, stat }) => Ok((data.unwrap_or_default(), stat)),
+            ReplyBody::Response(OpResponse::Data { data, stat }) => {
+                Ok((data.unwrap_or_default(), stat))
+            }
             _ => Err(unexpected_reply()),
         }
     }

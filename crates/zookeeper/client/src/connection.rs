@@ -7,7 +7,10 @@ use std::time::Duration;
 use tls::Stream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use znodes::{QueryOp, WatchEventKind, WriteOp};
-use zookeeper_wire::client::{self, ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader};
+use zookeeper_wire::client::{
+    self, ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody,
+    RequestWithHeader,
+};
 
 /// Maximum reply size. Servers impose no limit, and child lists can be very large.
 const REPLY_BYTES_MAX: usize = 256 << 20;
@@ -22,7 +25,8 @@ const UNRESPONSIVE: &str = "the server is not responding";
 pub enum ClientError {
     /// The server rejected the request with this error code.
     Rejected(i32),
-    /// The connection failed or was lost, so the outcome of the request is unknown. Another server may be available.
+    /// The connection failed or was lost, so the outcome of the request is unknown. Another server
+    /// may be available.
     Connection(String),
 }
 
@@ -50,7 +54,8 @@ impl From<ClientError> for ConnectError {
     }
 }
 
-/// Session credentials, valid on any server of the ensemble. The default value requests a new session.
+/// Session credentials, valid on any server of the ensemble. The default value requests a new
+/// session.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Session {
     pub id: i64,
@@ -66,7 +71,8 @@ pub struct WatchNotification {
     pub path: String,
 }
 
-/// A session over one connection. If dropped without [`Connection::close`], the session remains until it expires.
+/// A session over one connection. If dropped without [`Connection::close`], the session remains
+/// until it expires.
 pub struct Connection {
     stream: Stream,
     received: BytesMut,
@@ -81,11 +87,22 @@ pub struct Connection {
 impl Connection {
     /// Opens a new session on the server at `address` ("host:port").
     pub async fn open(address: &str, session_timeout: Duration) -> Result<Connection, ClientError> {
-        Connection::handshake(address, &ZkTlsArgs::default(), &Session::default(), session_timeout, 0).await
+        Connection::handshake(
+            address,
+            &ZkTlsArgs::default(),
+            &Session::default(),
+            session_timeout,
+            0,
+        )
+        .await
     }
 
     /// Resumes a session, possibly on a different server.
-    pub async fn resume(address: &str, session: &Session, session_timeout: Duration) -> Result<Connection, ClientError> {
+    pub async fn resume(
+        address: &str,
+        session: &Session,
+        session_timeout: Duration,
+    ) -> Result<Connection, ClientError> {
         Connection::handshake(address, &ZkTlsArgs::default(), session, session_timeout, 0).await
     }
 
@@ -97,7 +114,9 @@ impl Connection {
         session_timeout: Duration,
         last_zxid: i64,
     ) -> Result<Connection, ClientError> {
-        let transport = encryption.transport().map_err(|error| ClientError::Connection(format!("{error:#}")))?;
+        let transport = encryption
+            .transport()
+            .map_err(|error| ClientError::Connection(format!("{error:#}")))?;
         Connection::handshake_over(address, &transport, session, session_timeout, last_zxid).await
     }
 
@@ -108,7 +127,8 @@ impl Connection {
         session_timeout: Duration,
         last_zxid: i64,
     ) -> Result<Connection, ClientError> {
-        let connection_error = |error: std::io::Error| ClientError::Connection(format!("{address}: {error}"));
+        let connection_error =
+            |error: std::io::Error| ClientError::Connection(format!("{address}: {error}"));
         let stream = transport.connect(address).await.map_err(connection_error)?;
         let mut connection = Connection {
             stream,
@@ -131,14 +151,23 @@ impl Connection {
         let mut out = BytesMut::new();
         request.encode(&mut out);
         connection.send(&out).await?;
-        let hint = if connection.stream.is_secure() { "" } else { " (the server is not ready, or this port requires TLS)" };
+        let hint = if connection.stream.is_secure() {
+            ""
+        } else {
+            " (the server is not ready, or this port requires TLS)"
+        };
         let frame = connection.frame().await.map_err(|error| match error {
-            ClientError::Connection(reason) => ClientError::Connection(format!("{address}: {reason}{hint}")),
+            ClientError::Connection(reason) => {
+                ClientError::Connection(format!("{address}: {reason}{hint}"))
+            }
             rejected @ ClientError::Rejected(_) => rejected,
         })?;
-        let response = ConnectResponse::decode(&frame).map_err(|error| ClientError::Connection(format!("{address}: {error}")))?;
+        let response = ConnectResponse::decode(&frame)
+            .map_err(|error| ClientError::Connection(format!("{address}: {error}")))?;
         if response.session == 0 {
-            return Err(ClientError::Connection(format!("{address}: the server did not grant a session")));
+            return Err(ClientError::Connection(format!(
+                "{address}: the server did not grant a session"
+            )));
         }
         connection.session = Session { id: response.session, password: response.password };
         connection.timeout = Duration::from_millis(u64::try_from(response.timeout).unwrap_or(0));
@@ -168,13 +197,20 @@ impl Connection {
     }
 
     /// Sends a request with opcode `op` and waits for the reply.
-    pub async fn request(&mut self, op: i32, request: RequestBody) -> Result<ReplyBody, ClientError> {
+    pub async fn request(
+        &mut self,
+        op: i32,
+        request: RequestBody,
+    ) -> Result<ReplyBody, ClientError> {
         let call = RequestWithHeader { xid: self.xid(), op, request };
         self.round_trip(call).await
     }
 
     /// Assigns xids, pipelines the requests, and returns the replies in order.
-    pub async fn pipeline(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<Result<ReplyBody, i32>>, ClientError> {
+    pub async fn pipeline(
+        &mut self,
+        calls: &mut [RequestWithHeader],
+    ) -> Result<Vec<Result<ReplyBody, i32>>, ClientError> {
         let mut unsent = BytesMut::new();
         for call in &mut *calls {
             call.xid = self.xid();
@@ -208,7 +244,9 @@ impl Connection {
             }
             match tokio::time::timeout(self.timeout / 3, self.frame()).await {
                 Ok(frame) => _ = self.handle_frame(&frame?, None)?,
-                Err(_) if self.pending_pings > 1 => return Err(ClientError::Connection(UNRESPONSIVE.to_owned())),
+                Err(_) if self.pending_pings > 1 => {
+                    return Err(ClientError::Connection(UNRESPONSIVE.to_owned()));
+                }
                 Err(_) => {
                     let ping = RequestWithHeader {
                         xid: client::xid::PING,
@@ -256,7 +294,9 @@ impl Connection {
     pub fn buffered_frame(&mut self) -> Result<Option<Bytes>, ClientError> {
         client::frame(&mut self.received, REPLY_BYTES_MAX).map_err(|error| {
             let length = error.found.unwrap_or_default();
-            ClientError::Connection(format!("reply of {length} bytes exceeds the limit of {REPLY_BYTES_MAX}"))
+            ClientError::Connection(format!(
+                "reply of {length} bytes exceeds the limit of {REPLY_BYTES_MAX}"
+            ))
         })
     }
 
@@ -280,7 +320,8 @@ impl Connection {
         replies.pop().expect("one reply per request").map_err(ClientError::Rejected)
     }
 
-    /// Writes and reads concurrently, because the server stops reading while its replies are not consumed.
+    /// Writes and reads concurrently, because the server stops reading while its replies are not
+    /// consumed.
     async fn exchange(&mut self, unsent: &mut BytesMut) -> Result<(), ClientError> {
         self.received.reserve(READ_BYTES);
         let (mut reader, mut writer) = tokio::io::split(&mut self.stream);
@@ -314,7 +355,9 @@ impl Connection {
         call: Option<&RequestWithHeader>,
     ) -> Result<Option<Result<ReplyBody, i32>>, ClientError> {
         let operation = |xid| call.filter(|call| call.xid == xid).map(|call| call.op);
-        match client::decode(frame, operation).map_err(|error| ClientError::Connection(error.to_string()))? {
+        match client::decode(frame, operation)
+            .map_err(|error| ClientError::Connection(error.to_string()))?
+        {
             FrameFromServer::Event { zxid, event, path } => {
                 self.last_zxid = self.last_zxid.max(zxid);
                 self.events.push_back(WatchNotification { zxid, event, path });

@@ -33,7 +33,8 @@ use tokio::time::{sleep, timeout};
 use znodes::{CreateMode, ErrorCode, OpResponse, QueryOp};
 use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
 
-/// Maximum number of passes. If the target still differs after that, another client is writing to it.
+/// Maximum number of passes. If the target still differs after that, another client is writing to
+/// it.
 const PASSES_MAX: usize = 10;
 /// Interval of keep-alives to the target while the source is idle.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(3);
@@ -57,7 +58,8 @@ enum PassMode {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum CounterPolicy {
     Ignore,
-    /// Only schedule another pass, because the children still to be copied will advance the counter.
+    /// Only schedule another pass, because the children still to be copied will advance the
+    /// counter.
     Detect,
     Raise,
 }
@@ -77,7 +79,8 @@ struct Copier {
     retry_paths: BTreeSet<String>,
     /// `changed` exceeded [`CHANGES_MAX`] and was cleared.
     overflowed: bool,
-    /// The number of the source connection that holds the recursive watch, or `None` if unsupported.
+    /// The number of the source connection that holds the recursive watch, or `None` if
+    /// unsupported.
     watch_connection: Option<usize>,
     progress: CopyProgress,
 }
@@ -87,7 +90,13 @@ pub(super) async fn run(options: &CopyArgs, connection_args: &ConnectionArgs) ->
         bail!("copy does not accept --servers: specify the servers in FROM and TO");
     }
     let overlaps = options.from.overlaps(&options.to);
-    let into_itself = || Err(anyhow!("{} and {} overlap: a tree cannot be copied into itself", options.from, options.to));
+    let into_itself = || {
+        Err(anyhow!(
+            "{} and {} overlap: a tree cannot be copied into itself",
+            options.from,
+            options.to
+        ))
+    };
     if overlaps && options.from.shares_server(&options.to) {
         return into_itself();
     }
@@ -118,7 +127,8 @@ pub(super) async fn run(options: &CopyArgs, connection_args: &ConnectionArgs) ->
     };
     match result {
         Some(result) => result?,
-        // A signal is the normal way to end a copy that follows the source. The last changes are still copied.
+        // A signal is the normal way to end a copy that follows the source. The last changes are
+        // still copied.
         None if copier.progress.follows => {
             copier.source.disconnect();
             copier.target.disconnect();
@@ -146,27 +156,35 @@ impl Copier {
         }
     }
 
-    /// Detects the same ensemble under different addresses by comparing the czxid and ctime of top-level nodes.
+    /// Detects the same ensemble under different addresses by comparing the czxid and ctime of
+    /// top-level nodes.
     async fn is_same_ensemble(&mut self) -> Result<bool> {
         let list = QueryOp::GetChildren { path: "/".to_owned() };
-        let replies = self.source.send_batch(&mut [RequestWithHeader::read(0, list, false)]).await?;
-        let Some(Ok(ReplyBody::Response(OpResponse::Children { children, .. }))) = replies.into_iter().next() else {
+        let replies =
+            self.source.send_batch(&mut [RequestWithHeader::read(0, list, false)]).await?;
+        let Some(Ok(ReplyBody::Response(OpResponse::Children { children, .. }))) =
+            replies.into_iter().next()
+        else {
             return Ok(false);
         };
         // Sample several nodes, because some may be deleted concurrently.
-        let sample: Vec<String> = children.into_iter().filter(|name| name != "zookeeper").take(20).collect();
+        let sample: Vec<String> =
+            children.into_iter().filter(|name| name != "zookeeper").take(20).collect();
         let exists_requests = || {
             sample
                 .iter()
-                .map(|name| RequestWithHeader::read(0, QueryOp::Exists { path: format!("/{name}") }, false))
+                .map(|name| {
+                    RequestWithHeader::read(0, QueryOp::Exists { path: format!("/{name}") }, false)
+                })
                 .collect::<Vec<_>>()
         };
         let on_source = self.source.send_batch(&mut exists_requests()).await?;
         let on_target = self.target.send_batch(&mut exists_requests()).await?;
         Ok(on_source.iter().zip(&on_target).any(|replies| match replies {
-            (Ok(ReplyBody::Response(OpResponse::Stat(on_source))), Ok(ReplyBody::Response(OpResponse::Stat(on_target)))) => {
-                (on_source.czxid, on_source.ctime) == (on_target.czxid, on_target.ctime)
-            }
+            (
+                Ok(ReplyBody::Response(OpResponse::Stat(on_source))),
+                Ok(ReplyBody::Response(OpResponse::Stat(on_target))),
+            ) => (on_source.czxid, on_source.ctime) == (on_target.czxid, on_target.ctime),
             _ => false,
         }))
     }
@@ -199,9 +217,13 @@ impl Copier {
     /// Creates the ancestors of the target root.
     async fn create_ancestors(&mut self) -> Result<()> {
         let root = self.target.absolute_path("");
-        let ancestors = root.match_indices('/').map(|(end, _)| &root[..end]).filter(|path| !path.is_empty());
-        let create = |path| actions::create_op(path, Bytes::new(), CreateMode::Persistent { sequential: false });
-        let mut calls: Vec<RequestWithHeader> = ancestors.map(|path| RequestWithHeader::write(0, create(path))).collect();
+        let ancestors =
+            root.match_indices('/').map(|(end, _)| &root[..end]).filter(|path| !path.is_empty());
+        let create = |path| {
+            actions::create_op(path, Bytes::new(), CreateMode::Persistent { sequential: false })
+        };
+        let mut calls: Vec<RequestWithHeader> =
+            ancestors.map(|path| RequestWithHeader::write(0, create(path))).collect();
         for reply in self.target.send_batch(&mut calls).await? {
             if let Err(error) = reply
                 && !error.is(ErrorCode::NodeExists)
@@ -212,7 +234,8 @@ impl Copier {
         Ok(())
     }
 
-    /// Runs passes until the target matches the source. With `counters`, also advances the sequence counters.
+    /// Runs passes until the target matches the source. With `counters`, also advances the sequence
+    /// counters.
     async fn converge(&mut self, counters: bool) -> Result<()> {
         for pass in 0..PASSES_MAX {
             self.watch().await?;
@@ -227,17 +250,25 @@ impl Copier {
             };
             self.walk().await?;
             self.counter_policy = CounterPolicy::Ignore;
-            let unresolved = if self.watch_connection.is_some() { self.progress.stale } else { self.progress.written };
+            let unresolved = if self.watch_connection.is_some() {
+                self.progress.stale
+            } else {
+                self.progress.written
+            };
             self.catch_up().await?;
             if unresolved == 0 && !self.overflowed && self.is_watching() {
                 return Ok(());
             }
         }
-        // A child list that exceeds the reply size limit drops the connection, and thus the watch, in every pass.
+        // A child list that exceeds the reply size limit drops the connection, and thus the watch,
+        // in every pass.
         if self.progress.stale == 0 && self.progress.failed().is_err() {
             return Ok(());
         }
-        Err(anyhow!("after {PASSES_MAX} passes, {}; is another client writing to the target?", self.progress.differences()))
+        Err(anyhow!(
+            "after {PASSES_MAX} passes, {}; is another client writing to the target?",
+            self.progress.differences()
+        ))
     }
 
     /// Keeps copying changes until canceled.
@@ -272,7 +303,8 @@ impl Copier {
         Ok(())
     }
 
-    /// Whether the watch's connection is still current. Always true if the source does not support the watch.
+    /// Whether the watch's connection is still current. Always true if the source does not support
+    /// the watch.
     fn is_watching(&self) -> bool {
         self.watch_connection.is_none_or(|connection| connection == self.source.connection_count())
     }

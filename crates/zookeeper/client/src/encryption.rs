@@ -16,7 +16,8 @@ pub struct ZkTlsArgs {
     /// Use TLS, as required by a secureClientPort. Implied by --cacert and --cert
     #[arg(long, global = true, help_heading = "TLS")]
     pub(super) tls: bool,
-    /// CA bundle for verifying server certificates [default: QUORATE_ZK_CACERT, else the system trust store]
+    /// CA bundle for verifying server certificates [default: QUORATE_ZK_CACERT, else the system
+    /// trust store]
     #[arg(long, value_name = "FILE", global = true, help_heading = "TLS")]
     cacert: Option<PathBuf>,
     /// Client certificate [default: QUORATE_ZK_CERT]
@@ -50,8 +51,15 @@ impl ZkTlsArgs {
 
     /// Takes the files that the command line omits from the `QUORATE_ZK_*` variables.
     pub fn or_variables(&self) -> ZkTlsArgs {
-        let file = |given: &Option<PathBuf>, name: &str| given.clone().or_else(|| variables::get(name).map(PathBuf::from));
-        ZkTlsArgs { cacert: file(&self.cacert, "CACERT"), cert: file(&self.cert, "CERT"), key: file(&self.key, "KEY"), ..*self }
+        let file = |given: &Option<PathBuf>, name: &str| {
+            given.clone().or_else(|| variables::get(name).map(PathBuf::from))
+        };
+        ZkTlsArgs {
+            cacert: file(&self.cacert, "CACERT"),
+            cert: file(&self.cert, "CERT"),
+            key: file(&self.key, "KEY"),
+            ..*self
+        }
     }
 
     /// Loads the TLS files.
@@ -63,12 +71,20 @@ impl ZkTlsArgs {
             _ => bail!("--cert and --key must be specified together"),
         };
         let insecure_skip_verify = self.insecure_skip_tls_verify;
-        let settings = Settings { identity, ca_file: self.cacert.clone(), insecure_skip_verify, ..Settings::default() };
+        let settings = Settings {
+            identity,
+            ca_file: self.cacert.clone(),
+            insecure_skip_verify,
+            ..Settings::default()
+        };
         Ok(Transport::Tls(Connector::new(settings, None)?, HostCheck::DialedHost))
     }
 
     pub(super) fn has_settings(&self) -> bool {
-        self.cacert.is_some() || self.cert.is_some() || self.key.is_some() || self.insecure_skip_tls_verify
+        self.cacert.is_some()
+            || self.cert.is_some()
+            || self.key.is_some()
+            || self.insecure_skip_tls_verify
     }
 }
 
@@ -103,7 +119,10 @@ impl Transport {
         };
         stream.map_err(|error| match error.kind() {
             kind @ (io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) => {
-                io::Error::new(kind, format!("{error} during the TLS handshake; is this a secureClientPort?"))
+                io::Error::new(
+                    kind,
+                    format!("{error} during the TLS handshake; is this a secureClientPort?"),
+                )
             }
             _ => error,
         })

@@ -1,4 +1,5 @@
-//! `quorate zk`, a small ZooKeeper client, and `zkCli.sh`, the same client with Java's name and syntax.
+//! `quorate zk`, a small ZooKeeper client, and `zkCli.sh`, the same client with Java's name and
+//! syntax.
 
 #![forbid(unsafe_code)]
 
@@ -59,10 +60,12 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Runs a subcommand and prints any error to stderr.
 pub fn run(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode {
     use snapshot::SnapshotAction::{Restore, Status};
-    // The variables describe one ensemble, whose credentials must not reach the other side of a copy.
+    // The variables describe one ensemble, whose credentials must not reach the other side of a
+    // copy.
     if matches!(
         action,
-        ZkSubcommand::Copy(_) | ZkSubcommand::Snapshot { action: Status { .. } | Restore { data_dir: Some(_), .. } }
+        ZkSubcommand::Copy(_)
+            | ZkSubcommand::Snapshot { action: Status { .. } | Restore { data_dir: Some(_), .. } }
     ) {
         return run_resolved(connection_args, action);
     }
@@ -92,7 +95,11 @@ fn run_resolved(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Exit
 
 fn report_failure(action: &ZkSubcommand, error: &anyhow::Error) -> ExitCode {
     eprintln!("quorate zk: {error:#}");
-    if matches!(action, ZkSubcommand::Status { check: true }) { health::EXIT_UNKNOWN.into() } else { ExitCode::FAILURE }
+    if matches!(action, ZkSubcommand::Status { check: true }) {
+        health::EXIT_UNKNOWN.into()
+    } else {
+        ExitCode::FAILURE
+    }
 }
 
 async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Result<()> {
@@ -115,7 +122,12 @@ async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Res
         actions::perform(&mut connection, connection_args, action).await?;
     } else {
         let timeout = connection_args.request_timeout();
-        match tokio::time::timeout(timeout, actions::perform(&mut connection, connection_args, action)).await {
+        match tokio::time::timeout(
+            timeout,
+            actions::perform(&mut connection, connection_args, action),
+        )
+        .await
+        {
             Ok(result) => result?,
             Err(_) => bail!("no response within {} s", timeout.as_secs_f64()),
         }
@@ -126,15 +138,21 @@ async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Res
 
 /// Opens a session on the first available server, retrying until the timeout.
 async fn connect(connection_args: &ConnectionArgs) -> Result<Connection> {
-    connect_after(connection_args, SESSION_TIMEOUT, &Session::default(), 0).await.map_err(|error| match error {
-        ConnectError::AuthFailed(reason) => anyhow!(reason),
-        ConnectError::Unavailable(reason) => {
-            anyhow!("{reason}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set --servers")
+    connect_after(connection_args, SESSION_TIMEOUT, &Session::default(), 0).await.map_err(|error| {
+        match error {
+            ConnectError::AuthFailed(reason) => anyhow!(reason),
+            ConnectError::Unavailable(reason) => {
+                anyhow!(
+                    "{reason}\nis the ensemble running? Start a local one with `quorate dev \
+                 --zookeeper`, or set --servers"
+                )
+            }
         }
     })
 }
 
-/// Like [`connect`], but requires a server that has reached `last_zxid`. Resumes `session` unless it is the default.
+/// Like [`connect`], but requires a server that has reached `last_zxid`. Resumes `session` unless
+/// it is the default.
 async fn connect_after(
     connection_args: &ConnectionArgs,
     session_timeout: Duration,
@@ -143,21 +161,33 @@ async fn connect_after(
 ) -> Result<Connection, ConnectError> {
     let servers = servers(connection_args);
     let deadline = Instant::now() + connection_args.request_timeout();
-    let culprits =
-        if matches!(connection_args.security.sasl, Some(sasl::Sasl::Kerberos(_))) { " from the server or the KDC" } else { "" };
+    let culprits = if matches!(connection_args.security.sasl, Some(sasl::Sasl::Kerberos(_))) {
+        " from the server or the KDC"
+    } else {
+        ""
+    };
     let mut last_error = String::new();
     loop {
         // During a rolling change of credentials, another server may accept them.
         let mut auth_error = None;
         for (server, untried) in servers.iter().zip((0..servers.len() as u32).rev()) {
             // Split the remaining time, so that an unresponsive server cannot use it all.
-            let attempt_timeout = deadline.saturating_duration_since(Instant::now()) / (untried + 1);
-            match tokio::time::timeout(attempt_timeout, open(server, connection_args, session_timeout, session, last_zxid)).await
+            let attempt_timeout =
+                deadline.saturating_duration_since(Instant::now()) / (untried + 1);
+            match tokio::time::timeout(
+                attempt_timeout,
+                open(server, connection_args, session_timeout, session, last_zxid),
+            )
+            .await
             {
                 Ok(Err(ConnectError::Unavailable(reason))) => last_error = reason,
-                Ok(Err(ConnectError::AuthFailed(reason))) => auth_error = Some(format!("{server}: {reason}")),
+                Ok(Err(ConnectError::AuthFailed(reason))) => {
+                    auth_error = Some(format!("{server}: {reason}"))
+                }
                 Ok(Ok(connection)) => return Ok(connection),
-                Err(_) if last_error.is_empty() => last_error = format!("{server}: no response{culprits}"),
+                Err(_) if last_error.is_empty() => {
+                    last_error = format!("{server}: no response{culprits}")
+                }
                 Err(_) => {}
             }
         }
@@ -182,8 +212,14 @@ async fn open(
     session: &Session,
     last_zxid: i64,
 ) -> Result<Connection, ConnectError> {
-    let mut connection =
-        Connection::handshake_over(server, &connection_args.security.transport, session, session_timeout, last_zxid).await?;
+    let mut connection = Connection::handshake_over(
+        server,
+        &connection_args.security.transport,
+        session,
+        session_timeout,
+        last_zxid,
+    )
+    .await?;
     if let Some(sasl) = &connection_args.security.sasl {
         sasl.authenticate(&mut connection, server).await?;
     }
@@ -191,15 +227,20 @@ async fn open(
         connection.authenticate("digest", Some(Bytes::copy_from_slice(digest.as_bytes()))).await?;
     }
     for identity in &connection_args.auth {
-        connection.authenticate(&identity.scheme, Some(identity.credentials.clone().into())).await?;
+        connection
+            .authenticate(&identity.scheme, Some(identity.credentials.clone().into()))
+            .await?;
     }
     Ok(connection)
 }
 
 fn servers(connection_args: &ConnectionArgs) -> Vec<String> {
-    if let Some(servers) = [&connection_args.servers, &connection_args.default_servers].into_iter().find(|list| !list.is_empty())
+    if let Some(servers) = [&connection_args.servers, &connection_args.default_servers]
+        .into_iter()
+        .find(|list| !list.is_empty())
     {
         return servers.clone();
     }
-    select_dev(Product::Zookeeper, DEFAULT_SERVER).map_or_else(|| vec![DEFAULT_SERVER.to_owned()], |dev| dev.endpoints)
+    select_dev(Product::Zookeeper, DEFAULT_SERVER)
+        .map_or_else(|| vec![DEFAULT_SERVER.to_owned()], |dev| dev.endpoints)
 }

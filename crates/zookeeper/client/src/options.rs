@@ -2,7 +2,9 @@
 
 mod subcommands;
 
-pub(crate) use subcommands::{AclAction, ConfigArgs, MultiOperation, QuotaAction, ReconfigArgs, operation};
+pub(crate) use subcommands::{
+    AclAction, ConfigArgs, MultiOperation, QuotaAction, ReconfigArgs, operation,
+};
 
 use super::connect_string::server;
 use super::copy::CopyArgs;
@@ -17,7 +19,8 @@ use std::time::Duration;
 /// Connection and output options.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ConnectionArgs {
-    /// Comma-separated servers [default: QUORATE_ZK_ENDPOINTS, else a running `quorate dev --zookeeper`, else 127.0.0.1:2181]
+    /// Comma-separated servers [default: QUORATE_ZK_ENDPOINTS, else a running
+    /// `quorate dev --zookeeper`, else 127.0.0.1:2181]
     #[arg(long, visible_alias = "endpoints", value_delimiter = ',', value_parser = server, global = true)]
     pub servers: Vec<String>,
     /// The servers from the environment. Unlike `servers`, they select no target for a restore.
@@ -55,26 +58,37 @@ impl ConnectionArgs {
         self.timeout.unwrap_or(DEFAULT_TIMEOUT)
     }
 
-    /// Adds the etcd client's `-w` to `quorate zk` and its subcommands. It cannot be global, because `config -w` watches.
+    /// Adds the etcd client's `-w` to `quorate zk` and its subcommands. It cannot be global,
+    /// because `config -w` watches.
     pub fn add_output_option(command: Command) -> Command {
         let is_taken = command.get_arguments().any(|arg| arg.get_short() == Some('w'));
-        let option = Arg::new(WRITE_OUT).long(WRITE_OUT).short((!is_taken).then_some('w')).value_name("FORMAT");
-        let option = option.value_parser(["simple", "table", "json"]).help("Output format. json is the same as --json");
+        let option = Arg::new(WRITE_OUT)
+            .long(WRITE_OUT)
+            .short((!is_taken).then_some('w'))
+            .value_name("FORMAT");
+        let option = option
+            .value_parser(["simple", "table", "json"])
+            .help("Output format. json is the same as --json");
         command.arg(option).mut_subcommands(ConnectionArgs::add_output_option)
     }
 
     /// Applies that option from the matches of `quorate zk`.
     pub fn apply_output_option(&mut self, matches: &ArgMatches) {
         let levels = std::iter::successors(Some(matches), |matches| Some(matches.subcommand()?.1));
-        let format = levels.filter_map(|matches| matches.get_one::<String>(WRITE_OUT).cloned()).last();
-        self.json |= format.or_else(|| variables::get("WRITE_OUT")).is_some_and(|format| format == "json");
+        let format =
+            levels.filter_map(|matches| matches.get_one::<String>(WRITE_OUT).cloned()).last();
+        self.json |=
+            format.or_else(|| variables::get("WRITE_OUT")).is_some_and(|format| format == "json");
     }
 
-    /// Fills in the options that the command line omits. Its credentials and its TLS configuration replace the variables.
+    /// Fills in the options that the command line omits. Its credentials and its TLS configuration
+    /// replace the variables.
     pub(crate) fn with_variables(&self) -> Result<ConnectionArgs> {
         let mut args = self.clone();
         let SecurityArgs { client_configuration, jaas, sasl } = &self.security_args;
-        if self.user.user.is_some() || (self.digest.is_none() && self.auth.is_empty() && jaas.is_none() && sasl.is_none()) {
+        if self.user.user.is_some()
+            || (self.digest.is_none() && self.auth.is_empty() && jaas.is_none() && sasl.is_none())
+        {
             args.user = self.user.or_variables();
         }
         if client_configuration.is_none() {
@@ -83,13 +97,19 @@ impl ConnectionArgs {
         if self.servers.is_empty()
             && let Some(listed) = variables::get("ENDPOINTS")
         {
-            let servers = listed.split(',').filter(|address| !address.trim().is_empty()).map(server).collect::<Result<_>>();
-            args.default_servers = servers.with_context(|| format!("invalid QUORATE_ZK_ENDPOINTS {listed:?}"))?;
+            let servers = listed
+                .split(',')
+                .filter(|address| !address.trim().is_empty())
+                .map(server)
+                .collect::<Result<_>>();
+            args.default_servers =
+                servers.with_context(|| format!("invalid QUORATE_ZK_ENDPOINTS {listed:?}"))?;
         }
         Ok(args)
     }
 
-    /// Reads the TLS and SASL files, which may re-execute the process, and only then prompts for a password.
+    /// Reads the TLS and SASL files, which may re-execute the process, and only then prompts for a
+    /// password.
     pub(crate) fn load(&self) -> Result<ConnectionArgs> {
         let security = self.security_args.load(&self.encryption)?;
         Ok(ConnectionArgs { security, digest: self.load_digest()?, ..self.clone() })
@@ -178,8 +198,8 @@ pub enum ZkSubcommand {
     },
     /// Run create, set, rm and check operations atomically
     Multi {
-        /// Quoted operations, such as 'create /a data', 'set /b data', 'rm /c', 'check /d --version 3' [default: read from
-        /// standard input, one per line]
+        /// Quoted operations, such as 'create /a data', 'set /b data', 'rm /c', 'check /d --version
+        /// 3' [default: read from standard input, one per line]
         #[arg(value_parser = operation)]
         operations: Vec<MultiOperation>,
     },
@@ -238,7 +258,9 @@ fn path(text: &str) -> Result<String> {
     match text {
         _ if text == normalized => Ok(normalized),
         "" => Err(anyhow!("path must start with /")),
-        _ if !text.starts_with('/') => Err(anyhow!("path must start with /; did you mean {normalized}?")),
+        _ if !text.starts_with('/') => {
+            Err(anyhow!("path must start with /; did you mean {normalized}?"))
+        }
         _ => Err(anyhow!("path must not end with /; did you mean {normalized}?")),
     }
 }
@@ -248,7 +270,9 @@ pub(crate) fn identity(text: &str) -> Result<AuthCredentials> {
         Some((scheme, credentials)) if !scheme.is_empty() => {
             Ok(AuthCredentials { scheme: scheme.to_owned(), credentials: credentials.to_owned() })
         }
-        _ => Err(anyhow!("missing scheme: expected SCHEME:CREDENTIALS, such as digest:user:password")),
+        _ => Err(anyhow!(
+            "missing scheme: expected SCHEME:CREDENTIALS, such as digest:user:password"
+        )),
     }
 }
 
@@ -263,7 +287,9 @@ mod tests {
         }
         for (invalid, normalized) in [("a", "/a"), ("a/b/", "/a/b"), ("/a/", "/a")] {
             assert!(
-                path(invalid).is_err_and(|error| error.to_string().ends_with(&format!("did you mean {normalized}?"))),
+                path(invalid).is_err_and(|error| error
+                    .to_string()
+                    .ends_with(&format!("did you mean {normalized}?"))),
                 "{invalid}"
             );
         }
@@ -272,7 +298,8 @@ mod tests {
 
     #[test]
     fn credentials_may_have_colons() {
-        let expected = AuthCredentials { scheme: "digest".to_owned(), credentials: "bob:a:b".to_owned() };
+        let expected =
+            AuthCredentials { scheme: "digest".to_owned(), credentials: "bob:a:b".to_owned() };
         assert_eq!(identity("digest:bob:a:b").unwrap(), expected);
         assert!(identity("bob").is_err() && identity(":x").is_err());
     }

@@ -1,5 +1,5 @@
-//! Quotas in the Java client's layout: limits and usage are stored in two nodes under `/zookeeper/quota` (Java:
-//! `SetQuotaCommand`, `DelQuotaCommand`, `ListQuotaCommand`).
+//! Quotas in the Java client's layout: limits and usage are stored in two nodes under
+//! `/zookeeper/quota` (Java: `SetQuotaCommand`, `DelQuotaCommand`, `ListQuotaCommand`).
 
 use super::actions::create_op;
 use super::connection::{ClientError, Connection};
@@ -10,7 +10,8 @@ use znodes::{CreateMode, ErrorCode, QuotaValues, WriteOp, limits_of, limits_targ
 pub(super) const QUOTA_ROOT: &str = "/zookeeper/quota";
 
 /// The four limits, as (Java option letter, key in the limits node).
-pub(super) const KEYS: [(&str, &str); 4] = [("n", "count"), ("b", "bytes"), ("N", "countHardLimit"), ("B", "byteHardLimit")];
+pub(super) const KEYS: [(&str, &str); 4] =
+    [("n", "count"), ("b", "bytes"), ("N", "countHardLimit"), ("B", "byteHardLimit")];
 
 /// A quota command failure.
 pub(super) enum Failure {
@@ -26,12 +27,16 @@ impl From<ClientError> for Failure {
 }
 
 /// Returns the limits and usage, or `None` if the node has no quota.
-pub(super) async fn read(connection: &mut Connection, path: &str) -> Result<Option<(QuotaValues, QuotaValues)>, ClientError> {
+pub(super) async fn read(
+    connection: &mut Connection,
+    path: &str,
+) -> Result<Option<(QuotaValues, QuotaValues)>, ClientError> {
     let Some(limits) = read_values(connection, &limits_of(path)).await? else { return Ok(None) };
     Ok(read_values(connection, &stats_of(path)).await?.map(|used| (limits, used)))
 }
 
-/// Updates the limits that are set in `requested` and keeps the others. Returns the limits and usage.
+/// Updates the limits that are set in `requested` and keeps the others. Returns the limits and
+/// usage.
 pub(super) async fn set(
     connection: &mut Connection,
     path: &str,
@@ -50,7 +55,10 @@ pub(super) async fn set(
     }
     for (end, _) in path.match_indices('/').skip(1) {
         if connection.exists(&limits_of(&path[..end]), false).await?.is_some() {
-            return Err(Failure::Message(format!("{path} has a parent {} which has a quota", &path[..end])));
+            return Err(Failure::Message(format!(
+                "{path} has a parent {} which has a quota",
+                &path[..end]
+            )));
         }
     }
     let mut limits = read_values(connection, &limits_of(path)).await?.unwrap_or_else(unlimited);
@@ -66,13 +74,22 @@ pub(super) async fn set(
 
 /// Whether the usage exceeds any limit.
 pub(super) fn is_exceeded((limits, used): &(QuotaValues, QuotaValues)) -> bool {
-    let is_above = |used: i64, keys: [&str; 2]| keys.iter().any(|key| (0..used).contains(&limits.get(key)));
-    is_above(used.count(), ["count", "countHardLimit"]) || is_above(used.bytes(), ["bytes", "byteHardLimit"])
+    let is_above =
+        |used: i64, keys: [&str; 2]| keys.iter().any(|key| (0..used).contains(&limits.get(key)));
+    is_above(used.count(), ["count", "countHardLimit"])
+        || is_above(used.bytes(), ["bytes", "byteHardLimit"])
 }
 
-/// Removes the limits in `keys`, or the entire quota if `keys` is empty. Returns false if there is no quota.
-pub(super) async fn delete(connection: &mut Connection, path: &str, keys: &[&str]) -> Result<bool, ClientError> {
-    let Some(mut limits) = read_values(connection, &limits_of(path)).await? else { return Ok(false) };
+/// Removes the limits in `keys`, or the entire quota if `keys` is empty. Returns false if there is
+/// no quota.
+pub(super) async fn delete(
+    connection: &mut Connection,
+    path: &str,
+    keys: &[&str],
+) -> Result<bool, ClientError> {
+    let Some(mut limits) = read_values(connection, &limits_of(path)).await? else {
+        return Ok(false);
+    };
     if !keys.is_empty() {
         keys.iter().for_each(|key| limits.set(key, -1));
         write(connection, path, &limits).await?;
@@ -91,26 +108,42 @@ pub(super) async fn delete(connection: &mut Connection, path: &str, keys: &[&str
 }
 
 /// Returns the paths at or below `path` that have a quota.
-pub(super) async fn all(connection: &mut Connection, path: &str) -> Result<Vec<String>, ClientError> {
-    let nodes = if_exists(connection.tree(&format!("{QUOTA_ROOT}{}", path.trim_end_matches('/'))).await)?;
+pub(super) async fn all(
+    connection: &mut Connection,
+    path: &str,
+) -> Result<Vec<String>, ClientError> {
+    let nodes =
+        if_exists(connection.tree(&format!("{QUOTA_ROOT}{}", path.trim_end_matches('/'))).await)?;
     let nodes = nodes.unwrap_or_default();
     Ok(nodes.iter().filter_map(|node| limits_target(node)).map(str::to_owned).collect())
 }
 
 /// Replaces all limits, creating the quota if needed.
-pub(super) async fn replace(connection: &mut Connection, path: &str, limits: &QuotaValues) -> Result<(), ClientError> {
+pub(super) async fn replace(
+    connection: &mut Connection,
+    path: &str,
+    limits: &QuotaValues,
+) -> Result<(), ClientError> {
     match read_values(connection, &limits_of(path)).await? {
         None => write_new(connection, path, limits).await,
         Some(_) => write(connection, path, limits).await,
     }
 }
 
-async fn write(connection: &mut Connection, path: &str, limits: &QuotaValues) -> Result<(), ClientError> {
+async fn write(
+    connection: &mut Connection,
+    path: &str,
+    limits: &QuotaValues,
+) -> Result<(), ClientError> {
     let data = Some(Bytes::from(limits.to_string()));
     connection.set(WriteOp::SetData { path: limits_of(path), data, version: -1 }).await.map(|_| ())
 }
 
-async fn write_new(connection: &mut Connection, path: &str, limits: &QuotaValues) -> Result<(), ClientError> {
+async fn write_new(
+    connection: &mut Connection,
+    path: &str,
+    limits: &QuotaValues,
+) -> Result<(), ClientError> {
     let persistent = CreateMode::Persistent { sequential: false };
     let quota_path = format!("{QUOTA_ROOT}{path}");
     let ends = quota_path.match_indices('/').map(|(end, _)| end).skip(3).chain([quota_path.len()]);
@@ -122,7 +155,9 @@ async fn write_new(connection: &mut Connection, path: &str, limits: &QuotaValues
     }
     connection.create(create_op(&limits_of(path), limits.to_string().into(), persistent)).await?;
     // Creating the stats node makes the servers compute the current usage.
-    connection.create(create_op(&stats_of(path), QuotaValues::new(0, 0).to_string().into(), persistent)).await?;
+    connection
+        .create(create_op(&stats_of(path), QuotaValues::new(0, 0).to_string().into(), persistent))
+        .await?;
     Ok(())
 }
 
@@ -132,7 +167,10 @@ fn unlimited() -> QuotaValues {
     limits
 }
 
-async fn read_values(connection: &mut Connection, path: &str) -> Result<Option<QuotaValues>, ClientError> {
+async fn read_values(
+    connection: &mut Connection,
+    path: &str,
+) -> Result<Option<QuotaValues>, ClientError> {
     let data = if_exists(connection.data(path, false).await)?;
     Ok(data.map(|(data, _)| QuotaValues::parse(&data.unwrap_or_default())))
 }

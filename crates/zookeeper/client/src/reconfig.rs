@@ -25,18 +25,27 @@ impl ReconfigRequest<'_> {
         };
         let from_version = match self.version {
             Some(text) => i64::from_str_radix(text, 16).map_err(|_| {
-                anyhow!("invalid version {text}: expected hexadecimal, as in the version= line of the configuration")
+                anyhow!(
+                    "invalid version {text}: expected hexadecimal, as in the version= line of the \
+                     configuration"
+                )
             })?,
             None => -1,
         };
-        Ok(Reconfig { joining: lowercase(self.add), leaving: lowercase(self.remove), members, from_version })
+        Ok(Reconfig {
+            joining: lowercase(self.add),
+            leaving: lowercase(self.remove),
+            members,
+            from_version,
+        })
     }
 }
 
 fn read(file: &Path) -> Result<String> {
     let bytes = cli::text::read(file)?;
     let text = String::from_utf8(bytes).map_err(|_| anyhow!("not valid UTF-8"))?;
-    let ensemble: Ensemble = text.parse().map_err(|line: zookeeper_wire::config::BadLine| anyhow!("{line}"))?;
+    let ensemble: Ensemble =
+        text.parse().map_err(|line: zookeeper_wire::config::BadLine| anyhow!("{line}"))?;
     if ensemble.servers.is_empty() {
         bail!("no servers found: expected lines such as server.1=HOST:PORT:PORT;CLIENT_PORT");
     }
@@ -46,7 +55,10 @@ fn read(file: &Path) -> Result<String> {
 /// Formats the version and the client addresses (Java: `ConfigUtils.getClientConfigStr`).
 pub(super) fn client_config(config: &str) -> String {
     let Ok(ensemble) = config.parse::<Ensemble>() else { return " ".to_owned() };
-    let clients = ensemble.servers.values().filter_map(|server| server.client.as_ref().map(ToString::to_string));
+    let clients = ensemble
+        .servers
+        .values()
+        .filter_map(|server| server.client.as_ref().map(ToString::to_string));
     let version = config.lines().find_map(|line| line.strip_prefix("version=")).unwrap_or_default();
     format!("{version} {}", clients.collect::<Vec<_>>().join(","))
 }
@@ -57,7 +69,8 @@ mod tests {
 
     #[test]
     fn client_config_lists_only_client_addresses() {
-        let config = "server.1=a:1:2:participant;10.0.0.1:2181\nserver.2=b:1:2:observer\nserver.3=c:1:2;2182\nversion=1f";
+        let config = "server.1=a:1:2:participant;10.0.0.1:2181\nserver.2=b:1:2:observer\n\
+             server.3=c:1:2;2182\nversion=1f";
         assert_eq!(client_config(config), "1f 10.0.0.1:2181,0.0.0.0:2182");
         assert_eq!(client_config(""), " ");
     }
@@ -68,20 +81,28 @@ mod tests {
         let file = dir.path().join("servers");
         let text = "server.1=a:1:2;3\r\nserver.2=b:1:2;3\r\n";
         let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let configs =
-            [text.as_bytes().to_vec(), [b"\xef\xbb\xbf", text.as_bytes()].concat(), [&b"\xff\xfe"[..], &utf16].concat()].map(
-                |saved| {
-                    std::fs::write(&file, saved).expect("write config file");
-                    read(&file).expect("parse config file")
-                },
-            );
-        assert!(configs[0].contains("server.2=b:1:2") && configs.iter().all(|config| *config == configs[0]), "{configs:?}");
+        let configs = [
+            text.as_bytes().to_vec(),
+            [b"\xef\xbb\xbf", text.as_bytes()].concat(),
+            [&b"\xff\xfe"[..], &utf16].concat(),
+        ]
+        .map(|saved| {
+            std::fs::write(&file, saved).expect("write config file");
+            read(&file).expect("parse config file")
+        });
+        assert!(
+            configs[0].contains("server.2=b:1:2")
+                && configs.iter().all(|config| *config == configs[0]),
+            "{configs:?}"
+        );
     }
 
     #[test]
     fn versions_are_hexadecimal() {
         let version = |text| {
-            ReconfigRequest { version: Some(text), ..ReconfigRequest::default() }.request().map(|request| request.from_version)
+            ReconfigRequest { version: Some(text), ..ReconfigRequest::default() }
+                .request()
+                .map(|request| request.from_version)
         };
         assert_eq!(version("100000003").unwrap(), 0x1_0000_0003);
         assert_eq!(ReconfigRequest::default().request().unwrap().from_version, -1);

@@ -1,7 +1,7 @@
 //! The client side of the SASL exchange (Java: `ZooKeeperSaslClient`).
 //!
-//! A server without SASL, or with `allowSaslFailedClients`, replies without an error and without a token, and leaves the client
-//! anonymous. That is a failure here.
+//! A server without SASL, or with `allowSaslFailedClients`, replies without an error and without a
+//! token, and leaves the client anonymous. That is a failure here.
 
 use super::connect_string::host;
 use super::connection::{ClientError, ConnectError, Connection};
@@ -46,13 +46,23 @@ pub(super) struct ServicePrincipal {
 
 impl Sasl {
     pub(super) fn kerberos(initiator: Initiator, service: ServicePrincipal) -> Sasl {
-        Sasl::Kerberos(Arc::new(KerberosClient { initiator, service, lacks_who_am_i: AtomicBool::new(false) }))
+        Sasl::Kerberos(Arc::new(KerberosClient {
+            initiator,
+            service,
+            lacks_who_am_i: AtomicBool::new(false),
+        }))
     }
 
     /// Authenticates a new connection to `server` ("host:port").
-    pub(super) async fn authenticate(&self, connection: &mut Connection, server: &str) -> Result<(), ConnectError> {
+    pub(super) async fn authenticate(
+        &self,
+        connection: &mut Connection,
+        server: &str,
+    ) -> Result<(), ConnectError> {
         match self {
-            Sasl::Digest { user, password } => authenticate_with_digest(connection, user, password).await,
+            Sasl::Digest { user, password } => {
+                authenticate_with_digest(connection, user, password).await
+            }
             Sasl::Kerberos(client) => client.authenticate(connection, server).await,
         }
     }
@@ -68,11 +78,17 @@ impl fmt::Debug for Sasl {
     }
 }
 
-async fn authenticate_with_digest(connection: &mut Connection, user: &str, password: &str) -> Result<(), ConnectError> {
-    let not_offered = "the server does not offer DIGEST-MD5; check the Server section of its JAAS file";
+async fn authenticate_with_digest(
+    connection: &mut Connection,
+    user: &str,
+    password: &str,
+) -> Result<(), ConnectError> {
+    let not_offered =
+        "the server does not offer DIGEST-MD5; check the Server section of its JAAS file";
     let challenge = exchange(connection, Vec::new(), not_offered).await?.unwrap_or_default();
     let nonce = format!("{:016x}{:016x}", random_u64(), random_u64());
-    let response = CLIENTS.respond(&challenge, &nonce, user, password).ok_or_else(|| failure(not_offered))?;
+    let response =
+        CLIENTS.respond(&challenge, &nonce, user, password).ok_or_else(|| failure(not_offered))?;
     let rejected = format!("the server rejected user {user}; check the name and the password");
     match exchange(connection, response.text, &rejected).await? {
         Some(proof) if proof == response.reply => Ok(()),
@@ -82,21 +98,29 @@ async fn authenticate_with_digest(connection: &mut Connection, user: &str, passw
 }
 
 impl KerberosClient {
-    async fn authenticate(self: &Arc<Self>, connection: &mut Connection, server: &str) -> Result<(), ConnectError> {
+    async fn authenticate(
+        self: &Arc<Self>,
+        connection: &mut Connection,
+        server: &str,
+    ) -> Result<(), ConnectError> {
         let client = self.clone();
         let host = host(server).to_owned();
         let (sender, receiver) = oneshot::channel();
-        // DNS and the KDC can block. Unlike a blocking task, a thread does not delay the exit after a timeout.
+        // DNS and the KDC can block. Unlike a blocking task, a thread does not delay the exit after
+        // a timeout.
         std::thread::spawn(move || {
             let service = client.service.for_host(&host);
             let _ = sender.send((client.initiator.start_handshake(&service), service));
         });
         let (started, service) = receiver.await.map_err(failure)?;
         let (handshake, mut token) = started.map_err(failure)?;
-        let rejected = format!("the server rejected the ticket for {service}, or does not offer Kerberos; see its log");
+        let rejected = format!(
+            "the server rejected the ticket for {service}, or does not offer Kerberos; see its log"
+        );
         let mut pending = Some(handshake);
         while let Some(handshake) = pending {
-            let challenge = exchange(connection, token, &rejected).await?.ok_or_else(|| failure(&rejected))?;
+            let challenge =
+                exchange(connection, token, &rejected).await?.ok_or_else(|| failure(&rejected))?;
             (pending, token) = handshake.step(&challenge).map_err(failure)?;
         }
         exchange(connection, token, &rejected).await?;
@@ -110,7 +134,9 @@ impl KerberosClient {
             // The server also closes the connection.
             Err(ClientError::Rejected(code)) if code == ErrorCode::Unimplemented.number() => {
                 self.lacks_who_am_i.store(true, Ordering::Relaxed);
-                Err(ConnectError::Unavailable(format!("{server}: the server closed the connection")))
+                Err(ConnectError::Unavailable(format!(
+                    "{server}: the server closed the connection"
+                )))
             }
             Err(error) => Err(error.into()),
         }
@@ -121,7 +147,8 @@ impl ServicePrincipal {
     /// May block on DNS.
     fn for_host(&self, host: &str) -> String {
         let principal = self.fixed.clone().unwrap_or_else(|| {
-            let uses_dns = self.canonicalizes_host || (self.resolves_address && host.parse::<IpAddr>().is_ok());
+            let uses_dns = self.canonicalizes_host
+                || (self.resolves_address && host.parse::<IpAddr>().is_ok());
             let canonical = if uses_dns { canonical_name(host) } else { None };
             format!("{}/{}", self.user, canonical.as_deref().unwrap_or(host).to_lowercase())
         });
@@ -132,22 +159,36 @@ impl ServicePrincipal {
     }
 }
 
-/// A reverse lookup, confirmed by a forward one (Java: `InetAddress.getCanonicalHostName`). Like Java, it prefers IPv4.
+/// A reverse lookup, confirmed by a forward one (Java: `InetAddress.getCanonicalHostName`). Like
+/// Java, it prefers IPv4.
 fn canonical_name(host: &str) -> Option<String> {
     let resolver = Resolver::system();
-    let address = resolver.lookup_blocking(host, 0).ok()?.into_iter().min_by_key(|address| address.is_ipv6())?;
-    let name = resolver.name_of_blocking(address.ip()).ok().filter(|name| name.parse::<IpAddr>().is_err())?;
+    let address = resolver
+        .lookup_blocking(host, 0)
+        .ok()?
+        .into_iter()
+        .min_by_key(|address| address.is_ipv6())?;
+    let name = resolver
+        .name_of_blocking(address.ip())
+        .ok()
+        .filter(|name| name.parse::<IpAddr>().is_err())?;
     let is_confirmed = resolver.lookup_blocking(&name, 0).ok()?.contains(&address);
     is_confirmed.then_some(name)
 }
 
 /// Sends a token and returns the server's. `rejected` explains an error reply.
-async fn exchange(connection: &mut Connection, token: Vec<u8>, rejected: &str) -> Result<Option<Bytes>, ConnectError> {
+async fn exchange(
+    connection: &mut Connection,
+    token: Vec<u8>,
+    rejected: &str,
+) -> Result<Option<Bytes>, ConnectError> {
     match connection.request(opcode::SASL, RequestBody::Sasl { token: token.into() }).await {
         Ok(ReplyBody::Sasl(token)) => Ok(token),
         Ok(_) | Err(ClientError::Rejected(_)) => Err(failure(rejected)),
         // Older servers reject credentials by closing the connection.
-        Err(ClientError::Connection(reason)) => Err(ConnectError::Unavailable(format!("{reason} during SASL authentication"))),
+        Err(ClientError::Connection(reason)) => {
+            Err(ConnectError::Unavailable(format!("{reason} during SASL authentication")))
+        }
     }
 }
 

@@ -1,4 +1,5 @@
-//! `zkCli.sh`: emulates ZooKeeper's client when the binary is invoked under that name, as is common in containers.
+//! `zkCli.sh`: emulates ZooKeeper's client when the binary is invoked under that name, as is common
+//! in containers.
 //!
 //! ```text
 //!   zkCli.sh [-server host:port[,…][/chroot]] ls /      one command
@@ -47,7 +48,8 @@ impl From<anyhow::Error> for Failure {
 pub fn run(program: &str, arguments: &[String]) -> ExitCode {
     let result = parse_options(program, arguments).and_then(|(client, args)| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Failure::new(format!("cannot start the async runtime: {error}")))?;
+        let runtime = runtime
+            .map_err(|error| Failure::new(format!("cannot start the async runtime: {error}")))?;
         runtime.block_on(run_session(client, args))
     });
     match result {
@@ -60,7 +62,10 @@ pub fn run(program: &str, arguments: &[String]) -> ExitCode {
 }
 
 /// Parses the global options. Returns the configured client and the remaining arguments.
-fn parse_options<'a>(program: &str, arguments: &'a [String]) -> Result<(Client, &'a [String]), Failure> {
+fn parse_options<'a>(
+    program: &str,
+    arguments: &'a [String],
+) -> Result<(Client, &'a [String]), Failure> {
     let mut connect_string = ConnectString::parse("localhost")?;
     let mut config_dir = None;
     let mut file = None;
@@ -72,8 +77,8 @@ fn parse_options<'a>(program: &str, arguments: &'a [String]) -> Result<(Client, 
         rest = others.get(1..).unwrap_or_default();
         match name {
             "server" => connect_string = ConnectString::parse(value?)?,
-            // Ignored: the session ends with this process, so its timeout is always short. Connecting is limited by
-            // `CONNECT_TIMEOUT`.
+            // Ignored: the session ends with this process, so its timeout is always short.
+            // Connecting is limited by `CONNECT_TIMEOUT`.
             "timeout" => _ = value?,
             "r" | "readonly" | "waitforconnection" => rest = others,
             "client-configuration" => file = Some(Path::new(value?)),
@@ -81,7 +86,8 @@ fn parse_options<'a>(program: &str, arguments: &'a [String]) -> Result<(Client, 
             "h" | "help" | "-help" => return Err(Failure { message: command::usage(), code: 0 }),
             _ => {
                 return Err(Failure::new(format!(
-                    "unknown option {option}: expected -server host:port, -client-configuration FILE, -timeout or -r\n{}",
+                    "unknown option {option}: expected -server host:port, -client-configuration \
+                     FILE, -timeout or -r\n{}",
                     command::usage()
                 )));
             }
@@ -108,7 +114,8 @@ async fn run_session(mut client: Client, args: &[String]) -> Result<ExitCode, Fa
 
 /// Writes to standard output immediately.
 fn print_stdout(output: &(impl AsRef<[u8]> + ?Sized)) -> Result<(), Failure> {
-    cli::text::write_stdout(output.as_ref()).map_err(|error| Failure::new(format!("cannot write to standard output: {error}")))
+    cli::text::write_stdout(output.as_ref())
+        .map_err(|error| Failure::new(format!("cannot write to standard output: {error}")))
 }
 
 fn print_stderr(message: &str) {

@@ -1,4 +1,5 @@
-//! A client's TLS and SASL settings, from the options of `quorate zk` or the properties of Java's client.
+//! A client's TLS and SASL settings, from the options of `quorate zk` or the properties of Java's
+//! client.
 
 mod credentials;
 mod properties;
@@ -24,7 +25,8 @@ pub(crate) struct Security {
 
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct SecurityArgs {
-    /// Properties of Java's client, as for zkCli.sh: TLS with PEM, JKS or PKCS12 stores, and SASL settings
+    /// Properties of Java's client, as for zkCli.sh: TLS with PEM, JKS or PKCS12 stores, and SASL
+    /// settings
     #[arg(long, value_name = "FILE", global = true, help_heading = "TLS")]
     pub(super) client_configuration: Option<PathBuf>,
     /// Authenticate with the Client section of a JAAS file: DIGEST-MD5 or Kerberos
@@ -40,7 +42,10 @@ impl Security {
     pub(super) fn from_properties(properties: &ClientProperties) -> Result<Security, ConfigError> {
         use_krb5_conf(&[properties])?;
         properties.print_warnings();
-        Ok(Security { transport: stores::transport(properties)?, sasl: credentials::sasl(properties)? })
+        Ok(Security {
+            transport: stores::transport(properties)?,
+            sasl: credentials::sasl(properties)?,
+        })
     }
 }
 
@@ -52,13 +57,15 @@ impl SecurityArgs {
         SecurityArgs::default().load_side(self, Some(tls), properties)
     }
 
-    /// Reads the configuration file, or returns `fallback` if there is none. A file inherits TLS from `fallback`.
+    /// Reads the configuration file, or returns `fallback` if there is none. A file inherits TLS
+    /// from `fallback`.
     pub(super) fn properties(&self, fallback: &ClientProperties) -> Result<ClientProperties> {
         let Some(path) = &self.client_configuration else { return Ok(fallback.clone()) };
         Ok(ClientProperties::default().with_file(path)?.inherit_tls(fallback))
     }
 
-    /// The settings for one ensemble, whose own options take precedence over `shared` and `tls`. `None` disables TLS.
+    /// The settings for one ensemble, whose own options take precedence over `shared` and `tls`.
+    /// `None` disables TLS.
     pub(super) fn load_side(
         &self,
         shared: &SecurityArgs,
@@ -67,7 +74,9 @@ impl SecurityArgs {
     ) -> Result<Security> {
         properties.print_warnings();
         let own_file = self.client_configuration.as_deref();
-        let in_own_file = |key: &str| own_file.is_some_and(|path| properties.is_in_file(path, |name| name == key));
+        let in_own_file = |key: &str| {
+            own_file.is_some_and(|path| properties.is_in_file(path, |name| name == key))
+        };
         let has_own_tls = in_own_file(SECURE)
             && (properties.boolean(SECURE, false) != Ok(true)
                 || own_file.is_some_and(|path| properties.is_in_file(path, is_tls_setting)));
@@ -89,14 +98,23 @@ impl SecurityArgs {
             (Some(_), Some(_)) => bail!("--sasl and --jaas cannot be used together"),
             // Parsed here, because clap would quote an invalid value.
             (Some(text), None) => {
-                let (user, password) = text.split_once(':').context("invalid SASL credentials: expected USER:PASSWORD")?;
-                return Ok(Some(Sasl::Digest { user: user.to_owned(), password: password.to_owned() }));
+                let (user, password) = text
+                    .split_once(':')
+                    .context("invalid SASL credentials: expected USER:PASSWORD")?;
+                return Ok(Some(Sasl::Digest {
+                    user: user.to_owned(),
+                    password: password.to_owned(),
+                }));
             }
             (None, Some(path)) => {
                 properties.set(jaas::PROPERTY, &path.to_string_lossy(), "--jaas");
                 properties.set(SASL_ENABLED, "true", "--jaas");
             }
-            (None, None) if properties.get(jaas::PROPERTY).or(properties.get(SASL_SECTION)).is_none() => return Ok(None),
+            (None, None)
+                if properties.get(jaas::PROPERTY).or(properties.get(SASL_SECTION)).is_none() =>
+            {
+                return Ok(None);
+            }
             (None, None) => {}
         }
         // Naming the section makes its absence an error.
@@ -112,7 +130,10 @@ fn transport(tls: &ZkTlsArgs, properties: &mut ClientProperties) -> Result<Trans
         return tls.transport();
     }
     if tls.has_settings() {
-        bail!("TLS options such as --cacert conflict with zookeeper.ssl.* in the configuration file; use only one");
+        bail!(
+            "TLS options such as --cacert conflict with zookeeper.ssl.* in the configuration file; \
+             use only one"
+        );
     }
     if tls.tls {
         properties.set(SECURE, "true", "--tls");

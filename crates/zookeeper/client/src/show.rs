@@ -15,18 +15,33 @@ pub(super) fn error(code: i32) -> String {
         Some(ErrorCode::NodeExists) => "node already exists",
         Some(ErrorCode::NotEmpty) => "node has children; use -r to delete them too",
         Some(ErrorCode::BadVersion) => "version mismatch",
-        Some(ErrorCode::NoAuth) => "permission denied; authenticate with --digest user:password or --auth, or --sasl or --jaas",
-        Some(ErrorCode::SessionClosedRequireSaslAuth) => "the server requires authentication; for SASL, use --sasl or --jaas",
-        Some(ErrorCode::BadArguments) => "invalid arguments (a path must start with / and must not end with /)",
+        Some(ErrorCode::NoAuth) => {
+            "permission denied; authenticate with --digest user:password or --auth, or --sasl or \
+             --jaas"
+        }
+        Some(ErrorCode::SessionClosedRequireSaslAuth) => {
+            "the server requires authentication; for SASL, use --sasl or --jaas"
+        }
+        Some(ErrorCode::BadArguments) => {
+            "invalid arguments (a path must start with / and must not end with /)"
+        }
         Some(ErrorCode::NoChildrenForEphemerals) => "ephemeral nodes cannot have children",
         Some(ErrorCode::QuotaExceeded) => "quota exceeded",
-        Some(ErrorCode::Unimplemented) => "not supported by the server (TTL nodes require zookeeper.extendedTypesEnabled=true)",
-        Some(ErrorCode::MarshallingError) => "the server cannot parse the request, or its transaction would be too large",
+        Some(ErrorCode::Unimplemented) => {
+            "not supported by the server (TTL nodes require zookeeper.extendedTypesEnabled=true)"
+        }
+        Some(ErrorCode::MarshallingError) => {
+            "the server cannot parse the request, or its transaction would be too large"
+        }
         Some(ErrorCode::InvalidAcl) => "invalid ACL: unknown scheme or invalid id",
         Some(ErrorCode::AuthFailed) => "authentication failed; check --digest and --auth",
-        Some(ErrorCode::ReconfigDisabled) => "reconfig is disabled; set reconfigEnabled=true on every server",
+        Some(ErrorCode::ReconfigDisabled) => {
+            "reconfig is disabled; set reconfigEnabled=true on every server"
+        }
         Some(ErrorCode::ReconfigInProgress) => "another reconfiguration is in progress",
-        Some(ErrorCode::NewConfigNoQuorum) => "a quorum of the new configuration must be following the leader first",
+        Some(ErrorCode::NewConfigNoQuorum) => {
+            "a quorum of the new configuration must be following the leader first"
+        }
         Some(ErrorCode::ThrottledOp) => "request throttled: the server is overloaded",
         Some(other) => return format!("the server returned {other:?} ({code})"),
         None => return format!("the server returned error {code}"),
@@ -58,7 +73,9 @@ pub(super) fn data(path: &str, data: Option<&Bytes>, stat: &Stat, json: bool) ->
         match text {
             None => object["data"] = Value::Null,
             Some(Ok(text)) => object["data"] = text.into(),
-            Some(Err(_)) => object["data_base64"] = STANDARD.encode(data.expect("data is present")).into(),
+            Some(Err(_)) => {
+                object["data_base64"] = STANDARD.encode(data.expect("data is present")).into()
+            }
         }
         return format!("{object}\n").into_bytes();
     }
@@ -71,8 +88,9 @@ pub(super) fn stat(path: &str, stat: &Stat, json: bool) -> String {
         return format!("{}\n", json!({ "path": path, "stat": stat_json(stat) }));
     }
     format!(
-        "cZxid = 0x{:x}\nctime = {} ms\nmZxid = 0x{:x}\nmtime = {} ms\npZxid = 0x{:x}\ncversion = {}\ndataVersion = {}\naclVersion = {}\n\
-         ephemeralOwner = 0x{:x}\ndataLength = {}\nnumChildren = {}\n",
+        "cZxid = 0x{:x}\nctime = {} ms\nmZxid = 0x{:x}\nmtime = {} ms\npZxid = 0x{:x}\ncversion = \
+         {}\ndataVersion = {}\naclVersion = {}\nephemeralOwner = 0x{:x}\ndataLength = {}\n\
+         numChildren = {}\n",
         stat.czxid,
         stat.ctime,
         stat.mzxid,
@@ -94,7 +112,11 @@ pub(super) fn event(event: WatchEventKind, path: &str, json: bool) -> String {
         WatchEventKind::DataChanged => "changed",
         WatchEventKind::ChildrenChanged => "children",
     };
-    if json { format!("{}\n", json!({ "event": kind, "path": path })) } else { format!("{kind:9} {path}\n") }
+    if json {
+        format!("{}\n", json!({ "event": kind, "path": path }))
+    } else {
+        format!("{kind:9} {path}\n")
+    }
 }
 
 /// Formats one entry per line, in the syntax that `acl set` accepts.
@@ -107,7 +129,8 @@ pub(super) fn acl(path: &str, acl: &[Acl], stat: &Stat, json: bool) -> String {
 }
 
 pub(super) fn identities(identities: &[ClientInfo], json: bool) -> String {
-    let lines: Vec<String> = identities.iter().map(|info| format!("{}:{}", info.scheme, info.user)).collect();
+    let lines: Vec<String> =
+        identities.iter().map(|info| format!("{}:{}", info.scheme, info.user)).collect();
     names(&lines, json)
 }
 
@@ -116,13 +139,18 @@ pub(super) fn config(text: &str, stat: Option<&Stat>, json: bool) -> String {
     if json {
         return format!("{}\n", json!({ "config": text, "stat": stat.map(stat_json) }));
     }
-    format!("{}\n{}", text.trim_end(), stat.map(|known| self::stat("", known, false)).unwrap_or_default())
+    format!(
+        "{}\n{}",
+        text.trim_end(),
+        stat.map(|known| self::stat("", known, false)).unwrap_or_default()
+    )
 }
 
 /// Formats each path with its limits and usage.
 pub(super) fn quotas(quotas: &[(String, QuotaValues, QuotaValues)], json: bool) -> String {
     let number = |value: i64| if value < 0 { "-".to_owned() } else { value.to_string() };
-    let mut table = Table::new(&["path", "nodes", "limit", "hard limit", "bytes", "limit", "hard limit"]);
+    let mut table =
+        Table::new(&["path", "nodes", "limit", "hard limit", "bytes", "limit", "hard limit"]);
     let mut objects = Vec::new();
     for (path, limits, used) in quotas {
         let limit = |key| number(limits.get(key));
@@ -164,10 +192,20 @@ mod tests {
     #[test]
     fn non_utf8_data_is_base64_in_json() {
         let render = |bytes: Option<&'static [u8]>| {
-            String::from_utf8(data("/a", bytes.map(Bytes::from_static).as_ref(), &Stat::default(), true)).expect("JSON is UTF-8")
+            String::from_utf8(data(
+                "/a",
+                bytes.map(Bytes::from_static).as_ref(),
+                &Stat::default(),
+                true,
+            ))
+            .expect("JSON is UTF-8")
         };
         assert!(render(Some(b"hi")).contains(r#""data":"hi""#), "{}", render(Some(b"hi")));
-        assert!(render(Some(b"\xff")).contains(r#""data_base64":"/w==""#), "{}", render(Some(b"\xff")));
+        assert!(
+            render(Some(b"\xff")).contains(r#""data_base64":"/w==""#),
+            "{}",
+            render(Some(b"\xff"))
+        );
         assert!(render(None).contains(r#""data":null"#));
         assert_eq!(data("/a", None, &Stat::default(), false), b"\n");
     }

@@ -43,28 +43,46 @@ pub(crate) async fn run(args: &ConnectionArgs, action: &SnapshotAction) -> Resul
         SnapshotAction::Restore { data_dir: Some(_), .. } if !args.servers.is_empty() => {
             bail!("--servers and --data-dir select different targets; pass only one");
         }
-        SnapshotAction::Save { file } => describe(file, &save(args, file).await?, "Saved the snapshot "),
-        SnapshotAction::Status { file } => describe(file, &with_progress("verifying the snapshot", || load(file))?, ""),
+        SnapshotAction::Save { file } => {
+            describe(file, &save(args, file).await?, "Saved the snapshot ")
+        }
+        SnapshotAction::Status { file } => {
+            describe(file, &with_progress("verifying the snapshot", || load(file))?, "")
+        }
         SnapshotAction::Restore { file, data_dir: Some(dir) } => {
-            let zxid = format!("{:#x}", with_progress("restoring the snapshot", || create_data_dir(file, dir))?.zxid());
+            let zxid = format!(
+                "{:#x}",
+                with_progress("restoring the snapshot", || create_data_dir(file, dir))?.zxid()
+            );
             let text = format!(
-                "Restored zxid {zxid} into {}. Restore every server from the same file, with its own myid and an empty dataLogDir.",
+                "Restored zxid {zxid} into {}. Restore every server from the same file, with its \
+                 own myid and an empty dataLogDir.",
                 dir.display()
             );
             (text, serde_json::json!({"zxid": zxid, "dataDir": dir.to_string_lossy()}))
         }
         SnapshotAction::Restore { file, data_dir: None } => {
-            // A forgotten option must not replace the data of whichever ensemble runs on this machine.
+            // A forgotten option must not replace the data of whichever ensemble runs on this
+            // machine.
             if args.servers.is_empty() {
-                bail!("a restore replaces all data: name the ensemble with --servers, or a new directory with --data-dir");
+                bail!(
+                    "a restore replaces all data: name the ensemble with --servers, or a new \
+                     directory with --data-dir"
+                );
             }
             let _progress = Progress::start("restoring the snapshot");
             load(file)?;
             let zxid = transfer::upload(args, file).await?;
-            (format!("Restored the snapshot as zxid {zxid}. All sessions have expired."), serde_json::json!({"zxid": zxid}))
+            (
+                format!("Restored the snapshot as zxid {zxid}. All sessions have expired."),
+                serde_json::json!({"zxid": zxid}),
+            )
         }
     };
-    println!("{}", if args.json { json.to_string() } else { storage::escape_controls(&text, &[]).to_string() });
+    println!(
+        "{}",
+        if args.json { json.to_string() } else { storage::escape_controls(&text, &[]).to_string() }
+    );
     Ok(())
 }
 
@@ -89,37 +107,54 @@ pub fn create_data_dir(file: &Path, dir: &Path) -> Result<Position> {
     let mut tree = load(file)?;
     let version_dir = dir.join("version-2");
     let is_used = |name: &str| name != "myid" && name != "lost+found";
-    let mut names =
-        fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
+    let mut names = fs::read_dir(dir)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.file_name().to_string_lossy().into_owned());
     if let Some(name) = names.find(|name| is_used(name)) {
-        bail!("{} is not empty: it contains `{name}`; move the old data away, or choose a new directory", dir.display());
+        bail!(
+            "{} is not empty: it contains `{name}`; move the old data away, or choose a new \
+             directory",
+            dir.display()
+        );
     }
-    storage::Disk::real(dir).create_dir("").map_err(|error| anyhow!("cannot create {}: {error}", dir.display()))?;
-    // All servers must store the same floor, because a Java leader rejects one with a higher floor. Quorate adds the clock at startup.
+    storage::Disk::real(dir)
+        .create_dir("")
+        .map_err(|error| anyhow!("cannot create {}: {error}", dir.display()))?;
+    // All servers must store the same floor, because a Java leader rejects one with a higher floor.
+    // Quorate adds the clock at startup.
     let floor = tree.recorded_epoch_floor().max(tree.applied().epoch);
     // The new ensemble has its own membership.
     tree.rebase(tree.applied(), &ConfigZnodeContent::default());
     let scratch = ScratchDir::inside_data_dir(dir)?;
     let written = write(&mut tree, &scratch)?;
     mark_restored_above(&storage::Disk::real(scratch.path()), floor).map_err(anyhow::Error::msg)?;
-    scratch.publish(written.parent().expect("the snapshot is in version-2"), &version_dir).map(|()| tree.applied())
+    scratch
+        .publish(written.parent().expect("the snapshot is in version-2"), &version_dir)
+        .map(|()| tree.applied())
 }
 
 fn write(tree: &mut Tree, scratch: &ScratchDir) -> Result<PathBuf> {
-    write_snapshot(scratch.path(), tree.applied(), tree.detached_snapshot(CHUNK_BYTES)).map_err(anyhow::Error::msg)
+    write_snapshot(scratch.path(), tree.applied(), tree.detached_snapshot(CHUNK_BYTES))
+        .map_err(anyhow::Error::msg)
 }
 
 /// Reads a file and verifies its checksums. Its zxid is the highest that it mentions.
 fn load(file: &Path) -> Result<Tree> {
     let mut reader = SnapshotReader::open_file(file).map_err(anyhow::Error::msg)?;
     let mut failure = None;
-    let mut chunks = std::iter::from_fn(|| reader.next_chunk().map_err(|error| failure = Some(error)).ok()?).fuse();
+    let mut chunks =
+        std::iter::from_fn(|| reader.next_chunk().map_err(|error| failure = Some(error)).ok()?)
+            .fuse();
     let tree = Tree::restore_with(Settings::default(), &mut chunks);
     chunks.for_each(drop);
     if let Some(error) = failure {
         bail!("{error}; use another snapshot");
     }
-    let mut tree = tree.map_err(|error| anyhow!("{} is inconsistent: {error}; use another snapshot", file.display()))?;
+    let mut tree = tree.map_err(|error| {
+        anyhow!("{} is inconsistent: {error}; use another snapshot", file.display())
+    })?;
     tree.rebase(tree.max_zxid(), &tree.config_node());
     Ok(tree)
 }
@@ -129,16 +164,25 @@ fn describe(file: &Path, tree: &Tree, prefix: &str) -> (String, serde_json::Valu
     let bytes = fs::metadata(file).map_or(0, |metadata| metadata.len());
     let without_acl: Vec<&str> = tree.nodes_without_acl().collect();
     for path in &without_acl {
-        eprintln!("warning: node {} has no ACL, and denies all access", storage::escape_controls(path, &[]));
+        eprintln!(
+            "warning: node {} has no ACL, and denies all access",
+            storage::escape_controls(path, &[])
+        );
     }
 
     // Without `extendedTypesEnabled`, TTL nodes look like ephemeral nodes without a session.
-    let ephemerals: usize = tree.sessions().keys().filter_map(|id| tree.ephemerals().get(id)).map(|paths| paths.len()).sum();
+    let ephemerals: usize = tree
+        .sessions()
+        .keys()
+        .filter_map(|id| tree.ephemerals().get(id))
+        .map(|paths| paths.len())
+        .sum();
     let nodes = tree.paths("/").len();
     let sessions = tree.sessions().len();
     let digest = tree.digest();
     let text = format!(
-        "{prefix}{}: zxid {zxid}, {nodes} nodes ({ephemerals} ephemeral), {sessions} sessions, digest {digest}, {}",
+        "{prefix}{}: zxid {zxid}, {nodes} nodes ({ephemerals} ephemeral), {sessions} sessions, \
+         digest {digest}, {}",
         file.display(),
         cli::units::size(bytes)
     );

@@ -1,4 +1,5 @@
-//! Server status from `srvr`, the four-letter command that every ZooKeeper server supports, and the verdict on the ensemble.
+//! Server status from `srvr`, the four-letter command that every ZooKeeper server supports, and the
+//! verdict on the ensemble.
 
 mod probe;
 mod survey;
@@ -32,7 +33,8 @@ pub struct SrvrOutput {
     latency: String,
 }
 
-/// Runs `quorate zk status` for `quorate status`. Prints nothing and returns `None` if no endpoint is a ZooKeeper server.
+/// Runs `quorate zk status` for `quorate status`. Prints nothing and returns `None` if no endpoint
+/// is a ZooKeeper server.
 pub fn status_if_zookeeper(
     endpoints: &[String],
     tls_files: [Option<String>; 3],
@@ -41,11 +43,14 @@ pub fn status_if_zookeeper(
     check: bool,
 ) -> Option<ExitCode> {
     let first = endpoints.first()?;
-    let uses_tls = first.starts_with("https://") || !first.starts_with("http://") && tls_files.iter().any(Option::is_some);
+    let uses_tls = first.starts_with("https://")
+        || !first.starts_with("http://") && tls_files.iter().any(Option::is_some);
     let encryption = if uses_tls { ZkTlsArgs::from_files(tls_files) } else { ZkTlsArgs::default() };
-    let address = |url: &String| url.trim_start_matches("http://").trim_start_matches("https://").to_owned();
+    let address =
+        |url: &String| url.trim_start_matches("http://").trim_start_matches("https://").to_owned();
     let servers = endpoints.iter().filter(|url| !url.starts_with("unix")).map(address).collect();
-    let mut args = ConnectionArgs { servers, json, timeout, encryption, ..ConnectionArgs::default() };
+    let mut args =
+        ConnectionArgs { servers, json, timeout, encryption, ..ConnectionArgs::default() };
     args.security.transport = args.encryption.transport().ok()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
     let probes = runtime.block_on(probe_all(&args.servers, &args));
@@ -79,19 +84,29 @@ pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Res
     if check && let Some(verdict) = verdict {
         return Ok(verdict.exit_code().into());
     }
-    let failures: Vec<String> =
-        responses.iter().filter_map(|(server, response)| Some(format!("{server}: {:#}", response.as_ref().err()?))).collect();
+    let failures: Vec<String> = responses
+        .iter()
+        .filter_map(|(server, response)| Some(format!("{server}: {:#}", response.as_ref().err()?)))
+        .collect();
     match failures.len() {
         0 => Ok(ExitCode::SUCCESS),
         count if probes.iter().any(|probe| probe.is_listening && probe.srvr.is_err()) => {
-            Err(anyhow!("{count} of {} servers reported no mode\n  {}", servers.len(), failures.join("\n  ")))
+            Err(anyhow!(
+                "{count} of {} servers reported no mode\n  {}",
+                servers.len(),
+                failures.join("\n  ")
+            ))
         }
         count if count == servers.len() => Err(anyhow!(
-            "no server responded\n  {}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set \
-             --servers",
+            "no server responded\n  {}\nis the ensemble running? Start a local one with `quorate \
+             dev --zookeeper`, or set --servers",
             failures.join("\n  ")
         )),
-        count => Err(anyhow!("{count} of {} servers did not respond\n  {}", servers.len(), failures.join("\n  "))),
+        count => Err(anyhow!(
+            "{count} of {} servers did not respond\n  {}",
+            servers.len(),
+            failures.join("\n  ")
+        )),
     }
 }
 
@@ -102,13 +117,17 @@ pub async fn srvr(server: &str, timeout: Duration) -> Result<SrvrOutput> {
 
 fn parse_response(response: io::Result<String>) -> Result<SrvrOutput> {
     match response {
-        Ok(response) => parse(&response).ok_or_else(|| anyhow!("{}", response.lines().next().unwrap_or("empty response"))),
-        Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Err(anyhow!("connection refused")),
+        Ok(response) => parse(&response)
+            .ok_or_else(|| anyhow!("{}", response.lines().next().unwrap_or("empty response"))),
+        Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+            Err(anyhow!("connection refused"))
+        }
         Err(error) => Err(anyhow::Error::msg(error)),
     }
 }
 
-/// Returns `None` for any other output, such as when the server is not serving or rejects the command.
+/// Returns `None` for any other output, such as when the server is not serving or rejects the
+/// command.
 fn parse(response: &str) -> Option<SrvrOutput> {
     let value = |name: &str| {
         let line = response.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
@@ -131,9 +150,20 @@ fn parse(response: &str) -> Option<SrvrOutput> {
 
 type SrvrOutputsByServer<'a> = [(&'a String, &'a Result<SrvrOutput>)];
 
-fn format_table(responses: &SrvrOutputsByServer<'_>, condition: impl Fn(usize) -> &'static str) -> String {
-    let mut table =
-        Table::new(&["server", "mode", "zxid", "nodes", "connections", "outstanding", "latency min/avg/max ms", "version"]);
+fn format_table(
+    responses: &SrvrOutputsByServer<'_>,
+    condition: impl Fn(usize) -> &'static str,
+) -> String {
+    let mut table = Table::new(&[
+        "server",
+        "mode",
+        "zxid",
+        "nodes",
+        "connections",
+        "outstanding",
+        "latency min/avg/max ms",
+        "version",
+    ]);
     for (index, (server, response)) in responses.iter().enumerate() {
         match response {
             Ok(srvr) => table.row([
@@ -156,8 +186,11 @@ fn format_json(responses: &SrvrOutputsByServer<'_>, verdict: Option<&Verdict>) -
     let number = |text: &str| text.parse::<u64>().map_or(Value::Null, Value::from);
     let to_json = |(server, response): &(&String, &Result<SrvrOutput>)| match response {
         Ok(srvr) => {
-            let latency: Vec<Value> =
-                srvr.latency.split('/').map(|part| part.parse::<f64>().map_or(Value::Null, Value::from)).collect();
+            let latency: Vec<Value> = srvr
+                .latency
+                .split('/')
+                .map(|part| part.parse::<f64>().map_or(Value::Null, Value::from))
+                .collect();
             json!({
                 "server": server,
                 "mode": srvr.mode,
@@ -184,19 +217,31 @@ mod tests {
 
     #[test]
     fn parses_java_srvr_output() {
-        let response = "Zookeeper version: 3.9.3-c26634f34490bb0ea7a09cc51e05ede3b4e320ee, built on 2024-10-17 23:21 UTC\n\
-                      Latency min/avg/max: 0/0.5/12\nReceived: 7\nSent: 6\nConnections: 2\nOutstanding: 0\nZxid: 0x100000004\n\
-                      Mode: follower\nNode count: 6\n";
+        let response = "Zookeeper version: 3.9.3-c26634f34490bb0ea7a09cc51e05ede3b4e320ee, built on \
+             2024-10-17 23:21 UTC\nLatency min/avg/max: 0/0.5/12\nReceived: 7\nSent: 6\n\
+             Connections: 2\nOutstanding: 0\nZxid: 0x100000004\nMode: follower\nNode count: 6\n";
         let srvr = parse(response).expect("valid srvr output");
-        assert_eq!((srvr.mode.as_str(), srvr.version.as_str(), srvr.zxid.as_str()), ("follower", "3.9.3", "0x100000004"));
+        assert_eq!(
+            (srvr.mode.as_str(), srvr.version.as_str(), srvr.zxid.as_str()),
+            ("follower", "3.9.3", "0x100000004")
+        );
         let server = "a:1".to_owned();
         let down = "b:1".to_owned();
         let responses = [(&server, &Ok(srvr)), (&down, &Err(anyhow!("connection refused")))];
         let table = format_table(&responses, |_| "down");
-        assert!(table.contains("a:1     follower  0x100000004  6      2            0            0/0.5/12"), "{table}");
+        assert!(
+            table.contains(
+                "a:1     follower  0x100000004  6      2            0            0/0.5/12"
+            ),
+            "{table}"
+        );
         assert!(table.contains("b:1     down"), "{table}");
-        let object: Value = serde_json::from_str(&format_json(&responses, None)).expect("valid JSON");
-        assert_eq!((&object[0]["latency_ms"][1], &object[1]["error"]), (&json!(0.5), &json!("connection refused")));
+        let object: Value =
+            serde_json::from_str(&format_json(&responses, None)).expect("valid JSON");
+        assert_eq!(
+            (&object[0]["latency_ms"][1], &object[1]["error"]),
+            (&json!(0.5), &json!("connection refused"))
+        );
         assert_eq!(parse("This ZooKeeper instance is not currently serving requests\n"), None);
     }
 }

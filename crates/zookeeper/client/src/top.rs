@@ -18,8 +18,16 @@ pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<()>
     let given = crate::servers(args);
     let mut addresses = given.clone();
     if let Some(survey) = Survey::run(&probe_all(&given, args).await, args).await {
-        for member in survey.cluster.members.iter().filter(|member| !survey.addresses.contains_key(&member.id)) {
-            report.add_failure(format!("server {}", member.id), "no reachable client address; add it to --servers".to_owned());
+        for member in survey
+            .cluster
+            .members
+            .iter()
+            .filter(|member| !survey.addresses.contains_key(&member.id))
+        {
+            report.add_failure(
+                format!("server {}", member.id),
+                "no reachable client address; add it to --servers".to_owned(),
+            );
         }
         addresses = survey.addresses.into_values().collect();
         addresses.sort_by_key(|address| !given.contains(address));
@@ -27,7 +35,11 @@ pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<()>
     for address in addresses {
         match open(&address, args).await {
             Ok(mut connection) => {
-                report.add(address, args.request_timeout(), async |query: &Query| send(&mut connection, query).await).await;
+                report
+                    .add(address, args.request_timeout(), async |query: &Query| {
+                        send(&mut connection, query).await
+                    })
+                    .await;
                 let _ = timeout(STEP_TIMEOUT, connection.close()).await;
             }
             Err(error) => report.add_failure(address, error),
@@ -41,13 +53,17 @@ pub(crate) async fn name_dominants(survey: &mut Survey, args: &ConnectionArgs) {
     let limit = args.timeout.unwrap_or(STEP_TIMEOUT);
     let mut needs_prefix = true;
     for member in &mut survey.cluster.members {
-        if let Some(facts) =
-            member.facts.as_mut().filter(|facts| facts.leader.is_some() && usage::needs_names(facts, needs_prefix))
+        if let Some(facts) = member
+            .facts
+            .as_mut()
+            .filter(|facts| facts.leader.is_some() && usage::needs_names(facts, needs_prefix))
             && let Some(address) = survey.addresses.get(&member.id)
             && let Ok(mut connection) = open(address, args).await
         {
-            usage::name_dominants(facts, &mut needs_prefix, limit, async |query: &Query| send(&mut connection, query).await)
-                .await;
+            usage::name_dominants(facts, &mut needs_prefix, limit, async |query: &Query| {
+                send(&mut connection, query).await
+            })
+            .await;
             let _ = timeout(limit, connection.close()).await;
         }
     }
@@ -55,10 +71,13 @@ pub(crate) async fn name_dominants(survey: &mut Survey, args: &ConnectionArgs) {
 
 async fn open(address: &str, args: &ConnectionArgs) -> Result<Connection> {
     let limit = args.timeout.unwrap_or(STEP_TIMEOUT);
-    let opened = timeout(limit, crate::open(address, args, SESSION_TIMEOUT, &Session::default(), 0)).await;
+    let opened =
+        timeout(limit, crate::open(address, args, SESSION_TIMEOUT, &Session::default(), 0)).await;
     match opened {
         Ok(Ok(connection)) => Ok(connection),
-        Ok(Err(error)) => Err(anyhow!("{}", error.message().trim_start_matches(&format!("{address}: ")))),
+        Ok(Err(error)) => {
+            Err(anyhow!("{}", error.message().trim_start_matches(&format!("{address}: "))))
+        }
         Err(_) => Err(anyhow!("no session within {} ms", limit.as_millis())),
     }
 }
@@ -66,7 +85,9 @@ async fn open(address: &str, args: &ConnectionArgs) -> Result<Connection> {
 async fn send(connection: &mut Connection, query: &Query) -> Result<Vec<u8>> {
     let path = format!("{VIRTUAL_NODE}{query}");
     let (data, stat) = connection.data(&path, false).await.map_err(|error| match error {
-        ClientError::Rejected(code) if code == ErrorCode::NoAuth.number() => anyhow!(NOT_AUTHORIZED),
+        ClientError::Rejected(code) if code == ErrorCode::NoAuth.number() => {
+            anyhow!(NOT_AUTHORIZED)
+        }
         ClientError::Rejected(code) if code == ErrorCode::NoNode.number() => {
             anyhow!("it runs Java ZooKeeper, which records no usage")
         }
@@ -75,7 +96,10 @@ async fn send(connection: &mut Connection, query: &Query) -> Result<Vec<u8>> {
     })?;
     // By default, any client can create nodes below /zookeeper.
     if stat.czxid != 0 {
-        bail!("the node {path} hides the server's report: delete it, and restrict the ACL of /zookeeper");
+        bail!(
+            "the node {path} hides the server's report: delete it, and restrict the ACL of \
+             /zookeeper"
+        );
     }
     Ok(data.unwrap_or_default().into())
 }

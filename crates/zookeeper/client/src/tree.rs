@@ -14,7 +14,8 @@ use zookeeper_wire::opcode;
 
 /// Timeout for reconnecting. It must cover an election, which takes several seconds.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
-/// A server that is silent for this long is considered lost. It may have a thousand requests queued.
+/// A server that is silent for this long is considered lost. It may have a thousand requests
+/// queued.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of consecutive connection losses after which the request is assumed to cause them.
 const CONNECTION_LOSSES_MAX: usize = 3;
@@ -54,8 +55,12 @@ pub(super) struct TreeClient {
 
 impl TreeClient {
     /// Connects to the servers in `connect_string`. Those in `connection_args` are ignored.
-    pub(super) async fn open(connect_string: &ConnectString, connection_args: &ConnectionArgs) -> Result<TreeClient> {
-        let connection_args = ConnectionArgs { servers: connect_string.servers.clone(), ..connection_args.clone() };
+    pub(super) async fn open(
+        connect_string: &ConnectString,
+        connection_args: &ConnectionArgs,
+    ) -> Result<TreeClient> {
+        let connection_args =
+            ConnectionArgs { servers: connect_string.servers.clone(), ..connection_args.clone() };
         let mut tree = TreeClient {
             connect_string: connect_string.clone(),
             connection_args,
@@ -64,7 +69,8 @@ impl TreeClient {
             connection_count: 0,
         };
         tree.connection().await?;
-        tree.connection_args.timeout = Some(tree.connection_args.request_timeout().max(RECONNECT_TIMEOUT));
+        tree.connection_args.timeout =
+            Some(tree.connection_args.request_timeout().max(RECONNECT_TIMEOUT));
         Ok(tree)
     }
 
@@ -86,8 +92,17 @@ impl TreeClient {
     /// Returns the connection, connecting to an available server if needed.
     pub(super) async fn connection(&mut self) -> Result<&mut Connection> {
         if self.connection.is_none() {
-            let connected = connect_after(&self.connection_args, SESSION_TIMEOUT, &Session::default(), self.last_zxid).await;
-            self.connection = Some(connected.map_err(|error| anyhow!("{}: {}", self.connect_string, error.message()))?);
+            let connected = connect_after(
+                &self.connection_args,
+                SESSION_TIMEOUT,
+                &Session::default(),
+                self.last_zxid,
+            )
+            .await;
+            self.connection = Some(
+                connected
+                    .map_err(|error| anyhow!("{}: {}", self.connect_string, error.message()))?,
+            );
             self.connection_count += 1;
         }
         Ok(self.connection.as_mut().expect("connected above"))
@@ -104,9 +119,12 @@ impl TreeClient {
         }
     }
 
-    /// Pipelines the requests and retries after a connection loss, so a write may be applied twice. Fails only if no server is
-    /// available.
-    pub(super) async fn send_batch(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<ServerReply>> {
+    /// Pipelines the requests and retries after a connection loss, so a write may be applied twice.
+    /// Fails only if no server is available.
+    pub(super) async fn send_batch(
+        &mut self,
+        calls: &mut [RequestWithHeader],
+    ) -> Result<Vec<ServerReply>> {
         if calls.is_empty() {
             return Ok(Vec::new());
         }
@@ -137,7 +155,10 @@ impl TreeClient {
                 Ok(replies) if !replies.iter().any(is_session_lost) => {
                     let last_zxid = connection.last_zxid();
                     self.last_zxid = self.last_zxid.max(last_zxid);
-                    return Ok(Ok(replies.into_iter().map(|reply| reply.map_err(TreeRequestError::Code)).collect()));
+                    return Ok(Ok(replies
+                        .into_iter()
+                        .map(|reply| reply.map_err(TreeRequestError::Code))
+                        .collect()));
                 }
                 Ok(_) => "the session ended".clone_into(&mut last_error),
                 Err(ClientError::Connection(reason)) => last_error = reason,
@@ -151,14 +172,21 @@ impl TreeClient {
     /// Waits until the server has caught up with its leader.
     pub(super) async fn sync(&mut self) -> Result<()> {
         let path = Some(self.absolute_path(""));
-        self.send_batch(&mut [RequestWithHeader::read(0, QueryOp::Sync { path }, false)]).await.map(|_| ())
+        self.send_batch(&mut [RequestWithHeader::read(0, QueryOp::Sync { path }, false)])
+            .await
+            .map(|_| ())
     }
 
-    /// Watches the whole tree for the lifetime of the connection. Returns false if the server is older than 3.6 and lacks
-    /// recursive watches.
+    /// Watches the whole tree for the lifetime of the connection. Returns false if the server is
+    /// older than 3.6 and lacks recursive watches.
     pub(super) async fn watch(&mut self) -> Result<bool> {
-        let request = RequestBody::AddWatch { path: self.absolute_path(""), mode: AddMode::PersistentRecursive };
-        let replies = self.send_batch(&mut [RequestWithHeader { xid: 0, op: opcode::ADD_WATCH, request }]).await?;
+        let request = RequestBody::AddWatch {
+            path: self.absolute_path(""),
+            mode: AddMode::PersistentRecursive,
+        };
+        let replies = self
+            .send_batch(&mut [RequestWithHeader { xid: 0, op: opcode::ADD_WATCH, request }])
+            .await?;
         match replies.first() {
             Some(Err(error)) if error.is(ErrorCode::Unimplemented) => Ok(false),
             Some(Err(error)) => Err(anyhow!("{}: {}", self.connect_string, error.message())),
@@ -170,21 +198,28 @@ impl TreeClient {
     pub(super) fn take_events(&mut self, into: &mut BTreeSet<String>) {
         let Some(connection) = &mut self.connection else { return };
         let chroot = &self.connect_string.chroot;
-        let relative_path =
-            |event: WatchNotification| Some(event.path.strip_prefix(chroot.as_str())?.trim_end_matches('/').to_owned());
+        let relative_path = |event: WatchNotification| {
+            Some(event.path.strip_prefix(chroot.as_str())?.trim_end_matches('/').to_owned())
+        };
         into.extend(connection.drain_events().filter_map(relative_path));
     }
 
-    /// Waits for a watch event and returns its relative path, or `None` if the connection is lost. The wait is cancel safe.
+    /// Waits for a watch event and returns its relative path, or `None` if the connection is lost.
+    /// The wait is cancel safe.
     pub(super) async fn event(&mut self) -> Option<String> {
         let event = match &mut self.connection {
             Some(connection) => connection.event().await,
             None => return None,
         };
         match event {
-            Ok(event) => {
-                Some(event.path.strip_prefix(&self.connect_string.chroot).unwrap_or_default().trim_end_matches('/').to_owned())
-            }
+            Ok(event) => Some(
+                event
+                    .path
+                    .strip_prefix(&self.connect_string.chroot)
+                    .unwrap_or_default()
+                    .trim_end_matches('/')
+                    .to_owned(),
+            ),
             Err(_) => {
                 self.disconnect();
                 None
@@ -194,6 +229,7 @@ impl TreeClient {
 }
 
 fn is_session_lost(reply: &Result<ReplyBody, i32>) -> bool {
-    let codes = [ErrorCode::SessionExpired, ErrorCode::SessionMoved, ErrorCode::ConnectionLoss].map(ErrorCode::number);
+    let codes = [ErrorCode::SessionExpired, ErrorCode::SessionMoved, ErrorCode::ConnectionLoss]
+        .map(ErrorCode::number);
     reply.as_ref().is_err_and(|code| codes.contains(code))
 }

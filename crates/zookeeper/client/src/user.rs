@@ -34,9 +34,14 @@ impl ZkUserArgs {
             (None, Some(_)) => bail!("--password has no effect without --user"),
             (Some(user), Some(password)) => Some(format!("{user}:{password}")),
             (Some(user), None) if user.contains(':') => Some(user.clone()),
-            (Some(user), None) if io::stdin().is_terminal() => Some(format!("{user}:{}", cli::password::read("Password: ")?)),
-            // A pipe may hold a node's data, and the digest scheme would accept its first line as the password.
-            (Some(user), None) => bail!("no password for {user}: set --password or QUORATE_ZK_PASSWORD"),
+            (Some(user), None) if io::stdin().is_terminal() => {
+                Some(format!("{user}:{}", cli::password::read("Password: ")?))
+            }
+            // A pipe may hold a node's data, and the digest scheme would accept its first line as
+            // the password.
+            (Some(user), None) => {
+                bail!("no password for {user}: set --password or QUORATE_ZK_PASSWORD")
+            }
         })
     }
 }

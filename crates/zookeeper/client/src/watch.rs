@@ -1,7 +1,7 @@
 //! `quorate zk watch`: prints changes to nodes, and fails over to another server when needed.
 //!
-//! A watch is lost with its connection. After a reconnect it is set again, and missed changes are reconstructed from each node's
-//! czxid, mzxid and pzxid.
+//! A watch is lost with its connection. After a reconnect it is set again, and missed changes are
+//! reconstructed from each node's czxid, mzxid and pzxid.
 
 use super::actions::{failure_at, print};
 use super::connection::{ClientError, ConnectError, Connection, Session};
@@ -16,7 +16,11 @@ use zookeeper_wire::opcode;
 /// Maximum number of nodes per batch of requests.
 const BATCH_NODES_MAX: usize = 1000;
 
-pub(super) async fn watch(connection_args: &ConnectionArgs, path: &str, recursive: bool) -> Result<()> {
+pub(super) async fn watch(
+    connection_args: &ConnectionArgs,
+    path: &str,
+    recursive: bool,
+) -> Result<()> {
     let mut connection = connect(connection_args).await?;
     let (_, stat) = add_watch(&mut connection, path, recursive).await.map_err(failure_at(path))?;
     let mut root_exists = stat.is_some();
@@ -25,11 +29,20 @@ pub(super) async fn watch(connection_args: &ConnectionArgs, path: &str, recursiv
     }
     loop {
         match connection.event().await {
-            Ok(event) => print_event(connection_args, path, &mut root_exists, event.event, &event.path)?,
+            Ok(event) => {
+                print_event(connection_args, path, &mut root_exists, event.event, &event.path)?
+            }
             Err(error @ ClientError::Rejected(_)) => return Err(failure_at(path)(error)),
             Err(ClientError::Connection(reason)) => {
                 eprintln!("{reason}; reconnecting");
-                connection = resume_watch(connection_args, path, recursive, &mut root_exists, connection.last_zxid()).await?;
+                connection = resume_watch(
+                    connection_args,
+                    path,
+                    recursive,
+                    &mut root_exists,
+                    connection.last_zxid(),
+                )
+                .await?;
                 eprintln!("watching {path} again");
             }
         }
@@ -37,9 +50,15 @@ pub(super) async fn watch(connection_args: &ConnectionArgs, path: &str, recursiv
 }
 
 /// Sets the watch, which reports transactions after the returned zxid.
-async fn add_watch(connection: &mut Connection, path: &str, recursive: bool) -> Result<(i64, Option<Stat>), ClientError> {
+async fn add_watch(
+    connection: &mut Connection,
+    path: &str,
+    recursive: bool,
+) -> Result<(i64, Option<Stat>), ClientError> {
     let mode = if recursive { AddMode::PersistentRecursive } else { AddMode::Persistent };
-    connection.request(opcode::ADD_WATCH, RequestBody::AddWatch { path: path.to_owned(), mode }).await?;
+    connection
+        .request(opcode::ADD_WATCH, RequestBody::AddWatch { path: path.to_owned(), mode })
+        .await?;
     let since = connection.last_zxid();
     Ok((since, connection.exists(path, false).await?))
 }
@@ -71,20 +90,29 @@ async fn resume_watch(
 ) -> Result<Connection> {
     loop {
         // Retry without a time limit: the user wants to see the events that follow.
-        let mut connection = match connect_after(connection_args, SESSION_TIMEOUT, &Session::default(), last_zxid).await {
-            Ok(connection) => connection,
-            Err(ConnectError::Unavailable(_)) => continue,
-            Err(ConnectError::AuthFailed(reason)) => bail!(reason),
-        };
+        let mut connection =
+            match connect_after(connection_args, SESSION_TIMEOUT, &Session::default(), last_zxid)
+                .await
+            {
+                Ok(connection) => connection,
+                Err(ConnectError::Unavailable(_)) => continue,
+                Err(ConnectError::AuthFailed(reason)) => bail!(reason),
+            };
         let found = match add_watch(&mut connection, path, recursive).await {
-            Ok((_, None)) => Ok(if *root_exists { vec![(WatchEventKind::Deleted, path.to_owned())] } else { Vec::new() }),
+            Ok((_, None)) => Ok(if *root_exists {
+                vec![(WatchEventKind::Deleted, path.to_owned())]
+            } else {
+                Vec::new()
+            }),
             Ok((since, Some(stat))) => {
                 let gap = UnwatchedZxidRange { after: last_zxid, until: since };
                 let mut changes = Vec::new();
                 if *root_exists && gap.contains(stat.czxid) {
                     changes.push((WatchEventKind::Deleted, path.to_owned()));
                 }
-                missed_events(&mut connection, path, stat, recursive, &gap).await.map(|later| [changes, later].concat())
+                missed_events(&mut connection, path, stat, recursive, &gap)
+                    .await
+                    .map(|later| [changes, later].concat())
             }
             Err(error) => Err(error),
         };
@@ -128,12 +156,23 @@ async fn missed_events(
         changes.extend(changes_of(&path, &stat, gap));
         if recursive && stat.num_children > 0 {
             let prefix = if path == "/" { "" } else { &path };
-            names.extend(connection.children(&path, false).await?.0.iter().map(|name| format!("{prefix}/{name}")));
+            names.extend(
+                connection
+                    .children(&path, false)
+                    .await?
+                    .0
+                    .iter()
+                    .map(|name| format!("{prefix}/{name}")),
+            );
         }
         while queue.is_empty() && !names.is_empty() {
             let batch = names.split_off(names.len().saturating_sub(BATCH_NODES_MAX));
-            let exists_request = |path: &String| RequestWithHeader::read(0, QueryOp::Exists { path: path.clone() }, false);
-            let replies = connection.pipeline(&mut batch.iter().map(exists_request).collect::<Vec<_>>()).await?;
+            let exists_request = |path: &String| {
+                RequestWithHeader::read(0, QueryOp::Exists { path: path.clone() }, false)
+            };
+            let replies = connection
+                .pipeline(&mut batch.iter().map(exists_request).collect::<Vec<_>>())
+                .await?;
             queue.extend(batch.into_iter().zip(replies).filter_map(|(path, reply)| match reply {
                 Ok(ReplyBody::Response(OpResponse::Stat(stat))) => Some((path, stat)),
                 _ => None,
@@ -150,5 +189,9 @@ fn changes_of(path: &str, stat: &Stat, gap: &UnwatchedZxidRange) -> Vec<(WatchEv
         // The stat does not reveal which children were deleted.
         (WatchEventKind::ChildrenChanged, gap.contains(stat.pzxid) && stat.pzxid != stat.czxid),
     ];
-    changes.into_iter().filter(|(_, has_happened)| *has_happened).map(|(event, _)| (event, path.to_owned())).collect()
+    changes
+        .into_iter()
+        .filter(|(_, has_happened)| *has_happened)
+        .map(|(event, _)| (event, path.to_owned()))
+        .collect()
 }

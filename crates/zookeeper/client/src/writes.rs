@@ -14,7 +14,8 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Overall timeout, including retries.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Sets a node's data on any available server, creating the node if needed. Blocks the calling thread.
+/// Sets a node's data on any available server, creating the node if needed. Blocks the calling
+/// thread.
 pub fn write_node(servers: Vec<String>, path: &str, data: &str) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.context("cannot start the async runtime")?.block_on(async {
@@ -26,7 +27,10 @@ pub fn write_node(servers: Vec<String>, path: &str, data: &str) -> Result<()> {
                     Ok(Ok(())) => return Ok(()),
                     Ok(Err(ClientError::Rejected(code))) => bail!(show::error(code)),
                     Ok(Err(ClientError::Connection(reason))) => last_error = reason,
-                    Err(_) => last_error = format!("{server}: no response within {} s", ATTEMPT_TIMEOUT.as_secs()),
+                    Err(_) => {
+                        last_error =
+                            format!("{server}: no response within {} s", ATTEMPT_TIMEOUT.as_secs())
+                    }
                 }
             }
             if Instant::now() >= deadline {
@@ -43,7 +47,9 @@ async fn attempt(server: &str, path: &str, data: &str) -> Result<(), ClientError
     let set = WriteOp::SetData { path: path.to_owned(), data: Some(data.clone()), version: -1 };
     match connection.write(set).await {
         Err(ClientError::Rejected(code)) if code == ErrorCode::NoNode.number() => {
-            connection.write(create_op(path, data, CreateMode::Persistent { sequential: false })).await?;
+            connection
+                .write(create_op(path, data, CreateMode::Persistent { sequential: false }))
+                .await?;
         }
         other => drop(other?),
     }

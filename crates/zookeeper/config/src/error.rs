@@ -60,9 +60,13 @@ impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ConfigError::Usage(reason) => write!(f, "{reason}\n{USAGE}"),
-            ConfigError::File { path, reason } => write!(f, "failed to load {}: {reason}", path.display()),
+            ConfigError::File { path, reason } => {
+                write!(f, "failed to load {}: {reason}", path.display())
+            }
             ConfigError::InvalidSetting { location, message } => write!(f, "{location}: {message}"),
-            ConfigError::Validation(message) | ConfigError::DataDir(message) => f.write_str(message),
+            ConfigError::Validation(message) | ConfigError::DataDir(message) => {
+                f.write_str(message)
+            }
         }
     }
 }

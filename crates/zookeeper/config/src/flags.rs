@@ -1,5 +1,5 @@
-//! The system properties on the JVM's command line: `-Dzookeeper.KEY=VALUE`, as the JDK and the start scripts assemble
-//! them.
+//! The system properties on the JVM's command line: `-Dzookeeper.KEY=VALUE`, as the JDK and the
+//! start scripts assemble them.
 //!
 //! ```text
 //!   $ZOOCFGDIR, or the directory of zoo.cfg:  zookeeper-env.sh, then java.env     scripts that set variables
@@ -96,13 +96,20 @@ pub struct SystemPropertyFlags {
     pub jmx_variables: Vec<&'static str>,
 }
 
-/// Collects the flags that zkServer.sh would pass for a zoo.cfg in `dir`. `env_var` looks up environment variables.
-pub fn read(dir: Option<&Path>, env_var: &dyn Fn(&str) -> Option<String>) -> Result<SystemPropertyFlags, ConfigError> {
+/// Collects the flags that zkServer.sh would pass for a zoo.cfg in `dir`. `env_var` looks up
+/// environment variables.
+pub fn read(
+    dir: Option<&Path>,
+    env_var: &dyn Fn(&str) -> Option<String>,
+) -> Result<SystemPropertyFlags, ConfigError> {
     collect(&VARIABLES, dir, env_var)
 }
 
 /// Like [`read`], for zkCli.sh.
-pub fn read_for_client(dir: Option<&Path>, env_var: &dyn Fn(&str) -> Option<String>) -> Result<SystemPropertyFlags, ConfigError> {
+pub fn read_for_client(
+    dir: Option<&Path>,
+    env_var: &dyn Fn(&str) -> Option<String>,
+) -> Result<SystemPropertyFlags, ConfigError> {
     collect(&CLIENT_VARIABLES, dir, env_var)
 }
 
@@ -113,21 +120,39 @@ fn collect(
 ) -> Result<SystemPropertyFlags, ConfigError> {
     let dir = env_var("ZOOCFGDIR").map(PathBuf::from).or_else(|| dir.map(Path::to_owned));
     let mut script = ShellVariables::new(env_var);
-    for path in dir.iter().flat_map(|dir| SCRIPTS.map(|name| dir.join(name))).filter(|path| path.is_file()) {
-        let bytes = text::read(&path).map_err(|error| ConfigError::File { path: path.clone(), reason: error.to_string() })?;
+    for path in
+        dir.iter().flat_map(|dir| SCRIPTS.map(|name| dir.join(name))).filter(|path| path.is_file())
+    {
+        let bytes = text::read(&path)
+            .map_err(|error| ConfigError::File { path: path.clone(), reason: error.to_string() })?;
         script.read(&path, &String::from_utf8_lossy(&bytes))?;
     }
     let mut flags = Vec::new();
     if let Some(word) = script.words(NO_AUTOCREATE).into_iter().next() {
         let name = "zookeeper.datadir.autocreate".to_owned();
         let value = "false".to_owned();
-        flags.push(SystemPropertyFlag { name, value, location: word.location, conditional: word.conditional });
+        flags.push(SystemPropertyFlag {
+            name,
+            value,
+            location: word.location,
+            conditional: word.conditional,
+        });
     }
-    let java_home = script.words("JAVA_HOME").pop().map(|word| word.text).filter(|path| !path.contains(UNKNOWN));
-    let mut found =
-        SystemPropertyFlags { flags, warnings: std::mem::take(&mut script.warnings), java_home, ..Default::default() };
+    let java_home = script
+        .words("JAVA_HOME")
+        .pop()
+        .map(|word| word.text)
+        .filter(|path| !path.contains(UNKNOWN));
+    let mut found = SystemPropertyFlags {
+        flags,
+        warnings: std::mem::take(&mut script.warnings),
+        java_home,
+        ..Default::default()
+    };
     if script.words("JMXDISABLE").iter().all(|word| word.text == "false") {
-        found.jmx_variables.extend(JMX_VARIABLES.into_iter().filter(|name| !script.words(name).is_empty()));
+        found
+            .jmx_variables
+            .extend(JMX_VARIABLES.into_iter().filter(|name| !script.words(name).is_empty()));
     }
     for &(name, syntax) in variables {
         let words = match syntax {
@@ -150,18 +175,27 @@ impl SystemPropertyFlag {
     /// The value, unless it cannot be determined without running the flag's script.
     pub fn resolved_value(&self) -> Result<String, PropertyError> {
         match self.unresolvable_reason() {
-            Some(reason) => Err(PropertyError::Unresolvable { location: self.location.clone(), reason }),
+            Some(reason) => {
+                Err(PropertyError::Unresolvable { location: self.location.clone(), reason })
+            }
             None => Ok(self.value.clone()),
         }
     }
 
-    /// Returns an error message if the flag's value cannot be determined without running its script.
+    /// Returns an error message if the flag's value cannot be determined without running its
+    /// script.
     pub fn unresolvable_reason(&self) -> Option<String> {
         let name = &self.name;
         if self.value.contains(UNKNOWN) {
-            Some(format!("-D{name} gets its value from a command, but this file is parsed, not executed: use a literal value"))
+            Some(format!(
+                "-D{name} gets its value from a command, but this file is parsed, not executed: \
+                 use a literal value"
+            ))
         } else if self.conditional {
-            Some(format!("-D{name} depends on a condition, but this file is parsed, not executed: set it unconditionally"))
+            Some(format!(
+                "-D{name} depends on a condition, but this file is parsed, not executed: set it \
+                 unconditionally"
+            ))
         } else {
             None
         }
@@ -169,14 +203,27 @@ impl SystemPropertyFlag {
 }
 
 impl SystemPropertyFlags {
-    /// Adds a `-D` option, or the options in the file that `option` names. `locate` maps that name to a path of this process.
-    fn add(&mut self, option: VariableValueWord, depth: usize, locate: &dyn Fn(&Path) -> PathBuf) -> Result<(), ConfigError> {
+    /// Adds a `-D` option, or the options in the file that `option` names. `locate` maps that name
+    /// to a path of this process.
+    fn add(
+        &mut self,
+        option: VariableValueWord,
+        depth: usize,
+        locate: &dyn Fn(&Path) -> PathBuf,
+    ) -> Result<(), ConfigError> {
         let VariableValueWord { text, location, conditional } = option;
-        let argument_file = text.strip_prefix('@').filter(|path| !path.is_empty() && !path.starts_with('@'));
+        let argument_file =
+            text.strip_prefix('@').filter(|path| !path.is_empty() && !path.starts_with('@'));
         if let Some(property) = text.strip_prefix("-D") {
             let (name, value) = property.split_once('=').unwrap_or((property, ""));
-            self.flags.push(SystemPropertyFlag { name: name.to_owned(), value: value.to_owned(), location, conditional });
-        } else if let Some(path) = argument_file.or_else(|| text.strip_prefix("-XX:VMOptionsFile=")) {
+            self.flags.push(SystemPropertyFlag {
+                name: name.to_owned(),
+                value: value.to_owned(),
+                location,
+                conditional,
+            });
+        } else if let Some(path) = argument_file.or_else(|| text.strip_prefix("-XX:VMOptionsFile="))
+        {
             let error = |reason: &str| ConfigError::InvalidSetting {
                 location: location.clone(),
                 message: format!("cannot read the JVM options in {path}: {reason}"),
@@ -184,21 +231,30 @@ impl SystemPropertyFlags {
             if depth == FILE_DEPTH_MAX {
                 return Err(error("option files are nested too deeply"));
             }
-            let bytes = text::read(&locate(Path::new(path))).map_err(|reason| error(&reason.to_string()))?;
+            let bytes = text::read(&locate(Path::new(path)))
+                .map_err(|reason| error(&reason.to_string()))?;
             let chars: Vec<char> = String::from_utf8_lossy(&bytes).chars().collect();
-            let source = |at: usize| KeySource::Line(path.into(), 1 + chars[..at].iter().filter(|&&c| c == '\n').count());
+            let source = |at: usize| {
+                KeySource::Line(path.into(), 1 + chars[..at].iter().filter(|&&c| c == '\n').count())
+            };
             let options = match argument_file {
                 Some(_) => options::split_argument_file(&chars),
                 None => options::split(&chars, source)?,
             };
             for (at, text) in options {
-                self.add(VariableValueWord { text, location: source(at), conditional }, depth + 1, locate)?;
+                self.add(
+                    VariableValueWord { text, location: source(at), conditional },
+                    depth + 1,
+                    locate,
+                )?;
             }
         } else if text.starts_with("-javaagent:") {
             self.agents.extend(text.split('=').next().map(|agent| agent.replace(UNKNOWN, "…")));
         } else if text.starts_with(UNKNOWN) {
-            self.warnings
-                .push(format!("{location}: JVM flags from a command's output are ignored, because this file is not executed"));
+            self.warnings.push(format!(
+                "{location}: JVM flags from a command's output are ignored, because this file \
+                     is not executed"
+            ));
         }
         Ok(())
     }
@@ -213,20 +269,36 @@ mod tests {
     fn flags(java_env: &str, variables: &[(&str, &str)]) -> Vec<String> {
         let dir = tempfile::tempdir().expect("create temp dir");
         fs::write(dir.path().join("java.env"), java_env).expect("write java.env");
-        let env_var = |name: &str| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
-        let read = read(Some(dir.path()), &env_var).unwrap_or_else(|error| panic!("{java_env}: {error}"));
+        let env_var = |name: &str| {
+            variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned())
+        };
+        let read =
+            read(Some(dir.path()), &env_var).unwrap_or_else(|error| panic!("{java_env}: {error}"));
         let format_flag = |flag: SystemPropertyFlag| {
-            let location = flag.location.to_string().replace(&format!("{}/", dir.path().display()), "");
-            format!("{}={}@{location}{}", flag.name, flag.value, if flag.conditional { "?" } else { "" })
+            let location =
+                flag.location.to_string().replace(&format!("{}/", dir.path().display()), "");
+            format!(
+                "{}={}@{location}{}",
+                flag.name,
+                flag.value,
+                if flag.conditional { "?" } else { "" }
+            )
         };
         read.flags.into_iter().map(format_flag).collect()
     }
 
     #[test]
     fn jvmflags_follow_server_jvmflags() {
-        let variables = [("JVMFLAGS", "-Xmx1g -Dzookeeper.a=1  -Db"), ("SERVER_JVMFLAGS", "-Dzookeeper.a=2")];
-        assert_eq!(flags("", &variables), ["zookeeper.a=2@SERVER_JVMFLAGS", "zookeeper.a=1@JVMFLAGS", "b=@JVMFLAGS"]);
-        assert_eq!(flags("", &[(NO_AUTOCREATE, "1")]), [format!("zookeeper.datadir.autocreate=false@{NO_AUTOCREATE}")]);
+        let variables =
+            [("JVMFLAGS", "-Xmx1g -Dzookeeper.a=1  -Db"), ("SERVER_JVMFLAGS", "-Dzookeeper.a=2")];
+        assert_eq!(
+            flags("", &variables),
+            ["zookeeper.a=2@SERVER_JVMFLAGS", "zookeeper.a=1@JVMFLAGS", "b=@JVMFLAGS"]
+        );
+        assert_eq!(
+            flags("", &[(NO_AUTOCREATE, "1")]),
+            [format!("zookeeper.datadir.autocreate=false@{NO_AUTOCREATE}")]
+        );
     }
 
     #[test]
@@ -238,26 +310,39 @@ mod tests {
                 "#!/bin/sh\n\n# flags\nexport JVMFLAGS=\"-Xmx${HEAP}m -Da=$HEAP $JVMFLAGS\"\n",
                 &["a=512@java.env, line 4", "a=0@JVMFLAGS"],
             ),
-            ("JVMFLAGS=\"$JVMFLAGS -Da=1\" # more\nexport JVMFLAGS", &["a=0@JVMFLAGS", "a=1@java.env, line 1"]),
+            (
+                "JVMFLAGS=\"$JVMFLAGS -Da=1\" # more\nexport JVMFLAGS",
+                &["a=0@JVMFLAGS", "a=1@java.env, line 1"],
+            ),
             (
                 "\u{feff}export JVMFLAGS='-Da=1'\r\nexport SERVER_JVMFLAGS=-Db=2\r\n",
                 &["b=2@java.env, line 2", "a=1@java.env, line 1"],
             ),
-            ("export JVMFLAGS=\"-Xmx1g \\\n  -Da=*,x \\\n  -Db=2\"", &["a=*,x@java.env, line 2", "b=2@java.env, line 3"]),
+            (
+                "export JVMFLAGS=\"-Xmx1g \\\n  -Da=*,x \\\n  -Db=2\"",
+                &["a=*,x@java.env, line 2", "b=2@java.env, line 3"],
+            ),
             ("export A=1 JVMFLAGS=-Da=1; B=2", &["a=1@java.env, line 1"]),
             ("JVMFLAGS+=' -Db=\"2\"'", &["a=0@JVMFLAGS", "b=2@java.env, line 1"]),
             (
                 "JVMFLAGS=\"${JVMFLAGS:--Db=1} ${NONE:--Dc=3} ${HEAP:+-Dd=4} ${NONE}\"",
                 &["a=0@JVMFLAGS", "c=3@java.env, line 1", "d=4@java.env, line 1"],
             ),
-            ("export JVMFLAGS=\"-Xmx$(free -m | awk '/Mem/ {print \"$2\"}')m -Da=1\"", &["a=1@java.env, line 1"]),
+            (
+                "export JVMFLAGS=\"-Xmx$(free -m | awk '/Mem/ {print \"$2\"}')m -Da=1\"",
+                &["a=1@java.env, line 1"],
+            ),
             ("#JVMFLAGS=-Da=1\necho $JVMFLAGS\nJAVA_HOME=~/java\nunset JVMFLAGS", &[]),
             ("JVMFLAGS=-Da=2 true", &["a=0@JVMFLAGS"]),
             (
-                "if [ -n \"$HEAP\" ]; then\n  export JVMFLAGS=-Da=1\nfi\nexport SERVER_JVMFLAGS=-Db=2",
+                "if [ -n \"$HEAP\" ]; then\n  export JVMFLAGS=-Da=1\nfi\nexport \
+                 SERVER_JVMFLAGS=-Db=2",
                 &["b=2@java.env, line 4", "a=1@java.env, line 2?"],
             ),
-            ("[ -n \"$HEAP\" ] && JVMFLAGS=\"$JVMFLAGS -Db=1\"", &["a=0@JVMFLAGS", "b=1@java.env, line 1?"]),
+            (
+                "[ -n \"$HEAP\" ] && JVMFLAGS=\"$JVMFLAGS -Db=1\"",
+                &["a=0@JVMFLAGS", "b=1@java.env, line 1?"],
+            ),
             ("[ -n \"$HEAP\" ] && JVMFLAGS=-Xmx1g", &["a=0@JVMFLAGS"]),
         ] {
             assert_eq!(flags(text, &variables), expected, "{text}");
@@ -268,7 +353,10 @@ mod tests {
     fn command_substitution_is_unknown() {
         let parsed = flags("JVMFLAGS=\"-Da=$(cat secret) -Db=`hostname`\"", &[]);
         let unknown = UNKNOWN;
-        assert_eq!(parsed, [format!("a={unknown}@java.env, line 1"), format!("b={unknown}@java.env, line 1")]);
+        assert_eq!(
+            parsed,
+            [format!("a={unknown}@java.env, line 1"), format!("b={unknown}@java.env, line 1")]
+        );
     }
 
     #[test]
@@ -276,56 +364,82 @@ mod tests {
         let config_dir = tempfile::tempdir().expect("create temp dir");
         let override_dir = tempfile::tempdir().expect("create temp dir");
         fs::write(config_dir.path().join("java.env"), "JVMFLAGS=-Da=1").expect("write java.env");
-        fs::write(override_dir.path().join("zookeeper-env.sh"), "JVMFLAGS=-Da=2").expect("write zookeeper-env.sh");
+        fs::write(override_dir.path().join("zookeeper-env.sh"), "JVMFLAGS=-Da=2")
+            .expect("write zookeeper-env.sh");
         let path = override_dir.path().display().to_string();
-        let read = read(Some(config_dir.path()), &|name| (name == "ZOOCFGDIR").then(|| path.clone())).expect("read flags");
+        let read =
+            read(Some(config_dir.path()), &|name| (name == "ZOOCFGDIR").then(|| path.clone()))
+                .expect("read flags");
         assert_eq!(read.flags.iter().map(|flag| flag.value.as_str()).collect::<Vec<_>>(), ["2"]);
     }
 
     /// Parsing may fail on a truncated script, but must not panic or hang.
     #[test]
     fn truncated_script_does_not_panic_or_hang() {
-        let text = "if [ -n \"${A:-'x y'}\" ]; then export JVMFLAGS+=\" -Da=$(b \"`c`\") ${D%%*}\\\n\" & fi\nf() { . ./é; }; unset A | case $1 in";
+        let text = "if [ -n \"${A:-'x y'}\" ]; then export JVMFLAGS+=\" -Da=$(b \"`c`\") ${D%%*}\\\n\" & \
+             fi\nf() { . ./é; }; unset A | case $1 in";
         let dir = tempfile::tempdir().expect("create temp dir");
         let fragments = text.char_indices().flat_map(|(at, _)| [&text[..at], &text[at..]]);
         for fragment in fragments {
             fs::write(dir.path().join("java.env"), fragment).expect("write java.env");
-            let _result = read(Some(dir.path()), &|name| Some(name.to_lowercase()).filter(|_| name == "JVMFLAGS"));
+            let _result = read(Some(dir.path()), &|name| {
+                Some(name.to_lowercase()).filter(|_| name == "JVMFLAGS")
+            });
         }
     }
 
     #[test]
     fn unmatched_quote_is_reported_with_its_line() {
         let dir = tempfile::tempdir().expect("create temp dir");
-        fs::write(dir.path().join("java.env"), "A=1\nexport JVMFLAGS=\"-Da=1\nB=2\n").expect("write java.env");
+        fs::write(dir.path().join("java.env"), "A=1\nexport JVMFLAGS=\"-Da=1\nB=2\n")
+            .expect("write java.env");
         let error = read(Some(dir.path()), &|_| None).unwrap_err().to_string();
         assert!(error.ends_with("java.env, line 2: unmatched \""), "{error}");
     }
 
     #[test]
     fn jdk_and_start_script_variables_apply_in_the_jvms_order() {
-        let names =
-            ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "JAVA_OPTS", "KAFKA_OPTS", "EXTRA_ARGS", "JVMFLAGS", "_JAVA_OPTIONS"];
-        assert_eq!(flags("", &names.map(|name| (name, "-Da=1"))), names.map(|name| format!("a=1@{name}")));
+        let names = [
+            "JAVA_TOOL_OPTIONS",
+            "JDK_JAVA_OPTIONS",
+            "JAVA_OPTS",
+            "KAFKA_OPTS",
+            "EXTRA_ARGS",
+            "JVMFLAGS",
+            "_JAVA_OPTIONS",
+        ];
+        assert_eq!(
+            flags("", &names.map(|name| (name, "-Da=1"))),
+            names.map(|name| format!("a=1@{name}"))
+        );
     }
 
     #[test]
     fn quotes_in_jdk_variables_group_whitespace() {
         let script = r#"export JAVA_TOOL_OPTIONS="-Da='x  y'z \"-Db='\"""#;
         assert_eq!(flags(script, &[]), ["a=x  yz@java.env, line 1", "b='@java.env, line 1"]);
-        let error = read(None, &|name| (name == "_JAVA_OPTIONS").then(|| "-Da='x".to_owned())).unwrap_err();
+        let error =
+            read(None, &|name| (name == "_JAVA_OPTIONS").then(|| "-Da='x".to_owned())).unwrap_err();
         assert_eq!(error.to_string(), "_JAVA_OPTIONS: unmatched quote ' in JVM options");
     }
 
     #[test]
     fn option_files_are_expanded_or_rejected() {
         let directory = tempfile::tempdir().unwrap();
-        let [arguments, vm] = ["arguments", "vm"].map(|name| directory.path().join(name).display().to_string());
-        let read = || read(None, &|name| (name == "JDK_JAVA_OPTIONS").then(|| format!("@{arguments} -Dd=4")));
-        fs::write(&arguments, format!("# -Dx=0\r\n-Da=\"1\\t#\\\n   2\" # -Dx=0\n-Db='open\n-XX:VMOptionsFile={vm}")).unwrap();
+        let [arguments, vm] =
+            ["arguments", "vm"].map(|name| directory.path().join(name).display().to_string());
+        let read = || {
+            read(None, &|name| (name == "JDK_JAVA_OPTIONS").then(|| format!("@{arguments} -Dd=4")))
+        };
+        fs::write(
+            &arguments,
+            format!("# -Dx=0\r\n-Da=\"1\\t#\\\n   2\" # -Dx=0\n-Db='open\n-XX:VMOptionsFile={vm}"),
+        )
+        .unwrap();
         assert!(read().unwrap_err().to_string().contains("line 5: cannot read the JVM options"));
         fs::write(&vm, "-Dc='#\\t 3'\n").unwrap();
-        let values: Vec<String> = read().unwrap().flags.into_iter().map(|flag| flag.value).collect();
+        let values: Vec<String> =
+            read().unwrap().flags.into_iter().map(|flag| flag.value).collect();
         assert_eq!(values, ["1\t#2", "open", "#\\t 3", "4"]);
         fs::write(&vm, format!("@{arguments}")).unwrap();
         assert!(read().unwrap_err().to_string().contains("nested too deeply"));

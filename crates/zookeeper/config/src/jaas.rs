@@ -53,12 +53,19 @@ impl LoginModule {
 
     /// Builds an error that is located at this module.
     pub fn error(&self, message: impl ToString) -> ConfigError {
-        ConfigError::InvalidSetting { location: self.location.clone(), message: message.to_string() }
+        ConfigError::InvalidSetting {
+            location: self.location.clone(),
+            message: message.to_string(),
+        }
     }
 }
 
-/// Reads the files that the JDK would read if [`PROPERTY`] is `location`. Returns `None` if there are none.
-pub fn read(location: Option<&str>, system: &SystemProperties) -> Result<Option<JaasConfig>, ConfigError> {
+/// Reads the files that the JDK would read if [`PROPERTY`] is `location`. Returns `None` if there
+/// are none.
+pub fn read(
+    location: Option<&str>,
+    system: &SystemProperties,
+) -> Result<Option<JaasConfig>, ConfigError> {
     let files = locate::locate(location, system)?;
     let properties = files.expands_properties.then_some(system);
     let mut sections: Vec<Section> = Vec::new();
@@ -67,7 +74,10 @@ pub fn read(location: Option<&str>, system: &SystemProperties) -> Result<Option<
         let bytes = text::read(path).map_err(|reason| error(reason.to_string()))?;
         for section in parse(path, &String::from_utf8_lossy(&bytes), properties)? {
             if sections.iter().any(|earlier| earlier.name == section.name) {
-                return Err(error(format!("section {} is defined twice; remove one definition", section.name)));
+                return Err(error(format!(
+                    "section {} is defined twice; remove one definition",
+                    section.name
+                )));
             }
             sections.push(section);
         }
@@ -75,9 +85,14 @@ pub fn read(location: Option<&str>, system: &SystemProperties) -> Result<Option<
     Ok(files.paths.into_iter().next().map(|path| JaasConfig { path, sections }))
 }
 
-fn parse(path: &Path, text: &str, properties: Option<&SystemProperties>) -> Result<Vec<Section>, ConfigError> {
+fn parse(
+    path: &Path,
+    text: &str,
+    properties: Option<&SystemProperties>,
+) -> Result<Vec<Section>, ConfigError> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    let parse = |has_quirks| sections(Reader { path, properties, rest: &text, line: 1, has_quirks });
+    let parse =
+        |has_quirks| sections(Reader { path, properties, rest: &text, line: 1, has_quirks });
     // The quirks hide the cause of a syntax error, so the first attempt provides the message.
     parse(false).or_else(|error| parse(true).map_err(|_| error))
 }
@@ -118,36 +133,50 @@ struct Reader<'a> {
     properties: Option<&'a SystemProperties>,
     rest: &'a str,
     line: usize,
-    /// As in Java, the end of a line closes a quote, non-ASCII spaces are letters, and any token can name a section.
+    /// As in Java, the end of a line closes a quote, non-ASCII spaces are letters, and any token
+    /// can name a section.
     has_quirks: bool,
 }
 
 impl Reader<'_> {
-    /// Parses the control flag and options that follow a module's class name. Syntax errors quote no input, which may be
-    /// part of a password.
+    /// Parses the control flag and options that follow a module's class name. Syntax errors quote
+    /// no input, which may be part of a password.
     fn module(&mut self, class: String) -> Result<LoginModule, ConfigError> {
         const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
         let location = self.location();
         match self.next()? {
-            Some(Token::Word(flag)) if FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) => {}
-            _ => return Err(self.expected("required, requisite, sufficient or optional after the login module")),
+            Some(Token::Word(flag))
+                if FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) => {}
+            _ => {
+                return Err(self.expected(
+                    "required, requisite, sufficient or optional after the login module",
+                ));
+            }
         }
         let mut options = Vec::new();
         loop {
             match self.next()? {
                 Some(Token::Symbol(';')) => return Ok(LoginModule { class, options, location }),
                 Some(Token::Word(key)) => {
-                    self.symbol('=', "= after the option name; values with spaces or symbols need quotes")?;
+                    self.symbol(
+                        '=',
+                        "= after the option name; values with spaces or symbols need quotes",
+                    )?;
                     let Some(Token::Word(value)) = self.next()? else {
                         return Err(self.expected(&format!("a quoted value for {key}")));
                     };
-                    let value = self.expand(value).map_err(|reason| ConfigError::InvalidSetting {
-                        location: self.location(),
-                        message: format!("{key}: {reason}"),
-                    })?;
+                    let value =
+                        self.expand(value).map_err(|reason| ConfigError::InvalidSetting {
+                            location: self.location(),
+                            message: format!("{key}: {reason}"),
+                        })?;
                     options.push((key, value));
                 }
-                _ => return Err(self.expected("an option such as user_bob=\"password\", or ; after the last option")),
+                _ => {
+                    return Err(self.expected(
+                        "an option such as user_bob=\"password\", or ; after the last option",
+                    ));
+                }
             }
         }
     }
@@ -162,7 +191,11 @@ impl Reader<'_> {
     }
 
     fn symbol(&mut self, symbol: char, description: &str) -> Result<(), ConfigError> {
-        if self.next()? == Some(Token::Symbol(symbol)) { Ok(()) } else { Err(self.expected(description)) }
+        if self.next()? == Some(Token::Symbol(symbol)) {
+            Ok(())
+        } else {
+            Err(self.expected(description))
+        }
     }
 
     fn location(&self) -> KeySource {
@@ -170,7 +203,10 @@ impl Reader<'_> {
     }
 
     fn expected(&self, description: &str) -> ConfigError {
-        ConfigError::InvalidSetting { location: self.location(), message: format!("expected {description}") }
+        ConfigError::InvalidSetting {
+            location: self.location(),
+            message: format!("expected {description}"),
+        }
     }
 
     fn next(&mut self) -> Result<Option<Token>, ConfigError> {
@@ -233,9 +269,16 @@ impl Reader<'_> {
                     Some((_, 'v')) => word.push('\x0b'),
                     Some((_, 'f')) => word.push('\x0c'),
                     Some((_, first @ '0'..='7')) => {
-                        let digits = std::iter::from_fn(|| chars.next_if(|(_, digit)| digit.is_digit(8)));
+                        let digits =
+                            std::iter::from_fn(|| chars.next_if(|(_, digit)| digit.is_digit(8)));
                         let digits = digits.take(if first <= '3' { 2 } else { 1 });
-                        word.push(digits.fold(first as u8 - b'0', |code, (_, digit)| code * 8 + (digit as u8 - b'0')).into());
+                        word.push(
+                            digits
+                                .fold(first as u8 - b'0', |code, (_, digit)| {
+                                    code * 8 + (digit as u8 - b'0')
+                                })
+                                .into(),
+                        );
                     }
                     Some((_, '\n')) => {
                         self.line += 1;
@@ -273,15 +316,22 @@ mod tests {
 
     #[test]
     fn parses_typical_file() {
-        let text = "/* who may\n log in */\nServer {\n  org.apache.X required // the only one\n  user_bob=\"a \\\"b\\\" ; c\"\r\n  debug=true;\n};\n\nClient { Y optional; Z Required k='v'; };";
+        let text = "/* who may\n log in */\nServer {\n  org.apache.X required // the only one\n  \
+             user_bob=\"a \\\"b\\\" ; c\"\r\n  debug=true;\n};\n\nClient { Y optional; Z Required \
+             k='v'; };";
         let module = |class: &str, line, options: &[(&str, &str)]| LoginModule {
             class: class.to_owned(),
-            options: options.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect(),
+            options: options
+                .iter()
+                .map(|&(key, value)| (key.to_owned(), value.to_owned()))
+                .collect(),
             location: KeySource::Line("jaas.conf".into(), line),
         };
-        let server = vec![module("org.apache.X", 4, &[("user_bob", "a \"b\" ; c"), ("debug", "true")])];
+        let server =
+            vec![module("org.apache.X", 4, &[("user_bob", "a \"b\" ; c"), ("debug", "true")])];
         let client = vec![module("Y", 9, &[]), module("Z", 9, &[("k", "v")])];
-        let sections = [("Server", server), ("Client", client)].map(|(name, modules)| Section { name: name.to_owned(), modules });
+        let sections = [("Server", server), ("Client", client)]
+            .map(|(name, modules)| Section { name: name.to_owned(), modules });
         assert_eq!(parsed(text), Ok(sections.to_vec()));
         assert_eq!(parsed(" // nothing"), Ok(vec![]));
     }
@@ -292,14 +342,22 @@ mod tests {
             ("Server\n  X required;\n};", "jaas.conf, line 2: expected { after Server"),
             (
                 "Server {\n  X\n  user_a=\"b\";\n};",
-                "jaas.conf, line 3: expected required, requisite, sufficient or optional after the login module",
+                "jaas.conf, line 3: expected required, requisite, sufficient or optional after the \
+                 login module",
             ),
             (
                 "Server {\n X required\n user_a=\"b\"\n};",
-                "jaas.conf, line 4: expected an option such as user_bob=\"password\", or ; after the last option",
+                "jaas.conf, line 4: expected an option such as user_bob=\"password\", or ; after \
+                 the last option",
             ),
-            ("Server { X required user_a=\"b; };\n", "jaas.conf, line 1: expected a closing \" before the end of the line"),
-            ("Server { X required user_a=; };", "jaas.conf, line 1: expected a quoted value for user_a"),
+            (
+                "Server { X required user_a=\"b; };\n",
+                "jaas.conf, line 1: expected a closing \" before the end of the line",
+            ),
+            (
+                "Server { X required user_a=; };",
+                "jaas.conf, line 1: expected a quoted value for user_a",
+            ),
             ("Server { X required; }", "jaas.conf, line 1: expected ; after }"),
             ("Server { X required;", "jaas.conf, line 1: expected a login module or }"),
             ("{", "jaas.conf, line 1: expected a section name"),
@@ -318,14 +376,25 @@ mod tests {
     #[test]
     fn syntax_error_does_not_reveal_password() {
         for password in ["a secret", "a;secret", "\"a\"secret"] {
-            assert!(!parsed(&format!("S {{ X required password={password}; }};")).unwrap_err().contains("secret"));
+            assert!(
+                !parsed(&format!("S {{ X required password={password}; }};"))
+                    .unwrap_err()
+                    .contains("secret")
+            );
         }
     }
 
     #[test]
     fn comments_and_escapes_match_java_tokenizer() {
-        let sections = parsed("S { X required /*/ a=x /**/ / b=x\r c=\"\\101\\477\\0\\a\\b\\f\\v\\u0041\" d=a€; };\x1a").unwrap();
+        let sections = parsed(
+            "S { X required /*/ a=x /**/ / b=x\r c=\"\\101\\477\\0\\a\\b\\f\\v\\u0041\" d=a€; \
+             };\x1a",
+        )
+        .unwrap();
         let expected = [("c", "A'7\0\x07\x08\x0c\x0bu0041"), ("d", "a€")];
-        assert_eq!(sections[0].modules[0].options, expected.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        assert_eq!(
+            sections[0].modules[0].options,
+            expected.map(|(key, value)| (key.to_owned(), value.to_owned()))
+        );
     }
 }

@@ -10,10 +10,14 @@ pub const MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
 /// Builds the initiator for a section that authenticates outgoing connections.
 pub fn initiator(module: &LoginModule) -> Result<Initiator, ConfigError> {
     match (module.is_enabled("useTicketCache"), keys(module)?) {
-        (true, keys) => Initiator::with_cache(module.option("ticketCache"), module.option("principal"), keys)
-            .map_err(|error| module.error(error)),
+        (true, keys) => {
+            Initiator::with_cache(module.option("ticketCache"), module.option("principal"), keys)
+                .map_err(|error| module.error(error))
+        }
         (false, Some(keys)) => Ok(Initiator::with_keytab(keys)),
-        (false, None) => Err(module.error("Krb5LoginModule requires useKeyTab=true or useTicketCache=true")),
+        (false, None) => {
+            Err(module.error("Krb5LoginModule requires useKeyTab=true or useTicketCache=true"))
+        }
     }
 }
 
@@ -22,9 +26,14 @@ pub fn keys(module: &LoginModule) -> Result<Option<KeytabPathAndPrincipal>, Conf
     if !module.is_enabled("useKeyTab") {
         return Ok(None);
     }
-    let (Some(keytab), Some(principal)) = (module.option("keyTab"), module.option("principal")) else {
-        return Err(module.error("useKeyTab=true requires keyTab=\"FILE\" and principal=\"NAME/HOST@REALM\""));
+    let (Some(keytab), Some(principal)) = (module.option("keyTab"), module.option("principal"))
+    else {
+        return Err(module
+            .error("useKeyTab=true requires keyTab=\"FILE\" and principal=\"NAME/HOST@REALM\""));
     };
-    let path = ["FILE:", "file:"].iter().find_map(|kind| keytab.strip_prefix(kind)).unwrap_or(keytab);
-    KeytabPathAndPrincipal::find(Path::new(path), principal).map(Some).map_err(|error| module.error(error))
+    let path =
+        ["FILE:", "file:"].iter().find_map(|kind| keytab.strip_prefix(kind)).unwrap_or(keytab);
+    KeytabPathAndPrincipal::find(Path::new(path), principal)
+        .map(Some)
+        .map_err(|error| module.error(error))
 }

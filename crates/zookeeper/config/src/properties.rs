@@ -8,7 +8,8 @@
 //! a\ key\:=a\tvalue\u0021
 //! ```
 //!
-//! As in Java, the input is decoded as ISO 8859-1, so non-ASCII characters should be written as `\uXXXX`.
+//! As in Java, the input is decoded as ISO 8859-1, so non-ASCII characters should be written as
+//! `\uXXXX`.
 //!
 //! The parser is our own, so that it matches Java's in every detail and errors can name a line.
 
@@ -34,7 +35,8 @@ struct BadEscape {
 
 /// Reads and parses a properties file.
 pub fn load(path: &Path) -> Result<Vec<Property>, ConfigError> {
-    let bytes = text::read(path).map_err(|error| ConfigError::File { path: path.to_owned(), reason: error.to_string() })?;
+    let bytes = text::read(path)
+        .map_err(|error| ConfigError::File { path: path.to_owned(), reason: error.to_string() })?;
     parse_file(path, &bytes)
 }
 
@@ -46,7 +48,8 @@ pub fn parse_file(path: &Path, bytes: &[u8]) -> Result<Vec<Property>, ConfigErro
     })
 }
 
-/// Returns all properties in file order, including duplicates. Keys and values are trimmed, as in ZooKeeper.
+/// Returns all properties in file order, including duplicates. Keys and values are trimmed, as in
+/// ZooKeeper.
 fn parse(bytes: &[u8]) -> Result<Vec<Property>, BadEscape> {
     let text: String = bytes.iter().map(|&byte| byte as char).collect();
     let mut properties = Vec::new();
@@ -55,12 +58,17 @@ fn parse(bytes: &[u8]) -> Result<Vec<Property>, BadEscape> {
         let unescape = |text: &str| unescape(text).ok_or(BadEscape { line });
         let key = unescape(key)?;
         let value = unescape(value)?;
-        properties.push(Property { key: key.trim().to_owned(), value: value.trim().to_owned(), line });
+        properties.push(Property {
+            key: key.trim().to_owned(),
+            value: value.trim().to_owned(),
+            line,
+        });
     }
     Ok(properties)
 }
 
-/// Drops comments and blank lines and joins continuation lines. Each result has its starting line number.
+/// Drops comments and blank lines and joins continuation lines. Each result has its starting line
+/// number.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
     let normalized = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut lines = normalized.split('\n').zip(1..);
@@ -137,7 +145,8 @@ fn code_unit(chars: &mut Peekable<Chars<'_>>) -> Option<u16> {
 mod tests {
     use super::*;
 
-    /// The expected values were captured from Java's `Properties`, except for trailing whitespace, which ZooKeeper trims.
+    /// The expected values were captured from Java's `Properties`, except for trailing whitespace,
+    /// which ZooKeeper trims.
     #[test]
     fn parsing_matches_java() {
         for (text, expected) in [
@@ -168,7 +177,8 @@ mod tests {
     #[test]
     fn line_numbers_include_comments_and_continuations() {
         let text = "# a comment \\\n\r\n  ! another\na=\\\r\n  1\n\nb=2\rc=3\n";
-        let lines: Vec<(String, usize)> = parse(text.as_bytes()).unwrap().into_iter().map(|p| (p.key, p.line)).collect();
+        let lines: Vec<(String, usize)> =
+            parse(text.as_bytes()).unwrap().into_iter().map(|p| (p.key, p.line)).collect();
         assert_eq!(lines, [("a".to_owned(), 4), ("b".to_owned(), 7), ("c".to_owned(), 8)]);
     }
 

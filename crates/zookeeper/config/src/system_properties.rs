@@ -1,4 +1,5 @@
-//! The JVM's system properties, and the expansion of `${name}` in its security configuration (JDK: `PropertyExpander`).
+//! The JVM's system properties, and the expansion of `${name}` in its security configuration (JDK:
+//! `PropertyExpander`).
 
 use crate::error::{ConfigError, KeySource};
 use std::collections::BTreeMap;
@@ -34,13 +35,18 @@ impl SystemProperties {
         self.0.entry(name.to_owned()).or_insert(value);
     }
 
-    /// Adds the properties that the JVM defines itself. It takes the user from the user database, not from the environment.
+    /// Adds the properties that the JVM defines itself. It takes the user from the user database,
+    /// not from the environment.
     pub fn define_jvm_defaults(&mut self, java_home: Option<String>) {
         let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
         let uid = rustix::process::getuid().as_raw();
-        let user = users.lines().find(|line| line.split(':').nth(2).is_some_and(|id| id.parse() == Ok(uid)));
+        let user = users
+            .lines()
+            .find(|line| line.split(':').nth(2).is_some_and(|id| id.parse() == Ok(uid)));
         let field = |index, fallback| {
-            user.and_then(|line| line.split(':').nth(index)).map(str::to_owned).or_else(|| std::env::var(fallback).ok())
+            user.and_then(|line| line.split(':').nth(index))
+                .map(str::to_owned)
+                .or_else(|| std::env::var(fallback).ok())
         };
         let defaults = [
             ("user.name", field(0, "USER")),
@@ -62,17 +68,23 @@ impl SystemProperties {
         self.0.get(name).cloned().transpose()
     }
 
-    /// Replaces `${name}` and `${/}`, without recursion. `${{…}}` and an unclosed `${` stay as they are.
+    /// Replaces `${name}` and `${/}`, without recursion. `${{…}}` and an unclosed `${` stay as they
+    /// are.
     pub fn expand(&self, mut text: &str) -> Result<String, PropertyError> {
         let mut expanded = String::new();
         while let Some((before, after)) = text.split_once("${") {
             let is_literal = after.starts_with('{');
-            let Some((name, rest)) = after.split_once(if is_literal { "}}" } else { "}" }) else { break };
+            let Some((name, rest)) = after.split_once(if is_literal { "}}" } else { "}" }) else {
+                break;
+            };
             expanded += before;
             match name {
                 _ if is_literal => expanded.extend(["${", name, "}}"]),
                 "/" => expanded.push('/'),
-                _ => expanded += &self.get(name)?.ok_or_else(|| PropertyError::Undefined(name.to_owned()))?,
+                _ => {
+                    expanded +=
+                        &self.get(name)?.ok_or_else(|| PropertyError::Undefined(name.to_owned()))?
+                }
             }
             text = rest;
         }

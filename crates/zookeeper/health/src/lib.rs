@@ -1,4 +1,5 @@
-//! The health reports of an ensemble, as JSON. They contain no paths, users or addresses of clients.
+//! The health reports of an ensemble, as JSON. They contain no paths, users or addresses of
+//! clients.
 //!
 //! ```text
 //!   peers ── ServerReport, election port ──▶ any server ── EnsembleReport, client port ──▶ quorate zk status
@@ -42,9 +43,15 @@ pub struct ClientPorts {
     pub tls: Option<u16>,
 }
 
-/// The members of an ensemble, without facts. If it has no servers, the only member is the standalone server `own_id`.
+/// The members of an ensemble, without facts. If it has no servers, the only member is the
+/// standalone server `own_id`.
 pub fn members(ensemble: &Ensemble, own_id: u64) -> Vec<Member> {
-    let voter = |id: u64| Member { id: id.to_string(), name: format!("server {id}"), is_voter: true, ..Member::default() };
+    let voter = |id: u64| Member {
+        id: id.to_string(),
+        name: format!("server {id}"),
+        is_voter: true,
+        ..Member::default()
+    };
     if ensemble.servers.is_empty() {
         return vec![voter(own_id)];
     }

@@ -7,7 +7,8 @@ use std::path::PathBuf;
 pub enum KerberosError {
     /// The library failed to load or lacks a function. Contains the dynamic loader's message.
     #[error(
-        "Kerberos requires the MIT GSS-API library, version 1.11 or newer (Debian: libgssapi-krb5-2; Red Hat: krb5-libs): {0}"
+        "Kerberos requires the MIT GSS-API library, version 1.11 or newer (Debian: \
+         libgssapi-krb5-2; Red Hat: krb5-libs): {0}"
     )]
     LibraryUnavailable(String),
     /// The keytab is unreadable or has an invalid format.
@@ -55,10 +56,14 @@ pub enum GssError {
     NameNotUtf8,
 }
 
-/// An invalid rule for short names. The message is a sentence fragment that follows the name of the setting.
+/// An invalid rule for short names. The message is a sentence fragment that follows the name of the
+/// setting.
 #[derive(Debug, thiserror::Error)]
 pub enum RuleError {
-    #[error("has an invalid rule at {rest}: expected DEFAULT or a rule such as RULE:[1:$1@$0](.*@REALM)s/@.*//")]
+    #[error(
+        "has an invalid rule at {rest}: expected DEFAULT or a rule such as \
+         RULE:[1:$1@$0](.*@REALM)s/@.*//"
+    )]
     Syntax { rest: String },
     #[error("must have a number from 0 to {parts} after each $ in [{head}]")]
     Template { head: String, parts: usize },
@@ -74,5 +79,9 @@ impl KerberosError {
 }
 
 fn listed(principals: &[String]) -> String {
-    if principals.is_empty() { "no keys".to_owned() } else { format!("keys only for {}", principals.join(", ")) }
+    if principals.is_empty() {
+        "no keys".to_owned()
+    } else {
+        format!("keys only for {}", principals.join(", "))
+    }
 }

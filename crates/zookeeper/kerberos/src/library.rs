@@ -1,15 +1,20 @@
-//! Safe wrappers around MIT's GSS-API library. All of this crate's `unsafe` code is here and in `functions`.
+//! Safe wrappers around MIT's GSS-API library. All of this crate's `unsafe` code is here and in
+//! `functions`.
 //!
 //! Every call relies on three invariants:
 //!
-//! - A handle is null or was created by the library. It has a single owner, which releases it on drop.
+//! - A handle is null or was created by the library. It has a single owner, which releases it on
+//!   drop.
 //! - The library only reads borrowed input, and retains no pointer to it after the call.
-//! - The library allocates the contents of a [`GssOutputBuffer`]. They are copied and then released.
+//! - The library allocates the contents of a [`GssOutputBuffer`]. They are copied and then
+//!   released.
 
 mod functions;
 
 use crate::{GssError, KerberosError};
-use functions::{Buffer, CredentialStore, Functions, Handle, KeyValueElement, MinorStatus, Oid, OidSet};
+use functions::{
+    Buffer, CredentialStore, Functions, Handle, KeyValueElement, MinorStatus, Oid, OidSet,
+};
 use std::ffi::{CStr, CString, c_int};
 use std::ptr::{null, null_mut};
 use std::sync::OnceLock;
@@ -37,7 +42,8 @@ pub(crate) struct Context(Library, Handle);
 /// A buffer allocated by the library.
 struct GssOutputBuffer(Library, Buffer);
 
-// SAFETY: handles have no thread affinity. They must not be used concurrently, and none of these types is `Sync`.
+// SAFETY: handles have no thread affinity. They must not be used concurrently, and none of these
+// types is `Sync`.
 unsafe impl Send for Name {}
 unsafe impl Send for Credential {}
 unsafe impl Send for Context {}
@@ -63,23 +69,34 @@ impl Library {
         let mut canonical = Name(self, null_mut());
         // SAFETY: see the module documentation, which also covers all calls below.
         self.call(|minor| unsafe {
-            (self.0.gss_import_name)(minor, &input_buffer(text.as_bytes()), &oid(PRINCIPAL), &mut imported.1)
+            (self.0.gss_import_name)(
+                minor,
+                &input_buffer(text.as_bytes()),
+                &oid(PRINCIPAL),
+                &mut imported.1,
+            )
         })?;
-        self.call(|minor| unsafe { (self.0.gss_canonicalize_name)(minor, imported.1, &oid(KERBEROS), &mut canonical.1) })?;
+        self.call(|minor| unsafe {
+            (self.0.gss_canonicalize_name)(minor, imported.1, &oid(KERBEROS), &mut canonical.1)
+        })?;
         Ok(canonical)
     }
 
-    /// Acquires the credential of `name`, or of the principal in `store`. Also returns its lifetime in seconds.
+    /// Acquires the credential of `name`, or of the principal in `store`. Also returns its lifetime
+    /// in seconds.
     pub(crate) fn credential(
         self,
         name: Option<&Name>,
         usage: CredentialUsage,
         store: &[(&CStr, &str)],
     ) -> Result<(Credential, u32), GssError> {
-        let values: Result<Vec<CString>, _> = store.iter().map(|(_, value)| CString::new(*value)).collect();
+        let values: Result<Vec<CString>, _> =
+            store.iter().map(|(_, value)| CString::new(*value)).collect();
         let values = values.map_err(|_| GssError::NulInFileName)?;
-        let entries =
-            store.iter().zip(&values).map(|((key, _), value)| KeyValueElement { key: key.as_ptr(), value: value.as_ptr() });
+        let entries = store
+            .iter()
+            .zip(&values)
+            .map(|((key, _), value)| KeyValueElement { key: key.as_ptr(), value: value.as_ptr() });
         let entries: Vec<KeyValueElement> = entries.collect();
         let store = CredentialStore { count: entries.len() as u32, elements: entries.as_ptr() };
         let store = if entries.is_empty() { null() } else { &raw const store };
@@ -90,20 +107,35 @@ impl Library {
         let mut seconds = 0;
         let acquire = self.0.gss_acquire_cred_from;
         self.call(|minor| unsafe {
-            acquire(minor, name, u32::MAX, &mechanisms, usage as c_int, store, &mut credential.1, null_mut(), &mut seconds)
+            acquire(
+                minor,
+                name,
+                u32::MAX,
+                &mechanisms,
+                usage as c_int,
+                store,
+                &mut credential.1,
+                null_mut(),
+                &mut seconds,
+            )
         })?;
         Ok((credential, seconds))
     }
 
-    /// The encryption types that the library and krb5.conf permit. `None` if krb5.conf cannot be loaded.
+    /// The encryption types that the library and krb5.conf permit. `None` if krb5.conf cannot be
+    /// loaded.
     pub(crate) fn permitted_key_types(self) -> Option<Vec<i32>> {
         let krb5 = &self.0.krb5;
         let mut context = null_mut();
         let mut types = null_mut();
-        // SAFETY: on success, `types` is a list that ends with 0, and that the caller frees. A null context may be freed.
+        // SAFETY: on success, `types` is a list that ends with 0, and that the caller frees. A null
+        // context may be freed.
         unsafe {
-            let is_found = (krb5.init_context)(&mut context) == 0 && (krb5.get_permitted_enctypes)(context, &mut types) == 0;
-            let found = is_found.then(|| (0..).map(|index| *types.add(index)).take_while(|&number| number != 0).collect());
+            let is_found = (krb5.init_context)(&mut context) == 0
+                && (krb5.get_permitted_enctypes)(context, &mut types) == 0;
+            let found = is_found.then(|| {
+                (0..).map(|index| *types.add(index)).take_while(|&number| number != 0).collect()
+            });
             libc::free(types.cast());
             (krb5.free_context)(context);
             found
@@ -116,9 +148,12 @@ impl Library {
         let krb5 = &self.0.krb5;
         let mut context = null_mut();
         let mut cache = null_mut();
-        // SAFETY: `cache` is used only if it was resolved, and destroying it releases the handle. A null context may be freed.
+        // SAFETY: `cache` is used only if it was resolved, and destroying it releases the handle. A
+        // null context may be freed.
         unsafe {
-            if (krb5.init_context)(&mut context) == 0 && (krb5.cc_resolve)(context, name.as_ptr(), &mut cache) == 0 {
+            if (krb5.init_context)(&mut context) == 0
+                && (krb5.cc_resolve)(context, name.as_ptr(), &mut cache) == 0
+            {
                 (krb5.cc_destroy)(context, cache);
             }
             (krb5.free_context)(context);
@@ -130,7 +165,8 @@ impl Library {
         Context(self, null_mut())
     }
 
-    /// Calls a GSS-API function. Returns `true` on completion, and `false` if another token is needed.
+    /// Calls a GSS-API function. Returns `true` on completion, and `false` if another token is
+    /// needed.
     fn call(self, function: impl FnOnce(MinorStatus) -> u32) -> Result<bool, GssError> {
         const MAJOR: c_int = 1;
         const MINOR: c_int = 2;
@@ -138,9 +174,11 @@ impl Library {
         match function(&mut minor) {
             COMPLETE => Ok(true),
             CONTINUE_NEEDED => Ok(false),
-            // The minor status is more specific. Its message is thread-local and valid until the next failure.
+            // The minor status is more specific. Its message is thread-local and valid until the
+            // next failure.
             major => {
-                let message = self.status_message(minor, MINOR).or_else(|| self.status_message(major, MAJOR));
+                let message =
+                    self.status_message(minor, MINOR).or_else(|| self.status_message(major, MAJOR));
                 Err(GssError::Status(message.unwrap_or_else(|| format!("status {major:#x}"))))
             }
         }
@@ -148,10 +186,15 @@ impl Library {
 
     fn status_message(self, status: u32, kind: c_int) -> Option<String> {
         let mut text = self.output();
-        let major = unsafe { (self.0.gss_display_status)(&mut 0, status, kind, null_mut(), &mut 0, &mut text.1) };
+        let major = unsafe {
+            (self.0.gss_display_status)(&mut 0, status, kind, null_mut(), &mut 0, &mut text.1)
+        };
         let text = String::from_utf8_lossy(&text.bytes()).into_owned();
         // The library may map status 0 to another number, so also filter out the messages for 0.
-        (status != 0 && major == COMPLETE && !["Success", "Unknown code 0"].contains(&text.as_str())).then_some(text)
+        (status != 0
+            && major == COMPLETE
+            && !["Success", "Unknown code 0"].contains(&text.as_str()))
+        .then_some(text)
     }
 
     fn output(self) -> GssOutputBuffer {
@@ -164,15 +207,22 @@ impl Name {
     pub(crate) fn text(&self) -> Result<String, GssError> {
         let library = self.0;
         let mut text = self.0.output();
-        library.call(|minor| unsafe { (library.0.gss_display_name)(minor, self.1, &mut text.1, null_mut()) })?;
+        library.call(|minor| unsafe {
+            (library.0.gss_display_name)(minor, self.1, &mut text.1, null_mut())
+        })?;
         String::from_utf8(text.bytes()).map_err(|_| GssError::NameNotUtf8)
     }
 }
 
 impl Context {
-    /// Runs an initiator step. Returns the token to send and whether the context is established. The first step may block on the
-    /// KDC.
-    pub(crate) fn initiate(&mut self, credential: &Credential, target: &Name, token: &[u8]) -> Result<(Vec<u8>, bool), GssError> {
+    /// Runs an initiator step. Returns the token to send and whether the context is established.
+    /// The first step may block on the KDC.
+    pub(crate) fn initiate(
+        &mut self,
+        credential: &Credential,
+        target: &Name,
+        token: &[u8],
+    ) -> Result<(Vec<u8>, bool), GssError> {
         let library = self.0;
         let mut output = self.0.output();
         let none = null_mut();
@@ -198,8 +248,13 @@ impl Context {
         Ok((output.bytes(), is_established))
     }
 
-    /// Runs an acceptor step. Returns the token to send and, once the context is established, the client's name.
-    pub(crate) fn accept(&mut self, credential: &Credential, token: &[u8]) -> Result<(Vec<u8>, Option<Name>), GssError> {
+    /// Runs an acceptor step. Returns the token to send and, once the context is established, the
+    /// client's name.
+    pub(crate) fn accept(
+        &mut self,
+        credential: &Credential,
+        token: &[u8],
+    ) -> Result<(Vec<u8>, Option<Name>), GssError> {
         let library = self.0;
         let mut output = self.0.output();
         let none = null_mut();
@@ -228,7 +283,15 @@ impl Context {
         let library = self.0;
         let mut output = self.0.output();
         library.call(|minor| unsafe {
-            (library.0.gss_wrap)(minor, self.1, 0, 0, &input_buffer(message), null_mut(), &mut output.1)
+            (library.0.gss_wrap)(
+                minor,
+                self.1,
+                0,
+                0,
+                &input_buffer(message),
+                null_mut(),
+                &mut output.1,
+            )
         })?;
         Ok(output.bytes())
     }
@@ -238,8 +301,9 @@ impl Context {
         let library = self.0;
         let mut output = self.0.output();
         let none = null_mut();
-        library
-            .call(|minor| unsafe { (library.0.gss_unwrap)(minor, self.1, &input_buffer(token), &mut output.1, none, none) })?;
+        library.call(|minor| unsafe {
+            (library.0.gss_unwrap)(minor, self.1, &input_buffer(token), &mut output.1, none, none)
+        })?;
         Ok(output.bytes())
     }
 }
@@ -249,7 +313,8 @@ impl GssOutputBuffer {
         if self.1.value.is_null() {
             return Vec::new();
         }
-        // SAFETY: the library wrote `length` bytes at `value`, and they stay valid until `self` is dropped.
+        // SAFETY: the library wrote `length` bytes at `value`, and they stay valid until `self` is
+        // dropped.
         unsafe { std::slice::from_raw_parts(self.1.value, self.1.length) }.to_vec()
     }
 }

@@ -1,4 +1,5 @@
-//! A file in memory with a path, for a library that takes only paths. It needs no writable file system.
+//! A file in memory with a path, for a library that takes only paths. It needs no writable file
+//! system.
 
 use std::fs::File;
 use std::io::{Result, Write};

@@ -30,7 +30,12 @@ pub struct NameRules {
 #[derive(Clone, Debug)]
 enum NameRule {
     Default,
-    Custom { parts: usize, template: String, filter: Option<Regex>, substitution: Option<Box<Substitution>> },
+    Custom {
+        parts: usize,
+        template: String,
+        filter: Option<Regex>,
+        substitution: Option<Box<Substitution>>,
+    },
 }
 
 /// `s/from/to/g`.
@@ -49,17 +54,24 @@ pub fn default_realm() -> Result<String, KerberosError> {
 
 /// Returns `name` qualified with its realm.
 pub(crate) fn canonical_name(library: Library, name: &str) -> Result<String, KerberosError> {
-    let context = format!("invalid principal {name} (it needs @REALM, or a default_realm in krb5.conf)");
+    let context =
+        format!("invalid principal {name} (it needs @REALM, or a default_realm in krb5.conf)");
     library.name(name).and_then(|name| name.text()).map_err(KerberosError::gss(context))
 }
 
 impl<'a> Principal<'a> {
-    /// Returns `None` if the name has too many components, or if a component contains `/` or `@` and could be mistaken for two.
+    /// Returns `None` if the name has too many components, or if a component contains `/` or `@`
+    /// and could be mistaken for two.
     pub fn parse(name: &'a str) -> Option<Principal<'a>> {
         let (parts, realm) = name.split_once('@')?;
-        let (service, host) = parts.split_once('/').map_or((parts, None), |(service, host)| (service, Some(host)));
+        let (service, host) =
+            parts.split_once('/').map_or((parts, None), |(service, host)| (service, Some(host)));
         let is_plain = |part: &str| !part.contains(['/', '@', '\\']);
-        [service, host.unwrap_or_default(), realm].into_iter().all(is_plain).then_some(Principal { service, host, realm })
+        [service, host.unwrap_or_default(), realm].into_iter().all(is_plain).then_some(Principal {
+            service,
+            host,
+            realm,
+        })
     }
 }
 
@@ -76,8 +88,8 @@ impl NameRules {
         Ok(NameRules { rules, default_realm })
     }
 
-    /// Returns `None` if no rule matches, or if the result of the first match contains `/` or `@` (Java:
-    /// `KerberosName.getShortName`).
+    /// Returns `None` if no rule matches, or if the result of the first match contains `/` or `@`
+    /// (Java: `KerberosName.getShortName`).
     pub fn short_name(&self, principal: Principal<'_>) -> Option<String> {
         let name = self.rules.iter().find_map(|rule| rule.apply(principal, &self.default_realm))?;
         Some(name).filter(|name| !name.contains(['/', '@']))
@@ -91,7 +103,10 @@ impl NameRule {
             return Ok((NameRule::Default, rest));
         }
         let invalid_rule = || RuleError::Syntax { rest: text.to_owned() };
-        let (head, mut rest) = text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(']')).ok_or_else(invalid_rule)?;
+        let (head, mut rest) = text
+            .strip_prefix("RULE:[")
+            .and_then(|rest| rest.split_once(']'))
+            .ok_or_else(invalid_rule)?;
         let (parts, template) = head.split_once(':').ok_or_else(invalid_rule)?;
         let parts: usize = parts.parse().map_err(|_| invalid_rule())?;
         if expand_template(template, |number| (number <= parts).then_some("")).is_none() {
@@ -105,8 +120,11 @@ impl NameRule {
         }
         if let Some((from, tail)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/')) {
             let (to, tail) = tail.split_once('/').ok_or_else(invalid_rule)?;
-            substitution =
-                Some(Box::new(Substitution { from: pattern::compile(from)?, to: to.to_owned(), global: tail.starts_with('g') }));
+            substitution = Some(Box::new(Substitution {
+                from: pattern::compile(from)?,
+                to: to.to_owned(),
+                global: tail.starts_with('g'),
+            }));
             rest = tail.strip_prefix('g').unwrap_or(tail);
         }
         Ok((NameRule::Custom { parts, template: template.to_owned(), filter, substitution }, rest))
@@ -116,7 +134,8 @@ impl NameRule {
         let NameRule::Custom { parts, template, filter, substitution } = self else {
             return (principal.realm == default_realm).then(|| principal.service.to_owned());
         };
-        let values: Vec<&str> = [principal.realm, principal.service].into_iter().chain(principal.host).collect();
+        let values: Vec<&str> =
+            [principal.realm, principal.service].into_iter().chain(principal.host).collect();
         if values.len() - 1 != *parts {
             return None;
         }
@@ -124,23 +143,36 @@ impl NameRule {
         if filter.as_ref().is_some_and(|filter| !filter.is_match(&name).unwrap_or(false)) {
             return None;
         }
-        let Some(Substitution { from, to, global }) = substitution.as_deref() else { return Some(name) };
+        let Some(Substitution { from, to, global }) = substitution.as_deref() else {
+            return Some(name);
+        };
         let mut output = String::new();
         let mut copied = 0;
         let mut next = Some(0);
         // Unlike the library's iterator, Java also finds an empty match right after another match.
         while let Some(position) = next {
-            let Some(captures) = from.captures_from_pos(name.as_str(), position).ok()? else { break };
-            let group =
-                |reference: &str| reference.parse().map_or_else(|_| captures.name(reference), |number| captures.get(number));
+            let Some(captures) = from.captures_from_pos(name.as_str(), position).ok()? else {
+                break;
+            };
+            let group = |reference: &str| {
+                reference
+                    .parse()
+                    .map_or_else(|_| captures.name(reference), |number| captures.get(number))
+            };
             let matched = captures.get(0)?;
             output += &name[copied..matched.start()];
-            output += &replacement(to, captures.len(), |reference| group(reference).map_or("", |group| group.as_str()));
+            output += &replacement(to, captures.len(), |reference| {
+                group(reference).map_or("", |group| group.as_str())
+            });
             copied = matched.end();
             if !global {
                 break;
             }
-            let step = if matched.start() < copied { Some(0) } else { name[copied..].chars().next().map(char::len_utf8) };
+            let step = if matched.start() < copied {
+                Some(0)
+            } else {
+                name[copied..].chars().next().map(char::len_utf8)
+            };
             next = step.map(|step| copied + step);
         }
         Some(output + &name[copied..])
@@ -159,18 +191,23 @@ fn expand_template<'a>(template: &str, value: impl Fn(usize) -> Option<&'a str>)
     Some(expanded)
 }
 
-/// Expands a replacement string: `${name}` and `$N` are capture groups, and `\` escapes the next character. `N` takes further
-/// digits while such a group exists (Java: `Matcher.appendReplacement`).
+/// Expands a replacement string: `${name}` and `$N` are capture groups, and `\` escapes the next
+/// character. `N` takes further digits while such a group exists (Java:
+/// `Matcher.appendReplacement`).
 fn replacement<'a>(to: &str, groups: usize, group: impl Fn(&str) -> &'a str) -> String {
     let mut chars = to.chars().peekable();
     let mut output = String::new();
     while let Some(ch) = chars.next() {
         match (ch, chars.peek()) {
             ('\\', _) => output.extend(chars.next()),
-            ('$', Some('{')) => output += group(&chars.by_ref().skip(1).take_while(|&ch| ch != '}').collect::<String>()),
+            ('$', Some('{')) => {
+                output +=
+                    group(&chars.by_ref().skip(1).take_while(|&ch| ch != '}').collect::<String>())
+            }
             ('$', Some('0'..='9')) => {
                 let mut number = String::from_iter(chars.next());
-                let exists = |number: String| number.parse().is_ok_and(|number: usize| number < groups);
+                let exists =
+                    |number: String| number.parse().is_ok_and(|number: usize| number < groups);
                 while let Some(digit) = chars.next_if(|digit| exists(format!("{number}{digit}"))) {
                     number.push(digit);
                 }
@@ -188,7 +225,8 @@ mod tests {
 
     #[test]
     fn first_matching_rule_applies() {
-        let rules = "RULE:[1:$1@$0](.*@OTHER)s/@.*// RULE:[2:$1;$2](.*;admin)s/(.*);.*/$1_\\$/\nRULE:[2:$2](a.a)s/a/o/gRULE:[1:$1@$0](odd@.*) DEFAULT";
+        let rules = "RULE:[1:$1@$0](.*@OTHER)s/@.*// RULE:[2:$1;$2](.*;admin)s/(.*);.*/$1_\\$/\n\
+             RULE:[2:$2](a.a)s/a/o/gRULE:[1:$1@$0](odd@.*) DEFAULT";
         let rules = NameRules::parse(rules, "HOME".to_owned()).expect("valid rules");
         for (name, short) in [
             ("bob@HOME", Some("bob")),
@@ -200,7 +238,11 @@ mod tests {
             ("x/ada@FAR", Some("odo")),
             ("odd@HOME", None),
         ] {
-            assert_eq!(rules.short_name(Principal::parse(name).expect("valid principal")).as_deref(), short, "{name}");
+            assert_eq!(
+                rules.short_name(Principal::parse(name).expect("valid principal")).as_deref(),
+                short,
+                "{name}"
+            );
         }
     }
 
@@ -228,7 +270,8 @@ mod tests {
 
     #[test]
     fn rules_of_the_hadoop_guides_and_named_groups_work() {
-        let rules = r"RULE:[2:$1@$0](.*@\QA.B\E$)s/@\QA.B\E$// RULE:[1:$1]s/(?<first>.)(?=o)/${first}$10/";
+        let rules =
+            r"RULE:[2:$1@$0](.*@\QA.B\E$)s/@\QA.B\E$// RULE:[1:$1]s/(?<first>.)(?=o)/${first}$10/";
         let rules = NameRules::parse(rules, String::new()).expect("valid rules");
         let short = |name| rules.short_name(Principal::parse(name).expect("valid principal"));
         assert_eq!(
@@ -239,9 +282,17 @@ mod tests {
 
     #[test]
     fn global_substitution_replaces_empty_matches_as_in_java() {
-        for (rule, expected) in [("RULE:[1:$1]s/.*/Z/g", "ZZ"), ("RULE:[1:$1]s/p*/Z/g", "ZaZZ"), ("RULE:[1:$1]s/.*/Z/", "Z")] {
+        for (rule, expected) in [
+            ("RULE:[1:$1]s/.*/Z/g", "ZZ"),
+            ("RULE:[1:$1]s/p*/Z/g", "ZaZZ"),
+            ("RULE:[1:$1]s/.*/Z/", "Z"),
+        ] {
             let rules = NameRules::parse(rule, String::new()).unwrap();
-            assert_eq!(rules.short_name(Principal::parse("app@R").unwrap()).as_deref(), Some(expected), "{rule}");
+            assert_eq!(
+                rules.short_name(Principal::parse("app@R").unwrap()).as_deref(),
+                Some(expected),
+                "{rule}"
+            );
         }
     }
 }

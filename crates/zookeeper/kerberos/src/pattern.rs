@@ -1,4 +1,5 @@
-//! Java's regular expressions (`java.util.regex.Pattern`), translated where the library's syntax differs.
+//! Java's regular expressions (`java.util.regex.Pattern`), translated where the library's syntax
+//! differs.
 
 use crate::RuleError;
 use fancy_regex::Regex;
@@ -7,8 +8,10 @@ use std::iter::Peekable;
 use std::str::Chars;
 
 /// Java's POSIX classes, which cover only ASCII. `\p{Lower}` is `[:lower:]`.
-const POSIX_CLASSES: [&str; 13] =
-    ["Lower", "Upper", "ASCII", "Alpha", "Digit", "Alnum", "Punct", "Graph", "Print", "Blank", "Cntrl", "XDigit", "Space"];
+const POSIX_CLASSES: [&str; 13] = [
+    "Lower", "Upper", "ASCII", "Alpha", "Digit", "Alnum", "Punct", "Graph", "Print", "Blank",
+    "Cntrl", "XDigit", "Space",
+];
 
 /// Compiles a pattern that matches anywhere in a text.
 pub(crate) fn compile(pattern: &str) -> Result<Regex, RuleError> {
@@ -22,7 +25,8 @@ pub(crate) fn compile_anchored(pattern: &str) -> Result<Regex, RuleError> {
 }
 
 fn build(pattern: &str, translated: &str) -> Result<Regex, RuleError> {
-    Regex::new(translated).map_err(|error| RuleError::Pattern { pattern: pattern.to_owned(), error: Box::new(error) })
+    Regex::new(translated)
+        .map_err(|error| RuleError::Pattern { pattern: pattern.to_owned(), error: Box::new(error) })
 }
 
 fn translate(pattern: &str) -> String {
@@ -37,7 +41,9 @@ fn translate(pattern: &str) -> String {
                 output.push('[');
                 output.extend(rest.next_if_eq(&'^'));
                 // A leading `]` is a member. Java has no `[:name:]`.
-                rest.next_if(|next| matches!(next, ']' | ':')).into_iter().for_each(|member| literal(member, &mut output));
+                rest.next_if(|next| matches!(next, ']' | ':'))
+                    .into_iter()
+                    .for_each(|member| literal(member, &mut output));
             }
             ']' if class_depth > 0 => {
                 class_depth -= 1;
@@ -58,24 +64,33 @@ fn translate_escape(rest: &mut Peekable<Chars<'_>>, output: &mut String) {
     let Some(escaped) = rest.next() else { return output.push('\\') };
     match escaped {
         'Q' => {
-            while let Some(character) = rest.next().filter(|&character| character != '\\' || rest.next_if_eq(&'E').is_none()) {
+            while let Some(character) = rest
+                .next()
+                .filter(|&character| character != '\\' || rest.next_if_eq(&'E').is_none())
+            {
                 literal(character, output);
             }
         }
         '0' => {
             let mut code = 0;
             for _ in 0..3 {
-                let Some(digit) = rest.next_if(|digit| digit.is_digit(8) && code < 0o40) else { break };
+                let Some(digit) = rest.next_if(|digit| digit.is_digit(8) && code < 0o40) else {
+                    break;
+                };
                 code = code * 8 + (digit as u8 - b'0');
             }
             literal(code.into(), output);
         }
-        'c' => rest.next().into_iter().for_each(|letter| literal((letter as u8 ^ 0x40).into(), output)),
+        'c' => {
+            rest.next().into_iter().for_each(|letter| literal((letter as u8 ^ 0x40).into(), output))
+        }
         'p' | 'P' if rest.next_if_eq(&'{').is_some() => {
             let name: String = rest.by_ref().take_while(|&character| character != '}').collect();
             let negation = if escaped == 'P' { "^" } else { "" };
             *output += &match name.as_str() {
-                name if POSIX_CLASSES.contains(&name) => format!("[{negation}[:{}:]]", name.to_lowercase()),
+                name if POSIX_CLASSES.contains(&name) => {
+                    format!("[{negation}[:{}:]]", name.to_lowercase())
+                }
                 "javaLowerCase" => format!("[{negation}\\p{{Lowercase}}]"),
                 "javaUpperCase" => format!("[{negation}\\p{{Uppercase}}]"),
                 "javaWhitespace" => format!("[{negation}\\s]"),
@@ -90,7 +105,11 @@ fn translate_escape(rest: &mut Peekable<Chars<'_>>, output: &mut String) {
                 's' => "space",
                 _ => "blank",
             };
-            let _ = write!(output, "[{}[:{members}:]]", if escaped.is_ascii_uppercase() { "^" } else { "" });
+            let _ = write!(
+                output,
+                "[{}[:{members}:]]",
+                if escaped.is_ascii_uppercase() { "^" } else { "" }
+            );
         }
         _ if escaped.is_ascii_alphanumeric() => output.extend(['\\', escaped]),
         // The library gives a meaning to some escaped signs, such as `\<`.
@@ -122,7 +141,11 @@ mod tests {
             ("a|ab", "ab", "abc"),
         ] {
             let regex = compile_anchored(pattern).unwrap();
-            assert_eq!([matching, other].map(|text| regex.is_match(text).unwrap()), [true, false], "{pattern}");
+            assert_eq!(
+                [matching, other].map(|text| regex.is_match(text).unwrap()),
+                [true, false],
+                "{pattern}"
+            );
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Collects the events of the audit log (Java: `AuditHelper`).
 //!
-//! A write is reported by the server that received it, even if the client has disconnected since. The deletion of a closed
-//! session's ephemeral nodes is reported by every server.
+//! A write is reported by the server that received it, even if the client has disconnected since.
+//! The deletion of a closed session's ephemeral nodes is reported by every server.
 
 use crate::connection::{Connection, host};
 use crate::{Outcome, Settings};
@@ -14,8 +14,8 @@ use replica::RequestToken;
 use znodes::{Acl, CreateMode, Event, Id, MultiOpResult, OpResponse, WriteOp};
 use zookeeper_wire::opcode;
 
-/// Maximum total length of the `digest` user names in a record. A client chooses them freely, and each write of a multi repeats
-/// them, so one request could otherwise overflow the audit queue.
+/// Maximum total length of the `digest` user names in a record. A client chooses them freely, and
+/// each write of a multi repeats them, so one request could otherwise overflow the audit queue.
 const DIGEST_USERS_BYTES_MAX: usize = 256;
 
 /// An audited operation.
@@ -60,7 +60,15 @@ pub enum AuditResult {
 impl AuditEvent {
     /// An event without the optional fields.
     pub fn new(operation: &'static str, result: AuditResult) -> AuditEvent {
-        AuditEvent { session: None, client: None, operation, path: None, mode: None, acl: None, result }
+        AuditEvent {
+            session: None,
+            client: None,
+            operation,
+            path: None,
+            mode: None,
+            acl: None,
+            result,
+        }
     }
 }
 
@@ -87,19 +95,32 @@ impl AuditTrail {
 
     /// Returns the remaining events, including those of writes in flight.
     pub(crate) fn finish(mut self) -> Vec<AuditEvent> {
-        core::mem::take(&mut self.pending).into_values().for_each(|write| self.report_unknown(write));
+        core::mem::take(&mut self.pending)
+            .into_values()
+            .for_each(|write| self.report_unknown(write));
         self.events
     }
 
     /// Remembers a write until its outcome is known.
-    pub(crate) fn on_submitted(&mut self, settings: &Settings, connection: &Connection, token: RequestToken, write: &WriteOp) {
+    pub(crate) fn on_submitted(
+        &mut self,
+        settings: &Settings,
+        connection: &Connection,
+        token: RequestToken,
+        write: &WriteOp,
+    ) {
         if let Some(write) = describe_write(settings, connection, write) {
             self.pending.insert(token, write);
         }
     }
 
     /// Reports a write that this server rejects without the leader.
-    pub(crate) fn on_rejected(&mut self, settings: &Settings, connection: &Connection, write: &WriteOp) {
+    pub(crate) fn on_rejected(
+        &mut self,
+        settings: &Settings,
+        connection: &Connection,
+        write: &WriteOp,
+    ) {
         if let Some(write) = describe_write(settings, connection, write) {
             self.report_failure(write);
         }
@@ -120,7 +141,9 @@ impl AuditTrail {
             }
             Outcome::Applied(_, Ok(response)) => self.report_success(write.event, response),
             Outcome::Applied(_, Err(_)) => self.report_failure(write),
-            Outcome::Rejected(_) | Outcome::Read(..) | Outcome::Transferred => self.report_unknown(write),
+            Outcome::Rejected(_) | Outcome::Read(..) | Outcome::Transferred => {
+                self.report_unknown(write)
+            }
         }
     }
 
@@ -132,8 +155,15 @@ impl AuditTrail {
         let Some(&Event::SessionClosed(session)) = events.last() else { return };
         for event in events {
             if let Event::Node { path, .. } = event {
-                let deletion = AuditEvent::new("ephemeralZNodeDeletionOnSessionCloseOrExpire", AuditResult::Success);
-                self.events.push(AuditEvent { session: Some(session), path: Some(path.clone()), ..deletion });
+                let deletion = AuditEvent::new(
+                    "ephemeralZNodeDeletionOnSessionCloseOrExpire",
+                    AuditResult::Success,
+                );
+                self.events.push(AuditEvent {
+                    session: Some(session),
+                    path: Some(path.clone()),
+                    ..deletion
+                });
             }
         }
     }
@@ -161,15 +191,27 @@ impl AuditTrail {
     }
 }
 
-fn describe_write(settings: &Settings, connection: &Connection, write: &WriteOp) -> Option<PendingWrite> {
+fn describe_write(
+    settings: &Settings,
+    connection: &Connection,
+    write: &WriteOp,
+) -> Option<PendingWrite> {
     let client = Arc::new(AuditedClient {
         users: user_names(settings, connection.ids_without_aliases().collect()),
         ip: host(connection.address),
     });
     let event = |write: &WriteOp| {
-        Some(AuditEvent { session: Some(connection.session), client: Some(client.clone()), ..describe(write)? })
+        Some(AuditEvent {
+            session: Some(connection.session),
+            client: Some(client.clone()),
+            ..describe(write)?
+        })
     };
-    let parts = if let WriteOp::Multi(writes) = write { Some(writes.iter().map(event).collect()) } else { None };
+    let parts = if let WriteOp::Multi(writes) = write {
+        Some(writes.iter().map(event).collect())
+    } else {
+        None
+    };
     Some(PendingWrite { event: event(write)?, parts })
 }
 
@@ -190,8 +232,11 @@ fn user_names(settings: &Settings, mut ids: Vec<&Id>) -> String {
                 Some(bytes) => remaining_bytes = bytes,
                 None => user = "...",
             }
-            // The check hashes the name, so it runs only on names that count against the length limit.
-            if !matches!(user, "" | "...") && settings.logins.digest_algorithm.reveals_credentials(&id.id) {
+            // The check hashes the name, so it runs only on names that count against the length
+            // limit.
+            if !matches!(user, "" | "...")
+                && settings.logins.digest_algorithm.reveals_credentials(&id.id)
+            {
                 continue;
             }
         }
@@ -207,7 +252,9 @@ fn describe(write: &WriteOp) -> Option<AuditEvent> {
     let event = |operation| AuditEvent::new(operation, AuditResult::Invoked);
     let at = |operation, path: &str| AuditEvent { path: Some(path.into()), ..event(operation) };
     Some(match write {
-        WriteOp::Create { path, mode, .. } => AuditEvent { mode: Some(*mode), ..at("create", path) },
+        WriteOp::Create { path, mode, .. } => {
+            AuditEvent { mode: Some(*mode), ..at("create", path) }
+        }
         WriteOp::Delete { path, .. } => at("delete", path),
         WriteOp::SetData { path, .. } => at("setData", path),
         WriteOp::SetAcl { path, acl, .. } => {
@@ -218,23 +265,33 @@ fn describe(write: &WriteOp) -> Option<AuditEvent> {
         WriteOp::Reconfig(_) => event("reconfig"),
         WriteOp::Multi(_) => event("multiOperation"),
         WriteOp::Rejected { op, .. } => event(match *op {
-            opcode::CREATE | opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL => "create",
+            opcode::CREATE | opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL => {
+                "create"
+            }
             opcode::DELETE => "delete",
             opcode::SET_DATA => "setData",
             opcode::SET_ACL => "setAcl",
             opcode::MULTI => "multiOperation",
             _ => return None,
         }),
-        WriteOp::CreateSession { .. } | WriteOp::CloseSession | WriteOp::DeleteContainer { .. } | WriteOp::Check { .. } => {
+        WriteOp::CreateSession { .. }
+        | WriteOp::CloseSession
+        | WriteOp::DeleteContainer { .. }
+        | WriteOp::Check { .. } => {
             return None;
         }
     })
 }
 
-/// An identity's bucket in Java's hash set of up to 11 identities. This order gives a client the same `user` field on Java and
-/// Quorate servers, so that reports can group by it.
+/// An identity's bucket in Java's hash set of up to 11 identities. This order gives a client the
+/// same `user` field on Java and Quorate servers, so that reports can group by it.
 fn java_bucket(id: &Id) -> u32 {
-    let string_hash = |text: &str| text.encode_utf16().fold(0_u32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
-    let hash = [&id.scheme, &id.id].into_iter().fold(17_u32, |hash, text| hash.wrapping_mul(37).wrapping_add(string_hash(text)));
+    let string_hash = |text: &str| {
+        text.encode_utf16()
+            .fold(0_u32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()))
+    };
+    let hash = [&id.scheme, &id.id]
+        .into_iter()
+        .fold(17_u32, |hash, text| hash.wrapping_mul(37).wrapping_add(string_hash(text)));
     (hash ^ (hash >> 16)) % 16
 }

@@ -25,15 +25,23 @@ pub(crate) struct Authenticator<'a> {
 }
 
 impl Authenticator<'_> {
-    /// Handles an auth packet (Java: `ZooKeeperServer.processPacket`). Later requests carry the new identities in addition to the
-    /// existing ones. Returns `None` if the client must be disconnected without a reply.
-    pub(crate) fn on_auth(&mut self, now: Instant, xid: i32, scheme: &str, credentials: Option<&[u8]>) -> Option<EncodedReply> {
+    /// Handles an auth packet (Java: `ZooKeeperServer.processPacket`). Later requests carry the new
+    /// identities in addition to the existing ones. Returns `None` if the client must be
+    /// disconnected without a reply.
+    pub(crate) fn on_auth(
+        &mut self,
+        now: Instant,
+        xid: i32,
+        scheme: &str,
+        credentials: Option<&[u8]>,
+    ) -> Option<EncodedReply> {
         let success = || EncodedReply::new(false, |out| encode_header(xid, 0, 0, out));
         if scheme == "ensemble" && self.settings.logins.ensemble_names.is_some() {
             return self.check_ensemble_name(now, credentials.unwrap_or_default()).then(success);
         }
         let ids = identify(self.settings, self.connection.address, scheme, credentials);
-        let aliases = ascii_credentials::aliases(self.settings, scheme, credentials.unwrap_or_default());
+        let aliases =
+            ascii_credentials::aliases(self.settings, scheme, credentials.unwrap_or_default());
         let failure = if ids.is_empty() {
             Some("unsupported scheme or missing credentials")
         } else if !self.connection.can_add_ids(&[&ids[..], &aliases].concat()) {
@@ -43,7 +51,9 @@ impl Authenticator<'_> {
         };
         if let Some(reason) = failure {
             self.record_failure(scheme, reason);
-            return Some(EncodedReply::new(true, |out| encode_header(xid, 0, ErrorCode::AuthFailed.number(), out)));
+            return Some(EncodedReply::new(true, |out| {
+                encode_header(xid, 0, ErrorCode::AuthFailed.number(), out)
+            }));
         }
 
         self.grant(scheme, ids);
@@ -52,19 +62,21 @@ impl Authenticator<'_> {
     }
 
     pub(crate) fn grant(&mut self, scheme: &str, ids: Vec<Id>) {
-        self.events.log(self.connection, ConnectionEventKind::Authenticated { scheme: scheme.to_owned() });
+        self.events
+            .log(self.connection, ConnectionEventKind::Authenticated { scheme: scheme.to_owned() });
         ids.into_iter().for_each(|id| self.connection.add_id(id));
     }
 
     pub(crate) fn record_failure(&mut self, scheme: &str, reason: &str) {
         let scheme = scheme.to_owned();
         let reason = reason.to_owned();
-        self.events.log(self.connection, ConnectionEventKind::AuthenticationFailed { scheme, reason });
+        self.events
+            .log(self.connection, ConnectionEventKind::AuthenticationFailed { scheme, reason });
         self.counters.srvr.auth_failed += 1;
     }
 
-    /// Returns `false` if the client expects another ensemble. It gets no error, so it tries its next server (Java:
-    /// `EnsembleAuthenticationProvider`).
+    /// Returns `false` if the client expects another ensemble. It gets no error, so it tries its
+    /// next server (Java: `EnsembleAuthenticationProvider`).
     fn check_ensemble_name(&mut self, now: Instant, name: &[u8]) -> bool {
         let names = self.settings.logins.ensemble_names.as_deref().unwrap_or_default();
         if name.is_empty() || names.is_empty() {
@@ -74,7 +86,8 @@ impl Authenticator<'_> {
         } else {
             self.counters.mntr.ensemble_auth_fail += 1;
             if self.events.admit_warning(now) {
-                let name = String::from_utf8_lossy(&name[..name.len().min(LOGGED_NAME_BYTES_MAX)]).into_owned();
+                let name = String::from_utf8_lossy(&name[..name.len().min(LOGGED_NAME_BYTES_MAX)])
+                    .into_owned();
                 self.events.log(self.connection, ConnectionEventKind::UnexpectedEnsemble { name });
             }
             return false;
@@ -83,11 +96,16 @@ impl Authenticator<'_> {
     }
 }
 
-pub(crate) fn identify(settings: &Settings, address: SocketAddr, scheme: &str, credentials: Option<&[u8]>) -> Vec<Id> {
+pub(crate) fn identify(
+    settings: &Settings,
+    address: SocketAddr,
+    scheme: &str,
+    credentials: Option<&[u8]>,
+) -> Vec<Id> {
     match (scheme, credentials) {
-        ("digest", Some(credentials)) if settings.tree.schemes.digest => {
-            settings.tree.digest_ids(settings.logins.digest_algorithm.digest(&String::from_utf8_lossy(credentials)))
-        }
+        ("digest", Some(credentials)) if settings.tree.schemes.digest => settings.tree.digest_ids(
+            settings.logins.digest_algorithm.digest(&String::from_utf8_lossy(credentials)),
+        ),
         ("ip", _) => vec![Id { scheme: "ip".to_owned(), id: host(address) }],
         _ => Vec::new(),
     }

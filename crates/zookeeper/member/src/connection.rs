@@ -22,7 +22,8 @@ use replica::RequestToken;
 use znodes::Id;
 use zookeeper_wire::client::RequestWithHeader;
 
-/// Maximum number and total size of a connection's identities (unlimited in Java). Every write carries all of them to the leader.
+/// Maximum number and total size of a connection's identities (unlimited in Java). Every write
+/// carries all of them to the leader.
 const IDS_MAX: usize = 4096;
 const ID_BYTES_MAX: usize = 512 << 10;
 
@@ -60,9 +61,17 @@ pub(crate) enum ConnectionStage {
 /// A request whose reply cannot be sent yet.
 #[derive(Debug)]
 pub(crate) enum WaitingRequest {
-    /// A write or `sync` submitted to the replica. Completes once it has an outcome and is at the head of the queue.
-    Submitted { token: RequestToken, xid: i32, op: i32, received_at: Instant, outcome: Option<Outcome> },
-    /// Served from the local tree once it is at the head of the queue, so that a session reads its own writes.
+    /// A write or `sync` submitted to the replica. Completes once it has an outcome and is at the
+    /// head of the queue.
+    Submitted {
+        token: RequestToken,
+        xid: i32,
+        op: i32,
+        received_at: Instant,
+        outcome: Option<Outcome>,
+    },
+    /// Served from the local tree once it is at the head of the queue, so that a session reads its
+    /// own writes.
     Local { request: Box<RequestWithHeader>, bytes: usize, received_at: Instant },
     /// An already encoded reply, sent once it is at the head of the queue.
     Encoded(EncodedReply),
@@ -82,7 +91,8 @@ pub(crate) struct Connection {
     pub(crate) timeout: i32,
     /// Whether the session is read-only, and therefore local to this server.
     pub(crate) is_read_only: bool,
-    /// Whether the connect request had the `readOnly` field. If so, the client expects it in the response.
+    /// Whether the connect request had the `readOnly` field. If so, the client expects it in the
+    /// response.
     pub(crate) sent_read_only_flag: bool,
     /// The client's authenticated identities.
     pub(crate) ids: Vec<Id>,
@@ -95,7 +105,8 @@ pub(crate) struct Connection {
     pub(crate) received_bytes: u64,
     /// Unprocessed input.
     pub(crate) input: BytesMut,
-    /// Writes that were decoded on the client's thread. Their bytes are in `input` or still in transit.
+    /// Writes that were decoded on the client's thread. Their bytes are in `input` or still in
+    /// transit.
     pub(crate) decoded: DecodedWrites,
     /// Pending requests, oldest first.
     pub(crate) queue: VecDeque<WaitingRequest>,
@@ -104,17 +115,20 @@ pub(crate) struct Connection {
     /// Number of requests in `queue` that are served from the tree.
     pub(crate) queued_reads: usize,
     pub(crate) summary: QueueSummary,
-    /// Whether the next request in `input` is blocked by a pending request of this or another connection.
+    /// Whether the next request in `input` is blocked by a pending request of this or another
+    /// connection.
     pub(crate) is_blocked: bool,
     /// Whether the connection is waiting for capacity in the [window](crate::window).
     pub(crate) awaits_window: bool,
     /// The connection's part of the window.
     pub(crate) submitted_bytes: usize,
-    /// Whether the rest of the next request, or the next reply, waits for [memory](crate::backpressure::SharedMemory).
+    /// Whether the rest of the next request, or the next reply, waits for
+    /// [memory](crate::backpressure::SharedMemory).
     pub(crate) awaits_memory: bool,
     /// Output that the socket has not accepted yet.
     pub(crate) output: BytesMut,
-    /// The greatest length of `output` in its current allocation. Sending does not free any of that.
+    /// The greatest length of `output` in its current allocation. Sending does not free any of
+    /// that.
     pub(crate) output_len_max: usize,
     /// Length of `output` up to the end of its last reply.
     pub(crate) reply_bytes: usize,
@@ -125,7 +139,8 @@ pub(crate) struct Connection {
     pub(crate) is_socket_full: bool,
     /// The time at which the socket last accepted output, or became full.
     pub(crate) drained_at: Instant,
-    /// Whether the bytes that the socket has accepted, but not delivered, must be discarded when it is closed.
+    /// Whether the bytes that the socket has accepted, but not delivered, must be discarded when it
+    /// is closed.
     pub(crate) needs_reset: bool,
     /// The highest zxid that the client has seen, or will once it has read its output.
     pub(crate) zxid_seen: i64,
@@ -233,8 +248,12 @@ impl Connection {
     /// Returns the operation name and arrival time of the oldest pending request.
     pub(crate) fn oldest_pending(&self) -> Option<(&'static str, Instant)> {
         self.queue.iter().find_map(|waiting| match waiting {
-            WaitingRequest::Submitted { op, received_at, .. } => Some((short_name(*op), *received_at)),
-            WaitingRequest::Local { request, received_at, .. } => Some((short_name(request.op), *received_at)),
+            WaitingRequest::Submitted { op, received_at, .. } => {
+                Some((short_name(*op), *received_at))
+            }
+            WaitingRequest::Local { request, received_at, .. } => {
+                Some((short_name(request.op), *received_at))
+            }
             WaitingRequest::Encoded(_) => None,
         })
     }
@@ -257,18 +276,24 @@ impl Connection {
         self.event_bytes > 0 && self.is_socket_full && now.since(self.drained_at) >= duration
     }
 
-    /// Whether this client has a pending closeSession. It must not be disconnected before it gets the reply.
+    /// Whether this client has a pending closeSession. It must not be disconnected before it gets
+    /// the reply.
     pub(crate) fn is_closing_session(&self) -> bool {
-        self.queue
-            .iter()
-            .any(|waiting| matches!(waiting, WaitingRequest::Submitted { op: zookeeper_wire::opcode::CLOSE_SESSION, .. }))
+        self.queue.iter().any(|waiting| {
+            matches!(
+                waiting,
+                WaitingRequest::Submitted { op: zookeeper_wire::opcode::CLOSE_SESSION, .. }
+            )
+        })
     }
 
     /// Whether adding `ids` would stay within the identity limits.
     pub(crate) fn can_add_ids(&self, ids: &[Id]) -> bool {
         let new_ids = ids.iter().filter(|id| !self.ids.contains(id));
-        let (count, bytes) =
-            new_ids.fold((self.ids.len(), self.id_bytes()), |(count, bytes), id| (count + 1, bytes + id_size(id)));
+        let (count, bytes) = new_ids
+            .fold((self.ids.len(), self.id_bytes()), |(count, bytes), id| {
+                (count + 1, bytes + id_size(id))
+            });
         count <= IDS_MAX && bytes <= ID_BYTES_MAX
     }
 

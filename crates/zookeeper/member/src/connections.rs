@@ -1,6 +1,8 @@
-//! The parts of [`Connections`], the opening and closing of a connection, and what the driver reads from the parts.
+//! The parts of [`Connections`], the opening and closing of a connection, and what the driver reads
+//! from the parts.
 //!
-//! Each part owns its invariants and borrows only what it needs. Only a step that spans several parts is a method of
+//! Each part owns its invariants and borrows only what it needs. Only a step that spans several
+//! parts is a method of
 //! [`Connections`]: here and in `handshake`, `request`, `overtake`, `disconnect`, `iteration`, `leadership`,
 //! `memory` and `send`.
 
@@ -24,8 +26,8 @@ use crate::trace::{Trace, Tracer};
 use crate::watching::WatchTable;
 use crate::window::RequestWindow;
 use crate::{
-    AuditEvent, ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, LoadObserver, LoginSettings, MntrCounters,
-    QueuedReplicaRequests, RequestTrace, ServerView, SrvrTrafficStats,
+    AuditEvent, ConnectionEvent, ConnectionEventKind, ConnectionId, ConnectionStats, LoadObserver,
+    LoginSettings, MntrCounters, QueuedReplicaRequests, RequestTrace, ServerView, SrvrTrafficStats,
 };
 use alloc::rc::Rc;
 use alloc::string::String;
@@ -118,8 +120,8 @@ pub struct ConnectionSummary<'a> {
 }
 
 impl Connections {
-    /// Creates an empty table. Session ids start at `first_session` (see [`zookeeper_wire::session::first_id`]), and request
-    /// tokens at `first_token`.
+    /// Creates an empty table. Session ids start at `first_session` (see
+    /// [`zookeeper_wire::session::first_id`]), and request tokens at `first_token`.
     pub fn new(settings: Settings, first_session: i64, first_token: RequestToken) -> Connections {
         Connections {
             table: ConnectionTable::default(),
@@ -151,15 +153,23 @@ impl Connections {
         }
     }
 
-    /// Lowers the limits for a process that may use `memory_bytes`. Must precede the first connection.
+    /// Lowers the limits for a process that may use `memory_bytes`. Must precede the first
+    /// connection.
     pub fn limit_memory(&mut self, memory_bytes: usize) {
         assert!(self.is_empty(), "the limits are in use");
         self.memory = SharedMemory::new(memory_bytes);
-        self.submissions.window = RequestWindow::new(self.settings.window_bytes.min(memory_bytes / 64));
+        self.submissions.window =
+            RequestWindow::new(self.settings.window_bytes.min(memory_bytes / 64));
     }
 
-    /// Accepts a connection at monotonic time `now` and wall-clock time `wall`. Returns `None` if a connection limit is reached.
-    pub fn connect(&mut self, address: SocketAddr, now: Instant, wall: WallTime) -> Option<ConnectionId> {
+    /// Accepts a connection at monotonic time `now` and wall-clock time `wall`. Returns `None` if a
+    /// connection limit is reached.
+    pub fn connect(
+        &mut self,
+        address: SocketAddr,
+        now: Instant,
+        wall: WallTime,
+    ) -> Option<ConnectionId> {
         // A dual-stack socket reports IPv4 clients as IPv4-mapped IPv6 addresses.
         let host = address.ip().to_canonical();
         let address = SocketAddr::new(host, address.port());
@@ -177,7 +187,8 @@ impl Connections {
         self.open_sockets.is_full(&self.settings)
     }
 
-    /// Counts a connection that a limit rejects. Returns whether to log it: rejected clients retry immediately.
+    /// Counts a connection that a limit rejects. Returns whether to log it: rejected clients retry
+    /// immediately.
     pub fn count_rejection(&mut self) -> bool {
         self.counters.mntr.connection_rejected += 1;
         self.counters.mntr.connection_rejected % 1000 == 1
@@ -239,7 +250,10 @@ impl Connections {
 
     /// Makes room in the metrics by namespace. Call this before they are reported.
     pub fn prune_namespaces(&mut self, tree: &znodes::Tree) {
-        for sizes in [&mut self.counters.mntr.read_per_namespace, &mut self.counters.mntr.write_per_namespace] {
+        for sizes in [
+            &mut self.counters.mntr.read_per_namespace,
+            &mut self.counters.mntr.write_per_namespace,
+        ] {
             sizes.prune(|namespace| tree.stat(&alloc::format!("/{namespace}")).is_some());
         }
     }
@@ -249,7 +263,8 @@ impl Connections {
         self.table.all_mut().for_each(|connection| connection.stats.reset());
     }
 
-    /// Starts closing a connection. Buffered output may still be sent, but no further input is read or output added.
+    /// Starts closing a connection. Buffered output may still be sent, but no further input is read
+    /// or output added.
     pub(crate) fn close(&mut self, id: ConnectionId) {
         self.tracer.on_close(&mut self.table, &self.settings, &mut self.submissions, id);
         if self.table.begin_close(id) {
@@ -265,7 +280,8 @@ impl Connections {
         self.table.mark_dirty(id);
     }
 
-    /// Closes a connection so that its client notices at once, instead of after receiving everything that is in transit.
+    /// Closes a connection so that its client notices at once, instead of after receiving
+    /// everything that is in transit.
     pub(crate) fn reset(&mut self, id: ConnectionId) {
         if let Some(connection) = self.table.get_mut(id) {
             connection.needs_reset = true;
@@ -285,7 +301,8 @@ impl Connections {
         self.close(id);
     }
 
-    /// Closes a connection and frees its slot. The socket counts toward the limits until [`Connections::on_socket_closed`].
+    /// Closes a connection and frees its slot. The socket counts toward the limits until
+    /// [`Connections::on_socket_closed`].
     pub fn remove(&mut self, id: ConnectionId) {
         self.close(id);
         self.tracer.on_remove(&mut self.table, &self.settings, id);
@@ -321,7 +338,11 @@ impl Connections {
                 this.close(id);
             }
             for id in this.table.ids() {
-                if this.table.get(id).is_some_and(|connection| connection.idle_deadline() < view.now) {
+                if this
+                    .table
+                    .get(id)
+                    .is_some_and(|connection| connection.idle_deadline() < view.now)
+                {
                     this.expire(id);
                 }
             }
@@ -340,7 +361,8 @@ impl Connections {
         self.table.mark_dirty(id);
     }
 
-    /// Disconnects the client of a closed session, unless it requested the close and is still waiting for the reply.
+    /// Disconnects the client of a closed session, unless it requested the close and is still
+    /// waiting for the reply.
     pub(crate) fn session_closed(&mut self, session: i64) {
         let Some(id) = self.table.of_session(session) else { return };
         if self.table.get(id).is_some_and(|connection| !connection.is_closing_session()) {
@@ -348,7 +370,8 @@ impl Connections {
         }
     }
 
-    /// Closes a connection whose session is no longer kept alive. Its client would trust it for as long as it receives a backlog.
+    /// Closes a connection whose session is no longer kept alive. Its client would trust it for as
+    /// long as it receives a backlog.
     pub(crate) fn close_without_backlog(&mut self, id: ConnectionId) {
         if self.table.get(id).is_some_and(|connection| connection.is_socket_full) {
             self.reset(id);
@@ -394,8 +417,8 @@ impl Connections {
         core::mem::take(&mut self.words)
     }
 
-    /// Sends the response to a four-letter word. If `has_more` is set, send the next chunk when [`Connections::poll_next_chunk`]
-    /// returns true.
+    /// Sends the response to a four-letter word. If `has_more` is set, send the next chunk when
+    /// [`Connections::poll_next_chunk`] returns true.
     pub fn reply_to_word(&mut self, id: ConnectionId, text: &str, has_more: bool) {
         let Some(connection) = self.table.get_mut(id) else { return };
         connection.output.extend_from_slice(text.as_bytes());
@@ -410,8 +433,10 @@ impl Connections {
 
     /// Whether the client is ready for the next chunk of the response to a four-letter word.
     pub fn poll_next_chunk(&mut self, id: ConnectionId, now: Instant) -> bool {
-        let Some(connection) =
-            self.table.get_mut(id).filter(|connection| connection.has_more_chunks && connection.has_output_capacity())
+        let Some(connection) = self
+            .table
+            .get_mut(id)
+            .filter(|connection| connection.has_more_chunks && connection.has_output_capacity())
         else {
             return false;
         };
@@ -442,7 +467,10 @@ impl Connections {
 
     /// Returns a connection's session id, or `None` if the connection is closed.
     pub fn session_of(&self, id: ConnectionId) -> Option<i64> {
-        self.table.get(id).filter(|connection| connection.stage != ConnectionStage::Closing).map(|connection| connection.session)
+        self.table
+            .get(id)
+            .filter(|connection| connection.stage != ConnectionStage::Closing)
+            .map(|connection| connection.session)
     }
 
     /// Returns the tracker for local sessions.
@@ -459,7 +487,8 @@ impl Connections {
         self.virtual_nodes = Some(nodes);
     }
 
-    /// Starts collecting audit events. Transactions up to `replayed` belong to an earlier run, and are not reported again.
+    /// Starts collecting audit events. Transactions up to `replayed` belong to an earlier run, and
+    /// are not reported again.
     pub fn enable_audit(&mut self, replayed: Position) {
         self.audit = Some(AuditTrail::new(replayed));
     }
@@ -469,7 +498,8 @@ impl Connections {
         self.audit.as_mut().map(AuditTrail::take_events).unwrap_or_default()
     }
 
-    /// Stops collecting audit events, and returns the remaining ones, including those of writes in flight.
+    /// Stops collecting audit events, and returns the remaining ones, including those of writes in
+    /// flight.
     pub fn finish_audit(&mut self) -> Vec<AuditEvent> {
         self.audit.take().map(AuditTrail::finish).unwrap_or_default()
     }
@@ -484,12 +514,19 @@ impl Connections {
         self.tracer.has_traces()
     }
 
-    /// Reports the slow ones among the requests that ended with a flush, which lasted from `flush_start` until `now`.
-    pub fn finish_traces(&mut self, flush_start: Instant, now: Instant, on_slow: impl FnMut(&RequestTrace)) {
+    /// Reports the slow ones among the requests that ended with a flush, which lasted from
+    /// `flush_start` until `now`.
+    pub fn finish_traces(
+        &mut self,
+        flush_start: Instant,
+        now: Instant,
+        on_slow: impl FnMut(&RequestTrace),
+    ) {
         self.tracer.finish(&mut self.table, &self.settings, flush_start, now, on_slow);
     }
 
-    /// The number of requests other than pings, and the sum of their latencies. Reads without a trace count as immediate.
+    /// The number of requests other than pings, and the sum of their latencies. Reads without a
+    /// trace count as immediate.
     pub fn request_totals(&self) -> (u64, Duration) {
         self.tracer.totals()
     }
@@ -499,7 +536,8 @@ impl Connections {
         self.tracer.take_admin_writes()
     }
 
-    /// The comma-separated user names of these identities, without credentials, password hashes and addresses.
+    /// The comma-separated user names of these identities, without credentials, password hashes and
+    /// addresses.
     pub fn authenticated_users(&self, ids: &[znodes::Id]) -> String {
         authenticated_users(&self.settings, ids)
     }

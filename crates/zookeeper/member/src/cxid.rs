@@ -1,15 +1,17 @@
 //! Numbers this server's writes.
 //!
-//! A server recognizes its write in the log by session and cxid. Java uses the client's xid as the cxid, but kazoo restarts its xids
-//! on each connection. A write that is still pending from another server would then answer a different write here. So the xid
-//! stays with the connection, and the log gets a number that names the server:
+//! A server recognizes its write in the log by session and cxid. Java uses the client's xid as the
+//! cxid, but kazoo restarts its xids on each connection. A write that is still pending from another
+//! server would then answer a different write here. So the xid stays with the connection, and the
+//! log gets a number that names the server:
 //!
 //! ```text
 //!   │ 0 1 │ low byte of the server's id │ sequence number: 22 bits │
 //! ```
 //!
-//! A leader's own requests are negative, and the xids that Java and earlier releases forward reach this range only after a billion
-//! requests. Every leader copies the cxid into the transaction without interpreting it.
+//! A leader's own requests are negative, and the xids that Java and earlier releases forward reach
+//! this range only after a billion requests. Every leader copies the cxid into the transaction
+//! without interpreting it.
 
 use consensus::NodeId;
 
@@ -24,8 +26,8 @@ pub(crate) struct CxidGenerator {
 }
 
 impl CxidGenerator {
-    /// The sequence starts at a hash of `first_session`, which differs for each process. The leader may still have writes of
-    /// this server's previous process.
+    /// The sequence starts at a hash of `first_session`, which differs for each process. The leader
+    /// may still have writes of this server's previous process.
     pub(crate) fn new(me: NodeId, first_session: i64) -> CxidGenerator {
         let hash = (first_session as u64).wrapping_mul(HASH_MULTIPLIER);
         CxidGenerator {
@@ -63,7 +65,10 @@ mod tests {
 
     #[test]
     fn sequence_wraps_within_the_range_of_its_server_and_skips_pending_writes() {
-        let mut cxids = CxidGenerator { sequence: (1 << SEQUENCE_BITS) - 1, ..CxidGenerator::new(NodeId(254), 0) };
+        let mut cxids = CxidGenerator {
+            sequence: (1 << SEQUENCE_BITS) - 1,
+            ..CxidGenerator::new(NodeId(254), 0)
+        };
         assert_eq!(cxids.generate(|cxid| cxid == 0x7f80_0000), 0x7f80_0001);
     }
 }

@@ -1,8 +1,9 @@
 //! Decodes writes on the client's thread to offload the server's thread.
 //!
-//! The raw bytes are still forwarded, and only the connection decides where a frame starts and whether to accept it. If a write
-//! was decoded at exactly that offset, the connection uses it. Otherwise it decodes the frame itself, with the same result. That
-//! happens if the frame was split across reads, had to wait for an earlier request, or did not fit in the queue.
+//! The raw bytes are still forwarded, and only the connection decides where a frame starts and
+//! whether to accept it. If a write was decoded at exactly that offset, the connection uses it.
+//! Otherwise it decodes the frame itself, with the same result. That happens if the frame was split
+//! across reads, had to wait for an earlier request, or did not fit in the queue.
 
 use crate::connection::Connection;
 use crate::request::{decode_request, is_write, opcode_of};
@@ -35,8 +36,8 @@ pub struct DecodedWrites {
 
 #[derive(Debug)]
 struct DecodedWrite {
-    /// Offset of the frame's length prefix. Initially relative to the decoded buffer; the relay rebases it onto the stream
-    /// forwarded to the server.
+    /// Offset of the frame's length prefix. Initially relative to the decoded buffer; the relay
+    /// rebases it onto the stream forwarded to the server.
     offset: u64,
     /// Approximate memory usage.
     bytes: usize,
@@ -44,12 +45,14 @@ struct DecodedWrite {
 }
 
 impl WriteDecoder {
-    /// Creates a decoder for a new connection, given the server's [frame size limit](crate::Settings::frame_bytes_max).
+    /// Creates a decoder for a new connection, given the server's [frame size
+    /// limit](crate::Settings::frame_bytes_max).
     pub fn new(frame_bytes_max: usize) -> WriteDecoder {
         WriteDecoder { frame_bytes_max, length: 0, length_bytes: 0, remaining_bytes: 0 }
     }
 
-    /// Decodes the writes that are fully contained in `bytes`, for [`crate::ConnectionRelay::receive`].
+    /// Decodes the writes that are fully contained in `bytes`, for
+    /// [`crate::ConnectionRelay::receive`].
     pub fn decode(&mut self, bytes: &[u8]) -> DecodedWrites {
         let mut decoded = DecodedWrites::default();
         let mut rest = bytes;
@@ -69,7 +72,11 @@ impl WriteDecoder {
                 && let RequestBody::Write(write) = &request.request
             {
                 // Count the frame twice: the data references it, and the strings are copied.
-                decoded.push(DecodedWrite { offset: offset as u64, bytes: 2 * length + memory_overhead(write), request });
+                decoded.push(DecodedWrite {
+                    offset: offset as u64,
+                    bytes: 2 * length + memory_overhead(write),
+                    request,
+                });
             }
         }
     }
@@ -103,8 +110,8 @@ impl DecodedWrites {
         self.bytes
     }
 
-    /// Appends the writes of `later` that fit. Drops those before offset `from`, and rebases the rest so that `from` becomes
-    /// `to`.
+    /// Appends the writes of `later` that fit. Drops those before offset `from`, and rebases the
+    /// rest so that `from` becomes `to`.
     pub(crate) fn append(&mut self, later: DecodedWrites, from: u64, to: u64) {
         for write in later.writes.into_iter().filter(|write| write.offset >= from) {
             if !self.has_capacity() {

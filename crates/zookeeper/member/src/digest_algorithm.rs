@@ -34,7 +34,10 @@ impl DigestAlgorithm {
     /// Looks up a standard name or an alias such as `sha256`.
     pub fn from_name(name: &str) -> Option<DigestAlgorithm> {
         let name = if name.eq_ignore_ascii_case("SHA") { "SHA1" } else { name };
-        let matches = |known: &str| name.eq_ignore_ascii_case(known) || name.eq_ignore_ascii_case(&known.replace("SHA-", "SHA"));
+        let matches = |known: &str| {
+            name.eq_ignore_ascii_case(known)
+                || name.eq_ignore_ascii_case(&known.replace("SHA-", "SHA"))
+        };
         DigestAlgorithm::ALL.into_iter().find(|algorithm| matches(algorithm.name))
     }
 
@@ -43,7 +46,8 @@ impl DigestAlgorithm {
         digest.split_once(':').is_some_and(|(_, hash)| hash.len() == (self.hash)("").len())
     }
 
-    /// Whether the credentials behind `digest` had no colon. Its user name is then the entire secret.
+    /// Whether the credentials behind `digest` had no colon. Its user name is then the entire
+    /// secret.
     pub fn reveals_credentials(self, digest: &str) -> bool {
         digest.split_once(':').is_some_and(|(user, hash)| (self.hash)(user) == hash)
     }
@@ -72,7 +76,10 @@ mod tests {
     #[test]
     fn default_digest_matches_java() {
         // From ZooKeeper's administrator's guide.
-        assert_eq!(DigestAlgorithm::default().digest("super:superpw"), "super:g9oN2HttPfn8MMWJZ2r45Np/LIA=");
+        assert_eq!(
+            DigestAlgorithm::default().digest("super:superpw"),
+            "super:g9oN2HttPfn8MMWJZ2r45Np/LIA="
+        );
     }
 
     #[test]
@@ -93,7 +100,10 @@ mod tests {
             ("sha", "a:3OptnM09ILoV"),
             ("sha256", "a:Z4OjHqv2jMwG"),
         ] {
-            assert!(DigestAlgorithm::from_name(name).unwrap().digest("a:b").starts_with(prefix), "{name}");
+            assert!(
+                DigestAlgorithm::from_name(name).unwrap().digest("a:b").starts_with(prefix),
+                "{name}"
+            );
         }
     }
 }

@@ -1,11 +1,13 @@
 //! Decides which requests still run after their client has closed its socket.
 //!
-//! Java forwards each write as soon as it has read it, so a client may send its last writes and closeSession, and exit. Here they
-//! can still be in the input buffer, behind reads whose replies the client will never collect. These writes are submitted when
-//! the input ends, and the reads are skipped.
+//! Java forwards each write as soon as it has read it, so a client may send its last writes and
+//! closeSession, and exit. Here they can still be in the input buffer, behind reads whose replies
+//! the client will never collect. These writes are submitted when the input ends, and the reads are
+//! skipped.
 //!
-//! A write that cannot be submitted at that moment is dropped, with all later ones: the client may continue elsewhere, and the
-//! write must not take effect afterwards. Java has not read such a write either, because it is overloaded or has no leader.
+//! A write that cannot be submitted at that moment is dropped, with all later ones: the client may
+//! continue elsewhere, and the write must not take effect afterwards. Java has not read such a
+//! write either, because it is overloaded or has no leader.
 
 use crate::connection::ConnectionStage;
 use crate::frames::FrameStart;
@@ -45,10 +47,14 @@ impl Connections {
         }
     }
 
-    /// Takes the next complete frame from the input buffer, unless it would have to wait for this server.
+    /// Takes the next complete frame from the input buffer, unless it would have to wait for this
+    /// server.
     fn take_remaining_frame(&mut self, id: ConnectionId) -> Option<BytesMut> {
         let backpressure = self.backpressure();
-        let connection = self.table.get_mut(id).filter(|it| it.stage == ConnectionStage::Open && !it.ignores_input)?;
+        let connection = self
+            .table
+            .get_mut(id)
+            .filter(|it| it.stage == ConnectionStage::Open && !it.ignores_input)?;
         if backpressure.waits_for_server(connection) {
             return None;
         }

@@ -113,7 +113,8 @@ pub enum ConnectionEventKind {
     Unconfirmed,
     /// The client may have resumed its session elsewhere before the last election.
     MayHaveMoved,
-    /// The server's buffers exceed their limit, and the client holds much that waiting does not free.
+    /// The server's buffers exceed their limit, and the client holds much that waiting does not
+    /// free.
     OutOfMemory {
         /// Bytes buffered for the client.
         bytes: usize,
@@ -174,72 +175,107 @@ impl fmt::Display for ConnectionEvent {
         let ConnectionEvent { address, session, reason } = self;
         match reason {
             ConnectionEventKind::TooManyConnections { limit } => {
-                write!(f, "Error accepting new connection: Too many connections max allowed is {limit}")
+                write!(
+                    f,
+                    "Error accepting new connection: Too many connections max allowed is {limit}"
+                )
             }
             ConnectionEventKind::TooManyFromAddress { limit } => {
-                write!(f, "Error accepting new connection: Too many connections from /{} - max is {limit}", address.ip())
+                write!(
+                    f,
+                    "Error accepting new connection: Too many connections from /{} - max is \
+                     {limit}",
+                    address.ip()
+                )
             }
             ConnectionEventKind::ClientAhead { client_zxid, server_zxid } => {
                 write!(
                     f,
-                    "Refusing session(0x{session:x}): client has seen zxid 0x{client_zxid:x}, our last zxid is 0x{server_zxid:x}"
+                    "Refusing session(0x{session:x}): client has seen zxid 0x{client_zxid:x}, our \
+                     last zxid is 0x{server_zxid:x}"
                 )
             }
             ConnectionEventKind::IncorrectPassword => f.write_str("Incorrect password"),
             ConnectionEventKind::SessionEstablished { timeout } => {
                 write!(f, "Established session 0x{session:x} with negotiated timeout {timeout}")
             }
-            ConnectionEventKind::InvalidSession => write!(f, "Invalid session 0x{session:x}, probably expired"),
+            ConnectionEventKind::InvalidSession => {
+                write!(f, "Invalid session 0x{session:x}, probably expired")
+            }
             ConnectionEventKind::Expired { timeout } => {
                 write!(f, "Expiring session 0x{session:x}, timeout of {timeout}ms exceeded")
             }
             ConnectionEventKind::Authenticated { .. } => f.write_str("auth success"),
-            ConnectionEventKind::AuthenticationFailed { reason: error, .. } => write!(f, "Authentication failed: {error}"),
+            ConnectionEventKind::AuthenticationFailed { reason: error, .. } => {
+                write!(f, "Authentication failed: {error}")
+            }
             ConnectionEventKind::UnexpectedEnsemble { name } => {
-                write!(f, "Unexpected ensemble name: ensemble name: {name} client ip: {}", address.ip())
+                write!(
+                    f,
+                    "Unexpected ensemble name: ensemble name: {name} client ip: {}",
+                    address.ip()
+                )
             }
             ConnectionEventKind::AuthenticationRequired => f.write_str(
-                "closing connection: the client sent a request without the authentication required by enforce.auth.schemes \
-                 or sessionRequireClientSASLAuth",
+                "closing connection: the client sent a request without the authentication required \
+                 by enforce.auth.schemes or sessionRequireClientSASLAuth",
             ),
             ConnectionEventKind::FrameLength { length, limit } => write!(
                 f,
-                "Len error. A message with advertised length of {length} is either a malformed message or too large to process \
-                 (length is greater than jute.maxbuffer={limit}); the connection is closed"
+                "Len error. A message with advertised length of {length} is either a malformed \
+                 message or too large to process (length is greater than jute.maxbuffer={limit}); \
+                 the connection is closed"
             ),
-            ConnectionEventKind::Malformed(error) => write!(f, "closing connection: malformed request ({error})"),
-            ConnectionEventKind::Unimplemented { op } => write!(f, "client requested unsupported operation {op}"),
+            ConnectionEventKind::Malformed(error) => {
+                write!(f, "closing connection: malformed request ({error})")
+            }
+            ConnectionEventKind::Unimplemented { op } => {
+                write!(f, "client requested unsupported operation {op}")
+            }
             ConnectionEventKind::ReplyTooLong { bytes, limit } => {
                 write!(
                     f,
-                    "reply of {bytes} bytes exceeds the limit of {limit} bytes; closing the connection. To lift the limit, raise jute.maxbuffer above that size"
+                    "reply of {bytes} bytes exceeds the limit of {limit} bytes; closing the \
+                     connection. To lift the limit, raise jute.maxbuffer above that size"
                 )
             }
             ConnectionEventKind::WriteNotLogged { limit } => write!(
                 f,
-                "a write failed with MarshallingError: it is malformed, or its transaction or the paths of its session's ephemeral \
-                 nodes exceed {limit} bytes. Raise jute.maxbuffer on all servers; for ephemeral nodes, closeSessionTxn.enabled=false \
-                 also lifts the limit"
+                "a write failed with MarshallingError: it is malformed, or its transaction or the \
+                 paths of its session's ephemeral nodes exceed {limit} bytes. Raise jute.maxbuffer \
+                 on all servers; for ephemeral nodes, closeSessionTxn.enabled=false also lifts the \
+                 limit"
             ),
             ConnectionEventKind::OutcomeUnknown { op, rejection } => {
-                write!(f, "closing connection: the outcome of a request (operation {op}) is unknown ({rejection:?})")
+                write!(
+                    f,
+                    "closing connection: the outcome of a request (operation {op}) is unknown \
+                     ({rejection:?})"
+                )
             }
             ConnectionEventKind::Unconfirmed => {
-                write!(f, "closing connection: no leader has confirmed session 0x{session:x} for 60% of its timeout")
+                write!(
+                    f,
+                    "closing connection: no leader has confirmed session 0x{session:x} for 60% of \
+                     its timeout"
+                )
             }
             ConnectionEventKind::MayHaveMoved => write!(
                 f,
-                "closing connection: session 0x{session:x} may have moved before the election, so its client must resume it to write"
+                "closing connection: session 0x{session:x} may have moved before the election, so \
+                 its client must resume it to write"
             ),
             ConnectionEventKind::OutOfMemory { bytes } => write!(
                 f,
-                "closing connection: the server's buffers are full, and this client holds {bytes} bytes of unread watch events or \
-                 identities. Check the client, or raise the cgroup's memory limit"
+                "closing connection: the server's buffers are full, and this client holds {bytes} \
+                 bytes of unread watch events or identities. Check the client, or raise the \
+                 cgroup's memory limit"
             ),
             ConnectionEventKind::RepliesUnread { bytes } => write!(
                 f,
-                "closing connection: the client has read nothing for its session timeout ({bytes} bytes buffered), and others \
-                 wait for memory. Check the client, or raise the cgroup's memory limit"
+                "closing connection: the client has read nothing for its session timeout ({bytes} \
+                 bytes buffered), and others wait for memory. Check the client, or raise the \
+                 cgroup's memory limit"
             ),
             ConnectionEventKind::Closed => f.write_str("connection closed"),
         }
@@ -255,14 +291,19 @@ pub(crate) struct EventLog {
 
 impl EventLog {
     pub(crate) fn log(&mut self, connection: &Connection, reason: ConnectionEventKind) {
-        self.push(ConnectionEvent { address: connection.address, session: connection.session, reason });
+        self.push(ConnectionEvent {
+            address: connection.address,
+            session: connection.session,
+            reason,
+        });
     }
 
     pub(crate) fn push(&mut self, event: ConnectionEvent) {
         self.events.push(event);
     }
 
-    /// Whether to log a warning that a client can cause repeatedly. If so, the next one has to wait.
+    /// Whether to log a warning that a client can cause repeatedly. If so, the next one has to
+    /// wait.
     pub(crate) fn admit_warning(&mut self, now: Instant) -> bool {
         let is_due = now >= self.next_warning;
         if is_due {

@@ -1,10 +1,13 @@
-//! Establishes who a client is: the handshake that creates or resumes a session, and the entry points of authentication.
+//! Establishes who a client is: the handshake that creates or resumes a session, and the entry
+//! points of authentication.
 
 use crate::authenticate::{Authenticator, identify};
 use crate::connection::{Connection, ConnectionStage};
 use crate::lease::CONFIRMATION_IDS;
 use crate::reply::ReplyTarget;
-use crate::{ConnectionEvent, ConnectionEventKind, ConnectionId, Connections, KerberosOutcome, ServerView};
+use crate::{
+    ConnectionEvent, ConnectionEventKind, ConnectionId, Connections, KerberosOutcome, ServerView,
+};
 use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -16,8 +19,15 @@ use zookeeper_wire::{opcode, session};
 
 impl Connections {
     /// Handles a client's first frame (Java: `ZooKeeperServer.processConnectRequest`).
-    pub(crate) fn on_connect_request(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) {
-        let Ok(request) = ConnectRequest::decode(&Bytes::copy_from_slice(frame)) else { return self.close(id) };
+    pub(crate) fn on_connect_request(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        frame: &[u8],
+    ) {
+        let Ok(request) = ConnectRequest::decode(&Bytes::copy_from_slice(frame)) else {
+            return self.close(id);
+        };
         self.counters.mntr.connection_request_count += 1;
         let timeout = self.settings.tree.session_timeout(request.timeout);
         let Some(connection) = self.table.get_mut(id) else { return };
@@ -28,7 +38,10 @@ impl Connections {
             self.log_session_event(
                 id,
                 request.session,
-                ConnectionEventKind::ClientAhead { client_zxid: request.last_zxid_seen, server_zxid: view.zxid },
+                ConnectionEventKind::ClientAhead {
+                    client_zxid: request.last_zxid_seen,
+                    server_zxid: view.zxid,
+                },
             );
             return self.close(id);
         }
@@ -44,7 +57,8 @@ impl Connections {
             return self.create_session(view, id);
         }
 
-        // Java closes the session's existing connection before checking the password, which lets any client disconnect any other.
+        // Java closes the session's existing connection before checking the password, which lets
+        // any client disconnect any other.
         if request.password != session::password(request.session)[..] {
             self.log_session_event(id, request.session, ConnectionEventKind::IncorrectPassword);
             return self.reject_session(id, request.session);
@@ -52,10 +66,16 @@ impl Connections {
         self.resume_session(view, id, request.session);
     }
 
-    /// Handles a connect request while there is no leader (Java: `ReadOnlyZooKeeperServer`). The new session is local. Java also
-    /// requires localSessionsEnabled for this.
-    fn connect_read_only(&mut self, view: &ServerView<'_>, id: ConnectionId, request: &ConnectRequest) {
-        let is_live = view.tree.session_timeout(request.session).is_some() || self.sessions.local.contains(request.session);
+    /// Handles a connect request while there is no leader (Java: `ReadOnlyZooKeeperServer`). The
+    /// new session is local. Java also requires localSessionsEnabled for this.
+    fn connect_read_only(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        request: &ConnectRequest,
+    ) {
+        let is_live = view.tree.session_timeout(request.session).is_some()
+            || self.sessions.local.contains(request.session);
         if request.read_only != Some(true) || is_live {
             // Make the client look for a read-write server, keeping its session if it has one.
             return self.close(id);
@@ -79,12 +99,19 @@ impl Connections {
         self.table.bind_session(id, session);
         if self.settings.tree.local_sessions {
             self.sessions.local.track(view.now, session, timeout);
-            return self.on_session_created(id, view.now, view.now, view.zxid, &Ok(OpResponse::SessionCreated { timeout }));
+            return self.on_session_created(
+                id,
+                view.now,
+                view.now,
+                view.zxid,
+                &Ok(OpResponse::SessionCreated { timeout }),
+            );
         }
         self.create_global_session(view, id);
     }
 
-    /// Asks the leader to create the connection's session, which is new or was [local](crate::local).
+    /// Asks the leader to create the connection's session, which is new or was
+    /// [local](crate::local).
     pub(crate) fn create_global_session(&mut self, view: &ServerView<'_>, id: ConnectionId) {
         let Some(timeout) = self.table.get(id).map(|connection| connection.timeout) else { return };
         self.begin_lease(view, id);
@@ -132,7 +159,9 @@ impl Connections {
         }
 
         let Some(id) = self.table.of_session(session) else { return };
-        let is_waiting = |connection: &Connection| connection.stage == ConnectionStage::Opening && connection.queue.is_empty();
+        let is_waiting = |connection: &Connection| {
+            connection.stage == ConnectionStage::Opening && connection.queue.is_empty()
+        };
         match self.table.get(id) {
             Some(connection) if is_waiting(connection) && valid => self.open_session(id),
             Some(connection) if is_waiting(connection) => self.reject_session(id, session),
@@ -148,7 +177,8 @@ impl Connections {
         let timeout = connection.timeout;
         let session = connection.session;
         let read_only = connection.sent_read_only_flag.then_some(connection.is_read_only);
-        ConnectResponse { timeout, session, password: session::password(session), read_only }.encode(&mut connection.output);
+        ConnectResponse { timeout, session, password: session::password(session), read_only }
+            .encode(&mut connection.output);
         self.log_event(id, ConnectionEventKind::SessionEstablished { timeout });
         self.count_connect_response(id);
     }
@@ -182,13 +212,18 @@ impl Connections {
         response: &znodes::Response,
     ) {
         // If the connection is already open, this was the upgrade of a local session (see `local`).
-        let was_local = self.table.get(id).is_some_and(|connection| connection.stage == ConnectionStage::Open);
+        let was_local =
+            self.table.get(id).is_some_and(|connection| connection.stage == ConnectionStage::Open);
         match response {
             Ok(_) if was_local => {}
             Err(_) if was_local => self.close(id),
             Ok(_) => {
                 self.open_session(id);
-                self.responder().record_latency(ReplyTarget { id, xid: 0, op: opcode::CREATE_SESSION, received_at }, zxid, now);
+                self.responder().record_latency(
+                    ReplyTarget { id, xid: 0, op: opcode::CREATE_SESSION, received_at },
+                    zxid,
+                    now,
+                );
             }
             Err(_) => {
                 let session = self.table.get(id).map_or(0, |connection| connection.session);
@@ -204,8 +239,8 @@ impl Connections {
         }
     }
 
-    /// Adds the identity of a client that presented a valid certificate for `subject`, before its first request (Java:
-    /// `X509AuthenticationProvider`).
+    /// Adds the identity of a client that presented a valid certificate for `subject`, before its
+    /// first request (Java: `X509AuthenticationProvider`).
     pub fn authenticate_x509(&mut self, id: ConnectionId, subject: String) {
         let ids = self.settings.tree.x509_ids(subject);
         if let Some(mut authenticator) = self.authenticator(id) {
@@ -218,9 +253,14 @@ impl Connections {
         self.counters.srvr.auth_failed += 1;
     }
 
-    /// Returns the identities of a client at `address` with these credentials. Empty if the scheme is unsupported or the
-    /// credentials are missing.
-    pub fn identify(&self, address: SocketAddr, scheme: &str, credentials: Option<&[u8]>) -> Vec<Id> {
+    /// Returns the identities of a client at `address` with these credentials. Empty if the scheme
+    /// is unsupported or the credentials are missing.
+    pub fn identify(
+        &self,
+        address: SocketAddr,
+        scheme: &str,
+        credentials: Option<&[u8]>,
+    ) -> Vec<Id> {
         identify(&self.settings, address, scheme, credentials)
     }
 
@@ -229,15 +269,24 @@ impl Connections {
         !self.tokens.is_empty()
     }
 
-    /// Takes the queued Kerberos tokens. Each client is paused until [`Connections::on_token_verified`] is called for it.
+    /// Takes the queued Kerberos tokens. Each client is paused until
+    /// [`Connections::on_token_verified`] is called for it.
     pub fn take_tokens(&mut self) -> Vec<(ConnectionId, Bytes)> {
         core::mem::take(&mut self.tokens)
     }
 
     /// Replies to a client's token and resumes processing its input.
-    pub fn on_token_verified(&mut self, view: &ServerView<'_>, id: ConnectionId, outcome: KerberosOutcome) {
+    pub fn on_token_verified(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        outcome: KerberosOutcome,
+    ) {
         self.with_view(view, |this| {
-            if let Some(reply) = this.authenticator(id).and_then(|mut authenticator| authenticator.on_token_verified(outcome)) {
+            if let Some(reply) = this
+                .authenticator(id)
+                .and_then(|mut authenticator| authenticator.on_token_verified(outcome))
+            {
                 this.reply_in_order(view, id, reply);
                 this.process_input(view, id);
                 this.table.mark_dirty(id);
@@ -247,6 +296,11 @@ impl Connections {
 
     pub(crate) fn authenticator(&mut self, id: ConnectionId) -> Option<Authenticator<'_>> {
         let connection = self.table.get_mut(id)?;
-        Some(Authenticator { settings: &self.settings, connection, events: &mut self.events, counters: &mut self.counters })
+        Some(Authenticator {
+            settings: &self.settings,
+            connection,
+            events: &mut self.events,
+            counters: &mut self.counters,
+        })
     }
 }

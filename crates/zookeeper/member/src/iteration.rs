@@ -10,12 +10,13 @@
 //!   at the deadline   `Connections::on_timeout`         confirms sessions, and ends a hold that has timed out
 //! ```
 //!
-//! Client requests are the first events of an iteration. They were accepted while the server was serving, and must not reach a
-//! later leader if it has stopped since. The protocol receives its inputs through [`pass_to_protocol`].
+//! Client requests are the first events of an iteration. They were accepted while the server was
+//! serving, and must not reach a later leader if it has stopped since. The protocol receives its
+//! inputs through [`pass_to_protocol`].
 //!
-//! An event may advance the tree before the results of the previous event are sent. The tree is therefore not read until all
-//! results are sent; otherwise a client could see a change before its watch event. No client input is handled between the first
-//! event of an iteration and its end.
+//! An event may advance the tree before the results of the previous event are sent. The tree is
+//! therefore not read until all results are sent; otherwise a client could see a change before its
+//! watch event. No client input is handled between the first event of an iteration and its end.
 
 use crate::connection::{Connection, WaitingRequest};
 use crate::lease::CONFIRMATION_IDS;
@@ -53,13 +54,15 @@ pub fn pass_to_protocol<C: Consensus<Message = Message>>(
 ) {
     let is_leader = protocol.role() == Role::Leader;
     match input {
-        // A Java learner expects the response between the commits of the writes that it sent before and after the sync
-        // (`CommitProcessor.run`).
-        Input::Receive { from, message: message @ Message::Packet(Packet::SyncRequest) } if is_leader => {
+        // A Java learner expects the response between the commits of the writes that it sent before
+        // and after the sync (`CommitProcessor.run`).
+        Input::Receive { from, message: message @ Message::Packet(Packet::SyncRequest) }
+            if is_leader =>
+        {
             protocol.receive_in_order(from, message, effects);
         }
-        // A ping with a higher epoch only confirms leadership for a sync. There may be thousands per second, so it does not
-        // collect session touches.
+        // A ping with a higher epoch only confirms leadership for a sync. There may be thousands
+        // per second, so it does not collect session touches.
         Input::Receive { message: Message::Packet(Packet::Ping { last, .. }), .. }
             if !is_leader && last.epoch <= protocol.state().epoch =>
         {
@@ -70,8 +73,12 @@ pub fn pass_to_protocol<C: Consensus<Message = Message>>(
     }
 }
 
-/// Whether session touches must be reported to the leader [before](Connections::before_event) this event.
-pub fn needs_session_touches<Machine, Request, Query>(event: &Event<Machine, Request, Query>, role: Role) -> bool {
+/// Whether session touches must be reported to the leader [before](Connections::before_event) this
+/// event.
+pub fn needs_session_touches<Machine, Request, Query>(
+    event: &Event<Machine, Request, Query>,
+    role: Role,
+) -> bool {
     match event {
         Event::Timeout | Event::Report(ProtocolReport::TimersChecked) => role == Role::Leader,
         Event::Report(ProtocolReport::Pinged) => role != Role::Leader,
@@ -80,9 +87,10 @@ pub fn needs_session_touches<Machine, Request, Query>(event: &Event<Machine, Req
 }
 
 impl Connections {
-    /// Returns the session touches to report before the replica handles `event`. The leader collects its own before it checks for
-    /// expired sessions. Other servers send theirs in the ping response (Java: `LearnerSessionTracker.snapshot`), and those
-    /// timeouts restart on arrival.
+    /// Returns the session touches to report before the replica handles `event`. The leader
+    /// collects its own before it checks for expired sessions. Other servers send theirs in the
+    /// ping response (Java: `LearnerSessionTracker.snapshot`), and those timeouts restart on
+    /// arrival.
     pub fn before_event<Machine, Request, Query>(
         &mut self,
         event: &Event<Machine, Request, Query>,
@@ -97,15 +105,28 @@ impl Connections {
             Event::Report(ProtocolReport::Installing) => self.on_replacing_tree(),
             _ => {}
         }
-        if needs_session_touches(event, role) { self.report_touches(role == Role::Leader, now) } else { None }
+        if needs_session_touches(event, role) {
+            self.report_touches(role == Role::Leader, now)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn track_ownership(&mut self, entries: &[Entry]) {
         let on_move_recorded = |id| self.outputs.push(IterationOutput::MoveRecorded(id));
-        self.table.track_ownership(&self.submissions, self.settings.tree.me, entries, on_move_recorded);
+        self.table.track_ownership(
+            &self.submissions,
+            self.settings.tree.me,
+            entries,
+            on_move_recorded,
+        );
     }
 
-    pub(crate) fn report_touches(&mut self, is_leader: bool, now: Instant) -> Option<SessionMessage> {
+    pub(crate) fn report_touches(
+        &mut self,
+        is_leader: bool,
+        now: Instant,
+    ) -> Option<SessionMessage> {
         self.touch_waiting(now);
         self.sessions.report_touches(&mut self.table, is_leader, now)
     }
@@ -137,10 +158,15 @@ impl Connections {
         self.outputs.push(IterationOutput::Session(note));
     }
 
-    /// Records that the server started or stopped serving. When it stops, pending syncs have already been rejected, and
-    /// the clients are held or disconnected. [Count the relayed reads](Connections::count_relayed) first.
+    /// Records that the server started or stopped serving. When it stops, pending syncs have
+    /// already been rejected, and the clients are held or disconnected. [Count the relayed
+    /// reads](Connections::count_relayed) first.
     pub fn on_serving(&mut self, serving: bool) {
-        self.outputs.push(if serving { IterationOutput::StartedServing } else { IterationOutput::StoppedServing });
+        self.outputs.push(if serving {
+            IterationOutput::StartedServing
+        } else {
+            IterationOutput::StoppedServing
+        });
     }
 
     /// Records that a snapshot is about to replace the tree, which disconnects all sessions.
@@ -150,18 +176,24 @@ impl Connections {
         self.outputs.push(IterationOutput::TreeReplaced);
     }
 
-    /// Whether no results have been buffered and no entries deferred since the last iteration ended.
+    /// Whether no results have been buffered and no entries deferred since the last iteration
+    /// ended.
     pub fn is_iteration_finished(&self) -> bool {
         self.outputs.is_empty() && !self.submissions.overtaking.has_deferred()
     }
 
-    /// Sends all results of the iteration to the clients, then serves the queued reads from the tree.
+    /// Sends all results of the iteration to the clients, then serves the queued reads from the
+    /// tree.
     pub fn finish_iteration(&mut self, view: &ServerView<'_>) {
         let mut outputs = core::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
             match output {
-                IterationOutput::Applied(position, events) => self.dispatch_events(position, &events),
-                IterationOutput::Response(token, outcome) => self.complete_request(view, token, outcome),
+                IterationOutput::Applied(position, events) => {
+                    self.dispatch_events(position, &events)
+                }
+                IterationOutput::Response(token, outcome) => {
+                    self.complete_request(view, token, outcome)
+                }
                 IterationOutput::Session(SessionMessage::Revalidated { session, valid })
                     if CONFIRMATION_IDS.contains(&session) =>
                 {
@@ -173,7 +205,8 @@ impl Connections {
                 IterationOutput::StartedServing => self.on_started_serving(view),
                 IterationOutput::TreeReplaced => {
                     self.abandon_hold();
-                    // The snapshot may be a restore, which no session survives. Java's local sessions end with every election.
+                    // The snapshot may be a restore, which no session survives. Java's local
+                    // sessions end with every election.
                     self.sessions.local.clear();
                 }
                 IterationOutput::TransferBegan => self.hold.begin_drain(),
@@ -201,7 +234,10 @@ impl Connections {
 
     /// Runs `work`, which may read the current server state. No results may be buffered.
     pub(crate) fn with_view(&mut self, view: &ServerView<'_>, work: impl FnOnce(&mut Connections)) {
-        assert!(self.outputs.is_empty(), "client request processed before the iteration's results were sent");
+        assert!(
+            self.outputs.is_empty(),
+            "client request processed before the iteration's results were sent"
+        );
         if core::mem::replace(&mut self.was_read_only, view.read_only) && !view.read_only {
             // There may be a leader now, so make read-only clients reconnect.
             self.close_all();
@@ -227,7 +263,10 @@ impl Connections {
             match event {
                 znodes::Event::SessionClosed(session) => self.session_closed(*session),
                 znodes::Event::Node { path, data_length, .. } => {
-                    self.counters.mntr.write_per_namespace.record_write(path, usize::try_from(*data_length).unwrap_or(0));
+                    self.counters
+                        .mntr
+                        .write_per_namespace
+                        .record_write(path, usize::try_from(*data_length).unwrap_or(0));
                     let out = Responder { table: &mut self.table, counters: &mut self.counters };
                     self.watches.fire(out, &self.settings.tree, position, event);
                 }
@@ -235,10 +274,12 @@ impl Connections {
         }
     }
 
-    /// Records the outcome of request `token`. Reads queued behind it are deferred to the end of the iteration.
+    /// Records the outcome of request `token`. Reads queued behind it are deferred to the end of
+    /// the iteration.
     fn complete_request(&mut self, view: &ServerView<'_>, token: RequestToken, outcome: Outcome) {
         if self.complete_hold_sync(view.now, token, &outcome)
-            || (!self.settings.election_hold.is_zero() && self.hold.keep_sync(&self.submissions, token, &outcome))
+            || (!self.settings.election_hold.is_zero()
+                && self.hold.keep_sync(&self.submissions, token, &outcome))
             || self.settle_timed_out_write(token, &outcome)
         {
             return;
@@ -254,10 +295,14 @@ impl Connections {
         self.trace_reply(trace);
     }
 
-    /// Keeps a write pending after its timeout, because it may still be applied. A sync settles it. Returns whether it did.
+    /// Keeps a write pending after its timeout, because it may still be applied. A sync settles it.
+    /// Returns whether it did.
     fn settle_timed_out_write(&mut self, token: RequestToken, outcome: &Outcome) -> bool {
         let Outcome::Rejected(rejection @ Rejection::TimedOut) = *outcome else { return false };
-        let Some(request) = self.submissions.get_mut(token).filter(|request| request.is_write()) else { return false };
+        let Some(request) = self.submissions.get_mut(token).filter(|request| request.is_write())
+        else {
+            return false;
+        };
         let id = request.connection;
         let mut trace = request.trace.take();
         if let Some(trace) = &mut trace {
@@ -273,18 +318,29 @@ impl Connections {
         true
     }
 
-    fn deliver_outcome(&mut self, view: &ServerView<'_>, id: ConnectionId, token: RequestToken, outcome: Outcome) {
+    fn deliver_outcome(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        token: RequestToken,
+        outcome: Outcome,
+    ) {
         let Some(connection) = self.table.get_mut(id) else { return };
         let found = connection.queue.iter_mut().find_map(|waiting| match waiting {
-            WaitingRequest::Submitted { token: other, outcome, .. } if *other == token => Some(outcome),
+            WaitingRequest::Submitted { token: other, outcome, .. } if *other == token => {
+                Some(outcome)
+            }
             _ => None,
         });
         // The queue is empty if the connection was closed in the meantime.
         let Some(slot) = found else { return };
 
         *slot = Some(match outcome {
-            // Keep the read's position: the client has not yet received the events of later transactions.
-            Outcome::Read(position, response) => Outcome::Read(position.max(view.leader_epoch_start), response),
+            // Keep the read's position: the client has not yet received the events of later
+            // transactions.
+            Outcome::Read(position, response) => {
+                Outcome::Read(position.max(view.leader_epoch_start), response)
+            }
             other => other,
         });
         self.drain_ready(id, None, view.now);
@@ -299,7 +355,9 @@ impl Connections {
     fn drain_ready(&mut self, id: ConnectionId, view: Option<&ServerView<'_>>, now: Instant) {
         let is_holding = self.is_holding();
         let may_read = |connection: &Connection| {
-            !is_holding && connection.has_output_capacity() && view.is_some_and(|view| !view.work.is_over_budget())
+            !is_holding
+                && connection.has_output_capacity()
+                && view.is_some_and(|view| !view.work.is_over_budget())
         };
         while view.is_none_or(|view| self.admit_queued_reply(view.tree, id))
             && let Some(next) = self.table.dequeue_ready(id, may_read)
@@ -309,7 +367,13 @@ impl Connections {
     }
 
     /// Replies to a request that was ready at the head of the queue.
-    pub(crate) fn reply_to(&mut self, id: ConnectionId, view: Option<&ServerView<'_>>, now: Instant, request: WaitingRequest) {
+    pub(crate) fn reply_to(
+        &mut self,
+        id: ConnectionId,
+        view: Option<&ServerView<'_>>,
+        now: Instant,
+        request: WaitingRequest,
+    ) {
         match (request, view) {
             (WaitingRequest::Submitted { xid, op, received_at, outcome: Some(outcome), .. }, _) => {
                 self.handle_outcome(ReplyTarget { id, xid, op, received_at }, now, outcome)
@@ -352,7 +416,10 @@ impl Connections {
         }
 
         if matches!(response, Err(ErrorCode::MarshallingError)) && self.events.admit_warning(now) {
-            self.log_event(id, ConnectionEventKind::WriteNotLogged { limit: self.settings.tree.txn_bytes_max });
+            self.log_event(
+                id,
+                ConnectionEventKind::WriteNotLogged { limit: self.settings.tree.txn_bytes_max },
+            );
         }
         self.responder().reply(to, zxid, now, |out| encode_reply(xid, zxid, op, response, out));
         if op == opcode::CLOSE_SESSION {
@@ -366,9 +433,9 @@ fn has_moved(response: &Response) -> bool {
     let moved = ErrorCode::SessionMoved;
     match response {
         Err(error) => *error == moved,
-        Ok(OpResponse::Multi(results)) => {
-            results.iter().any(|result| matches!(result, MultiOpResult::Failed { code } if *code == moved.number()))
-        }
+        Ok(OpResponse::Multi(results)) => results.iter().any(
+            |result| matches!(result, MultiOpResult::Failed { code } if *code == moved.number()),
+        ),
         Ok(_) => false,
     }
 }

@@ -1,5 +1,5 @@
-//! Applies the state of the leader to the connections: [holds](crate::hold) them through an election, and has their sessions
-//! [confirmed](crate::lease).
+//! Applies the state of the leader to the connections: [holds](crate::hold) them through an
+//! election, and has their sessions [confirmed](crate::lease).
 
 use crate::connection::{Connection, ConnectionStage};
 use crate::iteration::IterationOutput;
@@ -23,13 +23,14 @@ impl Connections {
         self.hold.is_holding()
     }
 
-    /// When to call [`Connections::on_timeout`]. It moves earlier only in an iteration, or together with a request for one.
+    /// When to call [`Connections::on_timeout`]. It moves earlier only in an iteration, or together
+    /// with a request for one.
     pub fn deadline(&self) -> Instant {
         self.confirmations.check_at().min(self.hold.deadline())
     }
 
-    /// Confirms the sessions, and closes the connections that have waited too long. Call this between iterations, after
-    /// [counting the relayed reads](Connections::count_relayed).
+    /// Confirms the sessions, and closes the connections that have waited too long. Call this
+    /// between iterations, after [counting the relayed reads](Connections::count_relayed).
     pub fn on_timeout(&mut self, view: &ServerView<'_>) {
         if self.hold.has_failed(view) {
             self.abandon_hold();
@@ -38,7 +39,11 @@ impl Connections {
         }
         self.close_unconfirmed(view.now);
         let is_urgent = view.serving && self.hold.begin_sync(&mut self.submissions);
-        if self.confirmations.check(view, self.table.all().filter_map(|connection| connection.lease), is_urgent) {
+        if self.confirmations.check(
+            view,
+            self.table.all().filter_map(|connection| connection.lease),
+            is_urgent,
+        ) {
             let touches = self.report_touches(view.is_leader(), view.now);
             self.submissions.queued.notes.extend(touches);
             self.submissions.submit_revalidation(self.confirmations.begin(view.now));
@@ -52,11 +57,21 @@ impl Connections {
     /// Continues to hold the sessions whose timeouts allow it, and disconnects the other clients.
     fn extend_hold(&mut self, began_at: Instant, now: Instant) {
         let held_until = |this: &Connections, id| {
-            let connection = this.table.get(id).filter(|connection| connection.stage == ConnectionStage::Open)?;
-            Some(this.confirmations.hold_until(connection, began_at, this.settings.session_hold_max)).filter(|&until| until > now)
+            let connection = this
+                .table
+                .get(id)
+                .filter(|connection| connection.stage == ConnectionStage::Open)?;
+            Some(this.confirmations.hold_until(
+                connection,
+                began_at,
+                this.settings.session_hold_max,
+            ))
+            .filter(|&until| until > now)
         };
         let ids = self.table.ids();
-        let Some(until) = ids.iter().filter_map(|&id| held_until(self, id)).min() else { return self.abandon_hold() };
+        let Some(until) = ids.iter().filter_map(|&id| held_until(self, id)).min() else {
+            return self.abandon_hold();
+        };
         self.hold.extend(until);
         for id in ids {
             if held_until(self, id).is_none() {
@@ -67,10 +82,17 @@ impl Connections {
 
     /// Disconnects a session. A waiting handshake is processed as if it had just arrived.
     fn end_hold_of(&mut self, id: ConnectionId) {
-        if let Some(connection @ Connection { stage: ConnectionStage::Opening | ConnectionStage::Open, .. }) = self.table.get(id)
+        if let Some(
+            connection @ Connection {
+                stage: ConnectionStage::Opening | ConnectionStage::Open, ..
+            },
+        ) = self.table.get(id)
         {
             if let Some(op) = connection.pending_write() {
-                self.log_event(id, ConnectionEventKind::OutcomeUnknown { op, rejection: Rejection::LeaderChanged });
+                self.log_event(
+                    id,
+                    ConnectionEventKind::OutcomeUnknown { op, rejection: Rejection::LeaderChanged },
+                );
             }
             self.close_without_backlog(id);
         }
@@ -93,10 +115,14 @@ impl Connections {
             self.abandon_hold();
         }
         let Some(began) = self.confirmations.take_pending(session) else { return };
-        // After a pause, the reply may be handled before the timer, although the touches arrived too late.
+        // After a pause, the reply may be handled before the timer, although the touches arrived
+        // too late.
         self.close_unconfirmed(now);
         self.confirmations.renew(began, has_quorum, now);
-        self.table.all_mut().filter_map(|connection| connection.lease.as_mut()).for_each(|lease| lease.on_confirmed());
+        self.table
+            .all_mut()
+            .filter_map(|connection| connection.lease.as_mut())
+            .for_each(|lease| lease.on_confirmed());
         for id in self.table.ids() {
             if self.table.get(id).is_some_and(|connection| !connection.output.is_empty()) {
                 self.table.mark_dirty(id);
@@ -106,8 +132,9 @@ impl Connections {
 
     fn close_unconfirmed(&mut self, now: Instant) {
         for id in self.table.ids() {
-            if self.table.get(id).is_some_and(|connection| self.confirmations.is_unconfirmed(connection, self.is_holding(), now))
-            {
+            if self.table.get(id).is_some_and(|connection| {
+                self.confirmations.is_unconfirmed(connection, self.is_holding(), now)
+            }) {
                 self.log_event(id, ConnectionEventKind::Unconfirmed);
                 self.reset(id);
             }
@@ -153,8 +180,14 @@ impl Connections {
         }
     }
 
-    /// Handles the outcome of `token` if it is the sync that releases the hold. Returns whether it is.
-    pub(crate) fn complete_hold_sync(&mut self, now: Instant, token: RequestToken, outcome: &Outcome) -> bool {
+    /// Handles the outcome of `token` if it is the sync that releases the hold. Returns whether it
+    /// is.
+    pub(crate) fn complete_hold_sync(
+        &mut self,
+        now: Instant,
+        token: RequestToken,
+        outcome: &Outcome,
+    ) -> bool {
         if !self.hold.complete_sync(token) {
             return false;
         }
@@ -181,8 +214,11 @@ impl Connections {
 
         for id in self.table.ids() {
             let Some(connection) = self.table.get_mut(id) else { continue };
-            // The client may have moved: its read timeout has passed since its last activity before the hold.
-            if connection.lease.is_some() && now.since(connection.active_before_hold) >= connection.read_timeout() {
+            // The client may have moved: its read timeout has passed since its last activity before
+            // the hold.
+            if connection.lease.is_some()
+                && now.since(connection.active_before_hold) >= connection.read_timeout()
+            {
                 self.close(id);
             } else if connection.stage == ConnectionStage::Opening && connection.queue.is_empty() {
                 self.claim_session(id);
@@ -208,7 +244,8 @@ impl Connections {
             self.end_hold_of(id);
         }
         self.submissions.settle_writes(&self.table);
-        // The next leader restarts the timeouts. The current one has done so already, and needs the activity since then.
+        // The next leader restarts the timeouts. The current one has done so already, and needs the
+        // activity since then.
         if self.hold.is_leaderless() {
             self.sessions.take_touches(&mut self.table);
         }

@@ -1,8 +1,9 @@
 //! The client-facing logic of a ZooKeeper server, without I/O.
 //!
-//! A server consists of a replica, which orders and applies writes, and [`Connections`], which tracks each client's pending
-//! replies. Neither owns a socket, a clock or a thread. The driver (the server or the simulator) feeds in client input, and
-//! finishes each iteration of the replica here. [`iteration`] defines the order of the calls.
+//! A server consists of a replica, which orders and applies writes, and [`Connections`], which
+//! tracks each client's pending replies. Neither owns a socket, a clock or a thread. The driver
+//! (the server or the simulator) feeds in client input, and finishes each iteration of the replica
+//! here. [`iteration`] defines the order of the calls.
 //!
 //! ```text
 //!   receive ──▶ frames ──▶ handshake                    createSession, or revalidation by the leader
@@ -14,18 +15,22 @@
 //!   Sockets ◀── send ◀── output, in request order
 //! ```
 //!
-//! Each connection gets its replies in request order. A read waits for the session's earlier writes, and is then served from the
-//! local tree. The order belongs to the session, and so extends across its connections (`order`). A later write need not wait
-//! for the read (`overtake`). The server numbers the writes itself (`cxid`), and submits the last ones of a client that exits
+//! Each connection gets its replies in request order. A read waits for the session's earlier
+//! writes, and is then served from the local tree. The order belongs to the session, and so extends
+//! across its connections (`order`). A later write need not wait for the read (`overtake`). The
+//! server numbers the writes itself (`cxid`), and submits the last ones of a client that exits
 //! (`disconnect`).
 //!
-//! Connections stay open through an election (`hold`), and get output only while their session cannot expire soon (`lease`).
+//! Connections stay open through an election (`hold`), and get output only while their session
+//! cannot expire soon (`lease`).
 //!
-//! If a socket lives on another thread, a [`ConnectionRelay`] sits between it and the connection, and serves simple reads from
-//! the [`PublishedNodes`]. A [`WriteDecoder`] decodes writes on that thread.
+//! If a socket lives on another thread, a [`ConnectionRelay`] sits between it and the connection,
+//! and serves simple reads from the [`PublishedNodes`]. A [`WriteDecoder`] decodes writes on that
+//! thread.
 //!
-//! Removing watches, restoring them and writing long listings for operators run in steps, so that other clients are served in
-//! between. A transaction is never split: closing a session deletes all its ephemeral nodes at once.
+//! Removing watches, restoring them and writing long listings for operators run in steps, so that
+//! other clients are served in between. A transaction is never split: closing a session deletes all
+//! its ephemeral nodes at once.
 
 #![no_std]
 #![forbid(unsafe_code)]

@@ -35,7 +35,8 @@ impl<'a> TrafficKind<'a> {
             TrafficKind::Request(frame) => frame,
             TrafficKind::DelayedReply { op, path } => return (op, path.as_bytes()),
         };
-        let int = |at: usize| frame.get(at..)?.first_chunk().map(|bytes| i32::from_be_bytes(*bytes));
+        let int =
+            |at: usize| frame.get(at..)?.first_chunk().map(|bytes| i32::from_be_bytes(*bytes));
         let string = |at: usize| frame.get(at + 4..)?.get(..usize::try_from(int(at)?).ok()?);
         // │ xid: int │ op: int │ in a multi: type: int, done: boolean, error: int │ path │
         let op = int(4).unwrap_or(ERROR);

@@ -1,9 +1,10 @@
-//! Local sessions (`localSessionsEnabled`). This server creates, tracks and expires them without involving the leader. Their
-//! writes are forwarded as usual. Java: `UpgradeableSessionTracker`, `LocalSessionTracker`.
+//! Local sessions (`localSessionsEnabled`). This server creates, tracks and expires them without
+//! involving the leader. Their writes are forwarded as usual. Java: `UpgradeableSessionTracker`,
+//! `LocalSessionTracker`.
 //!
-//! An ephemeral node is deleted with its session, so it requires a global session. With `localSessionsUpgradingEnabled`, the
-//! server upgrades the session just before creating the node. Otherwise the create is rejected (Java:
-//! `QuorumZooKeeperServer.checkUpgradeSession`).
+//! An ephemeral node is deleted with its session, so it requires a global session. With
+//! `localSessionsUpgradingEnabled`, the server upgrades the session just before creating the node.
+//! Otherwise the create is rejected (Java: `QuorumZooKeeperServer.checkUpgradeSession`).
 
 use crate::session::Sessions;
 use crate::table::ConnectionTable;
@@ -25,7 +26,12 @@ pub(crate) enum LocalWriteAction {
 
 impl Sessions {
     /// Decides how to handle a write. Closing a local session takes effect here.
-    pub(crate) fn route_write(&mut self, session: i64, write: &WriteOp, may_upgrade: bool) -> LocalWriteAction {
+    pub(crate) fn route_write(
+        &mut self,
+        session: i64,
+        write: &WriteOp,
+        may_upgrade: bool,
+    ) -> LocalWriteAction {
         if !self.local.contains(session) {
             LocalWriteAction::Forward
         } else if matches!(write, WriteOp::CloseSession) {
@@ -63,7 +69,8 @@ fn needs_global_session(write: &WriteOp) -> bool {
     }
 }
 
-/// Builds the error response for an ephemeral create. A multi fails atomically, at its first ephemeral create.
+/// Builds the error response for an ephemeral create. A multi fails atomically, at its first
+/// ephemeral create.
 fn rejection(write: &WriteOp) -> Response {
     let error = ErrorCode::EphemeralOnLocalSession;
     let WriteOp::Multi(ops) = write else { return Err(error) };
@@ -73,5 +80,7 @@ fn rejection(write: &WriteOp) -> Response {
         core::cmp::Ordering::Equal => error.number(),
         core::cmp::Ordering::Greater => ErrorCode::RuntimeInconsistency.number(),
     };
-    Ok(OpResponse::Multi((0..ops.len()).map(|index| MultiOpResult::Failed { code: code(index) }).collect()))
+    Ok(OpResponse::Multi(
+        (0..ops.len()).map(|index| MultiOpResult::Failed { code: code(index) }).collect(),
+    ))
 }

@@ -1,7 +1,7 @@
 //! SASL client authentication, and enforcement of required schemes.
 //!
-//! DIGEST-MD5 is verified here. Kerberos needs keytab files, so its tokens are passed to the driver, which returns a
-//! [`KerberosOutcome`].
+//! DIGEST-MD5 is verified here. Kerberos needs keytab files, so its tokens are passed to the
+//! driver, which returns a [`KerberosOutcome`].
 
 use crate::authenticate::Authenticator;
 use crate::connection::ConnectionStage;
@@ -32,13 +32,15 @@ pub struct LoginSettings {
     pub use_kerberos: bool,
     /// superUser, superUser.N: users with all permissions.
     pub super_users: Vec<String>,
-    /// enforce.auth.schemes: clients must authenticate with one of these schemes. If empty, authentication is optional.
+    /// enforce.auth.schemes: clients must authenticate with one of these schemes. If empty,
+    /// authentication is optional.
     pub required: Vec<String>,
     /// allowSaslFailedClients: a client that fails SASL stays connected, unauthenticated.
     pub allow_failed_clients: bool,
     /// DigestAuthenticationProvider.digestAlg.
     pub digest_algorithm: DigestAlgorithm,
-    /// ensembleAuthName: the names that clients may expect. An empty list accepts any name. `None` disables the `ensemble` scheme.
+    /// ensembleAuthName: the names that clients may expect. An empty list accepts any name. `None`
+    /// disables the `ensemble` scheme.
     pub ensemble_names: Option<Vec<String>>,
     /// Unpredictable secret from which challenge nonces are derived.
     pub secret: [u8; 16],
@@ -78,15 +80,23 @@ pub(crate) enum LoginStage {
     AwaitingToken,
     /// Waiting for the response to the challenge with this nonce.
     Challenged(String),
-    /// The driver is verifying this request's token. Later requests wait, because they depend on the client's identity.
+    /// The driver is verifying this request's token. Later requests wait, because they depend on
+    /// the client's identity.
     Verifying { xid: i32 },
-    /// Authentication succeeded or failed, and cannot be repeated (Java: "Server at illegal state").
+    /// Authentication succeeded or failed, and cannot be repeated (Java: "Server at illegal
+    /// state").
     Finished,
 }
 
 impl Authenticator<'_> {
-    /// Handles one SASL step (Java: `ZooKeeperServer.processSasl`). Returns `None` if the driver must verify the token.
-    pub(crate) fn on_sasl(&mut self, id: ConnectionId, xid: i32, token: &Bytes) -> Option<EncodedReply> {
+    /// Handles one SASL step (Java: `ZooKeeperServer.processSasl`). Returns `None` if the driver
+    /// must verify the token.
+    pub(crate) fn on_sasl(
+        &mut self,
+        id: ConnectionId,
+        xid: i32,
+        token: &Bytes,
+    ) -> Option<EncodedReply> {
         let use_kerberos = self.settings.logins.use_kerberos;
         if self.settings.logins.users.is_none() && !use_kerberos {
             // Like a Java server without SASL configured: reply with no token, and add no identity.
@@ -102,14 +112,20 @@ impl Authenticator<'_> {
             LoginStage::AwaitingToken => {
                 let reply = CLIENTS.challenge(&nonce);
                 self.connection.login = LoginStage::Challenged(nonce);
-                return Some(EncodedReply::new(false, |out| encode_sasl(xid, Some(reply.as_bytes()), out)));
+                return Some(EncodedReply::new(false, |out| {
+                    encode_sasl(xid, Some(reply.as_bytes()), out)
+                }));
             }
             LoginStage::Challenged(nonce) => {
                 let users = self.settings.logins.users.as_ref();
                 CLIENTS.verify(&nonce, token, |user| users?.get(user).map(String::as_str))
             }
-            LoginStage::Verifying { .. } => unreachable!("input is paused while a token is being verified"),
-            LoginStage::Finished => return Some(self.reject_login(xid, "the SASL exchange has already finished")),
+            LoginStage::Verifying { .. } => {
+                unreachable!("input is paused while a token is being verified")
+            }
+            LoginStage::Finished => {
+                return Some(self.reject_login(xid, "the SASL exchange has already finished"));
+            }
         };
 
         Some(match result {
@@ -120,14 +136,22 @@ impl Authenticator<'_> {
 
     /// Returns the reply to a Kerberos token, unless the client no longer waits for one.
     pub(crate) fn on_token_verified(&mut self, outcome: KerberosOutcome) -> Option<EncodedReply> {
-        let (ConnectionStage::Open, &LoginStage::Verifying { xid }) = (self.connection.stage, &self.connection.login) else {
+        let (ConnectionStage::Open, &LoginStage::Verifying { xid }) =
+            (self.connection.stage, &self.connection.login)
+        else {
             return None;
         };
-        self.connection.login =
-            if matches!(outcome, KerberosOutcome::Challenge(_)) { LoginStage::AwaitingToken } else { LoginStage::Finished };
+        self.connection.login = if matches!(outcome, KerberosOutcome::Challenge(_)) {
+            LoginStage::AwaitingToken
+        } else {
+            LoginStage::Finished
+        };
         Some(match outcome {
-            KerberosOutcome::Challenge(token) => EncodedReply::new(false, |out| encode_sasl(xid, Some(&token), out)),
-            // The Java client waits for this final reply, which has no token (`ZooKeeperSaslClient.respondToServer`).
+            KerberosOutcome::Challenge(token) => {
+                EncodedReply::new(false, |out| encode_sasl(xid, Some(&token), out))
+            }
+            // The Java client waits for this final reply, which has no token
+            // (`ZooKeeperSaslClient.respondToServer`).
             KerberosOutcome::Authenticated(name) => self.accept_login(xid, name, None),
             KerberosOutcome::Rejected(reason) => self.reject_login(xid, &reason),
         })
@@ -140,7 +164,8 @@ impl Authenticator<'_> {
             ids.push(Id { scheme: "super".to_owned(), id: String::new() });
         }
         if !self.connection.can_add_ids(&ids) {
-            return self.reject_login(xid, "the connection's identities exceed the count or size limit");
+            return self
+                .reject_login(xid, "the connection's identities exceed the count or size limit");
         }
         self.grant(SCHEME, ids);
         EncodedReply::new(false, |out| encode_sasl(xid, reply, out))
@@ -152,7 +177,11 @@ impl Authenticator<'_> {
         if self.settings.logins.allow_failed_clients && !is_required {
             return EncodedReply::new(false, |out| encode_sasl(xid, None, out));
         }
-        let error = if is_required { ErrorCode::SessionClosedRequireSaslAuth } else { ErrorCode::AuthFailed };
+        let error = if is_required {
+            ErrorCode::SessionClosedRequireSaslAuth
+        } else {
+            ErrorCode::AuthFailed
+        };
         EncodedReply::new(true, |out| encode_sasl_failure(xid, error.number(), out))
     }
 
@@ -160,19 +189,24 @@ impl Authenticator<'_> {
     fn nonce(&self, id: ConnectionId) -> String {
         let id_bytes = [id.slot.to_be_bytes(), id.generation.to_be_bytes()].concat();
         let session = self.connection.session.to_be_bytes();
-        STANDARD.encode(Sha1::digest([&self.settings.logins.secret[..], &id_bytes, &session].concat()))
+        STANDARD
+            .encode(Sha1::digest([&self.settings.logins.secret[..], &id_bytes, &session].concat()))
     }
 }
 
 impl LoginSettings {
-    /// Returns the error for a request that the client may not send. If authentication is required, an unauthenticated client may
-    /// only authenticate (Java: `AuthenticationHelper.enforceAuthentication`).
+    /// Returns the error for a request that the client may not send. If authentication is required,
+    /// an unauthenticated client may only authenticate (Java:
+    /// `AuthenticationHelper.enforceAuthentication`).
     pub(crate) fn reject_unauthenticated(&self, ids: &[Id], frame: &[u8]) -> Option<EncodedReply> {
         if self.is_satisfied_by(ids) {
             return None;
         }
-        let (xid, ..) = header(frame).filter(|(_, op, _)| !matches!(*op, opcode::AUTH | opcode::SASL))?;
-        Some(EncodedReply::new(true, |out| encode_header(xid, 0, ErrorCode::SessionClosedRequireSaslAuth.number(), out)))
+        let (xid, ..) =
+            header(frame).filter(|(_, op, _)| !matches!(*op, opcode::AUTH | opcode::SASL))?;
+        Some(EncodedReply::new(true, |out| {
+            encode_header(xid, 0, ErrorCode::SessionClosedRequireSaslAuth.number(), out)
+        }))
     }
 
     /// Whether the client has authenticated with a required scheme, or none is required.

@@ -1,4 +1,5 @@
-//! The sizes of reads and writes by namespace, the first component of a path (Java: `DataTree.updateReadStat`, `updateWriteStat`).
+//! The sizes of reads and writes by namespace, the first component of a path (Java:
+//! `DataTree.updateReadStat`, `updateWriteStat`).
 
 use crate::Distribution;
 use crate::summary::SparseDistribution;
@@ -7,7 +8,8 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use znodes::{OpResponse, Stat};
 
-/// Maximum number of namespaces with metrics of their own. Java has no limit, but any client can create namespaces.
+/// Maximum number of namespaces with metrics of their own. Java has no limit, but any client can
+/// create namespaces.
 const NAMESPACES_MAX: usize = 256;
 /// Maximum length of such a namespace.
 const NAMESPACE_BYTES_MAX: usize = 255;
@@ -35,7 +37,8 @@ impl NamespaceSizes {
         total
     }
 
-    /// At the limit, drops the namespaces that no longer exist, so that new ones get their own metrics.
+    /// At the limit, drops the namespaces that no longer exist, so that new ones get their own
+    /// metrics.
     pub(crate) fn prune(&mut self, exists: impl Fn(&str) -> bool) {
         if self.0.len() >= NAMESPACES_MAX {
             self.0.retain(|namespace, _| &**namespace == OTHER || exists(namespace));
@@ -52,7 +55,9 @@ impl NamespaceSizes {
         match response {
             OpResponse::Stat(_) => self.record_read(path, 0),
             OpResponse::Data { stat, .. } => self.record_read(path, data_bytes(stat)),
-            OpResponse::Children { children, .. } => self.record_read(path, children.iter().map(String::len).sum()),
+            OpResponse::Children { children, .. } => {
+                self.record_read(path, children.iter().map(String::len).sum())
+            }
             _ => {}
         }
     }
@@ -79,7 +84,11 @@ impl RelayedSizes {
     }
 }
 
-fn update<T: Default>(entries: &mut BTreeMap<Box<str>, T>, namespace: &str, record: impl FnOnce(&mut T)) {
+fn update<T: Default>(
+    entries: &mut BTreeMap<Box<str>, T>,
+    namespace: &str,
+    record: impl FnOnce(&mut T),
+) {
     if namespace.is_empty() {
         return;
     }
@@ -119,9 +128,13 @@ mod tests {
     fn namespaces_beyond_the_limits_share_one_entry() {
         let mut sizes = NamespaceSizes::default();
         sizes.record_write("/", 1);
-        (0..NAMESPACES_MAX + 10).for_each(|index| sizes.record_write(&format!("/n{index}/child"), 1));
+        (0..NAMESPACES_MAX + 10)
+            .for_each(|index| sizes.record_write(&format!("/n{index}/child"), 1));
         sizes.record_write("/n0", 1);
-        assert_eq!((counts(&sizes).len(), counts(&sizes)[OTHER], counts(&sizes)["n0"]), (NAMESPACES_MAX + 1, 10, 2));
+        assert_eq!(
+            (counts(&sizes).len(), counts(&sizes)[OTHER], counts(&sizes)["n0"]),
+            (NAMESPACES_MAX + 1, 10, 2)
+        );
 
         sizes.prune(|namespace| namespace == "n0");
         sizes.record_write("/new", 1);

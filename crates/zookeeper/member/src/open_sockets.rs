@@ -4,7 +4,8 @@ use crate::{ConnectionEventKind, Settings};
 use alloc::collections::BTreeMap;
 use core::net::IpAddr;
 
-/// The number of open sockets, in total and per address. It includes those on which the server has already hung up.
+/// The number of open sockets, in total and per address. It includes those on which the server has
+/// already hung up.
 #[derive(Default)]
 pub(crate) struct OpenSockets {
     count: usize,
@@ -13,9 +14,15 @@ pub(crate) struct OpenSockets {
 
 impl OpenSockets {
     /// Counts a new socket, or returns the limit that rejects it.
-    pub(crate) fn admit(&mut self, host: IpAddr, settings: &Settings) -> Result<(), ConnectionEventKind> {
+    pub(crate) fn admit(
+        &mut self,
+        host: IpAddr,
+        settings: &Settings,
+    ) -> Result<(), ConnectionEventKind> {
         if self.is_full(settings) {
-            return Err(ConnectionEventKind::TooManyConnections { limit: settings.connections_max });
+            return Err(ConnectionEventKind::TooManyConnections {
+                limit: settings.connections_max,
+            });
         }
         let limit = settings.connections_per_address_max;
         if limit > 0 && self.per_address.get(&host).is_some_and(|&count| count >= limit) {

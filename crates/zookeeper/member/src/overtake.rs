@@ -1,19 +1,21 @@
-//! Lets a write go to the leader while earlier reads of its connection still wait for earlier writes or syncs. The writes of a
-//! shared session then share commits, as in Java (`CommitProcessor`).
+//! Lets a write go to the leader while earlier reads of its connection still wait for earlier
+//! writes or syncs. The writes of a shared session then share commits, as in Java
+//! (`CommitProcessor`).
 //!
-//! A read must not see its session's later writes, and the tree keeps no old versions. So the log is applied only up to an
-//! *overtaking* write, until the requests before it are served:
+//! A read must not see its session's later writes, and the tree keeps no old versions. So the log
+//! is applied only up to an *overtaking* write, until the requests before it are served:
 //!
 //! ```text
 //!   submitted   w1 r1 w2 sync r2 w3          committed   w1 w2 w3
 //!   iterations  apply w1, serve r1 │ apply w2, serve sync and r2 │ apply w3
 //! ```
 //!
-//! A sync needs no response from the leader then. The write was proposed after the sync had arrived, so its predecessors in the
-//! log include everything that was committed before the sync.
+//! A sync needs no response from the leader then. The write was proposed after the sync had
+//! arrived, so its predecessors in the log include everything that was committed before the sync.
 //!
-//! The log must not wait for a client, so these reads are served regardless of backpressure and of a hold. A write therefore
-//! reserves memory for their replies, and waits for the reads instead if there is none.
+//! The log must not wait for a client, so these reads are served regardless of backpressure and of
+//! a hold. A write therefore reserves memory for their replies, and waits for the reads instead if
+//! there is none.
 
 use crate::connection::{Connection, WaitingRequest};
 use crate::table::ConnectionTable;
@@ -61,7 +63,8 @@ pub(crate) struct OvertakingWrite {
 }
 
 impl Connections {
-    /// Removes the committed entries that must wait for a read. They return with the queued requests.
+    /// Removes the committed entries that must wait for a read. They return with the queued
+    /// requests.
     pub fn defer_entries(&mut self, entries: &mut Vec<Entry>) {
         self.submissions.overtaking.defer(&self.table, entries);
     }
@@ -69,7 +72,10 @@ impl Connections {
     /// Serves the requests that the deferred entries wait for, as far as the step's budget allows.
     pub(crate) fn serve_overtaken(&mut self, view: &ServerView<'_>) {
         let overtaking = &self.submissions.overtaking;
-        let Some(write) = overtaking.deferred.first().and_then(|entry| overtaking.find(entry)) else { return };
+        let Some(write) = overtaking.deferred.first().and_then(|entry| overtaking.find(entry))
+        else {
+            return;
+        };
         let id = write.connection;
         self.table.mark_dirty(id);
 
@@ -103,17 +109,21 @@ impl Connection {
 
     /// Called before a write of `bytes` is queued.
     pub(crate) fn on_write(&mut self, bytes: usize) {
-        let write_bytes_max = if self.queue.is_empty() { bytes } else { self.summary.write_bytes_max.max(bytes) };
+        let write_bytes_max =
+            if self.queue.is_empty() { bytes } else { self.summary.write_bytes_max.max(bytes) };
         self.summary = QueueSummary { reply_bytes: 0, write_bytes_max };
     }
 
     /// Called before a request for the tree is queued.
     pub(crate) fn on_read(&mut self, tree: &Tree, request: &RequestBody) {
         let bytes = match request {
-            RequestBody::Read { op: QueryOp::Exists { .. } | QueryOp::GetAllChildrenNumber { .. }, .. } => FIXED_REPLY_BYTES,
-            RequestBody::Read { op, .. } => {
-                (self.estimate_reply(tree, op) + self.summary.write_bytes_max).max(GROWING_REPLY_BYTES_MIN)
-            }
+            RequestBody::Read {
+                op: QueryOp::Exists { .. } | QueryOp::GetAllChildrenNumber { .. },
+                ..
+            } => FIXED_REPLY_BYTES,
+            RequestBody::Read { op, .. } => (self.estimate_reply(tree, op)
+                + self.summary.write_bytes_max)
+                .max(GROWING_REPLY_BYTES_MIN),
             RequestBody::SetWatches(renewal) => FIXED_REPLY_BYTES + renewal.bytes(),
             _ => FIXED_REPLY_BYTES,
         };
@@ -123,12 +133,19 @@ impl Connection {
     /// Approximate size of a reply from the current tree.
     pub(crate) fn estimate_reply(&self, tree: &Tree, op: &QueryOp) -> usize {
         let content_bytes = match op {
-            QueryOp::GetData { path } => tree.stat(path).map_or(0, |stat| stat.data_length as usize),
+            QueryOp::GetData { path } => {
+                tree.stat(path).map_or(0, |stat| stat.data_length as usize)
+            }
             QueryOp::GetChildren { path } => estimate_children(tree, path, &self.ids),
-            QueryOp::GetEphemerals { .. } => tree.ephemerals().get(&self.session).map_or(0, |paths| paths.bytes()),
+            QueryOp::GetEphemerals { .. } => {
+                tree.ephemerals().get(&self.session).map_or(0, |paths| paths.bytes())
+            }
             QueryOp::MultiRead(ops) => ops.iter().map(|op| self.estimate_reply(tree, op)).sum(),
             QueryOp::WhoAmI => self.id_bytes(),
-            QueryOp::Exists { .. } | QueryOp::GetAcl { .. } | QueryOp::GetAllChildrenNumber { .. } | QueryOp::Sync { .. } => 0,
+            QueryOp::Exists { .. }
+            | QueryOp::GetAcl { .. }
+            | QueryOp::GetAllChildrenNumber { .. }
+            | QueryOp::Sync { .. } => 0,
         };
         FIXED_REPLY_BYTES + content_bytes
     }
@@ -143,7 +160,11 @@ fn estimate_children(tree: &Tree, path: &str, ids: &[Id]) -> usize {
 impl OvertakingWrites {
     /// The memory that a write may reserve, given the bytes that all connections buffer.
     pub(crate) fn capacity(&self, buffered_bytes: usize, optional_bytes: usize) -> usize {
-        if buffered_bytes < optional_bytes { (optional_bytes / 2).saturating_sub(self.reserved_bytes) } else { 0 }
+        if buffered_bytes < optional_bytes {
+            (optional_bytes / 2).saturating_sub(self.reserved_bytes)
+        } else {
+            0
+        }
     }
 
     /// Tracks a write if it overtakes a read.
@@ -155,7 +176,8 @@ impl OvertakingWrites {
     }
 
     pub(crate) fn remove(&mut self, write_id: (i64, i32)) {
-        self.reserved_bytes -= self.writes.remove(&write_id).map_or(0, |write| write.reserved_bytes);
+        self.reserved_bytes -=
+            self.writes.remove(&write_id).map_or(0, |write| write.reserved_bytes);
     }
 
     pub(crate) fn has_deferred(&self) -> bool {
@@ -167,12 +189,14 @@ impl OvertakingWrites {
         core::mem::take(&mut self.deferred)
     }
 
-    /// Takes the entries that must wait for the next iteration. The protocol delivers no others meanwhile.
+    /// Takes the entries that must wait for the next iteration. The protocol delivers no others
+    /// meanwhile.
     fn defer(&mut self, table: &ConnectionTable, entries: &mut Vec<Entry>) {
         if self.writes.is_empty() {
             return;
         }
-        let must_wait = |entry: &Entry| self.find(entry).is_some_and(|write| write.follows_request(table));
+        let must_wait =
+            |entry: &Entry| self.find(entry).is_some_and(|write| write.follows_request(table));
         if let Some(first) = entries.iter().position(must_wait) {
             self.deferred = entries.split_off(first);
         }
@@ -187,6 +211,8 @@ impl OvertakingWrite {
     /// Whether an earlier request of the connection has no reply yet.
     fn follows_request(&self, table: &ConnectionTable) -> bool {
         let head = table.get(self.connection).and_then(|connection| connection.queue.front());
-        head.is_some_and(|head| !matches!(head, WaitingRequest::Submitted { token, .. } if *token == self.token))
+        head.is_some_and(
+            |head| !matches!(head, WaitingRequest::Submitted { token, .. } if *token == self.token),
+        )
     }
 }

@@ -1,12 +1,13 @@
 //! Nodes that can be read without involving the server's thread.
 //!
-//! A node is published when a client reads it, and withdrawn when it changes. A write therefore has no overhead unless its node
-//! was read since the previous write. See [`crate::publisher`] for the order of updates, and [`crate::relay`] for when reads are
-//! permitted.
+//! A node is published when a client reads it, and withdrawn when it changes. A write therefore has
+//! no overhead unless its node was read since the previous write. See [`crate::publisher`] for the
+//! order of updates, and [`crate::relay`] for when reads are permitted.
 //!
-//! Sessions, watches and write ordering stay on the replica's thread, and the tree exists only once. A second tree (left-right)
-//! would double the memory, and a persistent one (im) would copy on each write. A lock-free map (papaya) has no point at which a
-//! node, the zxid and a connection's output are consistent. A single-threaded server publishes nothing.
+//! Sessions, watches and write ordering stay on the replica's thread, and the tree exists only
+//! once. A second tree (left-right) would double the memory, and a persistent one (im) would copy
+//! on each write. A lock-free map (papaya) has no point at which a node, the zxid and a
+//! connection's output are consistent. A single-threaded server publishes nothing.
 
 use crate::{LoadObserver, Settings};
 use alloc::boxed::Box;
@@ -17,18 +18,20 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use znodes::{Id, Permissions, PublishableNode};
 
-/// Limits on the number of nodes and the total size of child names. Exceeding either withdraws all nodes; they are republished on
-/// their next read.
+/// Limits on the number of nodes and the total size of child names. Exceeding either withdraws all
+/// nodes; they are republished on their next read.
 pub(crate) const NODES_MAX: usize = 50_000;
 const NAME_BYTES_MAX: usize = 8 << 20;
 
-/// A subset of the tree's nodes. Each is current as of `zxid`, and of every later zxid that this server has sent to any client.
+/// A subset of the tree's nodes. Each is current as of `zxid`, and of every later zxid that this
+/// server has sent to any client.
 pub struct PublishedNodes {
     nodes: HashMap<Arc<str>, PublishedNode, FixedState>,
     name_bytes: usize,
     /// All watch events up to this zxid have been delivered to the relays.
     pub(crate) zxid: i64,
-    /// Relays stop serving reads at this time, because a stalled server thread would not notice the loss of its leader.
+    /// Relays stop serving reads at this time, because a stalled server thread would not notice the
+    /// loss of its leader.
     pub(crate) valid_until: Instant,
     pub(crate) frame_bytes_max: usize,
     tree: znodes::Settings,
@@ -54,7 +57,10 @@ pub(crate) enum UpdateKind {
 }
 
 impl PublishedNodes {
-    pub(crate) fn new(settings: &Settings, load_observer: Option<Arc<dyn LoadObserver>>) -> PublishedNodes {
+    pub(crate) fn new(
+        settings: &Settings,
+        load_observer: Option<Arc<dyn LoadObserver>>,
+    ) -> PublishedNodes {
         PublishedNodes {
             nodes: HashMap::with_hasher(FixedState::with_seed(settings.tree.hash_seed)),
             name_bytes: 0,
@@ -71,7 +77,8 @@ impl PublishedNodes {
         match update {
             UpdateKind::Withdraw(paths) => {
                 for path in paths {
-                    self.name_bytes -= self.nodes.remove(&path).map_or(0, |removed| removed.name_bytes());
+                    self.name_bytes -=
+                        self.nodes.remove(&path).map_or(0, |removed| removed.name_bytes());
                 }
             }
             UpdateKind::WithdrawAll => self.clear(),
@@ -85,7 +92,9 @@ impl PublishedNodes {
 
     /// The node at `path`, if it is published and a client with the identities `ids` may read it.
     pub(crate) fn readable(&self, path: &str, ids: &[Id]) -> Option<&PublishedNode> {
-        self.nodes.get(path).filter(|found| self.tree.allows(&found.node.acl, Permissions::READ, ids))
+        self.nodes
+            .get(path)
+            .filter(|found| self.tree.allows(&found.node.acl, Permissions::READ, ids))
     }
 
     fn insert(&mut self, new: PublishedNode) {
@@ -97,7 +106,8 @@ impl PublishedNodes {
             self.clear();
         }
         self.name_bytes += new.name_bytes();
-        self.name_bytes -= self.nodes.insert(new.node.path.clone(), new).map_or(0, |old| old.name_bytes());
+        self.name_bytes -=
+            self.nodes.insert(new.node.path.clone(), new).map_or(0, |old| old.name_bytes());
     }
 
     fn clear(&mut self) {

@@ -1,6 +1,7 @@
 //! The server's side of reads on other threads: publishing nodes and issuing read permits.
 //!
-//! Each [flush](crate::Connections::flush) has three steps. A relay may serve reads between any two of the flush's calls to
+//! Each [flush](crate::Connections::flush) has three steps. A relay may serve reads between any two
+//! of the flush's calls to
 //! [`Sockets`]:
 //!
 //! | Step | Guarantee |
@@ -53,9 +54,17 @@ impl Publisher {
     }
 
     /// Queues a node that was just read for publication, so that a relay can serve the next read.
-    pub(crate) fn on_read(&mut self, table: &ConnectionTable, view: &ServerView<'_>, id: ConnectionId, read: &SimpleRead<'_>) {
+    pub(crate) fn on_read(
+        &mut self,
+        table: &ConnectionTable,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        read: &SimpleRead<'_>,
+    ) {
         if view.serving && !read.watch {
-            self.read.extend(table.get(id).and_then(|connection| copy_for_relay(view, read, &connection.ids)));
+            self.read.extend(
+                table.get(id).and_then(|connection| copy_for_relay(view, read, &connection.ids)),
+            );
         }
     }
 
@@ -69,9 +78,17 @@ impl Publisher {
         }
     }
 
-    /// Step 2: returns a permit if the relay may serve reads once it has received all of the connection's output.
-    pub(crate) fn permit(&self, connection: &mut Connection, logins: &LoginSettings, valid_until: Instant) -> Option<ReadPermit> {
-        let is_served = connection.stage == ConnectionStage::Open && !connection.ignores_input && !connection.is_read_only;
+    /// Step 2: returns a permit if the relay may serve reads once it has received all of the
+    /// connection's output.
+    pub(crate) fn permit(
+        &self,
+        connection: &mut Connection,
+        logins: &LoginSettings,
+        valid_until: Instant,
+    ) -> Option<ReadPermit> {
+        let is_served = connection.stage == ConnectionStage::Open
+            && !connection.ignores_input
+            && !connection.is_read_only;
         let is_idle = connection.queue.is_empty()
             && connection.input.is_empty()
             && !connection.awaits_earlier_writes
@@ -92,20 +109,33 @@ impl Publisher {
         })
     }
 
-    /// Step 3: publishes nodes. A publication is valid for one tick, and is renewed well before it expires.
+    /// Step 3: publishes nodes. A publication is valid for one tick, and is renewed well before it
+    /// expires.
     pub(crate) fn publish(&mut self, sockets: &mut dyn Sockets, tick: Duration) {
         let (zxid, now) = self.seen;
         let (published_zxid, published_at) = self.published;
-        if self.is_serving && (zxid != published_zxid || !self.read.is_empty() || now.since(published_at) >= tick / 4) {
+        if self.is_serving
+            && (zxid != published_zxid
+                || !self.read.is_empty()
+                || now.since(published_at) >= tick / 4)
+        {
             self.published = self.seen;
-            sockets.update(PublishedUpdate(UpdateKind::Publish { nodes: take(&mut self.read), zxid, valid_until: now + tick }));
+            sockets.update(PublishedUpdate(UpdateKind::Publish {
+                nodes: take(&mut self.read),
+                zxid,
+                valid_until: now + tick,
+            }));
         }
     }
 }
 
-/// Copies the state that a relay needs to serve this read. Returns `None` if the read failed or the reply would exceed the
-/// relay's buffer.
-fn copy_for_relay(view: &ServerView<'_>, read: &SimpleRead<'_>, ids: &[Id]) -> Option<PublishedNode> {
+/// Copies the state that a relay needs to serve this read. Returns `None` if the read failed or the
+/// reply would exceed the relay's buffer.
+fn copy_for_relay(
+    view: &ServerView<'_>,
+    read: &SimpleRead<'_>,
+    ids: &[Id],
+) -> Option<PublishedNode> {
     let (names, stat) = view.tree.children(read.path, ids).ok()?;
     if stat.data_length as usize > BUFFER_BYTES {
         return None;

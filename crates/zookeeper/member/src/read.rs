@@ -8,7 +8,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::BytesMut;
 use znodes::{ErrorCode, MultiOpResult, OpResponse, QueryOp, Response, Stat};
-use zookeeper_wire::client::{RequestBody, encode_added_watch, encode_children, encode_data, encode_header, encode_reply};
+use zookeeper_wire::client::{
+    RequestBody, encode_added_watch, encode_children, encode_data, encode_header, encode_reply,
+};
 use zookeeper_wire::opcode;
 
 /// Maximum reply size, unless `jute.maxbuffer` is larger. Java builds replies of up to 2 GB.
@@ -26,13 +28,22 @@ impl SimpleRead<'_> {
     /// Returns `None` if the frame is another operation or needs the full decoder.
     pub(crate) fn parse(frame: &[u8]) -> Option<SimpleRead<'_>> {
         let (xid, op, record) = header(frame)?;
-        if !matches!(op, opcode::GET_DATA | opcode::EXISTS | opcode::GET_CHILDREN | opcode::GET_CHILDREN2) {
+        if !matches!(
+            op,
+            opcode::GET_DATA | opcode::EXISTS | opcode::GET_CHILDREN | opcode::GET_CHILDREN2
+        ) {
             return None;
         }
         // │ length: int │ path │ watch: boolean │
         let (length, rest) = record.split_first_chunk::<4>()?;
-        let (path, rest) = rest.split_at_checked(usize::try_from(i32::from_be_bytes(*length)).ok()?)?;
-        Some(SimpleRead { xid, op, path: core::str::from_utf8(path).ok()?, watch: *rest.first()? != 0 })
+        let (path, rest) =
+            rest.split_at_checked(usize::try_from(i32::from_be_bytes(*length)).ok()?)?;
+        Some(SimpleRead {
+            xid,
+            op,
+            path: core::str::from_utf8(path).ok()?,
+            watch: *rest.first()? != 0,
+        })
     }
 }
 
@@ -56,7 +67,8 @@ pub(crate) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Returns whether the request is complete. If not, it is back at the head of the connection's queue.
+    /// Returns whether the request is complete. If not, it is back at the head of the connection's
+    /// queue.
     pub(crate) fn serve(&mut self, request: RequestBody) -> bool {
         let ReplyTarget { id, xid, op, .. } = self.to;
         let zxid = self.view.zxid;
@@ -74,10 +86,17 @@ impl Reader<'_> {
                 self.reply_with_code(watch_code(found));
             }
             RequestBody::CheckWatches { path, watcher_type } => {
-                self.reply_with_code(watch_code(self.watches.live.contains(&path, id, watcher_type)));
+                self.reply_with_code(watch_code(self.watches.live.contains(
+                    &path,
+                    id,
+                    watcher_type,
+                )));
             }
             RequestBody::Rejected(error) => self.reply_with_code(error.number()),
-            RequestBody::Write(_) | RequestBody::Auth { .. } | RequestBody::Sasl { .. } | RequestBody::Reconfig(_) => {
+            RequestBody::Write(_)
+            | RequestBody::Auth { .. }
+            | RequestBody::Sasl { .. }
+            | RequestBody::Reconfig(_) => {
                 unreachable!("operation {} cannot be served locally", op)
             }
         }
@@ -86,7 +105,9 @@ impl Reader<'_> {
 
     fn read(&mut self, read: QueryOp, watch: bool) {
         match read {
-            QueryOp::GetData { path } | QueryOp::Exists { path } | QueryOp::GetChildren { path } => {
+            QueryOp::GetData { path }
+            | QueryOp::Exists { path }
+            | QueryOp::GetChildren { path } => {
                 self.read_node(&path, watch);
             }
             QueryOp::MultiRead(ops) => self.multi_read(ops),
@@ -132,9 +153,20 @@ impl Reader<'_> {
             Err(ErrorCode::NoNode) => {
                 let client = connection.address;
                 let ids = &connection.ids[..];
-                let request = VirtualRequest { tree: view.tree, now: view.now, path, client, ids, is_read_only: view.read_only };
-                let data = self.virtual_nodes.ok_or(ErrorCode::NoNode).and_then(|nodes| nodes.read(&request));
-                let response = data.map(|data| OpResponse::Data { data: Some(data), stat: Stat::default() });
+                let request = VirtualRequest {
+                    tree: view.tree,
+                    now: view.now,
+                    path,
+                    client,
+                    ids,
+                    is_read_only: view.read_only,
+                };
+                let data = self
+                    .virtual_nodes
+                    .ok_or(ErrorCode::NoNode)
+                    .and_then(|nodes| nodes.read(&request));
+                let response =
+                    data.map(|data| OpResponse::Data { data: Some(data), stat: Stat::default() });
                 return self.send_response(&response);
             }
             Err(error) => return self.send_response(&Err(error)),
@@ -148,7 +180,8 @@ impl Reader<'_> {
         self.reply_within_limit(bytes, |out| encode_data(xid, view.zxid, data, &stat, out));
     }
 
-    /// Serves getChildren, encoding directly from the tree because there may be hundreds of thousands of names.
+    /// Serves getChildren, encoding directly from the tree because there may be hundreds of
+    /// thousands of names.
     fn list_children(&mut self, path: &str, watch: bool) {
         let view = self.view;
         let ReplyTarget { id, xid, op, .. } = self.to;
@@ -164,13 +197,21 @@ impl Reader<'_> {
         // The size is known only afterwards. Splitting and rejoining the buffer copies nothing.
         let start = connection.output.len();
         let mut name_bytes = 0;
-        encode_children(xid, view.zxid, op, names.inspect(|name| name_bytes += name.len()), &stat, &mut connection.output);
+        encode_children(
+            xid,
+            view.zxid,
+            op,
+            names.inspect(|name| name_bytes += name.len()),
+            &stat,
+            &mut connection.output,
+        );
         self.out.counters.mntr.read_per_namespace.record_read(path, name_bytes);
         let encoded = connection.output.split_off(start);
         self.reply_within_limit(encoded.len(), |out| out.unsplit(encoded));
     }
 
-    /// Serves multiRead. Each read succeeds or fails independently. The total size is checked after each one.
+    /// Serves multiRead. Each read succeeds or fails independently. The total size is checked after
+    /// each one.
     fn multi_read(&mut self, ops: Vec<QueryOp>) {
         let limits = self.view.tree.settings().multi_read;
         if ops.len() > limits.ops {
@@ -180,9 +221,15 @@ impl Reader<'_> {
         let mut results = Vec::with_capacity(ops.len());
         let mut bytes = 0;
         for read in ops {
-            let kind = if matches!(read, QueryOp::GetData { .. }) { opcode::GET_DATA } else { opcode::GET_CHILDREN };
+            let kind = if matches!(read, QueryOp::GetData { .. }) {
+                opcode::GET_DATA
+            } else {
+                opcode::GET_CHILDREN
+            };
             let response = self.query_tree(&read);
-            if let (QueryOp::GetData { path } | QueryOp::GetChildren { path }, Ok(response)) = (&read, &response) {
+            if let (QueryOp::GetData { path } | QueryOp::GetChildren { path }, Ok(response)) =
+                (&read, &response)
+            {
                 self.out.counters.mntr.read_per_namespace.record_response(path, response);
             }
 
@@ -206,7 +253,9 @@ impl Reader<'_> {
     }
 
     fn query_tree(&self, op: &QueryOp) -> Response {
-        let Some(connection) = self.out.table.get(self.to.id) else { return Err(ErrorCode::ConnectionLoss) };
+        let Some(connection) = self.out.table.get(self.to.id) else {
+            return Err(ErrorCode::ConnectionLoss);
+        };
         if *op == QueryOp::WhoAmI {
             let ids: Vec<_> = connection.ids_without_aliases().cloned().collect();
             return self.view.tree.query(connection.session, &ids, op);
@@ -232,8 +281,8 @@ impl Reader<'_> {
         REPLY_BYTES_MAX.max(self.frame_bytes_max)
     }
 
-    /// Java sends such a reply, and its client drops the connection. Applications therefore split a batch after CONNECTIONLOSS,
-    /// but treat any other error as final.
+    /// Java sends such a reply, and its client drops the connection. Applications therefore split a
+    /// batch after CONNECTIONLOSS, but treat any other error as final.
     fn reject_too_long(&mut self, bytes: usize, limit: usize) {
         self.close_reason = Some(ConnectionEventKind::ReplyTooLong { bytes, limit });
     }

@@ -7,9 +7,10 @@
 //!   socket ◀── take_output ◀─── output ◀────── deliver, with a permit or none
 //! ```
 //!
-//! A relay serves getData, exists and getChildren without a watch, and only if they succeed. It needs a [`ReadPermit`], which is
-//! valid until the relay forwards another byte. This guarantees that the session's earlier requests have completed. Replies from
-//! the relay and the server share one buffer, in the order they were produced. Any other request is forwarded unchanged, along
+//! A relay serves getData, exists and getChildren without a watch, and only if they succeed. It
+//! needs a [`ReadPermit`], which is valid until the relay forwards another byte. This guarantees
+//! that the session's earlier requests have completed. Replies from the relay and the server share
+//! one buffer, in the order they were produced. Any other request is forwarded unchanged, along
 //! with all input after it. Forwarded writes may also be [decoded](crate::WriteDecoder) in advance.
 
 use crate::namespaces::{RelayedSizes, data_bytes};
@@ -24,7 +25,8 @@ use znodes::{Id, OpResponse};
 use zookeeper_wire::client::{encode_children, encode_data, encode_reply};
 use zookeeper_wire::opcode;
 
-/// Capacity of a relay's input and output buffers. A full buffer triggers the same backpressure as a full socket.
+/// Capacity of a relay's input and output buffers. A full buffer triggers the same backpressure as
+/// a full socket.
 pub(crate) const BUFFER_BYTES: usize = 64 << 10;
 
 /// Passes one connection's bytes between two threads. The driver must make each call atomic.
@@ -40,7 +42,8 @@ pub struct ConnectionRelay {
     reads: Option<RelayedReads>,
 }
 
-/// The server's guarantee that a session is being served, and that its connection has nothing pending there.
+/// The server's guarantee that a session is being served, and that its connection has nothing
+/// pending there.
 #[derive(Debug)]
 pub struct ReadPermit {
     /// Bytes that the server had received when it issued the permit.
@@ -70,9 +73,15 @@ pub struct RelayedReads {
 
 /// Methods for the client's thread.
 impl ConnectionRelay {
-    /// Processes client input and the writes `decoded` from it. Returns the number of reads served. `published` must not change
-    /// during the call.
-    pub fn receive(&mut self, published: &PublishedNodes, now: Instant, mut bytes: &[u8], decoded: DecodedWrites) -> usize {
+    /// Processes client input and the writes `decoded` from it. Returns the number of reads served.
+    /// `published` must not change during the call.
+    pub fn receive(
+        &mut self,
+        published: &PublishedNodes,
+        now: Instant,
+        mut bytes: &[u8],
+        decoded: DecodedWrites,
+    ) -> usize {
         let length = bytes.len();
         let mut served = 0;
         while let Some(consumed) = self.try_serve(published, now, bytes) {
@@ -100,14 +109,23 @@ impl ConnectionRelay {
     }
 
     /// Serves the request at the start of `bytes` if permitted, and returns its length.
-    fn try_serve(&mut self, published: &PublishedNodes, now: Instant, bytes: &[u8]) -> Option<usize> {
-        let permit = self.permit.as_ref().filter(|permit| permit.received_bytes == self.forwarded_bytes)?;
+    fn try_serve(
+        &mut self,
+        published: &PublishedNodes,
+        now: Instant,
+        bytes: &[u8],
+    ) -> Option<usize> {
+        let permit =
+            self.permit.as_ref().filter(|permit| permit.received_bytes == self.forwarded_bytes)?;
         if now >= published.valid_until.min(permit.valid_until) || !self.has_output_capacity() {
             return None;
         }
         let (length, rest) = bytes.split_first_chunk::<4>()?;
-        let length = usize::try_from(i32::from_be_bytes(*length)).ok().filter(|&length| length <= published.frame_bytes_max)?;
-        let SimpleRead { xid, op, path, .. } = SimpleRead::parse(rest.get(..length)?).filter(|read| !read.watch)?;
+        let length = usize::try_from(i32::from_be_bytes(*length))
+            .ok()
+            .filter(|&length| length <= published.frame_bytes_max)?;
+        let SimpleRead { xid, op, path, .. } =
+            SimpleRead::parse(rest.get(..length)?).filter(|read| !read.watch)?;
         let found = published.readable(path, &permit.ids)?;
         let node = &found.node;
         let zxid = published.zxid.max(permit.zxid);
@@ -115,21 +133,44 @@ impl ConnectionRelay {
             opcode::GET_DATA => data_bytes(&node.stat),
             opcode::EXISTS => 0,
             // Each name is followed by a slash.
-            _ => found.children.as_ref()?.len().saturating_sub(usize::try_from(node.stat.num_children).unwrap_or(0)),
+            _ => found
+                .children
+                .as_ref()?
+                .len()
+                .saturating_sub(usize::try_from(node.stat.num_children).unwrap_or(0)),
         };
         let reads = self.reads.get_or_insert_default();
         reads.sizes.record_read(path, content_bytes);
 
         let before = self.output.len();
         match op {
-            opcode::GET_DATA => encode_data(xid, zxid, node.data.as_deref(), &node.stat, &mut self.output),
-            opcode::EXISTS => encode_reply(xid, zxid, op, &Ok(OpResponse::Stat(node.stat)), &mut self.output),
-            _ => encode_children(xid, zxid, op, found.children.as_ref()?.split_terminator('/'), &node.stat, &mut self.output),
+            opcode::GET_DATA => {
+                encode_data(xid, zxid, node.data.as_deref(), &node.stat, &mut self.output)
+            }
+            opcode::EXISTS => {
+                encode_reply(xid, zxid, op, &Ok(OpResponse::Stat(node.stat)), &mut self.output)
+            }
+            _ => encode_children(
+                xid,
+                zxid,
+                op,
+                found.children.as_ref()?.split_terminator('/'),
+                &node.stat,
+                &mut self.output,
+            ),
         }
         let reply_bytes = self.output.len() - before - 4;
         if let Some(observer) = &published.load_observer {
             let kind = TrafficKind::Request(&rest[..length]);
-            observer.observe(now, &Traffic { client: permit.client, ids: &permit.ids, bytes: length + reply_bytes, kind });
+            observer.observe(
+                now,
+                &Traffic {
+                    client: permit.client,
+                    ids: &permit.ids,
+                    bytes: length + reply_bytes,
+                    kind,
+                },
+            );
         }
         reads.count += 1;
         reads.request_bytes += 4 + length as u64;
@@ -181,7 +222,8 @@ impl ConnectionRelay {
         self.permit = None;
     }
 
-    /// Takes the statistics of reads served since the last call, for [`crate::Connections::count_relayed`].
+    /// Takes the statistics of reads served since the last call, for
+    /// [`crate::Connections::count_relayed`].
     pub fn take_reads(&mut self) -> Option<RelayedReads> {
         self.reads.take()
     }

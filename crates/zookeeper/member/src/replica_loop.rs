@@ -1,7 +1,8 @@
-//! The order of one iteration of the replica's loop, and of a shutdown. The server and the simulator both run it.
+//! The order of one iteration of the replica's loop, and of a shutdown. The server and the
+//! simulator both run it.
 //!
-//! All ready inputs are handled before any effect is executed, so concurrent requests are proposed as one batch. [`iteration`]
-//! describes what the connections do at each step.
+//! All ready inputs are handled before any effect is executed, so concurrent requests are proposed
+//! as one batch. [`iteration`] describes what the connections do at each step.
 //!
 //! [`iteration`]: crate::iteration
 
@@ -40,7 +41,8 @@ pub trait ReplicaIo {
     fn handle_inputs(&mut self, source: InputSource) -> Result<(), Self::Error>;
     /// Passes an event to the replica.
     fn step(&mut self, event: ReplicaEvent<Self>);
-    /// Sends the replica's commands to the protocol, and its results to the connections, which buffer them.
+    /// Sends the replica's commands to the protocol, and its results to the connections, which
+    /// buffer them.
     fn execute_effects(&mut self) -> Result<(), Self::Error>;
     /// Calls [`Connections::finish_iteration`], and sends the output.
     fn respond(&mut self);
@@ -48,9 +50,11 @@ pub trait ReplicaIo {
     fn report_drained(&mut self);
 }
 
-/// The first half of an iteration: applies the inputs. No client input may be handled before [`finish`].
+/// The first half of an iteration: applies the inputs. No client input may be handled before
+/// [`finish`].
 pub fn apply<Io: ReplicaIo>(io: &mut Io) -> Result<(), Io::Error> {
-    // Client requests were accepted while the server was serving. They must not reach a later leader if it has stopped since.
+    // Client requests were accepted while the server was serving. They must not reach a later
+    // leader if it has stopped since.
     [InputSource::Clients, InputSource::Protocol, InputSource::Timer]
         .into_iter()
         .try_for_each(|source| io.handle_inputs(source))?;
@@ -78,21 +82,24 @@ pub fn handle<Io: ReplicaIo>(io: &mut Io, now: Instant, mut event: ReplicaEvent<
     if needs_session_touches(&event, role) {
         io.count_relayed();
     }
-    if let Some(activity) = io.update_connections(|connections| connections.before_event(&event, role, now)) {
+    if let Some(activity) =
+        io.update_connections(|connections| connections.before_event(&event, role, now))
+    {
         io.step(Event::SendSessionMessage(activity));
     }
     io.step(event);
 }
 
-/// Postpones the timer once before a session expires. Heartbeats that clients and followers sent in time may still be in the
-/// sockets, especially after a pause of the process.
+/// Postpones the timer once before a session expires. Heartbeats that clients and followers sent in
+/// time may still be in the sockets, especially after a pause of the process.
 #[derive(Debug, Default)]
 pub struct ExpiryGuard {
     are_sockets_read: bool,
 }
 
 impl ExpiryGuard {
-    /// Call this when the timer fires. Returns whether to read the sockets instead of handling the timeout.
+    /// Call this when the timer fires. Returns whether to read the sockets instead of handling the
+    /// timeout.
     pub fn reads_sockets_first(&mut self, now: Instant, next_expiry: Instant) -> bool {
         self.are_sockets_read = !self.are_sockets_read && next_expiry <= now;
         self.are_sockets_read

@@ -40,7 +40,13 @@ pub(crate) struct Responder<'a> {
 
 impl Responder<'_> {
     /// Appends a reply and updates the statistics.
-    pub(crate) fn reply(&mut self, to: ReplyTarget, zxid: i64, now: Instant, encode: impl FnOnce(&mut BytesMut)) {
+    pub(crate) fn reply(
+        &mut self,
+        to: ReplyTarget,
+        zxid: i64,
+        now: Instant,
+        encode: impl FnOnce(&mut BytesMut),
+    ) {
         let Some(bytes) = self.append(to.id, encode) else { return };
         self.counters.mntr.response_bytes += bytes as u64;
         let latency = self.record_latency(to, zxid, now);
@@ -54,20 +60,28 @@ impl Responder<'_> {
     /// Records a reply in the latency statistics, and returns its latency in milliseconds.
     pub(crate) fn record_latency(&mut self, to: ReplyTarget, zxid: i64, now: Instant) -> u64 {
         let Some(connection) = self.table.get_mut(to.id) else { return 0 };
-        let latency = connection.stats.record_reply(short_name(to.op), to.xid, zxid, to.received_at, now);
+        let latency =
+            connection.stats.record_reply(short_name(to.op), to.xid, zxid, to.received_at, now);
         self.counters.srvr.latency.add(latency);
         latency
     }
 
-    /// Appends a reply to the output, and returns its size. Every reply of this thread passes through here.
+    /// Appends a reply to the output, and returns its size. Every reply of this thread passes
+    /// through here.
     ///
-    /// A reply may have waited behind replies and events with later zxids. Clients adopt its zxid, so an older one would let them
-    /// reconnect to a server that lacks data which they have seen.
-    pub(crate) fn append(&mut self, id: ConnectionId, encode: impl FnOnce(&mut BytesMut)) -> Option<usize> {
+    /// A reply may have waited behind replies and events with later zxids. Clients adopt its zxid,
+    /// so an older one would let them reconnect to a server that lacks data which they have seen.
+    pub(crate) fn append(
+        &mut self,
+        id: ConnectionId,
+        encode: impl FnOnce(&mut BytesMut),
+    ) -> Option<usize> {
         let connection = self.table.get_mut(id)?;
         let start = connection.output.len();
         encode(&mut connection.output);
-        connection.zxid_seen = connection.zxid_seen.max(raise_zxid(&mut connection.output[start..], connection.zxid_seen));
+        connection.zxid_seen = connection
+            .zxid_seen
+            .max(raise_zxid(&mut connection.output[start..], connection.zxid_seen));
         connection.reply_bytes = connection.output.len();
         connection.stats.sent += 1;
         let bytes = connection.output.len() - start - 4;

@@ -8,19 +8,24 @@ use crate::order::Admission;
 use crate::overtake::OvertakingWrite;
 use crate::read::{Reader, SimpleRead, header};
 use crate::reply::{EncodedReply, ReplyTarget, Responder};
-use crate::{ConnectionEventKind, ConnectionId, Connections, DecodedWrites, ServerView, Traffic, TrafficKind};
+use crate::{
+    ConnectionEventKind, ConnectionId, Connections, DecodedWrites, ServerView, Traffic, TrafficKind,
+};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use bytes::{Bytes, BytesMut};
 use consensus::Instant;
 use znodes::{ClientWriteRequest, ErrorCode, Id, OpResponse, Query, QueryOp, Stat, WriteOp};
-use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_header, encode_reply, xid as reserved};
+use zookeeper_wire::client::{
+    RequestBody, RequestWithHeader, encode_header, encode_reply, xid as reserved,
+};
 use zookeeper_wire::jute::length_limit;
 use zookeeper_wire::{Malformed, opcode};
 
 /// The zxid in the reply to a request that was never assigned one, as in Java.
 const NO_ZXID: i64 = -1;
-/// Maximum number of one connection's requests that are processed before the other connections get a turn.
+/// Maximum number of one connection's requests that are processed before the other connections get
+/// a turn.
 const FRAMES_PER_STEP_MAX: usize = 128;
 
 /// What becomes of a request's frame in the input buffer.
@@ -34,8 +39,8 @@ pub(crate) enum FrameOutcome {
 }
 
 impl Connections {
-    /// Adds decoded writes from a connection's [relay](crate::ConnectionRelay::take_decoded). Call this before passing their
-    /// bytes to [`Connections::receive`].
+    /// Adds decoded writes from a connection's [relay](crate::ConnectionRelay::take_decoded). Call
+    /// this before passing their bytes to [`Connections::receive`].
     pub fn add_decoded(&mut self, id: ConnectionId, writes: DecodedWrites) {
         if let Some(connection) = self.table.get_mut(id) {
             connection.add_decoded(writes);
@@ -51,7 +56,11 @@ impl Connections {
         self.counters.mntr.bytes_received_count += bytes.len() as u64;
         let Some(connection) = self.table.get_mut(id) else { return };
         if !bytes.is_empty() {
-            connection.traces.arrivals.record(connection.received_bytes, connection.input.len(), view.now);
+            connection.traces.arrivals.record(
+                connection.received_bytes,
+                connection.input.len(),
+                view.now,
+            );
             connection.touch(view.now);
         }
         connection.received_bytes += bytes.len() as u64;
@@ -75,14 +84,20 @@ impl Connections {
         }
 
         // A broken socket that is no longer read is closed by the next send.
-        if self.table.get(id).is_some_and(|connection| connection.is_socket_full) && !self.wants_input(id) {
+        if self.table.get(id).is_some_and(|connection| connection.is_socket_full)
+            && !self.wants_input(id)
+        {
             self.table.mark_dirty(id);
         }
     }
 
     /// Resumes processing a connection's buffered input.
     pub(crate) fn process_input(&mut self, view: &ServerView<'_>, id: ConnectionId) {
-        let Some(connection) = self.table.get_mut(id).filter(|connection| !connection.input.is_empty()) else { return };
+        let Some(connection) =
+            self.table.get_mut(id).filter(|connection| !connection.input.is_empty())
+        else {
+            return;
+        };
         let mut input = core::mem::take(&mut connection.input);
         connection.is_blocked = false;
         let consumed = self.consume_frames(view, id, &input);
@@ -90,14 +105,15 @@ impl Connections {
             && let Some(connection) = self.table.get_mut(id)
         {
             bytes::Buf::advance(&mut input, consumed);
-            // A few waiting requests must not keep the allocation of a large one, which is no longer counted.
+            // A few waiting requests must not keep the allocation of a large one, which is no
+            // longer counted.
             let is_remnant = consumed > SMALL_BUFFER_BYTES.max(input.len());
             connection.input = if is_remnant { BytesMut::from(&input[..]) } else { input };
         }
     }
 
-    /// Processes complete frames until one has to wait, and returns the number of bytes consumed. `bytes` must end at stream
-    /// offset `received_bytes`, from which frame offsets are computed.
+    /// Processes complete frames until one has to wait, and returns the number of bytes consumed.
+    /// `bytes` must end at stream offset `received_bytes`, from which frame offsets are computed.
     fn consume_frames(&mut self, view: &ServerView<'_>, id: ConnectionId, bytes: &[u8]) -> usize {
         let mut consumed = 0;
         let mut frame_count = 0;
@@ -108,8 +124,12 @@ impl Connections {
                 ConnectionStage::FourLetterWord | ConnectionStage::Closing => return bytes.len(),
                 _ if connection.ignores_input => return bytes.len(),
                 ConnectionStage::Opening => return consumed,
-                ConnectionStage::Open if self.backpressure().is_throttled(connection) => return consumed,
-                ConnectionStage::Open if view.work.is_over_budget() || frame_count == FRAMES_PER_STEP_MAX => {
+                ConnectionStage::Open if self.backpressure().is_throttled(connection) => {
+                    return consumed;
+                }
+                ConnectionStage::Open
+                    if view.work.is_over_budget() || frame_count == FRAMES_PER_STEP_MAX =>
+                {
                     self.table.mark_dirty(id);
                     return consumed;
                 }
@@ -117,19 +137,20 @@ impl Connections {
             }
 
             let is_handshake = connection.stage == ConnectionStage::Handshake;
-            let frame_len = match FrameStart::parse(rest, is_handshake, self.settings.frame_bytes_max) {
-                FrameStart::Incomplete => return consumed,
-                FrameStart::Word(word, mask) => {
-                    self.count_received(id);
-                    self.on_word(id, word, mask);
-                    return bytes.len();
-                }
-                FrameStart::InvalidLength(length) => {
-                    self.on_len_error(id, length);
-                    return bytes.len();
-                }
-                FrameStart::Length(frame_len) => frame_len,
-            };
+            let frame_len =
+                match FrameStart::parse(rest, is_handshake, self.settings.frame_bytes_max) {
+                    FrameStart::Incomplete => return consumed,
+                    FrameStart::Word(word, mask) => {
+                        self.count_received(id);
+                        self.on_word(id, word, mask);
+                        return bytes.len();
+                    }
+                    FrameStart::InvalidLength(length) => {
+                        self.on_len_error(id, length);
+                        return bytes.len();
+                    }
+                    FrameStart::Length(frame_len) => frame_len,
+                };
 
             if is_handshake && self.hold.defers_handshakes() {
                 return consumed;
@@ -143,17 +164,23 @@ impl Connections {
             let Some(frame) = rest[4..].get(..frame_len) else { return consumed };
             let frame_end = connection.received_bytes - (rest.len() - 4 - frame_len) as u64;
             self.tracer.frame_arrived_at = connection.traces.arrivals.of(frame_end);
-            let decoded = self
-                .table
-                .get_mut(id)
-                .and_then(|connection| connection.decoded.take(connection.received_bytes - rest.len() as u64));
+            let decoded = self.table.get_mut(id).and_then(|connection| {
+                connection.decoded.take(connection.received_bytes - rest.len() as u64)
+            });
 
             let response_bytes = self.counters.mntr.response_bytes;
             if is_handshake {
                 self.on_connect_request(view, id, frame);
-            } else if self.admit_reply(view.tree, id, frame) && self.request(view, id, frame, decoded) == FrameOutcome::Consumed {
+            } else if self.admit_reply(view.tree, id, frame)
+                && self.request(view, id, frame, decoded) == FrameOutcome::Consumed
+            {
                 let reply_bytes = (self.counters.mntr.response_bytes - response_bytes) as usize;
-                self.observe_load(view.now, id, TrafficKind::Request(frame), frame_len + reply_bytes);
+                self.observe_load(
+                    view.now,
+                    id,
+                    TrafficKind::Request(frame),
+                    frame_len + reply_bytes,
+                );
             } else {
                 if let Some(connection) = self.table.get_mut(id) {
                     connection.is_blocked = true;
@@ -211,7 +238,10 @@ impl Connections {
         }
 
         // Check before decoding, which copies the frame on every attempt.
-        if is_for_replica(frame) && (self.hold.awaits_next_leader() || !self.submissions.window.admit(&mut self.table, id)) {
+        if is_for_replica(frame)
+            && (self.hold.awaits_next_leader()
+                || !self.submissions.window.admit(&mut self.table, id))
+        {
             return FrameOutcome::Blocked;
         }
         match decoded.map_or_else(|| decode_request(frame, self.settings.frame_bytes_max), Ok) {
@@ -234,74 +264,118 @@ impl Connections {
     ) -> FrameOutcome {
         let RequestWithHeader { xid, op, request } = call;
         let request = match request {
-            RequestBody::Reconfig(reconfig) if self.settings.reconfig_enabled => RequestBody::Write(WriteOp::Reconfig(reconfig)),
+            RequestBody::Reconfig(reconfig) if self.settings.reconfig_enabled => {
+                RequestBody::Write(WriteOp::Reconfig(reconfig))
+            }
             request => request,
         };
-        if self.table.get(id).is_some_and(|connection| connection.is_read_only) && !is_read(&request) {
+        if self.table.get(id).is_some_and(|connection| connection.is_read_only)
+            && !is_read(&request)
+        {
             self.reject_read_only_write(view, id, xid, &request);
             return FrameOutcome::Consumed;
         }
 
         let to = ReplyTarget { id, xid, op, received_at: view.now };
         match request {
-            RequestBody::Write(write) => return self.on_write_request(view, to, write, frame_bytes),
-            RequestBody::Read { op: sync @ QueryOp::Sync { .. }, .. } => self.on_sync_request(to, sync, frame_bytes),
+            RequestBody::Write(write) => {
+                return self.on_write_request(view, to, write, frame_bytes);
+            }
+            RequestBody::Read { op: sync @ QueryOp::Sync { .. }, .. } => {
+                self.on_sync_request(to, sync, frame_bytes)
+            }
             RequestBody::Auth { scheme, auth } => {
-                match self
-                    .authenticator(id)
-                    .and_then(|mut authenticator| authenticator.on_auth(view.now, xid, &scheme, auth.as_deref()))
-                {
+                match self.authenticator(id).and_then(|mut authenticator| {
+                    authenticator.on_auth(view.now, xid, &scheme, auth.as_deref())
+                }) {
                     Some(reply) => self.reply_in_order(view, id, reply),
                     None => self.close(id),
                 }
             }
             RequestBody::Sasl { token } => {
-                match self.authenticator(id).and_then(|mut authenticator| authenticator.on_sasl(id, xid, &token)) {
+                match self
+                    .authenticator(id)
+                    .and_then(|mut authenticator| authenticator.on_sasl(id, xid, &token))
+                {
                     Some(reply) => self.reply_in_order(view, id, reply),
                     None => self.tokens.push((id, token)),
                 }
             }
-            RequestBody::Reconfig(reconfig) => self.reject_disabled_reconfig(view, to, &WriteOp::Reconfig(reconfig)),
+            RequestBody::Reconfig(reconfig) => {
+                self.reject_disabled_reconfig(view, to, &WriteOp::Reconfig(reconfig))
+            }
             RequestBody::Rejected(error @ ErrorCode::Unimplemented) => {
                 // Java: `UnimplementedRequestProcessor`, which disconnects the client.
                 self.log_event(id, ConnectionEventKind::Unimplemented { op });
-                self.reply_in_order(view, id, EncodedReply::new(true, |out| encode_header(xid, NO_ZXID, error.number(), out)));
+                self.reply_in_order(
+                    view,
+                    id,
+                    EncodedReply::new(true, |out| encode_header(xid, NO_ZXID, error.number(), out)),
+                );
             }
-            request => self.on_local_request(view, id, RequestWithHeader { xid, op, request }, frame_bytes),
+            request => {
+                self.on_local_request(view, id, RequestWithHeader { xid, op, request }, frame_bytes)
+            }
         }
         FrameOutcome::Consumed
     }
 
     /// Submits a write, unless a virtual node or a local session handles it on this server.
-    fn on_write_request(&mut self, view: &ServerView<'_>, to: ReplyTarget, write: WriteOp, frame_bytes: usize) -> FrameOutcome {
+    fn on_write_request(
+        &mut self,
+        view: &ServerView<'_>,
+        to: ReplyTarget,
+        write: WriteOp,
+        frame_bytes: usize,
+    ) -> FrameOutcome {
         let ReplyTarget { id, xid, op, .. } = to;
         let Some(connection) = self.table.get(id) else { return FrameOutcome::Consumed };
         let session = connection.session;
 
         if let WriteOp::SetData { path, data, .. } = &write
-            && let Some(result) =
-                self.virtual_nodes.as_ref().and_then(|nodes| nodes.write(path, data.as_ref().unwrap_or(&Bytes::new())))
+            && let Some(result) = self
+                .virtual_nodes
+                .as_ref()
+                .and_then(|nodes| nodes.write(path, data.as_ref().unwrap_or(&Bytes::new())))
         {
             let response = result.map(|()| OpResponse::Stat(Stat::default()));
-            self.reply_in_order(view, id, EncodedReply::new(false, |out| encode_reply(xid, view.zxid, op, &response, out)));
+            self.reply_in_order(
+                view,
+                id,
+                EncodedReply::new(false, |out| encode_reply(xid, view.zxid, op, &response, out)),
+            );
             return FrameOutcome::Consumed;
         }
 
         // The replies to the reads that this write overtakes must fit in memory.
-        let capacity = self.submissions.overtaking.capacity(self.table.buffered_bytes(), self.memory.optional_bytes_max());
+        let capacity = self
+            .submissions
+            .overtaking
+            .capacity(self.table.buffered_bytes(), self.memory.optional_bytes_max());
         if connection.overtaken_bytes() > capacity {
             return FrameOutcome::Blocked;
         }
 
-        match self.sessions.route_write(session, &write, self.settings.tree.upgrade_local_sessions) {
+        match self.sessions.route_write(session, &write, self.settings.tree.upgrade_local_sessions)
+        {
             LocalWriteAction::Forward => {}
             LocalWriteAction::Closed => {
-                self.reply_in_order(view, id, EncodedReply::new(true, |out| encode_header(xid, view.zxid, 0, out)));
+                self.reply_in_order(
+                    view,
+                    id,
+                    EncodedReply::new(true, |out| encode_header(xid, view.zxid, 0, out)),
+                );
                 return FrameOutcome::Consumed;
             }
             LocalWriteAction::Reject(response) => {
                 self.audit_rejected(id, &write);
-                self.reply_in_order(view, id, EncodedReply::new(false, |out| encode_reply(xid, view.zxid, op, &response, out)));
+                self.reply_in_order(
+                    view,
+                    id,
+                    EncodedReply::new(false, |out| {
+                        encode_reply(xid, view.zxid, op, &response, out)
+                    }),
+                );
                 return FrameOutcome::Consumed;
             }
             LocalWriteAction::Upgrade => {
@@ -318,7 +392,8 @@ impl Connections {
         FrameOutcome::Consumed
     }
 
-    /// Submits a sync to the replica, and queues its reply behind the connection's pending requests.
+    /// Submits a sync to the replica, and queues its reply behind the connection's pending
+    /// requests.
     fn on_sync_request(&mut self, to: ReplyTarget, sync: QueryOp, frame_bytes: usize) {
         let ReplyTarget { id, xid, op, received_at } = to;
         let Some(connection) = self.table.get(id) else { return };
@@ -327,39 +402,62 @@ impl Connections {
         let bytes = frame_bytes + connection.id_bytes();
 
         let trace = self.tracer.begin_sync(&self.table, id, &query.op, received_at);
-        self.table.enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at, outcome: None });
+        self.table
+            .enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at, outcome: None });
         self.submissions.submit_sync(&mut self.table, token, id, query, bytes, trace);
     }
 
-    /// Serves a request that does not need the replica, or queues it behind the connection's pending requests.
-    fn on_local_request(&mut self, view: &ServerView<'_>, id: ConnectionId, call: RequestWithHeader, frame_bytes: usize) {
+    /// Serves a request that does not need the replica, or queues it behind the connection's
+    /// pending requests.
+    fn on_local_request(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        call: RequestWithHeader,
+        frame_bytes: usize,
+    ) {
         let Some(connection) = self.table.get_mut(id) else { return };
         let received_at = self.tracer.frame_arrived_at;
         if connection.queue.is_empty() {
             self.serve_locally(view, id, call, received_at);
         } else {
             connection.on_read(view.tree, &call.request);
-            self.table.enqueue(id, WaitingRequest::Local { request: Box::new(call), bytes: frame_bytes, received_at });
+            self.table.enqueue(
+                id,
+                WaitingRequest::Local { request: Box::new(call), bytes: frame_bytes, received_at },
+            );
         }
     }
 
     /// Java: `PrepRequestProcessor`, without `reconfigEnabled`.
-    fn reject_disabled_reconfig(&mut self, view: &ServerView<'_>, to: ReplyTarget, write: &WriteOp) {
+    fn reject_disabled_reconfig(
+        &mut self,
+        view: &ServerView<'_>,
+        to: ReplyTarget,
+        write: &WriteOp,
+    ) {
         let ReplyTarget { id, xid, op, received_at } = to;
         self.audit_rejected(id, write);
         let error = ErrorCode::ReconfigDisabled.number();
-        self.reply_in_order(view, id, EncodedReply::new(false, |out| encode_header(xid, view.zxid, error, out)));
+        self.reply_in_order(
+            view,
+            id,
+            EncodedReply::new(false, |out| encode_header(xid, view.zxid, error, out)),
+        );
         if let Some(mut trace) = self.tracer.begin_write(&self.table, id, op, write, received_at) {
             trace.code = Some(error);
             self.trace_reply(Some(trace));
         }
     }
 
-    /// Fast path for pings and simple reads. Returns whether the frame was handled. The connection's queue must be empty.
+    /// Fast path for pings and simple reads. Returns whether the frame was handled. The
+    /// connection's queue must be empty.
     fn try_fast_read(&mut self, view: &ServerView<'_>, id: ConnectionId, frame: &[u8]) -> bool {
         let target = |xid, op| ReplyTarget { id, xid, op, received_at: view.now };
         if let Some((xid, op @ opcode::PING, _)) = header(frame) {
-            self.responder().reply(target(xid, op), view.zxid, view.now, |out| encode_header(reserved::PING, view.zxid, 0, out));
+            self.responder().reply(target(xid, op), view.zxid, view.now, |out| {
+                encode_header(reserved::PING, view.zxid, 0, out)
+            });
             return true;
         }
 
@@ -374,16 +472,25 @@ impl Connections {
         true
     }
 
-    /// Submits a write to the replica, and queues its reply behind the connection's pending requests.
-    pub(crate) fn submit_write(&mut self, to: ReplyTarget, write: WriteOp, ids: Vec<Id>, frame_bytes: usize) {
+    /// Submits a write to the replica, and queues its reply behind the connection's pending
+    /// requests.
+    pub(crate) fn submit_write(
+        &mut self,
+        to: ReplyTarget,
+        write: WriteOp,
+        ids: Vec<Id>,
+        frame_bytes: usize,
+    ) {
         let ReplyTarget { id, xid, op, received_at } = to;
         let Some(connection) = self.table.get_mut(id) else { return };
         let session = connection.session;
-        let mut request = ClientWriteRequest { session, cxid: self.submissions.cxid(session), ids, op: write };
+        let mut request =
+            ClientWriteRequest { session, cxid: self.submissions.cxid(session), ids, op: write };
         let token = self.submissions.token();
         let bytes = frame_bytes + connection.id_bytes();
 
-        let overtaking = OvertakingWrite { connection: id, token, reserved_bytes: connection.overtaken_bytes() };
+        let overtaking =
+            OvertakingWrite { connection: id, token, reserved_bytes: connection.overtaken_bytes() };
         self.submissions.overtaking.insert((session, request.cxid), overtaking);
         connection.on_write(frame_bytes);
 
@@ -391,13 +498,22 @@ impl Connections {
             audit.on_submitted(&self.settings, connection, token, &request.op);
         }
         let trace = self.tracer.begin_write(&self.table, id, op, &request.op, received_at);
-        self.table.enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at, outcome: None });
+        self.table
+            .enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at, outcome: None });
 
         // The audit log and the trace show the ACL that the client sent.
-        let added_bytes =
-            self.table.get(id).map_or(0, |connection| connection.exclude_aliases(&self.settings, &mut request, frame_bytes));
+        let added_bytes = self.table.get(id).map_or(0, |connection| {
+            connection.exclude_aliases(&self.settings, &mut request, frame_bytes)
+        });
         self.submissions.window.on_write(token, self.now);
-        self.submissions.submit_write(&mut self.table, token, id, request, bytes + added_bytes, trace);
+        self.submissions.submit_write(
+            &mut self.table,
+            token,
+            id,
+            request,
+            bytes + added_bytes,
+            trace,
+        );
     }
 
     fn audit_rejected(&mut self, id: ConnectionId, write: &WriteOp) {
@@ -408,16 +524,31 @@ impl Connections {
         }
     }
 
-    /// Handles a write in read-only mode. Only closing a session created by this server succeeds (Java:
-    /// `ReadOnlyRequestProcessor`).
-    fn reject_read_only_write(&mut self, view: &ServerView<'_>, id: ConnectionId, xid: i32, request: &RequestBody) {
+    /// Handles a write in read-only mode. Only closing a session created by this server succeeds
+    /// (Java: `ReadOnlyRequestProcessor`).
+    fn reject_read_only_write(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        xid: i32,
+        request: &RequestBody,
+    ) {
         let is_close = matches!(request, RequestBody::Write(WriteOp::CloseSession));
         let error = if is_close { 0 } else { ErrorCode::NotReadOnly.number() };
-        self.reply_in_order(view, id, EncodedReply::new(is_close, |out| encode_header(xid, view.zxid, error, out)));
+        self.reply_in_order(
+            view,
+            id,
+            EncodedReply::new(is_close, |out| encode_header(xid, view.zxid, error, out)),
+        );
     }
 
     /// Sends a reply after the replies to all earlier requests.
-    pub(crate) fn reply_in_order(&mut self, view: &ServerView<'_>, id: ConnectionId, reply: EncodedReply) {
+    pub(crate) fn reply_in_order(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        reply: EncodedReply,
+    ) {
         let Some(connection) = self.table.get_mut(id) else { return };
         connection.ignores_input |= reply.then_close;
         self.table.enqueue(id, WaitingRequest::Encoded(reply));
@@ -434,13 +565,19 @@ impl Connections {
     ) {
         let op = call.op;
         let before = self.counters.mntr.response_bytes;
-        let RequestBody::Read { op: QueryOp::GetData { path } | QueryOp::GetChildren { path }, watch } = &call.request else {
+        let RequestBody::Read {
+            op: QueryOp::GetData { path } | QueryOp::GetChildren { path },
+            watch,
+        } = &call.request
+        else {
             return self.serve_locally(view, id, call, received_at);
         };
 
         let trace = self.tracer.begin_local(&self.table, id, &call, received_at);
         let reply_start = self.table.output_len(id);
-        self.with_reader(view, ReplyTarget { id, xid: call.xid, op, received_at }, |reader| reader.read_node(path, *watch));
+        self.with_reader(view, ReplyTarget { id, xid: call.xid, op, received_at }, |reader| {
+            reader.read_node(path, *watch)
+        });
         self.tracer.on_local_reply(&self.table, trace, reply_start, view.now);
 
         let reply_bytes = (self.counters.mntr.response_bytes - before) as usize;
@@ -448,16 +585,29 @@ impl Connections {
     }
 
     /// Serves a request that does not need the replica: a read, a ping or a watch operation.
-    fn serve_locally(&mut self, view: &ServerView<'_>, id: ConnectionId, call: RequestWithHeader, received_at: Instant) {
+    fn serve_locally(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        call: RequestWithHeader,
+        received_at: Instant,
+    ) {
         let trace = self.tracer.begin_local(&self.table, id, &call, received_at);
         let reply_start = self.table.output_len(id);
         let RequestWithHeader { xid, op, request } = call;
-        if self.with_reader(view, ReplyTarget { id, xid, op, received_at }, |reader| reader.serve(request)) {
+        if self.with_reader(view, ReplyTarget { id, xid, op, received_at }, |reader| {
+            reader.serve(request)
+        }) {
             self.tracer.on_local_reply(&self.table, trace, reply_start, view.now);
         }
     }
 
-    fn with_reader<T>(&mut self, view: &ServerView<'_>, to: ReplyTarget, read: impl FnOnce(&mut Reader<'_>) -> T) -> T {
+    fn with_reader<T>(
+        &mut self,
+        view: &ServerView<'_>,
+        to: ReplyTarget,
+        read: impl FnOnce(&mut Reader<'_>) -> T,
+    ) -> T {
         let mut reader = Reader {
             view,
             to,
@@ -478,14 +628,23 @@ impl Connections {
 
     fn observe_load(&self, now: Instant, id: ConnectionId, kind: TrafficKind<'_>, bytes: usize) {
         if let Some((observer, connection)) = self.load_observer.as_ref().zip(self.table.get(id)) {
-            observer.observe(now, &Traffic { client: connection.address, ids: &connection.ids, bytes, kind });
+            observer.observe(
+                now,
+                &Traffic { client: connection.address, ids: &connection.ids, bytes, kind },
+            );
         }
     }
 }
 
 /// Decodes a frame. The result owns a copy of the bytes.
-pub(crate) fn decode_request(frame: &[u8], frame_bytes_max: usize) -> Result<RequestWithHeader, Malformed> {
-    RequestWithHeader::decode(&Bytes::copy_from_slice(frame), length_limit(frame_bytes_max, frame_bytes_max))
+pub(crate) fn decode_request(
+    frame: &[u8],
+    frame_bytes_max: usize,
+) -> Result<RequestWithHeader, Malformed> {
+    RequestWithHeader::decode(
+        &Bytes::copy_from_slice(frame),
+        length_limit(frame_bytes_max, frame_bytes_max),
+    )
 }
 
 /// The opcode in a request's header.
@@ -496,7 +655,11 @@ pub(crate) fn opcode_of(frame: &[u8]) -> Option<i32> {
 /// Whether the frame's operation is submitted to the replica.
 pub(crate) fn is_for_replica(frame: &[u8]) -> bool {
     opcode_of(frame).is_some_and(|op| {
-        is_write(op) || matches!(op, opcode::SYNC | opcode::RECONFIG | opcode::CREATE_SESSION | opcode::DELETE_CONTAINER)
+        is_write(op)
+            || matches!(
+                op,
+                opcode::SYNC | opcode::RECONFIG | opcode::CREATE_SESSION | opcode::DELETE_CONTAINER
+            )
     })
 }
 

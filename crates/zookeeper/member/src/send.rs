@@ -3,7 +3,10 @@
 use crate::backpressure::{Backpressure, OUTPUT_BYTES_HIGH};
 use crate::connection::{Connection, ConnectionStage};
 use crate::publisher::Publisher;
-use crate::{ConnectionId, Connections, PublishedNodes, PublishedUpdate, ReadPermit, RelayedReads, ServerView};
+use crate::{
+    ConnectionId, Connections, PublishedNodes, PublishedUpdate, ReadPermit, RelayedReads,
+    ServerView,
+};
 use bytes::BytesMut;
 use consensus::Instant;
 use core::net::SocketAddr;
@@ -15,18 +18,24 @@ const OUTPUT_BYTES_RESERVED: usize = 16 << 10;
 
 /// The destination of the connections' output: real sockets or test doubles.
 pub trait Sockets {
-    /// Consumes as much of `output` as fits. `permit` is for the connection's [relay](crate::ConnectionRelay::deliver).
-    fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult;
+    /// Consumes as much of `output` as fits. `permit` is for the connection's
+    /// [relay](crate::ConnectionRelay::deliver).
+    fn send(
+        &mut self,
+        id: ConnectionId,
+        output: &mut BytesMut,
+        permit: Option<ReadPermit>,
+    ) -> SendResult;
 
     /// Updates the [published nodes](Connections::begin_publishing).
     fn update(&mut self, update: PublishedUpdate);
 
-    /// Signals the end of the stream to the client. If output is still in transit at `reset_at`, the driver must discard it and
-    /// reset the connection.
+    /// Signals the end of the stream to the client. If output is still in transit at `reset_at`,
+    /// the driver must discard it and reset the connection.
     fn hang_up(&mut self, id: ConnectionId, reset_at: Instant);
 
-    /// Signals that the connection may [want input](Connections::wants_input) again. If `has_more` is set, the driver must
-    /// [resume](Connections::resume) it after serving other connections.
+    /// Signals that the connection may [want input](Connections::wants_input) again. If `has_more`
+    /// is set, the driver must [resume](Connections::resume) it after serving other connections.
     fn resume_reading(&mut self, id: ConnectionId, has_more: bool);
 }
 
@@ -83,7 +92,9 @@ impl Connections {
         }
 
         let permit = match &self.publisher {
-            Some(publisher) if !is_holding => publisher.permit(connection, &self.settings.logins, lease_end),
+            Some(publisher) if !is_holding => {
+                publisher.permit(connection, &self.settings.logins, lease_end)
+            }
             _ => None,
         };
         let output_bytes = connection.output.len();
@@ -100,7 +111,9 @@ impl Connections {
             SendResult::Broken => {
                 // Read the remaining input first: it may end with closeSession (see `disconnect`).
                 connection.is_socket_full = true;
-                if connection.stage != ConnectionStage::Open || !backpressure.reads_ahead(connection) {
+                if connection.stage != ConnectionStage::Open
+                    || !backpressure.reads_ahead(connection)
+                {
                     self.abort(id);
                     return sockets.hang_up(id, Instant::NEVER);
                 }
@@ -110,7 +123,8 @@ impl Connections {
         }
 
         // Free a buffer that is mostly sent. The next reply would otherwise double it.
-        let retained_bytes_max = if connection.output.is_empty() { OUTPUT_BYTES_RESERVED } else { OUTPUT_BYTES_HIGH };
+        let retained_bytes_max =
+            if connection.output.is_empty() { OUTPUT_BYTES_RESERVED } else { OUTPUT_BYTES_HIGH };
         if connection.output_len_max > retained_bytes_max.max(3 * connection.output.len()) {
             connection.output = BytesMut::from(&connection.output[..]);
             connection.output_len_max = connection.output.len();
@@ -118,14 +132,22 @@ impl Connections {
         sockets.resume_reading(id, self.has_more(id));
     }
 
-    /// Whether the connection has requests that can be served now, after being paused for output backpressure or fairness.
+    /// Whether the connection has requests that can be served now, after being paused for output
+    /// backpressure or fairness.
     pub(crate) fn has_more(&self, id: ConnectionId) -> bool {
         self.table.get(id).is_some_and(|connection| self.backpressure().has_more(connection))
     }
 
     /// The addresses of the clients that have left watch events unread for `duration`.
-    pub fn stalled_watchers(&self, now: Instant, duration: Duration) -> impl Iterator<Item = SocketAddr> {
-        self.table.all().filter(move |connection| connection.ignores_events(now, duration)).map(|connection| connection.address)
+    pub fn stalled_watchers(
+        &self,
+        now: Instant,
+        duration: Duration,
+    ) -> impl Iterator<Item = SocketAddr> {
+        self.table
+            .all()
+            .filter(move |connection| connection.ignores_events(now, duration))
+            .map(|connection| connection.address)
     }
 
     /// Resumes a connection whose socket is writable again, or that yielded to other connections.
@@ -152,16 +174,17 @@ impl Connections {
         }
     }
 
-    /// Enables a [`crate::ConnectionRelay`] for each connection. Returns the nodes that relays read, which [`Sockets::update`]
-    /// must keep current.
+    /// Enables a [`crate::ConnectionRelay`] for each connection. Returns the nodes that relays
+    /// read, which [`Sockets::update`] must keep current.
     pub fn begin_publishing(&mut self) -> PublishedNodes {
         self.publisher = Some(Publisher::default());
         PublishedNodes::new(&self.settings, self.load_observer.clone())
     }
 
-    /// Counts the reads served by a connection's relay. Call this before the connection [receives](Connections::receive) more
-    /// input or is removed. Call it for all connections before reading counters, before [`Connections::close_idle`], and when
-    /// [session touches are needed](crate::iteration::needs_session_touches).
+    /// Counts the reads served by a connection's relay. Call this before the connection
+    /// [receives](Connections::receive) more input or is removed. Call it for all connections
+    /// before reading counters, before [`Connections::close_idle`], and when [session touches are
+    /// needed](crate::iteration::needs_session_touches).
     pub fn count_relayed(&mut self, id: ConnectionId, reads: &RelayedReads) {
         self.counters.record_relayed(reads);
         self.tracer.requests += reads.count;
@@ -172,8 +195,8 @@ impl Connections {
     }
 }
 
-/// Whether the output must wait for a renewal of the ended [lease](crate::lease). Without a leader, a closing connection
-/// discards it.
+/// Whether the output must wait for a renewal of the ended [lease](crate::lease). Without a leader,
+/// a closing connection discards it.
 fn withhold_output(connection: &mut Connection, is_leaderless: bool) -> bool {
     if connection.stage != ConnectionStage::Closing {
         return true;

@@ -1,8 +1,8 @@
 //! Session touches and idle connection timeouts.
 //!
-//! Java touches a session whenever it reads a request, and buffers replies without limit. This server stops reading under
-//! backpressure, so a client's pings may not arrive. The C client sends none while it has a pending request. A session is
-//! therefore touched by all of these:
+//! Java touches a session whenever it reads a request, and buffers replies without limit. This
+//! server stops reading under backpressure, so a client's pings may not arrive. The C client sends
+//! none while it has a pending request. A session is therefore touched by all of these:
 //!
 //! | Evidence | Covers |
 //! |---|---|
@@ -21,8 +21,9 @@ use consensus::{Instant, SessionMessage};
 use core::time::Duration;
 use znodes::SessionTracker;
 
-/// Idle timeout for connections without a session (`zookeeper.nio.sessionlessCnxnTimeout`). Other connections use the session
-/// timeout, with the deadline rounded up to a multiple of this value (Java: the `ExpiryQueue` of `NIOServerCnxnFactory`).
+/// Idle timeout for connections without a session (`zookeeper.nio.sessionlessCnxnTimeout`). Other
+/// connections use the session timeout, with the deadline rounded up to a multiple of this value
+/// (Java: the `ExpiryQueue` of `NIOServerCnxnFactory`).
 const SESSIONLESS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A record of client activity, which keeps a session alive.
@@ -55,7 +56,11 @@ pub(crate) struct Sessions {
 
 impl Sessions {
     pub(crate) fn new(first_id: i64, tick: Duration) -> Sessions {
-        Sessions { next_id: first_id, local: SessionTracker::new(tick), pending_touches: Vec::new() }
+        Sessions {
+            next_id: first_id,
+            local: SessionTracker::new(tick),
+            pending_touches: Vec::new(),
+        }
     }
 
     pub(crate) fn new_id(&mut self) -> i64 {
@@ -81,14 +86,15 @@ impl Sessions {
         now: Instant,
     ) -> Option<SessionMessage> {
         let touches = self.take_touches(table);
-        let touched = touches
-            .iter()
-            .filter_map(|touch| Some((touch.session, if is_leader { touch.remaining_ms(now)? } else { touch.timeout })));
+        let touched = touches.iter().filter_map(|touch| {
+            Some((touch.session, if is_leader { touch.remaining_ms(now)? } else { touch.timeout }))
+        });
         let touched: Vec<(i64, i32)> = touched.collect();
         (!touched.is_empty()).then_some(SessionMessage::Touched(touched))
     }
 
-    /// Takes the touches of global sessions since the last call. Touches of local sessions are applied here.
+    /// Takes the touches of global sessions since the last call. Touches of local sessions are
+    /// applied here.
     pub(crate) fn take_touches(&mut self, table: &mut ConnectionTable) -> Vec<SessionTouch> {
         let mut touches = core::mem::take(&mut self.pending_touches);
         touches.extend(table.all_mut().filter_map(Connection::take_touch));
@@ -107,10 +113,13 @@ impl Connection {
         self.touched_at = self.touched_at.max(Some(at));
     }
 
-    /// Touches the session if its requests wait for this server. While the server can see the client's input, it does so only
-    /// until a silent client would have given up the connection.
+    /// Touches the session if its requests wait for this server. While the server can see the
+    /// client's input, it does so only until a silent client would have given up the connection.
     pub(crate) fn touch_if_waiting(&mut self, backpressure: Backpressure, now: Instant) {
-        if self.stage != ConnectionStage::Open || !self.has_pending_requests() || self.is_socket_full {
+        if self.stage != ConnectionStage::Open
+            || !self.has_pending_requests()
+            || self.is_socket_full
+        {
             return;
         }
         if !backpressure.wants_input(self) {
@@ -159,8 +168,12 @@ impl Connection {
     /// Time at which the connection is closed if it stays idle.
     pub(crate) fn idle_deadline(&self) -> Instant {
         let timeout = match self.stage {
-            ConnectionStage::Handshake | ConnectionStage::FourLetterWord | ConnectionStage::Closing => SESSIONLESS_TIMEOUT,
-            ConnectionStage::Opening | ConnectionStage::Open => Duration::from_millis(self.timeout.max(0) as u64),
+            ConnectionStage::Handshake
+            | ConnectionStage::FourLetterWord
+            | ConnectionStage::Closing => SESSIONLESS_TIMEOUT,
+            ConnectionStage::Opening | ConnectionStage::Open => {
+                Duration::from_millis(self.timeout.max(0) as u64)
+            }
         };
         let steps = (self.last_active + timeout).as_nanos() / SESSIONLESS_TIMEOUT.as_nanos() as u64;
         Instant::ZERO + SESSIONLESS_TIMEOUT * u32::try_from(steps + 1).unwrap_or(u32::MAX)

@@ -83,7 +83,10 @@ impl ConnectionStats {
 
     /// Resets the statistics (`crst`).
     pub(crate) fn reset(&mut self) {
-        *self = ConnectionStats { established: self.established, ..ConnectionStats::new(WallTime::default()) };
+        *self = ConnectionStats {
+            established: self.established,
+            ..ConnectionStats::new(WallTime::default())
+        };
     }
 
     /// Minimum latency in milliseconds, or 0 before the first reply.

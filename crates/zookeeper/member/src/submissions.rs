@@ -15,11 +15,13 @@ use consensus::SessionMessage;
 use replica::RequestToken;
 use znodes::{ClientWriteRequest, Query, QueryOp};
 
-/// The requests that await the replica. Each holds its share of the window, and a write its id, until it completes.
+/// The requests that await the replica. Each holds its share of the window, and a write its id,
+/// until it completes.
 pub(crate) struct Submissions {
     next_token: u64,
     awaiting: BTreeMap<RequestToken, RequestAwaitingReplica>,
-    /// Session and cxid of each in-flight write. The pair identifies a write in the log, so it must be unique.
+    /// Session and cxid of each in-flight write. The pair identifies a write in the log, so it must
+    /// be unique.
     in_flight: BTreeSet<(i64, i32)>,
     cxids: CxidGenerator,
     pub(crate) overtaking: OvertakingWrites,
@@ -49,7 +51,11 @@ impl RequestAwaitingReplica {
 }
 
 impl Submissions {
-    pub(crate) fn new(first_token: RequestToken, cxids: CxidGenerator, window_bytes: usize) -> Submissions {
+    pub(crate) fn new(
+        first_token: RequestToken,
+        cxids: CxidGenerator,
+        window_bytes: usize,
+    ) -> Submissions {
         Submissions {
             next_token: first_token.0,
             awaiting: BTreeMap::new(),
@@ -92,7 +98,14 @@ impl Submissions {
         let bytes = self.window.reserve(table, id, bytes);
         self.awaiting.insert(
             token,
-            RequestAwaitingReplica { connection: id, write_id: Some(write_id), resubmissions: 0, sync: None, bytes, trace },
+            RequestAwaitingReplica {
+                connection: id,
+                write_id: Some(write_id),
+                resubmissions: 0,
+                sync: None,
+                bytes,
+                trace,
+            },
         );
         self.in_flight.insert(write_id);
         self.queued.writes.push((token, write));
@@ -110,8 +123,17 @@ impl Submissions {
     ) {
         let sync = Some(Box::new(query.clone()));
         let bytes = self.window.reserve(table, id, bytes);
-        self.awaiting
-            .insert(token, RequestAwaitingReplica { connection: id, write_id: None, resubmissions: 0, sync, bytes, trace });
+        self.awaiting.insert(
+            token,
+            RequestAwaitingReplica {
+                connection: id,
+                write_id: None,
+                resubmissions: 0,
+                sync,
+                bytes,
+                trace,
+            },
+        );
         self.queued.queries.push((token, query));
     }
 
@@ -123,15 +145,24 @@ impl Submissions {
 
     /// The connections with a write that was submitted again at least `times` times.
     pub(crate) fn resubmitted_connections(&self, times: u8) -> BTreeSet<ConnectionId> {
-        let exhausted = self.awaiting.values().filter(|request| request.is_write() && request.resubmissions >= times);
+        let exhausted = self
+            .awaiting
+            .values()
+            .filter(|request| request.is_write() && request.resubmissions >= times);
         exhausted.map(|request| request.connection).collect()
     }
 
-    /// Submits the writes in doubt again if their connections are still open, in their original order, and gives up the others.
-    /// None of them may be able to commit any more, unless all their connections are closed.
+    /// Submits the writes in doubt again if their connections are still open, in their original
+    /// order, and gives up the others. None of them may be able to commit any more, unless all
+    /// their connections are closed.
     pub(crate) fn settle_writes(&mut self, table: &ConnectionTable) {
-        let is_open = |id| table.get(id).is_some_and(|connection| connection.stage != ConnectionStage::Closing);
-        let lost = self.awaiting.iter_mut().filter(|(_, request)| request.is_write() && is_open(request.connection));
+        let is_open = |id| {
+            table.get(id).is_some_and(|connection| connection.stage != ConnectionStage::Closing)
+        };
+        let lost = self
+            .awaiting
+            .iter_mut()
+            .filter(|(_, request)| request.is_write() && is_open(request.connection));
         let tokens = lost.map(|(&token, request)| {
             request.resubmissions += 1;
             token
@@ -141,11 +172,17 @@ impl Submissions {
 
     /// Submits a sync for the server itself.
     pub(crate) fn submit_own_sync(&mut self, token: RequestToken) {
-        self.queued.queries.push((token, Query { session: 0, ids: Vec::new(), op: QueryOp::Sync { path: None } }));
+        self.queued
+            .queries
+            .push((token, Query { session: 0, ids: Vec::new(), op: QueryOp::Sync { path: None } }));
     }
 
     /// Removes a request, and resumes the connections that waited for it.
-    pub(crate) fn complete(&mut self, table: &mut ConnectionTable, token: RequestToken) -> Option<RequestAwaitingReplica> {
+    pub(crate) fn complete(
+        &mut self,
+        table: &mut ConnectionTable,
+        token: RequestToken,
+    ) -> Option<RequestAwaitingReplica> {
         let request = self.awaiting.remove(&token)?;
         self.window.release(table, request.connection, request.bytes);
         if let Some(write_id) = request.write_id {
@@ -159,7 +196,9 @@ impl Submissions {
         self.overtaking.remove(write_id);
         if !self.has_pending_writes(write_id.0)
             && let Some(id) = table.of_session(write_id.0)
-            && table.get_mut(id).is_some_and(|connection| core::mem::take(&mut connection.awaits_earlier_writes))
+            && table
+                .get_mut(id)
+                .is_some_and(|connection| core::mem::take(&mut connection.awaits_earlier_writes))
         {
             table.mark_dirty(id);
         }

@@ -98,7 +98,8 @@ impl PacketSizes {
     }
 }
 
-/// A summary and a histogram. Values below 16 are exact; larger ones have a relative error of up to 1/8.
+/// A summary and a histogram. Values below 16 are exact; larger ones have a relative error of up to
+/// 1/8.
 #[derive(Clone, Debug)]
 pub struct Distribution {
     summary: AvgMinMax,
@@ -163,7 +164,8 @@ impl Distribution {
     }
 }
 
-/// A short-lived batch of samples for a [`Distribution`]. It stores only the buckets in use, because every relay has some.
+/// A short-lived batch of samples for a [`Distribution`]. It stores only the buckets in use,
+/// because every relay has some.
 #[derive(Debug, Default)]
 pub(crate) struct SparseDistribution {
     summary: AvgMinMax,

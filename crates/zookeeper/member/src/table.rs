@@ -43,9 +43,12 @@ impl ConnectionTable {
         ConnectionId { slot, generation: self.slots[slot as usize].generation }
     }
 
-    /// Marks a connection as closing, and drops its input and pending requests. Returns `false` if it was closed before.
+    /// Marks a connection as closing, and drops its input and pending requests. Returns `false` if
+    /// it was closed before.
     pub(crate) fn begin_close(&mut self, id: ConnectionId) -> bool {
-        let Some(connection) = self.get_mut(id).filter(|connection| connection.stage != ConnectionStage::Closing) else {
+        let Some(connection) =
+            self.get_mut(id).filter(|connection| connection.stage != ConnectionStage::Closing)
+        else {
             return false;
         };
         connection.stage = ConnectionStage::Closing;
@@ -64,7 +67,8 @@ impl ConnectionTable {
 
     /// Frees the slot of a closed connection.
     pub(crate) fn remove(&mut self, id: ConnectionId) -> Option<Connection> {
-        let slot = self.slots.get_mut(id.slot as usize).filter(|slot| slot.generation == id.generation)?;
+        let slot =
+            self.slots.get_mut(id.slot as usize).filter(|slot| slot.generation == id.generation)?;
         let removed = slot.connection.take()?;
         slot.generation = slot.generation.wrapping_add(1);
         self.free.push(id.slot);
@@ -74,11 +78,19 @@ impl ConnectionTable {
     }
 
     pub(crate) fn get(&self, id: ConnectionId) -> Option<&Connection> {
-        self.slots.get(id.slot as usize).filter(|slot| slot.generation == id.generation)?.connection.as_ref()
+        self.slots
+            .get(id.slot as usize)
+            .filter(|slot| slot.generation == id.generation)?
+            .connection
+            .as_ref()
     }
 
     pub(crate) fn get_mut(&mut self, id: ConnectionId) -> Option<&mut Connection> {
-        self.slots.get_mut(id.slot as usize).filter(|slot| slot.generation == id.generation)?.connection.as_mut()
+        self.slots
+            .get_mut(id.slot as usize)
+            .filter(|slot| slot.generation == id.generation)?
+            .connection
+            .as_mut()
     }
 
     /// Iterates over all connections in slot order.
@@ -136,7 +148,8 @@ impl ConnectionTable {
         self.get_mut(id).map(|connection| connection.is_dirty = false).is_some()
     }
 
-    /// Unmarks and returns the next dirty connection from `cursor` on. At the end of the list, clears it and keeps its capacity.
+    /// Unmarks and returns the next dirty connection from `cursor` on. At the end of the list,
+    /// clears it and keeps its capacity.
     pub(crate) fn next_dirty(&mut self, cursor: &mut usize) -> Option<ConnectionId> {
         while let Some(&id) = self.dirty.get(*cursor) {
             *cursor += 1;
@@ -169,8 +182,13 @@ impl ConnectionTable {
         }
     }
 
-    /// Takes the head of the connection's queue if its reply can be sent. A request for the tree needs `may_read`.
-    pub(crate) fn dequeue_ready(&mut self, id: ConnectionId, may_read: impl Fn(&Connection) -> bool) -> Option<WaitingRequest> {
+    /// Takes the head of the connection's queue if its reply can be sent. A request for the tree
+    /// needs `may_read`.
+    pub(crate) fn dequeue_ready(
+        &mut self,
+        id: ConnectionId,
+        may_read: impl Fn(&Connection) -> bool,
+    ) -> Option<WaitingRequest> {
         let connection = self.get_mut(id)?;
         let is_ready = match connection.queue.front()? {
             WaitingRequest::Submitted { outcome, .. } => outcome.is_some(),

@@ -18,7 +18,10 @@ mod watches;
 
 use crate::connection::ConnectionStage;
 use crate::view::ReplyBytesThisStep;
-use crate::{ConnectionId, Connections, PublishedUpdate, ReadPermit, SendResult, ServerView, Settings, Sockets};
+use crate::{
+    ConnectionId, Connections, PublishedUpdate, ReadPermit, SendResult, ServerView, Settings,
+    Sockets,
+};
 use bytes::{Bytes, BytesMut};
 use consensus::{Instant, NodeId, Position, Role, SessionMessage, StateMachine, WallTime};
 use replica::{RequestResult, RequestToken};
@@ -28,7 +31,9 @@ use std::string::String;
 use std::time::Duration;
 use std::{format, vec, vec::Vec};
 use znodes::{Acl, ClientWriteRequest, Event, Id, Permissions, QueryOp, Tree, WriteOp};
-use zookeeper_wire::client::{ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestWithHeader, decode, frame};
+use zookeeper_wire::client::{
+    ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestWithHeader, decode, frame,
+};
 
 const ME: NodeId = NodeId(1);
 
@@ -91,7 +96,11 @@ impl Harness {
         let mut tree = Tree::new(settings.tree.clone());
         tree.lead(Instant::ZERO);
         Harness {
-            connections: Connections::new(settings, zookeeper_wire::session::first_id(ME.0, 1), RequestToken(1)),
+            connections: Connections::new(
+                settings,
+                zookeeper_wire::session::first_id(ME.0, 1),
+                RequestToken(1),
+            ),
             tree,
             now: Instant::from_nanos(1),
             epoch: 1,
@@ -139,7 +148,11 @@ impl Harness {
     }
 
     fn connect_from(&mut self, address: &str) -> Option<ConnectionId> {
-        self.connections.connect(address.parse().expect("valid address"), self.now, WallTime::default())
+        self.connections.connect(
+            address.parse().expect("valid address"),
+            self.now,
+            WallTime::default(),
+        )
     }
 
     /// Removes the connection and closes its socket.
@@ -174,10 +187,12 @@ impl Harness {
         self.deliver_notes();
         let mut requests = self.connections.take_requests();
         if let Some(tokens) = requests.resubmitted {
-            let (again, rejected): (Vec<_>, _) = self.in_doubt.drain(..).partition(|(token, _)| tokens.contains(token));
+            let (again, rejected): (Vec<_>, _) =
+                self.in_doubt.drain(..).partition(|(token, _)| tokens.contains(token));
             requests.writes.splice(..0, again);
             for (token, _) in rejected {
-                self.connections.on_response(token, RequestResult::Rejected(replica::Rejection::LeaderChanged));
+                self.connections
+                    .on_response(token, RequestResult::Rejected(replica::Rejection::LeaderChanged));
             }
         }
         for (token, request) in requests.writes {
@@ -216,11 +231,19 @@ impl Harness {
         self.apply_from(ME, request)
     }
 
-    fn apply_from(&mut self, from: NodeId, request: ClientWriteRequest) -> (Position, znodes::Response) {
+    fn apply_from(
+        &mut self,
+        from: NodeId,
+        request: ClientWriteRequest,
+    ) -> (Position, znodes::Response) {
         let applied = self.tree.applied();
         let position = Position::new(1, applied.index + 1);
         let txn = self.tree.prepare(position, WallTime(Duration::from_secs(1)), from, request);
-        let entry = consensus::Entry { position, kind: consensus::EntryKind::Command, data: zookeeper_wire::txn::encode(&txn) };
+        let entry = consensus::Entry {
+            position,
+            kind: consensus::EntryKind::Command,
+            data: zookeeper_wire::txn::encode(&txn),
+        };
         loop {
             let mut entries = vec![entry.clone()];
             self.connections.defer_entries(&mut entries);
@@ -251,7 +274,9 @@ impl Harness {
 
     fn frames(&mut self, id: ConnectionId) -> Vec<Bytes> {
         let mut output = self.output(id);
-        let frames = std::iter::from_fn(|| frame(&mut output, usize::MAX >> 1).expect("valid frame")).collect();
+        let frames =
+            std::iter::from_fn(|| frame(&mut output, usize::MAX >> 1).expect("valid frame"))
+                .collect();
         assert!(output.is_empty(), "output ends with a partial frame");
         frames
     }
@@ -260,7 +285,10 @@ impl Harness {
     fn receive(&mut self, id: ConnectionId) -> Vec<FrameFromServer> {
         let frames = self.frames(id);
         let operations = self.operations.entry(id).or_default();
-        frames.iter().map(|frame| decode(frame, |xid| operations.get(&xid).copied()).expect("valid reply")).collect()
+        frames
+            .iter()
+            .map(|frame| decode(frame, |xid| operations.get(&xid).copied()).expect("valid reply"))
+            .collect()
     }
 
     /// Like `receive`, but returns a short description of each message.
@@ -269,7 +297,10 @@ impl Harness {
     }
 
     fn is_closed(&self, id: ConnectionId) -> bool {
-        self.connections.table.get(id).is_none_or(|connection| connection.stage == ConnectionStage::Closing)
+        self.connections
+            .table
+            .get(id)
+            .is_none_or(|connection| connection.stage == ConnectionStage::Closing)
     }
 
     /// Connects a client and creates its session.
@@ -278,7 +309,10 @@ impl Harness {
         self.send(id, &connect_request(0, Bytes::from_static(&[0; 16]), 0));
         self.run_iteration();
         let connect_response = self.connect_response(id);
-        assert!(connect_response.session != 0 && connect_response.timeout > 0, "{connect_response:?}");
+        assert!(
+            connect_response.session != 0 && connect_response.timeout > 0,
+            "{connect_response:?}"
+        );
         id
     }
 
@@ -291,8 +325,14 @@ impl Harness {
 
 fn connect_request(session: i64, password: Bytes, last_zxid_seen: i64) -> BytesMut {
     let mut bytes = BytesMut::new();
-    let request =
-        ConnectRequest { protocol_version: 0, last_zxid_seen, timeout: 10_000, session, password, read_only: Some(false) };
+    let request = ConnectRequest {
+        protocol_version: 0,
+        last_zxid_seen,
+        timeout: 10_000,
+        session,
+        password,
+        read_only: Some(false),
+    };
     request.encode(&mut bytes);
     bytes
 }
@@ -308,11 +348,18 @@ fn create(path: &str, data: &'static str) -> WriteOp {
 }
 
 fn open_acl() -> Vec<Acl> {
-    vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }]
+    vec![Acl {
+        permissions: Permissions::ALL,
+        id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() },
+    }]
 }
 
 fn set(path: &str, data: &'static str) -> WriteOp {
-    WriteOp::SetData { path: path.to_owned(), data: Some(Bytes::from_static(data.as_bytes())), version: -1 }
+    WriteOp::SetData {
+        path: path.to_owned(),
+        data: Some(Bytes::from_static(data.as_bytes())),
+        version: -1,
+    }
 }
 
 fn set_zeros(path: &str, bytes: usize) -> WriteOp {

@@ -1,4 +1,5 @@
-//! Follows requests from their arrival until the socket accepts their reply, for the slow request log.
+//! Follows requests from their arrival until the socket accepts their reply, for the slow request
+//! log.
 //!
 //! ```text
 //!   write, sync ──▶ RequestAwaitingReplica ──▶ replied ──▶ finish_traces ──▶ the driver, if slow
@@ -6,8 +7,8 @@
 //!                                                 └── send ── unsent
 //! ```
 //!
-//! Traces are recycled, so a fast request allocates nothing. Of a connection's small, fast reads in one step, only the first is
-//! traced. Reads that a relay serves never wait, and are not traced.
+//! Traces are recycled, so a fast request allocates nothing. Of a connection's small, fast reads in
+//! one step, only the first is traced. Reads that a relay serves never wait, and are not traced.
 
 mod arrivals;
 mod describe;
@@ -95,7 +96,8 @@ pub(crate) struct ConnectionTraces {
     /// Total bytes that the socket has accepted.
     sent_bytes: u64,
     unsent: Vec<Trace>,
-    /// The user names of the connection's first `named_ids` identities. Cached, because under overload every request is slow.
+    /// The user names of the connection's first `named_ids` identities. Cached, because under
+    /// overload every request is slow.
     users: String,
     named_ids: usize,
 }
@@ -109,7 +111,8 @@ impl Tracer {
         !self.replied.is_empty()
     }
 
-    /// Reports the slow ones among the requests that ended with a flush, which lasted from `flush_start` until `now`.
+    /// Reports the slow ones among the requests that ended with a flush, which lasted from
+    /// `flush_start` until `now`.
     pub(crate) fn finish(
         &mut self,
         table: &mut ConnectionTable,
@@ -122,7 +125,8 @@ impl Tracer {
         for mut trace in replied.drain(..) {
             trace.replied_at.get_or_insert(flush_start);
 
-            // A request ends only once its reply has been sent, so its trace waits with the connection until then.
+            // A request ends only once its reply has been sent, so its trace waits with the
+            // connection until then.
             if let Some(connection) = table.get_mut(trace.connection)
                 && !trace.is_abandoned
                 && connection.traces.sent_bytes < trace.reply_end
@@ -166,7 +170,8 @@ impl Tracer {
         if admin_action.is_none() {
             self.slow_threshold?;
         }
-        let mut trace = self.new_trace(table, id, op, describe::write_path(write), self.frame_arrived_at)?;
+        let mut trace =
+            self.new_trace(table, id, op, describe::write_path(write), self.frame_arrived_at)?;
         trace.started_at = Some(now);
         trace.is_replicated = true;
         trace.admin_action = admin_action;
@@ -182,7 +187,13 @@ impl Tracer {
         now: Instant,
     ) -> Option<Trace> {
         self.slow_threshold?;
-        let mut trace = self.new_trace(table, id, opcode::SYNC, describe::query_path(sync), self.frame_arrived_at)?;
+        let mut trace = self.new_trace(
+            table,
+            id,
+            opcode::SYNC,
+            describe::query_path(sync),
+            self.frame_arrived_at,
+        )?;
         trace.started_at = Some(now);
         trace.is_replicated = true;
         Some(trace)
@@ -202,8 +213,15 @@ impl Tracer {
         self.new_trace(table, id, call.op, describe::request_path(&call.request), arrived_at)
     }
 
-    /// Traces a simple read that was served without waiting, and whose reply begins at `reply_start` in the output.
-    pub(crate) fn on_fast_read(&mut self, table: &ConnectionTable, to: ReplyTarget, path: &str, reply_start: usize) {
+    /// Traces a simple read that was served without waiting, and whose reply begins at
+    /// `reply_start` in the output.
+    pub(crate) fn on_fast_read(
+        &mut self,
+        table: &ConnectionTable,
+        to: ReplyTarget,
+        path: &str,
+        reply_start: usize,
+    ) {
         let ReplyTarget { id, op, received_at: now, .. } = to;
         let arrived_at = self.frame_arrived_at;
         let is_represented = self.replied.last().is_some_and(|last| last.connection == id)
@@ -217,12 +235,20 @@ impl Tracer {
         }
     }
 
-    /// Records the reply that begins at `reply_start` in the output, unless the request continues in a later step.
-    pub(crate) fn on_local_reply(&mut self, table: &ConnectionTable, trace: Option<Trace>, reply_start: usize, now: Instant) {
+    /// Records the reply that begins at `reply_start` in the output, unless the request continues
+    /// in a later step.
+    pub(crate) fn on_local_reply(
+        &mut self,
+        table: &ConnectionTable,
+        trace: Option<Trace>,
+        reply_start: usize,
+        now: Instant,
+    ) {
         let Some(mut trace) = trace else { return };
         // │ length: int │ xid: int │ zxid: long │ error: int │
         if let Some(connection) = table.get(trace.connection)
-            && let Some(code) = connection.output.get(reply_start + 16..).and_then(<[u8]>::first_chunk)
+            && let Some(code) =
+                connection.output.get(reply_start + 16..).and_then(<[u8]>::first_chunk)
         {
             trace.started_at = Some(now);
             trace.code = Some(i32::from_be_bytes(*code));
@@ -232,14 +258,23 @@ impl Tracer {
     }
 
     /// Records that a request has ended, and that its reply, if any, is the last one in the output.
-    pub(crate) fn on_reply(&mut self, table: &mut ConnectionTable, settings: &Settings, trace: Option<Trace>) {
+    pub(crate) fn on_reply(
+        &mut self,
+        table: &mut ConnectionTable,
+        settings: &Settings,
+        trace: Option<Trace>,
+    ) {
         let Some(mut trace) = trace else { return };
         if let Some(connection) = table.get(trace.connection) {
             trace.reply_end = output_end(connection);
         }
         if let Some(action) = trace.admin_action.take() {
             // A client without any permission can send a multi with thousands of actions.
-            let action = if trace.code.is_some_and(|code| code != 0) { describe::truncated(&action) } else { action };
+            let action = if trace.code.is_some_and(|code| code != 0) {
+                describe::truncated(&action)
+            } else {
+                action
+            };
             trace.name_users(table, settings);
             self.admin_writes.push((action, (*trace).clone()));
         }
@@ -257,7 +292,8 @@ impl Tracer {
         }
     }
 
-    /// Ends the requests that a closing connection has not started. Those at the replica end with their outcome.
+    /// Ends the requests that a closing connection has not started. Those at the replica end with
+    /// their outcome.
     pub(crate) fn on_close(
         &mut self,
         table: &mut ConnectionTable,
@@ -272,14 +308,17 @@ impl Tracer {
         for request in &connection.queue {
             match request {
                 WaitingRequest::Submitted { token, .. } => tokens.push(*token),
-                WaitingRequest::Local { request, received_at, .. } if waiting.len() < CONNECTION_TRACES_MAX => {
+                WaitingRequest::Local { request, received_at, .. }
+                    if waiting.len() < CONNECTION_TRACES_MAX =>
+                {
                     waiting.push((RequestWithHeader::clone(request), *received_at));
                 }
                 _ => {}
             }
         }
 
-        // Complete frames in the input buffer are requests too, although they never reached the queue.
+        // Complete frames in the input buffer are requests too, although they never reached the
+        // queue.
         let mut input = &connection.input[..];
         while connection.stage == ConnectionStage::Open
             && waiting.len() < CONNECTION_TRACES_MAX
@@ -287,13 +326,18 @@ impl Tracer {
             && let Some((frame, rest)) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)
             && let Ok(call) = decode_request(frame, settings.frame_bytes_max)
         {
-            waiting.push((call, connection.traces.arrivals.of(connection.received_bytes - rest.len() as u64)));
+            waiting.push((
+                call,
+                connection.traces.arrivals.of(connection.received_bytes - rest.len() as u64),
+            ));
             input = rest;
         }
 
         for token in tokens {
             let users = users_of(table, settings, id).unwrap_or_default();
-            if let Some(trace) = submissions.get_mut(token).and_then(|request| request.trace.as_mut()) {
+            if let Some(trace) =
+                submissions.get_mut(token).and_then(|request| request.trace.as_mut())
+            {
                 trace.users = users;
                 trace.is_abandoned = true;
             }
@@ -307,9 +351,16 @@ impl Tracer {
     }
 
     /// Ends the requests whose replies are discarded with their connection.
-    pub(crate) fn on_remove(&mut self, table: &mut ConnectionTable, settings: &Settings, id: ConnectionId) {
+    pub(crate) fn on_remove(
+        &mut self,
+        table: &mut ConnectionTable,
+        settings: &Settings,
+        id: ConnectionId,
+    ) {
         let Some(connection) = table.get_mut(id) else { return };
-        core::mem::take(&mut connection.traces.unsent).into_iter().for_each(|trace| self.abandon(table, settings, trace));
+        core::mem::take(&mut connection.traces.unsent)
+            .into_iter()
+            .for_each(|trace| self.abandon(table, settings, trace));
     }
 
     fn abandon(&mut self, table: &mut ConnectionTable, settings: &Settings, mut trace: Trace) {
@@ -326,7 +377,8 @@ impl Tracer {
         path: &str,
         arrived_at: Instant,
     ) -> Option<Trace> {
-        let (address, session) = table.get(id).map(|connection| (connection.address, connection.session))?;
+        let (address, session) =
+            table.get(id).map(|connection| (connection.address, connection.session))?;
 
         let new = RequestTrace {
             op,

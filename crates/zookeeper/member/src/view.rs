@@ -26,11 +26,19 @@ pub struct ServerView<'a> {
 }
 
 impl<'a> ServerView<'a> {
-    /// Creates the view for use after all results of an iteration are sent. See [`crate::iteration`].
-    pub fn new(tree: &'a Tree, status: &Status, standalone: bool, serving: bool, now: Instant) -> ServerView<'a> {
+    /// Creates the view for use after all results of an iteration are sent. See
+    /// [`crate::iteration`].
+    pub fn new(
+        tree: &'a Tree,
+        status: &Status,
+        standalone: bool,
+        serving: bool,
+        now: Instant,
+    ) -> ServerView<'a> {
         let reported = reported_position(status, standalone, serving);
-        // A serving server has everything that was committed before its leader's epoch. It is therefore up to date with (epoch,
-        // 0), the zxid that the leader reports. After a restore, that lets a client of the lost history learn that it has expired.
+        // A serving server has everything that was committed before its leader's epoch. It is
+        // therefore up to date with (epoch, 0), the zxid that the leader reports. After a restore,
+        // that lets a client of the lost history learn that it has expired.
         let epoch = if serving { status.epoch } else { 0 };
         ServerView {
             tree,
@@ -57,26 +65,37 @@ impl<'a> ServerView<'a> {
     }
 }
 
-/// Whether to use a [read-only view](ServerView::read_only). The protocol decides that, and the replica must have learned that
-/// there is no leader.
-pub fn is_read_only(status: &Status, serving: bool, protocol_serves_read_only: impl FnOnce() -> bool) -> bool {
+/// Whether to use a [read-only view](ServerView::read_only). The protocol decides that, and the
+/// replica must have learned that there is no leader.
+pub fn is_read_only(
+    status: &Status,
+    serving: bool,
+    protocol_serves_read_only: impl FnOnce() -> bool,
+) -> bool {
     !serving && status.role == Role::Candidate && protocol_serves_read_only()
 }
 
-/// The last position, as reported to clients. Until the first write of its epoch, an ensemble's leader reports the start of that
-/// epoch, which is not a transaction (Java: `Leader.startZkServer`). Followers report their last applied transaction.
+/// The last position, as reported to clients. Until the first write of its epoch, an ensemble's
+/// leader reports the start of that epoch, which is not a transaction (Java:
+/// `Leader.startZkServer`). Followers report their last applied transaction.
 pub fn reported_position(status: &Status, standalone: bool, serving: bool) -> Position {
     status.applied.max(leader_epoch_start(status, standalone, serving))
 }
 
 fn leader_epoch_start(status: &Status, standalone: bool, serving: bool) -> Position {
-    if status.role == Role::Leader && serving && !standalone { Position::new(status.epoch, 0) } else { Position::ZERO }
+    if status.role == Role::Leader && serving && !standalone {
+        Position::new(status.epoch, 0)
+    } else {
+        Position::ZERO
+    }
 }
 
-/// Budget of reply bytes per step, across all clients, before yielding to other work on this thread.
+/// Budget of reply bytes per step, across all clients, before yielding to other work on this
+/// thread.
 pub(crate) const STEP_BUDGET_BYTES: usize = 1 << 20;
 
-/// Bytes of replies built in one step. This can exceed the queued output, because an oversized reply is built and then discarded.
+/// Bytes of replies built in one step. This can exceed the queued output, because an oversized
+/// reply is built and then discarded.
 #[derive(Default)]
 pub(crate) struct ReplyBytesThisStep(Cell<usize>);
 

@@ -6,7 +6,8 @@ use core::net::SocketAddr;
 use znodes::{ErrorCode, Id, Tree};
 
 pub trait VirtualNodes {
-    /// Serves getData for a path that is not in the tree. Fails with `NoNode` unless the path is a virtual node.
+    /// Serves getData for a path that is not in the tree. Fails with `NoNode` unless the path is a
+    /// virtual node.
     fn read(&self, request: &VirtualRequest<'_>) -> Result<Bytes, ErrorCode>;
 
     /// Serves setData. Returns `None` unless the path is a virtual node.

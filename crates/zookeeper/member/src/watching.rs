@@ -16,7 +16,8 @@ use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_event};
 
 /// Events that a client missed while disconnected have no zxid.
 const MISSED_EVENT_ZXID: i64 = -1;
-/// Maximum number of watches added or removed per step, before yielding to other work on this thread.
+/// Maximum number of watches added or removed per step, before yielding to other work on this
+/// thread.
 const WATCH_BATCH_SIZE: usize = 1000;
 /// Cost of one watch against the step budget.
 pub(crate) const WATCH_COST_BYTES: usize = STEP_BUDGET_BYTES / WATCH_BATCH_SIZE;
@@ -35,16 +36,24 @@ pub(crate) struct WatchTable {
 
 impl WatchTable {
     /// Notifies the watchers of a node that a transaction has changed.
-    pub(crate) fn fire(&mut self, mut out: Responder<'_>, tree: &znodes::Settings, position: Position, event: &Event) {
+    pub(crate) fn fire(
+        &mut self,
+        mut out: Responder<'_>,
+        tree: &znodes::Settings,
+        position: Position,
+        event: &Event,
+    ) {
         if self.live.is_empty() {
             return;
         }
-        let fired = self.live.fire(event, |watcher, _, acl| may_read(out.table, tree, watcher, acl));
+        let fired =
+            self.live.fire(event, |watcher, _, acl| may_read(out.table, tree, watcher, acl));
         out.count_fired(&fired);
         out.notify_watchers(position.zxid() as i64, &fired);
     }
 
-    /// Starts removing a closed connection's watches. The remainder is swept later, and delivers no events in the meantime.
+    /// Starts removing a closed connection's watches. The remainder is swept later, and delivers no
+    /// events in the meantime.
     pub(crate) fn unwatch(&mut self, id: ConnectionId) {
         if self.live.remove_watcher(id, REMOVE_ON_CLOSE_MAX) == REMOVE_ON_CLOSE_MAX {
             self.sweep_queue.push_back(id);
@@ -72,7 +81,8 @@ impl WatchTable {
         self.sweep_up_to(WATCH_BATCH_SIZE)
     }
 
-    /// Sweeps one orphaned watch for each watch added, so that the total never exceeds the peak number of live watches.
+    /// Sweeps one orphaned watch for each watch added, so that the total never exceeds the peak
+    /// number of live watches.
     pub(crate) fn sweep_for_added(&mut self, previous_count: usize) {
         self.sweep_up_to(self.live.len().saturating_sub(previous_count));
     }
@@ -92,9 +102,9 @@ impl WatchTable {
 }
 
 impl Reader<'_> {
-    /// Handles setWatches and setWatches2: restores a reconnected client's watches, and immediately sends the events that it
-    /// missed. Large requests are processed in batches, yielding to other clients.
-    /// Returns whether the request is complete.
+    /// Handles setWatches and setWatches2: restores a reconnected client's watches, and immediately
+    /// sends the events that it missed. Large requests are processed in batches, yielding to other
+    /// clients. Returns whether the request is complete.
     pub(crate) fn restore_watches(&mut self, mut renewal: SetWatches) -> bool {
         let view = self.view;
         let ReplyTarget { id, xid, op, received_at } = self.to;
@@ -104,8 +114,11 @@ impl Reader<'_> {
         if !renewal.is_empty() {
             view.work.add(STEP_BUDGET_BYTES + 1);
             let bytes = renewal.bytes();
-            let request = Box::new(RequestWithHeader { xid, op, request: RequestBody::SetWatches(renewal) });
-            if let Some(connection) = self.out.table.get_mut(id).filter(|connection| connection.queue.is_empty()) {
+            let request =
+                Box::new(RequestWithHeader { xid, op, request: RequestBody::SetWatches(renewal) });
+            if let Some(connection) =
+                self.out.table.get_mut(id).filter(|connection| connection.queue.is_empty())
+            {
                 connection.on_read(view.tree, &request.request);
             }
             self.out.table.enqueue_front(id, WaitingRequest::Local { request, bytes, received_at });
@@ -141,7 +154,9 @@ impl Responder<'_> {
         let mut last: Option<(WatchEventKind, Arc<str>, Bytes)> = None;
         for FiredWatch { watcher, event, path } in fired {
             let frame = match &last {
-                Some((kind, last_path, frame)) if kind == event && Arc::ptr_eq(last_path, path) => frame.clone(),
+                Some((kind, last_path, frame)) if kind == event && Arc::ptr_eq(last_path, path) => {
+                    frame.clone()
+                }
                 _ => {
                     let mut frame = BytesMut::new();
                     encode_event(zxid, *event, path, &mut frame);
@@ -162,8 +177,14 @@ impl Responder<'_> {
 }
 
 /// Watchers without read permission on a node get no events for it (CVE-2024-23944).
-fn may_read(table: &ConnectionTable, tree: &znodes::Settings, watcher: ConnectionId, acl: &[Acl]) -> bool {
+fn may_read(
+    table: &ConnectionTable,
+    tree: &znodes::Settings,
+    watcher: ConnectionId,
+    acl: &[Acl],
+) -> bool {
     table.get(watcher).is_some_and(|connection| {
-        connection.stage != ConnectionStage::Closing && tree.allows(acl, Permissions::READ, &connection.ids)
+        connection.stage != ConnectionStage::Closing
+            && tree.allows(acl, Permissions::READ, &connection.ids)
     })
 }

@@ -1,6 +1,7 @@
 //! Backpressure for writes and syncs: a limit on the bytes that wait for the replica's response.
 //!
-//! A session's requests execute in FIFO order (ZooKeeper paper §2.3), so none may be rejected for load. The server stops reading instead:
+//! A session's requests execute in FIFO order (ZooKeeper paper §2.3), so none may be rejected for
+//! load. The server stops reading instead:
 //!
 //! | When | waits | resumes |
 //! |---|---|---|
@@ -10,8 +11,9 @@
 //!
 //! A forwarded write counts until it is applied here, which also bounds the leader's queue.
 //!
-//! The log is one queue, so a write waits for all that another connection has in flight, long before any limit is near. The pipeline
-//! limit is what the ensemble can process in about the usual time of one commit. It therefore grows with the latency of disks and links.
+//! The log is one queue, so a write waits for all that another connection has in flight, long
+//! before any limit is near. The pipeline limit is what the ensemble can process in about the usual
+//! time of one commit. It therefore grows with the latency of disks and links.
 
 use crate::ConnectionId;
 use crate::table::ConnectionTable;
@@ -25,7 +27,8 @@ use zookeeper_wire::txn;
 const REQUEST_OVERHEAD_BYTES: usize = 512;
 /// Minimum pipeline limit.
 const PIPELINE_BYTES_MIN: usize = 32 << 10;
-/// Pipeline limit per microsecond of commit time. It is below any ensemble's throughput, or a deep pipeline would raise its own limit.
+/// Pipeline limit per microsecond of commit time. It is below any ensemble's throughput, or a deep
+/// pipeline would raise its own limit.
 const PIPELINE_BYTES_PER_MICROSECOND: usize = 32;
 /// Time for which the pipeline limit applies after writes of two sessions have followed each other.
 const CONTENTION_TIME: Duration = Duration::from_secs(1);
@@ -84,14 +87,22 @@ impl RequestWindow {
         if self.bytes <= self.share.limit() {
             return true;
         }
-        if table.get_mut(id).is_some_and(|connection| !core::mem::replace(&mut connection.awaits_window, true)) {
+        if table
+            .get_mut(id)
+            .is_some_and(|connection| !core::mem::replace(&mut connection.awaits_window, true))
+        {
             self.blocked.push(id);
         }
         false
     }
 
     /// Counts a submitted request. Returns the size to release later.
-    pub(crate) fn reserve(&mut self, table: &mut ConnectionTable, id: ConnectionId, content_bytes: usize) -> usize {
+    pub(crate) fn reserve(
+        &mut self,
+        table: &mut ConnectionTable,
+        id: ConnectionId,
+        content_bytes: usize,
+    ) -> usize {
         let bytes = content_bytes + REQUEST_OVERHEAD_BYTES;
         self.bytes += bytes;
         if let Some(connection) = table.get_mut(id) {
@@ -124,7 +135,8 @@ impl RequestWindow {
 
     pub(crate) fn on_outcome(&mut self, token: RequestToken, now: Instant) {
         if let Some((_, submitted_at)) = self.timed_write.take_if(|(timed, _)| *timed == token) {
-            let bytes = now.since(submitted_at).as_micros() as usize * PIPELINE_BYTES_PER_MICROSECOND;
+            let bytes =
+                now.since(submitted_at).as_micros() as usize * PIPELINE_BYTES_PER_MICROSECOND;
             self.pipeline_bytes = Some((3 * self.pipeline_bytes.unwrap_or(bytes) + bytes) / 4);
         }
     }

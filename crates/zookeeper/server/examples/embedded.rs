@@ -39,9 +39,13 @@ async fn start(data_dir: &Path) -> (Server, Connection) {
 }
 
 async fn create(client: &mut Connection, path: &str, data: Bytes) {
-    let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".into(), id: "anyone".into() } }];
+    let acl = vec![Acl {
+        permissions: Permissions::ALL,
+        id: Id { scheme: "world".into(), id: "anyone".into() },
+    }];
     let mode = CreateMode::Persistent { sequential: false };
-    let request = WriteOp::Create { path: path.into(), data: Some(data), acl, mode, op: opcode::CREATE };
+    let request =
+        WriteOp::Create { path: path.into(), data: Some(data), acl, mode, op: opcode::CREATE };
     client.write(request).await.expect("create the node");
 }
 

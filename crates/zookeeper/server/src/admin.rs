@@ -13,8 +13,9 @@
 //!   POST /quorate/top         space by path and load by client (`top`)
 //! ```
 //!
-//! Paths and data need the client port's [login](crate::login) and ACLs. The other commands need none, and show every session and client
-//! address, or reset the statistics. So the admin server listens on 127.0.0.1 by default, whereas Java's listens on all addresses.
+//! Paths and data need the client port's [login](crate::login) and ACLs. The other commands need
+//! none, and show every session and client address, or reset the statistics. So the admin server
+//! listens on 127.0.0.1 by default, whereas Java's listens on all addresses.
 
 mod backup;
 mod body;
@@ -75,7 +76,11 @@ pub(crate) enum HttpServiceKind {
 }
 
 /// Serves HTTP on `listener` until the server stops.
-pub(crate) async fn serve(clients: Rc<Clients>, listeners: Vec<TcpListener>, kind: HttpServiceKind) {
+pub(crate) async fn serve(
+    clients: Rc<Clients>,
+    listeners: Vec<TcpListener>,
+    kind: HttpServiceKind,
+) {
     for address in listeners.iter().flat_map(TcpListener::local_addr) {
         info!(%address, ?kind, "listening for admin HTTP requests");
     }
@@ -113,14 +118,19 @@ async fn serve_connection(
         Err(error) => return info!(%from, "rejected admin connection: {error}"),
     };
 
-    let caller = Caller { address: cli::socket::canonical(from), subject: certificate.map(|certificate| certificate.subject()) };
+    let caller = Caller {
+        address: cli::socket::canonical(from),
+        subject: certificate.map(|certificate| certificate.subject()),
+    };
     let clients = &clients;
     let caller = &caller;
     let is_secure = stream.is_secure();
     let response = service_fn(|request| async move {
         let mut response = respond(clients, request, caller, kind, last_runs).await;
         if is_secure {
-            response.headers_mut().insert(STRICT_TRANSPORT_SECURITY, HeaderValue::from_static(HSTS_POLICY));
+            response
+                .headers_mut()
+                .insert(STRICT_TRANSPORT_SECURITY, HeaderValue::from_static(HSTS_POLICY));
         }
         Ok::<_, Infallible>(response)
     });
@@ -154,7 +164,9 @@ async fn respond(
     }
     match view::response(clients, &request).await {
         Some(response) => response,
-        None if kind == HttpServiceKind::Commands && request.uri().path() == "/quorate/journal" => journal(clients).await,
+        None if kind == HttpServiceKind::Commands && request.uri().path() == "/quorate/journal" => {
+            journal(clients).await
+        }
         None => route(clients, &request, caller, kind).await,
     }
 }
@@ -170,10 +182,13 @@ async fn route(
     clients.sweep();
 
     match kind {
-        HttpServiceKind::Metrics if path == "/metrics" && [Method::GET, Method::HEAD].contains(request.method()) => {
+        HttpServiceKind::Metrics
+            if path == "/metrics" && [Method::GET, Method::HEAD].contains(request.method()) =>
+        {
             // This port has no TLS, so it accepts no credentials.
             let login = caller.login(clients, Vec::new());
-            let text = with_metrics(clients, &login, |view| view.prometheus()) + &metrics::process();
+            let text =
+                with_metrics(clients, &login, |view| view.prometheus()) + &metrics::process();
             text_response(clients, StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
         }
         HttpServiceKind::Metrics => not_found(clients),
@@ -191,11 +206,20 @@ async fn route(
 async fn journal(clients: &Rc<Clients>) -> Response<ResponseBody> {
     match runtime::journal_queue::read(&clients.core().config().data_dir, journal_tail).await {
         Ok(lines) => text_response(clients, StatusCode::OK, "text/plain; charset=utf-8", lines),
-        Err(error) => text_response(clients, StatusCode::SERVICE_UNAVAILABLE, "text/plain; charset=utf-8", format!("{error}\n")),
+        Err(error) => text_response(
+            clients,
+            StatusCode::SERVICE_UNAVAILABLE,
+            "text/plain; charset=utf-8",
+            format!("{error}\n"),
+        ),
     }
 }
 
-fn command(clients: &Rc<Clients>, request: &Request<Incoming>, caller: &Caller) -> Response<ResponseBody> {
+fn command(
+    clients: &Rc<Clients>,
+    request: &Request<Incoming>,
+    caller: &Caller,
+) -> Response<ResponseBody> {
     let Some(name) = command_name(clients, request.uri().path()) else { return not_found(clients) };
     if name.is_empty() {
         return text_response(
@@ -219,7 +243,8 @@ fn command(clients: &Rc<Clients>, request: &Request<Incoming>, caller: &Caller) 
         }
     };
 
-    let login = caller.login(clients, caller.identify(clients, request.headers()).unwrap_or_default());
+    let login =
+        caller.login(clients, caller.identify(clients, request.headers()).unwrap_or_default());
     let call = Call { query: request.uri().query().unwrap_or(""), actor: caller.actor(""), login };
     let (status, text) = commands::run(clients, method, name, &call);
     text_response(clients, status, "application/json", text)

@@ -1,4 +1,5 @@
-//! The log line for administrative actions, which no log level hides. Only rejected attempts have a rate limit.
+//! The log line for administrative actions, which no log level hides. Only rejected attempts have a
+//! rate limit.
 
 use cli::logging::ADMINISTRATIVE;
 use logfile::RateLimit;
@@ -29,7 +30,8 @@ impl Actor<'_> {
     }
 }
 
-/// Logs attempts that had no effect. They need no permission, so any client could otherwise fill the log.
+/// Logs attempts that had no effect. They need no permission, so any client could otherwise fill
+/// the log.
 #[derive(Default)]
 pub(crate) struct RejectedActionLog(RateLimit);
 

@@ -14,18 +14,20 @@ use std::time::Duration;
 use znodes::{AuthSchemes, Settings};
 use zookeeper_storage::{OpenedStoreParts, Recovered, RepairPolicy};
 
-/// Retry interval for connecting to the leader, which may not know yet that it was elected. A Java leader listens only once it
-/// does, and Java learners try five times, 100 ms apart (`Learner.connectToLeader`). More attempts in the same period connect
-/// sooner.
+/// Retry interval for connecting to the leader, which may not know yet that it was elected. A Java
+/// leader listens only once it does, and Java learners try five times, 100 ms apart
+/// (`Learner.connectToLeader`). More attempts in the same period connect sooner.
 const CONNECT_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const CONNECT_ATTEMPTS: u32 = 25;
 /// Minimum time without a leader before read-only mode begins (`QuorumPeer.run`).
 const READ_ONLY_DELAY_MIN: Duration = Duration::from_secs(2);
-/// Maximum size of a leader's queue of writes. Java's followers limit only the number that they forward: by default 1,000 in total, of 1 MiB each.
+/// Maximum size of a leader's queue of writes. Java's followers limit only the number that they
+/// forward: by default 1,000 in total, of 1 MiB each.
 const QUEUED_BYTES_MAX: usize = 1 << 30;
 /// Maximum share of the memory limit for that queue.
 const QUEUED_PERCENT: usize = 50;
-/// Maximum share of the memory limit for a learner's lag. A learner with a stalled disk holds twice as much, which must still fit.
+/// Maximum share of the memory limit for a learner's lag. A learner with a stalled disk holds twice
+/// as much, which must still fit.
 const INFLIGHT_PERCENT: usize = 20;
 
 pub(crate) fn tree_settings(config: &Config) -> Settings {
@@ -62,7 +64,10 @@ pub(crate) fn tree_settings(config: &Config) -> Settings {
 }
 
 pub(crate) fn storage_options(config: &Config) -> zookeeper_storage::Options {
-    let archived = config.backup.as_ref().and_then(|_| archive::needed_from_file(&config.data_dir.join(BACKUP_STATE_FILE)));
+    let archived = config
+        .backup
+        .as_ref()
+        .and_then(|_| archive::needed_from_file(&config.data_dir.join(BACKUP_STATE_FILE)));
     zookeeper_storage::Options {
         preallocate_bytes: config.prealloc_bytes,
         snapshot_retain_count: config.purge_interval.map(|_| config.snapshots_kept),
@@ -77,15 +82,23 @@ pub(crate) fn storage_options(config: &Config) -> zookeeper_storage::Options {
 pub(crate) fn repair_policy(config: &Config) -> RepairPolicy {
     let configuration = config.configuration();
     RepairPolicy {
-        has_peers: configuration.voters.iter().any(|&id| id != config.me() && configuration.weight(id) > 0),
+        has_peers: configuration
+            .voters
+            .iter()
+            .any(|&id| id != config.me() && configuration.weight(id) > 0),
         now: wall().0,
     }
 }
 
 /// Loads the tree from the newest snapshot, or creates an empty one.
-pub(crate) fn load_tree(store: &OpenedStoreParts, factory: &TreeFactory) -> Result<Tree, FatalError> {
+pub(crate) fn load_tree(
+    store: &OpenedStoreParts,
+    factory: &TreeFactory,
+) -> Result<Tree, FatalError> {
     match &store.newest {
-        Some(newest) => factory.read(newest.read().map_err(|error| FatalError::Data(error.to_string()))?),
+        Some(newest) => {
+            factory.read(newest.read().map_err(|error| FatalError::Data(error.to_string()))?)
+        }
         None => Ok(factory.empty()),
     }
 }
@@ -112,7 +125,11 @@ pub(crate) fn member(
         connect_retry: CONNECT_RETRY_INTERVAL,
         // Java servers do not follow a leader whose configuration version is older than theirs.
         configuration_version: config.ensemble.version,
-        previous_configurations: if config.reconfig.is_none() { memberships.previous() } else { Vec::new() },
+        previous_configurations: if config.reconfig.is_none() {
+            memberships.previous()
+        } else {
+            Vec::new()
+        },
         reconfiguration: reconfiguration(config, &recovered.reconfigs),
         connect_attempts: CONNECT_ATTEMPTS,
         standalone: recovered.can_resume_epoch,
@@ -131,13 +148,17 @@ pub(crate) fn member(
         trusted: recovered.trusted,
     };
 
-    // Randomize the thresholds so that the servers do not all snapshot at once (`SyncRequestProcessor.shouldSnapshot`).
+    // Randomize the thresholds so that the servers do not all snapshot at once
+    // (`SyncRequestProcessor.shouldSnapshot`).
     let mut rng = Rng::new(random_u64());
     let jitter = |max: u64, rng: &mut Rng| max / 2 + rng.below(max / 2 + 1);
     let options = Options {
-        // The client's session times out first. Requests forwarded to a lost leader fail when this server stops serving.
+        // The client's session times out first. Requests forwarded to a lost leader fail when this
+        // server stops serving.
         request_timeout: config.max_session_timeout,
-        overload: OverloadPolicy::Backpressure { queued_bytes_max: peer_budget(config, QUEUED_PERCENT, QUEUED_BYTES_MAX) },
+        overload: OverloadPolicy::Backpressure {
+            queued_bytes_max: peer_budget(config, QUEUED_PERCENT, QUEUED_BYTES_MAX),
+        },
         backlog_bytes_max: config.memory_limit.share(8, Options::default().backlog_bytes_max),
         failure_detector: config.failure_detector,
         leader_priority: config.leader_priority,
@@ -152,7 +173,9 @@ pub(crate) fn member(
     observer_config.masters = config.observer_master_port.is_some();
     observer_config.reconnect_delay = config.observer_reconnect_delay;
     let protocol = match repair_bound {
-        Some(bound) => Protocol::repairing(zab_config, recovered.hard_state, bound, random_u64(), clock.now()),
+        Some(bound) => {
+            Protocol::repairing(zab_config, recovered.hard_state, bound, random_u64(), clock.now())
+        }
         None => Protocol::new(zab_config, recovered, random_u64(), clock.now()),
     };
     let protocol = protocol
@@ -168,9 +191,13 @@ pub(crate) fn member(
     (protocol, replica)
 }
 
-/// A peer that exceeds such a budget is disconnected, so it is generous, and several of the largest transactions always fit.
+/// A peer that exceeds such a budget is disconnected, so it is generous, and several of the largest
+/// transactions always fit.
 fn peer_budget(config: &Config, percent: usize, bytes_max: usize) -> usize {
-    config.memory_limit.bytes.map_or(bytes_max, |bytes| (bytes / 100 * percent).max(4 * config.jute_max).min(bytes_max))
+    config
+        .memory_limit
+        .bytes
+        .map_or(bytes_max, |bytes| (bytes / 100 * percent).max(4 * config.jute_max).min(bytes_max))
 }
 
 #[cfg(test)]

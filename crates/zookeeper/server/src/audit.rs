@@ -1,4 +1,5 @@
-//! The audit log in Java's format (`ZKAuditProvider`, `AuditEvent`). [`zookeeper_member`] decides which events it contains.
+//! The audit log in Java's format (`ZKAuditProvider`, `AuditEvent`). [`zookeeper_member`] decides
+//! which events it contains.
 
 use crate::error::StartError;
 use jiff::Timestamp;
@@ -39,8 +40,9 @@ pub(crate) struct AuditLog {
 
 impl AuditLog {
     pub(crate) fn open(settings: &AuditSettings) -> Result<AuditLog, StartError> {
-        let writer = AuditWriter::start(&settings.output)
-            .map_err(|source| StartError::AuditLog { output: settings.output.to_string(), source })?;
+        let writer = AuditWriter::start(&settings.output).map_err(|source| {
+            StartError::AuditLog { output: settings.output.to_string(), source }
+        })?;
         Ok(AuditLog { writer, settings: Arc::new(settings.clone()) })
     }
 
@@ -54,7 +56,11 @@ impl AuditLog {
 
     pub(crate) fn record(&self, events: impl IntoIterator<Item = AuditEvent>) {
         for event in events {
-            self.writer.record(AuditLine { time: Timestamp::now(), event, settings: self.settings.clone() });
+            self.writer.record(AuditLine {
+                time: Timestamp::now(),
+                event,
+                settings: self.settings.clone(),
+            });
         }
     }
 
@@ -72,9 +78,14 @@ struct AuditLine {
 impl AuditRecord for AuditLine {
     fn text_bytes(&self) -> usize {
         let AuditEvent { client, path, acl, .. } = &self.event;
-        let acl_bytes: usize =
-            acl.iter().flatten().map(|entry| size_of::<Acl>() + entry.id.scheme.len() + entry.id.id.len()).sum();
-        acl_bytes + path.as_deref().map_or(0, str::len) + client.as_ref().map_or(0, |client| client.users.len() + client.ip.len())
+        let acl_bytes: usize = acl
+            .iter()
+            .flatten()
+            .map(|entry| size_of::<Acl>() + entry.id.scheme.len() + entry.id.id.len())
+            .sum();
+        acl_bytes
+            + path.as_deref().map_or(0, str::len)
+            + client.as_ref().map_or(0, |client| client.users.len() + client.ip.len())
     }
 
     fn format(&self, line: &mut String) {
@@ -84,19 +95,27 @@ impl AuditRecord for AuditLine {
         *line += &match &self.settings.layout {
             AuditLayout::AuditFile => format!("{time} {level} o.a.z.a.Slf4jAuditLogger: {message}"),
             AuditLayout::ServerLog { myid } => {
-                format!("{time} [myid:{myid}] - {level:<5} [audit:o.a.z.a.Slf4jAuditLogger@{}] - {message}", line!())
+                format!(
+                    "{time} [myid:{myid}] - {level:<5} [audit:o.a.z.a.Slf4jAuditLogger@{}] - \
+                     {message}",
+                    line!()
+                )
             }
             AuditLayout::Json => {
                 let level = level.to_lowercase();
                 let message = serde_json::Value::from(message);
-                format!(r#"{{"level":"{level}","ts":"{:.6}","logger":"audit","msg":{message}}}"#, self.time)
+                format!(
+                    r#"{{"level":"{level}","ts":"{:.6}","logger":"audit","msg":{message}}}"#,
+                    self.time
+                )
             }
         };
     }
 }
 
 impl AuditLine {
-    /// The tab-separated fields. Tabs and line breaks in values are escaped, so a client can forge neither a field nor a line.
+    /// The tab-separated fields. Tabs and line breaks in values are escaped, so a client can forge
+    /// neither a field nor a line.
     fn message(&self) -> String {
         let AuditEvent { session, client, operation, path, mode, acl, result } = &self.event;
         let session = session.map(|session| format!("0x{session:x}"));
@@ -108,7 +127,15 @@ impl AuditLine {
         };
         let fields = [
             ("session", session.as_deref()),
-            ("user", Some(client.as_ref().map_or(&self.settings.server_user, |client| &client.users).as_str())),
+            (
+                "user",
+                Some(
+                    client
+                        .as_ref()
+                        .map_or(&self.settings.server_user, |client| &client.users)
+                        .as_str(),
+                ),
+            ),
             ("ip", client.as_ref().map(|client| client.ip.as_str())),
             ("operation", Some(*operation)),
             ("znode", path.as_deref()),
@@ -116,7 +143,9 @@ impl AuditLine {
             ("acl", acl.as_deref()),
             ("result", Some(result)),
         ];
-        let fields = fields.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", escape_controls(value?, &[]))));
+        let fields = fields
+            .into_iter()
+            .filter_map(|(name, value)| Some(format!("{name}={}", escape_controls(value?, &[]))));
         fields.collect::<Vec<_>>().join("\t")
     }
 }
@@ -135,12 +164,20 @@ fn mode_name(mode: CreateMode) -> &'static str {
 
 /// Java puts no separator between the entries (`ZKUtil.aclToString`).
 fn acl_text(acl: &[Acl]) -> String {
-    let order = [Permissions::CREATE, Permissions::DELETE, Permissions::READ, Permissions::WRITE, Permissions::ADMIN];
+    let order = [
+        Permissions::CREATE,
+        Permissions::DELETE,
+        Permissions::READ,
+        Permissions::WRITE,
+        Permissions::ADMIN,
+    ];
     let mut text = String::new();
     for Acl { permissions, id } in acl {
         text.extend([id.scheme.as_str(), ":", id.id.as_str(), ":"]);
         text.extend(
-            "cdrwa".chars().zip(order).filter_map(|(letter, permission)| permissions.any_of(permission).then_some(letter)),
+            "cdrwa".chars().zip(order).filter_map(|(letter, permission)| {
+                permissions.any_of(permission).then_some(letter)
+            }),
         );
     }
     text

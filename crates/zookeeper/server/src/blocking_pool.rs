@@ -4,7 +4,8 @@ use std::io;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot};
 
-/// A limited number of threads for blocking calls. They do not belong to the runtime, so a stopping server does not wait for them.
+/// A limited number of threads for blocking calls. They do not belong to the runtime, so a stopping
+/// server does not wait for them.
 #[derive(Clone, Debug)]
 pub(crate) struct BlockingPool(Arc<Semaphore>);
 
@@ -13,9 +14,12 @@ impl BlockingPool {
         BlockingPool(Arc::new(Semaphore::new(threads)))
     }
 
-    /// Runs `work` once a thread is available. Dropping the future cancels queued work; started work holds its thread until it
-    /// finishes.
-    pub(crate) async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+    /// Runs `work` once a thread is available. Dropping the future cancels queued work; started
+    /// work holds its thread until it finishes.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<T> {
         let permit = self.0.clone().acquire_owned().await.map_err(io::Error::other)?;
         let (sender, result) = oneshot::channel();
         std::thread::Builder::new().name("zk-blocking".to_owned()).spawn(move || {

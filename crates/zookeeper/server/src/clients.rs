@@ -7,10 +7,11 @@
 //!   four-letter words
 //! ```
 //!
-//! [`zookeeper_member`] decides which replies go to which client, and in which order. It has no sockets and no clocks. The
-//! replies to all requests from one socket read are sent in one write.
+//! [`zookeeper_member`] decides which replies go to which client, and in which order. It has no
+//! sockets and no clocks. The replies to all requests from one socket read are sent in one write.
 //!
-//! With multiple threads, the socket lives on one of the [`threads`], and the socket task uses a [`mailbox`] instead.
+//! With multiple threads, the socket lives on one of the [`threads`], and the socket task uses a
+//! [`mailbox`] instead.
 
 mod availability;
 mod halves;
@@ -50,7 +51,9 @@ use threads::SocketThreads;
 use tls::VerifiedPeerCertificate;
 use tokio::sync::{Notify, watch};
 use tracing::{debug, info, warn};
-use zookeeper_member::{ConnectionId, Connections, DecodedWrites, LoginSettings, ServerView, Settings};
+use zookeeper_member::{
+    ConnectionId, Connections, DecodedWrites, LoginSettings, ServerView, Settings,
+};
 use zookeeper_wire::config::HostPort;
 use zookeeper_wire::words::FourLetterWord;
 
@@ -59,9 +62,10 @@ const WINDOW_BYTES: usize = 32 << 20;
 /// Maximum bytes per socket read.
 const SCRATCH_BYTES: usize = 64 << 10;
 
-/// Executes a four-letter word, given the mask argument of `stmk` and the client's connection. Returns the first page of the
-/// response and any further pages.
-pub(crate) type WordHandler = fn(&Clients, FourLetterWord, i64, ConnectionId) -> (String, Option<Box<dyn PagedResponse>>);
+/// Executes a four-letter word, given the mask argument of `stmk` and the client's connection.
+/// Returns the first page of the response and any further pages.
+pub(crate) type WordHandler =
+    fn(&Clients, FourLetterWord, i64, ConnectionId) -> (String, Option<Box<dyn PagedResponse>>);
 
 /// The remainder of a long response to a four-letter word.
 pub(crate) trait PagedResponse {
@@ -111,16 +115,25 @@ pub(crate) struct Clients {
 impl Clients {
     pub(crate) fn new(core: Rc<ReplicaThreadState>, word_handler: WordHandler) -> Rc<Clients> {
         let config = core.config();
-        let election_hold = if config.is_standalone() { Duration::ZERO } else { config.election_hold };
+        let election_hold =
+            if config.is_standalone() { Duration::ZERO } else { config.election_hold };
         let settings = Settings {
             frame_bytes_max: config.jute_max,
             reconfig_enabled: config.reconfig.is_some(),
             outstanding_max: config.outstanding_max,
             window_bytes: WINDOW_BYTES,
             election_hold,
-            session_hold_max: if config.extends_election_hold { config.sync_timeout() } else { Duration::ZERO },
+            session_hold_max: if config.extends_election_hold {
+                config.sync_timeout()
+            } else {
+                Duration::ZERO
+            },
             session_leases: config.has_session_leases(),
-            connections_max: if config.max_connections == 0 { usize::MAX } else { config.max_connections as usize },
+            connections_max: if config.max_connections == 0 {
+                usize::MAX
+            } else {
+                config.max_connections as usize
+            },
             connections_per_address_max: config.max_client_connections as usize,
             logins: LoginSettings {
                 secret: random_secret(),
@@ -132,20 +145,30 @@ impl Clients {
 
         let millis = u64::try_from(wall().0.as_millis()).unwrap_or(0);
         let frame_bytes_max = settings.frame_bytes_max;
-        let mut connections = Connections::new(settings, zookeeper_wire::session::first_id(config.id, millis), RequestToken(1));
+        let mut connections = Connections::new(
+            settings,
+            zookeeper_wire::session::first_id(config.id, millis),
+            RequestToken(1),
+        );
         connections.enable_tracing(config.slow_request_threshold.unwrap_or(Duration::MAX));
 
         let usage = Arc::new(ServerUsage::new(config.logins.digest_algorithm));
         connections.set_load_observer(usage.clone());
-        let published = (config.threads.get() > 1).then(|| Arc::new(RwLock::new(connections.begin_publishing())));
+        let published = (config.threads.get() > 1)
+            .then(|| Arc::new(RwLock::new(connections.begin_publishing())));
 
-        let endpoint = |address: SocketAddr| HostPort { host: address.ip().to_string(), port: address.port() };
-        let addresses = ClientPort::ALL.map(|port| config.listen_addresses(port.configured(config)));
-        let endpoints = addresses.map(|addresses| watch::Sender::new(addresses.into_iter().map(endpoint).collect()));
+        let endpoint =
+            |address: SocketAddr| HostPort { host: address.ip().to_string(), port: address.port() };
+        let addresses =
+            ClientPort::ALL.map(|port| config.listen_addresses(port.configured(config)));
+        let endpoints = addresses
+            .map(|addresses| watch::Sender::new(addresses.into_iter().map(endpoint).collect()));
         let clients = Clients {
             connections: RefCell::new(connections),
             sockets: RefCell::new(ClientSockets::new(published.clone())),
-            threads: published.map(|published| SocketThreads::new(config.threads, published, core.clock(), frame_bytes_max)),
+            threads: published.map(|published| {
+                SocketThreads::new(config.threads, published, core.clock(), frame_bytes_max)
+            }),
             flushing_count: Cell::new(0),
             serving_changed: Notify::new(),
             withdrawal: watch::Sender::default(),
@@ -261,7 +284,10 @@ impl Clients {
     }
 
     /// Gives mutable access to the connections during an iteration of the replica loop.
-    pub(crate) fn update_connections<T>(&self, update_connections: impl FnOnce(&mut Connections) -> T) -> T {
+    pub(crate) fn update_connections<T>(
+        &self,
+        update_connections: impl FnOnce(&mut Connections) -> T,
+    ) -> T {
         update_connections(&mut self.connections.borrow_mut())
     }
 
@@ -284,8 +310,8 @@ impl Clients {
         }
     }
 
-    /// Called when the server stops in the middle of an iteration. Its results are never sent to clients, and no more input is
-    /// handled.
+    /// Called when the server stops in the middle of an iteration. Its results are never sent to
+    /// clients, and no more input is handled.
     pub(crate) fn abort(&self) {
         self.is_aborted.set(true);
     }
@@ -330,14 +356,19 @@ impl Clients {
         if let Some(audit) = self.audit() {
             audit.record(connections.take_audit_events());
         }
-        connections.take_admin_writes().iter().for_each(|(action, trace)| log_admin_write(action, trace, &self.rejected_actions));
+        connections
+            .take_admin_writes()
+            .iter()
+            .for_each(|(action, trace)| log_admin_write(action, trace, &self.rejected_actions));
 
         let clock = self.core.clock();
         let flush_start = connections.has_traces().then(|| clock.now());
         connections.flush(&mut *self.sockets.borrow_mut());
         if connections.has_traces() {
             let now = clock.now();
-            let log = |trace: &_| self.slow_requests.record(trace, &self.core.shared.timeline, clock, now);
+            let log = |trace: &_| {
+                self.slow_requests.record(trace, &self.core.shared.timeline, clock, now)
+            };
             connections.finish_traces(flush_start.unwrap_or(now), now, log);
         }
 
@@ -355,7 +386,8 @@ impl Clients {
         }
         if let Some(watches) = connections.take_discarded() {
             // If the spawn fails, the watches are dropped on this thread.
-            let _ = std::thread::Builder::new().name("free".to_owned()).spawn(move || drop(watches));
+            let _ =
+                std::thread::Builder::new().name("free".to_owned()).spawn(move || drop(watches));
         }
     }
 
@@ -475,7 +507,8 @@ impl Clients {
         read(&mut self.scratch.borrow_mut())
     }
 
-    /// Begins a graceful shutdown: rejects new connections, and allows a short time to flush pending replies.
+    /// Begins a graceful shutdown: rejects new connections, and allows a short time to flush
+    /// pending replies.
     pub(crate) fn stop(&self) {
         self.stopping.send_replace(true);
         self.connections.borrow_mut().drain();
@@ -495,7 +528,8 @@ pub(crate) fn random_secret() -> [u8; 16] {
 /// Resolves the whitelist to the set of enabled four-letter words.
 fn parse_whitelist(names: &[String], read_only_mode: bool) -> HashSet<FourLetterWord> {
     let has_wildcard = names.iter().any(|name| name.trim() == "*");
-    let mut words: HashSet<FourLetterWord> = names.iter().filter_map(|name| FourLetterWord::from_name(name.trim())).collect();
+    let mut words: HashSet<FourLetterWord> =
+        names.iter().filter_map(|name| FourLetterWord::from_name(name.trim())).collect();
     if has_wildcard {
         words.extend(FourLetterWord::ALL);
     }

@@ -42,12 +42,14 @@ pub fn help() -> String {
     arguments::help()
 }
 
-/// Runs a server until a signal stops it. `arguments` are those after the program's name (or after `zookeeper`).
+/// Runs a server until a signal stops it. `arguments` are those after the program's name (or after
+/// `zookeeper`).
 pub fn run(arguments: &[String]) -> ExitCode {
     execute(arguments::read(arguments))
 }
 
-/// The files described by the `ZOO_*` variables, if the environment is that of the official ZooKeeper image.
+/// The files described by the `ZOO_*` variables, if the environment is that of the official
+/// ZooKeeper image.
 pub fn container_files() -> Option<EntrypointFiles> {
     EntrypointFiles::from_env(&env_var)
 }
@@ -73,13 +75,17 @@ fn execute(command_line: Result<CommandLine, ConfigError>) -> ExitCode {
             return ExitCode::SUCCESS;
         }
         Ok(CommandLine::Version) => {
-            println!("quorate {}\nApache ZooKeeper, version {}", cli::version::version(), cli::version::ZOOKEEPER);
+            println!(
+                "quorate {}\nApache ZooKeeper, version {}",
+                cli::version::version(),
+                cli::version::ZOOKEEPER
+            );
             return ExitCode::SUCCESS;
         }
         Ok(CommandLine::File(path)) => start_from_file(&path),
-        Ok(CommandLine::Keys(keys)) => {
-            server_flags(None).and_then(|flags| ConfiguredValues::from_arguments(keys, flags)).and_then(start)
-        }
+        Ok(CommandLine::Keys(keys)) => server_flags(None)
+            .and_then(|flags| ConfiguredValues::from_arguments(keys, flags))
+            .and_then(start),
         Err(error) => Err(error),
     };
     started.unwrap_or_else(|error| report_error(&error))
@@ -108,9 +114,11 @@ fn start(values: ConfiguredValues) -> Result<ExitCode, ConfigError> {
 fn load(mut values: ConfiguredValues) -> Result<Config, ConfigError> {
     kerberos_auth::use_krb5_conf(&values)?;
     let mut warnings = std::mem::take(&mut values.warnings);
-    let mut config = config::config(&mut values, &mut warnings).inspect_err(|_| audit::record_failed_start(&values))?;
+    let mut config = config::config(&mut values, &mut warnings)
+        .inspect_err(|_| audit::record_failed_start(&values))?;
     config.test_disk = storage::Disk::test_override();
-    logging::start(&log_settings(&values, &config)?).map_err(|error| ConfigError::Validation(format!("{error:#}")))?;
+    logging::start(&log_settings(&values, &config)?)
+        .map_err(|error| ConfigError::Validation(format!("{error:#}")))?;
     for note in &values.notes {
         tracing::info!("{note}");
     }
@@ -121,7 +129,10 @@ fn load(mut values: ConfiguredValues) -> Result<Config, ConfigError> {
 }
 
 /// The logging settings. The format defaults to ZooKeeper's.
-fn log_settings(values: &ConfiguredValues, config: &Config) -> Result<logging::Settings, ConfigError> {
+fn log_settings(
+    values: &ConfiguredValues,
+    config: &Config,
+) -> Result<logging::Settings, ConfigError> {
     let one_of = |key: &'static str, choices: &[&str]| match values.text(key).to_lowercase() {
         value if choices.contains(&value.as_str()) => Ok(value),
         _ => Err(values.invalid(key, &format!("must be {}", choices.join(" or ")))),
@@ -137,7 +148,11 @@ fn log_settings(values: &ConfiguredValues, config: &Config) -> Result<logging::S
         },
     };
     let level = one_of("quorate.log.level", &["debug", "info", "warn", "error"])?;
-    Ok(logging::Settings { level, format, outputs: vec![values.text("quorate.log.file").to_owned()] })
+    Ok(logging::Settings {
+        level,
+        format,
+        outputs: vec![values.text("quorate.log.file").to_owned()],
+    })
 }
 
 /// Runs the server and maps its result to an exit code.
@@ -151,19 +166,25 @@ fn serve(config: Config) -> ExitCode {
     };
 
     let admin = config.listen_addresses(config.admin_address);
-    let non_peer_ports = [config.client_address, config.secure_client_address, config.metrics_address];
-    let non_peer_addresses = non_peer_ports.map(|address| config.listen_addresses(address)).concat();
+    let non_peer_ports =
+        [config.client_address, config.secure_client_address, config.metrics_address];
+    let non_peer_addresses =
+        non_peer_ports.map(|address| config.listen_addresses(address)).concat();
     match runtime.block_on(run_until_signal(config)) {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!("cannot start: {error}");
             let is_permanent = error.is_permanent();
             let code = match error {
-                // Java: ExitCode.ERROR_STARTING_ADMIN_SERVER, UNABLE_TO_BIND_QUORUM_PORT, UNABLE_TO_ACCESS_DATADIR.
+                // Java: ExitCode.ERROR_STARTING_ADMIN_SERVER, UNABLE_TO_BIND_QUORUM_PORT,
+                // UNABLE_TO_ACCESS_DATADIR.
                 StartError::Listen { address, .. } if admin.contains(&address) => 4,
                 StartError::Listen { address, .. } if !non_peer_addresses.contains(&address) => 14,
                 StartError::Resolve { .. } => 14,
-                StartError::Data(_) | StartError::Membership(_) | StartError::InUse(_) | StartError::Disk(_) => 3,
+                StartError::Data(_)
+                | StartError::Membership(_)
+                | StartError::InUse(_)
+                | StartError::Disk(_) => 3,
                 // The exit code of a Rust program that panics.
                 StartError::Panicked => 101,
                 _ => 1,

@@ -30,27 +30,34 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// `dataLogDir`: transaction logs. Defaults to `dataDir`.
     pub data_log_dir: PathBuf,
-    /// `server.N`, `group.G` and `weight.N`: all members, including this server. Empty in standalone mode.
+    /// `server.N`, `group.G` and `weight.N`: all members, including this server. Empty in
+    /// standalone mode.
     pub ensemble: Ensemble,
-    /// The addresses to listen on, in place of this server's line in `ensemble`. They may be wildcards, and the server may not be a member.
+    /// The addresses to listen on, in place of this server's line in `ensemble`. They may be
+    /// wildcards, and the server may not be a member.
     pub local_server: Option<Server>,
     /// The only `server.N` line of a standalone server. It identifies the server to its backup.
     pub standalone_server: Option<Server>,
-    /// `reconfigEnabled`: clients may change the membership. With `None`, changing it requires a restart.
+    /// `reconfigEnabled`: clients may change the membership. With `None`, changing it requires a
+    /// restart.
     pub reconfig: Option<ReconfigSettings>,
-    /// `quorumListenOnAllIPs`: listen for peers on all local addresses instead of only the one in `server.N`.
+    /// `quorumListenOnAllIPs`: listen for peers on all local addresses instead of only the one in
+    /// `server.N`.
     pub quorum_listen_on_all_ips: bool,
-    /// `observerMasterPort`: the port on which followers serve observers. With `None`, observers connect to the leader.
+    /// `observerMasterPort`: the port on which followers serve observers. With `None`, observers
+    /// connect to the leader.
     pub observer_master_port: Option<u16>,
     /// `observer.reconnectDelayMs`: maximum random delay before an observer connects.
     pub observer_reconnect_delay: Duration,
     /// `observer.election.DelayMs`: maximum random delay before an observer looks for a new leader.
     pub observer_election_delay: Duration,
-    /// `clientPort` and `clientPortAddress`, or the client part of `server.N`. `None` disables the port.
+    /// `clientPort` and `clientPortAddress`, or the client part of `server.N`. `None` disables the
+    /// port.
     pub client_address: Option<SocketAddr>,
     /// `secureClientPort` and `secureClientPortAddress`: the TLS client address.
     pub secure_client_address: Option<SocketAddr>,
-    /// If the host of a client, admin or metrics port is a name, its other local addresses. The key is the port's first address.
+    /// If the host of a client, admin or metrics port is a name, its other local addresses. The key
+    /// is the port's first address.
     pub further_addresses: BTreeMap<SocketAddr, Vec<SocketAddr>>,
     /// Client TLS settings. Set whenever a client port accepts TLS.
     pub client_tls: Option<ClientTls>,
@@ -80,7 +87,8 @@ pub struct Config {
     pub management: Option<runtime::management::Management>,
     /// The lineage of the data, under `quorate pod`.
     pub lineage: Option<identity::Lineage>,
-    /// The name of this server's pod. By default, it is the one that Kubernetes has assigned, if any.
+    /// The name of this server's pod. By default, it is the one that Kubernetes has assigned, if
+    /// any.
     pub pod: Option<identity::PodName>,
     /// `minSessionTimeout`; two ticks unless set.
     pub min_session_timeout: Duration,
@@ -100,9 +108,11 @@ pub struct Config {
     pub read_only_mode: bool,
     /// `4lw.commands.whitelist`; `*` enables all commands.
     pub four_letter_words: Vec<String>,
-    /// `admin.serverAddress` and `admin.serverPort`. `None` disables the admin server (`admin.enableServer=false`).
+    /// `admin.serverAddress` and `admin.serverPort`. `None` disables the admin server
+    /// (`admin.enableServer=false`).
     pub admin_address: Option<SocketAddr>,
-    /// `admin.forceHttps` and `admin.portUnification`. With `None`, the admin server accepts only plaintext.
+    /// `admin.forceHttps` and `admin.portUnification`. With `None`, the admin server accepts only
+    /// plaintext.
     pub admin_tls: Option<AdminTls>,
     /// Whether the metrics port, which has no TLS, also serves the status page.
     pub status_page_on_metrics_port: bool,
@@ -120,13 +130,16 @@ pub struct Config {
     pub memory_limit: MemoryLimit,
     /// `quorate.admin.restore.maxBytes`: maximum size of an uploaded snapshot.
     pub admin_restore_bytes_max: u64,
-    /// `admin.rateLimiterIntervalInMS`: minimum interval between two snapshots, and between two restores.
+    /// `admin.rateLimiterIntervalInMS`: minimum interval between two snapshots, and between two
+    /// restores.
     pub admin_interval: Duration,
-    /// `metricsProvider.httpHost` and `metricsProvider.httpPort`. `None` disables the Prometheus endpoint.
+    /// `metricsProvider.httpHost` and `metricsProvider.httpPort`. `None` disables the Prometheus
+    /// endpoint.
     pub metrics_address: Option<SocketAddr>,
     /// `audit.enable`. `None` disables the audit log.
     pub audit: Option<AuditSettings>,
-    /// `quorate.slowRequestThresholdMs`: minimum duration of a logged request. `None` disables the slow request log.
+    /// `quorate.slowRequestThresholdMs`: minimum duration of a logged request. `None` disables the
+    /// slow request log.
     pub slow_request_threshold: Option<Duration>,
     /// `quorate.clientPortFacts`: whether the client port serves the facts for `quorate zk status`.
     pub client_port_facts: bool,
@@ -136,15 +149,19 @@ pub struct Config {
     pub extended_types: bool,
     /// `emulate353TTLNodes`: whether the TTL nodes that ZooKeeper 3.5.3 wrote are recognized too.
     pub emulate_353_ttl: bool,
-    /// `localSessionsEnabled`: a new session exists only on the server that the client connected to.
+    /// `localSessionsEnabled`: a new session exists only on the server that the client connected
+    /// to.
     pub local_sessions: bool,
-    /// `localSessionsUpgradingEnabled`: a local session may create ephemeral nodes, which upgrades it to a global session.
+    /// `localSessionsUpgradingEnabled`: a local session may create ephemeral nodes, which upgrades
+    /// it to a global session.
     pub upgrade_local_sessions: bool,
-    /// `DigestAuthenticationProvider.enabled`: whether clients and ACLs may use the `digest` scheme.
+    /// `DigestAuthenticationProvider.enabled`: whether clients and ACLs may use the `digest`
+    /// scheme.
     pub digest_scheme: bool,
     /// `DigestAuthenticationProvider.superDigest`: the superuser's credentials, as `user:hash`.
     pub super_digest: Option<String>,
-    /// `-Dfile.encoding`: the charset in which the ensemble's Java servers hash passwords and paths.
+    /// `-Dfile.encoding`: the charset in which the ensemble's Java servers hash passwords and
+    /// paths.
     pub charset: znodes::Charset,
     /// Client SASL settings, and whether authentication is required.
     pub logins: LoginSettings,
@@ -156,17 +173,21 @@ pub struct Config {
     pub sasl_in_acls: bool,
     /// Whether ACLs may use the `x509` scheme, which matches the certificate subject.
     pub x509_in_acls: bool,
-    /// `X509AuthenticationProvider.superUser`: a client whose certificate has this subject has all permissions.
+    /// `X509AuthenticationProvider.superUser`: a client whose certificate has this subject has all
+    /// permissions.
     pub x509_super: Option<String>,
     /// `letAnySaslUserDoX`: an ACL entry for this name applies to every SASL-authenticated user.
     pub sasl_wildcard_user: Option<String>,
     /// `skipACL`: disables ACL checks.
     pub skip_acl: bool,
-    /// `znode.container.checkIntervalMs`: interval between scans for empty containers and expired TTL nodes.
+    /// `znode.container.checkIntervalMs`: interval between scans for empty containers and expired
+    /// TTL nodes.
     pub container_check_interval: Duration,
-    /// `znode.container.maxPerMinute`: maximum number of container and TTL nodes deleted per minute.
+    /// `znode.container.maxPerMinute`: maximum number of container and TTL nodes deleted per
+    /// minute.
     pub containers_per_minute: u32,
-    /// `znode.container.maxNeverUsedIntervalMs`: age at which a container that never had a child is deleted. Zero means never.
+    /// `znode.container.maxNeverUsedIntervalMs`: age at which a container that never had a child is
+    /// deleted. Zero means never.
     pub container_never_used: Duration,
     /// `multiRead.maxOps` and `multiRead.maxResponseBytes`.
     pub multi_read: znodes::MultiReadLimits,
@@ -174,9 +195,11 @@ pub struct Config {
     pub jute_max: usize,
     /// `jute.maxbuffer.extrasize`: additional bytes allowed for a transaction.
     pub jute_extra: usize,
-    /// `digest.enabled`: whether this server, as leader, attaches the tree digest to each transaction.
+    /// `digest.enabled`: whether this server, as leader, attaches the tree digest to each
+    /// transaction.
     pub digest: bool,
-    /// `closeSessionTxn.enabled`: whether a close-session transaction lists the ephemeral nodes. Must match on all servers.
+    /// `closeSessionTxn.enabled`: whether a close-session transaction lists the ephemeral nodes.
+    /// Must match on all servers.
     pub close_session_txn: bool,
     /// `snapCount`: approximate number of transactions that triggers a snapshot.
     pub snap_count: u64,
@@ -184,19 +207,23 @@ pub struct Config {
     pub snap_bytes: u64,
     /// `preAllocSize`: preallocation increment for transaction log files, in bytes.
     pub prealloc_bytes: u64,
-    /// `db.autocreate`: initialize an empty data directory automatically. Otherwise it must contain an `initialize` file.
+    /// `db.autocreate`: initialize an empty data directory automatically. Otherwise it must contain
+    /// an `initialize` file.
     pub autocreate: bool,
-    /// `snapshot.trust.empty`: treat a transaction log without any snapshot as the complete history.
+    /// `snapshot.trust.empty`: treat a transaction log without any snapshot as the complete
+    /// history.
     pub trust_empty_snapshot: bool,
     /// `autopurge.purgeInterval`. `None` disables purging.
     pub purge_interval: Option<Duration>,
     /// `autopurge.snapRetainCount`.
     pub snapshots_kept: usize,
-    /// `electionPortBindRetry`: number of attempts to bind the peer ports, one second apart. 0 means unlimited.
+    /// `electionPortBindRetry`: number of attempts to bind the peer ports, one second apart. 0
+    /// means unlimited.
     pub bind_attempts: u32,
     /// `cnxTimeout`: timeout for connecting to a peer's election port.
     pub election_connect_timeout: Duration,
-    /// `fastleader.minNotificationInterval`: initial wait for votes before notifications are resent. Doubles on each retry.
+    /// `fastleader.minNotificationInterval`: initial wait for votes before notifications are
+    /// resent. Doubles on each retry.
     pub notification_interval_min: Duration,
     /// `fastleader.maxNotificationInterval`: upper bound of the notification backoff.
     pub notification_interval_max: Duration,
@@ -206,9 +233,9 @@ pub struct Config {
     pub test_disk: Option<fn(&std::path::Path) -> storage::Disk>,
 }
 
-/// The functions of Java's admin server that the client port reserves for a superuser, unless they are explicitly enabled: a restore
-/// always, and the others if the admin server is disabled. The ACL of `/` cannot grant them: while it is open, any client
-/// can replace it.
+/// The functions of Java's admin server that the client port reserves for a superuser, unless they
+/// are explicitly enabled: a restore always, and the others if the admin server is disabled. The
+/// ACL of `/` cannot grant them: while it is open, any client can replace it.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct SuperuserOnly {
     pub snapshot: bool,
@@ -217,8 +244,9 @@ pub struct SuperuserOnly {
     pub client_names: bool,
 }
 
-/// The commands for which all permissions on a restricted `/` are enough, whatever the other ACLs say. That is Java's rule. It applies
-/// only to a command that is explicitly enabled, because any client can make itself the owner of an open root.
+/// The commands for which all permissions on a restricted `/` are enough, whatever the other ACLs
+/// say. That is Java's rule. It applies only to a command that is explicitly enabled, because any
+/// client can make itself the owner of an open root.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct RootGrants {
     pub snapshot: bool,
@@ -331,7 +359,10 @@ impl Config {
     }
 
     /// Records the addresses of one port, and returns the first.
-    pub(crate) fn add_listen_addresses(&mut self, addresses: Vec<SocketAddr>) -> Option<SocketAddr> {
+    pub(crate) fn add_listen_addresses(
+        &mut self,
+        addresses: Vec<SocketAddr>,
+    ) -> Option<SocketAddr> {
         let (&first, further) = addresses.split_first()?;
         self.further_addresses.insert(first, further.to_vec());
         Some(first)
@@ -353,12 +384,14 @@ impl Config {
         self.ensemble.servers.is_empty()
     }
 
-    /// Whether the membership comes from a reconfig. The addresses in it are then no local setting that an operator can correct.
+    /// Whether the membership comes from a reconfig. The addresses in it are then no local setting
+    /// that an operator can correct.
     pub(crate) fn is_reconfigured(&self) -> bool {
         self.reconfig.is_some() && Position::from_zxid(self.ensemble.version).index > 0
     }
 
-    /// Whether the server starts with a secure client port and no plaintext one. No membership then opens the latter.
+    /// Whether the server starts with a secure client port and no plaintext one. No membership then
+    /// opens the latter.
     pub(crate) fn is_tls_only(&self) -> bool {
         // After a reconfig, the plaintext address in the server's line may be unresolved.
         let is_listed = self.own_server().is_some_and(|server| server.client.is_some());
@@ -377,10 +410,15 @@ impl Config {
 
     /// The voters, observers and vote weights. A standalone server is the only voter.
     pub(crate) fn configuration(&self) -> Configuration {
-        if self.is_standalone() { Configuration::of([self.me()]) } else { self.ensemble.configuration() }
+        if self.is_standalone() {
+            Configuration::of([self.me()])
+        } else {
+            self.ensemble.configuration()
+        }
     }
 
-    /// The maximum length of a string or buffer accepted from any source. It is also the maximum length of a new transaction.
+    /// The maximum length of a string or buffer accepted from any source. It is also the maximum
+    /// length of a new transaction.
     pub(crate) fn length_max(&self) -> usize {
         zookeeper_wire::jute::length_limit(self.jute_max, self.jute_extra)
     }
@@ -447,13 +485,16 @@ pub struct ClientKerberosSettings {
 /// Settings for dynamic reconfiguration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReconfigSettings {
-    /// zoo.cfg, which is rewritten when the membership changes. With `None`, only the data directory stores the membership.
+    /// zoo.cfg, which is rewritten when the membership changes. With `None`, only the data
+    /// directory stores the membership.
     pub file: Option<PathBuf>,
     /// The membership version in zoo.cfg or its dynamic configuration file.
     pub file_version: u64,
-    /// Possibly uncommitted memberships from `zoo.cfg.dynamic.next` and the data directory, in version order.
+    /// Possibly uncommitted memberships from `zoo.cfg.dynamic.next` and the data directory, in
+    /// version order.
     pub pending: Vec<Ensemble>,
-    /// Minimum number of voters in a new membership. Two with `standaloneEnabled`, because a standalone server cannot be joined.
+    /// Minimum number of voters in a new membership. Two with `standaloneEnabled`, because a
+    /// standalone server cannot be joined.
     pub voters_min: usize,
     /// `multiAddress.enabled`: whether a reconfig may give a server several addresses.
     pub multi_address: bool,

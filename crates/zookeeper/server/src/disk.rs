@@ -6,8 +6,8 @@
 //!          ── Merge, Replace ──▶ data thread ── Install ──▶ log thread ── Installed ──▶
 //! ```
 //!
-//! The log thread handles only latency-critical writes; slow work runs on the data thread. Snapshot transfers run at network
-//! speed, so they use separate threads.
+//! The log thread handles only latency-critical writes; slow work runs on the data thread. Snapshot
+//! transfers run at network speed, so they use separate threads.
 
 mod batch_limit;
 pub(crate) mod data;

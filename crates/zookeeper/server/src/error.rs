@@ -44,7 +44,9 @@ pub enum StartError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// The audit log could not be opened.
-    #[error("cannot open the audit log {output}: {source}; set quorate.audit.file to a writable file")]
+    #[error(
+        "cannot open the audit log {output}: {source}; set quorate.audit.file to a writable file"
+    )]
     AuditLog {
         /// The file's path.
         output: String,
@@ -60,15 +62,23 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Whether every restart would fail in the same way until the operator changes the settings or the data directory.
+    /// Whether every restart would fail in the same way until the operator changes the settings or
+    /// the data directory.
     pub fn is_permanent(&self) -> bool {
         match self {
             StartError::NotAMember { .. } | StartError::Data(_) | StartError::Membership(_) => true,
             StartError::Disk(error) => error.is_permanent(),
             // A port in use may be released, and a missing local address may be assigned later.
-            StartError::Listen { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
-            StartError::AuditLog { source, .. } => source.kind() == std::io::ErrorKind::PermissionDenied,
-            StartError::Resolve { .. } | StartError::InUse(_) | StartError::Thread(_) | StartError::Panicked => false,
+            StartError::Listen { source, .. } => {
+                source.kind() == std::io::ErrorKind::PermissionDenied
+            }
+            StartError::AuditLog { source, .. } => {
+                source.kind() == std::io::ErrorKind::PermissionDenied
+            }
+            StartError::Resolve { .. }
+            | StartError::InUse(_)
+            | StartError::Thread(_)
+            | StartError::Panicked => false,
         }
     }
 }
@@ -77,12 +87,12 @@ impl From<OpenError> for StartError {
     fn from(error: OpenError) -> StartError {
         match error {
             _ if error.damage().is_some() => StartError::Data(format!(
-                "{error}. No leader can repair this server: restore a backup, or copy the readable data to a new directory with \
-                 quorate salvage"
+                "{error}. No leader can repair this server: restore a backup, or copy the readable \
+                 data to a new directory with quorate salvage"
             )),
-            OpenError::Disk(error) | OpenError::Log(LogError::Disk(error)) | OpenError::Snapshot(SnapshotError::Disk(error)) => {
-                StartError::Disk(error)
-            }
+            OpenError::Disk(error)
+            | OpenError::Log(LogError::Disk(error))
+            | OpenError::Snapshot(SnapshotError::Disk(error)) => StartError::Disk(error),
             OpenError::InUse { .. } => StartError::InUse(error.to_string()),
             _ => StartError::Data(error.to_string()),
         }
@@ -124,14 +134,20 @@ pub(crate) enum RestoreObstacle {
     )]
     JavaServer(u64),
     #[error(
-        "server {0} has not been seen since this server started and may run Java ZooKeeper: start it, or remove it \
-         from the membership"
+        "server {0} has not been seen since this server started and may run Java ZooKeeper: start \
+         it, or remove it from the membership"
     )]
     UnseenServer(u64),
     #[error("a membership change is in progress: complete it first")]
     MembershipChanging,
-    #[error("this server is not a voter: run the restore on a voter, which replicates the data to this server")]
+    #[error(
+        "this server is not a voter: run the restore on a voter, which replicates the data to this \
+         server"
+    )]
     NotVoter,
-    #[error("the leader or the membership changed while the snapshot was being written: retry the restore")]
+    #[error(
+        "the leader or the membership changed while the snapshot was being written: retry the \
+         restore"
+    )]
     Outdated,
 }

@@ -1,6 +1,8 @@
-//! Four-letter words: text commands that report the server's state. Only those that show paths need a [`login`].
+//! Four-letter words: text commands that report the server's state. Only those that show paths need
+//! a [`login`].
 //!
-//! The output matches ZooKeeper's exactly wherever scripts and monitors parse it (Java: `org.apache.zookeeper.server.command`).
+//! The output matches ZooKeeper's exactly wherever scripts and monitors parse it (Java:
+//! `org.apache.zookeeper.server.command`).
 
 mod date;
 mod list_cursor;
@@ -12,7 +14,9 @@ mod state;
 
 pub(crate) use list_cursor::{ListSink, PathList, PathListCursor, SessionOrPath};
 pub(crate) use report::report;
-pub(crate) use server_info::{VERSION, dir_size, mode_name, peer_state, proposal_sizes, server_state, with_metrics};
+pub(crate) use server_info::{
+    VERSION, dir_size, mode_name, peer_state, proposal_sizes, server_state, with_metrics,
+};
 pub(crate) use settings::{data_dirs, environment};
 
 use crate::admin_log::Actor;
@@ -25,16 +29,19 @@ use zookeeper_wire::words::FourLetterWord;
 
 pub(crate) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
-/// Returns the response to `word`, or its first page and the remainder. `mask` is the argument of `stmk`.
+/// Returns the response to `word`, or its first page and the remainder. `mask` is the argument of
+/// `stmk`.
 pub(crate) fn execute(
     clients: &Clients,
     word: FourLetterWord,
     mask: i64,
     id: ConnectionId,
 ) -> (String, Option<Box<dyn PagedResponse>>) {
-    let login = login::on_client_port(clients.core().config(), clients.connections().ids_of(id).to_vec());
+    let login =
+        login::on_client_port(clients.core().config(), clients.connections().ids_of(id).to_vec());
     let address = clients.connections().address_of(id);
-    let is_available = (clients.serves_clients() || clients.is_read_only()) && clients.is_allowed(word);
+    let is_available =
+        (clients.serves_clients() || clients.is_read_only()) && clients.is_allowed(word);
     let list = match word {
         FourLetterWord::Dump if is_available => lists::dump,
         FourLetterWord::Wchc if is_available => lists::wchc,
@@ -48,7 +55,13 @@ pub(crate) fn execute(
     }
 }
 
-fn unpaged_response(clients: &Clients, word: FourLetterWord, mask: i64, address: Option<SocketAddr>, login: &Login) -> String {
+fn unpaged_response(
+    clients: &Clients,
+    word: FourLetterWord,
+    mask: i64,
+    address: Option<SocketAddr>,
+    login: &Login,
+) -> String {
     if !clients.is_allowed(word) {
         return format!("{} is not executed because it is not in the whitelist.\n", word.name());
     }
@@ -80,7 +93,11 @@ fn unpaged_response(clients: &Clients, word: FourLetterWord, mask: i64, address:
 
     if !clients.serves_clients() && !clients.is_read_only() {
         // Java omits the trailing newline only for `hash`.
-        return if word == FourLetterWord::Hash { NOT_SERVING.to_owned() } else { format!("{NOT_SERVING}\n") };
+        return if word == FourLetterWord::Hash {
+            NOT_SERVING.to_owned()
+        } else {
+            format!("{NOT_SERVING}\n")
+        };
     }
 
     match word {

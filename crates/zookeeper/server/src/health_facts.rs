@@ -17,7 +17,8 @@ use zookeeper_health::{ClientPorts, EnsembleReport, ServerReport, members};
 
 /// Minimum timeout for the peers' reports. It grows with `tickTime`.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
-/// Minimum interval between two responses. It bounds the work that unauthenticated requests can cause.
+/// Minimum interval between two responses. It bounds the work that unauthenticated requests can
+/// cause.
 const RESPONSE_INTERVAL_MIN: Duration = Duration::from_millis(20);
 /// Age from which the facts for HTTP clients are collected again in the background.
 const REFRESH_AGE: Duration = Duration::from_millis(500);
@@ -52,7 +53,8 @@ async fn tick(clients: &Clients) {
         let committed = if core.serving() { core.status().applied.zxid() } else { 0 };
         core.shared.recorders.tick(committed, RequestTotals { requests, timed: requests, latency });
         own::update_windows(core);
-        let stalled = clients.connections().stalled_watchers(core.clock().now(), WATCHER_STALL_MIN).collect();
+        let stalled =
+            clients.connections().stalled_watchers(core.clock().now(), WATCHER_STALL_MIN).collect();
         core.shared.recorders.clients.set_stalled_watchers(stalled);
         clients.slow_requests.flush();
         clients.rejected_actions.flush();
@@ -64,7 +66,9 @@ async fn serve_peers(clients: &Clients) {
     let exchange = &clients.core().shared.reports;
     loop {
         exchange.requested().await;
-        exchange.respond(&serde_json::to_vec(&own_report(clients).await).expect("a report is serializable"));
+        exchange.respond(
+            &serde_json::to_vec(&own_report(clients).await).expect("a report is serializable"),
+        );
         sleep(RESPONSE_INTERVAL_MIN).await;
     }
 }
@@ -73,7 +77,9 @@ async fn serve_clients(clients: &Clients) {
     loop {
         clients.facts_requested.notified().await;
         let report = clients.core().health.ensemble.get(Duration::ZERO).await;
-        clients.send_facts(&(serde_json::to_string(&*report).expect("a report is serializable") + "\n"));
+        clients.send_facts(
+            &(serde_json::to_string(&*report).expect("a report is serializable") + "\n"),
+        );
         sleep(RESPONSE_INTERVAL_MIN).await;
     }
 }
@@ -85,8 +91,11 @@ async fn collect(clients: &Clients) -> EnsembleReport {
     let ensemble = core.servers();
 
     // Send all requests before awaiting any response, so that the peers share one deadline.
-    let mut responses: BTreeMap<_, _> =
-        ensemble.servers.keys().filter_map(|id| Some((id.0, core.shared.reports.request(id.0)?))).collect();
+    let mut responses: BTreeMap<_, _> = ensemble
+        .servers
+        .keys()
+        .filter_map(|id| Some((id.0, core.shared.reports.request(id.0)?)))
+        .collect();
     let mut own = Some(own_report(clients).await);
 
     let mut members = members(&ensemble, me);
@@ -113,10 +122,16 @@ async fn collect(clients: &Clients) -> EnsembleReport {
         }
     }
 
-    EnsembleReport { id: me, membership: ensemble.to_string(), ports, cluster: ClusterFacts::new(Product::ZooKeeper, members) }
+    EnsembleReport {
+        id: me,
+        membership: ensemble.to_string(),
+        ports,
+        cluster: ClusterFacts::new(Product::ZooKeeper, members),
+    }
 }
 
-/// The evidence on a peer that cannot be asked for a report. An open connection proves nothing, since the peer may be frozen.
+/// The evidence on a peer that cannot be asked for a report. An open connection proves nothing,
+/// since the peer may be frozen.
 fn link_contact(core: &ReplicaThreadState, peer: NodeId) -> Contact {
     let voters = core.protocol().voters;
     // A starting server connects to all voters, and a server without a leader keeps dialing them.
@@ -131,7 +146,8 @@ fn link_contact(core: &ReplicaThreadState, peer: NodeId) -> Contact {
 
 async fn own_report(clients: &Clients) -> ServerReport {
     let core = clients.core();
-    let [plaintext, tls] = [core.client_address.get(), core.secure_client_address.get()].map(|address| Some(address?.port()));
+    let [plaintext, tls] = [core.client_address.get(), core.secure_client_address.get()]
+        .map(|address| Some(address?.port()));
     let version = concat!("Quorate ", env!("CARGO_PKG_VERSION")).to_owned();
     ServerReport { version, ports: ClientPorts { plaintext, tls }, facts: facts(clients).await }
 }

@@ -21,9 +21,19 @@ pub(crate) struct DecisionLog {
 
 impl DecisionLog {
     /// Writes the header that identifies this server at the start of each journal file.
-    pub(crate) fn start(config: &Config, status: Arc<SharedStatus>, data: Sender<SnapshotAndFetchCommand>) -> DecisionLog {
-        let log = DecisionLog { server: config.me().0, limiter: Arc::new(JournalLimiter::new()), status, data };
-        let servers: Vec<String> = config.ensemble.servers.keys().map(|id| id.0.to_string()).collect();
+    pub(crate) fn start(
+        config: &Config,
+        status: Arc<SharedStatus>,
+        data: Sender<SnapshotAndFetchCommand>,
+    ) -> DecisionLog {
+        let log = DecisionLog {
+            server: config.me().0,
+            limiter: Arc::new(JournalLimiter::new()),
+            status,
+            data,
+        };
+        let servers: Vec<String> =
+            config.ensemble.servers.keys().map(|id| id.0.to_string()).collect();
         let ensemble = if servers.is_empty() {
             "in standalone mode".to_owned()
         } else {

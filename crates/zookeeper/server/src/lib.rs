@@ -1,6 +1,7 @@
 //! A ZooKeeper server: the sockets, threads and clock around Zab and the znode tree.
 //!
-//! To embed one, pass a [`Config`] to [`Server::start`]. `examples/embedded.rs` does that in a test.
+//! To embed one, pass a [`Config`] to [`Server::start`]. `examples/embedded.rs` does that in a
+//! test.
 //!
 //! The main modules follow. Each imports only from the rows below it.
 //!
@@ -63,7 +64,9 @@ pub use config::{ClientKerberosSettings, Config, ReconfigSettings, RootGrants, S
 pub use error::{FatalError, StartError};
 pub use logfile::{AuditOutput, Rotation};
 pub use net::encryption::{AdminTls, ClientTls, PeerTls, PeerTlsOptions};
-pub use peer_auth::{AcceptedPeerCredentials, LocalPeerCredentials, PeerAcceptor, PeerAuth, PeerInitiator};
+pub use peer_auth::{
+    AcceptedPeerCredentials, LocalPeerCredentials, PeerAcceptor, PeerAuth, PeerInitiator,
+};
 pub use runtime::scrub::ScrubSettings;
 pub use server::Server;
 pub use zookeeper_member::{DigestAlgorithm, LoginSettings};

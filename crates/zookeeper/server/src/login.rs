@@ -1,8 +1,9 @@
-//! Applies the client port's login to callers without a session: four-letter words and HTTP requests.
+//! Applies the client port's login to callers without a session: four-letter words and HTTP
+//! requests.
 //!
-//! Such a caller gets paths or data only if it could also open a session, and then only as the ACLs allow. HTTP has no SASL
-//! exchange, and its `digest` scheme accepts any name and password. So a superuser, whose credentials the server verifies, needs
-//! no other login.
+//! Such a caller gets paths or data only if it could also open a session, and then only as the ACLs
+//! allow. HTTP has no SASL exchange, and its `digest` scheme accepts any name and password. So a
+//! superuser, whose credentials the server verifies, needs no other login.
 
 use crate::config::Config;
 use crate::net::encryption::ClientTls;
@@ -30,13 +31,17 @@ pub(crate) fn over_http(core: &ReplicaThreadState, caller: SocketAddr, ids: Vec<
     }
 
     let config = core.config();
-    let is_reachable = |address: SocketAddr| !address.ip().to_canonical().is_loopback() || caller.ip().is_loopback();
+    let is_reachable = |address: SocketAddr| {
+        !address.ip().to_canonical().is_loopback() || caller.ip().is_loopback()
+    };
     if !core.client_address.get().is_some_and(is_reachable) {
-        if !core.secure_client_address.get().is_some_and(is_reachable) && !caller.ip().is_loopback() {
+        if !core.secure_client_address.get().is_some_and(is_reachable) && !caller.ip().is_loopback()
+        {
             return Err(MissingLogin::LocalConnection);
         }
         let has_certificate = ids.iter().any(|id| id.scheme == "x509");
-        if !has_certificate && core.active_client_tls().is_some_and(ClientTls::requires_certificate) {
+        if !has_certificate && core.active_client_tls().is_some_and(ClientTls::requires_certificate)
+        {
             return Err(MissingLogin::Certificate);
         }
     }

@@ -21,7 +21,8 @@ pub(crate) enum MessageFromProtocol {
         position: Position,
         tree: Box<Tree>,
     },
-    /// The membership has changed, and with it these client ports. A port without an address closes.
+    /// The membership has changed, and with it these client ports. A port without an address
+    /// closes.
     MembershipChanged {
         moves: Vec<(ClientPort, Option<HostPort>)>,
     },
@@ -47,7 +48,8 @@ pub(crate) enum MessageFromReplica {
     ClientsDrained,
     /// Transfer leadership to this server, on an operator's request.
     AcquireLeadership,
-    /// Replace all of this leader's data with an uploaded snapshot. `membership_version` is the version in the current tree.
+    /// Replace all of this leader's data with an uploaded snapshot. `membership_version` is the
+    /// version in the current tree.
     Restore {
         restore: Box<PreparedRestore>,
         membership_version: i64,

@@ -1,7 +1,8 @@
-//! The server's metrics, under ZooKeeper's names. They feed `mntr`, the AdminServer's `monitor`, and Prometheus.
+//! The server's metrics, under ZooKeeper's names. They feed `mntr`, the AdminServer's `monitor`,
+//! and Prometheus.
 //!
-//! Most of ZooKeeper's roughly 500 metrics describe its internal queues and threads. Only those that apply to this server are
-//! exported, with the same meaning.
+//! Most of ZooKeeper's roughly 500 metrics describe its internal queues and threads. Only those
+//! that apply to this server are exported, with the same meaning.
 
 mod process;
 mod quotas;
@@ -88,7 +89,8 @@ pub(crate) struct MetricsInput<'a> {
     pub(crate) quotas: QuotaGauges,
     pub(crate) audit: AuditCounts,
     pub(crate) storage: StorageStatus,
-    /// Whether the caller may see which namespaces have traffic. Those with a quota are always named, for its alerts.
+    /// Whether the caller may see which namespaces have traffic. Those with a quota are always
+    /// named, for its alerts.
     pub(crate) names_namespaces: bool,
     pub(crate) client_counters: &'a MntrCounters,
     pub(crate) member_counters: &'a MemberCounters,
@@ -124,7 +126,9 @@ impl MetricsInput<'_> {
         for (name, kind, _, value) in integrity::METRICS {
             match (kind, value(&self.storage)) {
                 ("counter", value) => sink(name, MetricValueByType::Counter(value)),
-                (_, value) => sink(name, MetricValueByType::Gauge(GaugeNumber::Integer(value.cast_signed()))),
+                (_, value) => {
+                    sink(name, MetricValueByType::Gauge(GaugeNumber::Integer(value.cast_signed())))
+                }
             }
         }
 
@@ -142,12 +146,19 @@ impl MetricsInput<'_> {
         if self.names_namespaces {
             each!(sink, SummarySet of clients => read_per_namespace, write_per_namespace);
         } else {
-            sink("read_per_namespace", MetricValueByType::SummarySet(&clients.read_per_namespace.anonymous()));
-            sink("write_per_namespace", MetricValueByType::SummarySet(&clients.write_per_namespace.anonymous()));
+            sink(
+                "read_per_namespace",
+                MetricValueByType::SummarySet(&clients.read_per_namespace.anonymous()),
+            );
+            sink(
+                "write_per_namespace",
+                MetricValueByType::SummarySet(&clients.write_per_namespace.anonymous()),
+            );
         }
     }
 
-    /// The key-value pairs after the header of `mntr`. A summary expands to five pairs, a distribution to nine.
+    /// The key-value pairs after the header of `mntr`. A summary expands to five pairs, a
+    /// distribution to nine.
     pub(crate) fn flat(&self) -> Vec<(String, GaugeNumber)> {
         let mut lines = Vec::new();
         self.for_each(&mut |name, value| text::flatten(name, value, &mut lines));

@@ -1,7 +1,8 @@
 //! Authentication between servers (Java: `SaslQuorumAuthLearner`, `SaslQuorumAuthServer`).
 //!
-//! The server that opens a connection authenticates: immediately on the quorum port, and after the initial message on the
-//! election port. The first eight bytes show whether the peer is starting a SASL exchange.
+//! The server that opens a connection authenticates: immediately on the quorum port, and after the
+//! initial message on the election port. The first eight bytes show whether the peer is starting a
+//! SASL exchange.
 //!
 //! ```text
 //!   initiator                           acceptor
@@ -11,7 +12,8 @@
 //!      ◀── SUCCESS, reply ──            or ERROR, empty
 //! ```
 //!
-//! The diagram shows DIGEST-MD5. Kerberos uses the same steps with different tokens: see [`kerberos_auth`].
+//! The diagram shows DIGEST-MD5. Kerberos uses the same steps with different tokens: see
+//! [`kerberos_auth`].
 
 mod kerberos_auth;
 mod ticket_renewal;
@@ -34,7 +36,8 @@ use tracing::warn;
 use zookeeper_wire::config::HostPort;
 use zookeeper_wire::digest_md5::SERVERS;
 
-/// Prefix of every authentication packet (Java: `QuorumAuth.QUORUM_AUTH_MAGIC_NUMBER`, written as −0xa0dbcafecafe1234).
+/// Prefix of every authentication packet (Java: `QuorumAuth.QUORUM_AUTH_MAGIC_NUMBER`, written as
+/// −0xa0dbcafecafe1234).
 const MAGIC: i64 = 0x5f24_3501_3501_edcc;
 
 /// Timeout for a peer to start authenticating when authentication is optional.
@@ -102,7 +105,8 @@ struct QuorumAuthPacket {
 }
 
 impl PeerAuth {
-    /// Updates the hosts that may authenticate with Kerberos, and those for which the server `me` keeps tickets.
+    /// Updates the hosts that may authenticate with Kerberos, and those for which the server `me`
+    /// keeps tickets.
     pub(crate) fn update_memberships(&self, me: NodeId, memberships: &Memberships) {
         if let Some(LocalPeerCredentials::Kerberos(initiator)) = &self.local {
             let peers = memberships.servers().filter(|&(id, _)| id != me);
@@ -114,26 +118,39 @@ impl PeerAuth {
         }
     }
 
-    /// Authenticates an outgoing connection. The first of `endpoints` provides the peer's host name.
-    pub(crate) async fn authenticate(&self, socket: &ClientOrPeerSocket, endpoints: &[HostPort]) -> Result<()> {
+    /// Authenticates an outgoing connection. The first of `endpoints` provides the peer's host
+    /// name.
+    pub(crate) async fn authenticate(
+        &self,
+        socket: &ClientOrPeerSocket,
+        endpoints: &[HostPort],
+    ) -> Result<()> {
         let (user, password) = match &self.local {
             None => return Ok(()),
             Some(LocalPeerCredentials::Kerberos(local)) => {
-                return local.authenticate(socket, endpoints.first().map_or("", |endpoint| &endpoint.host)).await;
+                return local
+                    .authenticate(socket, endpoints.first().map_or("", |endpoint| &endpoint.host))
+                    .await;
             }
             Some(LocalPeerCredentials::Password { user, password }) => (user, password),
         };
 
         let auth_error = |reason: &str| {
-            Error::new(ErrorKind::PermissionDenied, format!("failed to authenticate to the peer as {user}: {reason}"))
+            Error::new(
+                ErrorKind::PermissionDenied,
+                format!("failed to authenticate to the peer as {user}: {reason}"),
+            )
         };
 
         write_packet(socket, IN_PROGRESS, b"").await?;
         // Do not read ahead: later bytes belong to the election or quorum protocol.
         let challenge = read_packet_unbuffered(socket).await?;
 
-        let response =
-            if challenge.status == IN_PROGRESS { SERVERS.respond(&challenge.token, &nonce(), user, password) } else { None };
+        let response = if challenge.status == IN_PROGRESS {
+            SERVERS.respond(&challenge.token, &nonce(), user, password)
+        } else {
+            None
+        };
         let response = response.ok_or_else(|| auth_error("no valid challenge received"))?;
         write_packet(socket, IN_PROGRESS, &response.text).await?;
 
@@ -145,8 +162,13 @@ impl PeerAuth {
         }
     }
 
-    /// Accepts a peer if it authenticates or authentication is optional. `unread` holds buffered, unprocessed input.
-    pub(crate) async fn accept(&self, socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<()> {
+    /// Accepts a peer if it authenticates or authentication is optional. `unread` holds buffered,
+    /// unprocessed input.
+    pub(crate) async fn accept(
+        &self,
+        socket: &ClientOrPeerSocket,
+        unread: &mut BytesMut,
+    ) -> Result<()> {
         let result = self.verify(socket, unread).await;
         match result {
             Err(error) if self.required => {
@@ -158,7 +180,8 @@ impl PeerAuth {
                 let from = socket.peer_addr().ok().map(|from| from.to_string());
                 warn!(
                     from,
-                    "accepting a peer that failed to authenticate, because quorum.auth.serverRequireSasl is false: {error}"
+                    "accepting a peer that failed to authenticate, because \
+                     quorum.auth.serverRequireSasl is false: {error}"
                 );
                 write_packet(socket, ERROR, b"").await
             }
@@ -171,25 +194,34 @@ impl PeerAuth {
         while unread.len() < 8 {
             let read = socket.read_buf(unread);
             // If authentication is optional, the peer may be waiting for this server to send first.
-            let read = if self.required { Ok(read.await) } else { timeout(OPTIONAL_AUTH_TIMEOUT, read).await };
+            let read = if self.required {
+                Ok(read.await)
+            } else {
+                timeout(OPTIONAL_AUTH_TIMEOUT, read).await
+            };
             if !matches!(read, Ok(Ok(1..))) {
                 return Err(Error::new(ErrorKind::UnexpectedEof, "peer did not authenticate"));
             }
         }
         if (&unread[..8]).get_i64() != MAGIC {
-            return Err(Error::other("peer did not authenticate, but quorum.auth.serverRequireSasl is true"));
+            return Err(Error::other(
+                "peer did not authenticate, but quorum.auth.serverRequireSasl is true",
+            ));
         }
 
         let first = read_packet(socket, unread).await?;
         let users = match &self.accepted {
-            AcceptedPeerCredentials::Kerberos(acceptor) => return acceptor.verify(socket, unread, first.token).await,
+            AcceptedPeerCredentials::Kerberos(acceptor) => {
+                return acceptor.verify(socket, unread, first.token).await;
+            }
             AcceptedPeerCredentials::Passwords(users) => users,
         };
 
         let nonce = nonce();
         write_packet(socket, IN_PROGRESS, SERVERS.challenge(&nonce).as_bytes()).await?;
         let response = read_packet(socket, unread).await?;
-        let result = SERVERS.verify(&nonce, &response.token, |user| users.get(user).map(String::as_str));
+        let result =
+            SERVERS.verify(&nonce, &response.token, |user| users.get(user).map(String::as_str));
         let verified = result.map_err(|reason| Error::new(ErrorKind::PermissionDenied, reason))?;
         write_packet(socket, SUCCESS, verified.reply.as_bytes()).await
     }
@@ -208,7 +240,10 @@ async fn write_packet(mut socket: &ClientOrPeerSocket, status: i32, token: &[u8]
     socket.write_all(&bytes).await
 }
 
-async fn read_packet(mut socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<QuorumAuthPacket> {
+async fn read_packet(
+    mut socket: &ClientOrPeerSocket,
+    unread: &mut BytesMut,
+) -> Result<QuorumAuthPacket> {
     loop {
         if let Some(mut head) = unread.get(..16) {
             let magic = head.get_i64();
@@ -236,7 +271,9 @@ async fn read_packet_unbuffered(mut socket: &ClientOrPeerSocket) -> Result<Quoru
 }
 
 fn token_length(magic: i64, length: i32) -> Result<usize> {
-    let length = usize::try_from(length.max(0)).ok().filter(|&length| magic == MAGIC && length <= TOKEN_BYTES_MAX);
+    let length = usize::try_from(length.max(0))
+        .ok()
+        .filter(|&length| magic == MAGIC && length <= TOKEN_BYTES_MAX);
     length.ok_or_else(|| Error::new(ErrorKind::InvalidData, "malformed authentication packet"))
 }
 
@@ -248,16 +285,23 @@ mod tests {
     fn peer_auth(password: &str, required: bool) -> PeerAuth {
         let user = "servers".to_owned();
         let password = password.to_owned();
-        let accepted = AcceptedPeerCredentials::Passwords(BTreeMap::from([(user.clone(), password.clone())]));
-        PeerAuth { local: Some(LocalPeerCredentials::Password { user, password }), accepted, required }
+        let accepted =
+            AcceptedPeerCredentials::Passwords(BTreeMap::from([(user.clone(), password.clone())]));
+        PeerAuth {
+            local: Some(LocalPeerCredentials::Password { user, password }),
+            accepted,
+            required,
+        }
     }
 
-    /// Returns whether the handshake succeeds for the initiator and for the acceptor, and whether subsequent bytes arrive intact.
+    /// Returns whether the handshake succeeds for the initiator and for the acceptor, and whether
+    /// subsequent bytes arrive intact.
     async fn handshake(initiator: &PeerAuth, acceptor: &PeerAuth) -> (bool, bool, bool) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a free port");
         let address = listener.local_addr().expect("get local address");
         let connect = async {
-            let socket = ClientOrPeerSocket::Plain(TcpStream::connect(address).await.expect("connect"));
+            let socket =
+                ClientOrPeerSocket::Plain(TcpStream::connect(address).await.expect("connect"));
             let authenticated = initiator.authenticate(&socket, &[]).await.is_ok();
             if authenticated {
                 (&socket).write_all(b"what follows").await.expect("write to socket");
@@ -268,7 +312,10 @@ mod tests {
             let socket = ClientOrPeerSocket::Plain(listener.accept().await.expect("accept").0);
             let mut unread = BytesMut::new();
             let accepted = acceptor.accept(&socket, &mut unread).await.is_ok();
-            while accepted && unread.len() < 12 && (&socket).read_buf(&mut unread).await.is_ok_and(|read| read > 0) {}
+            while accepted
+                && unread.len() < 12
+                && (&socket).read_buf(&mut unread).await.is_ok_and(|read| read > 0)
+            {}
             (accepted, accepted && unread == b"what follows"[..])
         };
         let (initiator, (acceptor, payload_intact)) = tokio::join!(connect, listen);
@@ -278,10 +325,20 @@ mod tests {
     #[tokio::test]
     async fn authentication_is_enforced_only_if_required() {
         let anonymous = PeerAuth { local: None, ..peer_auth("a", false) };
-        assert_eq!(handshake(&peer_auth("a", true), &peer_auth("a", true)).await, (true, true, true));
-        assert_eq!(handshake(&anonymous, &peer_auth("a", false)).await, (true, true, true), "authentication is optional");
+        assert_eq!(
+            handshake(&peer_auth("a", true), &peer_auth("a", true)).await,
+            (true, true, true)
+        );
+        assert_eq!(
+            handshake(&anonymous, &peer_auth("a", false)).await,
+            (true, true, true),
+            "authentication is optional"
+        );
         assert_eq!(handshake(&anonymous, &peer_auth("a", true)).await, (true, false, false));
-        assert_eq!(handshake(&peer_auth("b", false), &peer_auth("a", true)).await, (false, false, false));
+        assert_eq!(
+            handshake(&peer_auth("b", false), &peer_auth("a", true)).await,
+            (false, false, false)
+        );
         assert_eq!(
             handshake(&peer_auth("b", false), &peer_auth("a", false)).await,
             (false, true, false),

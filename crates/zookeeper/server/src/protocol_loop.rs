@@ -1,5 +1,6 @@
-//! The I/O of the protocol's [event loop](replica::event_loop): the log, peer links and the journal. It never blocks on the
-//! [replica](crate::replica_loop), and runs on a dedicated thread if the server has more than one.
+//! The I/O of the protocol's [event loop](replica::event_loop): the log, peer links and the
+//! journal. It never blocks on the [replica](crate::replica_loop), and runs on a dedicated thread
+//! if the server has more than one.
 
 mod contacts;
 mod disk_threads;
@@ -36,7 +37,9 @@ use disk_threads::DiskThreads;
 use links::Links;
 use logfile::Stage;
 use ports::OwnPorts;
-use replica::{Diagnostic, InputBatch, NetworkOp, Notice, ProtocolIo, ProtocolReport, StorageOp, event_loop};
+use replica::{
+    Diagnostic, InputBatch, NetworkOp, Notice, ProtocolIo, ProtocolReport, StorageOp, event_loop,
+};
 use replica_outbox::ReplicaOutbox;
 use restore::RestoreState;
 use runtime::clock::{Clock, ClockJumpDetector, wall};
@@ -54,7 +57,9 @@ use tracing::{error, info, warn};
 use zab::{Decision, LeaveReason, Message, Packet, SplitDecision};
 use zookeeper_member::iteration::pass_to_protocol;
 use zookeeper_storage::PublishedSnapshot;
-use zookeeper_wire::config::{UnreadableMembership, ensemble_state, reconfigure, reconfigure_single_address};
+use zookeeper_wire::config::{
+    UnreadableMembership, ensemble_state, reconfigure, reconfigure_single_address,
+};
 use zookeeper_wire::quorum::SenderInfo;
 
 /// The `Send` components from which the protocol loop is built on its thread.
@@ -79,7 +84,8 @@ pub(crate) struct ProtocolLoopParts {
     pub(crate) panic_watch: PanicWatch,
 }
 
-/// Connects the [`replica::ProtocolLoop`] of Zab to the disk threads, the peers and the replica loop.
+/// Connects the [`replica::ProtocolLoop`] of Zab to the disk threads, the peers and the replica
+/// loop.
 struct ZooKeeperProtocolIo {
     config: Config,
     clock: Clock,
@@ -111,11 +117,23 @@ struct ZooKeeperProtocolIo {
 
 /// Serves the peer ports on this thread, and runs the loop until a fatal error.
 pub(crate) async fn run(parts: ProtocolLoopParts) {
-    let ProtocolLoopParts { config, clock, memberships, snapshot_transfers, disk, from_replica, panic_watch, .. } = parts;
+    let ProtocolLoopParts {
+        config,
+        clock,
+        memberships,
+        snapshot_transfers,
+        disk,
+        from_replica,
+        panic_watch,
+        ..
+    } = parts;
     let (peer_events, peers) = mpsc::unbounded_channel();
     let inbox = Inbox::new(peer_events);
 
-    let sender_info = SenderInfo { sid: config.id as i64, configuration: Bytes::from(config.ensemble.to_string()) };
+    let sender_info = SenderInfo {
+        sid: config.id as i64,
+        configuration: Bytes::from(config.ensemble.to_string()),
+    };
     let identities = Rc::new(RefCell::new(parts.identities));
     let election = ElectionTransport::new(
         &config,
@@ -171,7 +189,9 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
     event_loop.enable_records();
     let error = match opened {
         Ok(()) => event_loop.run(ProtocolInputQueues { peers, disk, replica: from_replica }).await,
-        Err(error) => FatalError::Setting(format!("failed to register the peer ports with the runtime: {error}")),
+        Err(error) => FatalError::Setting(format!(
+            "failed to register the peer ports with the runtime: {error}"
+        )),
     };
     // Log now: the replica loop also reports the error, but may be busy.
     error!(%error, "protocol loop stopped");
@@ -179,7 +199,10 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
 }
 
 impl ZooKeeperProtocolIo {
-    async fn run(&mut self, mut queues: ProtocolInputQueues<PeerEvent, DiskEvent, MessageFromReplica>) -> FatalError {
+    async fn run(
+        &mut self,
+        mut queues: ProtocolInputQueues<PeerEvent, DiskEvent, MessageFromReplica>,
+    ) -> FatalError {
         let mut timer = LoopTimer::new(self.clock);
         let mut clock_jumps = ClockJumpDetector::new(self.clock);
         let mut batch = InputBatch::default();
@@ -240,12 +263,14 @@ impl ZooKeeperProtocolIo {
         drop(status);
 
         if let Some(reconfig) = &self.config.reconfig {
-            let change = if reconfig.multi_address { reconfigure } else { reconfigure_single_address };
-            *lock(&self.status.ensemble) = ensemble_state(protocol, reconfig.voters_min).map(|state| znodes::EnsembleState {
-                config: self.membership_state.text(),
-                change,
-                ..state
-            });
+            let change =
+                if reconfig.multi_address { reconfigure } else { reconfigure_single_address };
+            *lock(&self.status.ensemble) =
+                ensemble_state(protocol, reconfig.voters_min).map(|state| znodes::EnsembleState {
+                    config: self.membership_state.text(),
+                    change,
+                    ..state
+                });
         }
     }
 
@@ -264,7 +289,8 @@ impl ZooKeeperProtocolIo {
     }
 
     fn handle(&mut self, input: Input<Message>) {
-        self.protocol.step(|protocol, now, effects| pass_to_protocol(protocol, now, input, effects));
+        self.protocol
+            .step(|protocol, now, effects| pass_to_protocol(protocol, now, input, effects));
     }
 
     /// Paces a learner's catch-up reads by the rate at which its outbox drains.
@@ -287,11 +313,23 @@ impl ZooKeeperProtocolIo {
 
     fn log_role_change(&mut self, epoch: u64, role: Role) {
         // An observer's role names its master.
-        let master = self.protocol.consensus().observer_master().filter(|&id| role == Role::Learner { leader: Some(id) });
-        let leader = if master.is_some() { self.protocol.consensus().leader() } else { role.leader(self.config.me()) };
+        let master = self
+            .protocol
+            .consensus()
+            .observer_master()
+            .filter(|&id| role == Role::Learner { leader: Some(id) });
+        let leader = if master.is_some() {
+            self.protocol.consensus().leader()
+        } else {
+            role.leader(self.config.me())
+        };
         let [leader, master] = [leader, master].map(|id| id.map(|NodeId(id)| id));
 
-        let elapsed = self.metrics_tracker.on_role(&mut lock(&self.status.metrics), self.protocol.now(), role);
+        let elapsed = self.metrics_tracker.on_role(
+            &mut lock(&self.status.metrics),
+            self.protocol.now(),
+            role,
+        );
         // Use Java's wording, which operators search their logs for.
         let state = match role {
             Role::Leader => "LEADING",
@@ -300,7 +338,9 @@ impl ZooKeeperProtocolIo {
             Role::PreCandidate | Role::Candidate => "LOOKING",
         };
         match elapsed {
-            Some(elapsed) => info!(epoch, leader, master, "{state} - LEADER ELECTION TOOK - {elapsed} MS"),
+            Some(elapsed) => {
+                info!(epoch, leader, master, "{state} - LEADER ELECTION TOOK - {elapsed} MS")
+            }
             None => info!(epoch, leader, master, "{state}"),
         }
     }
@@ -316,7 +356,9 @@ impl ZooKeeperProtocolIo {
         // Never throttle these: the leader history is reconstructed from them.
         let is_leader_change = matches!(
             decision,
-            Decision::Leads { .. } | Decision::Serves { .. } | Decision::StoppedLeading { epoch: Some(_), .. }
+            Decision::Leads { .. }
+                | Decision::Serves { .. }
+                | Decision::StoppedLeading { epoch: Some(_), .. }
         );
         if is_leader_change {
             self.journal.record(decision.into(), text);
@@ -339,8 +381,11 @@ impl ZooKeeperProtocolIo {
             }
             Decision::Split(SplitDecision::Separated { is_confirmed, .. }) => {
                 lock(&self.status.protocol).has_unconfirmed_removal |= !is_confirmed;
-                if let Err(error) = self.identities.borrow_mut().set_leaving(Some(self.history_end())) {
-                    warn!(%error, "failed to store the identity: after a restart, this server may not recognize the omitted ones");
+                if let Err(error) =
+                    self.identities.borrow_mut().set_leaving(Some(self.history_end()))
+                {
+                    warn!(%error, "failed to store the identity: after a restart, this server may not \
+                         recognize the omitted ones");
                 }
             }
             _ => {}
@@ -359,16 +404,20 @@ impl ProtocolIo for ZooKeeperProtocolIo {
         &mut self.protocol
     }
 
-    /// Disk events for the replica pass through this loop, which orders them after the reports of earlier iterations.
+    /// Disk events for the replica pass through this loop, which orders them after the reports of
+    /// earlier iterations.
     fn on_disk(&mut self, event: DiskEvent) -> Result<(), FatalError> {
         match event {
             DiskEvent::Persisted { ticket, duration: elapsed, count } => {
                 self.metrics_tracker.on_synced(&mut lock(&self.status.metrics), elapsed, count);
                 self.handle(Input::Persisted { ticket });
             }
-            DiskEvent::Fetched { reader, entries } => self.handle(Input::Fetched { reader, entries }),
+            DiskEvent::Fetched { reader, entries } => {
+                self.handle(Input::Fetched { reader, entries })
+            }
             DiskEvent::Saved(durable) => {
-                self.metrics_tracker.on_snapshot_saved(&mut lock(&self.status.metrics), self.protocol.now());
+                self.metrics_tracker
+                    .on_snapshot_saved(&mut lock(&self.status.metrics), self.protocol.now());
                 self.disk.on_snapshot_saved(durable.clone());
                 self.replica_outbox.push(MessageFromProtocol::Saved(durable));
             }
@@ -427,7 +476,9 @@ impl ProtocolIo for ZooKeeperProtocolIo {
     fn storage(&mut self, op: StorageOp) -> Result<(), FatalError> {
         match op {
             StorageOp::Write(persists) => {
-                persists.iter().for_each(|persist| self.metrics_tracker.on_persist(&mut lock(&self.status.metrics), persist));
+                persists.iter().for_each(|persist| {
+                    self.metrics_tracker.on_persist(&mut lock(&self.status.metrics), persist)
+                });
                 if let Some(last) = last_position(&persists) {
                     self.mark(Stage::Appended, last);
                 }
@@ -436,10 +487,15 @@ impl ProtocolIo for ZooKeeperProtocolIo {
             StorageOp::Fetch(fetch) => self.fetch(fetch),
             StorageOp::SaveSnapshot { snapshot, chunks } => {
                 self.metrics_tracker.on_snapshot_started(self.protocol.now());
-                self.disk.send_to_data_thread(SnapshotAndFetchCommand::Save { position: snapshot.position, chunks });
+                self.disk.send_to_data_thread(SnapshotAndFetchCommand::Save {
+                    position: snapshot.position,
+                    chunks,
+                });
             }
             StorageOp::CompactLog { .. } => self.disk.roll_log(),
-            StorageOp::InstallSnapshot { snapshot, entries } => self.disk.install_snapshot(snapshot.position, entries)?,
+            StorageOp::InstallSnapshot { snapshot, entries } => {
+                self.disk.install_snapshot(snapshot.position, entries)?
+            }
             StorageOp::DiscardSnapshot => self.disk.discard_snapshot()?,
         }
         Ok(())
@@ -450,7 +506,9 @@ impl ProtocolIo for ZooKeeperProtocolIo {
             NetworkOp::Send { to, message: Message::Notification(notification) } => {
                 self.election.send(to.0 as i64, &notification);
             }
-            NetworkOp::Send { to, message: Message::Packet(packet) } if self.config.reconfig.is_none() => {
+            NetworkOp::Send { to, message: Message::Packet(packet) }
+                if self.config.reconfig.is_none() =>
+            {
                 self.quorum.send(to, &packet)
             }
             NetworkOp::Send { to, message } => {
@@ -503,10 +561,16 @@ impl ProtocolIo for ZooKeeperProtocolIo {
                     info!("{notice}")
                 }
                 if let Notice::PriorityTransfer(transfer) = notice {
-                    let action = format!("transfer leadership to server {}, which has a higher priority", transfer.peer.0);
+                    let action = format!(
+                        "transfer leadership to server {}, which has a higher priority",
+                        transfer.peer.0
+                    );
                     Actor::default().log(&action, "started");
                 }
-                self.journal.record(self.contacts.tracker.on_notice(self.protocol.now(), notice), notice.to_string());
+                self.journal.record(
+                    self.contacts.tracker.on_notice(self.protocol.now(), notice),
+                    notice.to_string(),
+                );
             }
         }
     }

@@ -1,5 +1,6 @@
-//! Dynamic reconfiguration (`reconfigEnabled`). Memberships and their addresses are stored in text files next to zoo.cfg, as in
-//! Java (`QuorumPeer.setQuorumVerifier`, `QuorumPeerConfig.editStaticConfig`).
+//! Dynamic reconfiguration (`reconfigEnabled`). Memberships and their addresses are stored in text
+//! files next to zoo.cfg, as in Java (`QuorumPeer.setQuorumVerifier`,
+//! `QuorumPeerConfig.editStaticConfig`).
 //!
 //! ```text
 //!   zoo.cfg                    points to the active membership: dynamicConfigFile=…
@@ -8,10 +9,11 @@
 //!   zoo.cfg.bak                the original zoo.cfg, with its server lines
 //! ```
 //!
-//! The data directory has the same memberships (see `membership`), so these files may be regenerated or read-only.
+//! The data directory has the same memberships (see `membership`), so these files may be
+//! regenerated or read-only.
 //!
-//! `zookeeper_member::stored_membership` selects the membership at startup. `zookeeper_wire::config` interprets `reconfig`
-//! requests and wildcard hosts.
+//! `zookeeper_member::stored_membership` selects the membership at startup.
+//! `zookeeper_wire::config` interprets `reconfig` requests and wildcard hosts.
 
 use crate::config::{Config, ReconfigSettings};
 use consensus::{Entry, NodeId};
@@ -23,23 +25,40 @@ use tracing::warn;
 use zab::ReconfigSetup;
 use znodes::Tree;
 use zookeeper_storage::Recovered;
-use zookeeper_wire::config::{Ensemble, Server, UnreadableMembership, check_logged, check_snapshot, membership, read_membership};
+use zookeeper_wire::config::{
+    Ensemble, Server, UnreadableMembership, check_logged, check_snapshot, membership,
+    read_membership,
+};
 
 /// The protocol's initial reconfig state.
 pub(crate) fn reconfiguration(config: &Config, logged: &[Entry]) -> Option<ReconfigSetup> {
     let reconfig = config.reconfig.as_ref()?;
-    let mut pending: Vec<_> = reconfig.pending.iter().map(membership).chain(logged.iter().filter_map(read_membership)).collect();
+    let mut pending: Vec<_> = reconfig
+        .pending
+        .iter()
+        .map(membership)
+        .chain(logged.iter().filter_map(read_membership))
+        .collect();
     pending.sort_by_key(|membership| membership.version);
     Some(ReconfigSetup { read: read_membership, present: membership(&config.ensemble), pending })
 }
 
-/// Checks that the protocol will miss no membership in the snapshot or the log. Java may have written them.
-pub(crate) fn check_recovered(config: &Config, recovered: &Recovered, tree: &Tree) -> Result<(), UnreadableMembership> {
+/// Checks that the protocol will miss no membership in the snapshot or the log. Java may have
+/// written them.
+pub(crate) fn check_recovered(
+    config: &Config,
+    recovered: &Recovered,
+    tree: &Tree,
+) -> Result<(), UnreadableMembership> {
     if config.reconfig.is_none() {
         return Ok(());
     }
     check_snapshot(tree, config.ensemble.version)?;
-    recovered.reconfigs.iter().chain(&recovered.tail).try_for_each(|entry| check_logged(entry, config.ensemble.version))
+    recovered
+        .reconfigs
+        .iter()
+        .chain(&recovered.tail)
+        .try_for_each(|entry| check_logged(entry, config.ensemble.version))
 }
 
 /// Disables the files beside zoo.cfg if they cannot be written, as in a mounted ConfigMap.
@@ -47,7 +66,8 @@ pub(crate) fn skip_read_only_files(config: &mut Config) {
     if let Some(Err(error)) = DynamicConfigFiles::new(config).map(|files| files.check_writable())
         && let Some(reconfig) = &mut config.reconfig
     {
-        warn!(%error, "cannot rewrite zoo.cfg: the membership is stored only in the data directory, where Java ZooKeeper does not read it");
+        warn!(%error, "cannot rewrite zoo.cfg: the membership is stored only in the data directory, where \
+             Java ZooKeeper does not read it");
         reconfig.file = None;
     }
 }
@@ -89,7 +109,11 @@ impl DynamicConfigFiles {
     }
 
     /// Durably stores the active membership and the pending one, if any.
-    pub(crate) fn store(&mut self, active: &Ensemble, pending: Option<&Ensemble>) -> io::Result<()> {
+    pub(crate) fn store(
+        &mut self,
+        active: &Ensemble,
+        pending: Option<&Ensemble>,
+    ) -> io::Result<()> {
         let next = self.with_suffix(".dynamic.next");
         if let Some(pending) = pending
             && (self.pending.as_ref() != Some(pending) || !next.exists())
@@ -106,7 +130,8 @@ impl DynamicConfigFiles {
                 *server = server.for_listening(&self.local, self.is_tls_only);
                 self.local = server.clone();
             }
-            // Write the dynamic file before zoo.cfg points to it, so that a crash leaves a valid configuration.
+            // Write the dynamic file before zoo.cfg points to it, so that a crash leaves a valid
+            // configuration.
             let dynamic = self.with_suffix(&format!(".dynamic.{:x}", active.version));
             self.write(&dynamic, &lines(&active, false))?;
             self.rewrite(&dynamic, &active)?;
@@ -122,7 +147,8 @@ impl DynamicConfigFiles {
         Ok(())
     }
 
-    /// Points zoo.cfg to the dynamic file and removes the keys that moved there. Other lines are preserved.
+    /// Points zoo.cfg to the dynamic file and removes the keys that moved there. Other lines are
+    /// preserved.
     fn rewrite(&self, dynamic: &Path, ensemble: &Ensemble) -> io::Result<()> {
         let before = std::fs::read(&self.zoo_cfg)?;
         let lines = logical_lines(&before);
@@ -135,12 +161,14 @@ impl DynamicConfigFiles {
         let has_secure_client = own.is_some_and(|server| server.secure_client.is_some());
         let is_superseded = |line: &[u8]| {
             let key = key(line);
-            let moved: &[&[u8]] = &[b"server.", b"group", b"weight", b"dynamicConfigFile", b"peerType", b"version"];
+            let moved: &[&[u8]] =
+                &[b"server.", b"group", b"weight", b"dynamicConfigFile", b"peerType", b"version"];
             moved.iter().any(|moved| key.starts_with(moved))
                 || has_client && key.starts_with(b"clientPort") && key != b"clientPortListenBacklog"
                 || has_secure_client && key.starts_with(b"secureClientPort")
         };
-        let mut after: Vec<u8> = lines.into_iter().filter(|line| !is_superseded(line)).flatten().copied().collect();
+        let mut after: Vec<u8> =
+            lines.into_iter().filter(|line| !is_superseded(line)).flatten().copied().collect();
         if after.last().is_some_and(|&last| last != b'\n') {
             after.push(b'\n');
         }
@@ -148,15 +176,18 @@ impl DynamicConfigFiles {
         self.write(&self.zoo_cfg, &after)
     }
 
-    /// Replaces a file atomically. It gets the same permissions as zoo.cfg, because it may contain passwords.
+    /// Replaces a file atomically. It gets the same permissions as zoo.cfg, because it may contain
+    /// passwords.
     fn write(&self, path: &Path, text: &[u8]) -> io::Result<()> {
         let path = canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let mut temp_path = path.clone().into_os_string();
         temp_path.push(".tmp");
         let temp_path = PathBuf::from(temp_path);
-        let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&temp_path)?;
+        let mut file =
+            File::options().write(true).create(true).truncate(true).mode(0o600).open(&temp_path)?;
         let metadata = self.zoo_cfg.metadata()?;
-        // Only root can change the owner. A volume with fixed modes refuses both changes, and needs neither.
+        // Only root can change the owner. A volume with fixed modes refuses both changes, and needs
+        // neither.
         let _ = fchown(&file, Some(metadata.uid()), Some(metadata.gid()));
         let _ = file.set_permissions(metadata.permissions());
         file.write_all(text)?;
@@ -172,21 +203,25 @@ impl DynamicConfigFiles {
     }
 }
 
-/// Renders a membership as sorted lines. Only the pending file includes the version; the active one has it in its name.
+/// Renders a membership as sorted lines. Only the pending file includes the version; the active one
+/// has it in its name.
 fn lines(ensemble: &Ensemble, with_version: bool) -> Vec<u8> {
     let text = ensemble.to_string();
-    let mut lines: Vec<&str> = text.lines().filter(|line| with_version || !line.starts_with("version=")).collect();
+    let mut lines: Vec<&str> =
+        text.lines().filter(|line| with_version || !line.starts_with("version=")).collect();
     lines.sort_unstable();
     lines.join("\n").into_bytes()
 }
 
-/// Splits a properties file into lines, keeping the terminators. A trailing backslash continues a line.
+/// Splits a properties file into lines, keeping the terminators. A trailing backslash continues a
+/// line.
 fn logical_lines(text: &[u8]) -> Vec<&[u8]> {
     let mut lines = Vec::new();
     let mut start = 0;
     for (at, _) in text.iter().enumerate().filter(|&(_, &byte)| byte == b'\n') {
         let line = text[start..at].strip_suffix(b"\r").unwrap_or(&text[start..at]);
-        let is_comment = line.trim_ascii_start().starts_with(b"#") || line.trim_ascii_start().starts_with(b"!");
+        let is_comment =
+            line.trim_ascii_start().starts_with(b"#") || line.trim_ascii_start().starts_with(b"!");
         if is_comment || line.iter().rev().take_while(|&&byte| byte == b'\\').count() % 2 == 0 {
             lines.push(&text[start..=at]);
             start = at + 1;
@@ -222,8 +257,14 @@ mod tests {
         let before = "server.1=a:1:2\nserver.2=b:1:2\n";
         fs::write(&zoo_cfg, before).unwrap();
         let local = Server::parse("b:1:2").unwrap();
-        let mut files =
-            DynamicConfigFiles { zoo_cfg: zoo_cfg.clone(), me: NodeId(2), local, is_tls_only: false, version: 0, pending: None };
+        let mut files = DynamicConfigFiles {
+            zoo_cfg: zoo_cfg.clone(),
+            me: NodeId(2),
+            local,
+            is_tls_only: false,
+            version: 0,
+            pending: None,
+        };
 
         files.store(&"server.1=a:1:2\nversion=100000000".parse().unwrap(), None).unwrap();
         assert_eq!(fs::read_to_string(&zoo_cfg).unwrap(), before);
@@ -235,7 +276,8 @@ mod tests {
     fn rewrite_points_to_active_membership_and_preserves_other_lines() {
         let dir = tempfile::tempdir().unwrap();
         let zoo_cfg = dir.path().join("zoo.cfg");
-        let before = "# ours\ntickTime=2000\nclientPort=2181\npeerType = observer\nserver.1=a:1:2\\\n  ;3\n  server.2 = b:1:2\ngroups.1=1:2\nsyncLimit=5";
+        let before = "# ours\ntickTime=2000\nclientPort=2181\npeerType = observer\nserver.1=a:1:2\\\n  \
+             ;3\n  server.2 = b:1:2\ngroups.1=1:2\nsyncLimit=5";
         fs::write(&zoo_cfg, before).unwrap();
         let local = Server::parse("a:1:2;3").unwrap();
         let mut files = DynamicConfigFiles {
@@ -247,8 +289,9 @@ mod tests {
             pending: None,
         };
         let read = |name: &str| fs::read_to_string(dir.path().join(name));
-        let ensemble =
-            |version: u64| -> Ensemble { format!("server.10=c:1:2\nserver.2=b:1:2;4\nversion={version:x}").parse().unwrap() };
+        let ensemble = |version: u64| -> Ensemble {
+            format!("server.10=c:1:2\nserver.2=b:1:2;4\nversion={version:x}").parse().unwrap()
+        };
         let old: Ensemble = "server.1=a:1:2;3\nserver.2=b:1:2".parse().unwrap();
 
         files.store(&old, Some(&ensemble(0x1_0000_0003))).unwrap();
@@ -256,24 +299,45 @@ mod tests {
             read("zoo.cfg.dynamic.next").unwrap(),
             "server.10=c:1:2:participant\nserver.2=b:1:2:participant;0.0.0.0:4\nversion=100000003"
         );
-        assert_eq!(read("zoo.cfg").unwrap(), before, "a pending membership leaves zoo.cfg unchanged");
+        assert_eq!(
+            read("zoo.cfg").unwrap(),
+            before,
+            "a pending membership leaves zoo.cfg unchanged"
+        );
 
         fs::set_permissions(&zoo_cfg, fs::Permissions::from_mode(0o640)).unwrap();
         files.check_writable().unwrap();
         files.store(&ensemble(0x1_0000_0003), None).unwrap();
         for name in ["zoo.cfg", "zoo.cfg.bak"] {
-            assert_eq!(dir.path().join(name).metadata().unwrap().mode() & 0o777, 0o640, "{name} may hold passwords");
+            assert_eq!(
+                dir.path().join(name).metadata().unwrap().mode() & 0o777,
+                0o640,
+                "{name} may hold passwords"
+            );
         }
         let dynamic = dir.path().join("zoo.cfg.dynamic.100000003");
-        assert_eq!(fs::read_to_string(&dynamic).unwrap(), "server.10=c:1:2:participant\nserver.2=b:1:2:participant;0.0.0.0:4");
-        let after = format!("# ours\ntickTime=2000\nclientPort=2181\nsyncLimit=5\ndynamicConfigFile={}\n", dynamic.display());
-        assert_eq!((read("zoo.cfg").unwrap(), read("zoo.cfg.bak").unwrap()), (after, before.to_owned()));
+        assert_eq!(
+            fs::read_to_string(&dynamic).unwrap(),
+            "server.10=c:1:2:participant\nserver.2=b:1:2:participant;0.0.0.0:4"
+        );
+        let after = format!(
+            "# ours\ntickTime=2000\nclientPort=2181\nsyncLimit=5\ndynamicConfigFile={}\n",
+            dynamic.display()
+        );
+        assert_eq!(
+            (read("zoo.cfg").unwrap(), read("zoo.cfg.bak").unwrap()),
+            (after, before.to_owned())
+        );
         assert!(read("zoo.cfg.dynamic.next").is_err());
 
-        // The next change keeps the backup, and a client port in the server's line replaces clientPort.
+        // The next change keeps the backup, and a client port in the server's line replaces
+        // clientPort.
         files.me = NodeId(2);
         files.store(&ensemble(0x1_0000_0007), None).unwrap();
-        assert!(!read("zoo.cfg").unwrap().contains("clientPort") && read("zoo.cfg").unwrap().ends_with(".dynamic.100000007\n"));
+        assert!(
+            !read("zoo.cfg").unwrap().contains("clientPort")
+                && read("zoo.cfg").unwrap().ends_with(".dynamic.100000007\n")
+        );
         assert_eq!(read("zoo.cfg.bak").unwrap(), before);
     }
 }

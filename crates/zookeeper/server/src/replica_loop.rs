@@ -1,5 +1,6 @@
-//! The I/O of the replica's [iteration](zookeeper_member::replica_loop): the tree and the pending client requests. It runs on the
-//! same thread as the sessions and watches. It shares a queue in each direction, the [status](crate::status) and the journal with the
+//! The I/O of the replica's [iteration](zookeeper_member::replica_loop): the tree and the pending
+//! client requests. It runs on the same thread as the sessions and watches. It shares a queue in
+//! each direction, the [status](crate::status) and the journal with the
 //! [protocol](crate::protocol_loop).
 
 mod acl_check;
@@ -35,8 +36,8 @@ use ttl_check::UnsupportedTtlNodeDetector;
 use zookeeper_member::replica_loop::{self, ExpiryGuard, InputSource, ReplicaIo};
 use zookeeper_member::{Connections, Outcome};
 
-/// Maximum time for the socket threads to read pending input before sessions expire. The wait is also capped by how overdue the
-/// expiry is.
+/// Maximum time for the socket threads to read pending input before sessions expire. The wait is
+/// also capped by how overdue the expiry is.
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) struct ReplicaLoop {
@@ -105,11 +106,19 @@ impl ReplicaLoop {
     }
 
     /// Runs until a fatal error, such as a disk failure or an undecodable log entry.
-    pub(crate) async fn run(mut self, mut protocol: mpsc::UnboundedReceiver<MessageFromProtocol>) -> FatalError {
+    pub(crate) async fn run(
+        mut self,
+        mut protocol: mpsc::UnboundedReceiver<MessageFromProtocol>,
+    ) -> FatalError {
         let mut timer = LoopTimer::new(self.core.clock());
         let mut expiry_guard = ExpiryGuard::default();
         if !self.core.config().is_standalone() {
-            self.metrics_tracker.on_serving(&mut self.core.metrics(), self.now, consensus::Role::Candidate, false);
+            self.metrics_tracker.on_serving(
+                &mut self.core.metrics(),
+                self.now,
+                consensus::Role::Candidate,
+                false,
+            );
         }
 
         loop {
@@ -123,22 +132,30 @@ impl ReplicaLoop {
             let batch = &mut self.batch;
             poll_fn(|cx| {
                 let reported = poll_batch(&mut protocol, cx, &mut batch.protocol);
-                let commands = self.core.poll_commands(cx).map(|commands| batch.commands = commands).is_ready();
+                let commands = self
+                    .core
+                    .poll_commands(cx)
+                    .map(|commands| batch.commands = commands)
+                    .is_ready();
                 batch.timeout = timer.has_fired(cx);
                 if reported || commands || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
             })
             .await;
 
-            // A session's ping may still wait in its socket, so read the sockets before the timer expires any session.
+            // A session's ping may still wait in its socket, so read the sockets before the timer
+            // expires any session.
             self.now = self.core.clock().now();
             self.wall = wall();
-            let drain_first = self.batch.timeout && expiry_guard.reads_sockets_first(self.now, self.core.tree().deadline());
+            let drain_first = self.batch.timeout
+                && expiry_guard.reads_sockets_first(self.now, self.core.tree().deadline());
             self.batch.timeout &= !drain_first;
 
             if let Err(error) = self.run_iteration() {
                 error!(%error, "stopping");
-                self.journal
-                    .record(journal::Event::Failed { error: error.to_string() }, format!("stopped on a fatal error: {error}"));
+                self.journal.record(
+                    journal::Event::Failed { error: error.to_string() },
+                    format!("stopped on a fatal error: {error}"),
+                );
                 self.clients.abort();
                 return error;
             }
@@ -170,9 +187,12 @@ impl ReplicaLoop {
         Ok(())
     }
 
-    /// Restored data is current once this server has expired its sessions as the leader, or has the history of another leader.
+    /// Restored data is current once this server has expired its sessions as the leader, or has the
+    /// history of another leader.
     fn finish_restored_start(&mut self, role: consensus::Role) {
-        if !self.is_restored || role == consensus::Role::Leader && self.core.tree().has_restored_sessions() {
+        if !self.is_restored
+            || role == consensus::Role::Leader && self.core.tree().has_restored_sessions()
+        {
             return;
         }
 
@@ -188,8 +208,9 @@ impl ReplicaLoop {
             && let Some(position) = first
         {
             error!(
-                "First digest mismatch on txn: 0x{:x}. This server's data differs from the leader's, and either may be wrong. \
-                 Compare zk_digest_mismatches_count on all servers",
+                "First digest mismatch on txn: 0x{:x}. This server's data differs from the \
+                 leader's, and either may be wrong. Compare zk_digest_mismatches_count on all \
+                 servers",
                 position.zxid()
             );
         }
@@ -223,7 +244,10 @@ impl ReplicaLoop {
                 self.handle(Event::SnapshotSaved(self.snapshot(durable.position())));
             }
             MessageFromProtocol::Installed { position, tree } => {
-                info!(zxid = format_args!("{:x}", position.zxid()), "installed the leader's snapshot");
+                info!(
+                    zxid = format_args!("{:x}", position.zxid()),
+                    "installed the leader's snapshot"
+                );
                 if self.core.config().reconfig.is_some() {
                     zookeeper_wire::config::check_snapshot(&tree, self.core.servers().version)?;
                 }
@@ -277,7 +301,8 @@ impl ReplicaLoop {
     }
 
     fn on_commands(&mut self, commands: CommandsFromClients) {
-        let CommandsFromClients { requests, own_requests, admin_requests, journal_events } = commands;
+        let CommandsFromClients { requests, own_requests, admin_requests, journal_events } =
+            commands;
         self.admin_requests.add(admin_requests);
         for (event, text) in journal_events {
             info!("{text}");
@@ -303,9 +328,18 @@ impl ReplicaLoop {
 
         self.core.serving.set(serving);
         let status = self.core.status();
-        let leader = if serving { status.leader.map(|NodeId(leader)| leader.to_string()) } else { None };
-        self.core.leader_history.borrow_mut().record(wall_ms(), leader.as_deref().map(|leader| (leader, status.epoch)));
-        self.metrics_tracker.on_serving(&mut self.core.metrics(), self.core.clock().now(), status.role, serving);
+        let leader =
+            if serving { status.leader.map(|NodeId(leader)| leader.to_string()) } else { None };
+        self.core
+            .leader_history
+            .borrow_mut()
+            .record(wall_ms(), leader.as_deref().map(|leader| (leader, status.epoch)));
+        self.metrics_tracker.on_serving(
+            &mut self.core.metrics(),
+            self.core.clock().now(),
+            status.role,
+            serving,
+        );
 
         if serving && !*self.ready.borrow() {
             self.ready.send_replace(true);
@@ -315,28 +349,36 @@ impl ReplicaLoop {
         Ok(())
     }
 
-    /// Updates `/zookeeper/config` to the active membership. If no transaction does so, each server writes it locally
-    /// (`QuorumPeer.processReconfig`).
+    /// Updates `/zookeeper/config` to the active membership. If no transaction does so, each server
+    /// writes it locally (`QuorumPeer.processReconfig`).
     fn update_config_node(&self) {
         let membership = self.core.servers();
         let version = Position::from_zxid(membership.version);
         let status = self.core.status();
         // After a restore, the transaction of an earlier epoch may not be in the log.
-        let is_due = version.index == 0 || version <= status.applied || version.epoch < status.epoch;
+        let is_due =
+            version.index == 0 || version <= status.applied || version.epoch < status.epoch;
 
         let mut replica = self.core.replica.borrow_mut();
         let tree = replica.machine_mut();
         let node_version = tree.configuration_version();
         // Before the first reconfig, zoo.cfg may change addresses under the same version.
-        let may_differ =
-            version.index == 0 && node_version > 0 && node_version == membership.version as i64 && !*self.ready.borrow();
+        let may_differ = version.index == 0
+            && node_version > 0
+            && node_version == membership.version as i64
+            && !*self.ready.borrow();
         if is_due && node_version < membership.version as i64 || may_differ {
-            tree.set_configuration(membership.to_string().as_bytes(), membership.version as i64, wall_ms() as i64);
+            tree.set_configuration(
+                membership.to_string().as_bytes(),
+                membership.version as i64,
+                wall_ms() as i64,
+            );
         }
     }
 
     fn send_to_protocol(&self, message: MessageFromReplica) {
-        let is_deferrable = matches!(message, MessageFromReplica::Command(ProtocolCommand::Applied(_)));
+        let is_deferrable =
+            matches!(message, MessageFromReplica::Command(ProtocolCommand::Applied(_)));
         self.protocol.send(message, is_deferrable);
     }
 }
@@ -387,20 +429,29 @@ impl ReplicaIo for ReplicaLoop {
             match effect {
                 Effect::Command(command) => {
                     if let ProtocolCommand::CloseLink { peer, reason, .. } = &command {
-                        let text =
-                            format!("is closing the connection to {peer} to preserve the order of client writes: {reason}");
+                        let text = format!(
+                            "is closing the connection to {peer} to preserve the order of client \
+                             writes: {reason}"
+                        );
                         warn!("{text}");
-                        self.journal.record_throttled(journal::Event::ConnectionClosed { peer: peer.0.to_string() }, &text);
+                        self.journal.record_throttled(
+                            journal::Event::ConnectionClosed { peer: peer.0.to_string() },
+                            &text,
+                        );
                     }
                     self.send_to_protocol(MessageFromReplica::Command(command));
                 }
-                Effect::Respond { token, result: response } => match self.own_replies.remove(&token) {
-                    Some(reply) => drop(reply.send(response)),
-                    None => self.clients.update_connections(|connections| connections.on_response(token, response)),
-                },
-                Effect::Notify { position, events } => {
-                    self.clients.update_connections(|connections| connections.on_applied(position, events))
+                Effect::Respond { token, result: response } => {
+                    match self.own_replies.remove(&token) {
+                        Some(reply) => drop(reply.send(response)),
+                        None => self.clients.update_connections(|connections| {
+                            connections.on_response(token, response)
+                        }),
+                    }
                 }
+                Effect::Notify { position, events } => self
+                    .clients
+                    .update_connections(|connections| connections.on_applied(position, events)),
                 Effect::SessionMessage(activity) => {
                     self.clients.update_connections(|connections| connections.on_session(activity))
                 }

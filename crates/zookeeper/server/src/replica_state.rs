@@ -1,8 +1,8 @@
 //! The state shared by the replica loop and the client side.
 //!
-//! The replica and the client connections (though not always their sockets) live on one thread, so they share a
-//! [`ReplicaThreadState`] through an `Rc` without locking. Between loop iterations, the client side may read any state and queue
-//! commands for the next iteration:
+//! The replica and the client connections (though not always their sockets) live on one thread, so
+//! they share a [`ReplicaThreadState`] through an `Rc` without locking. Between loop iterations,
+//! the client side may read any state and queue commands for the next iteration:
 //!
 //! ```text
 //!   clients:  submit, transfer_leadership ──▶ ReplicaThreadState (queues) ──▶ iteration: replica, effects in order
@@ -10,8 +10,8 @@
 //!             results                     ◀────────────────────────────────────┘
 //! ```
 //!
-//! All commands queued during one pass of the runtime form one iteration, which batches their write proposals and read
-//! confirmations.
+//! All commands queued during one pass of the runtime form one iteration, which batches their write
+//! proposals and read confirmations.
 
 use crate::config::Config;
 use crate::disk::UploadedSnapshotImporter;
@@ -186,7 +186,10 @@ impl ReplicaThreadState {
     }
 
     /// Submits an event that gets one response.
-    pub(crate) fn own_request(&self, event: impl FnOnce(RequestToken) -> Event) -> oneshot::Receiver<Outcome> {
+    pub(crate) fn own_request(
+        &self,
+        event: impl FnOnce(RequestToken) -> Event,
+    ) -> oneshot::Receiver<Outcome> {
         let (sender, receiver) = oneshot::channel();
         // Count down, because client tokens count up.
         let token = RequestToken(self.next_token.replace(self.next_token.get() - 1));
@@ -205,7 +208,8 @@ impl ReplicaThreadState {
         self.serving.get()
     }
 
-    /// Role, epoch, leader, and the positions of log and tree (`applied.zxid()` is the zxid reported to clients).
+    /// Role, epoch, leader, and the positions of log and tree (`applied.zxid()` is the zxid
+    /// reported to clients).
     pub(crate) fn status(&self) -> replica::Status {
         let mut status = self.replica.borrow().status();
         if matches!(status.role, Role::Learner { leader: Some(_) }) {
@@ -217,7 +221,11 @@ impl ReplicaThreadState {
 
     /// The last transaction, as reported to clients.
     pub(crate) fn last_reported(&self) -> Position {
-        zookeeper_member::reported_position(&self.status(), self.config.is_standalone(), self.serving())
+        zookeeper_member::reported_position(
+            &self.status(),
+            self.config.is_standalone(),
+            self.serving(),
+        )
     }
 
     pub(crate) fn mode(&self) -> Mode {

@@ -23,10 +23,12 @@ const STACK_BYTES: usize = 8 << 20;
 /// Maximum time that an exiting server waits for blocking tasks, such as DNS lookups.
 const BLOCKING_TASKS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A running ZooKeeper server. It has its own threads, so it works with any async runtime, and a process can run several.
+/// A running ZooKeeper server. It has its own threads, so it works with any async runtime, and a
+/// process can run several.
 ///
-/// Dropping the handle stops the server without transferring leadership or draining connections, and blocks until the ports and
-/// the data directory are released. Use [`Server::stop`] for a graceful shutdown.
+/// Dropping the handle stops the server without transferring leadership or draining connections,
+/// and blocks until the ports and the data directory are released. Use [`Server::stop`] for a
+/// graceful shutdown.
 #[derive(Debug)]
 pub struct Server {
     client_addresses: Vec<SocketAddr>,
@@ -39,18 +41,23 @@ pub struct Server {
 impl Server {
     /// Starts a server, and returns once it has loaded its data and is listening.
     ///
-    /// If the future is dropped, the server shuts down in the background once it has finished loading.
+    /// If the future is dropped, the server shuts down in the background once it has finished
+    /// loading.
     pub async fn start(config: Config) -> Result<Server, StartError> {
         Server::start_with_diagnostics(config, mpsc::unbounded_channel().1).await
     }
 
     /// Like [`Server::start`], and also serves requests for activity reports.
-    pub(crate) async fn start_with_diagnostics(config: Config, reports: ActivityReportRequests) -> Result<Server, StartError> {
+    pub(crate) async fn start_with_diagnostics(
+        config: Config,
+        reports: ActivityReportRequests,
+    ) -> Result<Server, StartError> {
         let (started_sender, started) = oneshot::channel();
         let (ready_sender, ready) = watch::channel(false);
         let (stop, stop_receiver) = oneshot::channel();
         let (exit_sender, exit) = oneshot::channel();
-        let control = Control { started: started_sender, ready: ready_sender, stop: stop_receiver, reports };
+        let control =
+            Control { started: started_sender, ready: ready_sender, stop: stop_receiver, reports };
 
         // The thread is unnamed so that ZooKeeper's log format shows it as `main`.
         let thread = thread::Builder::new()
@@ -59,9 +66,13 @@ impl Server {
             .map_err(StartError::Thread)?;
 
         match started.await {
-            Ok(client_addresses) => {
-                Ok(Server { client_addresses, ready, stop: Some(stop), exit: Some(exit), thread: Some(thread) })
-            }
+            Ok(client_addresses) => Ok(Server {
+                client_addresses,
+                ready,
+                stop: Some(stop),
+                exit: Some(exit),
+                thread: Some(thread),
+            }),
             Err(_) => Err(exit.await.ok().and_then(Result::err).unwrap_or(StartError::Panicked)),
         }
     }
@@ -71,12 +82,14 @@ impl Server {
         &self.client_addresses
     }
 
-    /// Waits until the server first serves requests, which in an ensemble needs a quorum. Returns `false` if it exits before that.
+    /// Waits until the server first serves requests, which in an ensemble needs a quorum. Returns
+    /// `false` if it exits before that.
     pub async fn ready(&self) -> bool {
         self.ready.clone().wait_for(|&ready| ready).await.is_ok()
     }
 
-    /// Waits until the server exits on its own, and returns the reason. Later calls return `Ok`. Cancel safe.
+    /// Waits until the server exits on its own, and returns the reason. Later calls return `Ok`.
+    /// Cancel safe.
     pub async fn stopped(&mut self) -> Result<(), FatalError> {
         let Some(exit) = &mut self.exit else { return Ok(()) };
         let exit = exit.await;
@@ -84,7 +97,8 @@ impl Server {
         exit.ok().and_then(Result::ok).unwrap_or(Err(FatalError::Panicked))
     }
 
-    /// Transfers leadership, drains client connections, and waits until the ports and the data directory are released.
+    /// Transfers leadership, drains client connections, and waits until the ports and the data
+    /// directory are released.
     pub async fn stop(mut self) -> Result<(), FatalError> {
         if let Some(stop) = self.stop.take() {
             let _ = stop.send(());
@@ -103,7 +117,10 @@ impl Drop for Server {
 }
 
 fn run(config: Config, control: Control) -> Exit {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(StartError::Thread)?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(StartError::Thread)?;
     let exit = runtime.block_on(lifecycle::run(config, control));
     runtime.shutdown_timeout(BLOCKING_TASKS_TIMEOUT);
     exit

@@ -1,7 +1,7 @@
 //! The status shared by both loops, for client commands, the AdminServer and metrics.
 //!
-//! The protocol loop updates its part before it sends an iteration's reports, so that part is never older than the replica's
-//! state. These locks are never nested.
+//! The protocol loop updates its part before it sends an iteration's reports, so that part is never
+//! older than the replica's state. These locks are never nested.
 
 mod health_state;
 mod links;
@@ -54,7 +54,8 @@ pub(crate) struct SharedStatus {
 
 impl SharedStatus {
     pub(crate) fn new(servers: Ensemble, protocol: &Protocol) -> SharedStatus {
-        let status = SharedStatus { servers: Mutex::new(Arc::new(servers)), ..SharedStatus::default() };
+        let status =
+            SharedStatus { servers: Mutex::new(Arc::new(servers)), ..SharedStatus::default() };
         lock(&status.protocol).update(protocol);
         status
     }
@@ -98,7 +99,8 @@ pub(crate) struct ProtocolStatus {
     pub(crate) previous_configurations: Vec<Configuration>,
     /// Whether this server has continued without a removed majority that did not respond.
     pub(crate) has_unconfirmed_removal: bool,
-    /// The servers that were rejected although they list this one, with the time of the latest rejection.
+    /// The servers that were rejected although they list this one, with the time of the latest
+    /// rejection.
     pub(crate) split_peers: SmallMap<NodeId, std::time::Instant>,
     /// A leader's learners, or the observers that a follower serves.
     pub(crate) learners: Vec<(NodeId, LearnerStatus)>,
@@ -119,7 +121,8 @@ impl ProtocolStatus {
         self.writes_since = protocol.write_pending_since();
         self.is_observer_master = protocol.is_observer_master();
         self.serves_read_only = protocol.serves_read_only();
-        self.is_membership_changing = protocol.memberships().count() > 1 || !protocol.previous_configurations().is_empty();
+        self.is_membership_changing =
+            protocol.memberships().count() > 1 || !protocol.previous_configurations().is_empty();
         self.has_vote = configuration.weight(protocol.id()) > 0;
         self.has_forgotten = protocol.has_forgotten();
         self.has_diverged = protocol.has_diverged();
@@ -162,9 +165,12 @@ impl SharedStatus {
         servers.servers.keys().copied().chain(learners).filter(|&id| id != me).collect()
     }
 
-    /// Fails if anything known so far rules out a restore on this server. The error includes the remedy.
+    /// Fails if anything known so far rules out a restore on this server. The error includes the
+    /// remedy.
     pub(crate) fn check_restore_preconditions(&self, me: NodeId) -> Result<(), RestoreObstacle> {
-        if let Some(id) = self.peers(me).into_iter().find(|&id| self.peer_infos.is_quorate(id) == Some(false)) {
+        if let Some(id) =
+            self.peers(me).into_iter().find(|&id| self.peer_infos.is_quorate(id) == Some(false))
+        {
             return Err(RestoreObstacle::JavaServer(id.0));
         }
         let protocol = self.protocol();
@@ -177,7 +183,8 @@ impl SharedStatus {
         Ok(())
     }
 
-    /// Also requires every peer to be known to run Quorate. A leader receives notifications from all running servers.
+    /// Also requires every peer to be known to run Quorate. A leader receives notifications from
+    /// all running servers.
     pub(crate) fn check_restore_allowed(&self, me: NodeId) -> Result<(), RestoreObstacle> {
         self.check_restore_preconditions(me)?;
         match self.peers(me).into_iter().find(|&id| self.peer_infos.is_quorate(id).is_none()) {

@@ -1,11 +1,14 @@
 //! This server's space by path and load by client, for `quorate zk top` and the verdict.
 //!
-//! Results are computed for all nodes on other threads, and limited to what the caller may see when they are sent.
+//! Results are computed for all nodes on other threads, and limited to what the caller may see when
+//! they are sent.
 
 use crate::config::Config;
 use consensus::{Instant, StateMachine};
 use health::Share;
-use usage::{DataVersion, KeySyntax, Query, Sampled, SampledRequest, Space, SpaceScan, Usage, VIRTUAL_NODE};
+use usage::{
+    DataVersion, KeySyntax, Query, Sampled, SampledRequest, Space, SpaceScan, Usage, VIRTUAL_NODE,
+};
 use znodes::{ErrorCode, Id, Tree};
 use zookeeper_member::{DigestAlgorithm, LoadObserver, Traffic, TrafficKind, operation_name};
 use zookeeper_wire::opcode;
@@ -24,8 +27,8 @@ impl ServerUsage {
         ServerUsage { usage: Usage::new(KeySyntax::Paths, None), digest_algorithm }
     }
 
-    /// Responds with JSON. Fails with `NoAuth` unless the caller is an administrator who may list the path and its ancestors, and
-    /// with `BadArguments` for an invalid path.
+    /// Responds with JSON. Fails with `NoAuth` unless the caller is an administrator who may list
+    /// the path and its ancestors, and with `BadArguments` for an invalid path.
     pub(crate) fn respond(
         &self,
         config: &Config,
@@ -34,7 +37,9 @@ impl ServerUsage {
         query: &Query,
         ids: &[Id],
     ) -> Result<String, ErrorCode> {
-        let path = str::from_utf8(&query.prefix).ok().filter(|path| path.is_empty() || path.starts_with('/'));
+        let path = str::from_utf8(&query.prefix)
+            .ok()
+            .filter(|path| path.is_empty() || path.starts_with('/'));
         let path = path
             .map(|path| path.strip_suffix('/').unwrap_or(path))
             .filter(|path| !path.ends_with('/'))
@@ -45,15 +50,18 @@ impl ServerUsage {
             return Err(ErrorCode::NoAuth);
         }
 
-        // Every prefix starts with `path` and a slash. Checking a deep path again for each would stall the replica.
+        // Every prefix starts with `path` and a slash. Checking a deep path again for each would
+        // stall the replica.
         let visible = |prefix: &[u8]| tree.visible_length(prefix, path.len() + 1, ids);
         let names_clients = !config.superuser_only.client_names || ids.iter().any(Id::is_superuser);
-        let (response, scan) = self.usage.respond(now, query, version(tree), &visible, names_clients);
+        let (response, scan) =
+            self.usage.respond(now, query, version(tree), &visible, names_clients);
         start(scan, tree, path);
         Ok(response)
     }
 
-    /// Serves getData for a path that is not in the tree. Fails with `NoNode` unless the path names a report.
+    /// Serves getData for a path that is not in the tree. Fails with `NoNode` unless the path names
+    /// a report.
     pub(crate) fn read_report(
         &self,
         config: &Config,
@@ -62,15 +70,17 @@ impl ServerUsage {
         path: &str,
         ids: &[Id],
     ) -> Result<Vec<u8>, ErrorCode> {
-        let query =
-            Query::parse(path.strip_prefix(VIRTUAL_NODE).ok_or(ErrorCode::NoNode)?).map_err(|_| ErrorCode::BadArguments)?;
+        let query = Query::parse(path.strip_prefix(VIRTUAL_NODE).ok_or(ErrorCode::NoNode)?)
+            .map_err(|_| ErrorCode::BadArguments)?;
         self.respond(config, tree, now, &query, ids).map(String::into_bytes)
     }
 
     /// The name of an identity for the log, without a password's hash.
     pub(crate) fn user_name<'a>(&self, id: &'a Id) -> Option<&'a str> {
         match id.scheme.as_str() {
-            "digest" if !self.digest_algorithm.reveals_credentials(&id.id) => id.id.split(':').next(),
+            "digest" if !self.digest_algorithm.reveals_credentials(&id.id) => {
+                id.id.split(':').next()
+            }
             "sasl" | "x509" => Some(&id.id),
             _ => None,
         }
@@ -89,7 +99,9 @@ impl ServerUsage {
     #[cold]
     fn record(&self, sampled: Sampled, traffic: &Traffic<'_>) {
         let (op, key) = traffic.kind.op_and_path();
-        if op == opcode::PING || [VIRTUAL_NODE, SAVE, RESTORE].iter().any(|node| key.starts_with(node.as_bytes())) {
+        if op == opcode::PING
+            || [VIRTUAL_NODE, SAVE, RESTORE].iter().any(|node| key.starts_with(node.as_bytes()))
+        {
             return;
         }
         let user = traffic.ids.iter().find_map(|id| self.user_name(id));
@@ -120,7 +132,9 @@ fn start(scan: Option<SpaceScan>, tree: &Tree, path: &str) {
     let Some(mut scan) = scan else { return };
     let mut cursor = tree.space_cursor(path);
     let mut step = move |add: &mut dyn FnMut(&[u8], Space)| {
-        cursor.step(STEP_NODES, &mut |path, bytes| add(path.as_bytes(), Space { bytes, history_bytes: 0, keys: 1, revisions: 1 }))
+        cursor.step(STEP_NODES, &mut |path, bytes| {
+            add(path.as_bytes(), Space { bytes, history_bytes: 0, keys: 1, revisions: 1 })
+        })
     };
     // If no thread is available, the scan is dropped, and the next query tries again.
     let _ = std::thread::Builder::new().name("top-space".to_owned()).spawn(move || {

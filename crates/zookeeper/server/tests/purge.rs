@@ -32,7 +32,13 @@ pub(crate) fn write(server: &Standalone, dir: &TempDir, threshold: usize) {
             permissions: znodes::Permissions::ALL,
             id: znodes::Id { scheme: "world".to_owned(), id: "anyone".to_owned() },
         };
-        let create = WriteOp::Create { path: "/n".to_owned(), data: None, acl: vec![acl], mode, op: opcode::CREATE };
+        let create = WriteOp::Create {
+            path: "/n".to_owned(),
+            data: None,
+            acl: vec![acl],
+            mode,
+            op: opcode::CREATE,
+        };
         client.send(&[RequestWithHeader::write(xid, create)]).expect("send request");
         client.frame().expect("read reply");
         count(dir, "snapshot.") > threshold
@@ -53,7 +59,8 @@ fn purges_only_at_startup_and_after_each_interval() {
     };
     write(&serve(None), &dir, 8);
 
-    // The replayed transactions can cause one more snapshot, which may be complete only after the purge.
+    // The replayed transactions can cause one more snapshot, which may be complete only after the
+    // purge.
     let server = serve(Some(Duration::from_secs(3600)));
     wait("old snapshots to be purged", || (3..=4).contains(&count(&dir, "snapshot.")));
     wait("old logs to be purged", || count(&dir, "log.") <= 5);

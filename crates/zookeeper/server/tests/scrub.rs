@@ -53,12 +53,17 @@ fn standalone_server_loses_nothing_to_damage_that_the_scrub_finds() {
             config.data_log_dir = dir.path().to_owned();
             config.scrub.interval = Some(Duration::from_millis(1));
         });
-        let names =
-            fs::read_dir(dir.path().join("version-2")).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
-        let newest = names.filter(|name| name.starts_with(prefix)).max_by_key(|name| (name.len(), name.clone())).unwrap();
+        let names = fs::read_dir(dir.path().join("version-2"))
+            .unwrap()
+            .map(|file| file.unwrap().file_name().into_string().unwrap());
+        let newest = names
+            .filter(|name| name.starts_with(prefix))
+            .max_by_key(|name| (name.len(), name.clone()))
+            .unwrap();
         damage(&dir.path().join("version-2").join(&newest));
         wait(&newest, || {
-            metric(&server, "quorate_storage_repairs_total") == 1 && metric(&server, "quorate_storage_repairing") == 0
+            metric(&server, "quorate_storage_repairs_total") == 1
+                && metric(&server, "quorate_storage_repairing") == 0
         });
         drop(server);
         assert_eq!(metric(&serve(&dir, None), "znode_count"), nodes, "{newest}");

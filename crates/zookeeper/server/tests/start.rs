@@ -19,9 +19,17 @@ fn election_port_refuses_connections_while_loading() {
     let mut config = Config::new(dir.path());
     config.client_address = Some((Ipv4Addr::LOCALHOST, client_port).into());
     for id in 1..=3 {
-        let (quorum_port, election_port) = if id == 1 { (quorum_port, election_port) } else { (free_port(), free_port()) };
-        let addresses = vec![QuorumAndElectionAddress { host: "127.0.0.1".to_owned(), quorum_port, election_port }];
-        config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None, secure_client: None });
+        let (quorum_port, election_port) =
+            if id == 1 { (quorum_port, election_port) } else { (free_port(), free_port()) };
+        let addresses = vec![QuorumAndElectionAddress {
+            host: "127.0.0.1".to_owned(),
+            quorum_port,
+            election_port,
+        }];
+        config.ensemble.servers.insert(
+            NodeId(id),
+            Server { addresses, observer: false, client: None, secure_client: None },
+        );
     }
     // Invalid snapshots that are slow to read: sparse files in which one node has 2 GB of zeros.
     let data = dir.path().join("version-2");
@@ -32,8 +40,11 @@ fn election_port_refuses_connections_while_loading() {
         .expect("write snapshot header");
     snapshot.set_len(LENGTH as u64).expect("extend sparse file");
     for number in 2..=9 {
-        std::fs::hard_link(data.join("snapshot.100000001"), data.join(format!("snapshot.10000000{number}")))
-            .expect("create hard link");
+        std::fs::hard_link(
+            data.join("snapshot.100000001"),
+            data.join(format!("snapshot.10000000{number}")),
+        )
+        .expect("create hard link");
     }
 
     let thread = std::thread::spawn(move || block_on(zookeeper_server::Server::start(config)));
@@ -42,7 +53,8 @@ fn election_port_refuses_connections_while_loading() {
         assert!(Instant::now() < deadline, "timed out waiting for the quorum port");
         std::thread::sleep(Duration::from_millis(10));
     }
-    let refused = TcpStream::connect((Ipv4Addr::LOCALHOST, election_port)).map_err(|error| error.kind());
+    let refused =
+        TcpStream::connect((Ipv4Addr::LOCALHOST, election_port)).map_err(|error| error.kind());
     assert_eq!(refused.err(), Some(ErrorKind::ConnectionRefused));
 
     snapshot.set_len(0).expect("truncate snapshot");

@@ -10,7 +10,8 @@ use storage::{DiskError, DiskOperation, is_unreadable};
 
 /// Returns the damage if `error` reports a corrupt or unreadable log file or snapshot.
 pub fn read_damage(error: &DiskError) -> Option<Damage> {
-    Some(damage(&error.path, error)).filter(|damage| is_damage(error) && damage.component != Component::Metadata)
+    Some(damage(&error.path, error))
+        .filter(|damage| is_damage(error) && damage.component != Component::Metadata)
 }
 
 impl OpenError {
@@ -20,10 +21,14 @@ impl OpenError {
             OpenError::Disk(error) => read_damage(error),
             OpenError::Log(error) => error.damage(),
             OpenError::Snapshot(error) => error.damage(),
-            OpenError::NoSnapshot { .. } | OpenError::SnapshotsLost { .. } => {
-                Some(Damage::new(Component::Snapshot, snapshot_path(0), "no valid snapshot remains"))
+            OpenError::NoSnapshot { .. } | OpenError::SnapshotsLost { .. } => Some(Damage::new(
+                Component::Snapshot,
+                snapshot_path(0),
+                "no valid snapshot remains",
+            )),
+            OpenError::RepairUnfinished { file } | OpenError::LostEpoch { file } => {
+                Some(damage(file, self))
             }
-            OpenError::RepairUnfinished { file } | OpenError::LostEpoch { file } => Some(damage(file, self)),
             _ => None,
         }
     }
@@ -48,7 +53,9 @@ impl SnapshotError {
         match self {
             SnapshotError::Disk(error) => read_damage(error),
             SnapshotError::Corrupt { file, .. } => Some(damage(file, self)),
-            SnapshotError::NotFound { position } => Some(damage(&snapshot_path(position.zxid()), self)),
+            SnapshotError::NotFound { position } => {
+                Some(damage(&snapshot_path(position.zxid()), self))
+            }
         }
     }
 }

@@ -3,8 +3,8 @@
 use std::io;
 use storage::{Disk, DiskError, DiskOperation, File, disk_error, list_dir};
 
-/// The subdirectory of dataDir and dataLogDir that contains snapshots, epochs and logs. It is named after the file format
-/// version.
+/// The subdirectory of dataDir and dataLogDir that contains snapshots, epochs and logs. It is named
+/// after the file format version.
 pub(crate) const VERSION_DIR: &str = "version-2";
 
 /// Locked by the process that has the directory open. Java ignores it.
@@ -27,8 +27,8 @@ pub(crate) const STANDALONE_EPOCH: &str = "quorate.alone";
 /// Restricts the output of a salvage to standalone mode.
 pub const SALVAGED: &str = "quorate.salvaged";
 
-/// Prefix and suffix of temporary files, which neither Java nor Quorate loads. Java's own scheme, `snapshot.<zxid>.tmp`, is
-/// unsuitable because Java would read such files as snapshots.
+/// Prefix and suffix of temporary files, which neither Java nor Quorate loads. Java's own scheme,
+/// `snapshot.<zxid>.tmp`, is unsuitable because Java would read such files as snapshots.
 const TEMP_AFFIXES: (&str, &str) = ("quorate-", ".tmp");
 
 /// The path of `name` in [`VERSION_DIR`].
@@ -94,8 +94,8 @@ fn parse_hex(digits: &str) -> Option<u64> {
     is_hex.then(|| u64::from_str_radix(digits, 16).ok())?
 }
 
-/// Recreates [`VERSION_DIR`] if necessary. ZooKeeper's restore procedure has operators move a running server's files away, and
-/// some move the whole directory.
+/// Recreates [`VERSION_DIR`] if necessary. ZooKeeper's restore procedure has operators move a
+/// running server's files away, and some move the whole directory.
 pub(crate) fn ensure_version_dir(disk: &Disk) -> Result<(), DiskError> {
     if list_dir(disk, VERSION_DIR)?.is_some() {
         return Ok(());
@@ -113,7 +113,8 @@ pub(crate) fn remove(disk: &Disk, path: &str) -> Result<(), DiskError> {
     disk.remove(path).map_err(disk_error(disk, DiskOperation::Remove, path))
 }
 
-/// Like [`remove`], for a file that may be missing, for example because zkCleanup.sh runs concurrently.
+/// Like [`remove`], for a file that may be missing, for example because zkCleanup.sh runs
+/// concurrently.
 pub(crate) fn remove_if_present(disk: &Disk, path: &str) -> Result<(), DiskError> {
     match remove(disk, path) {
         Err(error) if error.source.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -148,7 +149,11 @@ pub(crate) fn file_name(path: &str) -> &str {
 }
 
 /// Reads up to `bytes_max` bytes of a file. Returns `None` if it does not exist.
-pub(crate) fn read_small(disk: &Disk, path: &str, bytes_max: usize) -> Result<Option<Vec<u8>>, DiskError> {
+pub(crate) fn read_small(
+    disk: &Disk,
+    path: &str,
+    bytes_max: usize,
+) -> Result<Option<Vec<u8>>, DiskError> {
     let file = match disk.open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         opened => opened.map_err(disk_error(disk, DiskOperation::Open, path))?,

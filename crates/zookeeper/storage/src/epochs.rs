@@ -7,13 +7,15 @@
 //!   currentEpoch.tmp    a pending epoch, whose entries may be logged before currentEpoch is updated
 //! ```
 //!
-//! Each file contains a decimal number and is replaced atomically: write a temporary file, sync, rename, sync the directory. This
-//! includes currentEpoch.tmp, which Java writes in place, because recovery may depend on it at any point.
+//! Each file contains a decimal number and is replaced atomically: write a temporary file, sync,
+//! rename, sync the directory. This includes currentEpoch.tmp, which Java writes in place, because
+//! recovery may depend on it at any point.
 //!
-//! Java refuses to start if the last transaction's epoch is greater than currentEpoch, unless currentEpoch.tmp covers it
-//! (QuorumPeer.loadDataBase). A learner can receive transactions of the new epoch before NEWLEADER, so currentEpoch.tmp is made
-//! durable before the first one is logged. After a crash, both Java and Quorate complete the update. This is safe because a
-//! server that has a transaction also has all earlier ones, including the epoch's entire initial history.
+//! Java refuses to start if the last transaction's epoch is greater than currentEpoch, unless
+//! currentEpoch.tmp covers it (QuorumPeer.loadDataBase). A learner can receive transactions of the
+//! new epoch before NEWLEADER, so currentEpoch.tmp is made durable before the first one is logged.
+//! After a crash, both Java and Quorate complete the update. This is safe because a server that has
+//! a transaction also has all earlier ones, including the epoch's entire initial history.
 //!
 //! A [standalone](crate::standalone) server stores its epoch only with the first transaction in it.
 
@@ -44,13 +46,15 @@ pub(crate) struct Epochs {
 }
 
 impl Epochs {
-    /// Reads the epoch files, creates missing ones from `last`, the epoch of the last transaction, and completes an interrupted
-    /// update (QuorumPeer.loadDataBase). In `standalone` mode the log takes precedence: standalone Java servers neither read nor
-    /// write these files, so their zxids may have advanced past them.
+    /// Reads the epoch files, creates missing ones from `last`, the epoch of the last transaction,
+    /// and completes an interrupted update (QuorumPeer.loadDataBase). In `standalone` mode the log
+    /// takes precedence: standalone Java servers neither read nor write these files, so their zxids
+    /// may have advanced past them.
     pub(crate) fn open(disk: &Disk, last: u64, standalone: bool) -> Result<Epochs, OpenError> {
         let marker = RepairMarker::read(disk)?;
         let mut accepted = read(disk, ACCEPTED)?;
-        let mut current = if let Some(marker) = marker { Some(marker.current) } else { read(disk, CURRENT)? };
+        let mut current =
+            if let Some(marker) = marker { Some(marker.current) } else { read(disk, CURRENT)? };
         if standalone {
             current = current.filter(|current| *current >= last);
             accepted = accepted.filter(|accepted| *accepted >= current.unwrap_or(last));
@@ -58,14 +62,25 @@ impl Epochs {
         let mut current_epoch = current.unwrap_or(last);
         let pending = read(disk, PENDING)?;
         if last > current_epoch && pending.is_some_and(|pending| pending >= last) {
-            // Use the last logged epoch. The pending epoch may be higher, but none of its entries were persisted.
+            // Use the last logged epoch. The pending epoch may be higher, but none of its entries
+            // were persisted.
             current_epoch = last;
         }
         let accepted_epoch = accepted.unwrap_or(if standalone { current_epoch } else { last });
-        let mut epochs =
-            Epochs { disk: disk.clone(), accepted: accepted_epoch, current: current_epoch, pending, marker, standalone };
+        let mut epochs = Epochs {
+            disk: disk.clone(),
+            accepted: accepted_epoch,
+            current: current_epoch,
+            pending,
+            marker,
+            standalone,
+        };
         if last > current_epoch || epochs.accepted < current_epoch {
-            return Err(OpenError::Epochs { last, current: current_epoch, accepted: epochs.accepted });
+            return Err(OpenError::Epochs {
+                last,
+                current: current_epoch,
+                accepted: epochs.accepted,
+            });
         }
         if current != Some(current_epoch) || pending.is_some() {
             epochs.set_current(current_epoch)?;
@@ -122,7 +137,8 @@ impl Epochs {
         HardState { epoch, current: hard_state.current.min(last), ..hard_state }
     }
 
-    /// Persists `hard_state`. The entries must already be durable; `last` is the epoch of the last one.
+    /// Persists `hard_state`. The entries must already be durable; `last` is the epoch of the last
+    /// one.
     pub(crate) fn persist(&mut self, hard_state: &HardState, last: u64) -> Result<(), DiskError> {
         if hard_state.epoch != self.accepted {
             self.set_accepted(hard_state.epoch)?;
@@ -150,10 +166,13 @@ impl Epochs {
 pub(crate) fn read(disk: &Disk, name: &str) -> Result<Option<u64>, OpenError> {
     let path = path(name);
     let Some(bytes) = read_small(disk, &path, 64)? else { return Ok(None) };
-    parse_number(&bytes).map(Some).ok_or_else(|| OpenError::NotANumber { file: disk.describe(&path) })
+    parse_number(&bytes)
+        .map(Some)
+        .ok_or_else(|| OpenError::NotANumber { file: disk.describe(&path) })
 }
 
-/// Parses the number on the first line. −1, which Java writes for an untrusted empty database, maps to 0.
+/// Parses the number on the first line. −1, which Java writes for an untrusted empty database, maps
+/// to 0.
 pub(crate) fn parse_number(bytes: &[u8]) -> Option<u64> {
     let parse_number: i64 = std::str::from_utf8(bytes).ok()?.lines().next()?.trim().parse().ok()?;
     u64::try_from(parse_number).ok().or_else(|| (parse_number == -1).then_some(0))

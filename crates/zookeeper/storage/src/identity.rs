@@ -1,7 +1,8 @@
-//! `version-2/quorate.identity`: the id of the data directory, and the ensemble that its data belongs to. Java ignores the file.
+//! `version-2/quorate.identity`: the id of the data directory, and the ensemble that its data
+//! belongs to. Java ignores the file.
 //!
-//! The first line is a comment with a checksum. The file needs no copy, because a server without it learns its ensemble from its
-//! next leader.
+//! The first line is a comment with a checksum. The file needs no copy, because a server without it
+//! learns its ensemble from its next leader.
 
 use crate::directory::{replace_unsynced, sync_version_dir};
 use crate::membership::{checksum_line, read, verify};

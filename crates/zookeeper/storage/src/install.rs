@@ -1,8 +1,8 @@
 //! Merges a leader's snapshot and the transactions after it into one snapshot.
 //!
-//! The leader's snapshot alone may be older than the transactions that this server has acknowledged, so a crash after installing
-//! it could lose them (DESIGN: snapshot installation). It is therefore staged until NEWLEADER, and only the merged snapshot is
-//! installed.
+//! The leader's snapshot alone may be older than the transactions that this server has
+//! acknowledged, so a crash after installing it could lose them (DESIGN: snapshot installation). It
+//! is therefore staged until NEWLEADER, and only the merged snapshot is installed.
 
 use crate::snapshot::{SnapshotError, Snapshots, SyncedTemporarySnapshot};
 use bytes::Bytes;
@@ -26,9 +26,9 @@ pub enum MergeError<E> {
     Entry(E),
 }
 
-/// Restores a state machine from a leader's snapshot, applies `entries`, and writes the result as a new snapshot for
-/// [`crate::Log::install`]. `restore` builds the state machine from snapshot chunks; `apply` decodes and applies an entry. May be
-/// slow, but does not need access to the log.
+/// Restores a state machine from a leader's snapshot, applies `entries`, and writes the result as a
+/// new snapshot for [`crate::Log::install`]. `restore` builds the state machine from snapshot
+/// chunks; `apply` decodes and applies an entry. May be slow, but does not need access to the log.
 pub fn merge<M: StateMachine, E>(
     snapshots: &Snapshots,
     received: SyncedTemporarySnapshot,
@@ -67,7 +67,8 @@ fn read<M, E>(
         })
     });
     let machine = restore(&mut chunks);
-    // Read to the end to verify the checksums. A mismatch invalidates whatever `restore` returned, including an error.
+    // Read to the end to verify the checksums. A mismatch invalidates whatever `restore` returned,
+    // including an error.
     chunks.by_ref().for_each(drop);
     match read_error {
         Some(error) => Err(error.into()),

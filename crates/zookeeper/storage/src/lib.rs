@@ -1,4 +1,5 @@
-//! Reads and writes ZooKeeper's file formats, so a data directory can move from a Java server to Quorate and back.
+//! Reads and writes ZooKeeper's file formats, so a data directory can move from a Java server to
+//! Quorate and back.
 //!
 //! ```text
 //!   dataDir/
@@ -24,22 +25,23 @@
 //!       quorate.synced              the summary: evidence of what was durable
 //! ```
 //!
-//! [`open`] recovers these files and returns [`OpenedStoreParts`] for the caller to distribute: the [`Log`] to the writer thread,
-//! [`LogReader`]s to code that fetches old entries, and [`Snapshots`] to code that takes, sends and receives snapshots.
-//! Transactions are opaque to this crate, except for their zxid.
+//! [`open`] recovers these files and returns [`OpenedStoreParts`] for the caller to distribute: the
+//! [`Log`] to the writer thread, [`LogReader`]s to code that fetches old entries, and [`Snapshots`]
+//! to code that takes, sends and receives snapshots. Transactions are opaque to this crate, except
+//! for their zxid.
 //!
 //! # Invariants
 //!
-//! - After [`Log::sync`] returns, earlier writes survive a power failure. Corruption is reported, within the limits of the format
-//!   (see [`Log`]).
-//! - The log is synced before `currentEpoch` is renamed into place, so an epoch's history is durable before the epoch becomes
-//!   current.
-//! - A leader's snapshot is installed together with the entries that follow it ([`merge`], [`Log::install`]), in this order:
-//!   write, sync, log truncation, rename, directory sync, removal of old log files. A crash leaves the old state or the new one,
-//!   and never
-//!   loses acknowledged data.
-//! - The log must cover the range from the newest valid snapshot to the newest snapshot, or [`open`] fails.
-//!   [`open_and_repair`] then waits for a leader's history.
+//! - After [`Log::sync`] returns, earlier writes survive a power failure. Corruption is reported,
+//!   within the limits of the format (see [`Log`]).
+//! - The log is synced before `currentEpoch` is renamed into place, so an epoch's history is
+//!   durable before the epoch becomes current.
+//! - A leader's snapshot is installed together with the entries that follow it ([`merge`],
+//!   [`Log::install`]), in this order: write, sync, log truncation, rename, directory sync, removal
+//!   of old log files. A crash leaves the old state or the new one, and never loses acknowledged
+//!   data.
+//! - The log must cover the range from the newest valid snapshot to the newest snapshot, or
+//!   [`open`] fails. [`open_and_repair`] then waits for a leader's history.
 
 mod damage;
 mod directory;
@@ -70,12 +72,14 @@ pub use options::{BackupNeed, Options};
 pub use origin::{is_restored, mark_current, mark_restored, mark_restored_above};
 pub use permissions::restrict_permissions;
 pub use snapshot::{
-    CorruptSnapshot, PublishedSnapshot, ReceiveProgress, SnapshotBackupReader, SnapshotError, SnapshotReader, SnapshotReceiver,
-    SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot, write_snapshot,
+    CorruptSnapshot, PublishedSnapshot, ReceiveProgress, SnapshotBackupReader, SnapshotError,
+    SnapshotReader, SnapshotReceiver, SnapshotWriter, Snapshots, SyncedTemporarySnapshot,
+    UploadedSnapshot, write_snapshot,
 };
 pub use startup::RepairPolicy;
 pub use store::{
-    Lock, OpenedStoreParts, Recovered, journal_add, journal_tail, lock_if_used, my_id, open, open_and_repair, reject_foreign,
+    Lock, OpenedStoreParts, Recovered, journal_add, journal_tail, lock_if_used, my_id, open,
+    open_and_repair, reject_foreign,
 };
 pub use summary::was_used_by_another_implementation;
 pub use survey::{Survey, write_salvaged};

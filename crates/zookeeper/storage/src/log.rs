@@ -7,11 +7,13 @@
 //!   └────────┴────────┴────────┴───┴───────┘   └────────┴────────┴────────┴───────┴──────┴─────────┘
 //! ```
 //!
-//! Each file ([`record`]) is named after its first zxid. As in Java, the first append after startup or after a snapshot starts a
-//! new file; recovered files are never appended to. Only the file list and a sparse [`index`] are kept in memory.
+//! Each file ([`record`]) is named after its first zxid. As in Java, the first append after startup
+//! or after a snapshot starts a new file; recovered files are never appended to. Only the file list
+//! and a sparse [`index`] are kept in memory.
 //!
-//! [`Log::write`] coalesces a batch of [`Persist`]s into one write. [`Log::sync`] makes all earlier writes durable: first the
-//! entries, then the epochs. An append at an earlier position first truncates the log durably ([`truncate`]).
+//! [`Log::write`] coalesces a batch of [`Persist`]s into one write. [`Log::sync`] makes all earlier
+//! writes durable: first the entries, then the epochs. An append at an earlier position first
+//! truncates the log durably ([`truncate`]).
 
 mod appender;
 mod bound;
@@ -75,9 +77,11 @@ pub(crate) struct RecoveredContents {
     pub(crate) warnings: Vec<Warning>,
 }
 
-/// A server's transaction log and epochs. A single thread alternates between writing and syncing them.
+/// A server's transaction log and epochs. A single thread alternates between writing and syncing
+/// them.
 ///
-/// After any failure all later calls fail, because the on-disk state is unknown until recovery runs.
+/// After any failure all later calls fail, because the on-disk state is unknown until recovery
+/// runs.
 pub struct Log {
     disk: Disk,
     options: Options,
@@ -113,7 +117,8 @@ impl Log {
         evidence: &Evidence,
     ) -> Result<(Log, RecoveredContents), OpenError> {
         let batch_bytes = evidence.batch_bytes.max(options.batch_bytes as u64);
-        let recovery = recover(disk, &snapshots.positions()?, snapshot, batch_bytes, options, evidence)?;
+        let recovery =
+            recover(disk, &snapshots.positions()?, snapshot, batch_bytes, options, evidence)?;
         let epochs = Epochs::open(data, recovery.last.epoch, options.standalone)?;
         Ok(Log::new(disk, options, snapshots, epochs, snapshot, recovery))
     }
@@ -170,19 +175,22 @@ impl Log {
         (self.options.batch_bytes, self.options.batch_bytes.saturating_mul(BATCH_GROWTH_MAX))
     }
 
-    /// Lets up to `bytes` share the next [`Log::sync`]. Recovery must know of a raised limit to recognize a torn write, so this has no
-    /// effect during a repair, when there is no summary.
+    /// Lets up to `bytes` share the next [`Log::sync`]. Recovery must know of a raised limit to
+    /// recognize a torn write, so this has no effect during a repair, when there is no summary.
     pub fn allow_batch(&mut self, bytes: usize) -> Result<(), DiskError> {
         let (bytes_min, bytes_max) = self.batch_bytes_range();
         if bytes <= bytes_min || self.summary.is_none() {
             return Ok(());
         }
         self.batch_bytes = bytes.min(bytes_max);
-        self.unless_failed(|log| log.with_summary(|summary| summary.announce_batch(bytes_max as u64)))
+        self.unless_failed(|log| {
+            log.with_summary(|summary| summary.announce_batch(bytes_max as u64))
+        })
     }
 
-    /// Writes `batch` in order. It is durable once the next [`Log::sync`] returns. An append at an earlier position first sets
-    /// aside the later entries ([`Log::take_set_aside`]) and durably truncates the log.
+    /// Writes `batch` in order. It is durable once the next [`Log::sync`] returns. An append at an
+    /// earlier position first sets aside the later entries ([`Log::take_set_aside`]) and durably
+    /// truncates the log.
     pub fn write(&mut self, batch: &[Persist]) -> Result<(), DiskError> {
         self.unless_failed(|log| {
             for Persist { hard_state, append, .. } in batch {
@@ -211,23 +219,31 @@ impl Log {
         })
     }
 
-    /// Syncs the evidence of earlier syncs. Until then, a power failure can make damage to their transactions look like a torn write.
+    /// Syncs the evidence of earlier syncs. Until then, a power failure can make damage to their
+    /// transactions look like a torn write.
     pub fn sync_summary(&mut self) -> Result<(), DiskError> {
         self.unless_failed(|log| log.with_summary(Summary::sync))
     }
 
-    /// Records that a local snapshot is durable and, as in Java, rolls the log: the next entry starts a new file.
+    /// Records that a local snapshot is durable and, as in Java, rolls the log: the next entry
+    /// starts a new file.
     pub fn roll(&mut self, covered: &PublishedSnapshot) -> Result<(), DiskError> {
         self.valid_snapshot = self.valid_snapshot.max(covered.position());
         self.corrupt_snapshots.retain(|&position| position != covered.position());
         self.unless_failed(Log::close_file)
     }
 
-    /// Installs a snapshot produced by [`crate::merge`]: truncates the log after it, publishes it, and removes the old log files.
-    /// Durable on return; a crash leaves the old state or the new one.
+    /// Installs a snapshot produced by [`crate::merge`]: truncates the log after it, publishes it,
+    /// and removes the old log files. Durable on return; a crash leaves the old state or the new
+    /// one.
     ///
-    /// The snapshot is known to match the local history up to `shared`. Later local transactions are set aside first.
-    pub fn install(&mut self, sealed: SyncedTemporarySnapshot, shared: Position) -> Result<PublishedSnapshot, DiskError> {
+    /// The snapshot is known to match the local history up to `shared`. Later local transactions
+    /// are set aside first.
+    pub fn install(
+        &mut self,
+        sealed: SyncedTemporarySnapshot,
+        shared: Position,
+    ) -> Result<PublishedSnapshot, DiskError> {
         // Sync first: recovery must not see the new state with stale epochs.
         self.sync()?;
         self.unless_failed(|log| {
@@ -242,10 +258,12 @@ impl Log {
                 _ => log.set_all_aside()?,
             }
             log.prepare_epoch(position.epoch)?;
-            // Entries that the leader lacks were never acknowledged by a quorum, and must not be replayed on top of its snapshot.
+            // Entries that the leader lacks were never acknowledged by a quorum, and must not be
+            // replayed on top of its snapshot.
             log.truncate(position)?;
             let durable = sealed.publish()?;
-            // A Java server may have left newer snapshots with uncommitted data, and recovery would pick the newest.
+            // A Java server may have left newer snapshots with uncommitted data, and recovery would
+            // pick the newest.
             log.snapshots.remove_newer(position)?;
             log.close_file()?;
             log.remove_all()?;
@@ -260,7 +278,8 @@ impl Log {
         })
     }
 
-    /// Recreates the log directory if an operator moved it away, so that a snapshot can be installed.
+    /// Recreates the log directory if an operator moved it away, so that a snapshot can be
+    /// installed.
     pub fn ensure_dir(&mut self) -> Result<(), DiskError> {
         self.unless_failed(|log| directory::ensure_version_dir(&log.disk))
     }
@@ -292,7 +311,10 @@ impl Log {
         LogReader::new(self.disk.clone(), Arc::clone(&self.index))
     }
 
-    fn unless_failed<T>(&mut self, work: impl FnOnce(&mut Log) -> Result<T, DiskError>) -> Result<T, DiskError> {
+    fn unless_failed<T>(
+        &mut self,
+        work: impl FnOnce(&mut Log) -> Result<T, DiskError>,
+    ) -> Result<T, DiskError> {
         if self.failed {
             let source = io::Error::other("an earlier write or sync failed");
             return Err(disk_error(&self.disk, DiskOperation::Continue, VERSION_DIR)(source));
@@ -302,7 +324,10 @@ impl Log {
         result
     }
 
-    fn with_summary(&mut self, work: impl FnOnce(&mut Summary) -> Result<(), DiskError>) -> Result<(), DiskError> {
+    fn with_summary(
+        &mut self,
+        work: impl FnOnce(&mut Summary) -> Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
         match &mut self.summary {
             Some(summary) => work(summary),
             None => Ok(()),
@@ -317,13 +342,24 @@ impl Log {
 
     fn head(&self) -> Head {
         let HardState { epoch: accepted, current, .. } = self.epochs.hard_state();
-        let open_file = self.current.as_ref().map(|appender| (appender.number(), appender.synced()));
-        Head { last: self.last, open_file, accepted, current, next_current: current.max(self.last.epoch) }
+        let open_file =
+            self.current.as_ref().map(|appender| (appender.number(), appender.synced()));
+        Head {
+            last: self.last,
+            open_file,
+            accepted,
+            current,
+            next_current: current.max(self.last.epoch),
+        }
     }
 
     fn append(&mut self, append: &Append) -> Result<(), DiskError> {
         let Append { after, entries } = append;
-        assert!(self.base <= *after, "log starts after {} and cannot be truncated to {after}", self.base);
+        assert!(
+            self.base <= *after,
+            "log starts after {} and cannot be truncated to {after}",
+            self.base
+        );
         if self.last > *after {
             self.close_file()?;
             self.set_suffix_aside(*after)?;
@@ -332,20 +368,25 @@ impl Log {
         for entry in entries {
             let position = entry.position;
             assert!(self.last < position, "{position} does not follow {}", self.last);
-            assert_eq!(record::position(&entry.data), Some(position), "transaction zxid does not match the entry position");
+            assert_eq!(
+                record::position(&entry.data),
+                Some(position),
+                "transaction zxid does not match the entry position"
+            );
             self.prepare_epoch(position.epoch)?;
             self.add(entry)?;
         }
         Ok(())
     }
 
-    /// Records `epoch` as pending, because its transactions may become durable before currentEpoch is updated.
+    /// Records `epoch` as pending, because its transactions may become durable before currentEpoch
+    /// is updated.
     fn prepare_epoch(&mut self, epoch: u64) -> Result<(), DiskError> {
         self.with_summary(|summary| summary.announce(epoch))?;
         let last = self.last.epoch;
         if last > self.epochs.current() && epoch > last {
-            // Only one epoch can be pending, so make the previous one current. Damage to its initial history must then not pass as
-            // a torn tail.
+            // Only one epoch can be pending, so make the previous one current. Damage to its
+            // initial history must then not pass as a torn tail.
             self.sync_entries()?;
             self.record_head()?;
             self.epochs.set_current(last)?;
@@ -354,18 +395,28 @@ impl Log {
     }
 
     fn add(&mut self, entry: &Entry) -> Result<(), DiskError> {
-        if self.current.as_ref().is_some_and(|current| current.is_full_for(entry, self.batch_bytes)) {
+        if self.current.as_ref().is_some_and(|current| current.is_full_for(entry, self.batch_bytes))
+        {
             self.sync_entries()?;
         }
         if self.current.is_none() {
             let preceding = self.last;
             self.with_summary(|summary| summary.link(entry.position, preceding))?;
             let current = Appender::create(&self.disk, self.options, entry.position)?;
-            self.index.lock().expect("index lock poisoned").add_file(current.number(), current.file());
+            self.index
+                .lock()
+                .expect("index lock poisoned")
+                .add_file(current.number(), current.file());
             let number = current.number();
             let file = current.file();
             let position = entry.position;
-            self.files.push(LogFile { number, file, start: record::FILE_HEADER_BYTES, first: position, last: position });
+            self.files.push(LogFile {
+                number,
+                file,
+                start: record::FILE_HEADER_BYTES,
+                first: position,
+                last: position,
+            });
             self.current = Some(current);
         }
         let current = self.current.as_mut().expect("appender was created above");
@@ -394,7 +445,8 @@ impl Log {
         Ok(())
     }
 
-    /// Syncs and closes the current file. Recovery treats the existence of a later file as proof that earlier ones were durable.
+    /// Syncs and closes the current file. Recovery treats the existence of a later file as proof
+    /// that earlier ones were durable.
     fn close_file(&mut self) -> Result<(), DiskError> {
         self.sync_entries()?;
         let Some(current) = self.current.take() else { return Ok(()) };
@@ -410,29 +462,39 @@ impl Log {
         self.close_file()?;
 
         let kept = self.files.iter().rfind(|file| file.first <= after);
-        let point =
-            kept.filter(|file| file.last > after).map(|file| truncate::find_point(&self.disk, file, after)).transpose()?;
-        let last = point.as_ref().map_or(kept.map_or(self.base, |file| file.last), |point| point.last);
+        let point = kept
+            .filter(|file| file.last > after)
+            .map(|file| truncate::find_point(&self.disk, file, after))
+            .transpose()?;
+        let last =
+            point.as_ref().map_or(kept.map_or(self.base, |file| file.last), |point| point.last);
         self.with_summary(|summary| summary.retract(last.min(after)))?;
 
         while let Some(LogFile { number, .. }) = self.files.pop_if(|file| file.first > after) {
             directory::remove(&self.disk, &log_path(number))?;
-            // Sync each removal, or a crash could leave a gap between files that no snapshot covers.
+            // Sync each removal, or a crash could leave a gap between files that no snapshot
+            // covers.
             sync_version_dir(&self.disk)?;
             self.index.lock().expect("index lock poisoned").truncate(number);
         }
         if let Some((file, point)) = self.files.last_mut().zip(point) {
             file.file = truncate::rewrite(&self.disk, file, point.end)?;
             file.last = last;
-            self.index.lock().expect("index lock poisoned").replace(file.number, Arc::clone(&file.file), point.end, last);
+            self.index.lock().expect("index lock poisoned").replace(
+                file.number,
+                Arc::clone(&file.file),
+                point.end,
+                last,
+            );
         }
         self.last = last;
         Ok(())
     }
 
-    /// Removes all log files, which a durable snapshot must cover. Recovery ignores a log that ends before the snapshot, so
-    /// undetectable gaps in such a log are harmless. The last file may reach the snapshot and is therefore removed and synced
-    /// first. The others, possibly hundreds, share one sync.
+    /// Removes all log files, which a durable snapshot must cover. Recovery ignores a log that ends
+    /// before the snapshot, so undetectable gaps in such a log are harmless. The last file may
+    /// reach the snapshot and is therefore removed and synced first. The others, possibly hundreds,
+    /// share one sync.
     fn remove_all(&mut self) -> Result<(), DiskError> {
         let mut zxids = file_zxids(&self.disk)?;
         let last = zxids.pop();

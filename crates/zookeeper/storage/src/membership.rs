@@ -1,9 +1,10 @@
 //! `version-2/quorate.servers`: the server's current and previous memberships.
 //!
-//! The file is stored with the data because previous memberships matter only for that data: a server that starts with an empty
-//! directory has acknowledged nothing. Java ignores the file.
+//! The file is stored with the data because previous memberships matter only for that data: a
+//! server that starts with an empty directory has acknowledged nothing. Java ignores the file.
 //!
-//! The first line is a comment with a checksum. No peer can restore the contents, so `quorate.servers.copy` duplicates them.
+//! The first line is a comment with a checksum. No peer can restore the contents, so
+//! `quorate.servers.copy` duplicates them.
 
 use crate::damage::{damage, is_damage};
 use crate::directory::{path, read_small, replace_unsynced, sync_version_dir};
@@ -23,8 +24,8 @@ pub fn servers_file(data: &Disk) -> String {
     data.describe(&path(SERVERS))
 }
 
-/// Reads the stored memberships, from the copy if the file is corrupt. Returns `None` if the file does not exist: operators
-/// remove it to force a membership change.
+/// Reads the stored memberships, from the copy if the file is corrupt. Returns `None` if the file
+/// does not exist: operators remove it to force a membership change.
 pub fn read_servers(data: &Disk) -> Result<Option<Vec<u8>>, DiskError> {
     let Some(bytes) = read(data, SERVERS)? else { return Ok(None) };
     if let Some(text) = verify_or_legacy(&bytes) {
@@ -33,7 +34,8 @@ pub fn read_servers(data: &Disk) -> Result<Option<Vec<u8>>, DiskError> {
     match read(data, COPY)? {
         None if !bytes.starts_with(CHECKSUM_PREFIX.as_bytes()) && !bytes.is_empty() => Ok(Some(bytes)),
         copy => copy.as_deref().and_then(verify).map(|text| Some(text.to_vec())).ok_or_else(|| {
-            let reason = "the file and its copy are corrupt. If the membership has not changed recently, remove the file";
+            let reason = "the file and its copy are corrupt. If the membership has not changed recently, \
+                 remove the file";
             disk_error(data, DiskOperation::Read, &path(SERVERS))(io::Error::new(io::ErrorKind::InvalidData, reason))
         }),
     }
@@ -67,7 +69,9 @@ pub(crate) fn read(data: &Disk, name: &str) -> Result<Option<Vec<u8>>, DiskError
 
 /// Earlier releases write no checksum.
 fn verify_or_legacy(bytes: &[u8]) -> Option<&[u8]> {
-    let is_legacy = ["server.", "group.", "weight.", "version="].iter().any(|key| bytes.starts_with(key.as_bytes()));
+    let is_legacy = ["server.", "group.", "weight.", "version="]
+        .iter()
+        .any(|key| bytes.starts_with(key.as_bytes()));
     if is_legacy { Some(bytes) } else { verify(bytes) }
 }
 

@@ -10,21 +10,25 @@ pub struct Options {
     pub preallocate_bytes: u64,
     /// The step in which a log file is filled with zeros while syncs are small. Default: 32 KiB.
     pub zero_fill_bytes: u64,
-    /// Maximum unsynced bytes, unless a single entry is larger. A valid record further than this past an invalid one proves that
-    /// the invalid one was durable. [`Log::allow_batch`](crate::Log::allow_batch) raises it. Default: 1 MiB.
+    /// Maximum unsynced bytes, unless a single entry is larger. A valid record further than this
+    /// past an invalid one proves that the invalid one was durable.
+    /// [`Log::allow_batch`](crate::Log::allow_batch) raises it. Default: 1 MiB.
     pub batch_bytes: usize,
     /// Maximum size of the recent entries that recovery returns. Default: 16 MiB.
     pub tail_bytes: usize,
-    /// Number of snapshots to retain, with the logs that they need (`autopurge.snapRetainCount`). `None` retains all. Default: 3.
+    /// Number of snapshots to retain, with the logs that they need (`autopurge.snapRetainCount`).
+    /// `None` retains all. Default: 3.
     pub snapshot_retain_count: Option<usize>,
-    /// Whether an empty directory is trusted as a new server's (`zookeeper.db.autocreate`). If not, an ensemble member requires
-    /// an `initialize` file. Default: true.
+    /// Whether an empty directory is trusted as a new server's (`zookeeper.db.autocreate`). If not,
+    /// an ensemble member requires an `initialize` file. Default: true.
     pub autocreate: bool,
-    /// Whether a log without a snapshot is trusted as the complete history (`zookeeper.snapshot.trust.empty`). Default: false.
+    /// Whether a log without a snapshot is trusted as the complete history
+    /// (`zookeeper.snapshot.trust.empty`). Default: false.
     pub trust_empty_snapshot: bool,
     /// Whether the server runs in standalone mode. Default: false.
     pub standalone: bool,
-    /// The old log files that recovery reads and a purge keeps for a continuous backup. Default: none.
+    /// The old log files that recovery reads and a purge keeps for a continuous backup. Default:
+    /// none.
     pub backup: Option<BackupNeed>,
 }
 

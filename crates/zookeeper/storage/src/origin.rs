@@ -1,7 +1,8 @@
-//! `version-2/quorate.origin`: whether the data was restored, and so may lack transactions that clients have seen.
+//! `version-2/quorate.origin`: whether the data was restored, and so may lack transactions that
+//! clients have seen.
 //!
-//! It is an [origin file](storage::origin). The commands that restore data write one that describes nothing, as if it was copied.
-//! Java ignores the file.
+//! It is an [origin file](storage::origin). The commands that restore data write one that describes
+//! nothing, as if it was copied. Java ignores the file.
 
 use crate::directory::{self, ACCEPT_LOSS, VERSION_DIR, replace_unsynced, sync_version_dir};
 use crate::epochs::{ACCEPTED, CURRENT};
@@ -12,8 +13,8 @@ use storage::{Disk, DiskError, list_dir, origin};
 
 const ORIGIN: &str = "quorate.origin";
 
-/// Whether the data in `data_dir` is restored, is a copy, or starts after an operator has accepted a loss or forced a membership
-/// change. Must be called before the start rewrites the directory.
+/// Whether the data in `data_dir` is restored, is a copy, or starts after an operator has accepted
+/// a loss or forced a membership change. Must be called before the start rewrites the directory.
 pub fn is_restored(data_dir: &Path) -> bool {
     let data = Disk::read_only(data_dir);
     let accepts_loss = data_dir.join(ACCEPT_LOSS).exists();
@@ -29,10 +30,16 @@ pub fn mark_restored(data: &Disk) -> Result<(), DiskError> {
 
 /// Durably marks the data as part of its ensemble's current history.
 pub fn mark_current(data_dir: &Path) -> Result<(), DiskError> {
-    origin::mark_original(&Disk::real(data_dir), data_dir, &directory::temp_path(ORIGIN), &directory::path(ORIGIN))
+    origin::mark_original(
+        &Disk::real(data_dir),
+        data_dir,
+        &directory::temp_path(ORIGIN),
+        &directory::path(ORIGIN),
+    )
 }
 
-/// Marks a new directory as restored, and makes its first leader, also a Java one, choose an epoch above `floor`.
+/// Marks a new directory as restored, and makes its first leader, also a Java one, choose an epoch
+/// above `floor`.
 pub fn mark_restored_above(data: &Disk, floor: u64) -> Result<(), DiskError> {
     replace_unsynced(data, ACCEPTED, floor.to_string().as_bytes())?;
     mark_restored(data)

@@ -1,15 +1,16 @@
 //! Snapshots of the tree, in Java's file format.
 //!
-//! A snapshot is a stream of integers and strings with no overall length ([`scanner`] finds its end). Its checksums come last
-//! ([`seal`]), so no part is verified until the whole file has been read. Java may compress snapshots ([`source`]); Quorate
-//! writes them uncompressed.
+//! A snapshot is a stream of integers and strings with no overall length ([`scanner`] finds its
+//! end). Its checksums come last ([`seal`]), so no part is verified until the whole file has been
+//! read. Java may compress snapshots ([`source`]); Quorate writes them uncompressed.
 //!
-//! A snapshot may be *fuzzy*: Java keeps modifying the tree while writing it, so it may include transactions after its zxid.
-//! Replaying those is idempotent. A server applies only transactions that it has synced to its log, so its snapshots are never
-//! ahead of the log.
+//! A snapshot may be *fuzzy*: Java keeps modifying the tree while writing it, so it may include
+//! transactions after its zxid. Replaying those is idempotent. A server applies only transactions
+//! that it has synced to its log, so its snapshots are never ahead of the log.
 //!
-//! A snapshot is written to a temporary file, synced and renamed, and the directory is synced, so a crash leaves the old state or
-//! the new one. Java writes in place and may leave a partial snapshot, which recovery skips.
+//! A snapshot is written to a temporary file, synced and renamed, and the directory is synced, so a
+//! crash leaves the old state or the new one. Java writes in place and may leave a partial
+//! snapshot, which recovery skips.
 
 mod catalog;
 mod copy;

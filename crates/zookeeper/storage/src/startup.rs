@@ -10,7 +10,9 @@ use crate::damage::damage;
 use crate::directory::{self, ACCEPT_LOSS, INITIALIZE, VERSION_DIR};
 use crate::epochs::{Epochs, RepairMarker, StoredEpochs};
 use crate::error::{LogError, OpenError, Warning};
-use crate::log::{Log, RecoveredContents, file_zxids, has_log_files, has_only_java_files, upper_bound};
+use crate::log::{
+    Log, RecoveredContents, file_zxids, has_log_files, has_only_java_files, upper_bound,
+};
 use crate::membership::{read_servers, servers_damage};
 use crate::options::Options;
 use crate::snapshot::{PublishedSnapshot, SnapshotSearch, Snapshots};
@@ -59,8 +61,13 @@ impl<'a> Startup<'a> {
         let epochs = StoredEpochs::read(data)?;
         let accepts_loss = directory::read_small(data, ACCEPT_LOSS, 0)?.is_some();
         // Operators replace a server by removing the files that they know from Java.
-        let is_emptied = epochs.accepted.or(epochs.current).is_none() && snapshots.positions()?.is_empty();
-        let evidence = if accepts_loss || is_emptied { Evidence::default() } else { Evidence::read(log_disk)? };
+        let is_emptied =
+            epochs.accepted.or(epochs.current).is_none() && snapshots.positions()?.is_empty();
+        let evidence = if accepts_loss || is_emptied {
+            Evidence::default()
+        } else {
+            Evidence::read(log_disk)?
+        };
         Ok(Startup { data, log_disk, options, snapshots, epochs, evidence, accepts_loss })
     }
 
@@ -80,18 +87,24 @@ impl<'a> Startup<'a> {
             self.recover_locally(empty)
         });
         match (recovered, policy) {
-            (Ok((store, skipped)), Some(policy)) => self.discard_damaged(store, skipped, policy.now),
+            (Ok((store, skipped)), Some(policy)) => {
+                self.discard_damaged(store, skipped, policy.now)
+            }
             (Err(error), Some(policy)) if has_peers => self.await_leader(error, policy.now),
             (recovered, _) => recovered.map(|(store, _)| store),
         }
     }
 
     /// Also returns the damage that did not prevent the recovery.
-    fn recover_locally(&self, empty: impl FnOnce() -> Vec<Bytes>) -> Result<(RecoveredStore, Vec<Damage>), OpenError> {
+    fn recover_locally(
+        &self,
+        empty: impl FnOnce() -> Vec<Bytes>,
+    ) -> Result<(RecoveredStore, Vec<Damage>), OpenError> {
         let Startup { data, log_disk: disk, options, snapshots, .. } = *self;
         let mut evidence = self.required_evidence()?;
         let SnapshotSearch { mut newest, mut invalid } = snapshots.search()?;
-        let mut skipped: Vec<Damage> = invalid.iter().filter_map(|(_, error)| error.damage()).collect();
+        let mut skipped: Vec<Damage> =
+            invalid.iter().filter_map(|(_, error)| error.damage()).collect();
         let starts_empty = invalid.last().is_some_and(|(position, _)| *position == Position::ZERO)
             && evidence.links.values().any(|&preceding| preceding == Position::ZERO);
         // `snapshot.0` is empty, so its corruption loses nothing.
@@ -104,34 +117,50 @@ impl<'a> Startup<'a> {
             }
             invalid = Vec::new();
             if !has_log_files(disk)? {
-                trusted = options.autocreate || options.standalone || directory::read_small(data, INITIALIZE, 0)?.is_some();
+                trusted = options.autocreate
+                    || options.standalone
+                    || directory::read_small(data, INITIALIZE, 0)?.is_some();
             } else if !options.trust_empty_snapshot {
                 return Err(OpenError::NoSnapshot { dir: data.describe(VERSION_DIR) });
-            } else if read_servers(data)?.is_some() && directory::read_small(data, INITIALIZE, 0)?.is_none() {
-                // An earlier start wrote a snapshot, so the setting is left over, and the log may have been purged since.
-                return Err(OpenError::SnapshotsLost { dir: data.describe(VERSION_DIR), marker: data.describe(INITIALIZE) });
+            } else if read_servers(data)?.is_some()
+                && directory::read_small(data, INITIALIZE, 0)?.is_none()
+            {
+                // An earlier start wrote a snapshot, so the setting is left over, and the log may
+                // have been purged since.
+                return Err(OpenError::SnapshotsLost {
+                    dir: data.describe(VERSION_DIR),
+                    marker: data.describe(INITIALIZE),
+                });
             } else {
                 trust_warning = Some(Warning::MissingSnapshotTrusted);
             }
         }
         let snapshot = newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
         // Java writes no summary. Beside a log of ours, a missing one may have been lost.
-        let may_have_lost_summary = || evidence.head.is_none() && snapshot > Position::ZERO && !has_only_java_files(disk);
+        let may_have_lost_summary =
+            || evidence.head.is_none() && snapshot > Position::ZERO && !has_only_java_files(disk);
         if !options.standalone && (evidence.has_lost_links || may_have_lost_summary()) {
             evidence.assume_gaps(&file_zxids(disk)?, snapshot);
         }
-        let (mut log, mut contents) = match Log::open(data, disk, options, snapshots.clone(), snapshot, &evidence) {
-            // The unreadable snapshot may have covered the gap, so report it as the cause.
-            Err(OpenError::Log(LogError::Missing { .. } | LogError::Truncated { .. })) if !invalid.is_empty() => {
-                return Err(invalid.swap_remove(0).1.into());
-            }
-            opened => opened?,
-        };
+        let (mut log, mut contents) =
+            match Log::open(data, disk, options, snapshots.clone(), snapshot, &evidence) {
+                // The unreadable snapshot may have covered the gap, so report it as the cause.
+                Err(OpenError::Log(LogError::Missing { .. } | LogError::Truncated { .. }))
+                    if !invalid.is_empty() =>
+                {
+                    return Err(invalid.swap_remove(0).1.into());
+                }
+                opened => opened?,
+            };
         log.corrupt_snapshots = invalid.iter().map(|(position, _)| *position).collect();
         let last = contents.last;
         let hard_state = log.hard_state();
-        // An invalid snapshot beyond the log is fatal, unless the server never entered its epoch and thus never acknowledged it.
-        if let Some(newer) = invalid.iter().position(|(position, _)| *position > last && position.epoch <= hard_state.current) {
+        // An invalid snapshot beyond the log is fatal, unless the server never entered its epoch
+        // and thus never acknowledged it.
+        if let Some(newer) = invalid
+            .iter()
+            .position(|(position, _)| *position > last && position.epoch <= hard_state.current)
+        {
             return Err(invalid.swap_remove(newer).1.into());
         }
         if invalid.iter().any(|(position, _)| *position > last) {
@@ -148,14 +177,21 @@ impl<'a> Startup<'a> {
             }
         }
         let snapshot_warning = |(position, error)| {
-            if position > last { Warning::SnapshotRemoved(error) } else { Warning::SnapshotSkipped(error) }
+            if position > last {
+                Warning::SnapshotRemoved(error)
+            } else {
+                Warning::SnapshotSkipped(error)
+            }
         };
         contents.warnings.splice(..0, invalid.into_iter().map(snapshot_warning));
-        contents.warnings.extend(trust_warning.into_iter().chain(self.accepts_loss.then_some(Warning::LossAccepted)));
+        contents.warnings.extend(
+            trust_warning.into_iter().chain(self.accepts_loss.then_some(Warning::LossAccepted)),
+        );
         Ok((RecoveredStore { log, newest, contents, trusted, repair_bound: None }, skipped))
     }
 
-    /// A repair is canceled if the files reach its bound again, for example after a transient read error.
+    /// A repair is canceled if the files reach its bound again, for example after a transient read
+    /// error.
     fn required_evidence(&self) -> Result<Evidence, OpenError> {
         match self.epochs.marker {
             Some(marker) if marker.is_replacing => Err(StoredEpochs::unfinished_repair(self.data)),
@@ -196,9 +232,12 @@ impl<'a> Startup<'a> {
 
     /// Begins or resumes a repair from a leader. Returns `error` if it is not repairable.
     fn await_leader(&self, error: OpenError, now: Duration) -> Result<RecoveredStore, OpenError> {
-        let (Some(found), Some(accepted)) = (error.damage(), self.epochs.accepted) else { return Err(error) };
+        let (Some(found), Some(accepted)) = (error.damage(), self.epochs.accepted) else {
+            return Err(error);
+        };
         let Some(marker) = self.marker(&error, accepted)? else { return Err(error) };
-        let unfinished = repair::history(self.data).into_iter().rfind(|record| record.state == State::Repairing);
+        let unfinished =
+            repair::history(self.data).into_iter().rfind(|record| record.state == State::Repairing);
         let damage = match unfinished {
             Some(record) if self.epochs.marker.is_some() => record.damage,
             _ => found,
@@ -206,27 +245,56 @@ impl<'a> Startup<'a> {
         // Mark the directory even if the history forbids the repair.
         let epochs = Epochs::begin_repair(self.data, accepted, self.epochs.pending, marker)?;
         repair::begin(self.data, &damage, now)?;
-        let log = Log::awaiting_leader(self.log_disk, self.options, self.snapshots.clone(), epochs, damage);
+        let log = Log::awaiting_leader(
+            self.log_disk,
+            self.options,
+            self.snapshots.clone(),
+            epochs,
+            damage,
+        );
         let warnings = vec![Warning::Repairing { bound: marker.bound }];
-        let contents =
-            RecoveredContents { last: Position::ZERO, before: Position::ZERO, tail: Vec::new(), reconfigs: Vec::new(), warnings };
-        Ok(RecoveredStore { log, newest: None, contents, trusted: false, repair_bound: Some(marker.bound) })
+        let contents = RecoveredContents {
+            last: Position::ZERO,
+            before: Position::ZERO,
+            tail: Vec::new(),
+            reconfigs: Vec::new(),
+            warnings,
+        };
+        Ok(RecoveredStore {
+            log,
+            newest: None,
+            contents,
+            trusted: false,
+            repair_bound: Some(marker.bound),
+        })
     }
 
     fn marker(&self, error: &OpenError, accepted: u64) -> Result<Option<RepairMarker>, DiskError> {
         let end_of = |epoch| Position::new(epoch, u32::MAX.into());
         let (current, bound) = match (error, self.evidence.head, self.epochs.current) {
             _ if self.epochs.marker.is_some() => return Ok(self.epochs.marker),
-            // The operator wants this data or an error. Without the summary, the bound could also be too low.
+            // The operator wants this data or an error. Without the summary, the bound could also
+            // be too low.
             _ if self.accepts_loss => return Ok(None),
             // The file may have held a marker, so the other files prove nothing.
             (OpenError::LostEpoch { .. }, Some(head), _) => (head.current, end_of(accepted)),
             // Another version of ZooKeeper leaves such files without any damage.
-            (OpenError::NoSnapshot { .. } | OpenError::Log(LogError::Version { .. }), None, _) => return Ok(None),
+            (OpenError::NoSnapshot { .. } | OpenError::Log(LogError::Version { .. }), None, _) => {
+                return Ok(None);
+            }
             (_, head, Some(current)) if current <= accepted => {
                 let limit = end_of(self.epochs.pending.unwrap_or(0).clamp(current, accepted));
-                let snapshot = self.snapshots.positions()?.into_iter().rfind(|&snapshot| snapshot <= limit).unwrap_or_default();
-                (current, upper_bound(self.log_disk, head)?.map_or(limit, |last| last.clamp(snapshot, limit)))
+                let snapshot = self
+                    .snapshots
+                    .positions()?
+                    .into_iter()
+                    .rfind(|&snapshot| snapshot <= limit)
+                    .unwrap_or_default();
+                (
+                    current,
+                    upper_bound(self.log_disk, head)?
+                        .map_or(limit, |last| last.clamp(snapshot, limit)),
+                )
             }
             _ => return Ok(None),
         };
@@ -234,7 +302,10 @@ impl<'a> Startup<'a> {
     }
 }
 
-fn write_initial_snapshot(snapshots: &Snapshots, chunks: Vec<Bytes>) -> Result<PublishedSnapshot, DiskError> {
+fn write_initial_snapshot(
+    snapshots: &Snapshots,
+    chunks: Vec<Bytes>,
+) -> Result<PublishedSnapshot, DiskError> {
     let mut writer = snapshots.take(Position::ZERO)?;
     for chunk in chunks {
         writer.write(&chunk)?;

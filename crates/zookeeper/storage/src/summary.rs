@@ -1,4 +1,5 @@
-//! The log's summary, `version-2/quorate.synced`: evidence of what was durable, outside the files that may be damaged.
+//! The log's summary, `version-2/quorate.synced`: evidence of what was durable, outside the files
+//! that may be damaged.
 //!
 //! ```text
 //!   offset 0    head   "QUORSYN1", last zxid, file, end, acceptedEpoch, currentEpoch, next currentEpoch, directory, CRC-32C
@@ -6,10 +7,12 @@
 //!   offset 512  links  "QUORLNK1", first zxid of a log file, the preceding zxid, CRC-32C; repeated
 //! ```
 //!
-//! Every field is a big-endian u64. The head is overwritten after each sync of the log, but is synced only now and then, so it is
-//! a lower bound. It reveals a lost end of the log. Links reveal a gap before a file that starts an epoch, where zxids do not.
+//! Every field is a big-endian u64. The head is overwritten after each sync of the log, but is
+//! synced only now and then, so it is a lower bound. It reveals a lost end of the log. Links reveal
+//! a gap before a file that starts an epoch, where zxids do not.
 //!
-//! Java and earlier releases ignore the file, so it may be outdated. Recovery works without it, and rewrites it.
+//! Java and earlier releases ignore the file, so it may be outdated. Recovery works without it, and
+//! rewrites it.
 
 use crate::damage::is_damage;
 use crate::directory::{VERSION_DIR, path, replace_unsynced, sync_version_dir};
@@ -35,7 +38,8 @@ pub(crate) type Links = SmallMap<Position, Position>;
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(crate) struct Head {
     pub(crate) last: Position,
-    /// The open log file and the end offset of `last` in it. If `None`, any later transaction is in a new file.
+    /// The open log file and the end offset of `last` in it. If `None`, any later transaction is in
+    /// a new file.
     pub(crate) open_file: Option<(u64, u64)>,
     pub(crate) accepted: u64,
     pub(crate) current: u64,
@@ -50,7 +54,8 @@ pub(crate) struct Evidence {
     pub(crate) links: Links,
     /// The limit on unsynced bytes if it was raised, or 0.
     pub(crate) batch_bytes: u64,
-    /// Whether the file was copied from a running server. The log may then have been copied earlier than the head.
+    /// Whether the file was copied from a running server. The log may then have been copied earlier
+    /// than the head.
     pub(crate) is_live_copy: bool,
     pub(crate) is_corrupt: bool,
     /// Whether damage may have destroyed a link.
@@ -64,7 +69,9 @@ impl Evidence {
             file.read_at(0, &mut bytes).map(|_| bytes)
         });
         let bytes = match read.map_err(file_error(disk, DiskOperation::Read)) {
-            Err(error) if error.source.kind() == io::ErrorKind::NotFound => return Ok(Evidence::default()),
+            Err(error) if error.source.kind() == io::ErrorKind::NotFound => {
+                return Ok(Evidence::default());
+            }
             Err(error) if is_damage(&error) => Vec::new(),
             read => read?,
         };
@@ -76,12 +83,22 @@ impl Evidence {
                 evidence.has_lost_links = true;
             }
         }
-        if let Some([batch_bytes]) = decode(BATCH_MAGIC, bytes.get(BATCH_OFFSET..).unwrap_or_default()) {
+        if let Some([batch_bytes]) =
+            decode(BATCH_MAGIC, bytes.get(BATCH_OFFSET..).unwrap_or_default())
+        {
             evidence.batch_bytes = batch_bytes;
         }
-        if let Some([last, file, end, accepted, current, next_current, directory]) = decode(HEAD_MAGIC, &bytes) {
+        if let Some([last, file, end, accepted, current, next_current, directory]) =
+            decode(HEAD_MAGIC, &bytes)
+        {
             let open_file = (end > 0).then_some((file, end));
-            evidence.head = Some(Head { last: Position::from_zxid(last), open_file, accepted, current, next_current });
+            evidence.head = Some(Head {
+                last: Position::from_zxid(last),
+                open_file,
+                accepted,
+                current,
+                next_current,
+            });
             evidence.is_live_copy = open_file.is_some() && directory != directory_id(disk)?;
         }
         evidence.is_corrupt = evidence.head.is_none();
@@ -89,8 +106,9 @@ impl Evidence {
         Ok(evidence)
     }
 
-    /// Assumes a gap before each of the log `files` that starts an epoch, has no link, and begins within `snapshot`. The lost link
-    /// may have been the only sign of one, and a leader must not send a DIFF across it.
+    /// Assumes a gap before each of the log `files` that starts an epoch, has no link, and begins
+    /// within `snapshot`. The lost link may have been the only sign of one, and a leader must not
+    /// send a DIFF across it.
     pub(crate) fn assume_gaps(&mut self, files: &[u64], snapshot: Position) {
         for first in files.iter().skip(1).map(|&number| Position::from_zxid(number)) {
             if first.index == 1 && first <= snapshot && !self.links.contains_key(&first) {
@@ -100,8 +118,12 @@ impl Evidence {
     }
 }
 
-/// Whether Java, or an earlier release, has entered an epoch since this release last ran on a directory with both data and log.
-pub fn was_used_by_another_implementation(disk: &Disk, current_epoch: u64) -> Result<bool, DiskError> {
+/// Whether Java, or an earlier release, has entered an epoch since this release last ran on a
+/// directory with both data and log.
+pub fn was_used_by_another_implementation(
+    disk: &Disk,
+    current_epoch: u64,
+) -> Result<bool, DiskError> {
     Ok(Evidence::read(disk)?.head.is_some_and(|head| current_epoch > head.next_current))
 }
 
@@ -122,10 +144,22 @@ impl Summary {
         let directory = directory_id(disk)?;
         let mut bytes = encode_head(head, directory);
         bytes.resize(LINKS_OFFSET, 0);
-        bytes.extend(links.iter().flat_map(|(first, preceding)| encode(LINK_MAGIC, &[first.zxid(), preceding.zxid()])));
+        bytes.extend(
+            links.iter().flat_map(|(first, preceding)| {
+                encode(LINK_MAGIC, &[first.zxid(), preceding.zxid()])
+            }),
+        );
         let file = replace_unsynced(disk, LOG_SUMMARY, &bytes)?;
         sync_version_dir(disk)?;
-        Ok(Summary { disk: disk.clone(), file, directory, head, length: bytes.len() as u64, batch_bytes: 0, is_dirty: false })
+        Ok(Summary {
+            disk: disk.clone(),
+            file,
+            directory,
+            head,
+            length: bytes.len() as u64,
+            batch_bytes: 0,
+            is_dirty: false,
+        })
     }
 
     /// Fails if an operator has moved or replaced the log's directory, as for a restore.
@@ -133,7 +167,9 @@ impl Summary {
         if directory_id(&self.disk)? == self.directory {
             return Ok(());
         }
-        Err(disk_error(&self.disk, DiskOperation::Continue, VERSION_DIR)(io::Error::other("the directory was replaced")))
+        Err(disk_error(&self.disk, DiskOperation::Continue, VERSION_DIR)(io::Error::other(
+            "the directory was replaced",
+        )))
     }
 
     /// Records a state that is already durable.
@@ -205,7 +241,10 @@ fn file_error(disk: &Disk, operation: DiskOperation) -> impl FnOnce(io::Error) -
 
 fn encode_head(head: Head, directory: u64) -> Vec<u8> {
     let (file, end) = head.open_file.unwrap_or_default();
-    encode(HEAD_MAGIC, &[head.last.zxid(), file, end, head.accepted, head.current, head.next_current, directory])
+    encode(
+        HEAD_MAGIC,
+        &[head.last.zxid(), file, end, head.accepted, head.current, head.next_current, directory],
+    )
 }
 
 fn encode(magic: &[u8; 8], fields: &[u64]) -> Vec<u8> {
@@ -217,6 +256,7 @@ fn encode(magic: &[u8; 8], fields: &[u64]) -> Vec<u8> {
 }
 
 fn decode<const N: usize>(magic: &[u8; 8], bytes: &[u8]) -> Option<[u64; N]> {
-    let fields = bytes.strip_prefix(magic)?.as_chunks::<8>().0.first_chunk::<N>()?.map(u64::from_be_bytes);
+    let fields =
+        bytes.strip_prefix(magic)?.as_chunks::<8>().0.first_chunk::<N>()?.map(u64::from_be_bytes);
     bytes.starts_with(&encode(magic, &fields)).then_some(fields)
 }

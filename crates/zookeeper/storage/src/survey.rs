@@ -45,8 +45,9 @@ impl Survey {
         let snapshot = snapshots.search()?.newest;
         // Another implementation may have followed a later leader, which truncated the log.
         let head = evidence.head.filter(|head| epochs.current <= Some(head.next_current));
-        let synced =
-            head.map(|head| head.last).max(epochs.marker.filter(|marker| marker.is_replacing).map(|marker| marker.bound));
+        let synced = head
+            .map(|head| head.last)
+            .max(epochs.marker.filter(|marker| marker.is_replacing).map(|marker| marker.bound));
         let base = snapshot.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
         Ok(Survey {
             snapshot,
@@ -61,15 +62,20 @@ impl Survey {
         })
     }
 
-    /// Fills gaps from the log files that repairs have set aside. A transaction belongs to the history if that reaches it within
-    /// the same epoch.
+    /// Fills gaps from the log files that repairs have set aside. A transaction belongs to the
+    /// history if that reaches it within the same epoch.
     pub fn add_set_aside_logs(&mut self, log: &Disk) -> Result<(), DiskError> {
         let base = self.snapshot.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
         let snapshots = self.corrupt_snapshots.iter().map(|snapshot| snapshot.position);
-        let reached: Vec<Position> = snapshots.chain(self.synced).chain(self.links.values().copied()).collect();
+        let reached: Vec<Position> =
+            snapshots.chain(self.synced).chain(self.links.values().copied()).collect();
         for (position, payload) in LogSurvey::read_set_aside(log, base)? {
             let next = self.log.transactions.range(position..).next().map(|(next, _)| *next);
-            if reached.iter().chain(&next).any(|later| later.epoch == position.epoch && *later >= position) {
+            if reached
+                .iter()
+                .chain(&next)
+                .any(|later| later.epoch == position.epoch && *later >= position)
+            {
                 self.log.transactions.entry(position).or_insert(payload);
             }
         }
@@ -78,7 +84,11 @@ impl Survey {
 }
 
 /// Creates a dataDir with one snapshot, on which only a standalone server starts.
-pub fn write_salvaged(data: &Disk, position: Position, chunks: impl Iterator<Item = Bytes>) -> Result<(), DiskError> {
+pub fn write_salvaged(
+    data: &Disk,
+    position: Position,
+    chunks: impl Iterator<Item = Bytes>,
+) -> Result<(), DiskError> {
     create_version_dir(data)?;
     replace_file(data, "salvaged.tmp", SALVAGED, &[])?;
     mark_restored(data)?;
@@ -89,10 +99,21 @@ pub fn write_salvaged(data: &Disk, position: Position, chunks: impl Iterator<Ite
     writer.finish()?.publish().map(drop)
 }
 
-fn metadata_damage(data: &Disk, log: &Disk, epochs: StoredEpochs, evidence: &Evidence) -> Result<Vec<Damage>, OpenError> {
-    let mut damage = Vec::from_iter(servers_damage(data)?.map(|damage| Damage { file: data.describe(&damage.file), ..damage }));
+fn metadata_damage(
+    data: &Disk,
+    log: &Disk,
+    epochs: StoredEpochs,
+    evidence: &Evidence,
+) -> Result<Vec<Damage>, OpenError> {
+    let mut damage = Vec::from_iter(
+        servers_damage(data)?.map(|damage| Damage { file: data.describe(&damage.file), ..damage }),
+    );
     if evidence.is_corrupt {
-        damage.push(Damage::new(Component::Metadata, log.describe(&path(LOG_SUMMARY)), "checksum mismatch"));
+        damage.push(Damage::new(
+            Component::Metadata,
+            log.describe(&path(LOG_SUMMARY)),
+            "checksum mismatch",
+        ));
     }
     let epoch_check = match (epochs.marker, evidence.head) {
         (Some(_), _) => Err(StoredEpochs::unfinished_repair(data)),
@@ -102,7 +123,9 @@ fn metadata_damage(data: &Disk, log: &Disk, epochs: StoredEpochs, evidence: &Evi
     for error in [my_id(data).err(), epoch_check.err()].into_iter().flatten() {
         let (file, detail) = match error {
             OpenError::NotANumber { file } => (file, "the file does not contain a number"),
-            OpenError::LostVote { file, .. } | OpenError::LostEpoch { file } => (file, "the epoch is missing or wrong"),
+            OpenError::LostVote { file, .. } | OpenError::LostEpoch { file } => {
+                (file, "the epoch is missing or wrong")
+            }
             OpenError::RepairUnfinished { file } => (file, "a repair is unfinished"),
             error => return Err(error),
         };

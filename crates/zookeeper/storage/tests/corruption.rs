@@ -1,6 +1,10 @@
-//! Tests that transaction log corruption is either detected or harmless, within the limits of the format.
+//! Tests that transaction log corruption is either detected or harmless, within the limits of the
+//! format.
 
-use crate::ledger::{SMALL, TxnId, entry, history, log_txns, open, persist, random_entries, stream, txn_id, write_chunks};
+use crate::ledger::{
+    SMALL, TxnId, entry, history, log_txns, open, persist, random_entries, stream, txn_id,
+    write_chunks,
+};
 use crate::memory::MemoryDisk;
 use consensus::{Append, HardState, Position, Rng};
 use storage::FileSystem;
@@ -17,9 +21,11 @@ enum Corruption {
     MisdirectedWrite,
 }
 
-const CORRUPTIONS: [Corruption; 3] = [Corruption::BitFlip, Corruption::Zeroed, Corruption::MisdirectedWrite];
+const CORRUPTIONS: [Corruption; 3] =
+    [Corruption::BitFlip, Corruption::Zeroed, Corruption::MisdirectedWrite];
 
-/// Creates a cleanly stopped server with several log files and a few snapshots. Returns its disk and history.
+/// Creates a cleanly stopped server with several log files and a few snapshots. Returns its disk
+/// and history.
 fn server(seed: u64, entries: u64, options: Options) -> (MemoryDisk, Vec<TxnId>) {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), options).unwrap();
@@ -33,12 +39,24 @@ fn server(seed: u64, entries: u64, options: Options) -> (MemoryDisk, Vec<TxnId>)
         let last = txns.last().map_or(Position::ZERO, |txn: &TxnId| txn.0);
         let batch = random_entries(&mut rng, last, epoch, false, &mut written);
         txns.extend(batch.iter().map(txn_id));
-        store.log.write(&[persist(written, Some(hard_state), Some(Append { after: last, entries: batch }))]).unwrap();
+        store
+            .log
+            .write(&[persist(
+                written,
+                Some(hard_state),
+                Some(Append { after: last, entries: batch }),
+            )])
+            .unwrap();
         store.log.sync().unwrap();
         if rng.one_in(1, 25) && !txns.is_empty() {
             let position = txns.last().unwrap().0;
             let writer = store.snapshots.take(position).unwrap();
-            let durable = write_chunks(writer, &stream(position, &txns)).unwrap().finish().unwrap().publish().unwrap();
+            let durable = write_chunks(writer, &stream(position, &txns))
+                .unwrap()
+                .finish()
+                .unwrap()
+                .publish()
+                .unwrap();
             store.log.roll(&durable).unwrap();
         }
     }
@@ -65,14 +83,25 @@ fn corrupt(disk: &MemoryDisk, path: &str, sector: usize, corrupt: Corruption, rn
     });
 }
 
-/// Corrupts one sector and returns whether recovery detects it. If not, the full history must be recovered.
-fn recovery_detects(disk: &MemoryDisk, txns: &[TxnId], path: &str, sector: usize, corruption: Corruption) -> bool {
+/// Corrupts one sector and returns whether recovery detects it. If not, the full history must be
+/// recovered.
+fn recovery_detects(
+    disk: &MemoryDisk,
+    txns: &[TxnId],
+    path: &str,
+    sector: usize,
+    corruption: Corruption,
+) -> bool {
     let corrupted = disk.copy();
     corrupt(&corrupted, path, sector, corruption, &mut Rng::new(sector as u64));
     let before = corrupted.operations();
     match open(&corrupted.disk(), SMALL) {
         Ok(store) => {
-            assert_eq!(history(&store), txns, "{path}, sector {sector}, {corruption:?}: silent data loss");
+            assert_eq!(
+                history(&store),
+                txns,
+                "{path}, sector {sector}, {corruption:?}: silent data loss"
+            );
             false
         }
         Err(OpenError::Log(
@@ -83,7 +112,11 @@ fn recovery_detects(disk: &MemoryDisk, txns: &[TxnId], path: &str, sector: usize
             | LogError::Truncated { .. },
         )) => {
             let names = corrupted.files("version-2");
-            assert_eq!(names, disk.files("version-2"), "{path}, sector {sector}: failed recovery removed files");
+            assert_eq!(
+                names,
+                disk.files("version-2"),
+                "{path}, sector {sector}: failed recovery removed files"
+            );
             // Only locking and directory syncs are allowed.
             assert!(
                 corrupted.operations() - before <= 5,
@@ -101,7 +134,11 @@ fn logs(disk: &MemoryDisk) -> Vec<String> {
 
 fn sectors(disk: &MemoryDisk) -> Vec<(String, usize)> {
     let files = logs(disk).into_iter();
-    files.flat_map(|path| (0..disk.bytes(&path).len().div_ceil(SECTOR)).map(move |sector| (path.clone(), sector))).collect()
+    files
+        .flat_map(|path| {
+            (0..disk.bytes(&path).len().div_ceil(SECTOR)).map(move |sector| (path.clone(), sector))
+        })
+        .collect()
 }
 
 #[test]
@@ -123,8 +160,10 @@ fn corruption_is_detected_or_harmless_in_quorate_log() {
 fn corruption_is_detected_or_harmless_in_many_logs() {
     let mut count = 0;
     let mut detected = 0;
-    let sample = std::env::var("QUORATE_SECTORS_SEED").ok().map(|seed| seed.parse::<usize>().unwrap() % 11);
-    for seed in (100..120).skip(sample.unwrap_or(0)).step_by(if sample.is_some() { 11 } else { 1 }) {
+    let sample =
+        std::env::var("QUORATE_SECTORS_SEED").ok().map(|seed| seed.parse::<usize>().unwrap() % 11);
+    for seed in (100..120).skip(sample.unwrap_or(0)).step_by(if sample.is_some() { 11 } else { 1 })
+    {
         let (disk, txns) = server(seed, 1_500, SMALL);
         for (path, sector) in sectors(&disk) {
             for corruption in CORRUPTIONS {
@@ -133,7 +172,10 @@ fn corruption_is_detected_or_harmless_in_many_logs() {
             }
         }
     }
-    println!("{count} corrupted logs: {detected} detected, {} harmless, 0 silent", count - detected);
+    println!(
+        "{count} corrupted logs: {detected} detected, {} harmless, 0 silent",
+        count - detected
+    );
 }
 
 #[test]
@@ -148,7 +190,10 @@ fn reads_never_return_corrupt_entries() {
             match store.log.reader().read(next, u64::MAX, 100_000) {
                 Ok(entries) => {
                     for entry in &entries {
-                        assert!(txns.contains(&txn_id(entry)), "{path}, sector {sector}: read returned a wrong entry");
+                        assert!(
+                            txns.contains(&txn_id(entry)),
+                            "{path}, sector {sector}: read returned a wrong entry"
+                        );
                     }
                     let last = entries.last().unwrap().position.zxid();
                     if last == next {
@@ -179,7 +224,9 @@ fn convert_to_java(disk: &MemoryDisk) {
 
 fn end_of_records(bytes: &[u8]) -> usize {
     let mut end = 16;
-    while let Some(length) = bytes.get(end + 8..end + 12).map(|length| u32::from_be_bytes(length.try_into().unwrap())) {
+    while let Some(length) =
+        bytes.get(end + 8..end + 12).map(|length| u32::from_be_bytes(length.try_into().unwrap()))
+    {
         if length == 0 {
             break;
         }
@@ -225,7 +272,9 @@ fn last_file_without_valid_transaction_is_set_aside() {
     disk.put("version-2/log.7f00000001", &torn);
     let store = open(&disk.disk(), SMALL).unwrap();
     assert_eq!(history(&store), txns);
-    let [Warning::LogSetAside { file, bytes: 15, dir }] = &store.warnings[..] else { panic!("{:?}", store.warnings) };
+    let [Warning::LogSetAside { file, bytes: 15, dir }] = &store.warnings[..] else {
+        panic!("{:?}", store.warnings)
+    };
     assert!(file.ends_with("log.7f00000001") && !disk.files("version-2").contains(file), "{file}");
     assert_eq!(disk.bytes(&format!("{dir}/version-2/log.7f00000001")), torn);
     drop(store);
@@ -248,8 +297,9 @@ fn bit_flip_in_last_java_record_is_detected() {
     assert!(matches!(store.warnings[..], [Warning::LogTruncated { .. }]), "{:?}", store.warnings);
 }
 
-/// In Java's files, only a record's terminator and later records prove that it was durable. Corruption therefore looks like a
-/// torn tail if it destroys the last terminator of the last file, or of a file that precedes a new epoch.
+/// In Java's files, only a record's terminator and later records prove that it was durable.
+/// Corruption therefore looks like a torn tail if it destroys the last terminator of the last file,
+/// or of a file that precedes a new epoch.
 #[test]
 fn java_log_corruption_is_silent_only_at_last_record() {
     for seed in 0..2 {
@@ -262,9 +312,11 @@ fn java_log_corruption_is_silent_only_at_last_record() {
                 let bytes = disk.bytes(&path);
                 let mut last = 16;
                 let end = end_of_records(&bytes);
-                while let Some(next) =
-                    Some(last + 13 + u32::from_be_bytes(bytes[last + 8..last + 12].try_into().unwrap()) as usize)
-                    && next < end
+                while let Some(next) = Some(
+                    last + 13
+                        + u32::from_be_bytes(bytes[last + 8..last + 12].try_into().unwrap())
+                            as usize,
+                ) && next < end
                 {
                     last = next;
                 }
@@ -280,12 +332,15 @@ fn java_log_corruption_is_silent_only_at_last_record() {
                 match open(&corrupted.disk(), SMALL) {
                     Ok(store) => {
                         let recovered = history(&store);
-                        let last = last_record_offsets.iter().find(|(name, _)| *name == path).unwrap().1;
+                        let last =
+                            last_record_offsets.iter().find(|(name, _)| *name == path).unwrap().1;
                         if recovered != txns {
-                            // A sector spans several records. Loss is acceptable only if the sector reaches the last one.
+                            // A sector spans several records. Loss is acceptable only if the sector
+                            // reaches the last one.
                             assert!(
                                 (sector + 1) * SECTOR > last,
-                                "{path}, sector {sector}, {corruption:?}: silent data loss before the last record"
+                                "{path}, sector {sector}, {corruption:?}: silent data loss before \
+                                 the last record"
                             );
                             assert!(
                                 recovered.iter().all(|txn| txns.contains(txn)),
@@ -308,19 +363,24 @@ fn missing_file_is_detected_or_harmless() {
     let (disk, txns) = server(11, 600, Options { snapshot_retain_count: None, ..SMALL });
     let files = logs(&disk);
     assert!(files.len() > 3);
-    // Files covered by the newest snapshot may be missing, but the recovered log must be contiguous.
+    // Files covered by the newest snapshot may be missing, but the recovered log must be
+    // contiguous.
     for path in &files {
         let corrupted = disk.copy();
         corrupted.remove(path).unwrap();
         match open(&corrupted.disk(), SMALL) {
             Ok(store) => {
                 let logged = log_txns(&store, 500);
-                let contiguous = logged.is_empty() || txns.windows(logged.len()).any(|part| part == logged);
+                let contiguous =
+                    logged.is_empty() || txns.windows(logged.len()).any(|part| part == logged);
                 assert!(contiguous, "{path}: recovered log has a gap");
                 assert!(store.recovered.last == txns.last().unwrap().0, "{path}");
             }
             Err(error) => assert!(
-                matches!(&error, OpenError::Log(LogError::Missing { .. } | LogError::Truncated { .. })),
+                matches!(
+                    &error,
+                    OpenError::Log(LogError::Missing { .. } | LogError::Truncated { .. })
+                ),
                 "{path}: {error}"
             ),
         }
@@ -332,13 +392,30 @@ fn torn_batch_is_truncated_at_first_invalid_record() {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let hard_state = HardState { epoch: 1, current: 1, ..HardState::default() };
-    let entries = |from: u64| (from..from + 10).map(|index| entry(Position::new(1, index), index, 100)).collect();
-    store.log.write(&[persist(1, Some(hard_state), Some(Append { after: Position::ZERO, entries: entries(1) }))]).unwrap();
+    let entries = |from: u64| {
+        (from..from + 10).map(|index| entry(Position::new(1, index), index, 100)).collect()
+    };
+    store
+        .log
+        .write(&[persist(
+            1,
+            Some(hard_state),
+            Some(Append { after: Position::ZERO, entries: entries(1) }),
+        )])
+        .unwrap();
     store.log.sync().unwrap();
-    store.log.write(&[persist(2, None, Some(Append { after: Position::new(1, 10), entries: entries(11) }))]).unwrap();
+    store
+        .log
+        .write(&[persist(
+            2,
+            None,
+            Some(Append { after: Position::new(1, 10), entries: entries(11) }),
+        )])
+        .unwrap();
     drop(store);
     let path = logs(&disk).pop().unwrap();
-    // A sector with the end of the second batch's fourth record did not reach the disk, but later ones did.
+    // A sector with the end of the second batch's fourth record did not reach the disk, but later
+    // ones did.
     disk.corrupt(&path, |bytes| bytes[4 * SECTOR..5 * SECTOR].fill(0));
     let store = open(&disk.disk(), SMALL).unwrap();
     assert_eq!(store.recovered.last, Position::new(1, 13));
@@ -347,7 +424,10 @@ fn torn_batch_is_truncated_at_first_invalid_record() {
     assert_eq!(open(&disk.disk(), SMALL).unwrap().recovered.last, Position::new(1, 13));
     let bytes = disk.bytes(&path);
     assert_eq!(end_of_records(&bytes), 16 + 13 * 153);
-    assert!(bytes[16 + 13 * 153..].iter().filter(|&&byte| byte != 0).count() < 28, "only a sync mark may remain");
+    assert!(
+        bytes[16 + 13 * 153..].iter().filter(|&&byte| byte != 0).count() < 28,
+        "only a sync mark may remain"
+    );
 }
 
 #[test]
@@ -365,7 +445,9 @@ fn flipped_bit_in_the_last_record_is_no_torn_write() {
     for bit in (16 + 153) * 8..(16 + 2 * 153) * 8 {
         let disk = failed.copy();
         disk.corrupt(&path, |bytes| bytes[bit / 8] ^= 1 << (bit % 8));
-        let last = open(&disk.disk(), SMALL).ok().map(|store| (store.recovered.last, store.recovered.repair_bound));
+        let last = open(&disk.disk(), SMALL)
+            .ok()
+            .map(|store| (store.recovered.last, store.recovered.repair_bound));
         assert_ne!(last, Some((Position::new(1, 1), None)), "bit {bit}");
     }
 }
@@ -381,7 +463,10 @@ fn batch_above_the_default_limit_may_be_torn_anywhere() {
         store.log.write(&[persist(1, Some(hard_state), None)]).unwrap();
         store.log.sync().unwrap();
         store.log.allow_batch(if is_allowed { usize::MAX } else { 0 }).unwrap();
-        store.log.write(&[persist(2, None, Some(Append { after: Position::ZERO, entries }))]).unwrap();
+        store
+            .log
+            .write(&[persist(2, None, Some(Append { after: Position::ZERO, entries }))])
+            .unwrap();
         drop(store);
         disk.corrupt(&logs(&disk).pop().unwrap(), |bytes| bytes[SECTOR..2 * SECTOR].fill(0));
         let last = open(&disk.disk(), SMALL).ok().map(|store| store.recovered.last);
@@ -398,7 +483,10 @@ fn torn_bytes_before_sync_mark_are_erased() {
     let second = Position::new(1, 2);
     // The record ends 7 bytes before a sector boundary, so the sync mark is one sector further.
     let long = vec![entry(first, 1, 436)];
-    store.log.write(&[persist(1, hard_state(1), Some(Append { after: Position::ZERO, entries: long }))]).unwrap();
+    store
+        .log
+        .write(&[persist(1, hard_state(1), Some(Append { after: Position::ZERO, entries: long }))])
+        .unwrap();
     store.log.sync().unwrap();
     let short = vec![entry(second, 2, 0), entry(Position::new(1, 3), 3, 0)];
     store.log.write(&[persist(2, None, Some(Append { after: first, entries: short }))]).unwrap();
@@ -408,9 +496,19 @@ fn torn_bytes_before_sync_mark_are_erased() {
     let torn = disk.bytes(&path);
     let mut store = open(&disk.disk(), SMALL).unwrap();
     assert_eq!(store.recovered.last, first);
-    assert!(disk.bytes(&path)[505..1024].iter().all(|&byte| byte == 0), "Java would read the torn bytes");
+    assert!(
+        disk.bytes(&path)[505..1024].iter().all(|&byte| byte == 0),
+        "Java would read the torn bytes"
+    );
     let next = Position::new(2, 1);
-    store.log.write(&[persist(3, hard_state(2), Some(Append { after: first, entries: vec![entry(next, 4, 0)] }))]).unwrap();
+    store
+        .log
+        .write(&[persist(
+            3,
+            hard_state(2),
+            Some(Append { after: first, entries: vec![entry(next, 4, 0)] }),
+        )])
+        .unwrap();
     store.log.sync().unwrap();
     drop(store);
     assert_eq!(open(&disk.disk(), SMALL).unwrap().recovered.last, next);

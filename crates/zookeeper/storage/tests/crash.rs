@@ -1,8 +1,12 @@
 //! Crash tests: recovery must return all synced transactions and none that were never written.
 
-use crate::ledger::{SMALL, TxnId, history, open, persist, random_entries, stream, txn_id, write_chunks};
+use crate::ledger::{
+    SMALL, TxnId, history, open, persist, random_entries, stream, txn_id, write_chunks,
+};
 use crate::memory::MemoryDisk;
-use consensus::{Append, Entry, HardState, NodeId, Position, Restore, RestoreError, Rng, StateMachine};
+use consensus::{
+    Append, Entry, HardState, NodeId, Position, Restore, RestoreError, Rng, StateMachine,
+};
 use storage::DiskError;
 use zookeeper_storage::{OpenedStoreParts, merge};
 
@@ -90,8 +94,13 @@ impl Scenario {
             if hard_state.is_none() || self.rng.one_in(1, 2) {
                 let mut after = self.state.last();
                 if self.rng.one_in(1, 10) {
-                    let candidates: Vec<Position> =
-                        self.state.txns.iter().map(|txn| txn.0).filter(|&at| at >= self.committed).collect();
+                    let candidates: Vec<Position> = self
+                        .state
+                        .txns
+                        .iter()
+                        .map(|txn| txn.0)
+                        .filter(|&at| at >= self.committed)
+                        .collect();
                     if !candidates.is_empty() {
                         after = candidates[self.rng.below(candidates.len() as u64) as usize];
                         self.state.hard_state.epoch += 1;
@@ -99,11 +108,18 @@ impl Scenario {
                     }
                 }
                 if self.state.hard_state.epoch == 0 {
-                    self.state.hard_state = HardState { epoch: 1, current: 1, ..HardState::default() };
+                    self.state.hard_state =
+                        HardState { epoch: 1, current: 1, ..HardState::default() };
                     hard_state = Some(self.state.hard_state);
                 }
                 let truncates = after < self.state.last();
-                let entries = random_entries(&mut self.rng, after, self.state.hard_state.epoch, truncates, &mut self.written);
+                let entries = random_entries(
+                    &mut self.rng,
+                    after,
+                    self.state.hard_state.epoch,
+                    truncates,
+                    &mut self.written,
+                );
                 // Truncation proceeds backward from the end.
                 while self.state.last() > after {
                     self.state.txns.pop();
@@ -121,8 +137,11 @@ impl Scenario {
             batch.push(persist(self.ticket, hard_state, append));
         }
         // As in the protocol, accept an epoch before writing any of its transactions.
-        let accepted =
-            HardState { epoch: self.state.hard_state.epoch, current: self.synced.hard_state.current, ..HardState::default() };
+        let accepted = HardState {
+            epoch: self.state.hard_state.epoch,
+            current: self.synced.hard_state.current,
+            ..HardState::default()
+        };
         store.log.write(&[persist(0, Some(accepted), None)])?;
         store.log.sync()?;
         self.synced.hard_state = accepted;
@@ -148,10 +167,16 @@ impl Scenario {
 
     fn snapshot(&mut self, store: &mut OpenedStoreParts) -> Result<(), DiskError> {
         self.sync(store)?;
-        let candidates: Vec<TxnId> = self.state.txns.iter().copied().filter(|txn| txn.0 >= self.committed).collect();
-        let Some(&(position, _)) = candidates.get(self.rng.below(candidates.len() as u64 + 1) as usize) else { return Ok(()) };
+        let candidates: Vec<TxnId> =
+            self.state.txns.iter().copied().filter(|txn| txn.0 >= self.committed).collect();
+        let Some(&(position, _)) =
+            candidates.get(self.rng.below(candidates.len() as u64 + 1) as usize)
+        else {
+            return Ok(());
+        };
         // This snapshot is deliberately not fuzzy, so that replay is observable.
-        let txns: Vec<TxnId> = self.state.txns.iter().copied().filter(|txn| txn.0 <= position).collect();
+        let txns: Vec<TxnId> =
+            self.state.txns.iter().copied().filter(|txn| txn.0 <= position).collect();
         self.committed = position;
         let writer = store.snapshots.take(position)?;
         let durable = write_chunks(writer, &stream(position, &txns))?.finish()?.publish()?;
@@ -163,13 +188,20 @@ impl Scenario {
     /// Simulates a new leader sending a snapshot and subsequent transactions.
     fn install(&mut self, store: &mut OpenedStoreParts) -> Result<(), DiskError> {
         self.sync(store)?;
-        let candidates: Vec<TxnId> = self.state.txns.iter().copied().filter(|txn| txn.0 >= self.committed).collect();
-        let Some(&(common, _)) = candidates.get(self.rng.below(candidates.len() as u64 + 1) as usize) else { return Ok(()) };
+        let candidates: Vec<TxnId> =
+            self.state.txns.iter().copied().filter(|txn| txn.0 >= self.committed).collect();
+        let Some(&(common, _)) =
+            candidates.get(self.rng.below(candidates.len() as u64 + 1) as usize)
+        else {
+            return Ok(());
+        };
         let mut next = self.state.clone();
         next.truncate(common);
         next.hard_state.epoch += 1;
-        let entries = random_entries(&mut self.rng, common, next.hard_state.epoch, true, &mut self.written);
-        let (in_snapshot, after) = entries.split_at(self.rng.below(entries.len() as u64 + 1) as usize);
+        let entries =
+            random_entries(&mut self.rng, common, next.hard_state.epoch, true, &mut self.written);
+        let (in_snapshot, after) =
+            entries.split_at(self.rng.below(entries.len() as u64 + 1) as usize);
         next.txns.extend(in_snapshot.iter().map(txn_id));
         let position = next.last();
         self.state.hard_state.epoch = next.hard_state.epoch;
@@ -189,11 +221,13 @@ impl Scenario {
         next.txns.extend(after.iter().map(txn_id));
         let received = receiver.finish()?;
         let (sealed, machine) =
-            merge(&store.snapshots, received, after, TxnRecorder::restore, apply).map_err(|error| match error {
-                zookeeper_storage::MergeError::Disk(error) => error,
-                zookeeper_storage::MergeError::Snapshot(error) => expect_disk_error(error),
-                other => panic!("{other}"),
-            })?;
+            merge(&store.snapshots, received, after, TxnRecorder::restore, apply).map_err(
+                |error| match error {
+                    zookeeper_storage::MergeError::Disk(error) => error,
+                    zookeeper_storage::MergeError::Snapshot(error) => expect_disk_error(error),
+                    other => panic!("{other}"),
+                },
+            )?;
         assert_eq!(machine.0, next.txns);
         // Transactions that the new leader lacks may be truncated first.
         while self.state.last() > next.last() {
@@ -216,7 +250,10 @@ impl Scenario {
         let recovered = history(store);
         let allowed = self.allowed.contains(&recovered);
         let ends: Vec<_> = self.allowed.iter().map(|txns| txns.last()).collect();
-        assert!(allowed, "{context}: recovered {recovered:?}\nbut the allowed histories end with {ends:?}");
+        assert!(
+            allowed,
+            "{context}: recovered {recovered:?}\nbut the allowed histories end with {ends:?}"
+        );
         let hard_state = store.recovered.hard_state;
         let last = recovered.last().map_or(0, |txn| txn.0.epoch);
         assert!(
@@ -229,15 +266,20 @@ impl Scenario {
             oldest.epoch <= hard_state.epoch && hard_state.epoch <= newest.epoch.max(oldest.epoch),
             "{context}: {hard_state:?}"
         );
-        assert!(oldest.current <= hard_state.current, "{context}: {hard_state:?}, but {oldest:?} was durable");
-        // Any epoch that was ever logged may become current, even if its transactions were truncated.
+        assert!(
+            oldest.current <= hard_state.current,
+            "{context}: {hard_state:?}, but {oldest:?} was durable"
+        );
+        // Any epoch that was ever logged may become current, even if its transactions were
+        // truncated.
         self.update_epoch_max();
         if hard_state.current > oldest.current.max(self.epoch_max) {
             // currentEpoch becomes durable last.
             assert_eq!(
                 recovered.last(),
                 self.state.txns.last(),
-                "{context}: {hard_state:?} (between {oldest:?} and {newest:?}) became durable before the log"
+                "{context}: {hard_state:?} (between {oldest:?} and {newest:?}) became durable \
+                 before the log"
             );
         }
         self.state = State { txns: recovered, hard_state };
@@ -289,13 +331,18 @@ impl StateMachine for TxnRecorder {
 }
 
 impl Restore for TxnRecorder {
-    fn restore(chunks: &mut dyn Iterator<Item = bytes::Bytes>) -> Result<TxnRecorder, RestoreError> {
+    fn restore(
+        chunks: &mut dyn Iterator<Item = bytes::Bytes>,
+    ) -> Result<TxnRecorder, RestoreError> {
         let stream: Vec<u8> = chunks.flatten().collect();
         let at = 8 + 8 + 4 + 4 + 68 + 4 + "/lines".len();
         let read_u64 = |bytes: &[u8]| u64::from_be_bytes(bytes.try_into().unwrap());
         let length = i32::from_be_bytes(stream[at..at + 4].try_into().unwrap()) as usize;
         let txns = stream[at + 4..at + 4 + length].chunks(16);
-        Ok(TxnRecorder(txns.map(|txn| (Position::from_zxid(read_u64(&txn[..8])), read_u64(&txn[8..]))).collect()))
+        Ok(TxnRecorder(
+            txns.map(|txn| (Position::from_zxid(read_u64(&txn[..8])), read_u64(&txn[8..])))
+                .collect(),
+        ))
     }
 }
 
@@ -315,7 +362,8 @@ fn run_scenario(seed: u64, restarts: u64) {
                 disk.after_crash()
             };
         }
-        let mut store = open(&disk.disk(), SMALL).unwrap_or_else(|error| panic!("{context}: {error}"));
+        let mut store =
+            open(&disk.disk(), SMALL).unwrap_or_else(|error| panic!("{context}: {error}"));
         scenario.check(&store, &context);
         match scenario.rng.below(6) {
             0 => disk.fail_syncs(),

@@ -13,10 +13,15 @@ fn server(epochs: u64) -> (MemoryDisk, Vec<TxnId>) {
     for epoch in 1..=epochs {
         let mut store = open(&disk.disk(), SMALL).unwrap();
         let after = txns.last().map_or(Position::ZERO, |txn| txn.0);
-        let entries: Vec<_> = (1..=2).map(|index| entry(Position::new(epoch, index), 10 * epoch + index, 9)).collect();
+        let entries: Vec<_> = (1..=2)
+            .map(|index| entry(Position::new(epoch, index), 10 * epoch + index, 9))
+            .collect();
         txns.extend(entries.iter().map(txn_id));
         let hard_state = HardState { epoch, current: epoch, ..HardState::default() };
-        store.log.write(&[persist(epoch, Some(hard_state), Some(Append { after, entries }))]).unwrap();
+        store
+            .log
+            .write(&[persist(epoch, Some(hard_state), Some(Append { after, entries }))])
+            .unwrap();
         store.log.sync().unwrap();
     }
     (disk, txns)
@@ -56,7 +61,11 @@ fn interrupted_install_leaves_no_gap() {
         drop(store);
         for seed in 0..40 {
             let crashed = disk.after_power_failure(&mut Rng::new(seed));
-            assert_eq!(history(&open(&crashed.disk(), SMALL).unwrap()), txns, "after {operations} operations, seed {seed}");
+            assert_eq!(
+                history(&open(&crashed.disk(), SMALL).unwrap()),
+                txns,
+                "after {operations} operations, seed {seed}"
+            );
         }
         if is_installed {
             return;

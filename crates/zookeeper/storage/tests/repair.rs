@@ -7,7 +7,9 @@ use consensus::{Append, Fetch, FetchRecipient, HardState, NodeId, Position, Rng}
 use std::error::Error;
 use std::time::Duration;
 use storage::FileSystem;
-use zookeeper_storage::{OpenError, OpenedStoreParts, RepairPolicy, open_and_repair, read_servers, write_servers};
+use zookeeper_storage::{
+    OpenError, OpenedStoreParts, RepairPolicy, open_and_repair, read_servers, write_servers,
+};
 
 const FIRST_LOG: &str = "version-2/log.100000001";
 const LAST_LOG: &str = "version-2/log.300000001";
@@ -18,7 +20,9 @@ const BLOCK: usize = 4096;
 
 fn start(disk: &MemoryDisk, has_peers: bool) -> Result<OpenedStoreParts, OpenError> {
     let policy = RepairPolicy { has_peers, now: Duration::ZERO };
-    open_and_repair(disk.disk(), disk.disk(), SMALL, policy, || vec![stream(Position::ZERO, &[]).into()])
+    open_and_repair(disk.disk(), disk.disk(), SMALL, policy, || {
+        vec![stream(Position::ZERO, &[]).into()]
+    })
 }
 
 /// Three epochs in a file each, with a snapshot that covers 50 transactions of the first.
@@ -43,13 +47,17 @@ fn heal(disk: &MemoryDisk, txns: &[TxnId]) -> Result<(), Box<dyn Error>> {
     let mut store = start(disk, true)?;
     let Some(bound) = store.recovered.repair_bound else { return Ok(()) };
     assert!(bound >= LAST && store.recovered.hard_state.current == 3 && !store.recovered.trusted);
-    let epochs = |current| [persist(1, Some(HardState { epoch: 4, current, ..HardState::default() }), None)];
+    let epochs =
+        |current| [persist(1, Some(HardState { epoch: 4, current, ..HardState::default() }), None)];
     store.log.write(&epochs(3))?;
     let mut receiver = store.snapshots.receive(NodeId(3), LAST)?;
     receiver.write(&body(txns))?;
     store.log.install(receiver.finish()?, Position::ZERO)?;
     store.log.sync()?;
-    assert!(disk.bytes(CURRENT_EPOCH).starts_with(b"repair"), "Java must not start before NEWLEADER");
+    assert!(
+        disk.bytes(CURRENT_EPOCH).starts_with(b"repair"),
+        "Java must not start before NEWLEADER"
+    );
     store.log.write(&epochs(4))?;
     Ok(store.log.sync()?)
 }
@@ -76,7 +84,9 @@ fn any_damaged_block_or_file_heals() {
             };
             check(&|disk| disk.remove(path).unwrap());
             for at in (0..disk.bytes(path).len()).step_by(1024) {
-                damages.iter().for_each(|damage| check(&|disk| disk.corrupt(path, |bytes| damage(bytes, at))));
+                damages.iter().for_each(|damage| {
+                    check(&|disk| disk.corrupt(path, |bytes| damage(bytes, at)))
+                });
             }
         }
     }
@@ -107,8 +117,13 @@ fn damage_is_detected_after_a_kill_within_a_diff_of_several_epochs() {
     store.log.sync().unwrap();
 
     // The transaction of epoch 4 makes epoch 3 current.
-    let entries = [(1, 2), (3, 1), (4, 1)].map(|(epoch, index)| entry(Position::new(epoch, index), index, 50)).to_vec();
-    store.log.write(&[persist(3, None, Some(Append { after: store.log.last(), entries }))]).unwrap();
+    let entries = [(1, 2), (3, 1), (4, 1)]
+        .map(|(epoch, index)| entry(Position::new(epoch, index), index, 50))
+        .to_vec();
+    store
+        .log
+        .write(&[persist(3, None, Some(Append { after: store.log.last(), entries }))])
+        .unwrap();
     drop(store);
     assert_eq!(disk.bytes(CURRENT_EPOCH), b"3");
 
@@ -128,17 +143,24 @@ fn lost_file_is_detected_after_a_kill_at_any_point_of_a_truncation() {
             let disk = original.copy();
             let mut store = start(&disk, true).unwrap();
             disk.crash_after(operations);
-            let truncated = store.log.write(&[persist(1, None, Some(Append { after, entries: Vec::new() }))]);
+            let truncated =
+                store.log.write(&[persist(1, None, Some(Append { after, entries: Vec::new() }))]);
             drop(store);
 
             let intact = start(&disk.after_crash(), true).unwrap();
-            assert!(intact.recovered.repair_bound.is_none() && intact.log.last() >= kept, "{after}, {operations}");
+            assert!(
+                intact.recovered.repair_bound.is_none() && intact.log.last() >= kept,
+                "{after}, {operations}"
+            );
 
             let damaged = disk.after_crash();
             for epoch in kept.epoch..=3 {
                 let _ = damaged.disk().remove(&format!("version-2/log.{epoch}00000001"));
             }
-            assert!(start(&damaged, true).unwrap().recovered.repair_bound >= Some(kept), "{after}, {operations}");
+            assert!(
+                start(&damaged, true).unwrap().recovered.repair_bound >= Some(kept),
+                "{after}, {operations}"
+            );
             if truncated.is_ok() {
                 break;
             }
@@ -181,9 +203,15 @@ fn repair_survives_a_power_failure_at_every_operation() {
             let crashing = disk.copy();
             crashing.crash_after(operations);
             let is_done = heal(&crashing, &txns).is_ok();
-            for after in [crashing.after_crash(), crashing.after_power_failure(&mut Rng::new(operations))] {
+            for after in
+                [crashing.after_crash(), crashing.after_power_failure(&mut Rng::new(operations))]
+            {
                 heal(&after, &txns).unwrap();
-                assert_eq!(history(&start(&after, false).unwrap()), txns, "{path} after {operations} operations");
+                assert_eq!(
+                    history(&start(&after, false).unwrap()),
+                    txns,
+                    "{path} after {operations} operations"
+                );
             }
             if is_done {
                 break;
@@ -221,7 +249,14 @@ fn only_the_complete_history_cancels_a_repair() {
 fn changed_epochs_are_detected() {
     let (disk, _) = server(false);
     let mut store = start(&disk, true).unwrap();
-    store.log.write(&[persist(1, Some(HardState { epoch: 7, current: 3, ..HardState::default() }), None)]).unwrap();
+    store
+        .log
+        .write(&[persist(
+            1,
+            Some(HardState { epoch: 7, current: 3, ..HardState::default() }),
+            None,
+        )])
+        .unwrap();
     store.log.sync().unwrap();
     drop(store);
     for accepted in ["6", "", "\0"] {
@@ -244,11 +279,23 @@ fn running_server_sends_no_gap_and_replaces_the_file() {
     let mut store = start(&disk, true).unwrap();
     // One valid record overwrites the next.
     disk.open(FIRST_LOG).unwrap().write_at(16 + 103, &disk.bytes(FIRST_LOG)[16..16 + 103]).unwrap();
-    let fetch = |reader| store.log.reader().fetch(&Fetch { reader, first: 0x1_0000_0001, last: u64::MAX, budget: usize::MAX });
+    let fetch = |reader| {
+        store.log.reader().fetch(&Fetch {
+            reader,
+            first: 0x1_0000_0001,
+            last: u64::MAX,
+            budget: usize::MAX,
+        })
+    };
     assert!(fetch(FetchRecipient::Machine).is_err());
     let (entries, damage) = fetch(FetchRecipient::Peer(NodeId(2))).unwrap();
     assert!(entries.is_empty());
-    assert!(store.log.repair_from_snapshot(&damage.unwrap(), store.newest.as_ref().unwrap(), Duration::ZERO).unwrap());
+    assert!(
+        store
+            .log
+            .repair_from_snapshot(&damage.unwrap(), store.newest.as_ref().unwrap(), Duration::ZERO)
+            .unwrap()
+    );
     assert_eq!(log_txns(&store, 500), txns[50..]);
 }
 
@@ -288,18 +335,32 @@ fn stored_membership_survives_damage_to_its_file() {
 fn java_may_enter_the_accepted_epoch() {
     let (disk, mut txns) = server(false);
     let mut store = start(&disk, true).unwrap();
-    store.log.write(&[persist(1, Some(HardState { epoch: 7, current: 3, ..HardState::default() }), None)]).unwrap();
+    store
+        .log
+        .write(&[persist(
+            1,
+            Some(HardState { epoch: 7, current: 3, ..HardState::default() }),
+            None,
+        )])
+        .unwrap();
     store.log.sync().unwrap();
     let outdated = disk.bytes("version-2/quorate.synced");
     txns.extend(write(&mut store, &[(7, 1)]));
     drop(store);
     disk.put("version-2/quorate.synced", &outdated);
     disk.put("version-2/snapshot.700000001", b"ZKSN");
-    assert_eq!(zookeeper_storage::Survey::read(&disk.copy().disk(), &disk.copy().disk()).unwrap().damage, []);
+    assert_eq!(
+        zookeeper_storage::Survey::read(&disk.copy().disk(), &disk.copy().disk()).unwrap().damage,
+        []
+    );
     for _ in 0..2 {
         assert_eq!(history(&start(&disk, true).unwrap()), txns);
     }
-    assert_eq!(storage::repair::history(&disk.disk()), [], "a partial snapshot of Java's is no damage");
+    assert_eq!(
+        storage::repair::history(&disk.disk()),
+        [],
+        "a partial snapshot of Java's is no damage"
+    );
 }
 
 #[test]
@@ -318,10 +379,15 @@ fn live_copy_may_lag_its_summary_but_not_lack_a_block_or_file() {
         let dir = tempfile::tempdir().unwrap();
         change(&disk);
         std::fs::create_dir(dir.path().join("version-2")).unwrap();
-        disk.files("version-2").iter().for_each(|path| std::fs::write(dir.path().join(path), disk.bytes(path)).unwrap());
+        disk.files("version-2")
+            .iter()
+            .for_each(|path| std::fs::write(dir.path().join(path), disk.bytes(path)).unwrap());
         open(&storage::Disk::real(dir.path()), SMALL).ok().map(|store| store.recovered.last)
     };
-    assert_eq!(copy(|disk| disk.corrupt(LAST_LOG, |bytes| bytes[16 + 50 * 103..].fill(0))), Some(Position::new(3, 50)));
+    assert_eq!(
+        copy(|disk| disk.corrupt(LAST_LOG, |bytes| bytes[16 + 50 * 103..].fill(0))),
+        Some(Position::new(3, 50))
+    );
     assert_eq!(copy(|disk| disk.corrupt(LAST_LOG, |bytes| bytes[BLOCK..].fill(0))), None);
     assert_eq!(copy(|disk| disk.remove(LAST_LOG).unwrap()), None);
 }

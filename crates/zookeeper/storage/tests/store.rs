@@ -1,6 +1,8 @@
 //! Tests of which directory states recovery accepts and rejects.
 
-use crate::ledger::{SMALL, TxnId, body, entry, history, open, persist, snapshot_txns, stream, txn_id, write_chunks};
+use crate::ledger::{
+    SMALL, TxnId, body, entry, history, open, persist, snapshot_txns, stream, txn_id, write_chunks,
+};
 use crate::memory::MemoryDisk;
 use consensus::{Append, HardState, NodeId, Position};
 use storage::Disk;
@@ -9,12 +11,17 @@ use zookeeper_storage::{LogError, OpenError, OpenedStoreParts, Options, Snapshot
 
 /// Writes and syncs transactions at the given `(epoch, index)` positions.
 pub(crate) fn write(store: &mut OpenedStoreParts, positions: &[(u64, u64)]) -> Vec<TxnId> {
-    let entries: Vec<_> =
-        positions.iter().map(|&(epoch, index)| entry(Position::new(epoch, index), epoch * 100 + index, 50)).collect();
+    let entries: Vec<_> = positions
+        .iter()
+        .map(|&(epoch, index)| entry(Position::new(epoch, index), epoch * 100 + index, 50))
+        .collect();
     let epoch = entries.last().unwrap().position.epoch;
     let hard_state = HardState { epoch, current: epoch, ..HardState::default() };
     let txns = entries.iter().map(txn_id).collect();
-    store.log.write(&[persist(1, Some(hard_state), Some(Append { after: store.log.last(), entries }))]).unwrap();
+    store
+        .log
+        .write(&[persist(1, Some(hard_state), Some(Append { after: store.log.last(), entries }))])
+        .unwrap();
     store.log.sync().unwrap();
     txns
 }
@@ -22,7 +29,8 @@ pub(crate) fn write(store: &mut OpenedStoreParts, positions: &[(u64, u64)]) -> V
 pub(crate) fn snapshot(store: &mut OpenedStoreParts, txns: &[TxnId]) {
     let position = txns.last().unwrap().0;
     let writer = store.snapshots.take(position).unwrap();
-    let durable = write_chunks(writer, &stream(position, txns)).unwrap().finish().unwrap().publish().unwrap();
+    let durable =
+        write_chunks(writer, &stream(position, txns)).unwrap().finish().unwrap().publish().unwrap();
     store.log.roll(&durable).unwrap();
 }
 
@@ -31,7 +39,8 @@ fn purge(store: &mut OpenedStoreParts) {
 }
 
 fn names(disk: &MemoryDisk) -> Vec<String> {
-    let names = disk.files("version-2").into_iter().filter(|path| !path.ends_with("quorate.synced"));
+    let names =
+        disk.files("version-2").into_iter().filter(|path| !path.ends_with("quorate.synced"));
     names.map(|path| path.trim_start_matches("version-2/").to_owned()).collect()
 }
 
@@ -48,19 +57,31 @@ fn standalone_server_stores_its_epoch_with_the_first_transaction() {
     write(&mut open(&disk.disk(), SMALL).unwrap(), &[(5, 1)]);
     let run_standalone = |epoch, has_transaction| {
         let mut store = open(&disk.disk(), Options { standalone: true, ..SMALL }).unwrap();
-        store.log.write(&[persist(1, Some(HardState { epoch, current: epoch, ..HardState::default() }), None)]).unwrap();
+        store
+            .log
+            .write(&[persist(
+                1,
+                Some(HardState { epoch, current: epoch, ..HardState::default() }),
+                None,
+            )])
+            .unwrap();
         store.log.sync().unwrap();
         if has_transaction {
             write(&mut store, &[(epoch, 1)]);
         }
         drop(store);
-        let HardState { epoch, current, .. } = open(&disk.disk(), SMALL).unwrap().recovered.hard_state;
+        let HardState { epoch, current, .. } =
+            open(&disk.disk(), SMALL).unwrap().recovered.hard_state;
         (epoch, current)
     };
 
     assert_eq!(run_standalone(6, false), (5, 5));
     assert_eq!(run_standalone(6, true), (6, 6));
-    assert_eq!(run_standalone(1000, false), (1000, 6), "the epochs that a restore has skipped stay skipped");
+    assert_eq!(
+        run_standalone(1000, false),
+        (1000, 6),
+        "the epochs that a restore has skipped stay skipped"
+    );
 }
 
 #[test]
@@ -80,7 +101,8 @@ fn new_server_layout_matches_java() {
 #[test]
 fn read_from_purged_position_is_empty() {
     let disk = MemoryDisk::new();
-    let mut store = open(&disk.disk(), Options { snapshot_retain_count: Some(1), ..SMALL }).unwrap();
+    let mut store =
+        open(&disk.disk(), Options { snapshot_retain_count: Some(1), ..SMALL }).unwrap();
     let mut txns = write(&mut store, &[(1, 1), (1, 2), (1, 3)]);
     snapshot(&mut store, &txns);
     txns.extend(write(&mut store, &[(4, 1), (4, 2)]));
@@ -99,19 +121,26 @@ fn read_from_purged_position_is_empty() {
 #[test]
 fn large_transactions_are_written_once() {
     let disk = MemoryDisk::new();
-    let mut store = open(&disk.disk(), Options { preallocate_bytes: 4 << 20, ..Options::default() }).unwrap();
+    let mut store =
+        open(&disk.disk(), Options { preallocate_bytes: 4 << 20, ..Options::default() }).unwrap();
     let mut txns = write(&mut store, &[(1, 1)]);
     disk.take_sync_sizes();
     for index in 2..102 {
         let entries = vec![entry(Position::new(1, index), index, 20_000)];
         txns.extend(entries.iter().map(txn_id));
-        store.log.write(&[persist(1, None, Some(Append { after: store.log.last(), entries }))]).unwrap();
+        store
+            .log
+            .write(&[persist(1, None, Some(Append { after: store.log.last(), entries }))])
+            .unwrap();
         store.log.sync().unwrap();
     }
 
     let written: usize = disk.take_sync_sizes().iter().sum();
     assert!(written < 2_200_000, "{written}");
-    assert_eq!(history(&open(&disk.after_the_worst_power_failure().disk(), Options::default()).unwrap()), txns);
+    assert_eq!(
+        history(&open(&disk.after_the_worst_power_failure().disk(), Options::default()).unwrap()),
+        txns
+    );
 }
 
 #[test]
@@ -128,7 +157,10 @@ fn recovery_skips_preallocated_space() {
     let before = disk.bytes_read();
     assert_eq!(history(&open(&disk.disk(), options).unwrap()), txns);
     let read = disk.bytes_read() - before;
-    assert!(read < FILES * PREALLOCATED / 8, "read {read} bytes from {FILES} files with one transaction each");
+    assert!(
+        read < FILES * PREALLOCATED / 8,
+        "read {read} bytes from {FILES} files with one transaction each"
+    );
 }
 
 #[test]
@@ -149,9 +181,17 @@ fn recovery_reads_only_recent_log_files() {
     disk.corrupt("version-2/log.100000015", |bytes| bytes[600] ^= 1);
     let store = open(&disk.disk(), options).unwrap();
     assert_eq!((store.recovered.last, history(&store)), (Position::new(1, 201), txns));
-    assert_eq!(store.recovered.base, Position::new(1, 180), "one file before the snapshot is enough to fill the tail");
+    assert_eq!(
+        store.recovered.base,
+        Position::new(1, 180),
+        "one file before the snapshot is enough to fill the tail"
+    );
     assert!(store.warnings.is_empty());
-    assert_eq!(disk.files("version-2").iter().filter(|path| path.contains("/log.")).count(), 11, "no file is removed");
+    assert_eq!(
+        disk.files("version-2").iter().filter(|path| path.contains("/log.")).count(),
+        11,
+        "no file is removed"
+    );
 }
 
 #[test]
@@ -171,7 +211,9 @@ fn empty_dir_requires_initialize_without_autocreate() {
 
 #[test]
 fn foreign_data_is_rejected() {
-    for (path, owner) in [("quorate", "a Quorate etcd member"), ("member/snap/db", "the data of etcd")] {
+    for (path, owner) in
+        [("quorate", "a Quorate etcd member"), ("member/snap/db", "the data of etcd")]
+    {
         let disk = MemoryDisk::new();
         disk.create_dir("").unwrap();
         if let Some((dir, _)) = path.rsplit_once('/') {
@@ -199,12 +241,17 @@ fn swapped_or_unmounted_dirs_are_rejected() {
     let data = Disk::real(&dir.path().join("data"));
     let log = Disk::real(&dir.path().join("log"));
     let open = |data: &Disk, log: &Disk| {
-        zookeeper_storage::open(data.clone(), log.clone(), SMALL, || vec![stream(Position::ZERO, &[]).into()])
+        zookeeper_storage::open(data.clone(), log.clone(), SMALL, || {
+            vec![stream(Position::ZERO, &[]).into()]
+        })
     };
     let mut store = open(&data, &log).unwrap();
     let entries = vec![entry(Position::new(1, 1), 1, 10)];
     let hard_state = HardState { epoch: 1, current: 1, ..HardState::default() };
-    store.log.write(&[persist(1, Some(hard_state), Some(Append { after: Position::ZERO, entries }))]).unwrap();
+    store
+        .log
+        .write(&[persist(1, Some(hard_state), Some(Append { after: Position::ZERO, entries }))])
+        .unwrap();
     store.log.sync().unwrap();
     assert!(matches!(open(&data, &log), Err(OpenError::InUse { .. })));
     drop(store);
@@ -215,7 +262,10 @@ fn swapped_or_unmounted_dirs_are_rejected() {
     let unmounted = Disk::real(&dir.path().join("elsewhere"));
     let error = open(&data, &unmounted).err().unwrap();
     assert!(matches!(error, OpenError::LogDirEmpty { .. }), "{error}");
-    assert!(matches!(open(&data, &unmounted), Err(OpenError::LogDirEmpty { .. })), "a retry must also fail");
+    assert!(
+        matches!(open(&data, &unmounted), Err(OpenError::LogDirEmpty { .. })),
+        "a retry must also fail"
+    );
     // The operator accepts the loss by creating the directory.
     unmounted.create_dir("version-2").unwrap();
     assert_eq!(history(&open(&data, &unmounted).unwrap()).len(), 0);
@@ -263,7 +313,11 @@ fn corrupt_snapshot_is_skipped_only_if_log_covers_it() {
     let store = open(&disk.disk(), SMALL).unwrap();
     assert_eq!(history(&store), written);
     assert_eq!(store.warnings.len(), 1);
-    assert!(store.warnings[0].to_string().contains("snapshot.100000003 is corrupt"), "{}", store.warnings[0]);
+    assert!(
+        store.warnings[0].to_string().contains("snapshot.100000003 is corrupt"),
+        "{}",
+        store.warnings[0]
+    );
     drop(store);
     // Without the log file that covers it, the corrupt snapshot is fatal.
     disk.remove("version-2/log.100000001").unwrap();
@@ -299,7 +353,10 @@ fn unsupported_log_version_is_rejected() {
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let written = write(&mut store, &[(1, 1), (1, 2)]);
     drop(store);
-    disk.put("version-2/log.100000003", b"ZKLG\0\0\0\x03\0\0\0\0\0\0\0\0what follows is framed otherwise");
+    disk.put(
+        "version-2/log.100000003",
+        b"ZKLG\0\0\0\x03\0\0\0\0\0\0\0\0what follows is framed otherwise",
+    );
     let error = open_error(&disk, SMALL);
     assert!(matches!(error, OpenError::Log(LogError::Version { version: 3, .. })), "{error}");
     // The file is not modified, so a retry fails too.
@@ -367,7 +424,11 @@ fn purge_removes_old_snapshots_and_logs() {
     written.extend(write(&mut store, &[(1, 11)]));
     purge(&mut store);
     let expected = ["log.100000005", "log.100000007", "log.100000009", "log.10000000b"];
-    let expected = expected.into_iter().chain(["snapshot.100000006", "snapshot.100000008", "snapshot.10000000a"]);
+    let expected = expected.into_iter().chain([
+        "snapshot.100000006",
+        "snapshot.100000008",
+        "snapshot.10000000a",
+    ]);
     assert_eq!(names(&disk)[2..], expected.collect::<Vec<_>>());
     assert_eq!(store.log.base(), Position::new(1, 4));
     drop(store);
@@ -390,7 +451,12 @@ fn log_starts_after_gap_covered_by_snapshot() {
         let other = MemoryDisk::new();
         let store = open(&other.disk(), SMALL).unwrap();
         let writer = store.snapshots.take(Position::new(1, 7)).unwrap();
-        write_chunks(writer, &stream(Position::new(1, 7), &written[..3])).unwrap().finish().unwrap().publish().unwrap();
+        write_chunks(writer, &stream(Position::new(1, 7), &written[..3]))
+            .unwrap()
+            .finish()
+            .unwrap()
+            .publish()
+            .unwrap();
         disk.put("version-2/snapshot.100000007", &other.bytes("version-2/snapshot.100000007"));
         open(&disk.disk(), SMALL).unwrap()
     };
@@ -417,7 +483,10 @@ fn duplicate_transaction_is_recovered_once() {
         let mut store = open(&other.disk(), SMALL).unwrap();
         let entries = vec![entry(Position::new(1, 1), 1, 3), entry(Position::new(1, 2), 77, 3)];
         let hard_state = HardState { epoch: 1, current: 1, ..HardState::default() };
-        store.log.write(&[persist(1, Some(hard_state), Some(Append { after: Position::ZERO, entries }))]).unwrap();
+        store
+            .log
+            .write(&[persist(1, Some(hard_state), Some(Append { after: Position::ZERO, entries }))])
+            .unwrap();
         other.bytes("version-2/log.100000001")
     });
     assert!(matches!(open_error(&disk, SMALL), OpenError::Log(LogError::Inconsistent { .. })));
@@ -471,12 +540,20 @@ fn truncation_spans_multiple_files() {
 fn recovery_reports_a_reconfig_that_precedes_the_tail() {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), SMALL).unwrap();
-    let mut entries: Vec<_> = (1..=30).map(|index| entry(Position::new(1, index), index, 50)).collect();
+    let mut entries: Vec<_> =
+        (1..=30).map(|index| entry(Position::new(1, index), index, 50)).collect();
     let mut reconfig = entries[1].data.to_vec();
     reconfig[28..32].copy_from_slice(&16i32.to_be_bytes());
     entries[1].data = reconfig.into();
     let hard_state = HardState { epoch: 1, current: 1, ..HardState::default() };
-    store.log.write(&[persist(1, Some(hard_state), Some(Append { after: Position::ZERO, entries: entries.clone() }))]).unwrap();
+    store
+        .log
+        .write(&[persist(
+            1,
+            Some(hard_state),
+            Some(Append { after: Position::ZERO, entries: entries.clone() }),
+        )])
+        .unwrap();
     store.log.sync().unwrap();
     drop(store);
     assert_eq!(open(&disk.disk(), SMALL).unwrap().recovered.reconfigs, entries[1..2]);

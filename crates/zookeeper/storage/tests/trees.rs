@@ -26,7 +26,8 @@ pub(crate) fn open_with(data: &Path, options: Options) -> Result<OpenedStorePart
 
 pub(crate) fn restore(snapshot: &PublishedSnapshot) -> Tree {
     let mut reader = snapshot.read().unwrap();
-    Tree::restore_with(settings(), &mut std::iter::from_fn(|| reader.next_chunk().unwrap())).unwrap()
+    Tree::restore_with(settings(), &mut std::iter::from_fn(|| reader.next_chunk().unwrap()))
+        .unwrap()
 }
 
 /// Restores the snapshot, replays the log, and asserts that every transaction's digest matches.
@@ -57,14 +58,18 @@ pub(crate) fn exists(tree: &Tree, path: &str) -> bool {
     tree.stat(path).is_some()
 }
 
-/// Java needs a native library for snappy, so this test uses a fixture. ZooKeeper 3.8.0 wrote it after `create /n<i>` with
-/// `some-data-` repeated 30 i + 1 times, for i in 0..=20.
+/// Java needs a native library for snappy, so this test uses a fixture. ZooKeeper 3.8.0 wrote it
+/// after `create /n<i>` with `some-data-` repeated 30 i + 1 times, for i in 0..=20.
 #[test]
 fn reads_snappy_snapshot_from_java() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     std::fs::create_dir_all(data.join("version-2")).unwrap();
-    std::fs::write(data.join("version-2/snapshot.17.snappy"), include_bytes!("java_files/snapshot.17.snappy")).unwrap();
+    std::fs::write(
+        data.join("version-2/snapshot.17.snappy"),
+        include_bytes!("java_files/snapshot.17.snappy"),
+    )
+    .unwrap();
     let store = open(&data);
     assert_eq!(store.recovered.last, Position::from_zxid(0x17));
     let tree = tree(&store);

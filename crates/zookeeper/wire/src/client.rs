@@ -15,7 +15,8 @@ mod request;
 pub use connect::{ConnectRequest, ConnectResponse};
 pub use incoming::{FrameFromServer, ReplyBody, decode};
 pub use reply::{
-    encode_added_watch, encode_children, encode_data, encode_event, encode_header, encode_reply, encode_sasl, encode_sasl_failure,
+    encode_added_watch, encode_children, encode_data, encode_event, encode_header, encode_reply,
+    encode_sasl, encode_sasl_failure,
 };
 pub use request::{RequestBody, RequestWithHeader};
 pub use znodes::Reconfig;
@@ -38,12 +39,20 @@ pub mod xid {
 /// Default maximum frame size (`jute.maxbuffer`).
 pub const FRAME_LIMIT: usize = 0xf_ffff;
 
-/// Splits a complete frame off `buffer`, or returns `None` if more bytes are needed. On error, the caller must close the
-/// connection, as Java does ("Len error"). A server must check for a [`crate::words::FourLetterWord`] before the first frame.
+/// Splits a complete frame off `buffer`, or returns `None` if more bytes are needed. On error, the
+/// caller must close the connection, as Java does ("Len error"). A server must check for a
+/// [`crate::words::FourLetterWord`] before the first frame.
 pub fn frame(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, Malformed> {
-    let Some(length) = buffer.first_chunk().map(|length| i32::from_be_bytes(*length)) else { return Ok(None) };
-    let Some(frame_len) = usize::try_from(length).ok().filter(|&frame_len| frame_len <= limit) else {
-        return Err(Malformed::number(0, format!("a frame length of at most {limit}"), length.into()));
+    let Some(length) = buffer.first_chunk().map(|length| i32::from_be_bytes(*length)) else {
+        return Ok(None);
+    };
+    let Some(frame_len) = usize::try_from(length).ok().filter(|&frame_len| frame_len <= limit)
+    else {
+        return Err(Malformed::number(
+            0,
+            format!("a frame length of at most {limit}"),
+            length.into(),
+        ));
     };
     if buffer.len() - 4 < frame_len {
         return Ok(None);

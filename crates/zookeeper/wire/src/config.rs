@@ -1,5 +1,6 @@
-//! The text format for ensemble membership and quorum rules. It is used in the dynamic configuration file, in notifications and
-//! NEWLEADER, and as the data of `/zookeeper/config` (Java: `QuorumMaj.toString`, `QuorumHierarchical.toString`).
+//! The text format for ensemble membership and quorum rules. It is used in the dynamic
+//! configuration file, in notifications and NEWLEADER, and as the data of `/zookeeper/config`
+//! (Java: `QuorumMaj.toString`, `QuorumHierarchical.toString`).
 //!
 //! ```text
 //! server.1=10.0.0.1:2888:3888:participant;0.0.0.0:2181
@@ -21,7 +22,10 @@ mod unreadable;
 mod wildcards;
 
 pub use address::HostPort;
-pub use membership::{MembershipError, ensemble_from_membership, ensemble_from_txn, ensemble_state, membership, read_membership};
+pub use membership::{
+    MembershipError, ensemble_from_membership, ensemble_from_txn, ensemble_state, membership,
+    read_membership,
+};
 pub use reconfig::{reconfigure, reconfigure_single_address};
 pub use server::{QuorumAndElectionAddress, Server, ServerError};
 pub use text::EnsembleError;
@@ -58,11 +62,19 @@ impl Ensemble {
     pub fn configuration(&self) -> Configuration {
         let mut configuration = Configuration::default();
         for (&id, server) in &self.servers {
-            let set = if server.observer { &mut configuration.learners } else { &mut configuration.voters };
+            let set = if server.observer {
+                &mut configuration.learners
+            } else {
+                &mut configuration.voters
+            };
             set.insert(id);
         }
         configuration.hierarchy = self.is_hierarchical().then(|| Hierarchy {
-            groups: self.groups.iter().flat_map(|(&group, members)| members.iter().map(move |&id| (id, group))).collect(),
+            groups: self
+                .groups
+                .iter()
+                .flat_map(|(&group, members)| members.iter().map(move |&id| (id, group)))
+                .collect(),
             weights: self.weights.clone(),
         });
         configuration

@@ -1,4 +1,5 @@
-//! DIGEST-MD5 (RFC 2831) for client and peer authentication, compatible with Java (`com.sun.security.sasl.digest`):
+//! DIGEST-MD5 (RFC 2831) for client and peer authentication, compatible with Java
+//! (`com.sun.security.sasl.digest`):
 //!
 //! ```text
 //!   client                                            server
@@ -92,17 +93,28 @@ impl Service {
             return Err(DigestError::WrongNonce);
         }
         let uri = received.get("digest-uri").unwrap_or_default();
-        if received.get("realm") != Some(self.realm.as_bytes()) || !uri.eq_ignore_ascii_case(self.uri().as_bytes()) {
+        if received.get("realm") != Some(self.realm.as_bytes())
+            || !uri.eq_ignore_ascii_case(self.uri().as_bytes())
+        {
             return Err(DigestError::WrongService);
         }
         if received.get("qop").is_some_and(|protection| protection != b"auth") {
             return Err(DigestError::UnsupportedQop);
         }
         let is_utf8 = received.get("charset").is_some();
-        let user = received.get("username").map(|name| text(name, is_utf8)).ok_or(DigestError::NoUsername)?;
+        let user = received
+            .get("username")
+            .map(|name| text(name, is_utf8))
+            .ok_or(DigestError::NoUsername)?;
         let client_nonce = received.get("cnonce").ok_or(DigestError::NoClientNonce)?;
         let password = password(&user).ok_or(DigestError::UnknownUser)?;
-        let input = DigestInput { service: self, nonce: nonce.as_bytes(), client_nonce, user: &user, password };
+        let input = DigestInput {
+            service: self,
+            nonce: nonce.as_bytes(),
+            client_nonce,
+            user: &user,
+            password,
+        };
         let (response, reply) = input.compute(uri, received.get("authzid"));
         // A constant-time comparison is unnecessary: both digests depend on a single-use nonce.
         if received.get("response") != Some(response.as_bytes()) {
@@ -111,18 +123,30 @@ impl Service {
         Ok(AuthenticatedUser { user, reply: format!("rspauth={reply}") })
     }
 
-    /// Computes the response to a challenge. Returns `None` if the challenge is not valid DIGEST-MD5.
-    pub fn respond(&self, challenge: &[u8], client_nonce: &str, user: &str, password: &str) -> Option<ComputedDigestResponse> {
+    /// Computes the response to a challenge. Returns `None` if the challenge is not valid
+    /// DIGEST-MD5.
+    pub fn respond(
+        &self,
+        challenge: &[u8],
+        client_nonce: &str,
+        user: &str,
+        password: &str,
+    ) -> Option<ComputedDigestResponse> {
         let challenge = Directives::read(challenge)?;
         let nonce = challenge.get("nonce")?;
-        let input = DigestInput { service: self, nonce, client_nonce: client_nonce.as_bytes(), user, password };
+        let input = DigestInput {
+            service: self,
+            nonce,
+            client_nonce: client_nonce.as_bytes(),
+            user,
+            password,
+        };
         let uri = self.uri();
         let realm = self.realm;
         let quoted = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
         let (response, reply) = input.compute(uri.as_bytes(), None);
         let text = format!(
-            "charset=utf-8,username=\"{}\",realm=\"{realm}\",nonce=\"{}\",nc=00000001,cnonce=\"{client_nonce}\",digest-uri=\"{uri}\",\
-             maxbuf=65536,response={response},qop=auth",
+            "charset=utf-8,username=\"{}\",realm=\"{realm}\",nonce=\"{}\",nc=00000001,cnonce=\"{client_nonce}\",digest-uri=\"{uri}\",maxbuf=65536,response={response},qop=auth",
             quoted(user),
             quoted(&String::from_utf8_lossy(nonce)),
         );
@@ -147,7 +171,8 @@ impl DigestInput<'_> {
     /// Computes the client's `response` and the server's `rspauth` (RFC 2831 §2.1.2.1 and §2.1.3).
     fn compute(&self, uri: &[u8], authzid: Option<&[u8]>) -> (String, String) {
         let DigestInput { service, nonce, client_nonce, user, password } = self;
-        let secret = Md5::digest([&bytes(user), service.realm.as_bytes(), &bytes(password)].join(&b':'));
+        let secret =
+            Md5::digest([&bytes(user), service.realm.as_bytes(), &bytes(password)].join(&b':'));
         let mut session = [&secret[..], nonce, client_nonce].join(&b':');
         if let Some(other) = authzid {
             session.push(b':');
@@ -156,7 +181,8 @@ impl DigestInput<'_> {
         let session = hex(&session);
         let prove = |method: &[u8]| {
             let action = hex(&[method, uri].join(&b':'));
-            hex(&[session.as_bytes(), nonce, NONCE_COUNT, client_nonce, b"auth", action.as_bytes()].join(&b':'))
+            hex(&[session.as_bytes(), nonce, NONCE_COUNT, client_nonce, b"auth", action.as_bytes()]
+                .join(&b':'))
         };
         (prove(b"AUTHENTICATE"), prove(b""))
     }
@@ -173,7 +199,11 @@ fn bytes(text: &str) -> Vec<u8> {
 }
 
 fn text(bytes: &[u8], is_utf8: bool) -> String {
-    if is_utf8 { String::from_utf8_lossy(bytes).into_owned() } else { bytes.iter().map(|&byte| char::from(byte)).collect() }
+    if is_utf8 {
+        String::from_utf8_lossy(bytes).into_owned()
+    } else {
+        bytes.iter().map(|&byte| char::from(byte)).collect()
+    }
 }
 
 /// A `name=value,name="value"` list with unique names.
@@ -237,7 +267,10 @@ mod tests {
 
     #[test]
     fn java_client_exchange_matches_java_server() {
-        assert_eq!(verify_response(RESPONSE), Ok(AuthenticatedUser { user: "bob".to_owned(), reply: REPLY.to_owned() }));
+        assert_eq!(
+            verify_response(RESPONSE),
+            Ok(AuthenticatedUser { user: "bob".to_owned(), reply: REPLY.to_owned() })
+        );
     }
 
     #[test]
@@ -270,21 +303,32 @@ mod tests {
         }
         let wrong = CLIENTS.verify(NONCE, RESPONSE.as_bytes(), |_| Some("x"));
         let invalid = CLIENTS.verify(NONCE, RESPONSE.as_bytes(), |_| None);
-        assert_eq!((wrong, invalid), (Err(DigestError::IncorrectPassword), Err(DigestError::UnknownUser)));
+        assert_eq!(
+            (wrong, invalid),
+            (Err(DigestError::IncorrectPassword), Err(DigestError::UnknownUser))
+        );
     }
 
     #[test]
     fn name_encoding_follows_rfc_2831() {
         assert_eq!((bytes("jürg"), bytes("j€")), (b"j\xfcrg".to_vec(), "j€".as_bytes().to_vec()));
-        assert_eq!((text("jürg".as_bytes(), true), text(b"j\xfcrg", false)), ("jürg".to_owned(), "jürg".to_owned()));
+        assert_eq!(
+            (text("jürg".as_bytes(), true), text(b"j\xfcrg", false)),
+            ("jürg".to_owned(), "jürg".to_owned())
+        );
     }
 
     #[test]
     fn peers_authenticate_mutually() {
         let challenge = SERVERS.challenge("n\\1");
-        assert_eq!(challenge, "realm=\"zk-quorum-sasl-md5\",nonce=\"n\\1\",charset=utf-8,algorithm=md5-sess");
+        assert_eq!(
+            challenge,
+            "realm=\"zk-quorum-sasl-md5\",nonce=\"n\\1\",charset=utf-8,algorithm=md5-sess"
+        );
         let authenticate = |user: &str, password: &str| {
-            let response = SERVERS.respond(SERVERS.challenge("n1").as_bytes(), "c", user, password).expect("valid challenge");
+            let response = SERVERS
+                .respond(SERVERS.challenge("n1").as_bytes(), "c", user, password)
+                .expect("valid challenge");
             SERVERS
                 .verify("n1", &response.text, |_| Some("s€cret"))
                 .map(|verified| (verified.user, verified.reply == response.reply))
@@ -292,7 +336,12 @@ mod tests {
         assert_eq!(authenticate("a\"b\\c", "s€cret"), Ok(("a\"b\\c".to_owned(), true)));
         assert_eq!(authenticate("a", "x"), Err(DigestError::IncorrectPassword));
         assert_eq!(SERVERS.respond(b"rspauth=1", "c", "a", "b"), None);
-        let response = SERVERS.respond(SERVERS.challenge("n1").as_bytes(), "c", "a", "b").expect("valid challenge");
-        assert_eq!(CLIENTS.verify("n1", &response.text, |_| Some("b")), Err(DigestError::WrongService));
+        let response = SERVERS
+            .respond(SERVERS.challenge("n1").as_bytes(), "c", "a", "b")
+            .expect("valid challenge");
+        assert_eq!(
+            CLIENTS.verify("n1", &response.text, |_| Some("b")),
+            Err(DigestError::WrongService)
+        );
     }
 }

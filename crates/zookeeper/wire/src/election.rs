@@ -1,5 +1,5 @@
-//! The election port protocol: an initial message that identifies the sender, followed by notifications (Java:
-//! `QuorumCnxManager`, `FastLeaderElection`).
+//! The election port protocol: an initial message that identifies the sender, followed by
+//! notifications (Java: `QuorumCnxManager`, `FastLeaderElection`).
 
 mod initial_message;
 mod notification;

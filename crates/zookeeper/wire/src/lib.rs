@@ -1,7 +1,9 @@
-//! ZooKeeper's wire formats: jute records, client requests and replies, election notifications, quorum packets and transactions.
+//! ZooKeeper's wire formats: jute records, client requests and replies, election notifications,
+//! quorum packets and transactions.
 //!
-//! Quorate serves ZooKeeper clients and joins ensembles with Java servers, so these formats match ZooKeeper byte for byte (3.9.3,
-//! where versions differ). This crate encodes and decodes data for clients, peers and the log. It does no I/O.
+//! Quorate serves ZooKeeper clients and joins ensembles with Java servers, so these formats match
+//! ZooKeeper byte for byte (3.9.3, where versions differ). This crate encodes and decodes data for
+//! clients, peers and the log. It does no I/O.
 //!
 //! | Format | Module | Decoded form |
 //! |---|---|---|
@@ -16,9 +18,9 @@
 //! | Logged transactions | [`txn`] | [`znodes::Txn`] |
 //! | Dynamic configuration | [`config`] | [`consensus::Configuration`] and addresses |
 //!
-//! Untrusted input is parsed once, here. Invalid input yields a [`Malformed`] with the offset and the expected value. No input
-//! from a peer, a client or the disk causes a panic. Length and count fields are never trusted for allocation: memory grows only
-//! with the bytes received.
+//! Untrusted input is parsed once, here. Invalid input yields a [`Malformed`] with the offset and
+//! the expected value. No input from a peer, a client or the disk causes a panic. Length and count
+//! fields are never trusted for allocation: memory grows only with the bytes received.
 
 #![forbid(unsafe_code)]
 

@@ -19,7 +19,11 @@ impl Malformed {
         Malformed { offset, expected: expected.into(), found: None }
     }
 
-    pub(crate) fn number(offset: usize, expected: impl Into<Cow<'static, str>>, found: i64) -> Malformed {
+    pub(crate) fn number(
+        offset: usize,
+        expected: impl Into<Cow<'static, str>>,
+        found: i64,
+    ) -> Malformed {
         Malformed { offset, expected: expected.into(), found: Some(found) }
     }
 }

@@ -1,10 +1,12 @@
-//! The protocol between a leader and a learner on the quorum port (Java: `QuorumPacket`, `Leader`, `LearnerHandler`, `Learner`).
+//! The protocol between a leader and a learner on the quorum port (Java: `QuorumPacket`, `Leader`,
+//! `LearnerHandler`, `Learner`).
 //!
 //! ```text
 //! │ type: int │ zxid: long │ data: buffer or null │ authinfo: vector of ids or null │
 //! ```
 //!
-//! Packets have no length prefix, so a packet must be parsed to find its end. SNAP is followed by the snapshot: see [`snapshot`].
+//! Packets have no length prefix, so a packet must be parsed to find its end. SNAP is followed by
+//! the snapshot: see [`snapshot`].
 
 mod decode;
 mod encode;

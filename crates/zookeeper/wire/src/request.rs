@@ -41,8 +41,9 @@ fn write(request: &ClientWriteRequest, writer: &mut Writer) {
     writer.ids(&request.ids);
 }
 
-/// Decodes the write in a packet. Invalid operations are rejected through the log ([`WriteOp::Rejected`]), so that the client
-/// gets a reply. An error means that the packet itself is malformed.
+/// Decodes the write in a packet. Invalid operations are rejected through the log
+/// ([`WriteOp::Rejected`]), so that the client gets a reply. An error means that the packet itself
+/// is malformed.
 pub fn decode(packet: &Bytes, limit: usize) -> Result<ClientWriteRequest, Malformed> {
     let mut reader = Reader::new(packet, packet.len());
     let kind = reader.int()?;
@@ -64,8 +65,8 @@ pub fn decode(packet: &Bytes, limit: usize) -> Result<ClientWriteRequest, Malfor
     Ok(ClientWriteRequest { session, cxid, ids, op })
 }
 
-/// Encodes a write that changes nothing: a check outside a multi always becomes an error transaction. Its session and cxid are those
-/// of a Java leader's container deletions.
+/// Encodes a write that changes nothing: a check outside a multi always becomes an error
+/// transaction. Its session and cxid are those of a Java leader's container deletions.
 pub fn empty_write() -> Bytes {
     let op = WriteOp::Check { path: "/".to_owned(), version: -1 };
     encode(&ClientWriteRequest { session: 0, cxid: 0, ids: Vec::new(), op })
@@ -76,12 +77,14 @@ pub(crate) fn operation_of(data: &[u8]) -> Option<i32> {
     data.get(12..)?.first_chunk().map(|int| i32::from_be_bytes(*int))
 }
 
-/// Encodes a learner's sync request. The leader responds once everything proposed so far is committed. No session is needed,
-/// because the leader responds to the requesting learner, in order.
+/// Encodes a learner's sync request. The leader responds once everything proposed so far is
+/// committed. No session is needed, because the leader responds to the requesting learner, in
+/// order.
 ///
-/// The session and cxid must differ from those of every transaction. Otherwise a Java follower would mistake the transaction for
-/// its observer's sync, and apply it twice (`CommitProcessor.run`). Container deletions also use session 0, with cxid 0 on Java
-/// leaders and negative cxids on Quorate leaders.
+/// The session and cxid must differ from those of every transaction. Otherwise a Java follower
+/// would mistake the transaction for its observer's sync, and apply it twice
+/// (`CommitProcessor.run`). Container deletions also use session 0, with cxid 0 on Java leaders and
+/// negative cxids on Quorate leaders.
 pub(crate) fn sync() -> Bytes {
     let mut writer = Writer::with_capacity(64);
     writer.int(packet_type::REQUEST);

@@ -1,10 +1,12 @@
-//! Session ids and passwords. Both are computed as in Java, so that a session can move between Java and Quorate servers.
+//! Session ids and passwords. Both are computed as in Java, so that a session can move between Java
+//! and Quorate servers.
 
 /// XORed with the session id to seed the password generator (`ZooKeeperServer.superSecret`).
 const SECRET: i64 = 0xB341_5C00;
 
-/// A session's password: the first bytes of `java.util.Random`, seeded with its id (`ZooKeeperServer.generatePasswd`). It can be computed
-/// from the id, so it prevents mix-ups between clients but does not stop an attacker.
+/// A session's password: the first bytes of `java.util.Random`, seeded with its id
+/// (`ZooKeeperServer.generatePasswd`). It can be computed from the id, so it prevents mix-ups
+/// between clients but does not stop an attacker.
 pub fn password(session: i64) -> [u8; 16] {
     const MULTIPLIER: u64 = 0x5_DEEC_E66D;
     const MASK: u64 = (1 << 48) - 1;
@@ -12,7 +14,8 @@ pub fn password(session: i64) -> [u8; 16] {
     let mut password = [0; 16];
     for chunk in password.chunks_exact_mut(4) {
         state = (state.wrapping_mul(MULTIPLIER) + 0xB) & MASK;
-        // `Random.next(32)` returns the high bits, and `nextBytes` emits them in little-endian order.
+        // `Random.next(32)` returns the high bits, and `nextBytes` emits them in little-endian
+        // order.
         chunk.copy_from_slice(&((state >> 16) as u32).to_le_bytes());
     }
     password
@@ -51,7 +54,11 @@ mod tests {
     #[test]
     fn session_id_starts_with_server_id() {
         assert_eq!(first_id(3, 0x1_2345_6789), 0x0301_2345_6789_0000);
-        assert_eq!(first_id(1, 0xff00_0000_0000), 0x0100_0000_0000_0000, "the high bits of the time are discarded");
+        assert_eq!(
+            first_id(1, 0xff00_0000_0000),
+            0x0100_0000_0000_0000,
+            "the high bits of the time are discarded"
+        );
         assert_eq!(first_id(128, 0), i64::MIN + 1);
     }
 }

@@ -17,10 +17,11 @@ const HEADER_BYTES: usize = 32;
 
 const DIGEST_BYTES: usize = 12;
 
-/// Decodes a transaction. Its data shares memory with `payload`; the tree copies the data that it retains.
+/// Decodes a transaction. Its data shares memory with `payload`; the tree copies the data that it
+/// retains.
 ///
-/// Bytes after the record and digest come from a newer version and are ignored. The log preserves them, because it stores
-/// payloads verbatim.
+/// Bytes after the record and digest come from a newer version and are ignored. The log preserves
+/// them, because it stores payloads verbatim.
 pub fn decode(payload: &Bytes) -> Result<Txn, Malformed> {
     // The payload's size was checked on receipt, so no tighter limit is needed.
     let mut reader = Reader::new(payload, payload.len());
@@ -46,8 +47,8 @@ pub fn append(txn: &Txn, out: &mut BytesMut) {
     Writer::append(out, |writer| write(txn, true, writer));
 }
 
-/// Encodes closeSession without its list of ephemeral nodes. Servers before 3.6 use this format, as do those with
-/// `closeSessionTxn.enabled=false`, which would misread the record as the digest.
+/// Encodes closeSession without its list of ephemeral nodes. Servers before 3.6 use this format, as
+/// do those with `closeSessionTxn.enabled=false`, which would misread the record as the digest.
 pub fn encode_legacy_close_session(txn: &Txn) -> Bytes {
     assert_eq!(txn.header.kind, TxnOpCode::CLOSE_SESSION, "only closeSession can omit its record");
     let mut writer = Writer::new();

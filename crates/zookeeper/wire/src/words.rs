@@ -1,6 +1,8 @@
-//! Four-letter words: commands that a client sends instead of its first frame, to get a text response.
+//! Four-letter words: commands that a client sends instead of its first frame, to get a text
+//! response.
 
-/// Requests the facts for `quorate zk status` as JSON. Other servers ignore the bytes after the word, and respond to `srvr`.
+/// Requests the facts for `quorate zk status` as JSON. Other servers ignore the bytes after the
+/// word, and respond to `srvr`.
 pub const FACTS_REQUEST: &[u8] = b"srvr facts\n";
 
 /// A known four-letter word (Java: `FourLetterCommands`).
@@ -55,7 +57,8 @@ impl FourLetterWord {
         FourLetterWord::TelnetClose,
     ];
 
-    /// Parses the first four bytes of a connection. `None` means that they are a frame length; no word is a valid length.
+    /// Parses the first four bytes of a connection. `None` means that they are a frame length; no
+    /// word is a valid length.
     pub fn from_bytes(first: [u8; 4]) -> Option<FourLetterWord> {
         FourLetterWord::ALL.into_iter().find(|word| word.bytes() == first)
     }

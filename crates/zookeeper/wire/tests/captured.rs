@@ -1,10 +1,14 @@
-//! Checks that traffic captured from Java servers and their client decodes, and re-encodes to the same bytes.
+//! Checks that traffic captured from Java servers and their client decodes, and re-encodes to the
+//! same bytes.
 
 use bytes::BytesMut;
 use std::collections::BTreeMap;
 use zab::{Packet, State};
 use znodes::{Change, QueryOp, TxnOpCode, WatchEventKind, WriteOp};
-use zookeeper_wire::client::{self, ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader};
+use zookeeper_wire::client::{
+    self, ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody,
+    RequestWithHeader,
+};
 use zookeeper_wire::config::Ensemble;
 use zookeeper_wire::election::{self, InitialMessage};
 use zookeeper_wire::jute::DEFAULT_LIMIT;
@@ -18,10 +22,16 @@ fn packets(capture: &'static [u8]) -> Vec<(&'static [u8], ReceivedPacket)> {
     let offset = |buffer: &BytesMut| capture.len() - buffer.len();
     loop {
         let start = offset(&buffer);
-        let Some(received) = quorum::decode(&mut buffer, DEFAULT_LIMIT).expect("captured packet is valid") else { break };
+        let Some(received) =
+            quorum::decode(&mut buffer, DEFAULT_LIMIT).expect("captured packet is valid")
+        else {
+            break;
+        };
         let bytes = &capture[start..offset(&buffer)];
         if matches!(received.packet, Packet::Snapshot { .. }) {
-            let scanned = snapshot::SnapshotEndFinder::new(DEFAULT_LIMIT).scan(&buffer).expect("captured snapshot is valid");
+            let scanned = snapshot::SnapshotEndFinder::new(DEFAULT_LIMIT)
+                .scan(&buffer)
+                .expect("captured snapshot is valid");
             assert!(scanned.done, "snapshot is incomplete");
             let _ = buffer.split_to(scanned.used);
         }
@@ -39,11 +49,13 @@ fn assert_reencodes(packets: &[(&[u8], ReceivedPacket)]) {
     let sender = SenderInfo { sid: 1, configuration: configuration.unwrap_or_default() };
     for (bytes, received) in packets {
         match &received.packet {
-            // A Java leader's ping has null data. Ours has empty data, which Java accepts in both directions.
+            // A Java leader's ping has null data. Ours has empty data, which Java accepts in both
+            // directions.
             Packet::Ping { touched, .. } if touched.is_empty() => {}
             // Our sync carries no session, because the leader responds to the requesting learner.
             Packet::SyncRequest => {}
-            // The configuration text is copied from the capture, so its formatting is not tested here.
+            // The configuration text is copied from the capture, so its formatting is not tested
+            // here.
             packet => assert_eq!(sender.encode(packet), bytes, "{packet:?}"),
         }
     }
@@ -68,7 +80,14 @@ fn new_learner_sync_round_trips() {
     let learner = packets(include_bytes!("captured/quorum-1-learner.bin"));
     assert_reencodes(&learner);
     assert_eq!(&names(&learner)[..4], ["LearnerInfo", "AckEpoch", "Ack", "Ping"]);
-    assert_eq!(learner[0].1.extras, PacketExtras::Learner { sid: Some(1), protocol: quorum::PROTOCOL_VERSION, claim: "".into() });
+    assert_eq!(
+        learner[0].1.extras,
+        PacketExtras::Learner {
+            sid: Some(1),
+            protocol: quorum::PROTOCOL_VERSION,
+            claim: "".into()
+        }
+    );
     for kind in ["Request", "SyncRequest"] {
         assert!(names(&learner).contains(&kind.to_owned()), "the learner forwarded a {kind}");
     }
@@ -88,7 +107,10 @@ fn rejoining_learner_sync_round_trips() {
     let learner = packets(include_bytes!("captured/quorum-2-learner.bin"));
     assert_reencodes(&learner);
     for packets in [leader, learner] {
-        assert!(names(&packets).contains(&"Revalidate".to_owned()), "both directions contain REVALIDATE");
+        assert!(
+            names(&packets).contains(&"Revalidate".to_owned()),
+            "both directions contain REVALIDATE"
+        );
     }
 }
 
@@ -133,7 +155,8 @@ fn forwarded_writes_round_trip() {
 fn election_round_trips() {
     let mut larger = BytesMut::from(&include_bytes!("captured/election-larger.bin")[..]);
     let before = larger.clone();
-    let initial = InitialMessage::decode(&mut larger).unwrap().expect("initial message is complete");
+    let initial =
+        InitialMessage::decode(&mut larger).unwrap().expect("initial message is complete");
     assert_eq!(initial.sid, 2);
     assert_eq!(initial.encode(), before[..before.len() - larger.len()]);
     let smaller = BytesMut::from(&include_bytes!("captured/election-smaller.bin")[..]);
@@ -145,7 +168,10 @@ fn election_round_trips() {
             assert_eq!(election::encode(&capture.notification, &configuration)[4..], frame);
             let ensemble: Ensemble = std::str::from_utf8(&configuration).unwrap().parse().unwrap();
             assert_eq!(ensemble.to_string(), std::str::from_utf8(&configuration).unwrap());
-            assert_eq!((ensemble.configuration().voters.len(), ensemble.configuration().learners.len()), (2, 1));
+            assert_eq!(
+                (ensemble.configuration().voters.len(), ensemble.configuration().learners.len()),
+                (2, 1)
+            );
             notifications.push(capture.notification);
         }
         assert!(capture.is_empty());
@@ -162,7 +188,11 @@ fn client_session_round_trips() {
     assert_eq!(ConnectRequest::decode(&first).unwrap().session, 0);
     let first = client::frame(&mut replies, client::FRAME_LIMIT).unwrap().unwrap();
     let response = ConnectResponse::decode(&first).unwrap();
-    assert_eq!(response.password, session::password(response.session), "the password is derived from the session id");
+    assert_eq!(
+        response.password,
+        session::password(response.session),
+        "the password is derived from the session id"
+    );
     let mut reencoded = BytesMut::new();
     response.encode(&mut reencoded);
     assert_eq!(reencoded[4..], first);
@@ -170,7 +200,10 @@ fn client_session_round_trips() {
     let mut operations = BTreeMap::new();
     while let Some(frame) = client::frame(&mut requests, client::FRAME_LIMIT).unwrap() {
         let call = RequestWithHeader::decode(&frame, DEFAULT_LIMIT).unwrap();
-        let rejected = matches!(call.request, RequestBody::Rejected(_) | RequestBody::Write(WriteOp::Rejected { .. }));
+        let rejected = matches!(
+            call.request,
+            RequestBody::Rejected(_) | RequestBody::Write(WriteOp::Rejected { .. })
+        );
         assert!(!rejected, "{call:?}");
         let mut reencoded = BytesMut::new();
         call.encode(&mut reencoded);
@@ -178,8 +211,9 @@ fn client_session_round_trips() {
         operations.insert(call.xid, call);
     }
     assert!(requests.is_empty());
-    let watched =
-        |call: &RequestWithHeader| matches!(call.request, RequestBody::Read { op: QueryOp::GetData { .. }, watch: true });
+    let watched = |call: &RequestWithHeader| {
+        matches!(call.request, RequestBody::Read { op: QueryOp::GetData { .. }, watch: true })
+    };
     assert!(operations.values().any(watched));
 
     let mut events = Vec::new();
@@ -193,13 +227,20 @@ fn client_session_round_trips() {
             FrameFromServer::Reply { xid, zxid, reply: Ok(ReplyBody::Response(body)) } => {
                 client::encode_reply(xid, zxid, operations[&xid].op, &Ok(body), &mut reencoded);
             }
-            FrameFromServer::Reply { xid, zxid, reply: Ok(_) } => client::encode_header(xid, zxid, 0, &mut reencoded),
-            FrameFromServer::Reply { xid, zxid, reply: Err(error) } => client::encode_header(xid, zxid, error, &mut reencoded),
+            FrameFromServer::Reply { xid, zxid, reply: Ok(_) } => {
+                client::encode_header(xid, zxid, 0, &mut reencoded)
+            }
+            FrameFromServer::Reply { xid, zxid, reply: Err(error) } => {
+                client::encode_header(xid, zxid, error, &mut reencoded)
+            }
         }
         assert_eq!(reencoded[4..], frame);
     }
     assert!(replies.is_empty());
     events.sort();
-    assert_eq!(events, [WatchEventKind::Created, WatchEventKind::DataChanged, WatchEventKind::ChildrenChanged]);
+    assert_eq!(
+        events,
+        [WatchEventKind::Created, WatchEventKind::DataChanged, WatchEventKind::ChildrenChanged]
+    );
     assert!(operations.values().any(|call| call.op == opcode::MULTI));
 }

@@ -101,14 +101,19 @@ fn forged_lengths_are_rejected_immediately() {
     // Packets that declare 2 GiB of data, or about 2^31 identities.
     let decode_header = |head: &[u8]| quorum::decode(&mut BytesMut::from(head), LIMIT);
     assert!(decode_header(b"\0\0\0\x02\0\0\0\0\0\0\0\x01\x7f\xff\xff\xff").is_err());
-    assert!(decode_header(b"\0\0\0\x02\0\0\0\0\0\0\0\x01\xff\xff\xff\xff\x7f\xff\xff\xff").is_err());
+    assert!(
+        decode_header(b"\0\0\0\x02\0\0\0\0\0\0\0\x01\xff\xff\xff\xff\x7f\xff\xff\xff").is_err()
+    );
     // Only transactions from the leader get a higher limit, and it is still enforced.
-    let decode_leader_header = |head: &[u8]| quorum::decode_from_leader(&mut BytesMut::from(head), LIMIT);
+    let decode_leader_header =
+        |head: &[u8]| quorum::decode_from_leader(&mut BytesMut::from(head), LIMIT);
     assert_eq!(decode_leader_header(b"\0\0\0\x02\0\0\0\0\0\0\0\x01\x04\0\0\0"), Ok(None));
     assert!(decode_leader_header(b"\0\0\0\x02\0\0\0\0\0\0\0\x01\x04\0\0\x01").is_err());
     assert!(decode_leader_header(b"\0\0\0\x03\0\0\0\0\0\0\0\x01\x04\0\0\0").is_err());
     assert!(client::frame(&mut BytesMut::from(&b"\x00\x10\0\0"[..]), client::FRAME_LIMIT).is_err());
-    assert!(client::frame(&mut BytesMut::from(&b"\xff\xff\xff\xff"[..]), client::FRAME_LIMIT).is_err());
+    assert!(
+        client::frame(&mut BytesMut::from(&b"\xff\xff\xff\xff"[..]), client::FRAME_LIMIT).is_err()
+    );
     assert!(election::frame(&mut BytesMut::from(&[0, 8, 0, 1][..])).is_err());
     assert!(election::frame(&mut BytesMut::from(&[0; 4][..])).is_err());
 }

@@ -6,7 +6,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use zab::{Notification, Packet, State, Vote};
 use znodes::{
-    Acl, Change, ClientWriteRequest, CreateMode, Header, Id, Permissions, QueryOp, TreeDigest, Txn, TxnOpCode, WriteOp,
+    Acl, Change, ClientWriteRequest, CreateMode, Header, Id, Permissions, QueryOp, TreeDigest, Txn,
+    TxnOpCode, WriteOp,
 };
 use zookeeper_wire::client::{RequestBody, RequestWithHeader};
 use zookeeper_wire::election::{self, InitialMessage};
@@ -27,11 +28,16 @@ fn id() -> impl Strategy<Value = Id> {
 }
 
 fn acl() -> impl Strategy<Value = Vec<Acl>> {
-    vec((0..32, id()).prop_map(|(permissions, id)| Acl { permissions: Permissions(permissions), id }), 0..4)
+    vec(
+        (0..32, id())
+            .prop_map(|(permissions, id)| Acl { permissions: Permissions(permissions), id }),
+        0..4,
+    )
 }
 
 fn position() -> impl Strategy<Value = Position> {
-    (0..=i32::MAX as u64, 0..=u64::from(u32::MAX)).prop_map(|(epoch, index)| Position::new(epoch, index))
+    (0..=i32::MAX as u64, 0..=u64::from(u32::MAX))
+        .prop_map(|(epoch, index)| Position::new(epoch, index))
 }
 
 fn create_op() -> impl Strategy<Value = WriteOp> {
@@ -40,16 +46,14 @@ fn create_op() -> impl Strategy<Value = WriteOp> {
         any::<bool>().prop_map(|sequential| CreateMode::Ephemeral { sequential }),
         Just(CreateMode::Container),
     ];
-    let plain = (plain, prop_oneof![Just(opcode::CREATE), Just(opcode::CREATE2), Just(opcode::CREATE_CONTAINER)]);
-    let ttl =
-        (any::<i64>(), any::<bool>()).prop_map(|(ttl, sequential)| (CreateMode::Ttl { ttl, sequential }, opcode::CREATE_TTL));
-    (path(), data(), acl(), prop_oneof![plain, ttl]).prop_map(|(path, data, acl, (mode, op))| WriteOp::Create {
-        path,
-        data,
-        acl,
-        mode,
-        op,
-    })
+    let plain = (
+        plain,
+        prop_oneof![Just(opcode::CREATE), Just(opcode::CREATE2), Just(opcode::CREATE_CONTAINER)],
+    );
+    let ttl = (any::<i64>(), any::<bool>())
+        .prop_map(|(ttl, sequential)| (CreateMode::Ttl { ttl, sequential }, opcode::CREATE_TTL));
+    (path(), data(), acl(), prop_oneof![plain, ttl])
+        .prop_map(|(path, data, acl, (mode, op))| WriteOp::Create { path, data, acl, mode, op })
 }
 
 fn op() -> impl Strategy<Value = WriteOp> {
@@ -57,10 +61,17 @@ fn op() -> impl Strategy<Value = WriteOp> {
         prop_oneof![
             create_op(),
             (path(), any::<i32>()).prop_map(|(path, version)| WriteOp::Delete { path, version }),
-            (path(), data(), any::<i32>()).prop_map(|(path, data, version)| WriteOp::SetData { path, data, version }),
+            (path(), data(), any::<i32>()).prop_map(|(path, data, version)| WriteOp::SetData {
+                path,
+                data,
+                version
+            }),
         ]
     };
-    let in_multi = prop_oneof![node_op(), (path(), any::<i32>()).prop_map(|(path, version)| WriteOp::Check { path, version })];
+    let in_multi = prop_oneof![
+        node_op(),
+        (path(), any::<i32>()).prop_map(|(path, version)| WriteOp::Check { path, version })
+    ];
     prop_oneof![
         4 => node_op(),
         1 => (path(), acl(), any::<i32>()).prop_map(|(path, acl, version)| WriteOp::SetAcl { path, acl, version }),
@@ -85,9 +96,16 @@ fn query() -> impl Strategy<Value = QueryOp> {
 
 fn change() -> impl Strategy<Value = (TxnOpCode, Change)> {
     let create = |kind: TxnOpCode| {
-        let ephemeral =
-            if kind == TxnOpCode::CREATE || kind == TxnOpCode::CREATE2 { any::<bool>().boxed() } else { Just(false).boxed() };
-        let ttl = if kind == TxnOpCode::CREATE_TTL { any::<i64>().prop_map(Some).boxed() } else { Just(None).boxed() };
+        let ephemeral = if kind == TxnOpCode::CREATE || kind == TxnOpCode::CREATE2 {
+            any::<bool>().boxed()
+        } else {
+            Just(false).boxed()
+        };
+        let ttl = if kind == TxnOpCode::CREATE_TTL {
+            any::<i64>().prop_map(Some).boxed()
+        } else {
+            Just(None).boxed()
+        };
         (path(), data(), acl(), ephemeral, any::<i32>(), ttl).prop_map(
             move |(path, data, acl, ephemeral, parent_cversion, ttl)| {
                 (kind, Change::Create { path, data, acl, ephemeral, parent_cversion, ttl })
@@ -100,22 +118,31 @@ fn change() -> impl Strategy<Value = (TxnOpCode, Change)> {
         create(TxnOpCode::CREATE_TTL),
         create(TxnOpCode::CREATE_CONTAINER),
         path().prop_map(|path| (TxnOpCode::DELETE, Change::Delete { path })),
-        (path(), data(), any::<i32>())
-            .prop_map(|(path, data, version)| (TxnOpCode::SET_DATA, Change::SetData { path, data, version })),
-        (path(), acl(), any::<i32>())
-            .prop_map(|(path, acl, version)| (TxnOpCode::SET_ACL, Change::SetAcl { path, acl, version })),
-        (path(), any::<i32>()).prop_map(|(path, version)| (TxnOpCode::CHECK, Change::Check { path, version })),
+        (path(), data(), any::<i32>()).prop_map(|(path, data, version)| (
+            TxnOpCode::SET_DATA,
+            Change::SetData { path, data, version }
+        )),
+        (path(), acl(), any::<i32>()).prop_map(|(path, acl, version)| (
+            TxnOpCode::SET_ACL,
+            Change::SetAcl { path, acl, version }
+        )),
+        (path(), any::<i32>())
+            .prop_map(|(path, version)| (TxnOpCode::CHECK, Change::Check { path, version })),
         any::<i32>().prop_map(|code| (TxnOpCode::ERROR, Change::Error { code })),
     ]
 }
 
 fn transaction() -> impl Strategy<Value = Txn> {
     let session = prop_oneof![
-        any::<i32>().prop_map(|timeout| (TxnOpCode::CREATE_SESSION, Change::CreateSession { timeout })),
-        vec(path(), 0..4).prop_map(|paths| (TxnOpCode::CLOSE_SESSION, Change::CloseSession { paths })),
+        any::<i32>()
+            .prop_map(|timeout| (TxnOpCode::CREATE_SESSION, Change::CreateSession { timeout })),
+        vec(path(), 0..4)
+            .prop_map(|paths| (TxnOpCode::CLOSE_SESSION, Change::CloseSession { paths })),
     ];
     let multi = vec(change(), 0..4).prop_map(|parts| (TxnOpCode::MULTI, Change::Multi(parts)));
-    let digest = proptest::option::of(any::<u64>().prop_map(|value| TreeDigest { version: TreeDigest::VERSION, value }));
+    let digest = proptest::option::of(
+        any::<u64>().prop_map(|value| TreeDigest { version: TreeDigest::VERSION, value }),
+    );
     let header = (any::<i64>(), any::<i32>(), position(), any::<i64>());
     (header, prop_oneof![4 => change(), 1 => session, 1 => multi], digest).prop_map(
         |((session, cxid, position, time), (kind, change), digest)| Txn {
@@ -136,11 +163,13 @@ fn packet() -> impl Strategy<Value = Packet> {
     let epoch = || 0..=i32::MAX as u64;
     let request = (any::<i64>(), any::<i32>(), vec(id(), 0..3), op());
     prop_oneof![
-        (epoch(), any::<bool>(), 0..=i64::MAX as u64).prop_map(|(accepted, observer, config_version)| Packet::LearnerInfo {
-            accepted,
-            observer,
-            config_version
-        }),
+        (epoch(), any::<bool>(), 0..=i64::MAX as u64).prop_map(
+            |(accepted, observer, config_version)| Packet::LearnerInfo {
+                accepted,
+                observer,
+                config_version
+            }
+        ),
         epoch().prop_map(|epoch| Packet::LeaderInfo { epoch }),
         (proptest::option::of(epoch()), proptest::option::of(position()))
             .prop_map(|(current, last)| Packet::AckEpoch { current, last }),
@@ -153,15 +182,17 @@ fn packet() -> impl Strategy<Value = Packet> {
         entry().prop_map(|entry| Packet::Proposal { entry }),
         position().prop_map(|position| Packet::Commit { position }),
         entry().prop_map(|entry| Packet::Inform { entry }),
-        (position(), vec(any::<(i64, i32)>(), 0..5)).prop_map(|(last, touched)| Packet::Ping { last, touched }),
-        any::<(i64, i32)>().prop_map(|(session, timeout)| Packet::Revalidate(SessionMessage::Revalidate { session, timeout })),
-        any::<(i64, bool)>().prop_map(|(session, valid)| Packet::Revalidate(SessionMessage::Revalidated { session, valid })),
-        request.prop_map(|(session, cxid, ids, op)| Packet::Request(request::encode(&ClientWriteRequest {
-            session,
-            cxid,
-            ids,
-            op
-        }))),
+        (position(), vec(any::<(i64, i32)>(), 0..5))
+            .prop_map(|(last, touched)| Packet::Ping { last, touched }),
+        any::<(i64, i32)>().prop_map(|(session, timeout)| Packet::Revalidate(
+            SessionMessage::Revalidate { session, timeout }
+        )),
+        any::<(i64, bool)>().prop_map(|(session, valid)| Packet::Revalidate(
+            SessionMessage::Revalidated { session, valid }
+        )),
+        request.prop_map(|(session, cxid, ids, op)| Packet::Request(request::encode(
+            &ClientWriteRequest { session, cxid, ids, op }
+        ))),
         Just(Packet::SyncRequest),
         Just(Packet::Sync),
         position().prop_map(|position| Packet::Activate { position }),
@@ -260,17 +291,26 @@ proptest! {
 #[test]
 fn initial_message_before_3_5_is_only_an_id() {
     let mut buffer = BytesMut::from(&[0, 0, 0, 0, 0, 0, 0, 9, 1][..]);
-    assert_eq!(InitialMessage::decode(&mut buffer).unwrap(), Some(InitialMessage { sid: 9, addresses: Vec::new() }));
+    assert_eq!(
+        InitialMessage::decode(&mut buffer).unwrap(),
+        Some(InitialMessage { sid: 9, addresses: Vec::new() })
+    );
     assert_eq!(buffer[..], [1]);
 }
 
 #[test]
 fn forwarded_rejection_keeps_error_code() {
     use znodes::ErrorCode;
-    let all = [ErrorCode::BadArguments, ErrorCode::MarshallingError, ErrorCode::Unimplemented, ErrorCode::ThrottledOp];
-    for (op, error) in [opcode::CREATE, opcode::CREATE_TTL, opcode::DELETE, opcode::SET_ACL, opcode::MULTI]
-        .into_iter()
-        .flat_map(|op| all.map(|error| (op, error)))
+    let all = [
+        ErrorCode::BadArguments,
+        ErrorCode::MarshallingError,
+        ErrorCode::Unimplemented,
+        ErrorCode::ThrottledOp,
+    ];
+    for (op, error) in
+        [opcode::CREATE, opcode::CREATE_TTL, opcode::DELETE, opcode::SET_ACL, opcode::MULTI]
+            .into_iter()
+            .flat_map(|op| all.map(|error| (op, error)))
     {
         let op = WriteOp::Rejected { op, error };
         let request = ClientWriteRequest { session: 1, cxid: 2, ids: Vec::new(), op };
@@ -282,19 +322,25 @@ fn forwarded_rejection_keeps_error_code() {
 #[test]
 fn null_field_is_forwarded_as_complete_record() {
     const NULL: &[u8] = b"\xff\xff\xff\xff";
-    let null_id_acl = b"\0\0\0\x02/a\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\xff\xff\xff\xff\xff\xff\xff\xff";
+    let null_id_acl =
+        b"\0\0\0\x02/a\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\xff\xff\xff\xff\xff\xff\xff\xff";
     for (op, record) in [
         (opcode::CREATE, &[NULL, NULL, &[0; 8]].concat()[..]),
         (opcode::DELETE, &[NULL, NULL].concat()),
         (opcode::SET_ACL, null_id_acl),
     ] {
         let frame = Bytes::from([&[0, 0, 0, 1], &op.to_be_bytes()[..], record].concat());
-        let RequestBody::Write(rejected) = RequestWithHeader::decode(&frame, DEFAULT_LIMIT).unwrap().request else {
+        let RequestBody::Write(rejected) =
+            RequestWithHeader::decode(&frame, DEFAULT_LIMIT).unwrap().request
+        else {
             panic!("operation {op} was rejected without going through the log")
         };
         assert_eq!(rejected, WriteOp::Rejected { op, error: znodes::ErrorCode::MarshallingError });
         let rejected = ClientWriteRequest { session: 1, cxid: 2, ids: Vec::new(), op: rejected };
-        let complete = ClientWriteRequest { op: WriteOp::Delete { path: String::new(), version: -1 }, ..rejected.clone() };
+        let complete = ClientWriteRequest {
+            op: WriteOp::Delete { path: String::new(), version: -1 },
+            ..rejected.clone()
+        };
         assert!(
             request::encode(&rejected).len() >= request::encode(&complete).len(),
             "operation {op}: expected a complete record, not a 4-byte error code"
@@ -316,10 +362,18 @@ fn invalid_client_operations_are_rejected() {
         }
     };
     for op in [0, 10, 99, -1, opcode::CHECK, opcode::CREATE_SESSION, opcode::DELETE_CONTAINER] {
-        assert_eq!(rejected(op, b"\0\0\0\x02/a\0\0\0\0"), ErrorCode::Unimplemented, "operation {op}");
+        assert_eq!(
+            rejected(op, b"\0\0\0\x02/a\0\0\0\0"),
+            ErrorCode::Unimplemented,
+            "operation {op}"
+        );
     }
     assert_eq!(rejected(opcode::GET_DATA, b"\0\0\0\x02/"), ErrorCode::MarshallingError);
-    assert_eq!(rejected(opcode::GET_DATA, b"\xff\xff\xff\xff\0"), ErrorCode::MarshallingError, "null path");
+    assert_eq!(
+        rejected(opcode::GET_DATA, b"\xff\xff\xff\xff\0"),
+        ErrorCode::MarshallingError,
+        "null path"
+    );
     assert_eq!(rejected(opcode::DELETE, b"\0\0\0\x02/a"), ErrorCode::MarshallingError);
     assert_eq!(rejected(opcode::ADD_WATCH, b"\0\0\0\x02/a\0\0\0\x07"), ErrorCode::MarshallingError);
     let create = b"\0\0\0\x02/a\xff\xff\xff\xff\0\0\0\0\0\0\0\x07";

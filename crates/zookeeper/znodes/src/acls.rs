@@ -25,8 +25,8 @@ pub(crate) fn anyone(permissions: Permissions) -> Acl {
     Acl { permissions, id: Id { scheme: "world".into(), id: "anyone".into() } }
 }
 
-/// Replaces an ACL that a snapshot lacks, and denies all access. An empty ACL would allow everything. Later snapshots store it
-/// like any other ACL.
+/// Replaces an ACL that a snapshot lacks, and denies all access. An empty ACL would allow
+/// everything. Later snapshots store it like any other ACL.
 pub(crate) fn placeholder() -> Vec<Acl> {
     vec![anyone(Permissions(0))]
 }
@@ -102,7 +102,12 @@ impl Acls {
 
     /// Removes ACLs that were restored from a snapshot but are not referenced by any node.
     pub(crate) fn remove_unused(&mut self) {
-        let unused: Vec<AclKey> = self.by_key.iter().filter(|(_, shared)| shared.ref_count == 0).map(|(&key, _)| key).collect();
+        let unused: Vec<AclKey> = self
+            .by_key
+            .iter()
+            .filter(|(_, shared)| shared.ref_count == 0)
+            .map(|(&key, _)| key)
+            .collect();
         for key in unused {
             self.remove(key);
         }

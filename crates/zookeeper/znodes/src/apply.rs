@@ -1,8 +1,9 @@
 //! Applies transactions to the tree (Java: `DataTree.processTxn`).
 //!
-//! Applying must be idempotent: a fuzzy snapshot is taken while the tree changes, and all transactions since its start are
-//! replayed on top of it. Versions are therefore assigned rather than incremented, a parent's cversion and pzxid only increase,
-//! and existing or missing nodes are tolerated.
+//! Applying must be idempotent: a fuzzy snapshot is taken while the tree changes, and all
+//! transactions since its start are replayed on top of it. Versions are therefore assigned rather
+//! than incremented, a parent's cversion and pzxid only increase, and existing or missing nodes are
+//! tolerated.
 
 use crate::digest;
 use crate::nodes::{Node, NodeSlot};
@@ -10,7 +11,8 @@ use crate::owner::EphemeralOwner;
 use crate::path;
 use crate::quota::{self, QuotaValues};
 use crate::{
-    Acl, Change, ErrorCode, Event, Header, MultiOpResult, NodeEventKind, OpResponse, Response, Stat, Tree, Txn, TxnOpCode,
+    Acl, Change, ErrorCode, Event, Header, MultiOpResult, NodeEventKind, OpResponse, Response,
+    Stat, Tree, Txn, TxnOpCode,
 };
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -34,7 +36,13 @@ impl Tree {
         }
     }
 
-    fn apply_change(&mut self, header: &Header, kind: TxnOpCode, change: Change, events: &mut Vec<Event>) -> Response {
+    fn apply_change(
+        &mut self,
+        header: &Header,
+        kind: TxnOpCode,
+        change: Change,
+        events: &mut Vec<Event>,
+    ) -> Response {
         match change {
             Change::CreateSession { timeout } => {
                 self.sessions.insert(header.session, timeout);
@@ -46,36 +54,65 @@ impl Tree {
             }
             Change::Create { path, data, acl, ephemeral, parent_cversion, ttl } => {
                 let owner = EphemeralOwner::encode(kind, header.session, ephemeral, ttl);
-                let stat = self.create(header, NewNode { path: path.clone(), data, acl, owner, parent_cversion }, events)?;
+                let stat = self.create(
+                    header,
+                    NewNode { path: path.clone(), data, acl, owner, parent_cversion },
+                    events,
+                )?;
                 Ok(OpResponse::Created { path, stat })
             }
-            Change::Delete { path } => self.delete(header, &path, events).map(|()| OpResponse::Deleted),
+            Change::Delete { path } => {
+                self.delete(header, &path, events).map(|()| OpResponse::Deleted)
+            }
             // The reply to a reconfig contains the new membership.
             Change::SetData { path, data, version } if kind == TxnOpCode::RECONFIG => {
                 let stat = self.set_data(header, &path, data.clone(), version, events)?;
                 Ok(OpResponse::Data { data, stat })
             }
-            Change::SetData { path, data, version } => self.set_data(header, &path, data, version, events).map(OpResponse::Stat),
-            Change::SetAcl { path, acl, version } => self.set_acl(&path, acl, version).map(OpResponse::Stat),
+            Change::SetData { path, data, version } => {
+                self.set_data(header, &path, data, version, events).map(OpResponse::Stat)
+            }
+            Change::SetAcl { path, acl, version } => {
+                self.set_acl(&path, acl, version).map(OpResponse::Stat)
+            }
             // The version was checked during prepare.
             Change::Check { .. } => Ok(OpResponse::Deleted),
-            Change::Error { code } => Err(ErrorCode::from_number(code).unwrap_or(ErrorCode::SystemError)),
+            Change::Error { code } => {
+                Err(ErrorCode::from_number(code).unwrap_or(ErrorCode::SystemError))
+            }
             // Both the leader and the log decoder reject nested multis.
             Change::Multi(_) => Err(ErrorCode::MarshallingError),
         }
     }
 
-    fn apply_multi(&mut self, header: &Header, changes: Vec<(TxnOpCode, Change)>, events: &mut Vec<Event>) -> Response {
-        let code = |change: &Change| if let Change::Error { code } = change { Some(*code) } else { None };
+    fn apply_multi(
+        &mut self,
+        header: &Header,
+        changes: Vec<(TxnOpCode, Change)>,
+        events: &mut Vec<Event>,
+    ) -> Response {
+        let code =
+            |change: &Change| if let Change::Error { code } = change { Some(*code) } else { None };
         if let Some(failed) = changes.iter().position(|(_, change)| code(change).is_some()) {
-            // If any operation failed, none is applied, even though the log contains the earlier ones.
-            let outcome = |(index, (_, change)): (usize, &(TxnOpCode, Change))| MultiOpResult::Failed {
-                code: code(change).unwrap_or(if index < failed { 0 } else { ErrorCode::RuntimeInconsistency.number() }),
-            };
+            // If any operation failed, none is applied, even though the log contains the earlier
+            // ones.
+            let outcome =
+                |(index, (_, change)): (usize, &(TxnOpCode, Change))| MultiOpResult::Failed {
+                    code: code(change).unwrap_or(if index < failed {
+                        0
+                    } else {
+                        ErrorCode::RuntimeInconsistency.number()
+                    }),
+                };
             let results: Vec<MultiOpResult> = changes.iter().enumerate().map(outcome).collect();
-            // SessionMoved is a connection error, not an operation error (Java: `FinalRequestProcessor`).
+            // SessionMoved is a connection error, not an operation error (Java:
+            // `FinalRequestProcessor`).
             let moved = MultiOpResult::Failed { code: ErrorCode::SessionMoved.number() };
-            return if results.contains(&moved) { Err(ErrorCode::SessionMoved) } else { Ok(OpResponse::Multi(results)) };
+            return if results.contains(&moved) {
+                Err(ErrorCode::SessionMoved)
+            } else {
+                Ok(OpResponse::Multi(results))
+            };
         }
 
         let mut results = Vec::with_capacity(changes.len());
@@ -90,15 +127,25 @@ impl Tree {
         Ok(OpResponse::Multi(results))
     }
 
-    fn create(&mut self, header: &Header, creation: NewNode, events: &mut Vec<Event>) -> Result<Stat, ErrorCode> {
+    fn create(
+        &mut self,
+        header: &Header,
+        creation: NewNode,
+        events: &mut Vec<Event>,
+    ) -> Result<Stat, ErrorCode> {
         let NewNode { path, data, acl, owner, parent_cversion } = creation;
         let zxid = header.position.zxid() as i64;
         let parent = self.parent_of(&path).ok_or(ErrorCode::NoNode)?;
 
-        // During replay the child may have been deleted again, and the parent's Stat is then newer than this transaction. (If the
-        // node still exists, Java updates the parent only for a plain `create`.)
+        // During replay the child may have been deleted again, and the parent's Stat is then newer
+        // than this transaction. (If the node still exists, Java updates the parent only for a
+        // plain `create`.)
         self.update_stat(parent, |parent| {
-            let cversion = if parent_cversion == -1 { parent.cversion.wrapping_add(1) } else { parent_cversion };
+            let cversion = if parent_cversion == -1 {
+                parent.cversion.wrapping_add(1)
+            } else {
+                parent_cversion
+            };
             if cversion > parent.cversion {
                 parent.cversion = cversion;
                 parent.pzxid = zxid;
@@ -106,19 +153,25 @@ impl Tree {
         });
 
         if let Some(slot) = self.nodes.find(&path) {
-            // Java writes the ACLs before the nodes, so a snapshot can have this node without its ACL (ZOOKEEPER-4846). If the node
-            // has a newer ACL, the transaction that set it is replayed next.
+            // Java writes the ACLs before the nodes, so a snapshot can have this node without its
+            // ACL (ZOOKEEPER-4846). If the node has a newer ACL, the transaction that set it is
+            // replayed next.
             self.replace_acl(slot, acl);
             return Err(ErrorCode::NodeExists);
         }
 
         let acl = self.acls.acquire(acl);
         let bytes: &[u8] = data.as_deref().unwrap_or(&[]);
-        let stored_stat = digest::StoredStat::created(zxid, header.time, owner, digest::content(&path, bytes, self.charset));
+        let stored_stat = digest::StoredStat::created(
+            zxid,
+            header.time,
+            owner,
+            digest::content(&path, bytes, self.charset),
+        );
         let path: Arc<str> = path.into();
         let slot = self.attach(Node::new(path.clone(), data.as_deref(), stored_stat, acl), parent);
-        // Take the Stat first, because the quota update below may write to this same node. The client must get the Stat as of
-        // creation (Java: `DataTree.createNode`).
+        // Take the Stat first, because the quota update below may write to this same node. The
+        // client must get the Stat as of creation (Java: `DataTree.createNode`).
         let stat = self.stat_of(slot);
 
         if let Some(quota_path) = quota::limits_target(&path) {
@@ -131,20 +184,32 @@ impl Tree {
 
         let acl = self.acls.get(acl).clone();
         let parent_acl = self.acls.get(self.nodes.get(parent).acl).clone();
-        events.push(Event::Node { path, kind: NodeEventKind::Created, data_length: stat.data_length, acl, parent_acl });
+        events.push(Event::Node {
+            path,
+            kind: NodeEventKind::Created,
+            data_length: stat.data_length,
+            acl,
+            parent_acl,
+        });
         Ok(stat)
     }
 
-    fn delete(&mut self, header: &Header, path: &str, events: &mut Vec<Event>) -> Result<(), ErrorCode> {
+    fn delete(
+        &mut self,
+        header: &Header,
+        path: &str,
+        events: &mut Vec<Event>,
+    ) -> Result<(), ErrorCode> {
         if path::is_special(path) {
-            // The leader also rejects this. On the server that sent the transaction, these paths refer to different nodes.
+            // The leader also rejects this. On the server that sent the transaction, these paths
+            // refer to different nodes.
             return Err(ErrorCode::BadArguments);
         }
 
         let zxid = header.position.zxid() as i64;
         let parent = self.parent_of(path).ok_or(ErrorCode::NoNode)?;
-        // The parent's cversion counts only creations. Its pzxid may already come from a later child, or from a sibling deleted
-        // in this transaction.
+        // The parent's cversion counts only creations. Its pzxid may already come from a later
+        // child, or from a sibling deleted in this transaction.
         if self.nodes.get(parent).stat.pzxid < zxid {
             self.update_stat(parent, |parent| parent.pzxid = zxid);
         }
@@ -162,12 +227,18 @@ impl Tree {
         }
         self.update_quota_usage(&path, -1, -bytes);
 
-        events.push(Event::Node { path, kind: NodeEventKind::Deleted, data_length: 0, acl, parent_acl });
+        events.push(Event::Node {
+            path,
+            kind: NodeEventKind::Deleted,
+            data_length: 0,
+            acl,
+            parent_acl,
+        });
         Ok(())
     }
 
-    /// Removes a subtree. A deleted node has children only during replay. They, and the node itself, were created by later
-    /// transactions, which will recreate them.
+    /// Removes a subtree. A deleted node has children only during replay. They, and the node
+    /// itself, were created by later transactions, which will recreate them.
     fn detach_subtree(&mut self, top: NodeSlot) {
         let mut slot = top;
         loop {
@@ -209,7 +280,13 @@ impl Tree {
 
         let acl = self.acls.get(self.nodes.get(slot).acl).clone();
         let parent_acl = self.acls.empty().clone();
-        events.push(Event::Node { path, kind: NodeEventKind::DataChanged, data_length: stat.data_length, acl, parent_acl });
+        events.push(Event::Node {
+            path,
+            kind: NodeEventKind::DataChanged,
+            data_length: stat.data_length,
+            acl,
+            parent_acl,
+        });
         Ok(stat)
     }
 
@@ -237,8 +314,14 @@ impl Tree {
         self.acls.release(before);
     }
 
-    /// Deletes the listed ephemeral nodes, then any others that the session owns (Java: `DataTree.killSession`).
-    pub(crate) fn close_session(&mut self, header: &Header, paths: Vec<String>, events: &mut Vec<Event>) {
+    /// Deletes the listed ephemeral nodes, then any others that the session owns (Java:
+    /// `DataTree.killSession`).
+    pub(crate) fn close_session(
+        &mut self,
+        header: &Header,
+        paths: Vec<String>,
+        events: &mut Vec<Event>,
+    ) {
         let owned = self.ephemerals.remove(&header.session).unwrap_or_default();
         for path in paths {
             let _already_gone = self.delete(header, &path, events);
@@ -259,15 +342,18 @@ impl Tree {
         events.push(Event::SessionClosed(header.session));
     }
 
-    /// Updates the usage of the quota that covers `path`, without changing any version (Java: `DataTree.updateQuotaStat`).
+    /// Updates the usage of the quota that covers `path`, without changing any version (Java:
+    /// `DataTree.updateQuotaStat`).
     fn update_quota_usage(&mut self, path: &str, count: i64, bytes: i64) {
         let Some(stats) = self.quotas.longest_prefix(path).map(quota::stats_of) else { return };
         let Some(slot) = self.nodes.find(&stats) else { return };
-        let usage = QuotaValues::parse(self.nodes.get(slot).data.as_deref().unwrap_or(&[])).plus(count, bytes);
+        let usage = QuotaValues::parse(self.nodes.get(slot).data.as_deref().unwrap_or(&[]))
+            .plus(count, bytes);
         self.put_data(slot, Some(usage.to_string().as_bytes()));
     }
 
-    /// Recomputes and stores the usage of the subtree at `quota_path` (Java: `DataTree.updateQuotaForPath`).
+    /// Recomputes and stores the usage of the subtree at `quota_path` (Java:
+    /// `DataTree.updateQuotaForPath`).
     pub(crate) fn recompute_quota_usage(&mut self, quota_path: &str) {
         let Some(slot) = self.nodes.find(&quota::stats_of(quota_path)) else { return };
         let mut count = 0;
@@ -282,11 +368,13 @@ impl Tree {
     }
 }
 
-/// The opcode of a multi result. Every create that returns a Stat is reported as `create2`, and every delete as `delete` (Java:
-/// `OpResult`).
+/// The opcode of a multi result. Every create that returns a Stat is reported as `create2`, and
+/// every delete as `delete` (Java: `OpResult`).
 fn result_kind(kind: TxnOpCode) -> i32 {
     match kind {
-        TxnOpCode::CREATE2 | TxnOpCode::CREATE_CONTAINER | TxnOpCode::CREATE_TTL => TxnOpCode::CREATE2.0,
+        TxnOpCode::CREATE2 | TxnOpCode::CREATE_CONTAINER | TxnOpCode::CREATE_TTL => {
+            TxnOpCode::CREATE2.0
+        }
         TxnOpCode::DELETE | TxnOpCode::DELETE_CONTAINER => TxnOpCode::DELETE.0,
         other => other.0,
     }

@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use core::net::Ipv6Addr;
 
 impl Settings {
-    /// Whether `acl` grants any of the `wanted` permissions to a client with the identities `ids` (Java:
-    /// `ZooKeeperServer.checkACL`).
+    /// Whether `acl` grants any of the `wanted` permissions to a client with the identities `ids`
+    /// (Java: `ZooKeeperServer.checkACL`).
     pub fn allows(&self, acl: &[Acl], wanted: Permissions, ids: &[Id]) -> bool {
         if self.skip_acl || acl.is_empty() || ids.iter().any(Id::is_superuser) {
             return true;
@@ -15,24 +15,34 @@ impl Settings {
         acl.iter().filter(|entry| entry.permissions.any_of(wanted)).any(|entry| {
             is_anyone(&entry.id)
                 || (self.has_scheme(&entry.id.scheme)
-                    && ids.iter().any(|id| id.scheme == entry.id.scheme && self.matches(&id.scheme, &id.id, &entry.id.id)))
+                    && ids.iter().any(|id| {
+                        id.scheme == entry.id.scheme
+                            && self.matches(&id.scheme, &id.id, &entry.id.id)
+                    }))
         })
     }
 
     /// Like [`allows`](Settings::allows), but returns `NoAuth` on denial.
-    pub(crate) fn check_acl(&self, acl: &[Acl], wanted: Permissions, ids: &[Id]) -> Result<(), ErrorCode> {
+    pub(crate) fn check_acl(
+        &self,
+        acl: &[Acl],
+        wanted: Permissions,
+        ids: &[Id],
+    ) -> Result<(), ErrorCode> {
         if self.allows(acl, wanted, ids) { Ok(()) } else { Err(ErrorCode::NoAuth) }
     }
 
-    /// Validates a requested ACL, removes duplicates, and expands `auth` to the authenticated identities in `ids` (Java:
-    /// `PrepRequestProcessor.fixupACL`).
+    /// Validates a requested ACL, removes duplicates, and expands `auth` to the authenticated
+    /// identities in `ids` (Java: `PrepRequestProcessor.fixupACL`).
     pub(crate) fn fixup_acl(&self, acl: Vec<Acl>, ids: &[Id]) -> Result<Vec<Acl>, ErrorCode> {
         if acl.is_empty() {
             return Err(ErrorCode::InvalidAcl);
         }
         let is_first = first_occurrences(&acl);
-        let authenticated: Vec<&Id> = ids.iter().filter(|id| self.is_authenticated_scheme(&id.scheme)).collect();
-        let authenticated_bytes: usize = authenticated.iter().map(|id| sizes::acl_entry_size(id)).sum();
+        let authenticated: Vec<&Id> =
+            ids.iter().filter(|id| self.is_authenticated_scheme(&id.scheme)).collect();
+        let authenticated_bytes: usize =
+            authenticated.iter().map(|id| sizes::acl_entry_size(id)).sum();
         let mut expanded_bytes = 0;
         let mut fixed = Vec::with_capacity(acl.len());
         for (entry, _) in acl.into_iter().zip(is_first).filter(|(_, is_first)| *is_first) {
@@ -40,13 +50,20 @@ impl Settings {
                 if authenticated.is_empty() {
                     return Err(ErrorCode::InvalidAcl);
                 }
-                // Expansion can make a small ACL very large. Stop before it exceeds the transaction size limit.
+                // Expansion can make a small ACL very large. Stop before it exceeds the transaction
+                // size limit.
                 expanded_bytes += authenticated_bytes;
                 if expanded_bytes > self.txn_bytes_max {
                     return Err(ErrorCode::MarshallingError);
                 }
-                fixed.extend(authenticated.iter().map(|&id| Acl { permissions: entry.permissions, id: id.clone() }));
-            } else if is_anyone(&entry.id) || (self.has_scheme(&entry.id.scheme) && is_valid(&entry.id)) {
+                fixed.extend(
+                    authenticated
+                        .iter()
+                        .map(|&id| Acl { permissions: entry.permissions, id: id.clone() }),
+                );
+            } else if is_anyone(&entry.id)
+                || (self.has_scheme(&entry.id.scheme) && is_valid(&entry.id))
+            {
                 fixed.push(entry);
             } else {
                 return Err(ErrorCode::InvalidAcl);
@@ -55,14 +72,16 @@ impl Settings {
         Ok(fixed)
     }
 
-    /// Expands the `auth` entries of a write to the authenticated identities in `ids`, which the leader would otherwise do with all
-    /// identities of the request. Returns the number of added bytes, or `None` if it would exceed `bytes_max`. The write then still
-    /// has `auth` entries.
+    /// Expands the `auth` entries of a write to the authenticated identities in `ids`, which the
+    /// leader would otherwise do with all identities of the request. Returns the number of added
+    /// bytes, or `None` if it would exceed `bytes_max`. The write then still has `auth` entries.
     pub fn expand_auth(&self, op: &mut WriteOp, ids: &[Id], bytes_max: usize) -> Option<usize> {
         let acl = match op {
             WriteOp::Create { acl, .. } | WriteOp::SetAcl { acl, .. } => acl,
             WriteOp::Multi(ops) => {
-                return ops.iter_mut().try_fold(0, |bytes, op| Some(bytes + self.expand_auth(op, ids, bytes_max - bytes)?));
+                return ops.iter_mut().try_fold(0, |bytes, op| {
+                    Some(bytes + self.expand_auth(op, ids, bytes_max - bytes)?)
+                });
             }
             _ => return Some(0),
         };
@@ -71,15 +90,21 @@ impl Settings {
             return Some(0);
         }
 
-        let authenticated: Vec<&Id> = ids.iter().filter(|id| self.is_authenticated_scheme(&id.scheme)).collect();
-        let bytes = auth_entries.saturating_mul(authenticated.iter().map(|id| sizes::acl_entry_size(id)).sum());
+        let authenticated: Vec<&Id> =
+            ids.iter().filter(|id| self.is_authenticated_scheme(&id.scheme)).collect();
+        let bytes = auth_entries
+            .saturating_mul(authenticated.iter().map(|id| sizes::acl_entry_size(id)).sum());
         if bytes > bytes_max {
             return None;
         }
 
         for entry in core::mem::take(acl) {
             if entry.id.scheme == "auth" {
-                acl.extend(authenticated.iter().map(|&id| Acl { permissions: entry.permissions, id: id.clone() }));
+                acl.extend(
+                    authenticated
+                        .iter()
+                        .map(|&id| Acl { permissions: entry.permissions, id: id.clone() }),
+                );
             } else {
                 acl.push(entry);
             }
@@ -87,7 +112,8 @@ impl Settings {
         Some(bytes)
     }
 
-    /// The user name that whoAmI reports for an identity. For `digest` it is the user without the hash (Java: `AuthUtil.getClientInfos`).
+    /// The user name that whoAmI reports for an identity. For `digest` it is the user without the
+    /// hash (Java: `AuthUtil.getClientInfos`).
     pub fn user<'a>(&self, id: &'a Id) -> &'a str {
         match id.scheme.as_str() {
             scheme if !self.has_scheme(scheme) => "",
@@ -115,7 +141,9 @@ impl Settings {
     fn matches(&self, scheme: &str, id: &str, entry: &str) -> bool {
         match scheme {
             "ip" => ip_matches(id, entry),
-            "sasl" => id == "super" || id == entry || self.schemes.sasl_anyone.as_deref() == Some(entry),
+            "sasl" => {
+                id == "super" || id == entry || self.schemes.sasl_anyone.as_deref() == Some(entry)
+            }
             "x509" => id == entry || self.schemes.x509_super.as_deref() == Some(id),
             _ => id == entry,
         }
@@ -148,8 +176,8 @@ fn is_principal(id: &str) -> bool {
     !realm.contains(['@', '/']) && name.matches('/').count() <= 1
 }
 
-/// Parses `a.b.c.d` or `a::b`, with an optional `/bits`, into an address and a prefix length (Java: `IPAuthenticationProvider`,
-/// which supports IPv6 since 3.9.4).
+/// Parses `a.b.c.d` or `a::b`, with an optional `/bits`, into an address and a prefix length (Java:
+/// `IPAuthenticationProvider`, which supports IPv6 since 3.9.4).
 fn network(text: &str) -> Option<(Address, u32)> {
     let (address, bits) = match text.split_once('/') {
         Some((address, bits)) => (address, Some(bits.parse::<u32>().ok()?)),
@@ -171,7 +199,10 @@ impl Address {
     fn read(text: &str) -> Option<Address> {
         match v4(text) {
             Some(number) => Some(Address { number: number.into(), width: 32 }),
-            None => text.parse::<Ipv6Addr>().ok().map(|address| Address { number: address.to_bits(), width: 128 }),
+            None => text
+                .parse::<Ipv6Addr>()
+                .ok()
+                .map(|address| Address { number: address.to_bits(), width: 128 }),
         }
     }
 }
@@ -187,12 +218,16 @@ fn v4(text: &str) -> Option<u32> {
 }
 
 fn ip_matches(address: &str, entry: &str) -> bool {
-    let (Some(address), Some((network, bits))) = (Address::read(address), network(entry)) else { return false };
-    let prefix_diff = (address.number ^ network.number).checked_shr(network.width - bits).unwrap_or(0);
+    let (Some(address), Some((network, bits))) = (Address::read(address), network(entry)) else {
+        return false;
+    };
+    let prefix_diff =
+        (address.number ^ network.number).checked_shr(network.width - bits).unwrap_or(0);
     address.width == network.width && prefix_diff == 0
 }
 
-/// Whether each item differs from all earlier ones. A client chooses the number of items, so this must not be quadratic.
+/// Whether each item differs from all earlier ones. A client chooses the number of items, so this
+/// must not be quadratic.
 fn first_occurrences<T: Ord>(items: &[T]) -> Vec<bool> {
     let mut seen = BTreeSet::new();
     items.iter().map(|item| seen.insert(item)).collect()
@@ -214,7 +249,10 @@ mod tests {
     #[test]
     fn permissions_are_given_by_scheme_and_id() {
         let settings = Settings::default();
-        let acl = [entry(Permissions::READ, "world", "anyone"), entry(Permissions::ALL, "digest", "bob:x")];
+        let acl = [
+            entry(Permissions::READ, "world", "anyone"),
+            entry(Permissions::ALL, "digest", "bob:x"),
+        ];
         let bob = [id("ip", "10.0.0.1"), id("digest", "bob:x")];
         let eve = [id("ip", "10.0.0.1"), id("digest", "eve:x")];
         assert!(settings.allows(&acl, Permissions::READ, &[]));
@@ -230,17 +268,27 @@ mod tests {
         let mut settings = Settings::default();
         settings.schemes.sasl = true;
         let acl = [entry(Permissions::READ, "sasl", "all")];
-        let allows = |settings: &Settings, name: &str| settings.allows(&acl, Permissions::READ, &[id("sasl", name)]);
-        assert!(allows(&settings, "all") && allows(&settings, "super") && !allows(&settings, "bob"));
+        let allows = |settings: &Settings, name: &str| {
+            settings.allows(&acl, Permissions::READ, &[id("sasl", name)])
+        };
+        assert!(
+            allows(&settings, "all") && allows(&settings, "super") && !allows(&settings, "bob")
+        );
         settings.schemes.sasl_anyone = Some("all".into());
-        assert!(allows(&settings, "bob") && !settings.allows(&acl, Permissions::READ, &[id("digest", "bob:x")]));
+        assert!(
+            allows(&settings, "bob")
+                && !settings.allows(&acl, Permissions::READ, &[id("digest", "bob:x")])
+        );
     }
 
     #[test]
     fn addresses_match_by_prefix() {
-        for (address, entry) in
-            [("10.1.2.3", "10.1.2.3"), ("10.1.2.3", "10.1.0.0/16"), ("1.2.3.4", "9.9.9.9/0"), ("10.1.2.3", "10.1.2.0/31")]
-        {
+        for (address, entry) in [
+            ("10.1.2.3", "10.1.2.3"),
+            ("10.1.2.3", "10.1.0.0/16"),
+            ("1.2.3.4", "9.9.9.9/0"),
+            ("10.1.2.3", "10.1.2.0/31"),
+        ] {
             assert_eq!(ip_matches(address, entry), entry != "10.1.2.0/31", "{address} {entry}");
         }
         for (address, entry, expected) in [
@@ -252,7 +300,16 @@ mod tests {
         ] {
             assert_eq!(ip_matches(address, entry), expected, "{address} {entry}");
         }
-        for bad in ["10.1.2", "10.1.2.3.4", "10.1.2.256", "10.1.2.3/33", "10.1.2.3/-1", "::1/129", "::g", ""] {
+        for bad in [
+            "10.1.2",
+            "10.1.2.3.4",
+            "10.1.2.256",
+            "10.1.2.3/33",
+            "10.1.2.3/-1",
+            "::1/129",
+            "::g",
+            "",
+        ] {
             assert!(network(bad).is_none(), "{bad}");
         }
     }
@@ -311,8 +368,14 @@ mod tests {
         let ids = [id("ip", "10.0.0.1"), id("digest", "bob:x"), id("digest", "ann:y")];
         let all = entry(Permissions::ALL, "world", "anyone");
         assert_eq!(settings.fixup_acl(vec![all.clone(), all.clone()], &ids), Ok(vec![all]));
-        let expanded = vec![entry(Permissions::READ, "digest", "bob:x"), entry(Permissions::READ, "digest", "ann:y")];
-        assert_eq!(settings.fixup_acl(vec![entry(Permissions::READ, "auth", "")], &ids), Ok(expanded));
+        let expanded = vec![
+            entry(Permissions::READ, "digest", "bob:x"),
+            entry(Permissions::READ, "digest", "ann:y"),
+        ];
+        assert_eq!(
+            settings.fixup_acl(vec![entry(Permissions::READ, "auth", "")], &ids),
+            Ok(expanded)
+        );
         for bad in [
             vec![],
             vec![entry(Permissions::ALL, "world", "someone")],
@@ -321,9 +384,14 @@ mod tests {
             vec![entry(Permissions::ALL, "digest", "bob:")],
             vec![entry(Permissions::ALL, "ip", "here")],
         ] {
-            assert_eq!(settings.fixup_acl(bad.clone(), &ids), Err(ErrorCode::InvalidAcl), "{bad:?}");
+            assert_eq!(
+                settings.fixup_acl(bad.clone(), &ids),
+                Err(ErrorCode::InvalidAcl),
+                "{bad:?}"
+            );
         }
-        let unauthenticated = settings.fixup_acl(vec![entry(Permissions::ALL, "auth", "")], &ids[..1]);
+        let unauthenticated =
+            settings.fixup_acl(vec![entry(Permissions::ALL, "auth", "")], &ids[..1]);
         assert_eq!(unauthenticated, Err(ErrorCode::InvalidAcl));
     }
 }

@@ -1,7 +1,7 @@
 //! A node's contribution to the tree digest.
 //!
-//! The tree digest is the wrapping sum of the node digests (Java: `AdHash`). A node digest is the CRC-32 of these fields (Java:
-//! `DigestCalculator`, version 2):
+//! The tree digest is the wrapping sum of the node digests (Java: `AdHash`). A node digest is the
+//! CRC-32 of these fields (Java: `DigestCalculator`, version 2):
 //!
 //! ```text
 //!   path ("" for the root)   data   czxid mzxid pzxid ctime mtime (8 bytes each)   version cversion aversion (4 each)   owner (8)
@@ -10,8 +10,9 @@
 //!
 //! Nodes under /zookeeper are excluded, because each server updates quota usage locally.
 //!
-//! Java encodes the path in the JVM's default charset, which is ASCII for Java 17 and older in the POSIX locale. The digest does
-//! not name the charset, so a tree adopts the one that matches; see [`Tree::adopt_charset`].
+//! Java encodes the path in the JVM's default charset, which is ASCII for Java 17 and older in the
+//! POSIX locale. The digest does not name the charset, so a tree adopts the one that matches; see
+//! [`Tree::adopt_charset`].
 
 use crate::nodes::ROOT;
 use crate::path::ZOOKEEPER;
@@ -19,7 +20,8 @@ use crate::{Charset, Tree};
 use alloc::vec::Vec;
 use crc32fast::Hasher;
 
-/// A node's Stat as it is stored on disk, and the CRC-32 of its path and data. These are all the inputs of its digest.
+/// A node's Stat as it is stored on disk, and the CRC-32 of its path and data. These are all the
+/// inputs of its digest.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(crate) struct StoredStat {
     pub(crate) czxid: i64,
@@ -39,13 +41,24 @@ pub(crate) struct StoredStat {
 impl StoredStat {
     /// The Stat of a node created by transaction `zxid` at `time`.
     pub(crate) fn created(zxid: i64, time: i64, owner: i64, content: u32) -> StoredStat {
-        StoredStat { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime: time, mtime: time, owner, content, ..StoredStat::default() }
+        StoredStat {
+            czxid: zxid,
+            mzxid: zxid,
+            pzxid: zxid,
+            ctime: time,
+            mtime: time,
+            owner,
+            content,
+            ..StoredStat::default()
+        }
     }
 
     /// The node's contribution to the tree digest.
     pub(crate) fn digest(&self) -> u64 {
         let mut bytes = [0; 60];
-        for (index, long) in [self.czxid, self.mzxid, self.pzxid, self.ctime, self.mtime].into_iter().enumerate() {
+        for (index, long) in
+            [self.czxid, self.mzxid, self.pzxid, self.ctime, self.mtime].into_iter().enumerate()
+        {
             bytes[index * 8..index * 8 + 8].copy_from_slice(&long.to_be_bytes());
         }
         for (index, int) in [self.version, self.cversion, self.aversion].into_iter().enumerate() {
@@ -59,15 +72,19 @@ impl StoredStat {
 }
 
 impl Tree {
-    /// Switches to the other charset if the tree digest then is `expected`. This server's own transactions and snapshots use it
-    /// too, so that Java accepts them. Scans every node.
+    /// Switches to the other charset if the tree digest then is `expected`. This server's own
+    /// transactions and snapshots use it too, so that Java accepts them. Scans every node.
     pub(crate) fn adopt_charset(&mut self, expected: u64) {
         let charset = if self.charset == Charset::Utf8 { Charset::Ascii } else { Charset::Utf8 };
         let mut digest = self.digest;
         let mut changes = Vec::new();
-        for node in self.nodes.subtree(ROOT).filter(|node| !node.path.is_ascii() && includes(&node.path)) {
+        for node in
+            self.nodes.subtree(ROOT).filter(|node| !node.path.is_ascii() && includes(&node.path))
+        {
             let content = content(&node.path, node.data.as_deref().unwrap_or(&[]), charset);
-            digest = digest.wrapping_sub(node.stat.digest()).wrapping_add(StoredStat { content, ..node.stat }.digest());
+            digest = digest
+                .wrapping_sub(node.stat.digest())
+                .wrapping_add(StoredStat { content, ..node.stat }.digest());
             changes.push((self.nodes.find(&node.path).expect("node is in the index"), content));
         }
         if digest != expected {
@@ -112,7 +129,12 @@ mod tests {
 
     #[test]
     fn incremental_crc_matches_single_pass() {
-        let stat = StoredStat::created(0x1_0000_0001, 1_700_000_000_000, 0, content("/a", b"data", Charset::Utf8));
+        let stat = StoredStat::created(
+            0x1_0000_0001,
+            1_700_000_000_000,
+            0,
+            content("/a", b"data", Charset::Utf8),
+        );
         let mut input = alloc::vec::Vec::from(*b"/adata");
         for long in [stat.czxid, stat.mzxid, stat.pzxid, stat.ctime, stat.mtime] {
             input.extend_from_slice(&long.to_be_bytes());

@@ -1,17 +1,19 @@
 //! The epoch above which a restored tree continues, so that no zxid is reused.
 //!
-//! The lost history's last epoch is unknown, so the floor is the number of seconds since 2020. An election raises the epoch by one,
-//! and so every history stays below the clock while it has fewer elections than seconds. Unix time would overflow the signed upper
-//! half of a zxid in 2038.
+//! The lost history's last epoch is unknown, so the floor is the number of seconds since 2020. An
+//! election raises the epoch by one, and so every history stays below the clock while it has fewer
+//! elections than seconds. Unix time would overflow the signed upper half of a zxid in 2038.
 //!
-//! A snapshot file records a floor as the mtime of `/zookeeper/config`, which no digest covers and every restore replaces. That
-//! floor is the same on all servers, so Java servers can start from it. It also bounds the effect of a wrong clock.
+//! A snapshot file records a floor as the mtime of `/zookeeper/config`, which no digest covers and
+//! every restore replaces. That floor is the same on all servers, so Java servers can start from
+//! it. It also bounds the effect of a wrong clock.
 
 use crate::Tree;
 use crate::path::CONFIG;
 use consensus::WallTime;
 
-/// Maximum epoch that the clock yields, in 2071. A later clock is wrong, and would leave too few epochs for elections.
+/// Maximum epoch that the clock yields, in 2071. A later clock is wrong, and would leave too few
+/// epochs for elections.
 pub const CLOCK_EPOCH_MAX: u64 = 3 << 29;
 /// The Unix time of epoch zero, 2020-01-01.
 const ORIGIN_SECONDS: u64 = 1_577_836_800;
@@ -20,10 +22,12 @@ const CLOCK_LAG_MAX: u64 = 60;
 /// Number of epochs that a lost history is assumed to have used if the clock is wrong.
 const LOST_EPOCHS_MAX: u64 = 1000;
 
-/// The floor at the time `now`, for data that is known to have reached the epoch `known`. It is never below `known`.
+/// The floor at the time `now`, for data that is known to have reached the epoch `known`. It is
+/// never below `known`.
 pub fn epoch_floor(known: u64, now: WallTime) -> u64 {
     match clock_epoch(now.0.as_secs()) {
-        // A margin would put this history ahead of the clock, and so above the floor of the next restore.
+        // A margin would put this history ahead of the clock, and so above the floor of the next
+        // restore.
         Some(epoch) if epoch + CLOCK_LAG_MAX >= known => epoch.max(known),
         _ => known.saturating_add(LOST_EPOCHS_MAX),
     }
@@ -42,8 +46,8 @@ impl Tree {
         }
     }
 
-    /// The floor in a tree that was just read from a snapshot file, or zero. In a file that a server wrote, it is the time at which
-    /// that server last set its membership.
+    /// The floor in a tree that was just read from a snapshot file, or zero. In a file that a
+    /// server wrote, it is the time at which that server last set its membership.
     pub fn recorded_epoch_floor(&self) -> u64 {
         let seconds = self.stat(CONFIG).and_then(|stat| u64::try_from(stat.mtime / 1000).ok());
         seconds.and_then(clock_epoch).unwrap_or(0)

@@ -1,4 +1,5 @@
-//! The events of a transaction, for watchers and for the server that holds the sessions' connections.
+//! The events of a transaction, for watchers and for the server that holds the sessions'
+//! connections.
 
 use crate::Acl;
 use alloc::sync::Arc;
@@ -14,9 +15,11 @@ pub enum Event {
         kind: NodeEventKind,
         /// The length of the data that was written. Zero for `Deleted`.
         data_length: i32,
-        /// The node's ACL, or its last ACL if it was deleted. Watchers without read permission are not notified.
+        /// The node's ACL, or its last ACL if it was deleted. Watchers without read permission are
+        /// not notified.
         acl: Arc<[Acl]>,
-        /// The parent's ACL, which controls delivery of the children-changed event. Empty for `DataChanged`.
+        /// The parent's ACL, which controls delivery of the children-changed event. Empty for
+        /// `DataChanged`.
         parent_acl: Arc<[Acl]>,
     },
     /// A session ended. Its server disconnects the client.
@@ -37,9 +40,15 @@ pub enum NodeEventKind {
 impl core::fmt::Display for Event {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {
-            Event::Node { path, kind: NodeEventKind::Created, .. } => write!(f, "{path} was created"),
-            Event::Node { path, kind: NodeEventKind::Deleted, .. } => write!(f, "{path} was deleted"),
-            Event::Node { path, kind: NodeEventKind::DataChanged, .. } => write!(f, "the data of {path} changed"),
+            Event::Node { path, kind: NodeEventKind::Created, .. } => {
+                write!(f, "{path} was created")
+            }
+            Event::Node { path, kind: NodeEventKind::Deleted, .. } => {
+                write!(f, "{path} was deleted")
+            }
+            Event::Node { path, kind: NodeEventKind::DataChanged, .. } => {
+                write!(f, "the data of {path} changed")
+            }
             Event::SessionClosed(id) => write!(f, "session 0x{id:x} ended"),
         }
     }

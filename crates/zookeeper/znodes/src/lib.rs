@@ -1,6 +1,7 @@
 //! ZooKeeper's tree, sessions, ACLs, watches and quotas, as a state machine without I/O.
 //!
-//! [`Tree`] is the state replicated on every server of an ensemble. On the leader it also turns requests into transactions:
+//! [`Tree`] is the state replicated on every server of an ensemble. On the leader it also turns
+//! requests into transactions:
 //!
 //! ```text
 //!   ClientWriteRequest ──▶ prepare.rs ──▶ Txn ──▶ the log ──▶ apply.rs ──▶ Response, Events
@@ -12,11 +13,11 @@
 //!                                                    snapshot.rs, restore.rs
 //! ```
 //!
-//! The tree must be indistinguishable from Apache ZooKeeper 3.10's, including Stat fields, the order of validation errors, and the
-//! tree digest. Each rule cites the corresponding Java class.
+//! The tree must be indistinguishable from Apache ZooKeeper 3.10's, including Stat fields, the
+//! order of validation errors, and the tree digest. Each rule cites the corresponding Java class.
 //!
-//! [`Watches`] are not replicated. Each server tracks its own clients' watches, and fires them with the events of the
-//! transactions that it applies.
+//! [`Watches`] are not replicated. Each server tracks its own clients' watches, and fires them with
+//! the events of the transactions that it applies.
 //!
 //! The crate is `no_std`, but its checksum library uses `std` to detect CPU features.
 
@@ -88,4 +89,6 @@ pub use text::text;
 pub use tracker::SessionTracker;
 pub use tree::Tree;
 pub use txn::{Change, Header, TreeDigest, Txn, TxnOpCode};
-pub use watches::{AddMode, FiredWatch, SetWatches, WatchEventKind, WatchSummary, WatcherType, Watches};
+pub use watches::{
+    AddMode, FiredWatch, SetWatches, WatchEventKind, WatchSummary, WatcherType, Watches,
+};

@@ -1,5 +1,6 @@
-//! The leader's handling of local sessions (`localSessionsEnabled`). A server forwards their writes without registering the
-//! sessions with the leader. It sends createSession before a client's first ephemeral node.
+//! The leader's handling of local sessions (`localSessionsEnabled`). A server forwards their writes
+//! without registering the sessions with the leader. It sends createSession before a client's first
+//! ephemeral node.
 
 use crate::Tree;
 use alloc::collections::{BTreeSet, VecDeque};
@@ -8,8 +9,8 @@ use consensus::NodeId;
 /// Number of closed sessions to remember. Far more than can close during a follower's maximum lag.
 const CLOSED_SESSIONS_MAX: usize = 100_000;
 
-/// Recently closed global sessions. A lagging follower may still forward their requests, which must not be mistaken for those of
-/// a local session. (A Java leader does make this mistake.)
+/// Recently closed global sessions. A lagging follower may still forward their requests, which must
+/// not be mistaken for those of a local session. (A Java leader does make this mistake.)
 #[derive(Debug, Default)]
 pub(crate) struct ClosedSessions {
     sessions: BTreeSet<i64>,
@@ -35,11 +36,13 @@ impl Tree {
         if !self.settings.local_sessions {
             return false;
         }
-        // The top byte of a session id is the low byte of its server's id. A session created here cannot be local to another
-        // server.
+        // The top byte of a session id is the low byte of its server's id. A session created here
+        // cannot be local to another server.
         let me = self.settings.me;
         let is_wrong_server = from != me && (session as u64 >> 56) == me.0 & 0xff;
         let leader_state = self.leader_state();
-        !is_wrong_server && !leader_state.tracker.contains(session) && !leader_state.closed.sessions.contains(&session)
+        !is_wrong_server
+            && !leader_state.tracker.contains(session)
+            && !leader_state.closed.sessions.contains(&session)
     }
 }

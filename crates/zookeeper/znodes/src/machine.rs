@@ -6,10 +6,16 @@ use crate::pending::PendingChanges;
 use crate::sweep::ContainerSweep;
 use crate::tracker::SessionTracker;
 use crate::tree::LeaderExpiryState;
-use crate::{ClientWriteRequest, Event, Query, Response, Settings, SnapshotCursor, Tree, TreeDigest, Txn, WriteOp};
+use crate::{
+    ClientWriteRequest, Event, Query, Response, Settings, SnapshotCursor, Tree, TreeDigest, Txn,
+    WriteOp,
+};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use consensus::{DetachedSnapshot, Instant, NodeId, Position, Restore, RestoreError, SessionMessage, StateMachine, WallTime};
+use consensus::{
+    DetachedSnapshot, Instant, NodeId, Position, Restore, RestoreError, SessionMessage,
+    StateMachine, WallTime,
+};
 
 impl StateMachine for Tree {
     type Request = ClientWriteRequest;
@@ -24,7 +30,13 @@ impl StateMachine for Tree {
         self.wall = millis(wall);
     }
 
-    fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: ClientWriteRequest) -> Txn {
+    fn prepare(
+        &mut self,
+        next: Position,
+        wall: WallTime,
+        from: NodeId,
+        request: ClientWriteRequest,
+    ) -> Txn {
         self.wall = millis(wall);
         self.complete_move(from, &request);
         self.prepare_txn(next, from, request)
@@ -39,8 +51,14 @@ impl StateMachine for Tree {
 
     fn apply(&mut self, position: Position, command: Txn, events: &mut Vec<Event>) -> Response {
         assert!(position > self.applied, "applied {position} after {}", self.applied);
-        assert_eq!(command.header.position, position, "transaction header must match its log position");
-        let expected_digest = command.digest.filter(|digest| digest.version == TreeDigest::VERSION).map(|digest| digest.value);
+        assert_eq!(
+            command.header.position, position,
+            "transaction header must match its log position"
+        );
+        let expected_digest = command
+            .digest
+            .filter(|digest| digest.version == TreeDigest::VERSION)
+            .map(|digest| digest.value);
         let response = self.apply_txn(command, events);
         self.advance(position, expected_digest);
         response
@@ -59,8 +77,8 @@ impl StateMachine for Tree {
         self.run_query(&query)
     }
 
-    /// Restarts every session's timeout. The first server to send a request for a session becomes its owner (Java: the
-    /// `LeaderSessionTracker` constructor).
+    /// Restarts every session's timeout. The first server to send a request for a session becomes
+    /// its owner (Java: the `LeaderSessionTracker` constructor).
     fn lead(&mut self, now: Instant) {
         self.now = now;
         self.pending.clear();
@@ -69,9 +87,14 @@ impl StateMachine for Tree {
         for (&id, &timeout) in &self.sessions {
             tracker.track(now, id, timeout);
         }
-        // Java snapshots can contain ephemeral nodes without a session. Java deletes them at startup, bypassing the log
-        // (`ZooKeeperServer.loadData`); here their session expires normally. Skip ids that could be TTL markers.
-        for &id in self.ephemerals.keys().filter(|&id| !self.sessions.contains_key(id) && !may_be_ttl_marker(*id)) {
+        // Java snapshots can contain ephemeral nodes without a session. Java deletes them at
+        // startup, bypassing the log (`ZooKeeperServer.loadData`); here their session expires
+        // normally. Skip ids that could be TTL markers.
+        for &id in self
+            .ephemerals
+            .keys()
+            .filter(|&id| !self.sessions.contains_key(id) && !may_be_ttl_marker(*id))
+        {
             tracker.track(now, id, 0);
         }
         for id in self.list_restored_sessions() {
@@ -85,7 +108,12 @@ impl StateMachine for Tree {
         });
     }
 
-    fn on_session_message(&mut self, now: Instant, from: NodeId, note: SessionMessage) -> Option<SessionMessage> {
+    fn on_session_message(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        note: SessionMessage,
+    ) -> Option<SessionMessage> {
         self.now = now;
         let tracker = &mut self.leader_state.as_mut()?.tracker;
         match note {
@@ -123,9 +151,17 @@ impl StateMachine for Tree {
         self.now = now;
         let Some(mut leader_state) = self.leader_state.take() else { return Vec::new() };
         let expired = leader_state.tracker.expire(now);
-        leader_state.expired = expired.iter().map(|id| (*id, self.sessions.get(id).copied().unwrap_or(0))).collect();
-        let mut due: Vec<(i64, WriteOp)> = expired.into_iter().map(|session| (session, WriteOp::CloseSession)).collect();
-        due.extend(leader_state.sweep.due(now, self).into_iter().map(|path| (0, WriteOp::DeleteContainer { path })));
+        leader_state.expired =
+            expired.iter().map(|id| (*id, self.sessions.get(id).copied().unwrap_or(0))).collect();
+        let mut due: Vec<(i64, WriteOp)> =
+            expired.into_iter().map(|session| (session, WriteOp::CloseSession)).collect();
+        due.extend(
+            leader_state
+                .sweep
+                .due(now, self)
+                .into_iter()
+                .map(|path| (0, WriteOp::DeleteContainer { path })),
+        );
         self.leader_state = Some(leader_state);
         due.into_iter().map(|(session, op)| self.internal_request(session, op)).collect()
     }
@@ -160,10 +196,16 @@ impl Tree {
         }
     }
 
-    /// Builds a leader-initiated request. Its cxid is from a range that clients do not use, so the two cannot collide.
+    /// Builds a leader-initiated request. Its cxid is from a range that clients do not use, so the
+    /// two cannot collide.
     fn internal_request(&mut self, session: i64, op: WriteOp) -> ClientWriteRequest {
         self.internal_requests = self.internal_requests.wrapping_add(1);
-        ClientWriteRequest { session, cxid: i32::MIN | (self.internal_requests & i32::MAX), ids: Vec::new(), op }
+        ClientWriteRequest {
+            session,
+            cxid: i32::MIN | (self.internal_requests & i32::MAX),
+            ids: Vec::new(),
+            op,
+        }
     }
 
     /// Returns the leader-only state, initializing it if `lead` has not been called.

@@ -7,9 +7,9 @@
 //!                              └───┴───┴───┘     └───┴───┴───┘
 //! ```
 //!
-//! A node costs one slot, its path, its data, and 8 bytes in the index. Nodes never move when the tree grows. Children form a
-//! linked list, newest first, so linking and unlinking take constant time. Each node caches its descendant count, which would
-//! otherwise take linear time to compute.
+//! A node costs one slot, its path, its data, and 8 bytes in the index. Nodes never move when the
+//! tree grows. Children form a linked list, newest first, so linking and unlinking take constant
+//! time. Each node caches its descendant count, which would otherwise take linear time to compute.
 
 use crate::acls::AclKey;
 use crate::digest::StoredStat;
@@ -46,7 +46,8 @@ pub(crate) struct Node {
     is_shared: Flag,
 }
 
-/// Used only by the tree's thread. It is atomic so that `Node` is `Sync`, which the snapshot thread requires.
+/// Used only by the tree's thread. It is atomic so that `Node` is `Sync`, which the snapshot thread
+/// requires.
 #[derive(Default)]
 struct Flag(AtomicBool);
 
@@ -57,7 +58,8 @@ impl Clone for Flag {
 }
 
 impl Node {
-    /// Creates an unlinked node. The data is copied, because it is often a slice that would keep a larger buffer alive.
+    /// Creates an unlinked node. The data is copied, because it is often a slice that would keep a
+    /// larger buffer alive.
     pub(crate) fn new(path: Arc<str>, data: Option<&[u8]>, stat: StoredStat, acl: AclKey) -> Node {
         let data = data.map(Bytes::copy_from_slice);
         let parent = NONE;
@@ -105,13 +107,15 @@ pub(crate) struct Nodes {
     outdated: RefCell<Option<Vec<Arc<str>>>>,
 }
 
-/// Maps a path to its slot. The hash is stored so that the index can grow without accessing the nodes.
+/// Maps a path to its slot. The hash is stored so that the index can grow without accessing the
+/// nodes.
 struct IndexEntry {
     hash: u32,
     slot: NodeSlot,
 }
 
-/// The index is sharded, because a table stops all requests while it grows, and does so on every server at the same time.
+/// The index is sharded, because a table stops all requests while it grows, and does so on every
+/// server at the same time.
 const SHARD_BITS: u32 = 6;
 
 fn shard(hash: u32) -> usize {
@@ -144,7 +148,8 @@ impl Nodes {
         self.len
     }
 
-    /// Looks up a node. The empty path is also the root (Java: `DataTree`, "rather than fight it, let root have an alias").
+    /// Looks up a node. The empty path is also the root (Java: `DataTree`, "rather than fight it,
+    /// let root have an alias").
     pub(crate) fn find(&self, path: &str) -> Option<NodeSlot> {
         if path.is_empty() {
             return Some(ROOT);
@@ -170,7 +175,8 @@ impl Nodes {
         node
     }
 
-    /// Mutable access without invalidation, for fields that shared copies omit: sibling links and the descendant count.
+    /// Mutable access without invalidation, for fields that shared copies omit: sibling links and
+    /// the descendant count.
     fn links_mut(&mut self, slot: NodeSlot) -> &mut Node {
         self.slots.get_mut(slot as usize)
     }
@@ -206,7 +212,8 @@ impl Nodes {
             self.update_ancestors(parent, |descendants| *descendants += 1);
         }
         self.len += 1;
-        self.index[shard(hash)].insert_unique(spread(hash), IndexEntry { hash, slot }, |entry| spread(entry.hash));
+        self.index[shard(hash)]
+            .insert_unique(spread(hash), IndexEntry { hash, slot }, |entry| spread(entry.hash));
         slot
     }
 
@@ -283,7 +290,10 @@ impl Nodes {
 
     fn allocate_slot(&mut self, node: Node) -> NodeSlot {
         let vacant = || Node::new(self.vacant.clone(), None, StoredStat::default(), AclKey::OPEN);
-        let slot = self.free.pop().unwrap_or_else(|| NodeSlot::try_from(self.slots.grow(vacant)).unwrap_or(NONE));
+        let slot = self
+            .free
+            .pop()
+            .unwrap_or_else(|| NodeSlot::try_from(self.slots.grow(vacant)).unwrap_or(NONE));
         assert!(slot != NONE, "node slots exhausted");
         *self.get_mut(slot) = node;
         slot
@@ -291,9 +301,14 @@ impl Nodes {
 }
 
 impl Slots<Node> {
-    /// Returns the successor of `slot` in a pre-order traversal of the subtree at `top`. Skips the children of `slot` unless
-    /// `descend` is set.
-    pub(crate) fn next_preorder(&self, mut slot: NodeSlot, top: NodeSlot, descend: bool) -> Option<NodeSlot> {
+    /// Returns the successor of `slot` in a pre-order traversal of the subtree at `top`. Skips the
+    /// children of `slot` unless `descend` is set.
+    pub(crate) fn next_preorder(
+        &self,
+        mut slot: NodeSlot,
+        top: NodeSlot,
+        descend: bool,
+    ) -> Option<NodeSlot> {
         let node = self.get(slot as usize);
         if descend && node.first_child != NONE {
             return Some(node.first_child);
@@ -341,7 +356,9 @@ mod tests {
         let mut nodes = tree(&["/a", "/b", "/a/x", "/a/y"]);
         assert_eq!(nodes.len(), 5);
         assert_eq!(nodes.find(""), nodes.find("/"));
-        let names = |nodes: &Nodes, path| nodes.children(nodes.find(path).unwrap()).map(|n| n.path.clone()).collect::<Vec<_>>();
+        let names = |nodes: &Nodes, path| {
+            nodes.children(nodes.find(path).unwrap()).map(|n| n.path.clone()).collect::<Vec<_>>()
+        };
         assert_eq!(names(&nodes, "/a"), ["/a/y".into(), "/a/x".into()]);
         nodes.remove(nodes.find("/a/y").unwrap());
         assert_eq!(names(&nodes, "/a"), ["/a/x".into()]);
@@ -365,7 +382,12 @@ mod tests {
             }
             for node in nodes.subtree(ROOT) {
                 let slot = nodes.find(&node.path).unwrap();
-                assert_eq!(node.descendants() as usize, nodes.subtree(slot).count() - 1, "{} after step {step}", node.path);
+                assert_eq!(
+                    node.descendants() as usize,
+                    nodes.subtree(slot).count() - 1,
+                    "{} after step {step}",
+                    node.path
+                );
             }
         }
         assert!(nodes.len() > 100, "{}", nodes.len());

@@ -26,8 +26,9 @@ pub(crate) fn is_special(path: &str) -> bool {
     matches!(path, "/" | ZOOKEEPER | QUOTA | CONFIG)
 }
 
-/// Validates a path (Java: `PathUtils.validatePath`). It must start with a slash and not end with one, have no empty, `.` or `..`
-/// component, and contain no character that is unsafe in terminals or XML.
+/// Validates a path (Java: `PathUtils.validatePath`). It must start with a slash and not end with
+/// one, have no empty, `.` or `..` component, and contain no character that is unsafe in terminals
+/// or XML.
 pub(crate) fn is_valid(path: &str) -> bool {
     let Some(rest) = path.strip_prefix('/') else { return false };
     if rest.is_empty() {
@@ -37,7 +38,8 @@ pub(crate) fn is_valid(path: &str) -> bool {
 }
 
 fn is_allowed(c: char) -> bool {
-    // Java checks UTF-16 code units, so it rejects every character outside the BMP as a surrogate pair.
+    // Java checks UTF-16 code units, so it rejects every character outside the BMP as a surrogate
+    // pair.
     !matches!(c, '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{e000}'..='\u{f8ff}' | '\u{fff0}'..)
 }
 
@@ -55,12 +57,15 @@ mod tests {
 
     #[test]
     fn validation_matches_java() {
-        for good in ["/", "/a", "/a/b", "/a/..b", "/.a", "/a...", "/zookeeper/quota", "/\u{e9}", "/a b"] {
+        for good in
+            ["/", "/a", "/a/b", "/a/..b", "/.a", "/a...", "/zookeeper/quota", "/\u{e9}", "/a b"]
+        {
             assert!(is_valid(good), "{good:?}");
         }
-        for bad in
-            ["", "a", "a/b", "/a/", "//", "//a", "/a//b", "/.", "/..", "/a/.", "/a/../b", "/a\0", "/\u{1}", "/\u{7f}", "/\u{9f}"]
-        {
+        for bad in [
+            "", "a", "a/b", "/a/", "//", "//a", "/a//b", "/.", "/..", "/a/.", "/a/../b", "/a\0",
+            "/\u{1}", "/\u{7f}", "/\u{9f}",
+        ] {
             assert!(!is_valid(bad), "{bad:?}");
         }
         for bad in ["/\u{e000}", "/\u{f8ff}", "/\u{fff0}", "/\u{ffff}", "/\u{1f600}"] {

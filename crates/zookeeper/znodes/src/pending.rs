@@ -1,7 +1,7 @@
 //! An overlay of prepared but unapplied changes.
 //!
-//! The leader prepares a transaction before its predecessors commit, so it must account for their effects (Java:
-//! `outstandingChanges` and `ChangeRecord`).
+//! The leader prepares a transaction before its predecessors commit, so it must account for their
+//! effects (Java: `outstandingChanges` and `ChangeRecord`).
 
 use crate::Acl;
 use crate::digest::{self, StoredStat};
@@ -28,7 +28,8 @@ pub(crate) struct PendingNode {
 #[derive(Debug)]
 pub(crate) struct PendingChanges {
     records: HashMap<Arc<str>, LatestPendingChange, FixedState>,
-    /// Pending paths indexed by owner, so that closing a session does not scan other sessions' nodes.
+    /// Pending paths indexed by owner, so that closing a session does not scan other sessions'
+    /// nodes.
     owned: BTreeMap<i64, PathSet>,
     /// The paths changed by each transaction, in log order.
     order: VecDeque<(Position, Arc<str>)>,
@@ -55,12 +56,21 @@ struct UndoRecord {
 impl PendingChanges {
     pub(crate) fn new(seed: u64) -> PendingChanges {
         let records = HashMap::with_hasher(FixedState::with_seed(seed));
-        PendingChanges { records, owned: BTreeMap::new(), order: VecDeque::new(), last_digest: None, undo: None }
+        PendingChanges {
+            records,
+            owned: BTreeMap::new(),
+            order: VecDeque::new(),
+            last_digest: None,
+            undo: None,
+        }
     }
 
-    /// Returns a node's pending state: `None` if it has no pending change, `Some(None)` if it will be deleted.
+    /// Returns a node's pending state: `None` if it has no pending change, `Some(None)` if it will
+    /// be deleted.
     pub(crate) fn get(&self, path: &str) -> Option<Option<&PendingNode>> {
-        self.records.get(if path.is_empty() { "/" } else { path }).map(|record| record.state.as_deref())
+        self.records
+            .get(if path.is_empty() { "/" } else { path })
+            .map(|record| record.state.as_deref())
     }
 
     /// The tree digest after all pending changes.
@@ -68,8 +78,8 @@ impl PendingChanges {
         self.last_digest.map(|(_, digest)| digest)
     }
 
-    /// Records that the transaction at `position` changes a node from `before` to `after`. `digest` is the tree digest before the
-    /// change.
+    /// Records that the transaction at `position` changes a node from `before` to `after`. `digest`
+    /// is the tree digest before the change.
     pub(crate) fn stage(
         &mut self,
         position: Position,
@@ -85,7 +95,8 @@ impl PendingChanges {
         }
         self.last_digest = Some((position, digest));
         self.order.push_back((position, path.clone()));
-        let previous = self.put(path.clone(), Some(LatestPendingChange { position, state: after.map(Box::new) }));
+        let previous = self
+            .put(path.clone(), Some(LatestPendingChange { position, state: after.map(Box::new) }));
         if let Some(undo) = &mut self.undo {
             undo.records.push((path, previous));
         }
@@ -104,7 +115,11 @@ impl PendingChanges {
     /// Starts recording rollback state for a multi.
     pub(crate) fn begin_multi(&mut self) {
         assert!(self.undo.is_none(), "nested multi");
-        self.undo = Some(UndoRecord { order: self.order.len(), last_digest: self.last_digest, records: Vec::new() });
+        self.undo = Some(UndoRecord {
+            order: self.order.len(),
+            last_digest: self.last_digest,
+            records: Vec::new(),
+        });
     }
 
     /// Keeps the changes of a successful multi.
@@ -146,7 +161,11 @@ impl PendingChanges {
         self.undo = None;
     }
 
-    fn put(&mut self, path: Arc<str>, record: Option<LatestPendingChange>) -> Option<LatestPendingChange> {
+    fn put(
+        &mut self,
+        path: Arc<str>,
+        record: Option<LatestPendingChange>,
+    ) -> Option<LatestPendingChange> {
         let owner = record.as_ref().and_then(LatestPendingChange::owner);
         let previous = match record {
             Some(record) => self.records.insert(path.clone(), record),

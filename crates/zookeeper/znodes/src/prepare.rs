@@ -1,5 +1,6 @@
-//! Turns requests into transactions on the leader (Java: `PrepRequestProcessor`). A request is validated against the tree
-//! including pending changes. A rejected request becomes an error transaction.
+//! Turns requests into transactions on the leader (Java: `PrepRequestProcessor`). A request is
+//! validated against the tree including pending changes. A rejected request becomes an error
+//! transaction.
 //!
 //! Checks run in Java's order, so a request with several errors gets the same error as in Java.
 
@@ -12,8 +13,8 @@ use crate::quota;
 use crate::reconfig::is_own_reconfig;
 use crate::sizes::{MULTI_OP_OVERHEAD_BYTES, TXN_OVERHEAD_BYTES};
 use crate::{
-    Acl, Change, ClientWriteRequest, CreateMode, ErrorCode, Header, Id, Permissions, Reconfig, Tree, TreeDigest, Txn, TxnOpCode,
-    WriteOp,
+    Acl, Change, ClientWriteRequest, CreateMode, ErrorCode, Header, Id, Permissions, Reconfig,
+    Tree, TreeDigest, Txn, TxnOpCode, WriteOp,
 };
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -34,33 +35,56 @@ struct RequestContext {
 type PreparedTxn = Result<(TxnOpCode, Change), ErrorCode>;
 
 impl Tree {
-    pub(crate) fn prepare_txn(&mut self, position: Position, from: NodeId, request: ClientWriteRequest) -> Txn {
+    pub(crate) fn prepare_txn(
+        &mut self,
+        position: Position,
+        from: NodeId,
+        request: ClientWriteRequest,
+    ) -> Txn {
         let ClientWriteRequest { session, cxid, ids, op } = request;
-        let ctx = RequestContext { session, ids, from, position, zxid: position.zxid() as i64, time: self.wall };
+        let ctx = RequestContext {
+            session,
+            ids,
+            from,
+            position,
+            zxid: position.zxid() as i64,
+            time: self.wall,
+        };
         let prepared = match op {
             WriteOp::Multi(ops) => self.prepare_multi(&ctx, ops),
-            // Java has no standalone check transaction, and its followers would fail to read the log.
+            // Java has no standalone check transaction, and its followers would fail to read the
+            // log.
             WriteOp::Check { .. } => Err(ErrorCode::Unimplemented),
             op => self.prepare_op(&ctx, op),
         };
 
         // A rejected request still occupies a log position, but has no digest.
         let (kind, change, digest) = match prepared {
-            Ok((kind, change)) => (kind, change, self.settings.digest.then(|| self.pending_digest())),
+            Ok((kind, change)) => {
+                (kind, change, self.settings.digest.then(|| self.pending_digest()))
+            }
             Err(code) => (TxnOpCode::ERROR, Change::Error { code: code.number() }, None),
         };
         let header = Header { session, cxid, position, time: ctx.time, kind };
-        Txn { header, change, digest: digest.map(|value| TreeDigest { version: TreeDigest::VERSION, value }) }
+        Txn {
+            header,
+            change,
+            digest: digest.map(|value| TreeDigest { version: TreeDigest::VERSION, value }),
+        }
     }
 
     fn prepare_op(&mut self, ctx: &RequestContext, op: WriteOp) -> PreparedTxn {
         match op {
             WriteOp::CreateSession { timeout } => self.prepare_create_session(ctx, timeout),
             WriteOp::CloseSession => Ok(self.prepare_close_session(ctx)),
-            WriteOp::Create { path, data, acl, mode, op } => self.prepare_create(ctx, path, data, acl, mode, op),
+            WriteOp::Create { path, data, acl, mode, op } => {
+                self.prepare_create(ctx, path, data, acl, mode, op)
+            }
             WriteOp::Delete { path, version } => self.prepare_delete(ctx, path, version),
             WriteOp::DeleteContainer { path } => self.prepare_delete_container(ctx, path),
-            WriteOp::SetData { path, data, version } => self.prepare_set_data(ctx, path, data, version),
+            WriteOp::SetData { path, data, version } => {
+                self.prepare_set_data(ctx, path, data, version)
+            }
             WriteOp::SetAcl { path, acl, version } => self.prepare_set_acl(ctx, path, acl, version),
             WriteOp::Check { path, version } => self.prepare_check(ctx, path, version),
             WriteOp::Reconfig(reconfig) => self.prepare_reconfig(ctx, &reconfig),
@@ -69,8 +93,8 @@ impl Tree {
         }
     }
 
-    /// Prepares an atomic multi. As in Java, the transaction keeps the operations before a failed one, although none will be
-    /// applied.
+    /// Prepares an atomic multi. As in Java, the transaction keeps the operations before a failed
+    /// one, although none will be applied.
     fn prepare_multi(&mut self, ctx: &RequestContext, ops: Vec<WriteOp>) -> PreparedTxn {
         if !ops.iter().all(is_allowed_in_multi) {
             return Err(ErrorCode::MarshallingError);
@@ -81,7 +105,11 @@ impl Tree {
         let mut bytes = TXN_OVERHEAD_BYTES + Change::Multi(Vec::new()).encoded_size();
         self.pending.begin_multi();
         for op in ops.into_iter().map(with_opcode_of_mode) {
-            let prepared = if failed { Err(ErrorCode::RuntimeInconsistency) } else { self.prepare_op(ctx, op) };
+            let prepared = if failed {
+                Err(ErrorCode::RuntimeInconsistency)
+            } else {
+                self.prepare_op(ctx, op)
+            };
             let (kind, change) = prepared.unwrap_or_else(|code| {
                 self.pending.undo();
                 failed = true;
@@ -90,7 +118,8 @@ impl Tree {
 
             bytes += MULTI_OP_OVERHEAD_BYTES + change.encoded_size();
             if bytes > self.settings.txn_bytes_max {
-                // Stop early: no server could read this transaction. Java returns this error when it cannot serialize a record.
+                // Stop early: no server could read this transaction. Java returns this error when
+                // it cannot serialize a record.
                 self.pending.undo();
                 return Err(ErrorCode::MarshallingError);
             }
@@ -148,7 +177,9 @@ impl Tree {
         op: i32,
     ) -> PreparedTxn {
         let kind = match TxnOpCode(op) {
-            kind @ (TxnOpCode::CREATE2 | TxnOpCode::CREATE_CONTAINER | TxnOpCode::CREATE_TTL) => kind,
+            kind @ (TxnOpCode::CREATE2 | TxnOpCode::CREATE_CONTAINER | TxnOpCode::CREATE_TTL) => {
+                kind
+            }
             _ => TxnOpCode::CREATE,
         };
         let (sequential, ephemeral, ttl) = match mode {
@@ -161,12 +192,16 @@ impl Tree {
         if ttl.is_some() && !self.settings.extended_types {
             return Err(ErrorCode::Unimplemented);
         }
-        // Reject a TTL without createTTL, createTTL without a TTL, and a TTL that does not fit in `ephemeralOwner`.
-        if ttl.is_some() != (kind == TxnOpCode::CREATE_TTL) || ttl.is_some_and(|ttl| !(1..=TTL_MAX).contains(&ttl)) {
+        // Reject a TTL without createTTL, createTTL without a TTL, and a TTL that does not fit in
+        // `ephemeralOwner`.
+        if ttl.is_some() != (kind == TxnOpCode::CREATE_TTL)
+            || ttl.is_some_and(|ttl| !(1..=TTL_MAX).contains(&ttl))
+        {
             return Err(ErrorCode::BadArguments);
         }
 
-        // Ephemeral nodes require a global session. A server upgrades a local session before forwarding the create.
+        // Ephemeral nodes require a global session. A server upgrades a local session before
+        // forwarding the create.
         if ephemeral {
             self.check_global_session(ctx)?
         } else {
@@ -208,7 +243,12 @@ impl Tree {
         let owner = EphemeralOwner::encode(kind, ctx.session, ephemeral, ttl);
         let node = PendingNode {
             path: path.as_str().into(),
-            stat: StoredStat::created(ctx.zxid, ctx.time, owner, digest::content(&path, bytes, self.charset)),
+            stat: StoredStat::created(
+                ctx.zxid,
+                ctx.time,
+                owner,
+                digest::content(&path, bytes, self.charset),
+            ),
             children: 0,
             acl: acl.as_slice().into(),
             data_length: bytes.len(),
@@ -234,14 +274,16 @@ impl Tree {
         Ok((TxnOpCode::DELETE, Change::Delete { path }))
     }
 
-    /// Prepares a leader-initiated delete. There is no ACL check, but the node must still be empty and expired.
+    /// Prepares a leader-initiated delete. There is no ACL check, but the node must still be empty
+    /// and expired.
     fn prepare_delete_container(&mut self, ctx: &RequestContext, path: String) -> PreparedTxn {
         let parent = self.parent_to_delete_from(&path)?;
         let node = self.pending_node(&path)?;
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
-        // A client may have modified or replaced the node since the scan. Java would delete it, and lose that write.
+        // A client may have modified or replaced the node since the scan. Java would delete it, and
+        // lose that write.
         if !self.is_expired(&node.stat) {
             return Err(ErrorCode::BadVersion);
         }
@@ -249,7 +291,13 @@ impl Tree {
         Ok((TxnOpCode::DELETE_CONTAINER, Change::Delete { path }))
     }
 
-    fn prepare_set_data(&mut self, ctx: &RequestContext, path: String, data: Option<Bytes>, version: i32) -> PreparedTxn {
+    fn prepare_set_data(
+        &mut self,
+        ctx: &RequestContext,
+        path: String,
+        data: Option<Bytes>,
+        version: i32,
+    ) -> PreparedTxn {
         self.check_session(ctx)?;
         check_path(&path)?;
         let mut node = self.pending_node(&path)?;
@@ -270,7 +318,13 @@ impl Tree {
         Ok((TxnOpCode::SET_DATA, change))
     }
 
-    fn prepare_set_acl(&mut self, ctx: &RequestContext, path: String, acl: Vec<Acl>, version: i32) -> PreparedTxn {
+    fn prepare_set_acl(
+        &mut self,
+        ctx: &RequestContext,
+        path: String,
+        acl: Vec<Acl>,
+        version: i32,
+    ) -> PreparedTxn {
         self.check_session(ctx)?;
         check_path(&path)?;
         let acl = self.settings.fixup_acl(acl, &ctx.ids)?;
@@ -314,7 +368,8 @@ impl Tree {
         node.stat = StoredStat { version: -1, mtime: ctx.time, mzxid: ctx.zxid, content, ..before };
         node.data_length = config.len();
 
-        let change = Change::SetData { path: CONFIG.to_string(), data: Some(config.into()), version: -1 };
+        let change =
+            Change::SetData { path: CONFIG.to_string(), data: Some(config.into()), version: -1 };
         self.check_size(&change)?;
         self.stage(ctx, Some(before), node);
         self.prepared_reconfig = ctx.position;
@@ -331,15 +386,20 @@ impl Tree {
     }
 
     fn check_session(&mut self, ctx: &RequestContext) -> Result<(), ErrorCode> {
-        if self.may_be_local(ctx.session, ctx.from) { Ok(()) } else { self.check_global_session(ctx) }
+        if self.may_be_local(ctx.session, ctx.from) {
+            Ok(())
+        } else {
+            self.check_global_session(ctx)
+        }
     }
 
     fn check_global_session(&mut self, ctx: &RequestContext) -> Result<(), ErrorCode> {
         self.leader_state().tracker.check(ctx.session, ctx.from)
     }
 
-    /// Every server must be able to read a logged transaction. A follower that cannot will disconnect, which costs the leader its
-    /// quorum, and the next leader resends the same transaction (ZOOKEEPER-2101).
+    /// Every server must be able to read a logged transaction. A follower that cannot will
+    /// disconnect, which costs the leader its quorum, and the next leader resends the same
+    /// transaction (ZOOKEEPER-2101).
     fn check_size(&self, change: &Change) -> Result<(), ErrorCode> {
         if TXN_OVERHEAD_BYTES + change.encoded_size() > self.settings.txn_bytes_max {
             Err(ErrorCode::MarshallingError)
@@ -348,16 +408,22 @@ impl Tree {
         }
     }
 
-    /// closeSession lists all of a session's ephemeral nodes and cannot be rejected, so their total size must be limited up front
-    /// (ZOOKEEPER-4306; Java has no such limit). Existing nodes with pending changes are counted twice, which is conservative.
+    /// closeSession lists all of a session's ephemeral nodes and cannot be rejected, so their total
+    /// size must be limited up front (ZOOKEEPER-4306; Java has no such limit). Existing nodes with
+    /// pending changes are counted twice, which is conservative.
     fn check_ephemerals(&self, session: i64, path: &str) -> Result<(), ErrorCode> {
         if !self.settings.close_session_txn {
             return Ok(());
         }
-        let overhead = TXN_OVERHEAD_BYTES + Change::CloseSession { paths: Vec::new() }.encoded_size();
+        let overhead =
+            TXN_OVERHEAD_BYTES + Change::CloseSession { paths: Vec::new() }.encoded_size();
         let applied = self.ephemerals.get(&session).map_or(0, PathSet::bytes);
         let bytes = applied + self.pending.owned_bytes(session) + paths::encoded_size(path);
-        if overhead + bytes > self.settings.txn_bytes_max { Err(ErrorCode::MarshallingError) } else { Ok(()) }
+        if overhead + bytes > self.settings.txn_bytes_max {
+            Err(ErrorCode::MarshallingError)
+        } else {
+            Ok(())
+        }
     }
 
     fn parent_to_delete_from(&self, path: &str) -> Result<PendingNode, ErrorCode> {
@@ -400,7 +466,11 @@ impl Tree {
         self.pending.stage(ctx.position, node.path, Some(&node.stat), None, digest);
     }
 
-    fn stage_parent(&mut self, ctx: &RequestContext, changed: Option<(&str, StoredStat, PendingNode)>) {
+    fn stage_parent(
+        &mut self,
+        ctx: &RequestContext,
+        changed: Option<(&str, StoredStat, PendingNode)>,
+    ) {
         if let Some((_, before, after)) = changed {
             self.stage(ctx, Some(before), after);
         }
@@ -429,12 +499,16 @@ fn is_allowed_in_multi(op: &WriteOp) -> bool {
     )
 }
 
-/// In a multi, the flags of a create decide whether it makes a container, or a node without a TTL (Java: `Op.create`).
+/// In a multi, the flags of a create decide whether it makes a container, or a node without a TTL
+/// (Java: `Op.create`).
 fn with_opcode_of_mode(mut write: WriteOp) -> WriteOp {
     if let WriteOp::Create { mode, op, .. } = &mut write {
         *op = match (*mode, TxnOpCode(*op)) {
             (CreateMode::Container, _) => TxnOpCode::CREATE_CONTAINER.0,
-            (CreateMode::Persistent { .. } | CreateMode::Ephemeral { .. }, TxnOpCode::CREATE_TTL) => TxnOpCode::CREATE.0,
+            (
+                CreateMode::Persistent { .. } | CreateMode::Ephemeral { .. },
+                TxnOpCode::CREATE_TTL,
+            ) => TxnOpCode::CREATE.0,
             _ => *op,
         };
     }
@@ -445,8 +519,9 @@ fn check_path(path: &str) -> Result<(), ErrorCode> {
     if path::is_valid(path) { Ok(()) } else { Err(ErrorCode::BadArguments) }
 }
 
-/// Checks the expected version and returns the new one (Java: `checkAndIncVersion`). A version that has wrapped around skips −1,
-/// which would make the client's next conditional write unconditional (ZOOKEEPER-4743).
+/// Checks the expected version and returns the new one (Java: `checkAndIncVersion`). A version that
+/// has wrapped around skips −1, which would make the client's next conditional write unconditional
+/// (ZOOKEEPER-4743).
 fn check_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
     if expected != -1 && expected != current {
         return Err(ErrorCode::BadVersion);

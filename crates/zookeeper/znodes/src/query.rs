@@ -93,11 +93,11 @@ pub enum OpResponse {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "fields mirror the wire format")]
 pub enum MultiOpResult {
-    /// The opcode for the result header, and the result: `Created`, `Deleted`, `Stat`, `Data` or `Children`. A check uses
-    /// `Deleted`, since neither has a payload.
+    /// The opcode for the result header, and the result: `Created`, `Deleted`, `Stat`, `Data` or
+    /// `Children`. A check uses `Deleted`, since neither has a payload.
     Done { kind: i32, response: OpResponse },
-    /// The error code, or 0 for operations before the failed one. Kept as an integer because a Java leader may send unknown
-    /// codes.
+    /// The error code, or 0 for operations before the failed one. Kept as an integer because a Java
+    /// leader may send unknown codes.
     Failed { code: i32 },
 }
 

@@ -1,7 +1,8 @@
 //! Quotas: the limits and the usage of a subtree.
 //!
-//! The quota of `/a` is stored as text in two nodes: the limits in `/zookeeper/quota/a/zookeeper_limits`, and the usage in
-//! `/zookeeper/quota/a/zookeeper_stats`. Each server updates the usage locally, without transactions.
+//! The quota of `/a` is stored as text in two nodes: the limits in
+//! `/zookeeper/quota/a/zookeeper_limits`, and the usage in `/zookeeper/quota/a/zookeeper_stats`.
+//! Each server updates the usage locally, without transactions.
 
 use crate::ErrorCode;
 use crate::path::{self, QUOTA};
@@ -63,15 +64,23 @@ fn target<'a>(path: &'a str, name: &str) -> Option<&'a str> {
     (target.len() > 1 && target.starts_with('/')).then_some(target)
 }
 
-/// Rejects a quota node for the root, or with malformed data. Either stops a Java server before 3.9.7 when it applies the write, and
-/// at every restart (Java: `PrepRequestProcessor.validateQuotaData`).
+/// Rejects a quota node for the root, or with malformed data. Either stops a Java server before
+/// 3.9.7 when it applies the write, and at every restart (Java:
+/// `PrepRequestProcessor.validateQuotaData`).
 pub(crate) fn check_node(path: &str, data: Option<&[u8]>) -> Result<(), ErrorCode> {
-    let Some((target, name)) = path.strip_prefix(QUOTA).and_then(|rest| rest.rsplit_once('/')) else { return Ok(()) };
+    let Some((target, name)) = path.strip_prefix(QUOTA).and_then(|rest| rest.rsplit_once('/'))
+    else {
+        return Ok(());
+    };
     let is_below_quota = target.is_empty() || target.starts_with('/');
     if !is_below_quota || !matches!(name, LIMITS | STATS) {
         return Ok(());
     }
-    if !target.is_empty() && data.is_some_and(is_well_formed) { Ok(()) } else { Err(ErrorCode::BadArguments) }
+    if !target.is_empty() && data.is_some_and(is_well_formed) {
+        Ok(())
+    } else {
+        Err(ErrorCode::BadArguments)
+    }
 }
 
 /// Follows Java's `String.split`, which drops only trailing empty parts.
@@ -83,7 +92,8 @@ fn is_well_formed(data: &[u8]) -> bool {
         parts.next().is_some_and(|key| !key.is_empty())
             && parts.next().is_some_and(|value| value.is_empty() || value.parse::<i64>().is_ok())
     };
-    !text.starts_with([',', ';']) && text.split([',', ';']).filter(|pair| !pair.is_empty()).all(is_valid_pair)
+    !text.starts_with([',', ';'])
+        && text.split([',', ';']).filter(|pair| !pair.is_empty()).all(is_valid_pair)
 }
 
 /// Returns the path of the limits node for `path`.
@@ -96,7 +106,8 @@ pub fn stats_of(path: &str) -> String {
     format!("{QUOTA}{path}/{STATS}")
 }
 
-/// The content of a quota node (Java: `StatsTrack`): `count=4,bytes=5=;byteHardLimit=9;countHardLimit=9`. −1 means not set.
+/// The content of a quota node (Java: `StatsTrack`):
+/// `count=4,bytes=5=;byteHardLimit=9;countHardLimit=9`. −1 means not set.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct QuotaValues {
     values: BTreeMap<String, i64>,
@@ -149,11 +160,13 @@ impl QuotaValues {
     }
 }
 
-/// The stored format: count and bytes, then a stray `=` before the keys that servers older than 3.5 do not support.
+/// The stored format: count and bytes, then a stray `=` before the keys that servers older than 3.5
+/// do not support.
 impl fmt::Display for QuotaValues {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "count={},bytes={}", self.count(), self.bytes())?;
-        let others = self.values.iter().filter(|(key, _)| !matches!(key.as_str(), "count" | "bytes"));
+        let others =
+            self.values.iter().filter(|(key, _)| !matches!(key.as_str(), "count" | "bytes"));
         for (index, (key, value)) in others.enumerate() {
             write!(f, "{};{key}={value}", if index == 0 { "=" } else { "" })?;
         }
@@ -198,7 +211,10 @@ mod tests {
         let text = "count=4,bytes=5=;byteHardLimit=9;countHardLimit=10";
         let usage = QuotaValues::parse(text.as_bytes());
         assert_eq!(usage.to_string(), text);
-        assert_eq!(usage.plus(-1, 2).to_string(), "count=3,bytes=7=;byteHardLimit=9;countHardLimit=10");
+        assert_eq!(
+            usage.plus(-1, 2).to_string(),
+            "count=3,bytes=7=;byteHardLimit=9;countHardLimit=10"
+        );
         assert_eq!(QuotaValues::parse(b"").plus(1, 1).to_string(), "count=0,bytes=0");
         assert_eq!(QuotaValues::parse(b"nonsense,count=x").to_string(), "count=-1,bytes=-1");
     }

@@ -1,4 +1,5 @@
-//! Checks writes against quotas on the leader, and reports the violations (Java: `ZooKeeperServer.checkQuota`).
+//! Checks writes against quotas on the leader, and reports the violations (Java:
+//! `ZooKeeperServer.checkQuota`).
 
 use crate::quota::{QuotaValues, limits_of, stats_of};
 use crate::{ErrorCode, Tree};
@@ -53,7 +54,9 @@ impl QuotaValues {
 impl Tree {
     /// The path, limits and usage of each quota.
     pub fn quota_values(&self) -> impl Iterator<Item = (&str, QuotaValues, QuotaValues)> {
-        self.quotas.iter().filter_map(|path| self.limits_and_usage(path).map(|(limits, usage)| (path, limits, usage)))
+        self.quotas.iter().filter_map(|path| {
+            self.limits_and_usage(path).map(|(limits, usage)| (path, limits, usage))
+        })
     }
 
     /// Takes the violations since the last call.
@@ -61,22 +64,32 @@ impl Tree {
         core::mem::take(&mut self.quota_violations)
     }
 
-    /// Checks against the applied usage. As in Java, pending changes are not counted, and a zero delta is not checked.
-    pub(crate) fn check_quota(&mut self, path: &str, count: i64, bytes: i64) -> Result<(), ErrorCode> {
+    /// Checks against the applied usage. As in Java, pending changes are not counted, and a zero
+    /// delta is not checked.
+    pub(crate) fn check_quota(
+        &mut self,
+        path: &str,
+        count: i64,
+        bytes: i64,
+    ) -> Result<(), ErrorCode> {
         if count == 0 && bytes == 0 {
             return Ok(());
         }
         let Some(quota_path) = self.quotas.longest_prefix(path) else { return Ok(()) };
         let Some((limits, used)) = self.limits_and_usage(quota_path) else { return Ok(()) };
-        for (resource, used, delta) in [(QuotaResource::Count, used.count(), count), (QuotaResource::Bytes, used.bytes(), bytes)]
-        {
+        for (resource, used, delta) in [
+            (QuotaResource::Count, used.count(), count),
+            (QuotaResource::Bytes, used.bytes(), bytes),
+        ] {
             let limit = limits.limit(resource);
             let usage = used.saturating_add(delta);
             if delta != 0 && limit.value > -1 && usage > limit.value {
                 let key = (String::from(quota_path), resource);
                 let is_rejected = limit.is_hard && self.settings.enforce_quota;
-                let writes = self.quota_violations.get(&key).map_or(0, |violation| violation.writes) + 1;
-                self.quota_violations.insert(key, QuotaViolation { limit, usage, is_rejected, writes });
+                let writes =
+                    self.quota_violations.get(&key).map_or(0, |violation| violation.writes) + 1;
+                self.quota_violations
+                    .insert(key, QuotaViolation { limit, usage, is_rejected, writes });
                 if is_rejected {
                     return Err(ErrorCode::QuotaExceeded);
                 }
@@ -86,8 +99,11 @@ impl Tree {
     }
 
     fn limits_and_usage(&self, quota_path: &str) -> Option<(QuotaValues, QuotaValues)> {
-        let read =
-            |path: String| Some(QuotaValues::parse(self.nodes.get(self.nodes.find(&path)?).data.as_deref().unwrap_or(&[])));
+        let read = |path: String| {
+            Some(QuotaValues::parse(
+                self.nodes.get(self.nodes.find(&path)?).data.as_deref().unwrap_or(&[]),
+            ))
+        };
         read(limits_of(quota_path)).zip(read(stats_of(quota_path)))
     }
 }

@@ -2,7 +2,10 @@
 
 use crate::nodes::{Node, NodeSlot};
 use crate::path::name;
-use crate::{Acl, ClientInfo, ErrorCode, Id, MultiOpResult, OpResponse, Permissions, Query, QueryOp, Response, Stat, Tree};
+use crate::{
+    Acl, ClientInfo, ErrorCode, Id, MultiOpResult, OpResponse, Permissions, Query, QueryOp,
+    Response, Stat, Tree,
+};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::ops::Bound;
@@ -27,9 +30,14 @@ impl Tree {
                 let slot = self.readable(path, Permissions::READ, ids)?;
                 Ok(OpResponse::Count(self.nodes.get(slot).descendants() as i32))
             }
-            QueryOp::GetEphemerals { prefix } => Ok(OpResponse::Paths(self.get_ephemerals(session, prefix))),
+            QueryOp::GetEphemerals { prefix } => {
+                Ok(OpResponse::Paths(self.get_ephemerals(session, prefix)))
+            }
             QueryOp::WhoAmI => {
-                let info = |id: &Id| ClientInfo { scheme: id.scheme.clone(), user: self.settings.user(id).to_string() };
+                let info = |id: &Id| ClientInfo {
+                    scheme: id.scheme.clone(),
+                    user: self.settings.user(id).to_string(),
+                };
                 Ok(OpResponse::WhoAmI(ids.iter().map(info).collect()))
             }
             QueryOp::Sync { path } => Ok(OpResponse::Synced { path: path.clone() }),
@@ -37,7 +45,8 @@ impl Tree {
         }
     }
 
-    /// exists, for a client with the identities `ids`. The most frequent reads can be called without a [`Query`].
+    /// exists, for a client with the identities `ids`. The most frequent reads can be called
+    /// without a [`Query`].
     pub fn exists(&self, path: &str, ids: &[Id]) -> Response {
         if path.contains('\0') {
             return Err(ErrorCode::BadArguments);
@@ -57,8 +66,13 @@ impl Tree {
         Ok((self.nodes.get(slot).data.as_deref(), self.stat_of(slot)))
     }
 
-    /// getChildren and getChildren2. Returns an iterator, since there may be many names, and the Stat, which holds their count.
-    pub fn children<'a>(&'a self, path: &str, ids: &[Id]) -> Result<(impl Iterator<Item = &'a str> + use<'a>, Stat), ErrorCode> {
+    /// getChildren and getChildren2. Returns an iterator, since there may be many names, and the
+    /// Stat, which holds their count.
+    pub fn children<'a>(
+        &'a self,
+        path: &str,
+        ids: &[Id],
+    ) -> Result<(impl Iterator<Item = &'a str> + use<'a>, Stat), ErrorCode> {
         let slot = self.readable(path, Permissions::READ, ids)?;
         Ok((self.nodes.children(slot).map(|child: &Node| name(&child.path)), self.stat_of(slot)))
     }
@@ -70,7 +84,8 @@ impl Tree {
 
     /// Masks password digests unless the client has ADMIN permission.
     fn get_acl(&self, path: &str, ids: &[Id]) -> Response {
-        let slot = self.readable(path, Permissions(Permissions::READ.0 | Permissions::ADMIN.0), ids)?;
+        let slot =
+            self.readable(path, Permissions(Permissions::READ.0 | Permissions::ADMIN.0), ids)?;
         let mut acl = self.acls.get(self.nodes.get(slot).acl).to_vec();
         if !self.settings.allows(&acl, Permissions::ADMIN, ids) {
             acl.iter_mut().for_each(Acl::mask_digest);
@@ -104,7 +119,8 @@ impl Tree {
         Ok(results)
     }
 
-    /// The node at `path`, if a client with the identities `ids` has any of the permissions `wanted` on it.
+    /// The node at `path`, if a client with the identities `ids` has any of the permissions
+    /// `wanted` on it.
     fn readable(&self, path: &str, wanted: Permissions, ids: &[Id]) -> Result<NodeSlot, ErrorCode> {
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
         self.settings.check_acl(self.acls.get(self.nodes.get(slot).acl), wanted, ids)?;

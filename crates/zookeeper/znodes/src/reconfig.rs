@@ -1,7 +1,7 @@
 //! Dynamic reconfiguration (Java: `PrepRequestProcessor.pRequest2Txn`).
 //!
-//! The tree does not track membership. The leader's server supplies an [`EnsembleState`], with the current membership and a
-//! function that computes the new one.
+//! The tree does not track membership. The leader's server supplies an [`EnsembleState`], with the
+//! current membership and a function that computes the new one.
 
 use crate::{ClientWriteRequest, Id, Tree, WriteOp};
 use alloc::collections::BTreeSet;
@@ -35,13 +35,14 @@ pub struct EnsembleState {
     pub synced: BTreeSet<NodeId>,
     /// Minimum number of voters in a new configuration.
     pub voters_min: usize,
-    /// Validates a request and computes the new configuration, with the given position as its version.
+    /// Validates a request and computes the new configuration, with the given position as its
+    /// version.
     pub change: fn(&EnsembleState, &Reconfig, Position) -> Result<String, crate::ErrorCode>,
 }
 
 impl ClientWriteRequest {
-    /// A `reconfig` that the leader's own process requests, as the superuser and without a session. `cxid` must be positive,
-    /// because the tree's internal requests use the negative ones.
+    /// A `reconfig` that the leader's own process requests, as the superuser and without a session.
+    /// `cxid` must be positive, because the tree's internal requests use the negative ones.
     pub fn own_reconfig(cxid: i32, reconfig: Reconfig) -> ClientWriteRequest {
         let ids = [Id { scheme: "super".into(), id: String::new() }].into();
         ClientWriteRequest { session: 0, cxid, ids, op: WriteOp::Reconfig(reconfig) }

@@ -1,8 +1,9 @@
 //! Replaces a server's tree with a restored one (Java: `ZooKeeperServer.restoreFromSnapshot`).
 //!
-//! No session survives a restore: its client would trust locks and watches of the lost history. A tree that gets a new zxid
-//! [loses its sessions at once](Tree::close_sessions). A tree that keeps its zxid must still equal every other tree at that zxid,
-//! so its first leader [expires the sessions](Tree::set_restored) with ordinary transactions.
+//! No session survives a restore: its client would trust locks and watches of the lost history. A
+//! tree that gets a new zxid [loses its sessions at once](Tree::close_sessions). A tree that keeps
+//! its zxid must still equal every other tree at that zxid, so its first leader [expires the
+//! sessions](Tree::set_restored) with ordinary transactions.
 
 use crate::nodes::ROOT;
 use crate::owner::may_be_ttl_marker;
@@ -13,7 +14,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Position;
 
-/// The content of `/zookeeper/config`. It describes the ensemble that serves a tree, not the one that the tree came from.
+/// The content of `/zookeeper/config`. It describes the ensemble that serves a tree, not the one
+/// that the tree came from.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct ConfigZnodeContent {
     text: Bytes,
@@ -38,19 +40,27 @@ impl Default for RestoredSessions {
 impl Tree {
     /// Returns the content of `/zookeeper/config`.
     pub fn config_node(&self) -> ConfigZnodeContent {
-        let Some(node) = self.nodes.find(CONFIG).map(|slot| self.nodes.get(slot)) else { return ConfigZnodeContent::default() };
-        ConfigZnodeContent { text: node.data.clone().unwrap_or_default(), version: node.stat.mzxid, time: node.stat.mtime }
+        let Some(node) = self.nodes.find(CONFIG).map(|slot| self.nodes.get(slot)) else {
+            return ConfigZnodeContent::default();
+        };
+        ConfigZnodeContent {
+            text: node.data.clone().unwrap_or_default(),
+            version: node.stat.mzxid,
+            time: node.stat.mtime,
+        }
     }
 
     /// The highest zxid in a tree that was just restored from a snapshot. Scans every node.
     pub fn max_zxid(&self) -> Position {
-        let stats = self.nodes.subtree(ROOT).filter(|node| &*node.path != CONFIG).map(|node| &node.stat);
+        let stats =
+            self.nodes.subtree(ROOT).filter(|node| &*node.path != CONFIG).map(|node| &node.stat);
         let node_zxids = stats.flat_map(|stats| [stats.czxid, stats.mzxid, stats.pzxid]);
         let digest_zxid = self.verify.fuzzy_until.map(|(zxid, _)| zxid);
         Position::from_zxid(node_zxids.chain(digest_zxid).fold(0, i64::max) as u64)
     }
 
-    /// Makes a restored tree of any origin the state at `position` of the ensemble described by `config`.
+    /// Makes a restored tree of any origin the state at `position` of the ensemble described by
+    /// `config`.
     pub fn rebase(&mut self, position: Position, config: &ConfigZnodeContent) {
         self.applied = position;
         self.pending_acl = None;
@@ -64,14 +74,21 @@ impl Tree {
         let owners = self.ephemerals.keys().filter(|&&id| !may_be_ttl_marker(id));
         let sessions: Vec<i64> = self.sessions.keys().chain(owners).copied().collect();
         for session in sessions {
-            let header = Header { session, cxid: 0, position: self.applied, time: 0, kind: TxnOpCode::CLOSE_SESSION };
+            let header = Header {
+                session,
+                cxid: 0,
+                position: self.applied,
+                time: 0,
+                kind: TxnOpCode::CLOSE_SESSION,
+            };
             self.close_session(&header, Vec::new(), &mut Vec::new());
         }
     }
 
     /// Sets whether this server expires all sessions when it begins to lead.
     pub fn set_restored(&mut self, is_restored: bool) {
-        self.restored_sessions = if is_restored { RestoredSessions::All } else { RestoredSessions::default() };
+        self.restored_sessions =
+            if is_restored { RestoredSessions::All } else { RestoredSessions::default() };
     }
 
     /// Whether a session from before the restore may still exist.
@@ -86,7 +103,9 @@ impl Tree {
     pub(crate) fn list_restored_sessions(&mut self) -> Vec<i64> {
         let ids: Vec<i64> = match &self.restored_sessions {
             RestoredSessions::All => self.sessions.keys().copied().collect(),
-            RestoredSessions::Listed(ids) => ids.iter().copied().filter(|id| self.sessions.contains_key(id)).collect(),
+            RestoredSessions::Listed(ids) => {
+                ids.iter().copied().filter(|id| self.sessions.contains_key(id)).collect()
+            }
         };
         self.restored_sessions = RestoredSessions::Listed(ids.clone());
         ids

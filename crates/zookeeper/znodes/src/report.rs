@@ -35,10 +35,11 @@ impl Tree {
         &self.ephemerals
     }
 
-    /// Returns a TTL node that is misread as ephemeral because extended types are disabled. It would never expire here, and Java
-    /// deletes it at startup.
+    /// Returns a TTL node that is misread as ephemeral because extended types are disabled. It
+    /// would never expire here, and Java deletes it at startup.
     pub fn unrecognized_ttl(&self) -> Option<&str> {
-        let mut markers = self.ephemerals.range(TTL_MARKERS).filter(|(id, _)| !self.sessions.contains_key(id));
+        let mut markers =
+            self.ephemerals.range(TTL_MARKERS).filter(|(id, _)| !self.sessions.contains_key(id));
         markers.find_map(|(_, paths)| paths.first()).map(|path| &**path)
     }
 
@@ -52,14 +53,21 @@ impl Tree {
         self.sessions.get(&session).copied()
     }
 
-    /// Takes the sessions that expired in the leader's last check, with their timeouts in milliseconds.
+    /// Takes the sessions that expired in the leader's last check, with their timeouts in
+    /// milliseconds.
     pub fn take_expired(&mut self) -> Vec<(i64, i32)> {
-        self.leader_state.as_mut().map(|leader_state| core::mem::take(&mut leader_state.expired)).unwrap_or_default()
+        self.leader_state
+            .as_mut()
+            .map(|leader_state| core::mem::take(&mut leader_state.expired))
+            .unwrap_or_default()
     }
 
     /// Sessions grouped by expiry time. Empty unless this member is the leader.
     pub fn session_expiries(&self) -> BTreeMap<Instant, Vec<i64>> {
-        self.leader_state.as_ref().map(|leader_state| leader_state.tracker.expiries()).unwrap_or_default()
+        self.leader_state
+            .as_ref()
+            .map(|leader_state| leader_state.tracker.expiries())
+            .unwrap_or_default()
     }
 
     /// Number of container nodes.
@@ -80,15 +88,23 @@ impl Tree {
     /// Whether the ACL of any node, except `/zookeeper/config`, restricts access. Scans every node.
     pub fn has_restricted_nodes(&self) -> bool {
         let open = anyone(Permissions::ALL);
-        self.nodes.subtree(ROOT).any(|node| &*node.path != CONFIG && !self.acls.get(node.acl).contains(&open))
+        self.nodes
+            .subtree(ROOT)
+            .any(|node| &*node.path != CONFIG && !self.acls.get(node.acl).contains(&open))
     }
 
-    /// The nodes whose ACL was missing from a snapshot, and has not been set since. They cannot be distinguished from nodes that a
-    /// client has given the ACL `world:anyone` without permissions. Scans every node if there are any.
+    /// The nodes whose ACL was missing from a snapshot, and has not been set since. They cannot be
+    /// distinguished from nodes that a client has given the ACL `world:anyone` without permissions.
+    /// Scans every node if there are any.
     pub fn nodes_without_acl(&self) -> impl Iterator<Item = &str> {
         let placeholder = placeholder();
-        let nodes = self.acls.iter().any(|acl| *acl == *placeholder).then(|| self.nodes.subtree(ROOT));
-        nodes.into_iter().flatten().filter(move |node| **self.acls.get(node.acl) == *placeholder).map(|node| &*node.path)
+        let nodes =
+            self.acls.iter().any(|acl| *acl == *placeholder).then(|| self.nodes.subtree(ROOT));
+        nodes
+            .into_iter()
+            .flatten()
+            .filter(move |node| **self.acls.get(node.acl) == *placeholder)
+            .map(|node| &*node.path)
     }
 
     /// The paths that have a quota.
@@ -103,7 +119,9 @@ impl Tree {
 
     /// The digest as stored in transactions and snapshots, or `None` if digests are disabled.
     pub fn tree_digest(&self) -> Option<TreeDigest> {
-        self.settings.digest.then_some(TreeDigest { version: TreeDigest::VERSION, value: self.digest })
+        self.settings
+            .digest
+            .then_some(TreeDigest { version: TreeDigest::VERSION, value: self.digest })
     }
 
     /// The digests at every 128th zxid, oldest first, for `hash`.
@@ -116,15 +134,17 @@ impl Tree {
         (self.verify.mismatches, self.verify.first_mismatch)
     }
 
-    /// Call after applying a leader's snapshot and the transactions sent with it. On the wire a snapshot has no digest, so the
-    /// end of its fuzzy range is unknown. Mismatches and digests recorded up to now are therefore meaningless, and are discarded.
+    /// Call after applying a leader's snapshot and the transactions sent with it. On the wire a
+    /// snapshot has no digest, so the end of its fuzzy range is unknown. Mismatches and digests
+    /// recorded up to now are therefore meaningless, and are discarded.
     pub fn reset_digest_check(&mut self) {
         self.verify = DigestCheck::default();
     }
 
-    /// Writes the configuration to `/zookeeper/config`. Each server does this locally, at startup and on changes, so the node is
-    /// excluded from the digest (Java: `ZKDatabase.initConfigInZKDatabase`). `version` is the configuration version, and `time`
-    /// is in milliseconds since the Unix epoch.
+    /// Writes the configuration to `/zookeeper/config`. Each server does this locally, at startup
+    /// and on changes, so the node is excluded from the digest (Java:
+    /// `ZKDatabase.initConfigInZKDatabase`). `version` is the configuration version, and `time` is
+    /// in milliseconds since the Unix epoch.
     pub fn set_configuration(&mut self, text: &[u8], version: i64, time: i64) {
         let content = digest::content(CONFIG, text, self.charset);
         let slot = self.nodes.find(CONFIG).or_else(|| {
@@ -149,7 +169,8 @@ impl Tree {
         self.nodes.find(CONFIG).map_or(0, |slot| self.nodes.get(slot).stat.mzxid)
     }
 
-    /// The configuration in `/zookeeper/config`. `None` if a client has overwritten it, which changes the node's version.
+    /// The configuration in `/zookeeper/config`. `None` if a client has overwritten it, which
+    /// changes the node's version.
     pub fn configuration_text(&self) -> Option<&[u8]> {
         let node = self.nodes.get(self.nodes.find(CONFIG)?);
         if node.stat.version == -1 { node.data.as_deref() } else { None }
@@ -157,6 +178,8 @@ impl Tree {
 
     /// All paths in the subtree at `top`, in pre-order. For tools and tests.
     pub fn paths(&self, top: &str) -> Vec<String> {
-        self.nodes.find(top).map_or(Vec::new(), |slot| self.nodes.subtree(slot).map(|node| String::from(&*node.path)).collect())
+        self.nodes.find(top).map_or(Vec::new(), |slot| {
+            self.nodes.subtree(slot).map(|node| String::from(&*node.path)).collect()
+        })
     }
 }

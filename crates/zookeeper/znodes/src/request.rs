@@ -32,13 +32,15 @@ pub enum WriteOp {
     Create {
         /// The node's path, without the sequence suffix.
         path: String,
-        /// The node's data. `None` is distinct from empty, although clients can rarely observe the difference.
+        /// The node's data. `None` is distinct from empty, although clients can rarely observe the
+        /// difference.
         data: Option<Bytes>,
         /// The node's ACL.
         acl: Vec<Acl>,
         /// The node type.
         mode: CreateMode,
-        /// The client's opcode, which determines the reply: 1 returns the path; 15, 19 and 21 also return the Stat.
+        /// The client's opcode, which determines the reply: 1 returns the path; 15, 19 and 21 also
+        /// return the Stat.
         op: i32,
     },
     /// delete.

@@ -19,8 +19,12 @@ use reader::SnapshotFieldReader;
 type AclKeyMap = BTreeMap<i64, AclKey>;
 
 impl Tree {
-    /// Restores a tree from a snapshot. [`consensus::StateMachine::restore`] does the same with default settings.
-    pub fn restore_with(settings: Settings, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Tree, RestoreError> {
+    /// Restores a tree from a snapshot. [`consensus::StateMachine::restore`] does the same with
+    /// default settings.
+    pub fn restore_with(
+        settings: Settings,
+        chunks: &mut dyn Iterator<Item = Bytes>,
+    ) -> Result<Tree, RestoreError> {
         let mut reader = SnapshotFieldReader::new(chunks);
         let zxid = reader.i64("a zxid")?;
         let mut tree = Tree::with_root_only(settings, StoredStat::default());
@@ -38,7 +42,10 @@ impl Tree {
         Ok(tree)
     }
 
-    fn restore_acls(&mut self, reader: &mut SnapshotFieldReader) -> Result<AclKeyMap, RestoreError> {
+    fn restore_acls(
+        &mut self,
+        reader: &mut SnapshotFieldReader,
+    ) -> Result<AclKeyMap, RestoreError> {
         let mut acl_keys = AclKeyMap::new();
         for _ in 0..reader.count("the ACL count")? {
             let offset = reader.offset();
@@ -63,7 +70,11 @@ impl Tree {
         }
     }
 
-    fn restore_nodes(&mut self, reader: &mut SnapshotFieldReader, acl_keys: &AclKeyMap) -> Result<(), RestoreError> {
+    fn restore_nodes(
+        &mut self,
+        reader: &mut SnapshotFieldReader,
+        acl_keys: &AclKeyMap,
+    ) -> Result<(), RestoreError> {
         let offset = reader.offset();
         if !reader.string("the root path")?.is_empty() {
             return Err(SnapshotFieldReader::error_at(offset, "an empty root path"));
@@ -79,10 +90,16 @@ impl Tree {
             let is_well_formed = path.starts_with('/') && !path::name(&path).is_empty();
             let parent = if is_well_formed { path::parent(&path) } else { None };
             let Some(parent) = parent.and_then(|parent| self.nodes.find(parent)) else {
-                return Err(SnapshotFieldReader::error_at(offset, &format!("a path whose parent precedes it, found {path:?}")));
+                return Err(SnapshotFieldReader::error_at(
+                    offset,
+                    &format!("a path whose parent precedes it, found {path:?}"),
+                ));
             };
             if self.nodes.find(&path).is_some() {
-                return Err(SnapshotFieldReader::error_at(offset, &format!("a unique path, found duplicate {path:?}")));
+                return Err(SnapshotFieldReader::error_at(
+                    offset,
+                    &format!("a unique path, found duplicate {path:?}"),
+                ));
             }
             let (data, acl, stat) = self.restore_node(reader, &path, acl_keys)?;
             self.attach(Node::new(path.into(), data.as_deref(), stat, acl), parent);
@@ -103,8 +120,9 @@ impl Tree {
         Ok((data, acl, stat))
     }
 
-    /// A fuzzy Java snapshot may reference an ACL that it does not contain. The node denies all access until its create or setACL
-    /// is replayed. The unknown id never becomes a key, so no later ACL can be mistaken for it (ZOOKEEPER-4689).
+    /// A fuzzy Java snapshot may reference an ACL that it does not contain. The node denies all
+    /// access until its create or setACL is replayed. The unknown id never becomes a key, so no
+    /// later ACL can be mistaken for it (ZOOKEEPER-4689).
     fn acquire_acl(&mut self, acl_id: i64, acl_keys: &AclKeyMap) -> AclKey {
         match acl_keys.get(&acl_id) {
             Some(&key) => {
@@ -125,8 +143,12 @@ impl Tree {
     /// Recomputes quota usage (Java: `DataTree.setupQuota`).
     fn restore_quotas(&mut self) {
         let Some(top) = self.nodes.find(path::QUOTA) else { return };
-        let quota_paths: Vec<String> =
-            self.nodes.subtree(top).filter_map(|node| quota::limits_target(&node.path)).map(String::from).collect();
+        let quota_paths: Vec<String> = self
+            .nodes
+            .subtree(top)
+            .filter_map(|node| quota::limits_target(&node.path))
+            .map(String::from)
+            .collect();
         for quota_path in quota_paths {
             self.recompute_quota_usage(&quota_path);
             self.quotas.insert(&quota_path);
@@ -143,8 +165,8 @@ impl Tree {
         if !reader.is_at_end() {
             return Err(reader.error("the end of the snapshot"));
         }
-        // Ignore a digest that predates the snapshot. Java leaders write one at the start of an epoch, and write zeros before the
-        // first transaction.
+        // Ignore a digest that predates the snapshot. Java leaders write one at the start of an
+        // epoch, and write zeros before the first transaction.
         let is_current = zxid > 0 && zxid >= self.applied.zxid() as i64;
         if self.settings.digest && version == TreeDigest::VERSION && is_current {
             self.verify.fuzzy_until = Some((zxid, value));

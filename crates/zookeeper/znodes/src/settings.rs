@@ -6,7 +6,8 @@ use alloc::vec::Vec;
 use consensus::NodeId;
 use core::time::Duration;
 
-/// The settings of this server's tree. Most of them should be the same on all members of an ensemble.
+/// The settings of this server's tree. Most of them should be the same on all members of an
+/// ensemble.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Settings {
     /// This server's id.
@@ -23,32 +24,41 @@ pub struct Settings {
     pub enforce_quota: bool,
     /// skipACL: disables all ACL checks.
     pub skip_acl: bool,
-    /// DigestAuthenticationProvider.superDigest, `user:base64(hash(user:password))`: a client with this password has all permissions.
+    /// DigestAuthenticationProvider.superDigest, `user:base64(hash(user:password))`: a client with
+    /// this password has all permissions.
     pub super_digest: Option<String>,
     /// Authentication schemes enabled in addition to `world`, `ip` and `auth`.
     pub schemes: AuthSchemes,
     /// extendedTypesEnabled: allows TTL nodes.
     pub extended_types: bool,
-    /// emulate353TTLNodes: also recognizes the TTL nodes that ZooKeeper 3.5.3 wrote. Requires `extended_types`.
+    /// emulate353TTLNodes: also recognizes the TTL nodes that ZooKeeper 3.5.3 wrote. Requires
+    /// `extended_types`.
     pub emulate_353_ttl: bool,
     /// localSessionsEnabled: sessions are tracked only by their own server, but can still write.
     pub local_sessions: bool,
-    /// localSessionsUpgradingEnabled: a local session becomes global when it creates an ephemeral node.
+    /// localSessionsUpgradingEnabled: a local session becomes global when it creates an ephemeral
+    /// node.
     pub upgrade_local_sessions: bool,
     /// digest.enabled: transactions carry the digest of the tree, and it is verified.
     pub digest: bool,
-    /// The default charset of the ensemble's Java servers. The tree digest uses it until a transaction or snapshot shows another.
+    /// The default charset of the ensemble's Java servers. The tree digest uses it until a
+    /// transaction or snapshot shows another.
     pub charset: Charset,
-    /// Maximum transaction size that all servers, including Java ones, can read: `jute.maxbuffer` plus its extra size, applied to
-    /// a PROPOSAL's data and to a log record. Larger requests are rejected.
+    /// Maximum transaction size that all servers, including Java ones, can read: `jute.maxbuffer`
+    /// plus its extra size, applied to a PROPOSAL's data and to a log record. Larger requests are
+    /// rejected.
     pub txn_bytes_max: usize,
-    /// closeSessionTxn.enabled: the logged transaction that closes a session lists its ephemeral nodes, which limits their size.
+    /// closeSessionTxn.enabled: the logged transaction that closes a session lists its ephemeral
+    /// nodes, which limits their size.
     pub close_session_txn: bool,
-    /// znode.container.checkIntervalMs: interval at which the leader scans for empty containers and expired TTL nodes.
+    /// znode.container.checkIntervalMs: interval at which the leader scans for empty containers and
+    /// expired TTL nodes.
     pub container_check_interval: Duration,
-    /// znode.container.maxPerMinute: maximum number of such nodes deleted per minute. Must be nonzero.
+    /// znode.container.maxPerMinute: maximum number of such nodes deleted per minute. Must be
+    /// nonzero.
     pub containers_per_minute: u32,
-    /// znode.container.maxNeverUsedIntervalMs: age at which a container that never had a child is deleted. Zero disables this.
+    /// znode.container.maxNeverUsedIntervalMs: age at which a container that never had a child is
+    /// deleted. Zero disables this.
     pub container_never_used: Duration,
     /// multiRead.maxOps and multiRead.maxResponseBytes.
     pub multi_read: MultiReadLimits,
@@ -56,7 +66,8 @@ pub struct Settings {
     pub hash_seed: u64,
 }
 
-/// Limits for multiRead, with which a small request can repeat a large node. A request above them gets BADARGUMENTS.
+/// Limits for multiRead, with which a small request can repeat a large node. A request above them
+/// gets BADARGUMENTS.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MultiReadLimits {
     /// Maximum number of operations.
@@ -71,7 +82,8 @@ impl Default for MultiReadLimits {
     }
 }
 
-/// The default charset of a JVM. Java uses it for the paths in the tree digest, and to decode `digest` credentials.
+/// The default charset of a JVM. Java uses it for the paths in the tree digest, and to decode
+/// `digest` credentials.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Charset {
     /// The default since Java 18.
@@ -107,7 +119,13 @@ impl Default for Settings {
             enforce_quota: false,
             skip_acl: false,
             super_digest: None,
-            schemes: AuthSchemes { digest: true, sasl: false, sasl_anyone: None, x509: false, x509_super: None },
+            schemes: AuthSchemes {
+                digest: true,
+                sasl: false,
+                sasl_anyone: None,
+                x509: false,
+                x509_super: None,
+            },
             extended_types: false,
             emulate_353_ttl: false,
             local_sessions: false,
@@ -133,7 +151,8 @@ impl Settings {
         requested.max(millis(self.session_timeout_min)).min(millis(self.session_timeout_max))
     }
 
-    /// Returns the identities of a client with a valid certificate for `subject` (Java: `X509AuthenticationProvider`).
+    /// Returns the identities of a client with a valid certificate for `subject` (Java:
+    /// `X509AuthenticationProvider`).
     pub fn x509_ids(&self, subject: String) -> Vec<Id> {
         let mut ids = Vec::new();
         if self.schemes.x509_super.as_ref() == Some(&subject) {
@@ -143,7 +162,8 @@ impl Settings {
         ids
     }
 
-    /// Returns the identities of a client authenticated as `digest` (`user:base64(hash(user:password))`). Java:
+    /// Returns the identities of a client authenticated as `digest`
+    /// (`user:base64(hash(user:password))`). Java:
     /// `DigestAuthenticationProvider.handleAuthentication`.
     pub fn digest_ids(&self, digest: String) -> Vec<Id> {
         let mut ids = Vec::new();

@@ -1,4 +1,5 @@
-//! Copies of individual nodes, for threads that serve reads without the tree. The tree tracks which copies are stale.
+//! Copies of individual nodes, for threads that serve reads without the tree. The tree tracks which
+//! copies are stale.
 
 use crate::{Acl, Stat, Tree};
 use alloc::sync::Arc;
@@ -19,7 +20,8 @@ pub struct PublishableNode {
 }
 
 impl Tree {
-    /// Copies a node. [`Tree::take_outdated`] reports its path once the node or its child list changes.
+    /// Copies a node. [`Tree::take_outdated`] reports its path once the node or its child list
+    /// changes.
     pub fn share(&self, path: &str) -> Option<PublishableNode> {
         let slot = self.nodes.find(path)?;
         let node = self.nodes.share(slot);
@@ -28,8 +30,8 @@ impl Tree {
         Some(PublishableNode { path: node.path.clone(), data: node.data.clone(), stat, acl })
     }
 
-    /// Takes the paths of shared nodes that changed since the last call. The first call returns `None`, because existing copies
-    /// may come from another tree.
+    /// Takes the paths of shared nodes that changed since the last call. The first call returns
+    /// `None`, because existing copies may come from another tree.
     pub fn take_outdated(&self) -> Option<Vec<Arc<str>>> {
         self.nodes.take_outdated()
     }

@@ -1,4 +1,5 @@
-//! The size of transactions on the wire and in the log. It matters because every reader has a size limit.
+//! The size of transactions on the wire and in the log. It matters because every reader has a size
+//! limit.
 
 use crate::{Acl, Change, Id, paths};
 use bytes::Bytes;
@@ -15,17 +16,32 @@ impl Change {
     pub fn encoded_size(&self) -> usize {
         match self {
             Change::CreateSession { .. } | Change::Error { .. } => INT_BYTES,
-            Change::CloseSession { paths } => INT_BYTES + paths.iter().map(|path| paths::encoded_size(path)).sum::<usize>(),
+            Change::CloseSession { paths } => {
+                INT_BYTES + paths.iter().map(|path| paths::encoded_size(path)).sum::<usize>()
+            }
             // Counts ephemeral, parent_cversion and ttl, although no variant has all three.
             Change::Create { path, data, acl, .. } => {
-                paths::encoded_size(path) + data_size(data.as_ref()) + acl_size(acl) + 1 + INT_BYTES + 8
+                paths::encoded_size(path)
+                    + data_size(data.as_ref())
+                    + acl_size(acl)
+                    + 1
+                    + INT_BYTES
+                    + 8
             }
             Change::Delete { path } => paths::encoded_size(path),
-            Change::SetData { path, data, .. } => paths::encoded_size(path) + data_size(data.as_ref()) + INT_BYTES,
-            Change::SetAcl { path, acl, .. } => paths::encoded_size(path) + acl_size(acl) + INT_BYTES,
+            Change::SetData { path, data, .. } => {
+                paths::encoded_size(path) + data_size(data.as_ref()) + INT_BYTES
+            }
+            Change::SetAcl { path, acl, .. } => {
+                paths::encoded_size(path) + acl_size(acl) + INT_BYTES
+            }
             Change::Check { path, .. } => paths::encoded_size(path) + INT_BYTES,
             Change::Multi(parts) => {
-                INT_BYTES + parts.iter().map(|(_, change)| MULTI_OP_OVERHEAD_BYTES + change.encoded_size()).sum::<usize>()
+                INT_BYTES
+                    + parts
+                        .iter()
+                        .map(|(_, change)| MULTI_OP_OVERHEAD_BYTES + change.encoded_size())
+                        .sum::<usize>()
             }
         }
     }

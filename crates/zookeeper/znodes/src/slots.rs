@@ -1,7 +1,8 @@
 //! A growable copy-on-write array, which lets another thread read a point-in-time view of the tree.
 //!
-//! Slots are grouped into pages, and pages into segments, each behind an `Arc`. Cloning increments one reference count per
-//! segment. While a clone exists, the first write to a page copies that page. Otherwise nothing is copied.
+//! Slots are grouped into pages, and pages into segments, each behind an `Arc`. Cloning increments
+//! one reference count per segment. While a clone exists, the first write to a page copies that
+//! page. Otherwise nothing is copied.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -64,7 +65,10 @@ mod tests {
         }
         let clone = slots.clone();
         *slots.get_mut(SLOTS_PER_PAGE * PAGES_PER_SEGMENT) = 0;
-        assert_eq!((0..count).filter(|&slot| !core::ptr::eq(slots.get(slot), clone.get(slot))).count(), SLOTS_PER_PAGE);
+        assert_eq!(
+            (0..count).filter(|&slot| !core::ptr::eq(slots.get(slot), clone.get(slot))).count(),
+            SLOTS_PER_PAGE
+        );
         for slot in 0..count {
             slots.grow(|| 0);
             *slots.get_mut(slot) = 0;

@@ -9,10 +9,11 @@
 //!   zxid 8   version 4   digest 8             if digests are enabled: a zxid (the first, unless fuzzy) and the tree digest at it
 //! ```
 //!
-//! Snapshots from Java and from older releases are *fuzzy*: each node is captured when the traversal reaches it. After restoring
-//! one, a server replays the transactions after the first zxid, and its tree matches the digest at the last zxid. Any snapshot
-//! that it takes before then is also fuzzy. It omits the nodes that still wait for the ACL of their create, because Java up to
-//! 3.9.3 does not take the ACL from a replayed create if the node exists.
+//! Snapshots from Java and from older releases are *fuzzy*: each node is captured when the
+//! traversal reaches it. After restoring one, a server replays the transactions after the first
+//! zxid, and its tree matches the digest at the last zxid. Any snapshot that it takes before then
+//! is also fuzzy. It omits the nodes that still wait for the ACL of their create, because Java up
+//! to 3.9.3 does not take the ACL from a replayed create if the node exists.
 
 use crate::acls::AclKey;
 use crate::digest::StoredStat;
@@ -82,8 +83,9 @@ impl SnapshotCursor {
         (!out.is_empty()).then(|| out.freeze())
     }
 
-    /// Makes the remaining nodes use their current data and Stat in `tree`, the source of this snapshot. Deleted nodes are
-    /// omitted. Only tests and the simulator call this, to produce the fuzzy snapshots that a server must be able to read.
+    /// Makes the remaining nodes use their current data and Stat in `tree`, the source of this
+    /// snapshot. Deleted nodes are omitted. Only tests and the simulator call this, to produce the
+    /// fuzzy snapshots that a server must be able to read.
     pub fn make_fuzzy(&mut self, tree: &Tree) {
         self.later_nodes = Some(tree.nodes.freeze());
         self.digest = digest_of(tree);
@@ -112,7 +114,10 @@ impl SnapshotCursor {
                 put_acl(out, &acl);
                 Stage::Acls
             }
-            Stage::Node(slot) => self.nodes.next_preorder(slot, ROOT, self.write_node(slot, out)).map_or(Stage::End, Stage::Node),
+            Stage::Node(slot) => self
+                .nodes
+                .next_preorder(slot, ROOT, self.write_node(slot, out))
+                .map_or(Stage::End, Stage::Node),
             Stage::End => {
                 put_string(out, "/");
                 if let Some((zxid, digest)) = self.digest {
@@ -130,7 +135,9 @@ impl SnapshotCursor {
     fn write_node(&self, slot: NodeSlot, out: &mut BytesMut) -> bool {
         let original = self.nodes.get(slot as usize);
         let node = self.later_nodes.as_ref().map_or(original, |later| later.get(slot as usize));
-        let awaits_create = slot != ROOT && Some(original.acl) == self.pending_acl && original.stat.czxid > self.zxid as i64;
+        let awaits_create = slot != ROOT
+            && Some(original.acl) == self.pending_acl
+            && original.stat.czxid > self.zxid as i64;
         if awaits_create || !Arc::ptr_eq(&node.path, &original.path) {
             return false;
         }
@@ -146,11 +153,14 @@ impl SnapshotCursor {
     }
 }
 
-/// While a tree is replaying over a fuzzy snapshot, its digest is not comparable, so the expected digest is stored instead.
+/// While a tree is replaying over a fuzzy snapshot, its digest is not comparable, so the expected
+/// digest is stored instead.
 fn digest_of(tree: &Tree) -> Option<(i64, u64)> {
     // Java writes zero if nothing has been applied yet.
     let current = if tree.applied == Position::ZERO { 0 } else { tree.digest };
-    tree.settings.digest.then(|| tree.verify.fuzzy_until.unwrap_or((tree.applied.zxid() as i64, current)))
+    tree.settings
+        .digest
+        .then(|| tree.verify.fuzzy_until.unwrap_or((tree.applied.zxid() as i64, current)))
 }
 
 fn put_stat(out: &mut BytesMut, stat: &StoredStat) {

@@ -15,7 +15,8 @@ pub struct SpaceCursor {
 }
 
 impl SpaceCursor {
-    /// Visits at most `budget` nodes in pre-order, with the size of their path and data. Returns whether more remain.
+    /// Visits at most `budget` nodes in pre-order, with the size of their path and data. Returns
+    /// whether more remain.
     pub fn step(&mut self, budget: usize, visit: &mut dyn FnMut(&str, u64)) -> bool {
         for _ in 0..budget {
             let Some(slot) = self.next else { break };
@@ -34,8 +35,9 @@ impl Tree {
         SpaceCursor { nodes: self.nodes.freeze(), top: next.unwrap_or(ROOT), next }
     }
 
-    /// Whether a client is a superuser, or has all permissions on a root that is not open. Any client can replace the ACL of an
-    /// open root, so this proves nothing unless the operator has restricted the root first.
+    /// Whether a client is a superuser, or has all permissions on a root that is not open. Any
+    /// client can replace the ACL of an open root, so this proves nothing unless the operator has
+    /// restricted the root first.
     pub fn owns_root(&self, ids: &[Id]) -> bool {
         self.bypasses_acls(ids) || self.is_administrator(ids) && !self.is_administrator(&[])
     }
@@ -45,7 +47,8 @@ impl Tree {
         self.owns_root(ids) || self.acls.len() <= CHECKED_ACLS_MAX && self.may_read_all(ids)
     }
 
-    /// Whether a client has all permissions on the root, and could read every node and its unmasked ACL one by one.
+    /// Whether a client has all permissions on the root, and could read every node and its unmasked
+    /// ACL one by one.
     pub fn may_read_all(&self, ids: &[Id]) -> bool {
         let is_satisfied = |acl: &[Acl]| {
             let has_owner = acl.iter().any(|entry| entry.id.scheme != "world");
@@ -55,33 +58,43 @@ impl Tree {
         self.bypasses_acls(ids) || self.is_administrator(ids) && self.acls.iter().all(is_satisfied)
     }
 
-    /// Whether a client has all permissions on the root, and could change the ACL of every node that a restore replaces.
+    /// Whether a client has all permissions on the root, and could change the ACL of every node
+    /// that a restore replaces.
     pub fn may_replace_all(&self, ids: &[Id]) -> bool {
-        let mut replaced = self.nodes.subtree(ROOT).filter(|node| &*node.path != crate::path::CONFIG);
-        let is_satisfied = |node: &Node| self.settings.allows(self.acls.get(node.acl), Permissions::ADMIN, ids);
+        let mut replaced =
+            self.nodes.subtree(ROOT).filter(|node| &*node.path != crate::path::CONFIG);
+        let is_satisfied =
+            |node: &Node| self.settings.allows(self.acls.get(node.acl), Permissions::ADMIN, ids);
         self.bypasses_acls(ids) || self.is_administrator(ids) && replaced.all(is_satisfied)
     }
 
-    /// Whether a listing may show `path` to a client: it may read every existing node from the root down to `path`. A watched path
-    /// need not exist or be valid.
+    /// Whether a listing may show `path` to a client: it may read every existing node from the root
+    /// down to `path`. A watched path need not exist or be valid.
     pub fn may_list(&self, path: &str, ids: &[Id]) -> bool {
-        let ancestors = path.match_indices('/').filter(|&(at, _)| at > 0).map(|(at, _)| &path[..at]);
+        let ancestors =
+            path.match_indices('/').filter(|&(at, _)| at > 0).map(|(at, _)| &path[..at]);
         let below_root = ancestors.chain([path]).map_while(|node| self.nodes.find(node));
         let mut slots = core::iter::once(ROOT).chain(below_root);
-        slots.all(|slot| self.settings.allows(self.acls.get(self.nodes.get(slot).acl), Permissions::READ, ids))
+        slots.all(|slot| {
+            self.settings.allows(self.acls.get(self.nodes.get(slot).acl), Permissions::READ, ids)
+        })
     }
 
-    /// The length of the part of `path` that a client could discover by listing children from the root. Only names that end with a
-    /// slash after the first `checked` bytes are looked up.
+    /// The length of the part of `path` that a client could discover by listing children from the
+    /// root. Only names that end with a slash after the first `checked` bytes are looked up.
     ///
-    /// A missing node is hidden, because its parent may have been recreated with another ACL. The root cannot be recreated.
+    /// A missing node is hidden, because its parent may have been recreated with another ACL. The
+    /// root cannot be recreated.
     pub fn visible_length(&self, path: &[u8], checked: usize, ids: &[Id]) -> usize {
         if self.bypasses_acls(ids) {
             return path.len();
         }
         let mut visible = checked;
         for at in (checked..path.len()).filter(|&at| path[at] == b'/') {
-            match str::from_utf8(&path[..at]).map_err(|_| ErrorCode::NoNode).and_then(|node| self.data(node, ids)) {
+            match str::from_utf8(&path[..at])
+                .map_err(|_| ErrorCode::NoNode)
+                .and_then(|node| self.data(node, ids))
+            {
                 Ok(_) => visible = at + 1,
                 Err(ErrorCode::NoNode) if visible > "/".len() => return visible,
                 Err(_) => return at + 1,
@@ -90,10 +103,14 @@ impl Tree {
         path.len()
     }
 
-    /// Requires every permission on the root node, as Java does since 3.9.4 (`Commands.handleAuthorization`).
+    /// Requires every permission on the root node, as Java does since 3.9.4
+    /// (`Commands.handleAuthorization`).
     fn is_administrator(&self, ids: &[Id]) -> bool {
-        let mut bits = (0..i32::BITS).map(|bit| 1 << bit).filter(|bit| Permissions::ALL.0 & bit != 0);
-        bits.all(|bit| self.settings.allows(self.acls.get(self.nodes.get(ROOT).acl), Permissions(bit), ids))
+        let mut bits =
+            (0..i32::BITS).map(|bit| 1 << bit).filter(|bit| Permissions::ALL.0 & bit != 0);
+        bits.all(|bit| {
+            self.settings.allows(self.acls.get(self.nodes.get(ROOT).acl), Permissions(bit), ids)
+        })
     }
 
     fn bypasses_acls(&self, ids: &[Id]) -> bool {

@@ -13,8 +13,8 @@ pub struct Stat {
     pub mtime: i64,
     /// Number of changes to the data.
     pub version: i32,
-    /// Number of changes to the children. The stored value counts only creations; clients see twice that, minus the current
-    /// number of children (Java: `DataNode.copyStat`).
+    /// Number of changes to the children. The stored value counts only creations; clients see twice
+    /// that, minus the current number of children (Java: `DataNode.copyStat`).
     pub cversion: i32,
     /// Number of changes to the ACL.
     pub aversion: i32,

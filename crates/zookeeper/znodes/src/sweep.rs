@@ -14,7 +14,8 @@ use core::time::Duration;
 /// Number of nodes scanned before yielding to other work.
 const SCAN_BATCH_SIZE: usize = 1_000;
 
-/// The leader's periodic search for containers and TTL nodes to delete: its schedule and its results.
+/// The leader's periodic search for containers and TTL nodes to delete: its schedule and its
+/// results.
 #[derive(Debug)]
 pub(crate) struct ContainerSweep {
     interval: Duration,
@@ -74,8 +75,10 @@ impl ContainerSweep {
             SweepCursor::Ttls(after) => (&tree.ttls, after),
         };
         let batch = batch(slots, after);
-        let expired =
-            batch.iter().map(|&slot| tree.nodes.get(slot)).filter(|node| node.children() == 0 && tree.is_expired(&node.stat));
+        let expired = batch
+            .iter()
+            .map(|&slot| tree.nodes.get(slot))
+            .filter(|node| node.children() == 0 && tree.is_expired(&node.stat));
         self.candidates.extend(expired.map(|node| node.path.to_string()));
         let last = if batch.len() == SCAN_BATCH_SIZE { batch.last().copied() } else { None };
         self.cursor = match (cursor, last) {
@@ -94,10 +97,12 @@ fn batch(slots: &BTreeSet<NodeSlot>, after: Option<NodeSlot>) -> Vec<NodeSlot> {
 }
 
 impl Tree {
-    /// Whether a childless node is a used container, a container unused for too long, or an expired TTL node.
+    /// Whether a childless node is a used container, a container unused for too long, or an expired
+    /// TTL node.
     pub(crate) fn is_expired(&self, stat: &StoredStat) -> bool {
         let age = self.wall.saturating_sub(stat.mtime);
-        let never_used = i64::try_from(self.settings.container_never_used.as_millis()).unwrap_or(i64::MAX);
+        let never_used =
+            i64::try_from(self.settings.container_never_used.as_millis()).unwrap_or(i64::MAX);
         match self.owner(stat) {
             // A newly created container is empty too, but must be kept.
             EphemeralOwner::Container => stat.cversion > 0 || (never_used != 0 && age > never_used),

@@ -5,8 +5,9 @@
 //!             Java     ed a1 82  ed be b7     the UTF-16 surrogates U+D842 and U+DFB7, three bytes each
 //! ```
 //!
-//! `BinaryOutputArchive.stringToByteBuffer` uses this encoding in files and on every port. Java's readers expect UTF-8 and
-//! replace each surrogate with U+FFFD, so such names do not round-trip in Java. This decoder preserves them.
+//! `BinaryOutputArchive.stringToByteBuffer` uses this encoding in files and on every port. Java's
+//! readers expect UTF-8 and replace each surrogate with U+FFFD, so such names do not round-trip in
+//! Java. This decoder preserves them.
 
 use alloc::string::String;
 
@@ -25,11 +26,16 @@ pub fn text(bytes: &[u8]) -> String {
         };
         let (valid, invalid) = rest.split_at(error.valid_up_to());
         text.push_str(core::str::from_utf8(valid).expect("prefix is valid UTF-8"));
-        let (character, length) = match (decode_surrogate(invalid), invalid.get(3..).and_then(decode_surrogate)) {
-            (Some(high @ 0xd800..=0xdbff), Some(low @ 0xdc00..=0xdfff)) => (combine_surrogates(high, low), 6),
-            (Some(_), _) => (char::REPLACEMENT_CHARACTER, 3),
-            (None, _) => (char::REPLACEMENT_CHARACTER, error.error_len().unwrap_or(invalid.len())),
-        };
+        let (character, length) =
+            match (decode_surrogate(invalid), invalid.get(3..).and_then(decode_surrogate)) {
+                (Some(high @ 0xd800..=0xdbff), Some(low @ 0xdc00..=0xdfff)) => {
+                    (combine_surrogates(high, low), 6)
+                }
+                (Some(_), _) => (char::REPLACEMENT_CHARACTER, 3),
+                (None, _) => {
+                    (char::REPLACEMENT_CHARACTER, error.error_len().unwrap_or(invalid.len()))
+                }
+            };
         text.push(character);
         rest = &invalid[length..];
     }
@@ -58,7 +64,10 @@ mod tests {
     fn surrogate_pair_decodes_to_one_char() {
         assert_eq!(text(b"\xed\xa1\x82\xed\xbe\xb7:x"), "\u{20bb7}:x");
         assert_eq!(text("a\u{20bb7}:ü".as_bytes()), "a\u{20bb7}:ü");
-        assert_eq!(text(b"ab\xed\xa0\x80\xed\xb0\x80\xed\xaf\xbf\xed\xbf\xbf"), "ab\u{10000}\u{10ffff}");
+        assert_eq!(
+            text(b"ab\xed\xa0\x80\xed\xb0\x80\xed\xaf\xbf\xed\xbf\xbf"),
+            "ab\u{10000}\u{10ffff}"
+        );
         // NUL is one byte, unlike in Java's "modified UTF-8".
         assert_eq!(text(b"a\0b"), "a\0b");
     }

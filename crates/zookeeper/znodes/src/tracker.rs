@@ -1,9 +1,9 @@
-//! Session tracking: when each session expires, and which server its client is connected to. The leader has a tracker for the
-//! global sessions, and each server has one for its local sessions.
+//! Session tracking: when each session expires, and which server its client is connected to. The
+//! leader has a tracker for the global sessions, and each server has one for its local sessions.
 //!
-//! Java: `SessionTrackerImpl` over `ExpiryQueue`. A session expires at the first multiple of tickTime after its timeout, so
-//! expiries are processed in buckets. A touch only updates the expiry time. The session moves to a later bucket lazily, when its
-//! current bucket is due.
+//! Java: `SessionTrackerImpl` over `ExpiryQueue`. A session expires at the first multiple of
+//! tickTime after its timeout, so expiries are processed in buckets. A touch only updates the
+//! expiry time. The session moves to a later bucket lazily, when its current bucket is due.
 
 use crate::ErrorCode;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -43,27 +43,42 @@ enum Owner {
 impl SessionTracker {
     /// Creates an empty tracker. `tick` is the expiry granularity.
     pub fn new(tick: Duration) -> SessionTracker {
-        SessionTracker { tick: tick.max(Duration::from_millis(1)), sessions: BTreeMap::new(), buckets: BTreeMap::new() }
+        SessionTracker {
+            tick: tick.max(Duration::from_millis(1)),
+            sessions: BTreeMap::new(),
+            buckets: BTreeMap::new(),
+        }
     }
 
     /// Adds a session if it is not tracked yet, and restarts its timeout.
     pub fn track(&mut self, now: Instant, id: i64, timeout: i32) {
         let expires = self.expiry(now, timeout);
         let bucket = Instant::NEVER;
-        self.sessions.entry(id).or_insert(TrackedSession { timeout, expires, bucket, closing: false, owner: Owner::Unknown });
+        self.sessions.entry(id).or_insert(TrackedSession {
+            timeout,
+            expires,
+            bucket,
+            closing: false,
+            owner: Owner::Unknown,
+        });
         self.reschedule(id, expires);
     }
 
-    /// Applies a reported touch with `remaining_ms` left. Never shortens the timeout: the report may be stale, and another server
-    /// may have seen later activity.
+    /// Applies a reported touch with `remaining_ms` left. Never shortens the timeout: the report
+    /// may be stale, and another server may have seen later activity.
     pub fn record_touch(&mut self, now: Instant, id: i64, remaining_ms: i32) {
         let expires = self.expiry(now, remaining_ms);
-        if self.sessions.get(&id).is_some_and(|session| !session.closing && session.expires < expires) {
+        if self
+            .sessions
+            .get(&id)
+            .is_some_and(|session| !session.closing && session.expires < expires)
+        {
             self.reschedule(id, expires);
         }
     }
 
-    /// Restarts a session's timeout when its client reconnects. Returns `false` if the session is not live.
+    /// Restarts a session's timeout when its client reconnects. Returns `false` if the session is
+    /// not live.
     pub fn touch(&mut self, now: Instant, id: i64, timeout: i32) -> bool {
         let is_live = self.sessions.get(&id).is_some_and(|session| !session.closing);
         if is_live {
@@ -83,24 +98,34 @@ impl SessionTracker {
         }
     }
 
-    /// Takes the session from any server other than `to`, until [`Self::complete_move`] is called with the same `cxid`.
+    /// Takes the session from any server other than `to`, until [`Self::complete_move`] is called
+    /// with the same `cxid`.
     pub(crate) fn begin_move(&mut self, id: i64, to: NodeId, cxid: i32) {
-        if let Some(session) = self.sessions.get_mut(&id).filter(|session| session.owner != Owner::Server(to)) {
+        if let Some(session) =
+            self.sessions.get_mut(&id).filter(|session| session.owner != Owner::Server(to))
+        {
             session.owner = Owner::Moving(cxid);
         }
     }
 
     /// Gives the session to `to`, unless it has begun another move.
     pub(crate) fn complete_move(&mut self, id: i64, to: NodeId, cxid: i32) {
-        if let Some(session) = self.sessions.get_mut(&id).filter(|session| session.owner == Owner::Moving(cxid)) {
+        if let Some(session) =
+            self.sessions.get_mut(&id).filter(|session| session.owner == Owner::Moving(cxid))
+        {
             session.owner = Owner::Server(to);
         }
     }
 
-    /// Checks that the session is live and owned by `from` (Java: `LeaderSessionTracker.checkSession`). After an election, the
-    /// first server to send a request becomes the owner.
+    /// Checks that the session is live and owned by `from` (Java:
+    /// `LeaderSessionTracker.checkSession`). After an election, the first server to send a request
+    /// becomes the owner.
     pub(crate) fn check(&mut self, id: i64, from: NodeId) -> Result<(), ErrorCode> {
-        let session = self.sessions.get_mut(&id).filter(|session| !session.closing).ok_or(ErrorCode::SessionExpired)?;
+        let session = self
+            .sessions
+            .get_mut(&id)
+            .filter(|session| !session.closing)
+            .ok_or(ErrorCode::SessionExpired)?;
         if session.owner == Owner::Unknown {
             session.owner = Owner::Server(from);
         }
@@ -153,8 +178,8 @@ impl SessionTracker {
         self.buckets.keys().next().copied().unwrap_or(Instant::NEVER)
     }
 
-    /// Returns the expired sessions. A session that is still tracked after another timeout is returned again, because the first
-    /// closeSession was lost.
+    /// Returns the expired sessions. A session that is still tracked after another timeout is
+    /// returned again, because the first closeSession was lost.
     pub fn expire(&mut self, now: Instant) -> Vec<i64> {
         let mut expired = Vec::new();
         while self.deadline() <= now {

@@ -20,8 +20,8 @@ use alloc::vec::Vec;
 use consensus::{Instant, Position};
 use core::fmt;
 
-/// ZooKeeper's tree and sessions (Java: `DataTree`, `ZKDatabase`; on the leader also `PrepRequestProcessor`, `SessionTrackerImpl`
-/// and `ContainerManager`).
+/// ZooKeeper's tree and sessions (Java: `DataTree`, `ZKDatabase`; on the leader also
+/// `PrepRequestProcessor`, `SessionTrackerImpl` and `ContainerManager`).
 pub struct Tree {
     pub(crate) settings: Settings,
     pub(crate) applied: Position,
@@ -31,7 +31,8 @@ pub struct Tree {
 
     pub(crate) nodes: Nodes,
     pub(crate) acls: Acls,
-    /// The placeholder for the ACLs that a fuzzy snapshot lacked, while replay may still supply them.
+    /// The placeholder for the ACLs that a fuzzy snapshot lacked, while replay may still supply
+    /// them.
     pub(crate) pending_acl: Option<AclKey>,
     /// Live sessions and their timeouts in milliseconds.
     pub(crate) sessions: BTreeMap<i64, i32>,
@@ -71,17 +72,31 @@ pub(crate) struct LeaderExpiryState {
 }
 
 impl Tree {
-    /// Creates the initial tree: the root, `/zookeeper`, `/zookeeper/quota` and `/zookeeper/config`.
+    /// Creates the initial tree: the root, `/zookeeper`, `/zookeeper/quota` and
+    /// `/zookeeper/config`.
     pub fn new(settings: Settings) -> Tree {
         let mut tree = Tree::with_root_only(
             settings,
-            StoredStat { content: digest::content("/", &[], Charset::Utf8), ..StoredStat::default() },
+            StoredStat {
+                content: digest::content("/", &[], Charset::Utf8),
+                ..StoredStat::default()
+            },
         );
-        // Java: `DataTree.addConfigNode` restricts the ACL with `setACL(.., -1)`, which sets aversion to -1.
+        // Java: `DataTree.addConfigNode` restricts the ACL with `setACL(.., -1)`, which sets
+        // aversion to -1.
         let read_acl = tree.acls.acquire(vec![anyone(Permissions::READ)]);
-        for (path, aversion, acl) in [(ZOOKEEPER, 0, AclKey::OPEN), (QUOTA, 0, AclKey::OPEN), (CONFIG, -1, read_acl)] {
-            let stat = StoredStat { aversion, content: digest::content(path, &[], Charset::Utf8), ..StoredStat::default() };
-            let parent = tree.nodes.find(path::parent(path).expect("path has a parent")).expect("parent was created first");
+        for (path, aversion, acl) in
+            [(ZOOKEEPER, 0, AclKey::OPEN), (QUOTA, 0, AclKey::OPEN), (CONFIG, -1, read_acl)]
+        {
+            let stat = StoredStat {
+                aversion,
+                content: digest::content(path, &[], Charset::Utf8),
+                ..StoredStat::default()
+            };
+            let parent = tree
+                .nodes
+                .find(path::parent(path).expect("path has a parent"))
+                .expect("parent was created first");
             tree.attach(Node::new(path.into(), Some(&[]), stat, acl), parent);
         }
         tree
@@ -124,8 +139,8 @@ impl Tree {
         &self.settings
     }
 
-    /// Changes the settings of a restored tree before it serves. `extended_types`, `emulate_353_ttl`, `digest` and `hash_seed`
-    /// must not change.
+    /// Changes the settings of a restored tree before it serves. `extended_types`,
+    /// `emulate_353_ttl`, `digest` and `hash_seed` must not change.
     pub fn settings_mut(&mut self) -> &mut Settings {
         &mut self.settings
     }
@@ -145,12 +160,15 @@ impl Tree {
             ctime: stat.ctime,
             mtime: stat.mtime,
             version: stat.version,
-            // The tree stores the number of child creations. Clients get the number of creations plus deletions (Java: `DataNode.copyStat`).
+            // The tree stores the number of child creations. Clients get the number of creations
+            // plus deletions (Java: `DataNode.copyStat`).
             cversion: stat.cversion.wrapping_mul(2).wrapping_sub(children),
             aversion: stat.aversion,
             ephemeral_owner: match self.owner(stat) {
                 EphemeralOwner::Session(session) => session,
-                EphemeralOwner::Persistent | EphemeralOwner::Container | EphemeralOwner::Ttl(_) => 0,
+                EphemeralOwner::Persistent | EphemeralOwner::Container | EphemeralOwner::Ttl(_) => {
+                    0
+                }
             },
             data_length: node.data_length() as i32,
             num_children: children,
@@ -257,6 +275,12 @@ impl Tree {
 /// Prints a summary instead of every node.
 impl fmt::Debug for Tree {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Tree({} nodes, {} sessions, at {})", self.nodes.len(), self.sessions.len(), self.applied)
+        write!(
+            f,
+            "Tree({} nodes, {} sessions, at {})",
+            self.nodes.len(),
+            self.sessions.len(),
+            self.applied
+        )
     }
 }

@@ -32,7 +32,8 @@ pub struct Header {
     pub kind: TxnOpCode,
 }
 
-/// The opcode in a transaction header. It determines the reply format: for example, `create` and `create2` make the same change.
+/// The opcode in a transaction header. It determines the reply format: for example, `create` and
+/// `create2` make the same change.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct TxnOpCode(pub i32);
 
@@ -64,7 +65,8 @@ pub enum Change {
     },
     /// Closes a session and deletes its ephemeral nodes.
     CloseSession {
-        /// The ephemeral nodes known to the leader. Any others that the session owns are also deleted.
+        /// The ephemeral nodes known to the leader. Any others that the session owns are also
+        /// deleted.
         paths: Vec<String>,
     },
     /// Creates a node. The header's opcode determines the node type.

@@ -4,11 +4,13 @@ use crate::Tree;
 use alloc::collections::VecDeque;
 use consensus::Position;
 
-/// The state of digest verification. Every transaction may carry the digest that the tree has after it. A mismatch is counted and recorded,
-/// not repaired: like Java's servers, this one keeps running.
+/// The state of digest verification. Every transaction may carry the digest that the tree has after
+/// it. A mismatch is counted and recorded, not repaired: like Java's servers, this one keeps
+/// running.
 #[derive(Debug, Default)]
 pub(crate) struct DigestCheck {
-    /// After restoring a fuzzy snapshot: the zxid at which the tree becomes consistent, and its expected digest there.
+    /// After restoring a fuzzy snapshot: the zxid at which the tree becomes consistent, and its
+    /// expected digest there.
     pub(crate) fuzzy_until: Option<(i64, u64)>,
     pub(crate) mismatches: u64,
     pub(crate) first_mismatch: Option<Position>,
@@ -21,7 +23,8 @@ const LOG_INTERVAL: u64 = 128;
 const LOG_LIMIT: usize = 1_024;
 
 impl Tree {
-    /// Compares the tree digest at the applied position with the one from the leader or from a fuzzy snapshot.
+    /// Compares the tree digest at the applied position with the one from the leader or from a
+    /// fuzzy snapshot.
     pub(crate) fn check_digest(&mut self, leader_digest: Option<u64>) {
         // After a real mismatch, every transaction would repeat the scan.
         if let Some(expected) = self.verify.expected(self.applied, leader_digest)
@@ -38,7 +41,9 @@ impl DigestCheck {
     /// The digest that the tree must have at `position`, if it is known.
     fn expected(&self, position: Position, leader_digest: Option<u64>) -> Option<u64> {
         match self.fuzzy_until {
-            Some((until, expected)) if position.zxid() as i64 <= until => (position.zxid() as i64 == until).then_some(expected),
+            Some((until, expected)) if position.zxid() as i64 <= until => {
+                (position.zxid() as i64 == until).then_some(expected)
+            }
             _ => leader_digest,
         }
     }

@@ -1,8 +1,9 @@
 //! Watches on nodes. They are not replicated: each server tracks its own clients' watches.
 //!
-//! There are two tables, as in Java's `DataTree`: `data` for exists and getData, and `children` for getChildren. A standard watch
-//! is removed when it fires. A persistent watch is kept, and is registered in both tables. A persistent recursive watch is
-//! registered in `data` at its base path. It fires for every node in that subtree, and therefore gets no children-changed events.
+//! There are two tables, as in Java's `DataTree`: `data` for exists and getData, and `children` for
+//! getChildren. A standard watch is removed when it fires. A persistent watch is kept, and is
+//! registered in both tables. A persistent recursive watch is registered in `data` at its base
+//! path. It fires for every node in that subtree, and therefore gets no children-changed events.
 
 mod fire;
 mod table;
@@ -92,12 +93,14 @@ impl<W: Ord + Copy> Watches<W> {
         Watches { data: WatchTable::new(), children: WatchTable::new() }
     }
 
-    /// Sets a one-shot watch that fires when `path` is created, deleted or modified (exists, getData).
+    /// Sets a one-shot watch that fires when `path` is created, deleted or modified (exists,
+    /// getData).
     pub fn watch_data(&mut self, path: &str, watcher: W) {
         self.data.add(path, watcher, WatchMode::Standard);
     }
 
-    /// Sets a one-shot watch that fires when a child of `path` is created or deleted, or `path` is deleted (getChildren).
+    /// Sets a one-shot watch that fires when a child of `path` is created or deleted, or `path` is
+    /// deleted (getChildren).
     pub fn watch_children(&mut self, path: &str, watcher: W) {
         self.children.add(path, watcher, WatchMode::Standard);
     }
@@ -109,28 +112,45 @@ impl<W: Ord + Copy> Watches<W> {
                 self.data.add(path, watcher, WatchMode::Persistent);
                 self.children.add(path, watcher, WatchMode::Persistent);
             }
-            AddMode::PersistentRecursive => self.data.add(path, watcher, WatchMode::PersistentRecursive),
+            AddMode::PersistentRecursive => {
+                self.data.add(path, watcher, WatchMode::PersistentRecursive)
+            }
         }
     }
 
-    /// checkWatches: whether a matching watch exists (Java: `DataTree.containsWatcher`). If not, the reply is NOWATCHER.
+    /// checkWatches: whether a matching watch exists (Java: `DataTree.containsWatcher`). If not,
+    /// the reply is NOWATCHER.
     pub fn contains(&self, path: &str, watcher: W, watcher_type: WatcherType) -> bool {
         match watcher_type {
-            WatcherType::Children => self.children.contains(path, watcher, Some(WatchMode::Standard)),
+            WatcherType::Children => {
+                self.children.contains(path, watcher, Some(WatchMode::Standard))
+            }
             WatcherType::Data => self.data.contains(path, watcher, Some(WatchMode::Standard)),
-            WatcherType::Persistent => self.data.contains(path, watcher, Some(WatchMode::Persistent)),
-            WatcherType::PersistentRecursive => self.data.contains(path, watcher, Some(WatchMode::PersistentRecursive)),
-            WatcherType::Any => self.children.contains(path, watcher, None) || self.data.contains(path, watcher, None),
+            WatcherType::Persistent => {
+                self.data.contains(path, watcher, Some(WatchMode::Persistent))
+            }
+            WatcherType::PersistentRecursive => {
+                self.data.contains(path, watcher, Some(WatchMode::PersistentRecursive))
+            }
+            WatcherType::Any => {
+                self.children.contains(path, watcher, None)
+                    || self.data.contains(path, watcher, None)
+            }
         }
     }
 
-    /// removeWatches: returns whether a matching watch existed (Java: `DataTree.removeWatch`). If not, the reply is NOWATCHER.
+    /// removeWatches: returns whether a matching watch existed (Java: `DataTree.removeWatch`). If
+    /// not, the reply is NOWATCHER.
     pub fn remove(&mut self, path: &str, watcher: W, watcher_type: WatcherType) -> bool {
         match watcher_type {
             WatcherType::Children => self.children.remove(path, watcher, Some(WatchMode::Standard)),
             WatcherType::Data => self.data.remove(path, watcher, Some(WatchMode::Standard)),
-            WatcherType::PersistentRecursive => self.data.remove(path, watcher, Some(WatchMode::PersistentRecursive)),
-            WatcherType::Persistent => self.remove_from_both(path, watcher, Some(WatchMode::Persistent)),
+            WatcherType::PersistentRecursive => {
+                self.data.remove(path, watcher, Some(WatchMode::PersistentRecursive))
+            }
+            WatcherType::Persistent => {
+                self.remove_from_both(path, watcher, Some(WatchMode::Persistent))
+            }
             WatcherType::Any => self.remove_from_both(path, watcher, None),
         }
     }
@@ -141,8 +161,8 @@ impl<W: Ord + Copy> Watches<W> {
         removed_child || removed_data
     }
 
-    /// Removes up to `limit` watches of a disconnected watcher, and returns the number removed. A result below `limit` means that
-    /// none remain. Remaining watches can still fire.
+    /// Removes up to `limit` watches of a disconnected watcher, and returns the number removed. A
+    /// result below `limit` means that none remain. Remaining watches can still fire.
     pub fn remove_watcher(&mut self, watcher: W, limit: usize) -> usize {
         let removed_data = self.data.remove_watcher(watcher, limit);
         removed_data + self.children.remove_watcher(watcher, limit - removed_data)
@@ -160,7 +180,11 @@ impl<W: Ord + Copy> Watches<W> {
 
     /// Counts for `wchs`. As in Java, only data watches are included.
     pub fn summary(&self) -> WatchSummary {
-        WatchSummary { watchers: self.data.by_watcher().len(), paths: self.data.paths(), watches: self.data.len() }
+        WatchSummary {
+            watchers: self.data.by_watcher().len(),
+            paths: self.data.paths(),
+            watches: self.data.len(),
+        }
     }
 
     /// Data watches grouped by watcher, for `wchc`.
@@ -169,7 +193,10 @@ impl<W: Ord + Copy> Watches<W> {
     }
 
     /// Data watches grouped by path, for `wchp`. Starts after the path `after`, if given.
-    pub fn by_path(&self, after: Option<&str>) -> impl Iterator<Item = (&Arc<str>, impl Iterator<Item = W> + '_)> + '_ {
+    pub fn by_path(
+        &self,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = (&Arc<str>, impl Iterator<Item = W> + '_)> + '_ {
         self.data.by_path(after)
     }
 }

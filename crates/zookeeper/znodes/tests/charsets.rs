@@ -4,7 +4,8 @@ use crate::support::{Leader, create, delete, set, snapshot};
 use consensus::StateMachine;
 use znodes::{Charset, Settings, Tree};
 
-const BOTH_WAYS: [(Charset, Charset); 2] = [(Charset::Ascii, Charset::Utf8), (Charset::Utf8, Charset::Ascii)];
+const BOTH_WAYS: [(Charset, Charset); 2] =
+    [(Charset::Ascii, Charset::Utf8), (Charset::Utf8, Charset::Ascii)];
 
 fn settings(charset: Charset) -> Settings {
     Settings { charset, ..Settings::default() }
@@ -18,7 +19,10 @@ fn leader_with(charset: Charset, path: &str) -> Leader {
 
 #[test]
 fn ascii_digest_has_a_question_mark_per_character() {
-    assert_eq!(leader_with(Charset::Ascii, "/größe€").tree.digest(), leader_with(Charset::Utf8, "/gr??e?").tree.digest());
+    assert_eq!(
+        leader_with(Charset::Ascii, "/größe€").tree.digest(),
+        leader_with(Charset::Utf8, "/gr??e?").tree.digest()
+    );
 }
 
 #[test]
@@ -31,11 +35,15 @@ fn follower_adopts_the_charset_of_its_leader_and_keeps_it() {
         }
 
         let mut successor = Leader::with(follower);
-        for write in [create("/größe/ä", ""), set("/größe", "other", -1), delete("/größe/ä", -1)] {
+        for write in [create("/größe/ä", ""), set("/größe", "other", -1), delete("/größe/ä", -1)]
+        {
             successor.execute(write).unwrap();
             leader.apply(successor.log.last().unwrap().clone()).unwrap();
         }
-        assert_eq!((leader.tree.digest_mismatches(), successor.tree.digest_mismatches()), ((0, None), (0, None)));
+        assert_eq!(
+            (leader.tree.digest_mismatches(), successor.tree.digest_mismatches()),
+            ((0, None), (0, None))
+        );
         assert_eq!(successor.tree.digest(), leader.tree.digest());
     }
 }
@@ -44,8 +52,13 @@ fn follower_adopts_the_charset_of_its_leader_and_keeps_it() {
 fn restored_tree_adopts_the_charset_of_its_snapshot() {
     for (theirs, ours) in BOTH_WAYS {
         let mut leader = leader_with(theirs, "/größe");
-        let restored = Tree::restore_with(settings(ours), &mut snapshot(&mut leader.tree, 100).into_iter()).unwrap();
-        assert_eq!((restored.digest(), restored.digest_mismatches()), (leader.tree.digest(), (0, None)));
+        let restored =
+            Tree::restore_with(settings(ours), &mut snapshot(&mut leader.tree, 100).into_iter())
+                .unwrap();
+        assert_eq!(
+            (restored.digest(), restored.digest_mismatches()),
+            (leader.tree.digest(), (0, None))
+        );
     }
 }
 
@@ -53,6 +66,10 @@ fn restored_tree_adopts_the_charset_of_its_snapshot() {
 fn digest_that_matches_neither_charset_is_a_mismatch() {
     let mut encoded = snapshot(&mut leader_with(Charset::Ascii, "/größe").tree, 100).concat();
     *encoded.last_mut().unwrap() ^= 1;
-    let restored = Tree::restore_with(Settings::default(), &mut [encoded.into()].into_iter()).unwrap();
-    assert_eq!((restored.digest_mismatches().0, restored.digest()), (1, leader_with(Charset::Utf8, "/größe").tree.digest()));
+    let restored =
+        Tree::restore_with(Settings::default(), &mut [encoded.into()].into_iter()).unwrap();
+    assert_eq!(
+        (restored.digest_mismatches().0, restored.digest()),
+        (1, leader_with(Charset::Utf8, "/größe").tree.digest())
+    );
 }

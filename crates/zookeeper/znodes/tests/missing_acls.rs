@@ -1,9 +1,13 @@
-//! Java writes a snapshot's ACLs before its nodes, so a node can refer to an ACL that the snapshot lacks (ZOOKEEPER-4846).
+//! Java writes a snapshot's ACLs before its nodes, so a node can refer to an ACL that the snapshot
+//! lacks (ZOOKEEPER-4846).
 
 use crate::support::{Leader, create, delete, entry, id, open_acl, set_acl, snapshot};
 use bytes::Bytes;
 use consensus::StateMachine;
-use znodes::{Acl, ConfigZnodeContent, CreateMode, OpResponse, Permissions, Query, QueryOp, Settings, Tree, Txn, WriteOp};
+use znodes::{
+    Acl, ConfigZnodeContent, CreateMode, OpResponse, Permissions, Query, QueryOp, Settings, Tree,
+    Txn, WriteOp,
+};
 
 const PERSISTENT: CreateMode = CreateMode::Persistent { sequential: false };
 
@@ -26,13 +30,15 @@ fn restore(encoded: Vec<u8>) -> Tree {
 
 /// Splits a snapshot before the root node.
 fn split_snapshot(tree: &mut Tree) -> (Vec<u8>, Vec<u8>) {
-    // With this budget, every record is a chunk: the header, the sessions, the ACL count and the ACLs.
+    // With this budget, every record is a chunk: the header, the sessions, the ACL count and the
+    // ACLs.
     let chunks = snapshot(tree, 1);
     let (tables, nodes) = chunks.split_at(2 + tree.sessions().len() + tree.acl_count());
     (tables.concat(), nodes.concat())
 }
 
-/// Returns a leader, and the tree from a snapshot that has the ACLs from before `writes` and the nodes from after them.
+/// Returns a leader, and the tree from a snapshot that has the ACLs from before `writes` and the
+/// nodes from after them.
 fn fuzzy_restore(writes: Vec<WriteOp>) -> (Leader, Tree) {
     let mut leader = Leader::new(settings());
     leader.execute(create("/old", "")).unwrap();
@@ -54,8 +60,14 @@ fn replay(tree: &mut Tree, log: &[Txn]) {
 
 fn acls(tree: &Tree) -> Vec<(String, Vec<Acl>)> {
     let acl_of = |path: String| {
-        let query = Query { session: 0, ids: vec![id("super", "")], op: QueryOp::GetAcl { path: path.clone() } };
-        let Ok(OpResponse::Acl { acl, .. }) = tree.read(query) else { panic!("cannot read the ACL of {path}") };
+        let query = Query {
+            session: 0,
+            ids: vec![id("super", "")],
+            op: QueryOp::GetAcl { path: path.clone() },
+        };
+        let Ok(OpResponse::Acl { acl, .. }) = tree.read(query) else {
+            panic!("cannot read the ACL of {path}")
+        };
         (path, acl)
     };
     let mut acls: Vec<_> = tree.paths("/").into_iter().map(acl_of).collect();
@@ -65,7 +77,8 @@ fn acls(tree: &Tree) -> Vec<(String, Vec<Acl>)> {
 
 fn every_kind_of_write() -> Vec<WriteOp> {
     vec![
-        // The leader assigns an id to this ACL and removes it again, so replay cannot rely on the order of ids.
+        // The leader assigns an id to this ACL and removes it again, so replay cannot rely on the
+        // order of ids.
         create_with("/deleted", "deleted", PERSISTENT, 1),
         delete("/deleted", -1),
         create_with("/create", "create", PERSISTENT, 1),
@@ -73,7 +86,10 @@ fn every_kind_of_write() -> Vec<WriteOp> {
         create_with("/ephemeral", "ephemeral", CreateMode::Ephemeral { sequential: true }, 1),
         create_with("/container", "container", CreateMode::Container, 19),
         create_with("/ttl", "ttl", CreateMode::Ttl { ttl: 5, sequential: false }, 21),
-        WriteOp::Multi(vec![create_with("/multi", "multi", PERSISTENT, 1), create_with("/shared", "create", PERSISTENT, 1)]),
+        WriteOp::Multi(vec![
+            create_with("/multi", "multi", PERSISTENT, 1),
+            create_with("/shared", "create", PERSISTENT, 1),
+        ]),
         set_acl("/old", unique_acl("set"), -1),
         create_with("/changed", "first", PERSISTENT, 1),
         set_acl("/changed", unique_acl("second"), -1),
@@ -90,7 +106,10 @@ fn replay_supplies_every_missing_acl() {
 
     replay(&mut restored, &leader.log);
     assert_eq!(acls(&restored), acls(&leader.tree));
-    assert_eq!((restored.nodes_without_acl().count(), restored.acl_count()), (0, leader.tree.acl_count()));
+    assert_eq!(
+        (restored.nodes_without_acl().count(), restored.acl_count()),
+        (0, leader.tree.acl_count())
+    );
     assert_eq!(restored.digest_mismatches(), (0, None));
 }
 

@@ -26,7 +26,8 @@ fn non_root_path() -> impl Strategy<Value = String> {
 
 /// Generates mostly open ACLs.
 fn acl() -> impl Strategy<Value = Vec<Acl>> {
-    prop_oneof![12 => Just(31), 1 => 0..32].prop_map(|allowed| vec![entry(Permissions(allowed), "world", "anyone")])
+    prop_oneof![12 => Just(31), 1 => 0..32]
+        .prop_map(|allowed| vec![entry(Permissions(allowed), "world", "anyone")])
 }
 
 fn mode() -> impl Strategy<Value = (CreateMode, i32)> {
@@ -73,7 +74,8 @@ fn step() -> impl Strategy<Value = Step> {
 /// Creates three sessions, followed by random requests.
 fn history() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step(), 1..60).prop_map(|steps| {
-        let setup = (1..4).map(|session| Step { session, op: WriteOp::CreateSession { timeout: 5_000 } });
+        let setup =
+            (1..4).map(|session| Step { session, op: WriteOp::CreateSession { timeout: 5_000 } });
         // The id of a closed session is never reused.
         let mut closed = std::collections::BTreeSet::new();
         setup
@@ -109,7 +111,10 @@ fn assert_same(tree: &Tree, other: &Tree) {
     assert_eq!(tree.sessions(), other.sessions());
     assert_eq!(tree.ephemerals(), other.ephemerals());
     assert_eq!(tree.approximate_data_size(), other.approximate_data_size());
-    assert_eq!((tree.container_count(), tree.acl_count()), (other.container_count(), other.acl_count()));
+    assert_eq!(
+        (tree.container_count(), tree.acl_count()),
+        (other.container_count(), other.acl_count())
+    );
 }
 
 fn execute_all(leader: &mut Leader, steps: impl Iterator<Item = Step>) {
@@ -216,8 +221,8 @@ proptest! {
 
     #[test]
     fn java_fuzzy_snapshot_plus_replay_restores_tree(history in history(), prefix_len in 0..30_usize) {
-        // A Java snapshot may include nodes and ACLs from after its start. Simulate one in which everything was written at the
-        // end.
+        // A Java snapshot may include nodes and ACLs from after its start. Simulate one in which
+        // everything was written at the end.
         let mut leader = leader();
         for step in &history {
             let _outcome = leader.execute_as(step.session, &[], step.op.clone());

@@ -1,14 +1,20 @@
 //! Tests of reads and quotas.
 
 use crate::support::{Leader, create, delete, entry, id, open_acl, set, set_acl};
-use znodes::{AuthSchemes, ClientInfo, ErrorCode, MultiOpResult, OpResponse, Permissions, QueryOp, Settings};
+use znodes::{
+    AuthSchemes, ClientInfo, ErrorCode, MultiOpResult, OpResponse, Permissions, QueryOp, Settings,
+};
 
 fn leader() -> Leader {
     Leader::new(Settings::default())
 }
 
 fn children(leader: &Leader, path: &str) -> Vec<String> {
-    let Ok(OpResponse::Children { mut children, .. }) = leader.read(QueryOp::GetChildren { path: path.into() }) else { panic!() };
+    let Ok(OpResponse::Children { mut children, .. }) =
+        leader.read(QueryOp::GetChildren { path: path.into() })
+    else {
+        panic!()
+    };
     children.sort();
     children
 }
@@ -21,12 +27,24 @@ fn reads_return_current_state() {
     leader.execute(create("/a/b/c", "")).unwrap();
     let stat = leader.stat("/a");
     assert_eq!(leader.read(QueryOp::Exists { path: "/a".into() }), Ok(OpResponse::Stat(stat)));
-    assert_eq!(leader.read(QueryOp::GetData { path: "/a".into() }), Ok(OpResponse::Data { data: Some("data".into()), stat }));
+    assert_eq!(
+        leader.read(QueryOp::GetData { path: "/a".into() }),
+        Ok(OpResponse::Data { data: Some("data".into()), stat })
+    );
     assert_eq!(children(&leader, "/a"), ["b"]);
     assert_eq!(children(&leader, "/"), ["a", "zookeeper"]);
-    assert_eq!(leader.read(QueryOp::GetAllChildrenNumber { path: "/a".into() }), Ok(OpResponse::Count(2)));
-    assert_eq!(leader.read(QueryOp::GetAllChildrenNumber { path: "/".into() }), Ok(OpResponse::Count(6)));
-    assert_eq!(leader.read(QueryOp::Sync { path: Some("/x".into()) }), Ok(OpResponse::Synced { path: Some("/x".into()) }));
+    assert_eq!(
+        leader.read(QueryOp::GetAllChildrenNumber { path: "/a".into() }),
+        Ok(OpResponse::Count(2))
+    );
+    assert_eq!(
+        leader.read(QueryOp::GetAllChildrenNumber { path: "/".into() }),
+        Ok(OpResponse::Count(6))
+    );
+    assert_eq!(
+        leader.read(QueryOp::Sync { path: Some("/x".into()) }),
+        Ok(OpResponse::Synced { path: Some("/x".into()) })
+    );
     for op in [
         QueryOp::Exists { path: "/x".into() },
         QueryOp::GetData { path: "/x".into() },
@@ -70,16 +88,28 @@ fn reads_require_read_permission() {
 fn digests_are_masked_without_admin_permission() {
     let mut leader = leader();
     leader.execute(create("/a", "")).unwrap();
-    let acl = vec![entry(Permissions::ALL, "digest", "bob:hash"), entry(Permissions::READ, "ip", "10.0.0.0/8")];
+    let acl = vec![
+        entry(Permissions::ALL, "digest", "bob:hash"),
+        entry(Permissions::READ, "ip", "10.0.0.0/8"),
+    ];
     leader.execute(set_acl("/a", acl.clone(), -1)).unwrap();
     let stat = leader.stat("/a");
     let get = QueryOp::GetAcl { path: "/a".into() };
-    assert_eq!(leader.read_as(&[id("digest", "bob:hash")], get.clone()), Ok(OpResponse::Acl { acl: acl.clone(), stat }));
+    assert_eq!(
+        leader.read_as(&[id("digest", "bob:hash")], get.clone()),
+        Ok(OpResponse::Acl { acl: acl.clone(), stat })
+    );
     let masked = vec![entry(Permissions::ALL, "digest", "bob:x"), acl[1].clone()];
-    assert_eq!(leader.read_as(&[id("ip", "10.1.1.1")], get), Ok(OpResponse::Acl { acl: masked, stat }));
+    assert_eq!(
+        leader.read_as(&[id("ip", "10.1.1.1")], get),
+        Ok(OpResponse::Acl { acl: masked, stat })
+    );
     // All initial nodes have an open ACL, except /zookeeper/config.
     let stat = leader.stat("/zookeeper");
-    assert_eq!(leader.read(QueryOp::GetAcl { path: "/zookeeper".into() }), Ok(OpResponse::Acl { acl: open_acl(), stat }));
+    assert_eq!(
+        leader.read(QueryOp::GetAcl { path: "/zookeeper".into() }),
+        Ok(OpResponse::Acl { acl: open_acl(), stat })
+    );
     assert_eq!(leader.execute(set("/zookeeper/config", "", -1)), Err(ErrorCode::NoAuth));
 }
 
@@ -87,10 +117,21 @@ fn digests_are_masked_without_admin_permission() {
 fn whoami_lists_identities() {
     let schemes = AuthSchemes { x509: true, ..Settings::default().schemes };
     let leader = Leader::new(Settings { schemes, ..Settings::default() });
-    let ids = [id("ip", "10.0.0.1"), id("digest", "bob:hash"), id("x509", "CN=bob"), id("super", "x"), id("odd", "y")];
+    let ids = [
+        id("ip", "10.0.0.1"),
+        id("digest", "bob:hash"),
+        id("x509", "CN=bob"),
+        id("super", "x"),
+        id("odd", "y"),
+    ];
     let info = |scheme: &str, user: &str| ClientInfo { scheme: scheme.into(), user: user.into() };
-    let expected =
-        vec![info("ip", "10.0.0.1"), info("digest", "bob"), info("x509", "CN=bob"), info("super", ""), info("odd", "")];
+    let expected = vec![
+        info("ip", "10.0.0.1"),
+        info("digest", "bob"),
+        info("x509", "CN=bob"),
+        info("super", ""),
+        info("odd", ""),
+    ];
     assert_eq!(leader.read_as(&ids, QueryOp::WhoAmI), Ok(OpResponse::WhoAmI(expected)));
 }
 
@@ -105,19 +146,27 @@ fn multi_read_operations_fail_independently() {
     ];
     let stat = leader.stat("/a");
     let expected = vec![
-        MultiOpResult::Done { kind: 4, response: OpResponse::Data { data: Some("x".into()), stat } },
+        MultiOpResult::Done {
+            kind: 4,
+            response: OpResponse::Data { data: Some("x".into()), stat },
+        },
         MultiOpResult::Failed { code: -101 },
         MultiOpResult::Done { kind: 8, response: OpResponse::Children { children: vec![], stat } },
     ];
     assert_eq!(leader.read(QueryOp::MultiRead(ops)), Ok(OpResponse::Multi(expected)));
-    assert_eq!(leader.read(QueryOp::MultiRead(vec![QueryOp::WhoAmI])), Err(ErrorCode::MarshallingError));
+    assert_eq!(
+        leader.read(QueryOp::MultiRead(vec![QueryOp::WhoAmI])),
+        Err(ErrorCode::MarshallingError)
+    );
 }
 
 /// Mimics zkCli's setquota.
 fn set_quota(leader: &mut Leader, path: &str, limits: &str) {
     leader.execute(create(&format!("/zookeeper/quota{path}"), "")).unwrap();
     leader.execute(create(&format!("/zookeeper/quota{path}/zookeeper_limits"), limits)).unwrap();
-    leader.execute(create(&format!("/zookeeper/quota{path}/zookeeper_stats"), "count=-1,bytes=-1")).unwrap();
+    leader
+        .execute(create(&format!("/zookeeper/quota{path}/zookeeper_stats"), "count=-1,bytes=-1"))
+        .unwrap();
 }
 
 #[test]
@@ -127,10 +176,17 @@ fn malformed_quota_nodes_are_rejected() {
     for name in ["zookeeper_limits", "zookeeper_stats"] {
         let path = format!("/zookeeper/quota/a/{name}");
         for data in ["x", "count=", "count=many", "=1", ",count=1"] {
-            assert_eq!(leader.execute(set(&path, data, -1)), Err(ErrorCode::BadArguments), "{data}");
+            assert_eq!(
+                leader.execute(set(&path, data, -1)),
+                Err(ErrorCode::BadArguments),
+                "{data}"
+            );
         }
         leader.execute(set(&path, "", -1)).unwrap();
-        assert_eq!(leader.execute(create(&format!("/zookeeper/quota/{name}"), "count=1")), Err(ErrorCode::BadArguments));
+        assert_eq!(
+            leader.execute(create(&format!("/zookeeper/quota/{name}"), "count=1")),
+            Err(ErrorCode::BadArguments)
+        );
         leader.execute(create(&format!("/zookeeper/{name}"), "x")).unwrap();
     }
 }

@@ -3,12 +3,19 @@
 use crate::support::{Leader, ME, SESSION, create, create_as, delete, ephemeral, set};
 use consensus::{Instant, NodeId, SessionMessage, StateMachine};
 use core::time::Duration;
-use znodes::{Change, CreateMode, ErrorCode, Event, NodeEventKind, OpResponse, QueryOp, Settings, Tree, WriteOp};
+use znodes::{
+    Change, CreateMode, ErrorCode, Event, NodeEventKind, OpResponse, QueryOp, Settings, Tree,
+    WriteOp,
+};
 
 const OTHER: NodeId = NodeId(2);
 
 fn leader() -> Leader {
-    Leader::new(Settings { tick: Duration::from_secs(2), extended_types: true, ..Settings::default() })
+    Leader::new(Settings {
+        tick: Duration::from_secs(2),
+        extended_types: true,
+        ..Settings::default()
+    })
 }
 
 fn ttl(ttl: i64) -> CreateMode {
@@ -57,7 +64,11 @@ fn second_close_keeps_nodes_of_other_sessions() {
         let request = leader.request(session, &[], op);
         leader.prepare(ME, request)
     };
-    let txns = [prepare(7, WriteOp::CloseSession), prepare(SESSION, ephemeral("/e")), prepare(7, WriteOp::CloseSession)];
+    let txns = [
+        prepare(7, WriteOp::CloseSession),
+        prepare(SESSION, ephemeral("/e")),
+        prepare(7, WriteOp::CloseSession),
+    ];
     assert_eq!(txns[2].change, Change::CloseSession { paths: vec![] });
     for txn in txns {
         leader.apply(txn).unwrap();
@@ -87,7 +98,10 @@ fn revalidation_moves_session_ownership() {
     let stray = leader.prepare(OTHER, request);
     assert_eq!(leader.apply(stray), Err(ErrorCode::SessionMoved));
     let revalidate = SessionMessage::Revalidate { session: SESSION, timeout: 10_000 };
-    assert_eq!(leader.on_session_note(OTHER, revalidate), Some(SessionMessage::Revalidated { session: SESSION, valid: true }));
+    assert_eq!(
+        leader.on_session_note(OTHER, revalidate),
+        Some(SessionMessage::Revalidated { session: SESSION, valid: true })
+    );
     let record = leader.tree.take_session_request().unwrap();
     let record = leader.prepare(OTHER, record);
     assert!(record.moves_session_to(OTHER) && !record.moves_session_to(ME));
@@ -97,9 +111,15 @@ fn revalidation_moves_session_ownership() {
     assert!(leader.apply(moved).is_ok());
     assert_eq!(leader.execute(create("/b", "")), Err(ErrorCode::SessionMoved));
     // Even inside a multi, SessionMoved fails the whole request.
-    assert_eq!(leader.execute(WriteOp::Multi(vec![create("/b", "")])), Err(ErrorCode::SessionMoved));
+    assert_eq!(
+        leader.execute(WriteOp::Multi(vec![create("/b", "")])),
+        Err(ErrorCode::SessionMoved)
+    );
     let revalidate = SessionMessage::Revalidate { session: 99, timeout: 10_000 };
-    assert_eq!(leader.on_session_note(OTHER, revalidate), Some(SessionMessage::Revalidated { session: 99, valid: false }));
+    assert_eq!(
+        leader.on_session_note(OTHER, revalidate),
+        Some(SessionMessage::Revalidated { session: 99, valid: false })
+    );
     assert_eq!(leader.tree.take_session_request(), None);
 }
 
@@ -107,7 +127,10 @@ fn revalidation_moves_session_ownership() {
 fn queued_writes_fail_even_if_the_session_has_returned() {
     let mut leader = leader();
     let revalidate = |leader: &mut Leader, server| {
-        leader.on_session_note(server, SessionMessage::Revalidate { session: SESSION, timeout: 10_000 });
+        leader.on_session_note(
+            server,
+            SessionMessage::Revalidate { session: SESSION, timeout: 10_000 },
+        );
         leader.tree.take_session_request().unwrap()
     };
     let away = revalidate(&mut leader, OTHER);
@@ -154,7 +177,11 @@ fn new_leader_restarts_session_timeouts() {
     leader.advance_clock(9_999);
     leader.tree.on_step_down();
     assert_eq!(leader.tree.deadline(), Instant::NEVER);
-    assert_eq!(leader.on_session_note(ME, SessionMessage::Revalidate { session: SESSION, timeout: 10_000 }), None);
+    assert_eq!(
+        leader
+            .on_session_note(ME, SessionMessage::Revalidate { session: SESSION, timeout: 10_000 }),
+        None
+    );
     leader.tree.lead(leader.now);
     leader.advance_clock(10_000);
     assert_eq!(leader.run_timers(), vec![]);
@@ -220,16 +247,29 @@ fn delete_container_rechecks_node() {
     leader.execute(create_as("/c", "", CreateMode::Container)).unwrap();
     leader.execute(create("/p", "")).unwrap();
     leader.execute(create("/c/x", "")).unwrap();
-    assert_eq!(leader.execute_as(0, &[], WriteOp::DeleteContainer { path: "/c".into() }), Err(ErrorCode::NotEmpty));
-    assert_eq!(leader.execute_as(0, &[], WriteOp::DeleteContainer { path: "/p".into() }), Err(ErrorCode::BadVersion));
-    assert_eq!(leader.execute_as(0, &[], WriteOp::DeleteContainer { path: "/q".into() }), Err(ErrorCode::NoNode));
+    assert_eq!(
+        leader.execute_as(0, &[], WriteOp::DeleteContainer { path: "/c".into() }),
+        Err(ErrorCode::NotEmpty)
+    );
+    assert_eq!(
+        leader.execute_as(0, &[], WriteOp::DeleteContainer { path: "/p".into() }),
+        Err(ErrorCode::BadVersion)
+    );
+    assert_eq!(
+        leader.execute_as(0, &[], WriteOp::DeleteContainer { path: "/q".into() }),
+        Err(ErrorCode::NoNode)
+    );
 }
 
 #[test]
 fn ttl_counts_from_last_modification() {
     let mut leader = leader();
     for bad in [0, -1, 1 << 40] {
-        assert_eq!(leader.execute(create_as("/t", "", ttl(bad))), Err(ErrorCode::BadArguments), "{bad}");
+        assert_eq!(
+            leader.execute(create_as("/t", "", ttl(bad))),
+            Err(ErrorCode::BadArguments),
+            "{bad}"
+        );
     }
     leader.execute(create_as("/t", "", ttl(70_000))).unwrap();
     leader.execute(create_as("/u", "", ttl(70_000))).unwrap();
@@ -269,8 +309,11 @@ fn ttl_node_that_is_modified_after_the_scan_is_kept() {
 
 #[test]
 fn container_deletions_are_rate_limited() {
-    let settings =
-        Settings { containers_per_minute: 60, container_check_interval: Duration::from_secs(1), ..Settings::default() };
+    let settings = Settings {
+        containers_per_minute: 60,
+        container_check_interval: Duration::from_secs(1),
+        ..Settings::default()
+    };
     let mut leader = Leader::new(settings);
     for path in ["/a", "/b", "/c"] {
         leader.execute(create_as(path, "", CreateMode::Container)).unwrap();
@@ -304,7 +347,8 @@ fn internal_requests_have_unique_cxids() {
         leader.create_session(session);
     }
     leader.advance_clock(60_000);
-    let mut cxids: Vec<i32> = leader.tree.due(leader.now).into_iter().map(|request| request.cxid).collect();
+    let mut cxids: Vec<i32> =
+        leader.tree.due(leader.now).into_iter().map(|request| request.cxid).collect();
     assert_eq!(cxids.len(), 51);
     cxids.dedup();
     assert_eq!(cxids.len(), 51);
@@ -320,7 +364,8 @@ fn ttl_marker_reads_as_session_without_extended_types() {
     assert_eq!(plain.stat("/t").unwrap().ephemeral_owner as u64, 0xff00_0000_0000_0001);
 }
 
-/// Regression test: a leader that mistook the TTL marker for a dead session deleted the nodes on all servers.
+/// Regression test: a leader that mistook the TTL marker for a dead session deleted the nodes on
+/// all servers.
 #[test]
 fn leader_does_not_expire_ttl_marker_as_session() {
     let mut leader = leader();

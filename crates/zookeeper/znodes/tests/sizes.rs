@@ -1,6 +1,8 @@
 //! Checks that no transaction exceeds the size that every server can read.
 
-use crate::support::{Leader, ME, SESSION, create, create_as, delete, entry, ephemeral, id, set, set_acl};
+use crate::support::{
+    Leader, ME, SESSION, create, create_as, delete, entry, ephemeral, id, set, set_acl,
+};
 use znodes::{Change, CreateMode, ErrorCode, Id, Permissions, Settings, Txn, TxnOpCode, WriteOp};
 
 const LIMIT: usize = 2_097_150;
@@ -17,7 +19,11 @@ fn length(txn: &Txn) -> usize {
 
 fn assert_consistent(leader: &Leader, nodes: usize) {
     assert_eq!(leader.tree.node_count(), nodes);
-    assert_eq!(leader.tree.digest_mismatches(), (0, None), "a rejected request left pending changes");
+    assert_eq!(
+        leader.tree.digest_mismatches(),
+        (0, None),
+        "a rejected request left pending changes"
+    );
 }
 
 /// Returns a 900,000-byte path.
@@ -31,7 +37,10 @@ fn ephemerals_are_limited_by_close_session_size() {
     leader.execute(ephemeral(&long_path(1))).unwrap();
     leader.execute(ephemeral(&long_path(2))).unwrap();
     assert_eq!(leader.execute(ephemeral(&long_path(3))), Err(TOO_LONG));
-    assert_eq!(leader.execute(create_as(&long_path(3), "", CreateMode::Ephemeral { sequential: true })), Err(TOO_LONG));
+    assert_eq!(
+        leader.execute(create_as(&long_path(3), "", CreateMode::Ephemeral { sequential: true })),
+        Err(TOO_LONG)
+    );
     leader.execute(create(&long_path(3), "")).unwrap();
     // The limit is per session, and deleting a node frees capacity.
     leader.create_session(0x200);
@@ -57,7 +66,11 @@ fn pending_ephemerals_count_toward_limit() {
     }
     assert_eq!(txns[2].change, Change::Error { code: TOO_LONG.number() });
     // A multi cannot bypass the limit, and is rolled back completely.
-    let request = leader.request(SESSION, &[], WriteOp::Multi(vec![create("/a", ""), ephemeral(&long_path(4))]));
+    let request = leader.request(
+        SESSION,
+        &[],
+        WriteOp::Multi(vec![create("/a", ""), ephemeral(&long_path(4))]),
+    );
     txns.push(leader.prepare(ME, request));
     for txn in txns {
         let _result = leader.apply(txn);
@@ -83,8 +96,13 @@ fn limit_applies_to_many_short_ephemerals() {
 
 #[test]
 fn auth_expansion_stops_at_size_limit() {
-    let ids: Vec<Id> = (0..60).map(|user| id("digest", &format!("user{user}:{}", "x".repeat(200)))).collect();
-    let acl = |entries: i32| (0..entries).map(|permissions| entry(Permissions(permissions), "auth", "")).collect::<Vec<_>>();
+    let ids: Vec<Id> =
+        (0..60).map(|user| id("digest", &format!("user{user}:{}", "x".repeat(200)))).collect();
+    let acl = |entries: i32| {
+        (0..entries)
+            .map(|permissions| entry(Permissions(permissions), "auth", ""))
+            .collect::<Vec<_>>()
+    };
     let mut leader = leader();
     leader.execute(create("/a", "")).unwrap();
     leader.execute_as(SESSION, &ids, set_acl("/a", acl(31), -1)).unwrap();
@@ -99,7 +117,9 @@ fn oversized_multi_is_rejected() {
     let mut leader = leader();
     leader.execute(create("/a", "")).unwrap();
     let data = "d".repeat(300_000);
-    let sets = |first: i32, count: i32| WriteOp::Multi((first..first + count).map(|version| set("/a", &data, version)).collect());
+    let sets = |first: i32, count: i32| {
+        WriteOp::Multi((first..first + count).map(|version| set("/a", &data, version)).collect())
+    };
     leader.execute(sets(0, 6)).unwrap();
     let before = leader.stat("/a");
     assert_eq!(leader.execute(sets(6, 7)), Err(TOO_LONG));
@@ -120,8 +140,13 @@ fn maximum_size_request_is_accepted() {
 
 #[test]
 fn ephemerals_are_unlimited_if_closing_a_session_does_not_list_them() {
-    let mut leader = Leader::new(Settings { txn_bytes_max: 2_000, close_session_txn: false, ..Settings::default() });
-    (0..100).for_each(|number| drop(leader.execute(ephemeral(&format!("/e{number:098}"))).unwrap()));
+    let mut leader = Leader::new(Settings {
+        txn_bytes_max: 2_000,
+        close_session_txn: false,
+        ..Settings::default()
+    });
+    (0..100)
+        .for_each(|number| drop(leader.execute(ephemeral(&format!("/e{number:098}"))).unwrap()));
     leader.execute(WriteOp::CloseSession).unwrap();
     assert_consistent(&leader, 5);
 }

@@ -1,14 +1,18 @@
 //! Tests of point-in-time, fuzzy and corrupt snapshots.
 
 use crate::support::{
-    Leader, SESSION, create, create_as, delete, entry, ephemeral, open_acl, sequential, set, set_acl, snapshot,
+    Leader, SESSION, create, create_as, delete, entry, ephemeral, open_acl, sequential, set,
+    set_acl, snapshot,
 };
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::{Position, StateMachine};
 use znodes::{CreateMode, ErrorCode, Permissions, QueryOp, Settings, Tree, Txn, WriteOp};
 
 fn restore(chunks: Vec<Bytes>) -> Result<Tree, consensus::RestoreError> {
-    Tree::restore_with(Settings { extended_types: true, ..Settings::default() }, &mut chunks.into_iter())
+    Tree::restore_with(
+        Settings { extended_types: true, ..Settings::default() },
+        &mut chunks.into_iter(),
+    )
 }
 
 fn leader() -> Leader {
@@ -39,7 +43,10 @@ fn assert_same(one: &Tree, other: &Tree) {
     assert_eq!(one.sessions(), other.sessions());
     assert_eq!(one.ephemerals(), other.ephemerals());
     assert_eq!(one.approximate_data_size(), other.approximate_data_size());
-    assert_eq!((one.container_count(), one.ttl_count()), (other.container_count(), other.ttl_count()));
+    assert_eq!(
+        (one.container_count(), one.ttl_count()),
+        (other.container_count(), other.ttl_count())
+    );
     let sorted = |tree: &Tree| {
         let mut paths = tree.paths("/");
         paths.sort();
@@ -49,7 +56,8 @@ fn assert_same(one: &Tree, other: &Tree) {
     for path in one.paths("/") {
         assert_eq!(one.stat(&path), other.stat(&path), "{path}");
         let ids = vec![crate::support::id("super", "")];
-        for op in [QueryOp::GetData { path: path.clone() }, QueryOp::GetAcl { path: path.clone() }] {
+        for op in [QueryOp::GetData { path: path.clone() }, QueryOp::GetAcl { path: path.clone() }]
+        {
             let query = znodes::Query { session: 0, ids: ids.clone(), op };
             assert_eq!(one.read(query.clone()), other.read(query), "{path}");
         }
@@ -80,7 +88,8 @@ fn replay(tree: &mut Tree, log: &[Txn]) {
 
 #[test]
 fn fuzzy_snapshot_converges_after_replay() {
-    // The writes for each step of the traversal. They cover every kind of change, on both visited and unvisited nodes.
+    // The writes for each step of the traversal. They cover every kind of change, on both visited
+    // and unvisited nodes.
     let changes: Vec<Vec<WriteOp>> = vec![
         vec![delete("/e", -1), create("/e", "not ephemeral any more")],
         vec![set_acl("/d", open_acl(), -1), set("/d", "x", -1)],
@@ -139,7 +148,9 @@ fn snapshots_can_overlap() {
     let mut first = vec![leader.tree.snapshot_chunk(&mut one, 1).unwrap()];
     leader.execute(set_acl("/a", vec![entry(Permissions::ALL, "ip", "10.0.0.1")], -1)).unwrap();
     let mut two = leader.tree.begin_snapshot();
-    leader.execute_as(SESSION, &[crate::support::id("super", "")], set_acl("/a", open_acl(), -1)).unwrap();
+    leader
+        .execute_as(SESSION, &[crate::support::id("super", "")], set_acl("/a", open_acl(), -1))
+        .unwrap();
     leader.execute(delete("/e", -1)).unwrap();
     first.extend(core::iter::from_fn(|| leader.tree.snapshot_chunk(&mut one, 50)));
     leader.tree.end_snapshot(one);
@@ -182,7 +193,8 @@ fn snapshot_without_digest_restores() {
     assert_eq!(restored.stat("/a"), plain.tree.stat("/a"));
 }
 
-/// A snapshot on the wire has no digest, so the tree cannot be verified until the accompanying transactions are applied.
+/// A snapshot on the wire has no digest, so the tree cannot be verified until the accompanying
+/// transactions are applied.
 #[test]
 fn reset_clears_mismatches_from_fuzzy_replay() {
     let mut leader = populated_leader();
@@ -248,7 +260,8 @@ fn corruption_never_panics() {
             let mut corrupt = encoded.clone();
             corrupt[offset] ^= flip;
             if let Ok(mut tree) = restore(vec![corrupt.into()]) {
-                // Field values may be wrong, which the digest detects, but the structure must be valid.
+                // Field values may be wrong, which the digest detects, but the structure must be
+                // valid.
                 let reencoded = snapshot(&mut tree, 1_000);
                 assert!(restore(reencoded).is_ok());
             }
@@ -294,7 +307,9 @@ fn missing_acl_denies_access_until_set() {
     let mut leader = Leader::with(restore(vec![body.freeze()]).unwrap());
     assert_eq!(leader.read(QueryOp::GetData { path: "/a".into() }), Err(ErrorCode::NoAuth));
     leader.create_session(SESSION);
-    leader.execute_as(SESSION, &[crate::support::id("super", "")], set_acl("/a", open_acl(), -1)).unwrap();
+    leader
+        .execute_as(SESSION, &[crate::support::id("super", "")], set_acl("/a", open_acl(), -1))
+        .unwrap();
     assert!(leader.read(QueryOp::GetData { path: "/a".into() }).is_ok());
     assert_same(&leader.reloaded(), &leader.tree);
 }

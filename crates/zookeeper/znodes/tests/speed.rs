@@ -1,4 +1,5 @@
-//! Benchmark of a large tree. Run with `cargo test --release -p znodes speed:: -- --ignored --nocapture`.
+//! Benchmark of a large tree. Run with `cargo test --release -p znodes speed:: -- --ignored
+//! --nocapture`.
 
 use crate::support::{Leader, ME, SESSION, create, ephemeral, set};
 use consensus::{Rng, StateMachine};
@@ -52,7 +53,8 @@ fn benchmark_large_tree() {
             })
             .collect();
         let start = Instant::now();
-        let txns: Vec<_> = requests.into_iter().map(|request| leader.prepare(ME, request)).collect();
+        let txns: Vec<_> =
+            requests.into_iter().map(|request| leader.prepare(ME, request)).collect();
         prepare_time += start.elapsed();
         leader.log.clear();
         let start = Instant::now();
@@ -68,7 +70,11 @@ fn benchmark_large_tree() {
     let mut read_time = Duration::ZERO;
     for _ in 0..ROUNDS / 1_000 {
         let queries: Vec<_> = (0..1_000)
-            .map(|_| Query { session: SESSION, ids: vec![], op: QueryOp::GetData { path: path(rng.below(NODES)) } })
+            .map(|_| Query {
+                session: SESSION,
+                ids: vec![],
+                op: QueryOp::GetData { path: path(rng.below(NODES)) },
+            })
             .collect();
         let start = Instant::now();
         for query in queries {
@@ -98,10 +104,15 @@ fn benchmark_large_tree() {
         bytes += chunk.len();
         chunks.push(chunk);
     }
-    println!("snapshot: {} MiB in {:?}, slowest 64 KiB chunk {longest:?}", bytes >> 20, start.elapsed());
+    println!(
+        "snapshot: {} MiB in {:?}, slowest 64 KiB chunk {longest:?}",
+        bytes >> 20,
+        start.elapsed()
+    );
     leader.tree.end_snapshot(cursor);
     let start = Instant::now();
-    let restored = Tree::restore_with(leader.tree.settings().clone(), &mut chunks.into_iter()).unwrap();
+    let restored =
+        Tree::restore_with(leader.tree.settings().clone(), &mut chunks.into_iter()).unwrap();
     println!("restore: {:?}", start.elapsed());
     assert_eq!(restored.digest(), leader.tree.digest());
 

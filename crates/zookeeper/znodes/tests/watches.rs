@@ -2,8 +2,8 @@
 
 use crate::support::{Leader, create, delete, entry, ephemeral, id, set};
 use znodes::{
-    AddMode, CreateMode, Event, Id, Permissions, SetWatches, Settings, WatchEventKind, WatchSummary, WatcherType, Watches,
-    WriteOp,
+    AddMode, CreateMode, Event, Id, Permissions, SetWatches, Settings, WatchEventKind,
+    WatchSummary, WatcherType, Watches, WriteOp,
 };
 
 struct Harness {
@@ -15,7 +15,11 @@ struct Harness {
 
 impl Harness {
     fn new() -> Harness {
-        Harness { leader: Leader::new(Settings::default()), watches: Watches::new(), ids: Vec::new() }
+        Harness {
+            leader: Leader::new(Settings::default()),
+            watches: Watches::new(),
+            ids: Vec::new(),
+        }
     }
 
     /// Executes a write and returns its notifications as (watcher, event, path).
@@ -27,8 +31,12 @@ impl Harness {
         let settings = self.leader.tree.settings();
         let mut notifications = Vec::new();
         for event in &events {
-            let fired = self.watches.fire(event, |_, _, acl| settings.allows(acl, Permissions::READ, &self.ids));
-            notifications.extend(fired.into_iter().map(|fired| (fired.watcher, fired.event, fired.path.to_string())));
+            let fired = self
+                .watches
+                .fire(event, |_, _, acl| settings.allows(acl, Permissions::READ, &self.ids));
+            notifications.extend(
+                fired.into_iter().map(|fired| (fired.watcher, fired.event, fired.path.to_string())),
+            );
         }
         notifications
     }
@@ -46,7 +54,10 @@ fn standard_watch_fires_once() {
     assert_eq!(harness.execute(set("/a", "x", -1)), []);
     harness.watches.watch_data("/a", 1);
     harness.watches.watch_data("/a", 1);
-    assert_eq!(harness.execute(set("/a", "x", -1)), [notification(1, WatchEventKind::DataChanged, "/a")]);
+    assert_eq!(
+        harness.execute(set("/a", "x", -1)),
+        [notification(1, WatchEventKind::DataChanged, "/a")]
+    );
     harness.watches.watch_data("/a", 1);
     assert_eq!(harness.execute(delete("/a", -1)), [notification(1, WatchEventKind::Deleted, "/a")]);
     assert!(harness.watches.is_empty());
@@ -56,12 +67,21 @@ fn standard_watch_fires_once() {
 fn child_watch_fires_on_parent() {
     let mut harness = Harness::new();
     harness.watches.watch_children("/", 1);
-    assert_eq!(harness.execute(create("/a", "")), [notification(1, WatchEventKind::ChildrenChanged, "/")]);
+    assert_eq!(
+        harness.execute(create("/a", "")),
+        [notification(1, WatchEventKind::ChildrenChanged, "/")]
+    );
     harness.watches.watch_children("/a", 1);
     assert_eq!(harness.execute(set("/a", "x", -1)), []);
-    assert_eq!(harness.execute(create("/a/b", "")), [notification(1, WatchEventKind::ChildrenChanged, "/a")]);
+    assert_eq!(
+        harness.execute(create("/a/b", "")),
+        [notification(1, WatchEventKind::ChildrenChanged, "/a")]
+    );
     harness.watches.watch_children("/a", 1);
-    assert_eq!(harness.execute(delete("/a/b", -1)), [notification(1, WatchEventKind::ChildrenChanged, "/a")]);
+    assert_eq!(
+        harness.execute(delete("/a/b", -1)),
+        [notification(1, WatchEventKind::ChildrenChanged, "/a")]
+    );
     harness.watches.watch_children("/a", 1);
     assert_eq!(harness.execute(delete("/a", -1)), [notification(1, WatchEventKind::Deleted, "/a")]);
 }
@@ -88,10 +108,19 @@ fn persistent_watch_survives_firing() {
     let mut harness = Harness::new();
     harness.watches.add("/a", 1, AddMode::Persistent);
     assert_eq!(harness.execute(create("/a", "")), [notification(1, WatchEventKind::Created, "/a")]);
-    assert_eq!(harness.execute(set("/a", "", -1)), [notification(1, WatchEventKind::DataChanged, "/a")]);
-    assert_eq!(harness.execute(create("/a/b", "")), [notification(1, WatchEventKind::ChildrenChanged, "/a")]);
+    assert_eq!(
+        harness.execute(set("/a", "", -1)),
+        [notification(1, WatchEventKind::DataChanged, "/a")]
+    );
+    assert_eq!(
+        harness.execute(create("/a/b", "")),
+        [notification(1, WatchEventKind::ChildrenChanged, "/a")]
+    );
     assert_eq!(harness.execute(set("/a/b", "", -1)), []);
-    assert_eq!(harness.execute(delete("/a/b", -1)), [notification(1, WatchEventKind::ChildrenChanged, "/a")]);
+    assert_eq!(
+        harness.execute(delete("/a/b", -1)),
+        [notification(1, WatchEventKind::ChildrenChanged, "/a")]
+    );
     assert_eq!(harness.execute(delete("/a", -1)), [notification(1, WatchEventKind::Deleted, "/a")]);
     assert_eq!(harness.watches.len(), 2);
 }
@@ -106,7 +135,10 @@ fn recursive_watch_covers_subtree_without_child_events() {
     assert_eq!(harness.execute(create("/a/b", "")), both(WatchEventKind::Created, "/a/b"));
     assert_eq!(harness.execute(create("/a/b/c", "")), both(WatchEventKind::Created, "/a/b/c"));
     assert_eq!(harness.execute(set("/a/b", "", -1)), both(WatchEventKind::DataChanged, "/a/b"));
-    assert_eq!(harness.execute(create("/ab", "")), [notification(2, WatchEventKind::Created, "/ab")]);
+    assert_eq!(
+        harness.execute(create("/ab", "")),
+        [notification(2, WatchEventKind::Created, "/ab")]
+    );
     assert_eq!(harness.execute(delete("/a/b/c", -1)), both(WatchEventKind::Deleted, "/a/b/c"));
     assert_eq!(harness.watches.remove_watcher(2, 10), 1);
     assert!(harness.watches.remove("/a", 1, WatcherType::PersistentRecursive));
@@ -167,7 +199,10 @@ fn session_close_fires_only_node_events() {
     let mut harness = Harness::new();
     harness.execute(ephemeral("/e"));
     harness.watches.watch_data("/e", 1);
-    assert_eq!(harness.execute(WriteOp::CloseSession), [notification(1, WatchEventKind::Deleted, "/e")]);
+    assert_eq!(
+        harness.execute(WriteOp::CloseSession),
+        [notification(1, WatchEventKind::Deleted, "/e")]
+    );
     assert_eq!(harness.watches.fire(&Event::SessionClosed(5), |_, _, _| true), []);
 }
 
@@ -196,7 +231,10 @@ fn restoring_watches_returns_missed_events() {
         fired.extend(harness.watches.restore(&harness.leader.tree, 1, &[], &mut renewal, 3));
         assert_eq!(renewal.is_empty(), remaining == 0);
     }
-    let fired: Vec<_> = fired.into_iter().map(|fired| notification(fired.watcher, fired.event, &fired.path)).collect();
+    let fired: Vec<_> = fired
+        .into_iter()
+        .map(|fired| notification(fired.watcher, fired.event, &fired.path))
+        .collect();
     let expected = [
         notification(1, WatchEventKind::DataChanged, "/changed"),
         notification(1, WatchEventKind::Deleted, "/gone"),
@@ -226,8 +264,10 @@ fn counts_match_four_letter_words() {
     watches.watch_children("/c", 3);
     assert_eq!(watches.len(), 4);
     assert_eq!(watches.summary(), WatchSummary { watchers: 2, paths: 2, watches: 3 });
-    let by_path: Vec<_> =
-        watches.by_path(None).map(|(path, watchers)| (path.to_string(), watchers.collect::<Vec<_>>())).collect();
+    let by_path: Vec<_> = watches
+        .by_path(None)
+        .map(|(path, watchers)| (path.to_string(), watchers.collect::<Vec<_>>()))
+        .collect();
     assert_eq!(by_path, [("/a".to_string(), vec![1, 2]), ("/b".to_string(), vec![1])]);
     assert_eq!(watches.by_watcher()[&1].len(), 2);
     assert_eq!(watches.by_path(Some("/a")).map(|(path, _)| &**path).collect::<Vec<_>>(), ["/b"]);

@@ -1,11 +1,12 @@
 //! Tests of writes and their errors.
 
 use crate::support::{
-    Leader, ME, SESSION, check, create, create_as, created, delete, entry, ephemeral, id, open_acl, sequential, set, set_acl,
+    Leader, ME, SESSION, check, create, create_as, created, delete, entry, ephemeral, id, open_acl,
+    sequential, set, set_acl,
 };
 use znodes::{
-    Acl, Change, CreateMode, ErrorCode, Event, MultiOpResult, NodeEventKind, OpResponse, Permissions, QueryOp, Settings, Stat,
-    Tree, TxnOpCode, WriteOp,
+    Acl, Change, CreateMode, ErrorCode, Event, MultiOpResult, NodeEventKind, OpResponse,
+    Permissions, QueryOp, Settings, Stat, Tree, TxnOpCode, WriteOp,
 };
 
 fn leader() -> Leader {
@@ -28,12 +29,20 @@ fn second_reconfig_is_rejected_while_first_is_only_prepared() {
             change,
         }));
         leader
-            .execute(WriteOp::Reconfig(znodes::Reconfig { joining: None, leaving: None, members: None, from_version: -1 }))
+            .execute(WriteOp::Reconfig(znodes::Reconfig {
+                joining: None,
+                leaving: None,
+                members: None,
+                from_version: -1,
+            }))
             .err()
     };
     let first = leader.next;
     assert_eq!(reconfig(&mut leader, consensus::Position::ZERO), None);
-    assert_eq!(reconfig(&mut leader, consensus::Position::ZERO), Some(ErrorCode::ReconfigInProgress));
+    assert_eq!(
+        reconfig(&mut leader, consensus::Position::ZERO),
+        Some(ErrorCode::ReconfigInProgress)
+    );
     assert_eq!(reconfig(&mut leader, first), None);
 }
 
@@ -45,7 +54,10 @@ fn initial_tree_matches_java() {
     assert_eq!(tree.approximate_data_size(), 44);
     assert_eq!(tree.paths("/").len(), 4);
     assert_eq!(tree.stat("/"), Some(Stat { cversion: -1, num_children: 1, ..Stat::default() }));
-    assert_eq!(tree.stat("/zookeeper"), Some(Stat { cversion: -2, num_children: 2, ..Stat::default() }));
+    assert_eq!(
+        tree.stat("/zookeeper"),
+        Some(Stat { cversion: -2, num_children: 2, ..Stat::default() })
+    );
     assert_eq!(tree.stat("/zookeeper/config"), Some(Stat { aversion: -1, ..Stat::default() }));
 }
 
@@ -55,7 +67,15 @@ fn created_node_stat_matches_transaction() {
     let response = leader.execute(create("/a", "data"));
     let zxid = 0x1_0000_0002;
     let time = 1_700_000_000_000;
-    let stat = Stat { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime: time, mtime: time, data_length: 4, ..Stat::default() };
+    let stat = Stat {
+        czxid: zxid,
+        mzxid: zxid,
+        pzxid: zxid,
+        ctime: time,
+        mtime: time,
+        data_length: 4,
+        ..Stat::default()
+    };
     assert_eq!(response, Ok(OpResponse::Created { path: "/a".into(), stat }));
     assert_eq!(leader.stat("/a"), stat);
     let root = leader.stat("/");
@@ -78,9 +98,18 @@ fn create_errors_follow_java_order() {
         (create("/b\0", ""), ErrorCode::BadArguments),
         (create("/x/y", ""), ErrorCode::NoNode),
         (create("/e/x", ""), ErrorCode::NoChildrenForEphemerals),
-        (create_as("/t", "", CreateMode::Ttl { ttl: 5, sequential: false }), ErrorCode::Unimplemented),
         (
-            WriteOp::Create { path: "/b".into(), data: None, acl: vec![], mode: CreateMode::Container, op: 19 },
+            create_as("/t", "", CreateMode::Ttl { ttl: 5, sequential: false }),
+            ErrorCode::Unimplemented,
+        ),
+        (
+            WriteOp::Create {
+                path: "/b".into(),
+                data: None,
+                acl: vec![],
+                mode: CreateMode::Container,
+                op: 19,
+            },
             ErrorCode::InvalidAcl,
         ),
     ];
@@ -149,7 +178,8 @@ fn delete_errors_follow_java_order() {
     leader.execute(delete("/a/b", -1)).unwrap();
     let parent = leader.stat("/a");
     assert!(parent.pzxid > pzxid);
-    // The client-visible cversion includes the deletion, although the stored one counts only creations.
+    // The client-visible cversion includes the deletion, although the stored one counts only
+    // creations.
     assert_eq!((parent.cversion, parent.num_children), (2, 0));
 }
 
@@ -161,7 +191,10 @@ fn rejected_write_is_logged_without_digest() {
     assert_eq!((txn.header.kind, txn.digest), (TxnOpCode::ERROR, None));
     assert_eq!(txn.change, Change::Error { code: -101 });
     assert_eq!(leader.apply(txn), Err(ErrorCode::NoNode));
-    assert_eq!(leader.execute(WriteOp::Rejected { op: 1, error: ErrorCode::MarshallingError }), Err(ErrorCode::MarshallingError));
+    assert_eq!(
+        leader.execute(WriteOp::Rejected { op: 1, error: ErrorCode::MarshallingError }),
+        Err(ErrorCode::MarshallingError)
+    );
     assert_eq!(leader.execute(check("/", -1)), Err(ErrorCode::Unimplemented));
 }
 
@@ -170,7 +203,13 @@ fn acl_checks_match_java() {
     let mut leader = leader();
     let bob = [id("ip", "10.0.0.1"), id("digest", "bob:x")];
     let acl = vec![entry(Permissions::ALL, "auth", "")];
-    let op = WriteOp::Create { path: "/b".into(), data: None, acl, mode: CreateMode::Persistent { sequential: false }, op: 1 };
+    let op = WriteOp::Create {
+        path: "/b".into(),
+        data: None,
+        acl,
+        mode: CreateMode::Persistent { sequential: false },
+        op: 1,
+    };
     leader.execute_as(SESSION, &bob, op).unwrap();
     for op in [create("/b/c", ""), set("/b", "", -1), set_acl("/b", open_acl(), -1)] {
         assert_eq!(leader.execute(op.clone()), Err(ErrorCode::NoAuth), "{op:?}");
@@ -200,21 +239,38 @@ fn set_acl_increments_aversion() {
 fn acl_deduplication_keeps_order() {
     let mut leader = leader();
     leader.execute(create("/a", "")).unwrap();
-    let many: Vec<Acl> = (0..40_000).rev().map(|user| entry(Permissions::ALL, "digest", &format!("user:{user:05}"))).collect();
+    let many: Vec<Acl> = (0..40_000)
+        .rev()
+        .map(|user| entry(Permissions::ALL, "digest", &format!("user:{user:05}")))
+        .collect();
     let duplicated = many.iter().chain(&many).cloned().collect();
     leader.execute(set_acl("/a", duplicated, -1)).unwrap();
-    assert_eq!(leader.log.last().unwrap().change, Change::SetAcl { path: "/a".into(), acl: many, version: 1 });
+    assert_eq!(
+        leader.log.last().unwrap().change,
+        Change::SetAcl { path: "/a".into(), acl: many, version: 1 }
+    );
 }
 
 #[test]
 fn successful_multi_applies_all_operations() {
     let mut leader = leader();
-    let ops = vec![create("/a", ""), sequential("/a/n"), set("/a", "x", 0), check("/a", 1), delete("/a/n0000000000", -1)];
+    let ops = vec![
+        create("/a", ""),
+        sequential("/a/n"),
+        set("/a", "x", 0),
+        check("/a", 1),
+        delete("/a/n0000000000", -1),
+    ];
     let Ok(OpResponse::Multi(results)) = leader.execute(WriteOp::Multi(ops)) else { panic!() };
-    let kinds: Vec<i32> =
-        results.iter().map(|response| if let MultiOpResult::Done { kind, .. } = response { *kind } else { 0 }).collect();
+    let kinds: Vec<i32> = results
+        .iter()
+        .map(|response| if let MultiOpResult::Done { kind, .. } = response { *kind } else { 0 })
+        .collect();
     assert_eq!(kinds, [15, 15, 5, 13, 2]);
-    assert_eq!((leader.stat("/a").num_children, leader.stat("/a").cversion, leader.stat("/a").version), (0, 2, 1));
+    assert_eq!(
+        (leader.stat("/a").num_children, leader.stat("/a").cversion, leader.stat("/a").version),
+        (0, 2, 1)
+    );
     assert_eq!(leader.execute(WriteOp::Multi(vec![])), Ok(OpResponse::Multi(vec![])));
 }
 
@@ -227,7 +283,13 @@ fn flags_decide_the_node_type_in_multi() {
         (TxnOpCode::CREATE_TTL, CreateMode::Ephemeral { sequential: false }, TxnOpCode::CREATE),
     ];
     for (sent, mode, logged) in cases {
-        let op = WriteOp::Create { path: format!("/{}", sent.0), data: None, acl: open_acl(), mode, op: sent.0 };
+        let op = WriteOp::Create {
+            path: format!("/{}", sent.0),
+            data: None,
+            acl: open_acl(),
+            mode,
+            op: sent.0,
+        };
         leader.execute(WriteOp::Multi(vec![op])).unwrap();
         let Change::Multi(changes) = &leader.log.last().unwrap().change else { panic!() };
         assert_eq!(changes[0].0, logged, "{sent:?} with {mode:?}");
@@ -242,7 +304,8 @@ fn failed_multi_applies_nothing() {
     let ops = vec![sequential("/q/n"), create("/a", ""), check("/a", 7), create("/b", "")];
     let request = leader.request(SESSION, &[], WriteOp::Multi(ops));
     let failed = leader.prepare(ME, request);
-    // Prepared before the failed multi is applied, so this relies on the rollback of its pending changes.
+    // Prepared before the failed multi is applied, so this relies on the rollback of its pending
+    // changes.
     let request = leader.request(SESSION, &[], sequential("/q/n"));
     let next = leader.prepare(ME, request);
     let Change::Multi(changes) = &failed.change else { panic!() };
@@ -262,7 +325,10 @@ fn multi_rejects_disallowed_operations() {
         assert_eq!(leader.execute(WriteOp::Multi(vec![op])), Err(ErrorCode::MarshallingError));
     }
     let rejected = WriteOp::Rejected { op: 16, error: ErrorCode::Unimplemented };
-    assert_eq!(leader.execute(WriteOp::Multi(vec![rejected])), Ok(OpResponse::Multi(vec![MultiOpResult::Failed { code: -6 }])));
+    assert_eq!(
+        leader.execute(WriteOp::Multi(vec![rejected])),
+        Ok(OpResponse::Multi(vec![MultiOpResult::Failed { code: -6 }]))
+    );
 }
 
 #[test]
@@ -276,12 +342,17 @@ fn events_carry_node_and_parent_acls() {
         .events
         .iter()
         .map(|event| match event {
-            Event::Node { path, kind, acl, parent_acl, .. } => (&**path, *kind, acl.len(), parent_acl.len()),
+            Event::Node { path, kind, acl, parent_acl, .. } => {
+                (&**path, *kind, acl.len(), parent_acl.len())
+            }
             Event::SessionClosed(_) => panic!("unexpected SessionClosed"),
         })
         .collect();
-    let expected =
-        [("/a", NodeEventKind::Created, 1, 1), ("/a", NodeEventKind::DataChanged, 1, 0), ("/a", NodeEventKind::Deleted, 1, 1)];
+    let expected = [
+        ("/a", NodeEventKind::Created, 1, 1),
+        ("/a", NodeEventKind::DataChanged, 1, 0),
+        ("/a", NodeEventKind::Deleted, 1, 1),
+    ];
     assert_eq!(events, expected);
 }
 
@@ -296,8 +367,13 @@ fn null_data_stays_null() {
         op: 1,
     };
     leader.execute(op).unwrap();
-    let data =
-        |response| if let Ok(OpResponse::Data { data, .. }) = response { data } else { panic!("expected a data response") };
+    let data = |response| {
+        if let Ok(OpResponse::Data { data, .. }) = response {
+            data
+        } else {
+            panic!("expected a data response")
+        }
+    };
     assert_eq!(data(leader.read(QueryOp::GetData { path: "/a".into() })), None);
     assert_eq!(leader.reloaded().digest(), leader.tree.digest());
 }
@@ -305,8 +381,14 @@ fn null_data_stays_null() {
 #[test]
 fn prepared_digest_matches_applied_digest() {
     let mut leader = leader();
-    let ops =
-        [create("/a", "1"), create("/a/b", ""), set("/a", "22", 0), delete("/a/b", -1), sequential("/a/s"), ephemeral("/e")];
+    let ops = [
+        create("/a", "1"),
+        create("/a/b", ""),
+        set("/a", "22", 0),
+        delete("/a/b", -1),
+        sequential("/a/s"),
+        ephemeral("/e"),
+    ];
     let txns: Vec<_> = ops
         .into_iter()
         .map(|op| {

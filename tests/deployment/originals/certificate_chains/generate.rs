@@ -1,6 +1,7 @@
 //! Generates a chain with the `openssl` command from a line of `cases.txt`.
 //!
-//! `<` separates certificates, from the leaf to the self-signed root. Each is valid unless modified by these tokens:
+//! `<` separates certificates, from the leaf to the self-signed root. Each is valid unless modified
+//! by these tokens:
 //!
 //! ```text
 //!   NAME=VALUE                 sets an extension; an empty value removes it
@@ -56,7 +57,9 @@ pub(super) fn generate(pki: &Pki, id: usize, notation: &'static str) -> Chain {
             chain.presented.insert_str(0, &certificate);
         }
     }
-    chain.presented.insert_str(0, &fs::read_to_string(pki.path(&format!("{}.key", links[0].name))).unwrap());
+    chain
+        .presented
+        .insert_str(0, &fs::read_to_string(pki.path(&format!("{}.key", links[0].name))).unwrap());
     chain
 }
 
@@ -75,33 +78,56 @@ impl Link {
         let curve = if key.starts_with(['P', 's']) { "ec -pkeyopt ec_paramgen_curve:" } else { "" };
         let subject = self.option("subject:").map_or_else(|| format!("/CN={name}"), str::to_owned);
         let mask = if self.has("bmp") { "MASK:0x800" } else { "utf8only" };
-        fs::write(pki.path("request.cnf"), format!("[req]\nstring_mask={mask}\ndistinguished_name=name\n[name]\n")).unwrap();
+        fs::write(
+            pki.path("request.cnf"),
+            format!("[req]\nstring_mask={mask}\ndistinguished_name=name\n[name]\n"),
+        )
+        .unwrap();
         run(
             pki,
-            &format!("req -new -nodes -config request.cnf -newkey {curve}{key} -subj {subject} -keyout {name}.key -out csr"),
+            &format!(
+                "req -new -nodes -config request.cnf -newkey {curve}{key} -subj {subject} -keyout \
+                 {name}.key -out csr"
+            ),
         );
     }
 
     fn sign(&self, pki: &Pki, issuer: Option<&Link>) -> String {
         let name = &self.name;
-        let signer = issuer.map_or(format!("-key {name}.key"), |issuer| format!("-CA {0}.crt -CAkey {0}.key", issuer.name));
+        let signer = issuer.map_or(format!("-key {name}.key"), |issuer| {
+            format!("-CA {0}.crt -CAkey {0}.key", issuer.name)
+        });
         let days = self.option("days:").unwrap_or("30");
         let options = self.option("sign:").unwrap_or("").replace(',', " ");
         fs::write(pki.path("extensions"), self.extensions()).unwrap();
         let extensions = if self.has("v1") { "" } else { "-extfile extensions" };
-        run(pki, &format!("x509 -req -in csr {signer} -days {days} {options} {extensions} -out {name}.crt"));
+        run(
+            pki,
+            &format!(
+                "x509 -req -in csr {signer} -days {days} {options} {extensions} -out {name}.crt"
+            ),
+        );
         fs::read_to_string(pki.path(&format!("{name}.crt"))).unwrap()
     }
 
     fn extensions(&self) -> String {
-        let hosts = ["IP:127.0.0.1"].into_iter().chain(self.option("also:")).collect::<Vec<_>>().join(",");
+        let hosts =
+            ["IP:127.0.0.1"].into_iter().chain(self.option("also:")).collect::<Vec<_>>().join(",");
         let mut all = BTreeMap::from(if self.is_leaf {
             [("basicConstraints", "CA:false"), ("subjectAltName", hosts.as_str())]
         } else {
             [("basicConstraints", "critical,CA:true"), ("keyUsage", "critical,keyCertSign")]
         });
-        all.extend(self.tokens.iter().filter_map(|token| token.split_once('=')).filter(|(name, _)| !name.contains(':')));
-        let lines = all.iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| format!("{name}={value}"));
+        all.extend(
+            self.tokens
+                .iter()
+                .filter_map(|token| token.split_once('='))
+                .filter(|(name, _)| !name.contains(':')),
+        );
+        let lines = all
+            .iter()
+            .filter(|(_, value)| !value.is_empty())
+            .map(|(name, value)| format!("{name}={value}"));
         lines.collect::<Vec<_>>().join("\n") + "\n[example]\nO=Example\n"
     }
 }

@@ -1,4 +1,5 @@
-//! The client libraries, and the commands that start their drivers. Each function skips the test if a program is missing.
+//! The client libraries, and the commands that start their drivers. Each function skips the test if
+//! a program is missing.
 
 use crate::support::peer;
 use crate::support::zookeeper::{java, peers};
@@ -14,7 +15,9 @@ impl Library {
     /// Returns the driver's command, without the address and the certificates.
     pub fn command(&self) -> Command {
         let mut command = Command::new(self.driver.get_program());
-        command.args(self.driver.get_args()).envs(self.driver.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command
+            .args(self.driver.get_args())
+            .envs(self.driver.get_envs().filter_map(|(name, value)| Some((name, value?))));
         command
     }
 }

@@ -1,4 +1,5 @@
-//! The clusters that the clients share. All clients connect to one follower, because some libraries take only one address.
+//! The clusters that the clients share. All clients connect to one follower, because some libraries
+//! take only one address.
 
 use super::driver::Failure;
 use crate::support::certificates::Pki;
@@ -37,7 +38,8 @@ pub trait Servers: Sync {
     /// Writes `keys` in one transaction of another client.
     fn write_together(&self, keys: &[String]) -> Result<(), Failure>;
 
-    /// Kills the leader. If an unplanned election has made the clients' server the leader, the attempt fails and is repeated.
+    /// Kills the leader. If an unplanned election has made the clients' server the leader, the
+    /// attempt fails and is repeated.
     fn kill_leader(&mut self);
 }
 
@@ -61,11 +63,13 @@ impl ZooKeeper {
             &format!("ssl.keyStore.location={}", pki.path("server.pem").display()),
             &format!("ssl.trustStore.location={}", pki.path("ca.pem").display()),
         ];
-        let mut ensemble = Ensemble::prepare(&[kind; 3], &Setup { settings: &settings, ..Setup::default() });
+        let mut ensemble =
+            Ensemble::prepare(&[kind; 3], &Setup { settings: &settings, ..Setup::default() });
         let secure_ports = free_ports(3);
         for (server, port) in ensemble.servers.iter().zip(&secure_ports) {
             let config = std::fs::read_to_string(&server.config).expect("read zoo.cfg");
-            std::fs::write(&server.config, format!("{config}secureClientPort={port}\n")).expect("write zoo.cfg");
+            std::fs::write(&server.config, format!("{config}secureClientPort={port}\n"))
+                .expect("write zoo.cfg");
         }
         ensemble.respawn_all();
         ZooKeeper { follower: (ensemble.leader() + 1) % 3, ensemble, secure_ports }
@@ -127,21 +131,38 @@ impl Etcd {
             Implementation::Quorate => support::Kind::Quorate,
         };
         let url = |port: u16| format!("http://127.0.0.1:{port}");
-        let addresses: Vec<Addresses> =
-            free_ports(6).chunks(2).map(|ports| Addresses::plain(url(ports[0]), url(ports[1]))).collect();
-        let mut cluster = Cluster::assemble(&[kind; 3], &addresses, &["--client-cert-auth=true", "--bcrypt-cost=4"], &[]);
+        let addresses: Vec<Addresses> = free_ports(6)
+            .chunks(2)
+            .map(|ports| Addresses::plain(url(ports[0]), url(ports[1])))
+            .collect();
+        let mut cluster = Cluster::assemble(
+            &[kind; 3],
+            &addresses,
+            &["--client-cert-auth=true", "--bcrypt-cost=4"],
+            &[],
+        );
         let secure_ports = free_ports(3);
         for (member, port) in cluster.members.iter_mut().zip(&secure_ports) {
             let urls = format!("{},https://127.0.0.1:{port}", member.client);
             member.set_flag("--listen-client-urls", Some(Path::new(&urls)));
-            for (flag, file) in [("--cert-file", "server.crt"), ("--key-file", "server.key"), ("--trusted-ca-file", "ca.crt")] {
+            for (flag, file) in [
+                ("--cert-file", "server.crt"),
+                ("--key-file", "server.key"),
+                ("--trusted-ca-file", "ca.crt"),
+            ] {
                 member.set_flag(flag, Some(&pki.path(file)));
             }
         }
         cluster.respawn_all();
 
         let etcdctl = peer("etcdctl-3.5.16/etcdctl").expect("etcdctl is available");
-        Etcd { follower: (leader(&cluster) + 1) % 3, cluster, secure_ports, etcdctl, has_auth: false }
+        Etcd {
+            follower: (leader(&cluster) + 1) % 3,
+            cluster,
+            secure_ports,
+            etcdctl,
+            has_auth: false,
+        }
     }
 
     /// The clients' user is not root, so the servers check its permissions.
@@ -164,15 +185,22 @@ impl Etcd {
         let mut arguments = vec!["--dial-timeout=60s", "--command-timeout=60s"];
         arguments.extend(self.has_auth.then_some("--user=alice:secret"));
         arguments.extend(line.split(' '));
-        let output = etcdctl(&self.etcdctl, &self.cluster.members[self.follower].client, &arguments, input);
-        if output.code == Some(0) { Ok(()) } else { Err(Failure::ClientError(format!("etcdctl {line}: {output}"))) }
+        let output =
+            etcdctl(&self.etcdctl, &self.cluster.members[self.follower].client, &arguments, input);
+        if output.code == Some(0) {
+            Ok(())
+        } else {
+            Err(Failure::ClientError(format!("etcdctl {line}: {output}")))
+        }
     }
 }
 
 impl Servers for Etcd {
     fn address(&self, transport: Transport) -> String {
         match transport {
-            Transport::Plaintext => self.cluster.members[self.follower].client.replace("http://", ""),
+            Transport::Plaintext => {
+                self.cluster.members[self.follower].client.replace("http://", "")
+            }
             Transport::Tls => format!("127.0.0.1:{}", self.secure_ports[self.follower]),
         }
     }
@@ -194,8 +222,10 @@ impl Servers for Etcd {
 
 /// Uses the metrics, which need no authentication.
 fn leader(cluster: &Cluster) -> usize {
-    let is_leader =
-        |member: &Member| http_get(&member.client, "/metrics").is_some_and(|page| page.contains("\netcd_server_is_leader 1"));
+    let is_leader = |member: &Member| {
+        http_get(&member.client, "/metrics")
+            .is_some_and(|page| page.contains("\netcd_server_is_leader 1"))
+    };
     let mut found = None;
     wait("a leader to be elected", || {
         found = cluster.members.iter().position(is_leader);

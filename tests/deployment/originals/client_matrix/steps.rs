@@ -44,11 +44,15 @@ impl Step {
         match self {
             Step::Connect => connect(driver),
             Step::Pipeline => (0..ROUNDS).try_for_each(|_| pipeline(driver)),
-            Step::WriteToWatchedKey => (0..ROUNDS).try_for_each(|_| watch_and_write(driver, "small")),
+            Step::WriteToWatchedKey => {
+                (0..ROUNDS).try_for_each(|_| watch_and_write(driver, "small"))
+            }
             Step::TwoEventsInARow => (0..ROUNDS).try_for_each(|_| two_events(driver, servers)),
             Step::LargeValue => watch_and_write(driver, &large_value()),
             Step::AfterIdlePeriod => write_to_old_watch(driver),
-            Step::LeaderChange => write_with_retries(driver).and_then(|()| write_to_old_watch(driver)),
+            Step::LeaderChange => {
+                write_with_retries(driver).and_then(|()| write_to_old_watch(driver))
+            }
         }
     }
 }
@@ -66,10 +70,12 @@ fn pipeline(driver: &mut Driver) -> Result<(), Failure> {
     driver.exchange(&[format!("put {read_key} stable")], &[format!("put {read_key}")])?;
 
     let written_key = driver.unused_key();
-    let requests: Vec<String> =
-        (0..PIPELINE_DEPTH).flat_map(|i| [format!("put {written_key} {i}"), format!("get {read_key}")]).collect();
-    let responses: Vec<String> =
-        (0..PIPELINE_DEPTH).flat_map(|_| [format!("put {written_key}"), format!("get {read_key} stable")]).collect();
+    let requests: Vec<String> = (0..PIPELINE_DEPTH)
+        .flat_map(|i| [format!("put {written_key} {i}"), format!("get {read_key}")])
+        .collect();
+    let responses: Vec<String> = (0..PIPELINE_DEPTH)
+        .flat_map(|_| [format!("put {written_key}"), format!("get {read_key} stable")])
+        .collect();
     driver.exchange(&requests, &responses)
 }
 
@@ -82,7 +88,11 @@ fn two_events(driver: &mut Driver, servers: &impl Servers) -> Result<(), Failure
 
 /// Repeats no part, so that a misplaced chunk is noticed.
 fn large_value() -> String {
-    (0..).flat_map(|number: u32| format!("{number},").into_bytes()).take(LARGE_VALUE_BYTES).map(char::from).collect()
+    (0..)
+        .flat_map(|number: u32| format!("{number},").into_bytes())
+        .take(LARGE_VALUE_BYTES)
+        .map(char::from)
+        .collect()
 }
 
 /// The originals fail requests until they have a new leader.
@@ -90,7 +100,9 @@ fn write_with_retries(driver: &mut Driver) -> Result<(), Failure> {
     let key = driver.unused_key();
     loop {
         match driver.exchange(&[format!("put {key} again")], &[format!("put {key}")]) {
-            Err(Failure::ClientError(_)) if Instant::now() < driver.deadline => thread::sleep(RETRY_INTERVAL),
+            Err(Failure::ClientError(_)) if Instant::now() < driver.deadline => {
+                thread::sleep(RETRY_INTERVAL)
+            }
             result => return result,
         }
     }
@@ -114,6 +126,9 @@ fn watch(driver: &mut Driver) -> Result<String, Failure> {
 }
 
 fn write_to_watched_key(driver: &mut Driver, key: &str, value: &str) -> Result<(), Failure> {
-    driver.exchange(&[format!("put {key} {value}")], &[format!("put {key}"), format!("event {key}")])?;
+    driver.exchange(
+        &[format!("put {key} {value}")],
+        &[format!("put {key}"), format!("event {key}")],
+    )?;
     driver.exchange(&[format!("get {key}")], &[format!("get {key} {value}")])
 }

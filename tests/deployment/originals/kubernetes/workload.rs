@@ -11,10 +11,12 @@ const NAMESPACE: &str = "/api/v1/namespaces/default";
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const OBJECTS: usize = 300;
 
-/// Checks that the controllers create the pods of a deployment, and collect them after its deletion.
+/// Checks that the controllers create the pods of a deployment, and collect them after its
+/// deletion.
 pub fn deploy(control: &Node, name: &str) {
     let api = control.api();
-    let pods = || names(&api.get(&format!("{NAMESPACE}/pods?labelSelector=app%3D{name}")).json()).len();
+    let pods =
+        || names(&api.get(&format!("{NAMESPACE}/pods?labelSelector=app%3D{name}")).json()).len();
     control.kubectl(&format!("create deployment {name} --image=none --replicas=5"));
     wait("the deployment's pods", || pods() == 5);
     control.kubectl(&format!("delete deployment {name}"));
@@ -31,7 +33,9 @@ pub fn run(api: &Client, members: &mut [Node]) {
     cache_serves_consistent_lists(api);
     let old_list = format!("{MAPS}?resourceVersionMatch=Exact&resourceVersion={old_version}");
     wait("the compaction of an old revision", || api.get(&old_list).status == 410);
-    wait("the event's lease to expire", || api.get(&format!("{NAMESPACE}/events/brief")).status == 404);
+    wait("the event's lease to expire", || {
+        api.get(&format!("{NAMESPACE}/events/brief")).status == 404
+    });
     // With stacked etcd, the API server uses only its local member, which is the first leader.
     for group in ["first-failover", "second-failover"] {
         watch_survives_leader_failure(api, members, group);
@@ -40,10 +44,15 @@ pub fn run(api: &Client, members: &mut [Node]) {
 }
 
 fn lists_are_complete(api: &Client) {
-    let expected: Vec<String> = (0..OBJECTS).map(|number| name(&config_map("bulk", number))).collect();
+    let expected: Vec<String> =
+        (0..OBJECTS).map(|number| name(&config_map("bulk", number))).collect();
     thread::scope(|scope| {
         for first in 0..8 {
-            scope.spawn(move || (first..OBJECTS).step_by(8).for_each(|n| drop(api.create(MAPS, &config_map("bulk", n)))));
+            scope.spawn(move || {
+                (first..OBJECTS)
+                    .step_by(8)
+                    .for_each(|n| drop(api.create(MAPS, &config_map("bulk", n))))
+            });
         }
     });
     let mut listed = Vec::new();
@@ -55,9 +64,11 @@ fn lists_are_complete(api: &Client) {
     }
     assert_eq!(listed, expected, "paginated list");
 
-    let options = "watch=1&sendInitialEvents=true&allowWatchBookmarks=true&resourceVersionMatch=NotOlderThan";
+    let options =
+        "watch=1&sendInitialEvents=true&allowWatchBookmarks=true&resourceVersionMatch=NotOlderThan";
     let mut watch = api.get(&format!("{}&{options}", select("bulk")));
-    let events = std::iter::repeat_with(|| watch.json()).take_while(|event| event["type"] != "BOOKMARK");
+    let events =
+        std::iter::repeat_with(|| watch.json()).take_while(|event| event["type"] != "BOOKMARK");
     let mut streamed: Vec<String> = events.map(|event| name(&event["object"])).collect();
     streamed.sort();
     assert_eq!(streamed, expected, "streaming list");
@@ -78,7 +89,10 @@ fn cache_serves_consistent_lists(api: &Client) {
     for number in 1..=10 {
         api.create(MAPS, &config_map("fresh", number));
         // Another resource advances the revision, so the cache needs a progress notification.
-        api.create(&format!("{NAMESPACE}/secrets"), &json!({"metadata": {"generateName": "other-"}}));
+        api.create(
+            &format!("{NAMESPACE}/secrets"),
+            &json!({"metadata": {"generateName": "other-"}}),
+        );
         assert_eq!(names(&api.get(&select("fresh")).json()).len(), number);
     }
     assert!(cache_hits() > before, "all lists fell back to etcd");
@@ -91,9 +105,9 @@ fn watch_survives_leader_failure(api: &Client, members: &mut [Node], group: &str
     thread::scope(|scope| {
         let (sender, results) = mpsc::sync_channel(50);
         scope.spawn(move || {
-            (0..)
-                .map(|number| config_map(group, number))
-                .try_for_each(|object| sender.send((api.send("POST", MAPS, &object).status == 201).then(|| name(&object))))
+            (0..).map(|number| config_map(group, number)).try_for_each(|object| {
+                sender.send((api.send("POST", MAPS, &object).status == 201).then(|| name(&object)))
+            })
         });
         let mut await_writes = || {
             acknowledged.extend(results.try_iter().flatten());
@@ -111,11 +125,17 @@ fn watch_survives_leader_failure(api: &Client, members: &mut [Node], group: &str
         await_writes();
     });
     let stored = names(&api.get(&select(group)).json());
-    assert!(acknowledged.iter().all(|name| stored.contains(name)), "acknowledged {acknowledged:?}, stored {stored:?}");
+    assert!(
+        acknowledged.iter().all(|name| stored.contains(name)),
+        "acknowledged {acknowledged:?}, stored {stored:?}"
+    );
     let mut watched = Vec::new();
     while watched.len() < stored.len() {
         let event = watch.json();
-        assert!(event["type"] == "ADDED" && version(&event["object"]) > last_version, "{event} after {last_version}");
+        assert!(
+            event["type"] == "ADDED" && version(&event["object"]) > last_version,
+            "{event} after {last_version}"
+        );
         last_version = version(&event["object"]);
         watched.push(name(&event["object"]));
     }
@@ -129,8 +149,8 @@ fn restore_rewinds_running_api_server(api: &Client, members: &mut [Node]) {
     let backup = members[1].path("/backup.db").display().to_string();
     let pki = "/etc/kubernetes/pki/etcd";
     members[1].quorate(&format!(
-        "snapshot save {backup} --endpoints=https://127.0.0.1:2379 --cacert={pki}/ca.crt --cert={pki}/server.crt \
-         --key={pki}/server.key"
+        "snapshot save {backup} --endpoints=https://127.0.0.1:2379 --cacert={pki}/ca.crt \
+         --cert={pki}/server.crt --key={pki}/server.key"
     ));
     api.send("DELETE", &select("fresh"), &"").json();
     let lost_version = version(&api.create(MAPS, &config_map("lost", 0)));
@@ -141,8 +161,8 @@ fn restore_rewinds_running_api_server(api: &Client, members: &mut [Node]) {
         member.kill("etcd");
         fs::remove_dir_all(member.path("/var/lib/etcd")).expect("remove data directory");
         member.quorate(&format!(
-            "snapshot restore {backup} --data-dir=/var/lib/etcd --name={} --initial-advertise-peer-urls={} \
-             --initial-cluster={cluster}",
+            "snapshot restore {backup} --data-dir=/var/lib/etcd --name={} \
+             --initial-advertise-peer-urls={} --initial-cluster={cluster}",
             member.name,
             member.peer_url()
         ));
@@ -152,15 +172,18 @@ fn restore_rewinds_running_api_server(api: &Client, members: &mut [Node]) {
         let mut cached = api.get(&format!("{MAPS}?resourceVersion=0"));
         cached.status == 200 && cached.json()["items"] == saved
     });
-    assert!(version(&api.create(MAPS, &config_map("lost", 0))) > lost_version, "a revision was reused");
+    assert!(
+        version(&api.create(MAPS, &config_map("lost", 0))) > lost_version,
+        "a revision was reused"
+    );
 }
 
 fn leader(members: &mut [Node]) -> usize {
     let mut leader = None;
     wait("a leader", || {
-        leader = members
-            .iter_mut()
-            .position(|node| !node.has_exited("etcd") && node.etcd().metric("etcd_server_is_leader", &[]) > 0.0);
+        leader = members.iter_mut().position(|node| {
+            !node.has_exited("etcd") && node.etcd().metric("etcd_server_is_leader", &[]) > 0.0
+        });
         leader.is_some()
     });
     leader.expect("leader was found")
@@ -183,5 +206,8 @@ fn name(object: &Value) -> String {
 }
 
 fn version(object: &Value) -> u64 {
-    object["metadata"]["resourceVersion"].as_str().and_then(|text| text.parse().ok()).expect("numeric resource version")
+    object["metadata"]["resourceVersion"]
+        .as_str()
+        .and_then(|text| text.parse().ok())
+        .expect("numeric resource version")
 }

@@ -26,9 +26,19 @@ pub struct TestResult {
 impl Suite {
     /// Runs the program with the arguments and variables of `command`, in `dir`.
     pub fn run(&self, command: &Command, dir: &Path) {
-        // Some suites start and kill servers. In a PID namespace, they kill no other process and leave none behind.
+        // Some suites start and kill servers. In a PID namespace, they kill no other process and
+        // leave none behind.
         let mut isolated = Command::new("timeout");
-        isolated.args(["--foreground", "--signal=KILL", TIMEOUT, "unshare", "--pid", "--kill-child", "--mount-proc", "--"]);
+        isolated.args([
+            "--foreground",
+            "--signal=KILL",
+            TIMEOUT,
+            "unshare",
+            "--pid",
+            "--kill-child",
+            "--mount-proc",
+            "--",
+        ]);
         isolated.arg(command.get_program()).args(command.get_args()).current_dir(dir);
         isolated.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
 
@@ -36,11 +46,21 @@ impl Suite {
         let [stdout, stderr] = ["stdout", "stderr"].map(|name| logs.path().join(name));
         let create = |path| File::create(path).expect("create log file");
         let start = Instant::now();
-        let status = isolated.stdin(Stdio::null()).stdout(create(&stdout)).stderr(create(&stderr)).status().expect("run timeout");
+        let status = isolated
+            .stdin(Stdio::null())
+            .stdout(create(&stdout))
+            .stderr(create(&stderr))
+            .status()
+            .expect("run timeout");
 
-        let results = (self.parse)(&String::from_utf8_lossy(&fs::read(&stdout).expect("read log file")));
+        let results =
+            (self.parse)(&String::from_utf8_lossy(&fs::read(&stdout).expect("read log file")));
         let failures = results.iter().filter(|result| !result.has_passed).count();
-        println!("passed: {}, failed: {failures}, time: {:.0?}", results.len() - failures, start.elapsed());
+        println!(
+            "passed: {}, failed: {failures}, time: {:.0?}",
+            results.len() - failures,
+            start.elapsed()
+        );
 
         let mut problems = self.problems(&results);
         if failures == 0 && !status.success() {
@@ -58,13 +78,23 @@ impl Suite {
     }
 
     fn problems(&self, results: &[TestResult]) -> Vec<String> {
-        let failed: Vec<&str> = results.iter().filter(|result| !result.has_passed).map(|result| result.name.as_str()).collect();
-        let is_expected = |name: &str| self.expected_failures.iter().any(|&(expected, _)| expected == name);
-        let mut problems: Vec<String> =
-            failed.iter().filter(|name| !is_expected(name)).map(|name| format!("{name} failed")).collect();
+        let failed: Vec<&str> = results
+            .iter()
+            .filter(|result| !result.has_passed)
+            .map(|result| result.name.as_str())
+            .collect();
+        let is_expected =
+            |name: &str| self.expected_failures.iter().any(|&(expected, _)| expected == name);
+        let mut problems: Vec<String> = failed
+            .iter()
+            .filter(|name| !is_expected(name))
+            .map(|name| format!("{name} failed"))
+            .collect();
 
         let stale = self.expected_failures.iter().filter(|(name, _)| !failed.contains(name));
-        problems.extend(stale.map(|(name, reason)| format!("{name} passed or did not run, but is expected to fail: {reason}")));
+        problems.extend(stale.map(|(name, reason)| {
+            format!("{name} passed or did not run, but is expected to fail: {reason}")
+        }));
 
         let passes = results.len() - failed.len();
         if passes < self.passes {
@@ -109,7 +139,11 @@ pub fn cppunit(output: &str) -> Vec<TestResult> {
         let name = line.trim().strip_prefix("<Name>")?.strip_suffix("</Name>")?;
         Some(TestResult { name: name.to_owned(), has_passed })
     };
-    failed.lines().filter_map(|line| parse(line, false)).chain(passed.lines().filter_map(|line| parse(line, true))).collect()
+    failed
+        .lines()
+        .filter_map(|line| parse(line, false))
+        .chain(passed.lines().filter_map(|line| parse(line, true)))
+        .collect()
 }
 
 impl TestResult {
@@ -125,19 +159,28 @@ fn unexpected_results_and_missing_tests_are_problems() {
     let problems = |output| suite.problems(&tap(output));
     assert!(problems("ok 1 a\nnot ok 2 b").is_empty());
     assert_eq!(problems("ok 1 a\nnot ok 2 b\nnot ok 3 c"), ["c failed"]);
-    assert_eq!(problems("ok 1 a\nok 2 b"), ["b passed or did not run, but is expected to fail: reason"]);
+    assert_eq!(
+        problems("ok 1 a\nok 2 b"),
+        ["b passed or did not run, but is expected to fail: reason"]
+    );
     assert_eq!(problems("ok 1 a # SKIP\nnot ok 2 b"), ["only 0 of 1 tests passed"]);
 }
 
 #[test]
 fn parsers_find_passes_and_failures() {
     let summary = |results: Vec<TestResult>| {
-        results.iter().map(|result| format!("{} {}", result.name, result.has_passed)).collect::<Vec<_>>().join(", ")
+        results
+            .iter()
+            .map(|result| format!("{} {}", result.name, result.has_passed))
+            .collect::<Vec<_>>()
+            .join(", ")
     };
-    let output = "t.py::A::a PASSED [ 30%]\nt.py::A::a ERROR [ 30%]\nt.py::A::b SKIPPED (no)\nFAILED t.py::A::c - text";
+    let output = "t.py::A::a PASSED [ 30%]\nt.py::A::a ERROR [ 30%]\nt.py::A::b SKIPPED (no)\nFAILED \
+         t.py::A::c - text";
     assert_eq!(summary(pytest(output)), "A::a true, A::a false");
     let output = "--- FAIL: TestA (0.10s)\n    --- PASS: TestA/b (0.00s)\n--- SKIP: TestC (0.00s)";
     assert_eq!(summary(go_test(output)), "TestA false, TestA/b true");
-    let output = "<FailedTests>\n  <Name>A::a</Name>\n</FailedTests>\n<SuccessfulTests>\n  <Name>A::b</Name>";
+    let output = "<FailedTests>\n  <Name>A::a</Name>\n</FailedTests>\n<SuccessfulTests>\n  \
+         <Name>A::b</Name>";
     assert_eq!(summary(cppunit(output)), "A::a false, A::b true");
 }

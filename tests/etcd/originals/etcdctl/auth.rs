@@ -1,18 +1,32 @@
-//! Runs the same commands as users with different permissions, and compares results and error messages.
+//! Runs the same commands as users with different permissions, and compares results and error
+//! messages.
 
 use super::side::{Step, compare_clusters_with, grant, step, with_stdin};
 
 /// Creates users and roles. The last step enables authentication.
 fn setup_steps() -> Vec<Step> {
-    let mut steps = vec![step("auth status"), step("auth enable"), step("user list"), step("role list"), step("user get nobody")];
+    let mut steps = vec![
+        step("auth status"),
+        step("auth enable"),
+        step("user list"),
+        step("role list"),
+        step("user get nobody"),
+    ];
     for (role, permissions) in [
         ("reader", &["read shared/ --prefix"][..]),
-        ("writer", &["write shared/ --prefix", "readwrite own", "readwrite own2 own5", "read own5 own7"]),
+        (
+            "writer",
+            &["write shared/ --prefix", "readwrite own", "readwrite own2 own5", "read own5 own7"],
+        ),
         ("everything", &["readwrite '' --prefix"]),
         ("late", &["read m --from-key", "write z a", "nonsense x"]),
     ] {
         steps.push(step(&format!("role add {role}")));
-        steps.extend(permissions.iter().map(|permission| step(&format!("role grant-permission {role} {permission}"))));
+        steps.extend(
+            permissions
+                .iter()
+                .map(|permission| step(&format!("role grant-permission {role} {permission}"))),
+        );
         steps.push(step(&format!("role get {role}")));
     }
     for (user, roles) in [

@@ -55,7 +55,10 @@ pub fn leases() -> Vec<Step> {
         step("put on/c 8"),
         step("lease timetolive {a} --keys"),
         step("lease timetolive {c} --keys"),
-        with_stdin("txn", "lease(\"on/c\") = \"0\"\n\nput on/txn 1 --lease={a}\nget on/txn\n\nput on/txn 2\n\n"),
+        with_stdin(
+            "txn",
+            "lease(\"on/c\") = \"0\"\n\nput on/txn 1 --lease={a}\nget on/txn\n\nput on/txn 2\n\n",
+        ),
         with_stdin("txn -w json", "lease(\"on/txn\") = \"0\"\n\nget on/txn\n\ndel on/txn\n\n"),
         with_stdin("txn", "\nput on/txn 1 --lease=77\nput on/other 2\n\n\n"),
         step("get on/ --prefix --keys-only"),

@@ -2,8 +2,8 @@
 
 use crate::etcd::originals::etcdctl::side::{Step, step};
 
-/// Hashes are compared unmasked: the same requests produce the same hash at each revision. No key may have a lease, because lease
-/// ids are hashed too.
+/// Hashes are compared unmasked: the same requests produce the same hash at each revision. No key
+/// may have a lease, because lease ids are hashed too.
 pub fn hashes() -> Vec<Step> {
     vec![
         step("--endpoints={all} endpoint hashkv"),

@@ -4,7 +4,8 @@ use crate::etcd::originals::etcdctl::side::{Side, Step, compare_clusters_with, g
 use std::path::Path;
 use std::time::Duration;
 
-/// Delay before the first membership change: etcd requires all members to have been connected for 5 s.
+/// Delay before the first membership change: etcd requires all members to have been connected for 5
+/// s.
 const RECONFIG_DELAY: Duration = Duration::from_secs(6);
 
 /// `{L}`, `{A}` and `{B}` are the ids of the members.
@@ -34,7 +35,10 @@ fn members() -> Vec<Step> {
         step("member remove {new}"),
         step("member remove {new}"),
         step("member list -w table"),
-        grant("learner", "member add learner --peer-urls=http://127.0.0.1:1,http://127.0.0.1:2 --learner"),
+        grant(
+            "learner",
+            "member add learner --peer-urls=http://127.0.0.1:1,http://127.0.0.1:2 --learner",
+        ),
         step("member list"),
         step("member list -w json"),
         step("member add second --peer-urls=http://127.0.0.1:3 --learner"),

@@ -1,4 +1,5 @@
-//! gRPC requests that etcdctl cannot send. Compares status codes, error messages and deterministic response fields.
+//! gRPC requests that etcdctl cannot send. Compares status codes, error messages and deterministic
+//! response fields.
 
 use crate::etcd::originals::etcdctl::side::{Differences, Side};
 use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
@@ -9,8 +10,9 @@ use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
 use etcd_wire::pb::etcdserverpb::watch_create_request::FilterType;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{
-    AlarmRequest, AlarmType, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest, PutRequest,
-    WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
+    AlarmRequest, AlarmType, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
+    LeaseTimeToLiveRequest, PutRequest, WatchCancelRequest, WatchCreateRequest,
+    WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use std::fmt::Debug;
 use std::pin::Pin;
@@ -22,7 +24,8 @@ use tonic::{Response, Status};
 
 /// Sends every request to both clusters and compares the results.
 pub fn compare(go: &Side, ours: &Side, diffs: &mut Differences) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     let record = |side: &Side| {
         runtime.block_on(async {
             let channel = |offset| {
@@ -48,7 +51,10 @@ pub fn compare(go: &Side, ours: &Side, diffs: &mut Differences) {
 /// Pairs of request label and formatted result.
 type Transcript = Vec<(String, String)>;
 
-fn outcome<T, U: Debug>(outcome: Result<Response<T>, Status>, extract: impl FnOnce(T) -> U) -> String {
+fn outcome<T, U: Debug>(
+    outcome: Result<Response<T>, Status>,
+    extract: impl FnOnce(T) -> U,
+) -> String {
     match outcome {
         Ok(response) => format!("{:?}", extract(response.into_inner())),
         Err(status) => format!("{:?}: {}", status.code(), status.message()),
@@ -60,13 +66,15 @@ async fn leases(leader: Channel, follower: Channel) -> Transcript {
     let mut kv = KvClient::new(leader.clone());
     for (name, channel) in [("leader", leader), ("follower", follower)] {
         let mut client = LeaseClient::new(channel);
-        // Short leases may or may not have expired by the second round, so each round uses different ids.
+        // Short leases may or may not have expired by the second round, so each round uses
+        // different ids.
         let short = if name == "leader" { 100 } else { 200 };
         let long = [(4711, 60), (4711, 60), (-4, 60), (4715, 9_000_000_000), (4716, 9_000_000_001)];
         let grants = long.into_iter().chain([(short, 1), (short + 1, 0), (short + 2, -1)]);
         for (id, ttl) in grants {
             let response = client.lease_grant(LeaseGrantRequest { ttl, id }).await;
-            let response = outcome(response, |response| (response.id, response.ttl, response.error));
+            let response =
+                outcome(response, |response| (response.id, response.ttl, response.error));
             transcript.push((format!("{name}: grant {id} for {ttl}"), response));
         }
         for key in ["hung/2", "hung/1"] {
@@ -89,13 +97,14 @@ async fn leases(leader: Channel, follower: Channel) -> Transcript {
             Ok(responses) => {
                 let mut responses = responses.into_inner();
                 for _ in requests {
-                    let response = tokio::time::timeout(Duration::from_secs(10), responses.message()).await;
+                    let response =
+                        tokio::time::timeout(Duration::from_secs(10), responses.message()).await;
                     transcript.push((
                         format!("{name}: keep-alive"),
                         format!(
                             "{:?}",
-                            response.map(|response| response
-                                .map(|transcript| transcript.map(|transcript| (transcript.id, transcript.ttl))))
+                            response.map(|response| response.map(|transcript| transcript
+                                .map(|transcript| (transcript.id, transcript.ttl))))
                         ),
                     ));
                 }
@@ -113,8 +122,15 @@ async fn leases(leader: Channel, follower: Channel) -> Transcript {
 async fn watches(leader: Channel) -> Transcript {
     let mut transcript = Transcript::new();
     let mut kv = KvClient::new(leader.clone());
-    let put = |key: &'static str| PutRequest { key: key.into(), value: "x".into(), ..PutRequest::default() };
-    let base = kv.put(put("raw/0")).await.map_or(0, |response| response.into_inner().header.map_or(0, |header| header.revision));
+    let put = |key: &'static str| PutRequest {
+        key: key.into(),
+        value: "x".into(),
+        ..PutRequest::default()
+    };
+    let base = kv
+        .put(put("raw/0"))
+        .await
+        .map_or(0, |response| response.into_inner().header.map_or(0, |header| header.revision));
     let create = |watch_id: i64, start: i64| WatchCreateRequest {
         key: "raw/".into(),
         range_end: "raw0".into(),
@@ -122,20 +138,38 @@ async fn watches(leader: Channel) -> Transcript {
         watch_id,
         ..WatchCreateRequest::default()
     };
-    let created = |create| WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    let canceled = |watch_id| WatchRequest { request_union: Some(RequestUnion::CancelRequest(WatchCancelRequest { watch_id })) };
-    let progress = || WatchRequest { request_union: Some(RequestUnion::ProgressRequest(WatchProgressRequest {})) };
+    let created =
+        |create| WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let canceled = |watch_id| WatchRequest {
+        request_union: Some(RequestUnion::CancelRequest(WatchCancelRequest { watch_id })),
+    };
+    let progress = || WatchRequest {
+        request_union: Some(RequestUnion::ProgressRequest(WatchProgressRequest {})),
+    };
     let (requests, outgoing) = mpsc::channel(32);
-    let everything = WatchCreateRequest { key: vec![0].into(), range_end: vec![0].into(), ..create(0, 0) };
+    let everything =
+        WatchCreateRequest { key: vec![0].into(), range_end: vec![0].into(), ..create(0, 0) };
     let cases: Vec<(&str, WatchRequest, usize)> = vec![
         ("create", created(create(0, 0)), 1),
         ("create 5", created(create(5, 0)), 1),
         ("create 5 again", created(create(5, 0)), 1),
         ("create -3", created(create(-3, 0)), 1),
         ("create on everything", created(everything), 1),
-        ("create on an empty range", created(WatchCreateRequest { range_end: "a".into(), ..create(0, 0) }), 1),
-        ("create without a key", created(WatchCreateRequest { key: "".into(), range_end: "".into(), ..create(0, 0) }), 1),
-        ("create with an unknown filter", created(WatchCreateRequest { filters: vec![9], ..create(0, 0) }), 1),
+        (
+            "create on an empty range",
+            created(WatchCreateRequest { range_end: "a".into(), ..create(0, 0) }),
+            1,
+        ),
+        (
+            "create without a key",
+            created(WatchCreateRequest { key: "".into(), range_end: "".into(), ..create(0, 0) }),
+            1,
+        ),
+        (
+            "create with an unknown filter",
+            created(WatchCreateRequest { filters: vec![9], ..create(0, 0) }),
+            1,
+        ),
         ("progress", progress(), 1),
         ("cancel 5", canceled(5), 1),
         ("cancel 5 again", canceled(5), 0),
@@ -143,14 +177,26 @@ async fn watches(leader: Channel) -> Transcript {
         ("progress", progress(), 1),
         ("nothing", WatchRequest { request_union: None }, 0),
         ("progress", progress(), 1),
-        // No progress requests after this point: Go etcd may ignore them while a watcher is unsynced, and permanently once a
-        // watcher on the stream was compacted.
+        // No progress requests after this point: Go etcd may ignore them while a watcher is
+        // unsynced, and permanently once a watcher on the stream was compacted.
         ("create on a past revision", created(create(0, base)), 2),
-        ("create without puts", created(WatchCreateRequest { filters: vec![FilterType::Noput.into()], ..create(0, base) }), 1),
-        ("create with all events filtered", created(WatchCreateRequest { filters: vec![0, 1], ..create(0, base) }), 1),
+        (
+            "create without puts",
+            created(WatchCreateRequest {
+                filters: vec![FilterType::Noput.into()],
+                ..create(0, base)
+            }),
+            1,
+        ),
+        (
+            "create with all events filtered",
+            created(WatchCreateRequest { filters: vec![0, 1], ..create(0, base) }),
+            1,
+        ),
         ("create on a compacted revision", created(create(0, 1)), 2),
     ];
-    // Go etcd sends headers only with the first response, so queue a request before opening the stream.
+    // Go etcd sends headers only with the first response, so queue a request before opening the
+    // stream.
     requests.send(cases[0].1.clone()).await.expect("queue first request");
     let mut stream = match WatchClient::new(leader).watch(RequestStream(outgoing)).await {
         Ok(stream) => stream.into_inner(),
@@ -167,7 +213,8 @@ async fn watches(leader: Channel) -> Transcript {
         }
         // A watcher's cancel response may precede its create response.
         received.sort();
-        transcript.extend(received.into_iter().map(|received| (format!("watch: {label}"), received)));
+        transcript
+            .extend(received.into_iter().map(|received| (format!("watch: {label}"), received)));
     }
     // Each watcher receives the event in a separate response.
     let _ = kv.put(put("raw/1")).await;
@@ -181,7 +228,10 @@ async fn watches(leader: Channel) -> Transcript {
 }
 
 /// Formats the next response, with revisions relative to `base`.
-async fn next_response(stream: &mut etcd_wire::grpc::Streaming<WatchResponse>, base: i64) -> String {
+async fn next_response(
+    stream: &mut etcd_wire::grpc::Streaming<WatchResponse>,
+    base: i64,
+) -> String {
     let response = match tokio::time::timeout(Duration::from_secs(5), stream.message()).await {
         Err(_) => return "silence".into(),
         Ok(Err(status)) => return format!("{:?}: {}", status.code(), status.message()),
@@ -192,7 +242,13 @@ async fn next_response(stream: &mut etcd_wire::grpc::Streaming<WatchResponse>, b
         .events
         .iter()
         .filter_map(|event| {
-            event.kv.as_ref().map(|kv| (event.r#type, String::from_utf8_lossy(&kv.key).into_owned(), kv.mod_revision - base))
+            event.kv.as_ref().map(|kv| {
+                (
+                    event.r#type,
+                    String::from_utf8_lossy(&kv.key).into_owned(),
+                    kv.mod_revision - base,
+                )
+            })
         })
         .collect();
     format!(
@@ -214,8 +270,11 @@ async fn alarms(leader: Channel) -> Transcript {
     let mut kv = KvClient::new(leader.clone());
     let mut leases = LeaseClient::new(leader);
     // Use a nonexistent member id, so that no member's quota check clears the alarm.
-    let alarm =
-        |action: AlarmAction, alarm: AlarmType| AlarmRequest { action: action.into(), member_id: 12, alarm: alarm.into() };
+    let alarm = |action: AlarmAction, alarm: AlarmType| AlarmRequest {
+        action: action.into(),
+        member_id: 12,
+        alarm: alarm.into(),
+    };
     let get = AlarmAction::Get;
     let on = AlarmAction::Activate;
     let off = AlarmAction::Deactivate;
@@ -224,24 +283,45 @@ async fn alarms(leader: Channel) -> Transcript {
         for (action, kind) in [(get, none), (on, kind), (on, kind), (get, none), (get, kind)] {
             let response = maintenance.alarm(alarm(action, kind)).await;
             let response = outcome(response, |response| {
-                response.alarms.iter().map(|alarm| (alarm.member_id, alarm.alarm)).collect::<Vec<_>>()
+                response
+                    .alarms
+                    .iter()
+                    .map(|alarm| (alarm.member_id, alarm.alarm))
+                    .collect::<Vec<_>>()
             });
             transcript.push((format!("alarm {action:?} {kind:?}"), response));
         }
         let put = PutRequest { key: "alarmed".into(), ..PutRequest::default() };
         transcript.push((format!("put under {kind:?}"), outcome(kv.put(put).await, |_| ())));
-        let range = etcd_wire::pb::etcdserverpb::RangeRequest { key: "alarmed".into(), ..Default::default() };
-        transcript.push((format!("range under {kind:?}"), outcome(kv.range(range).await, |response| response.count)));
-        let delete = etcd_wire::pb::etcdserverpb::DeleteRangeRequest { key: "alarmed".into(), ..Default::default() };
-        transcript.push((format!("delete under {kind:?}"), outcome(kv.delete_range(delete).await, |response| response.deleted)));
+        let range = etcd_wire::pb::etcdserverpb::RangeRequest {
+            key: "alarmed".into(),
+            ..Default::default()
+        };
+        transcript.push((
+            format!("range under {kind:?}"),
+            outcome(kv.range(range).await, |response| response.count),
+        ));
+        let delete = etcd_wire::pb::etcdserverpb::DeleteRangeRequest {
+            key: "alarmed".into(),
+            ..Default::default()
+        };
+        transcript.push((
+            format!("delete under {kind:?}"),
+            outcome(kv.delete_range(delete).await, |response| response.deleted),
+        ));
         let granted = leases.lease_grant(LeaseGrantRequest { ttl: 60, id: 815 }).await;
-        transcript.push((format!("grant under {kind:?}"), outcome(granted, |response| response.id)));
+        transcript
+            .push((format!("grant under {kind:?}"), outcome(granted, |response| response.id)));
         let revoked = leases.lease_revoke(LeaseRevokeRequest { id: 815 }).await;
         transcript.push((format!("revoke under {kind:?}"), outcome(revoked, |_| ())));
         for (action, kind) in [(off, kind), (off, kind), (get, none)] {
             let response = maintenance.alarm(alarm(action, kind)).await;
             let response = outcome(response, |response| {
-                response.alarms.iter().map(|alarm| (alarm.member_id, alarm.alarm)).collect::<Vec<_>>()
+                response
+                    .alarms
+                    .iter()
+                    .map(|alarm| (alarm.member_id, alarm.alarm))
+                    .collect::<Vec<_>>()
             });
             transcript.push((format!("alarm {action:?} {kind:?}"), response));
         }

@@ -24,22 +24,27 @@ impl Stream {
     pub fn start(program: &Path, side: &Side, step: &Step) -> Stream {
         let arguments = side.resolve(step);
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-        let mut child = command(program, side.endpoint(0), &arguments).spawn().expect("spawn etcdctl");
+        let mut child =
+            command(program, side.endpoint(0), &arguments).spawn().expect("spawn etcdctl");
         let mut stdin = child.stdin.take().expect("piped");
         stdin.write_all(step.input.as_bytes()).expect("write to stdin");
         let output = Arc::new(Mutex::new(Vec::new()));
         let stdout = child.stdout.take().expect("piped");
         let stderr = child.stderr.take().expect("piped");
-        let readers = vec![spawn_reader(stdout, output.clone()), spawn_reader(stderr, Arc::default())];
+        let readers =
+            vec![spawn_reader(stdout, output.clone()), spawn_reader(stderr, Arc::default())];
         Stream { child, stdin: Some(stdin), output, readers }
     }
 
-    /// Waits until `text` has been printed `times` times. Returns false if the process exits first, or after 30 s.
+    /// Waits until `text` has been printed `times` times. Returns false if the process exits first,
+    /// or after 30 s.
     pub fn wait_for(&mut self, text: &str, times: usize) -> bool {
         let started = Instant::now();
         while started.elapsed() < Duration::from_secs(30) {
             let exited = self.child.try_wait().expect("poll etcdctl").is_some();
-            let count = String::from_utf8_lossy(&self.output.lock().expect("not poisoned")).matches(text).count();
+            let count = String::from_utf8_lossy(&self.output.lock().expect("not poisoned"))
+                .matches(text)
+                .count();
             if count >= times {
                 return true;
             }
@@ -57,8 +62,8 @@ impl Stream {
         self.output.lock().expect("not poisoned").is_empty()
     }
 
-    /// Stops the process with SIGTERM, since background processes may ignore SIGINT. The exit code is compared only if the
-    /// process had already exited.
+    /// Stops the process with SIGTERM, since background processes may ignore SIGINT. The exit code
+    /// is compared only if the process had already exited.
     pub fn stop(mut self, side: &Side) -> CommandOutput {
         let exit_status = self.child.try_wait().expect("poll etcdctl");
         if exit_status.is_none() {
@@ -67,12 +72,15 @@ impl Stream {
         self.finish(exit_status.is_some(), side)
     }
 
-    /// Stops a process whose last line completes `marker`. etcdctl writes each line separately, so the signal could cut off
-    /// any line after the marker.
+    /// Stops a process whose last line completes `marker`. etcdctl writes each line separately, so
+    /// the signal could cut off any line after the marker.
     pub fn stop_at(self, marker: &str, side: &Side) -> CommandOutput {
         let output = self.stop(side);
         let rest = output.stdout.rsplit_once(marker).map_or("", |(_, rest)| rest);
-        assert!(rest.lines().count() <= 1, "output continues after the end marker {marker:?}: {rest:?}");
+        assert!(
+            rest.lines().count() <= 1,
+            "output continues after the end marker {marker:?}: {rest:?}"
+        );
         output
     }
 
@@ -87,19 +95,28 @@ impl Stream {
             drop(self.stdin.take());
         }
         let status = self.child.wait().expect("wait for etcdctl");
-        let mut output = self.readers.drain(..).map(|reader| reader.join().expect("join reader thread"));
-        let mut text = || String::from_utf8_lossy(&output.next().expect("one reader per pipe")).into_owned();
+        let mut output =
+            self.readers.drain(..).map(|reader| reader.join().expect("join reader thread"));
+        let mut text =
+            || String::from_utf8_lossy(&output.next().expect("one reader per pipe")).into_owned();
         let stdout = text();
         let mut stderr = text();
         if !normal_exit {
             // Whether the signal interrupted a request depends on timing.
-            stderr = stderr.lines().filter(|line| !line.contains("context canceled")).map(|line| format!("{line}\n")).collect();
+            stderr = stderr
+                .lines()
+                .filter(|line| !line.contains("context canceled"))
+                .map(|line| format!("{line}\n"))
+                .collect();
         }
         side.mask(&CommandOutput { code: status.code().filter(|_| normal_exit), stdout, stderr })
     }
 }
 
-fn spawn_reader(mut source: impl Read + Send + 'static, output: Arc<Mutex<Vec<u8>>>) -> JoinHandle<Vec<u8>> {
+fn spawn_reader(
+    mut source: impl Read + Send + 'static,
+    output: Arc<Mutex<Vec<u8>>>,
+) -> JoinHandle<Vec<u8>> {
     std::thread::spawn(move || {
         let mut chunk = [0; 4096];
         while let Ok(size @ 1..) = source.read(&mut chunk) {
@@ -109,7 +126,8 @@ fn spawn_reader(mut source: impl Read + Send + 'static, output: Arc<Mutex<Vec<u8
     })
 }
 
-/// A watch command, the writes to run while it is active, and the text that marks the end of its output.
+/// A watch command, the writes to run while it is active, and the text that marks the end of its
+/// output.
 pub struct Watch {
     pub step: Step,
     pub writes: Vec<Step>,
@@ -155,10 +173,15 @@ impl Watch {
         for step in &self.writes {
             side.run(program, step);
         }
-        let complete = if self.times == 0 { stream.is_silent() } else { stream.wait_for(self.until, self.times) };
+        let complete = if self.times == 0 {
+            stream.is_silent()
+        } else {
+            stream.wait_for(self.until, self.times)
+        };
         let mut output = stream.stop_at(self.until, side);
         if let Some(prefix) = self.only {
-            let mut lines: Vec<&str> = output.stdout.lines().filter(|line| line.starts_with(prefix)).collect();
+            let mut lines: Vec<&str> =
+                output.stdout.lines().filter(|line| line.starts_with(prefix)).collect();
             lines.sort_unstable();
             output.stdout = lines.join("\n");
         }
@@ -173,7 +196,8 @@ impl Watch {
 fn watcher_count(side: &Side) -> Option<u64> {
     let count = |offset: usize| -> Option<u64> {
         let metrics = http_get(side.endpoint(offset), "/metrics")?;
-        let line = metrics.lines().find(|line| line.starts_with("etcd_debugging_mvcc_watcher_total "))?;
+        let line =
+            metrics.lines().find(|line| line.starts_with("etcd_debugging_mvcc_watcher_total "))?;
         line.split(' ').nth(1)?.trim().parse().ok()
     };
     (0..3).map(count).sum()
@@ -182,7 +206,9 @@ fn watcher_count(side: &Side) -> Option<u64> {
 /// Waits until `count` watchers are registered, or until etcdctl exits because it was rejected.
 fn wait_for_watchers(side: &Side, count: u64, stream: &mut Stream) {
     let started = Instant::now();
-    while watcher_count(side).is_none_or(|now| now < count) && stream.child.try_wait().expect("poll etcdctl").is_none() {
+    while watcher_count(side).is_none_or(|now| now < count)
+        && stream.child.try_wait().expect("poll etcdctl").is_none()
+    {
         assert!(started.elapsed() < Duration::from_secs(30), "watch was not created");
         std::thread::sleep(Duration::from_millis(10));
     }

@@ -1,11 +1,15 @@
-//! Bitnami's start script runs etcd once to read its log. Depending on that log, it keeps or deletes the data directory.
+//! Bitnami's start script runs etcd once to read its log. Depending on that log, it keeps or
+//! deletes the data directory.
 
 use super::nodes::{self, Nodes};
 
-const ENVIRONMENT: &str = "export ETCD_NAME=$NAME ETCD_DATA_DIR=$DATA ETCD_LOG_LEVEL=info ETCD_ON_K8S=yes ETCD_CERT_FILE= \
-    ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379 ETCD_ADVERTISE_CLIENT_URLS=http://$NAME:2379 ETCD_AUTO_TLS=false \
-    ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380 ETCD_INITIAL_ADVERTISE_PEER_URLS=http://$NAME:2380 ETCD_ROOT_PASSWORD=secret \
-    ETCD_INITIAL_CLUSTER=n1=http://n1:2380,n2=http://n2:2380,n3=http://n3:2380 ETCD_INITIAL_CLUSTER_TOKEN=etcd-cluster-k8s";
+const ENVIRONMENT: &str = "export ETCD_NAME=$NAME ETCD_DATA_DIR=$DATA ETCD_LOG_LEVEL=info ETCD_ON_K8S=yes \
+     ETCD_CERT_FILE= ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379 \
+     ETCD_ADVERTISE_CLIENT_URLS=http://$NAME:2379 ETCD_AUTO_TLS=false \
+     ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380 ETCD_INITIAL_ADVERTISE_PEER_URLS=http://$NAME:2380 \
+     ETCD_ROOT_PASSWORD=secret \
+     ETCD_INITIAL_CLUSTER=n1=http://n1:2380,n2=http://n2:2380,n3=http://n3:2380 \
+     ETCD_INITIAL_CLUSTER_TOKEN=etcd-cluster-k8s";
 const ETCDCTL: &str = "etcdctl --endpoints=n1:2379,n2:2379,n3:2379";
 
 /// The script waits, without a timeout, for this text or one of `DELETE`.
@@ -19,22 +23,37 @@ const FATAL: &str = r#""level":"fatal""#;
 fn cluster_survives_its_lifecycle() {
     nodes::run(None, |nodes| {
         // The script passes the password even before authentication is enabled.
-        nodes.ok(1, "openssl genrsa -out ../jwt.pem 2048; echo export ETCDCTL_USER=root:secret > ../profile");
         nodes.ok(
             1,
-            "echo export ETCD_AUTH_TOKEN=jwt,priv-key=../jwt.pem,sign-method=RS256,ttl=10m ETCD_BCRYPT_COST=4 >> ../profile",
+            "openssl genrsa -out ../jwt.pem 2048; echo export ETCDCTL_USER=root:secret > \
+             ../profile",
         );
-        (1..=2).for_each(|node| start(nodes, node, "ETCD_INITIAL_CLUSTER=n1=http://n1:2380,n2=http://n2:2380"));
-        nodes.retry(1, "etcdctl member list; etcdctl auth status | grep 'Authentication Status: false'");
         nodes.ok(
             1,
-            "etcdctl user add root --interactive=false <<< secret; etcdctl user grant-role root root; etcdctl auth enable",
+            "echo export ETCD_AUTH_TOKEN=jwt,priv-key=../jwt.pem,sign-method=RS256,ttl=10m \
+             ETCD_BCRYPT_COST=4 >> ../profile",
         );
-        nodes.retry(2, "etcdctl auth status | grep 'Authentication Status: true'; etcdctl put state saved");
+        (1..=2).for_each(|node| {
+            start(nodes, node, "ETCD_INITIAL_CLUSTER=n1=http://n1:2380,n2=http://n2:2380")
+        });
+        nodes.retry(
+            1,
+            "etcdctl member list; etcdctl auth status | grep 'Authentication Status: false'",
+        );
+        nodes.ok(
+            1,
+            "etcdctl user add root --interactive=false <<< secret; etcdctl user grant-role root \
+             root; etcdctl auth enable",
+        );
+        nodes.retry(
+            2,
+            "etcdctl auth status | grep 'Authentication Status: true'; etcdctl put state saved",
+        );
 
         // If this fails, a new pod bootstraps a second cluster.
         nodes.retry(3, &format!("{ETCDCTL} endpoint status --cluster"));
-        // The third pod is interrupted after it has added itself. The trial run does not load the saved variables.
+        // The third pod is interrupted after it has added itself. The trial run does not load the
+        // saved variables.
         add_self(nodes, 3);
         assert_eq!(trial_run(nodes, 3), Some(FATAL));
         replace_self(nodes, 3);
@@ -45,7 +64,8 @@ fn cluster_survives_its_lifecycle() {
         start(nodes, 3, "");
         nodes.assert_cluster(3, "saved");
 
-        // After the loss of a volume, the first start fails. It must leave a file, or the script never makes the trial run.
+        // After the loss of a volume, the first start fails. It must leave a file, or the script
+        // never makes the trial run.
         nodes.kill(3);
         nodes.ok(3, "rm -r $DATA/*");
         start(nodes, 3, "");
@@ -60,12 +80,17 @@ fn cluster_survives_its_lifecycle() {
         nodes.retry(3, "etcdctl --endpoints=n1:2379,n2:2379 endpoint health");
         assert_eq!(trial_run(nodes, 3), Some(REMOVED));
 
-        nodes.ok(3, "etcdctl snapshot save ../backup.db --endpoints=n1:2379; etcdctl put state lost --endpoints=n1:2379");
+        nodes.ok(
+            3,
+            "etcdctl snapshot save ../backup.db --endpoints=n1:2379; etcdctl put state lost \
+             --endpoints=n1:2379",
+        );
         (1..=2).for_each(|node| nodes.kill(node));
         for node in 1..=3 {
             let restore = "rm -r $DATA; etcdutl snapshot restore ../backup.db --data-dir $DATA --name $NAME \
-                --initial-cluster $ETCD_INITIAL_CLUSTER --initial-cluster-token $ETCD_INITIAL_CLUSTER_TOKEN \
-                --initial-advertise-peer-urls $ETCD_INITIAL_ADVERTISE_PEER_URLS";
+                 --initial-cluster $ETCD_INITIAL_CLUSTER --initial-cluster-token \
+                 $ETCD_INITIAL_CLUSTER_TOKEN --initial-advertise-peer-urls \
+                 $ETCD_INITIAL_ADVERTISE_PEER_URLS";
             nodes.ok(node, &format!("{ENVIRONMENT}; {restore}"));
             start(nodes, node, "");
         }
@@ -79,11 +104,17 @@ fn log_condemns_only_unusable_data() {
         (1..=3).for_each(|node| start(nodes, node, ""));
         nodes.assert_cluster(3, "");
         nodes.stop(3);
-        for mistake in
-            ["ETCD_LISTEN_PEER_URLS=http://192.0.2.1:2380", "ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:2379", "ETCD_MAX_TXN_OPS=x"]
-        {
+        for mistake in [
+            "ETCD_LISTEN_PEER_URLS=http://192.0.2.1:2380",
+            "ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:2379",
+            "ETCD_MAX_TXN_OPS=x",
+        ] {
             start(nodes, 3, mistake);
-            assert_eq!((nodes.exit_code(3), reason_to_delete(nodes, 3)), (Some(1), None), "{mistake}");
+            assert_eq!(
+                (nodes.exit_code(3), reason_to_delete(nodes, 3)),
+                (Some(1), None),
+                "{mistake}"
+            );
         }
 
         let start_other_cluster = |nodes: &mut Nodes, node| {
@@ -100,7 +131,11 @@ fn log_condemns_only_unusable_data() {
         assert_eq!(trial_run(nodes, 3), Some(OTHER_CLUSTER));
 
         nodes.ok(3, "tr '\\0' x < $DATA/member/snap/db > corrupt; mv corrupt $DATA/member/snap/db");
-        assert_eq!(trial_run(nodes, 3), Some(OTHER_CLUSTER), "the data file is rebuilt from the WAL");
+        assert_eq!(
+            trial_run(nodes, 3),
+            Some(OTHER_CLUSTER),
+            "the data file is rebuilt from the WAL"
+        );
     });
 }
 
@@ -126,10 +161,14 @@ fn replace_self(nodes: &mut Nodes, node: u8) {
 
 /// Earlier scripts recognize their own removal by this output.
 fn remove_self(nodes: &Nodes, node: u8) {
-    let id = nodes.ok(node, &format!("{ETCDCTL} member list | grep -w http://$NAME:2380 | cut -d, -f1"));
+    let id =
+        nodes.ok(node, &format!("{ETCDCTL} member list | grep -w http://$NAME:2380 | cut -d, -f1"));
     nodes.retry(
         node,
-        &format!("{ETCDCTL} member remove {id} --debug=true | grep -E '^Member +{id} removed from cluster +[0-9a-f]+$'"),
+        &format!(
+            "{ETCDCTL} member remove {id} --debug=true | grep -E '^Member +{id} removed from \
+             cluster +[0-9a-f]+$'"
+        ),
     );
 }
 

@@ -30,7 +30,8 @@ fn cluster_survives_its_lifecycle() {
         // Kubernetes documents a backup with the tools in the pod's image.
         nodes.ok(
             1,
-            "etcdctl snapshot save backup.db; etcdutl --write-out=table snapshot status backup.db; etcdctl put state lost",
+            "etcdctl snapshot save backup.db; etcdutl --write-out=table snapshot status backup.db; \
+             etcdctl put state lost",
         );
         (1..=3).for_each(|node| nodes.kill(node));
         nodes.ok(1, "rm -r $DATA; etcdutl --data-dir $DATA snapshot restore backup.db");
@@ -55,17 +56,20 @@ fn start_pod(nodes: &mut Nodes, node: u8) {
     let cluster = initial_cluster(node);
     let state = if node == 1 { "" } else { "--initial-cluster-state=existing" };
     let script = format!(
-        "mkdir -p -m 700 $DATA; exec etcd --name=$NAME --data-dir=$DATA {TLS_FLAGS} --initial-cluster={cluster} {state} \
-         --listen-client-urls=https://127.0.0.1:2379,https://$IP:2379 --advertise-client-urls=https://$IP:2379 \
-         --listen-peer-urls=https://$IP:2380 --initial-advertise-peer-urls=https://$IP:2380 \
-         --listen-metrics-urls=http://127.0.0.1:2381 --feature-gates=InitialCorruptCheck=true --snapshot-count=10000 \
-         --watch-progress-notify-interval=5s"
+        "mkdir -p -m 700 $DATA; exec etcd --name=$NAME --data-dir=$DATA {TLS_FLAGS} \
+         --initial-cluster={cluster} {state} \
+         --listen-client-urls=https://127.0.0.1:2379,https://$IP:2379 \
+         --advertise-client-urls=https://$IP:2379 --listen-peer-urls=https://$IP:2380 \
+         --initial-advertise-peer-urls=https://$IP:2380 \
+         --listen-metrics-urls=http://127.0.0.1:2381 --feature-gates=InitialCorruptCheck=true \
+         --snapshot-count=10000 --watch-progress-notify-interval=5s"
     );
     nodes.start(node, &script);
 }
 
 /// The kubelet's probes, and kubeadm's check that the status lists no errors.
 fn wait_for_probes(nodes: &Nodes, node: u8) {
-    nodes.retry(node, "curl -sf http://127.0.0.1:2381/readyz; curl -sf http://127.0.0.1:2381/livez");
+    nodes
+        .retry(node, "curl -sf http://127.0.0.1:2381/readyz; curl -sf http://127.0.0.1:2381/livez");
     nodes.retry(node, "go-etcdctl endpoint status -w json | grep -v errors");
 }

@@ -1,7 +1,8 @@
 //! Three hosts on which a test runs an installer's steps as shell commands.
 //!
-//! Node `N` has the name `nN`, the address `$IP`, a working directory, and the data directory `$DATA`. All nodes share the
-//! parent directory. `etcd`, `etcdctl` and `etcdutl` are Quorate's; `go-etcd` and `go-etcdctl` are the originals.
+//! Node `N` has the name `nN`, the address `$IP`, a working directory, and the data directory
+//! `$DATA`. All nodes share the parent directory. `etcd`, `etcdctl` and `etcdutl` are Quorate's;
+//! `go-etcd` and `go-etcdctl` are the originals.
 
 use crate::support::certificates::{CLIENT, KeyType, Pki};
 use crate::support::{network, peer, quorate_binary, signal, stderr_text, wait};
@@ -12,13 +13,13 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 
-const MEMBER_EXTENSIONS: &str =
-    "extendedKeyUsage=serverAuth,clientAuth\nsubjectAltName=DNS:localhost,IP:127.0.0.1,IP:192.0.2.1,IP:192.0.2.2,IP:192.0.2.3\n";
+const MEMBER_EXTENSIONS: &str = "extendedKeyUsage=serverAuth,clientAuth\n\
+     subjectAltName=DNS:localhost,IP:127.0.0.1,IP:192.0.2.1,IP:192.0.2.2,IP:192.0.2.3\n";
 
 /// The flags for mutual TLS on both ports.
 pub(super) const TLS_FLAGS: &str = "--client-cert-auth=true --trusted-ca-file=$PKI/ca.crt --cert-file=$PKI/member.crt \
-    --key-file=$PKI/member.key --peer-client-cert-auth=true --peer-trusted-ca-file=$PKI/ca.crt \
-    --peer-cert-file=$PKI/member.crt --peer-key-file=$PKI/member.key";
+     --key-file=$PKI/member.key --peer-client-cert-auth=true --peer-trusted-ca-file=$PKI/ca.crt \
+     --peer-cert-file=$PKI/member.crt --peer-key-file=$PKI/member.key";
 
 pub(super) struct Nodes {
     root: tempfile::TempDir,
@@ -26,9 +27,13 @@ pub(super) struct Nodes {
     members: BTreeMap<u8, Child>,
 }
 
-/// Runs `test` in its own network. With a key type, `$PKI` holds certificates, and clients use them.
+/// Runs `test` in its own network. With a key type, `$PKI` holds certificates, and clients use
+/// them.
 pub(super) fn run(key_type: Option<KeyType>, test: impl FnOnce(&mut Nodes)) {
-    let (Some(etcd), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
+    let (Some(etcd), Some(etcdctl)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl"))
+    else {
+        return;
+    };
     network::run(&["n1", "n2", "n3"], || {
         let root = tempfile::tempdir().expect("create temp dir");
         for dir in ["bin", "n1", "n2", "n3"] {
@@ -60,7 +65,11 @@ impl Nodes {
     pub(super) fn start(&mut self, node: u8, script: &str) {
         assert!(!self.members.contains_key(&node), "n{node} is already running");
         let log = File::create(self.dir(node).join("log")).expect("create log");
-        let child = self.shell(node, script).stdout(log.try_clone().expect("clone log handle")).stderr(log).spawn();
+        let child = self
+            .shell(node, script)
+            .stdout(log.try_clone().expect("clone log handle"))
+            .stderr(log)
+            .spawn();
         self.members.insert(node, child.expect("spawn member"));
     }
 
@@ -83,11 +92,14 @@ impl Nodes {
     }
 
     pub(super) fn log(&self, node: u8) -> String {
-        String::from_utf8_lossy(&fs::read(self.dir(node).join("log")).unwrap_or_default()).into_owned()
+        String::from_utf8_lossy(&fs::read(self.dir(node).join("log")).unwrap_or_default())
+            .into_owned()
     }
 
     pub(super) fn wait_for_log(&self, node: u8, texts: &[&str]) {
-        wait(&format!("n{node} to log one of {texts:?}"), || texts.iter().any(|text| self.log(node).contains(text)));
+        wait(&format!("n{node} to log one of {texts:?}"), || {
+            texts.iter().any(|text| self.log(node).contains(text))
+        });
     }
 
     pub(super) fn wait_ready(&self, node: u8) {
@@ -106,7 +118,10 @@ impl Nodes {
     #[track_caller]
     pub(super) fn fails(&self, node: u8, script: &str, error: &str) {
         let output = self.output(node, script);
-        assert!(!output.status.success() && stderr_text(&output).contains(error), "n{node}: {script}: expected {error:?}");
+        assert!(
+            !output.status.success() && stderr_text(&output).contains(error),
+            "n{node}: {script}: expected {error:?}"
+        );
     }
 
     /// Repeats a script until it succeeds.
@@ -119,7 +134,8 @@ impl Nodes {
         self.ok(1, &format!("etcdctl member list | grep -w {} | cut -d, -f1", peer_url(node)))
     }
 
-    /// Checks that the nodes 1 to `size` are exactly the voters, and that each has `value` in the key `state`.
+    /// Checks that the nodes 1 to `size` are exactly the voters, and that each has `value` in the
+    /// key `state`.
     #[track_caller]
     pub(super) fn assert_cluster(&self, size: u8, value: &str) {
         for node in 1..=size {
@@ -129,7 +145,10 @@ impl Nodes {
         }
         let members = self.ok(1, "etcdctl member list");
         assert_eq!(members.lines().count(), usize::from(size), "{members}");
-        assert!(members.lines().all(|line| line.contains(", started,") && line.ends_with("false")), "{members}");
+        assert!(
+            members.lines().all(|line| line.contains(", started,") && line.ends_with("false")),
+            "{members}"
+        );
     }
 
     pub(super) fn output(&self, node: u8, script: &str) -> Output {
@@ -143,13 +162,31 @@ impl Nodes {
     /// The file `profile` in the shared directory, if a test writes it, is read before each script.
     fn shell(&self, node: u8, script: &str) -> Command {
         let mut shell = network::command(&format!("n{node}"), "bash");
-        shell.args(["-euo", "pipefail", "-c", script]).current_dir(self.dir(node)).stdin(Stdio::null()).env_clear();
-        shell.env("PATH", format!("{}/bin:{}", self.root.path().display(), std::env::var("PATH").expect("PATH is set")));
-        shell.env("NAME", format!("n{node}")).env("IP", format!("192.0.2.{node}")).env("DATA", self.dir(node).join("data"));
+        shell
+            .args(["-euo", "pipefail", "-c", script])
+            .current_dir(self.dir(node))
+            .stdin(Stdio::null())
+            .env_clear();
+        shell.env(
+            "PATH",
+            format!(
+                "{}/bin:{}",
+                self.root.path().display(),
+                std::env::var("PATH").expect("PATH is set")
+            ),
+        );
+        shell
+            .env("NAME", format!("n{node}"))
+            .env("IP", format!("192.0.2.{node}"))
+            .env("DATA", self.dir(node).join("data"));
         shell.env("BASH_ENV", self.root.path().join("profile"));
         if let Some(pki) = &self.pki {
-            let files =
-                [("PKI", "."), ("ETCDCTL_CACERT", "ca.crt"), ("ETCDCTL_CERT", "client.crt"), ("ETCDCTL_KEY", "client.key")];
+            let files = [
+                ("PKI", "."),
+                ("ETCDCTL_CACERT", "ca.crt"),
+                ("ETCDCTL_CERT", "client.crt"),
+                ("ETCDCTL_KEY", "client.key"),
+            ];
             shell
                 .envs(files.map(|(variable, name)| (variable, pki.path(name))))
                 .env("ETCDCTL_ENDPOINTS", "https://127.0.0.1:2379");

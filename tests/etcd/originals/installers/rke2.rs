@@ -1,4 +1,5 @@
-//! RKE2 keeps its own files in the data directory, and reads `member/snap/db` with Go's library before each restart.
+//! RKE2 keeps its own files in the data directory, and reads `member/snap/db` with Go's library
+//! before each restart.
 
 use super::nodes::{self, Nodes, initial_cluster, peer_url};
 use crate::support::certificates::ECDSA;
@@ -62,8 +63,9 @@ fn cluster_survives_its_lifecycle() {
         nodes.stop(1);
         nodes.ok(
             1,
-            "mv $DATA old; go-etcdctl snapshot restore backup.db --name=$NAME --data-dir=$DATA --initial-cluster-token= \
-             --initial-cluster=$NAME=https://$IP:2380 --initial-advertise-peer-urls=https://$IP:2380",
+            "mv $DATA old; go-etcdctl snapshot restore backup.db --name=$NAME --data-dir=$DATA \
+             --initial-cluster-token= --initial-cluster=$NAME=https://$IP:2380 \
+             --initial-advertise-peer-urls=https://$IP:2380",
         );
         reset_cluster(nodes, "n1-restored");
         // This member receives a snapshot, which must replace the relocated data file.
@@ -82,16 +84,30 @@ fn excerpt_is_never_mistaken_for_the_data() {
         install(nodes);
         nodes.retry(1, "grep -q first-certificates $DATA/member/snap/db");
         nodes.stop(1);
-        nodes.fails(1, "etcdutl snapshot restore --skip-hash-check $DATA/member/snap/db", "only RKE2's bootstrap keys");
+        nodes.fails(
+            1,
+            "etcdutl snapshot restore --skip-hash-check $DATA/member/snap/db",
+            "only RKE2's bootstrap keys",
+        );
         nodes.start(1, "exec go-etcd --config-file=$DATA/config");
         assert_ne!(nodes.exit_code(1), Some(0));
         assert!(nodes.log(1).contains("quorate.wal"), "Go etcd must fail on the guard segment");
 
-        nodes.ok(1, "cp -a $DATA unmanaged; rm unmanaged/name; quorate restore $DATA --data-dir=restored; quorate to-etcd $DATA");
-        for command in ["etcd --data-dir=unmanaged", "etcd --data-dir=restored", "etcd --data-dir=$DATA"] {
+        nodes.ok(
+            1,
+            "cp -a $DATA unmanaged; rm unmanaged/name; quorate restore $DATA --data-dir=restored; \
+             quorate to-etcd $DATA",
+        );
+        for command in
+            ["etcd --data-dir=unmanaged", "etcd --data-dir=restored", "etcd --data-dir=$DATA"]
+        {
             nodes.start(1, &format!("exec {command}"));
             nodes.wait_ready(1);
-            assert_eq!(nodes.ok(1, "unset ${!ETCDCTL_*}; etcdctl get state --print-value-only"), "saved", "{command}");
+            assert_eq!(
+                nodes.ok(1, "unset ${!ETCDCTL_*}; etcdctl get state --print-value-only"),
+                "saved",
+                "{command}"
+            );
             nodes.kill(1);
         }
         assert_eq!(nodes.ok(1, "ls unmanaged/member/snap"), "db");
@@ -106,8 +122,15 @@ fn install(nodes: &mut Nodes) {
 
 /// A joining member gets no `initial-advertise-peer-urls`.
 fn join(nodes: &mut Nodes, node: u8) {
-    nodes.retry(1, &format!("go-etcdctl member add n{node} --learner --peer-urls={}", peer_url(node)));
-    start_pod(nodes, node, &format!("initial-cluster: {}\ninitial-cluster-state: existing", initial_cluster(node)));
+    nodes.retry(
+        1,
+        &format!("go-etcdctl member add n{node} --learner --peer-urls={}", peer_url(node)),
+    );
+    start_pod(
+        nodes,
+        node,
+        &format!("initial-cluster: {}\ninitial-cluster-state: existing", initial_cluster(node)),
+    );
     nodes.retry(1, &format!("go-etcdctl member promote {}", nodes.member_id(node)));
     check_member(nodes, node);
 }
@@ -124,7 +147,10 @@ fn reset_cluster(nodes: &mut Nodes, name: &str) {
 
 fn start_pod(nodes: &mut Nodes, node: u8, initial: &str) {
     nodes.ok(node, "mkdir -p -m 700 $DATA; test -f $DATA/name || printf $NAME > $DATA/name");
-    nodes.start(node, &format!("echo \"{CONFIG}{initial}\" > $DATA/config; exec etcd --config-file=$DATA/config"));
+    nodes.start(
+        node,
+        &format!("echo \"{CONFIG}{initial}\" > $DATA/config; exec etcd --config-file=$DATA/config"),
+    );
 }
 
 /// The pod's probe, and RKE2's checks before it starts the API server.
@@ -138,12 +164,16 @@ fn check_member(nodes: &Nodes, node: u8) {
     );
 }
 
-/// Has Go etcd load a copy of the running member's `db`. It runs on the third node, which must be idle.
+/// Has Go etcd load a copy of the running member's `db`. It runs on the third node, which must be
+/// idle.
 fn assert_go_reads_bootstrap_key(nodes: &mut Nodes, node: u8, value: &str) {
     nodes.retry(node, &format!("cp $DATA/member/snap/db ../copy.db; grep -q {value} ../copy.db"));
     nodes.ok(3, "rm -rf copy; mkdir -p copy/member/snap; mv ../copy.db copy/member/snap/db");
     nodes.start(3, "exec go-etcd --data-dir=copy --heartbeat-interval=20 --election-timeout=100");
     nodes.wait_ready(3);
-    assert_eq!(nodes.ok(3, "unset ${!ETCDCTL_*}; etcdctl get --prefix ''"), format!("/bootstrap/token\n{value}"));
+    assert_eq!(
+        nodes.ok(3, "unset ${!ETCDCTL_*}; etcdctl get --prefix ''"),
+        format!("/bootstrap/token\n{value}")
+    );
     nodes.kill(3);
 }

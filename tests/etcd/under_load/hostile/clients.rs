@@ -1,7 +1,9 @@
 //! A minimal gRPC client that can send invalid requests.
 
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget};
-use etcd_wire::pb::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op::Request as Op};
+use etcd_wire::pb::etcdserverpb::{
+    Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op::Request as Op,
+};
 use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::{Bytes, Frame, Incoming};
@@ -22,15 +24,20 @@ pub type Client = SendRequest<Body>;
 
 /// Connects and spawns the task that drives the connection.
 pub async fn connect(url: &str) -> Client {
-    let socket = TcpStream::connect(url.strip_prefix("http://").expect("HTTP URL")).await.expect("connect to member");
-    let (client, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await.expect("HTTP/2 handshake");
+    let socket = TcpStream::connect(url.strip_prefix("http://").expect("HTTP URL"))
+        .await
+        .expect("connect to member");
+    let (client, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(socket))
+        .await
+        .expect("HTTP/2 handshake");
     tokio::spawn(connection);
     client
 }
 
 pub fn request(path: &str, body: Body) -> Request<Body> {
-    let request =
-        Request::post(format!("http://member{path}")).header("content-type", "application/grpc").header("te", "trailers");
+    let request = Request::post(format!("http://member{path}"))
+        .header("content-type", "application/grpc")
+        .header("te", "trailers");
     request.body(body).expect("valid request")
 }
 
@@ -50,7 +57,10 @@ struct Chunks(Box<dyn FnMut() -> Option<Bytes> + Send + Sync>);
 impl futures_core::Stream for Chunks {
     type Item = Result<Frame<Bytes>, Infallible>;
 
-    fn poll_next(mut self: Pin<&mut Self>, _: &mut std::task::Context<'_>) -> Poll<Option<Self::Item>> {
+    fn poll_next(
+        mut self: Pin<&mut Self>,
+        _: &mut std::task::Context<'_>,
+    ) -> Poll<Option<Self::Item>> {
         // No waker is registered, so the stream stays pending forever.
         (self.0)().map_or(Poll::Pending, |bytes| Poll::Ready(Some(Ok(Frame::data(bytes)))))
     }
@@ -86,12 +96,20 @@ pub async fn ready(client: &mut Client) -> bool {
 }
 
 pub fn put(key: &str) -> RequestOp {
-    RequestOp { request: Some(Op::RequestPut(PutRequest { key: key.to_owned().into(), ..PutRequest::default() })) }
+    RequestOp {
+        request: Some(Op::RequestPut(PutRequest {
+            key: key.to_owned().into(),
+            ..PutRequest::default()
+        })),
+    }
 }
 
 /// A transaction with `count` puts.
 pub fn wide_txn(count: usize) -> TxnRequest {
-    TxnRequest { success: (0..count).map(|n| put(&format!("wide/{n}"))).collect(), ..TxnRequest::default() }
+    TxnRequest {
+        success: (0..count).map(|n| put(&format!("wide/{n}"))).collect(),
+        ..TxnRequest::default()
+    }
 }
 
 /// A transaction with `count` comparisons.
@@ -105,7 +123,8 @@ pub fn compare_txn(count: usize) -> TxnRequest {
     TxnRequest { compare: vec![compare; count], ..TxnRequest::default() }
 }
 
-/// Encodes a transaction nested `levels` deep by hand, because the message type would overflow the stack.
+/// Encodes a transaction nested `levels` deep by hand, because the message type would overflow the
+/// stack.
 pub fn nested_txn(levels: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     for _ in 0..levels {
@@ -130,6 +149,11 @@ fn field(tag: u8, content: &[u8]) -> Vec<u8> {
 
 /// A framed range request for the whole keyspace.
 pub fn range_all() -> Vec<u8> {
-    let all = RangeRequest { key: vec![0].into(), range_end: vec![0].into(), serializable: true, ..RangeRequest::default() };
+    let all = RangeRequest {
+        key: vec![0].into(),
+        range_end: vec![0].into(),
+        serializable: true,
+        ..RangeRequest::default()
+    };
     framed(&all.encode_to_vec())
 }

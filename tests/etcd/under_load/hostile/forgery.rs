@@ -31,8 +31,13 @@ pub enum Sender {
 }
 
 impl Sender {
-    pub const ALL: [Sender; 5] =
-        [Sender::NonMember, Sender::Victim, Sender::Member, Sender::OtherMember, Sender::MemberToAnother];
+    pub const ALL: [Sender; 5] = [
+        Sender::NonMember,
+        Sender::Victim,
+        Sender::Member,
+        Sender::OtherMember,
+        Sender::MemberToAnother,
+    ];
 
     fn ids(self, view: &ClusterView) -> (u64, u64) {
         match self {
@@ -57,7 +62,11 @@ pub fn messages(kind: u32, sender: Sender, view: &ClusterView) -> Vec<Message> {
     let mut messages = Vec::new();
     for &term in terms {
         for number in [0, u64::MAX] {
-            for entries in [vec![], vec![entry(term, number, b"x")], vec![entry(u64::MAX, number.wrapping_add(1), b"")]] {
+            for entries in [
+                vec![],
+                vec![entry(term, number, b"x")],
+                vec![entry(u64::MAX, number.wrapping_add(1), b"")],
+            ] {
                 for reject in [false, true] {
                     messages.push(Message {
                         r#type: Some(kind),
@@ -84,20 +93,32 @@ pub fn messages(kind: u32, sender: Sender, view: &ClusterView) -> Vec<Message> {
 /// Encoded messages with very large payloads or entry counts.
 pub fn oversized(view: &ClusterView) -> Vec<Vec<u8>> {
     let (from, to) = Sender::Member.ids(view);
-    let base = |kind| Message { r#type: Some(kind), to: Some(to), from: Some(from), term: Some(view.term), ..Message::default() };
-    // Protobuf allows appending a repeated field, and repeating its bytes is faster than encoding a million entries.
-    let empty_entry = Message { entries: vec![Entry::default()], ..Message::default() }.encode_to_vec();
+    let base = |kind| Message {
+        r#type: Some(kind),
+        to: Some(to),
+        from: Some(from),
+        term: Some(view.term),
+        ..Message::default()
+    };
+    // Protobuf allows appending a repeated field, and repeating its bytes is faster than encoding a
+    // million entries.
+    let empty_entry =
+        Message { entries: vec![Entry::default()], ..Message::default() }.encode_to_vec();
     let mut messages = Vec::new();
     for kind in 0..=24 {
         let entry = Entry { data: Some(vec![7; 1 << 20].into()), ..Entry::default() };
-        messages.push(Message { context: Some(vec![7; 1 << 20].into()), ..base(kind) }.encode_to_vec());
+        messages
+            .push(Message { context: Some(vec![7; 1 << 20].into()), ..base(kind) }.encode_to_vec());
         messages.push(Message { entries: vec![entry], ..base(kind) }.encode_to_vec());
         for count in [200_000, 1_000_000] {
             messages.push([base(kind).encode_to_vec(), empty_entry.repeat(count)].concat());
         }
     }
     let run = (1..=200_000).map(|offset| entry(view.term, view.index + offset, b"")).collect();
-    messages.push(Message { index: Some(view.index), log_term: Some(view.term), entries: run, ..base(APP) }.encode_to_vec());
+    messages.push(
+        Message { index: Some(view.index), log_term: Some(view.term), entries: run, ..base(APP) }
+            .encode_to_vec(),
+    );
     messages
 }
 
@@ -107,10 +128,14 @@ fn entry(term: u64, index: u64, data: &'static [u8]) -> Entry {
 
 fn snapshot(term: u64, index: u64, voters: Vec<u64>) -> Snapshot {
     let conf_state = Some(ConfState { voters, ..ConfState::default() });
-    Snapshot { data: None, metadata: Some(SnapshotMetadata { conf_state, index: Some(index), term: Some(term) }) }
+    Snapshot {
+        data: None,
+        metadata: Some(SnapshotMetadata { conf_state, index: Some(index), term: Some(term) }),
+    }
 }
 
-/// Entry types and payloads that no member can apply: undecodable bytes, an empty request and invalid configuration changes.
+/// Entry types and payloads that no member can apply: undecodable bytes, an empty request and
+/// invalid configuration changes.
 pub fn undecodable() -> Vec<(u32, Vec<u8>)> {
     vec![
         (0, b"\xff\xff\xff\xff".to_vec()),
@@ -124,7 +149,12 @@ pub fn undecodable() -> Vec<(u32, Vec<u8>)> {
 
 /// Forges an append from the leader that adds and commits one entry.
 pub fn append(view: &ClusterView, (kind, data): (u32, Vec<u8>)) -> Message {
-    let entry = Entry { r#type: Some(kind), term: Some(view.term), index: Some(view.index + 1), data: Some(data.into()) };
+    let entry = Entry {
+        r#type: Some(kind),
+        term: Some(view.term),
+        index: Some(view.index + 1),
+        data: Some(data.into()),
+    };
     Message {
         r#type: Some(APP),
         to: Some(view.victim),
@@ -154,22 +184,35 @@ pub fn snapshots(view: &ClusterView) -> Vec<(String, Vec<u8>)> {
         };
         framed(&message.encode_to_vec())
     };
-    let content =
-        |bytes: &[u8], length: u64, sum: u32| [b"QUORSNAP", &length.to_be_bytes()[..], bytes, &sum.to_be_bytes()].concat();
+    let content = |bytes: &[u8], length: u64, sum: u32| {
+        [b"QUORSNAP", &length.to_be_bytes()[..], bytes, &sum.to_be_bytes()].concat()
+    };
     let checksummed = |bytes: &[u8]| content(bytes, bytes.len() as u64, checksum(bytes));
     let future_index = view.index + 1_000_000;
     let mut bodies = vec![
         (String::new(), [head(view.term, future_index, all.clone()), vec![0; 1 << 20]].concat()),
         (quorate_header.clone(), u64::MAX.to_be_bytes().to_vec()),
         (quorate_header.clone(), [u64::MAX.to_be_bytes().to_vec(), vec![0; 1 << 16]].concat()),
-        (quorate_header.clone(), [head(view.term, future_index, all.clone()), content(b"short", u64::MAX, 0)].concat()),
-        (quorate_header.clone(), [head(view.term, future_index, all.clone()), content(b"corrupt", 7, 1)].concat()),
-        (quorate_header.clone(), [head(view.term, future_index, vec![]), checksummed(b"nobody votes")].concat()),
+        (
+            quorate_header.clone(),
+            [head(view.term, future_index, all.clone()), content(b"short", u64::MAX, 0)].concat(),
+        ),
+        (
+            quorate_header.clone(),
+            [head(view.term, future_index, all.clone()), content(b"corrupt", 7, 1)].concat(),
+        ),
+        (
+            quorate_header.clone(),
+            [head(view.term, future_index, vec![]), checksummed(b"nobody votes")].concat(),
+        ),
     ];
     for index in [1, view.index, future_index, 1 << 62, u64::MAX] {
         for term in [view.term, view.term + 1, u64::MAX] {
             for payload in [&b""[..], b"nonsense", &[0; 100_000]] {
-                bodies.push((quorate_header.clone(), [head(term, index, all.clone()), checksummed(payload)].concat()));
+                bodies.push((
+                    quorate_header.clone(),
+                    [head(term, index, all.clone()), checksummed(payload)].concat(),
+                ));
             }
         }
     }
@@ -179,7 +222,9 @@ pub fn snapshots(view: &ClusterView) -> Vec<(String, Vec<u8>)> {
 /// Bitwise CRC-32C.
 fn checksum(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(u32::MAX, |sum, &byte| {
-        (0..8).fold(sum ^ u32::from(byte), |sum, _| if sum & 1 == 1 { sum >> 1 ^ 0x82f6_3b78 } else { sum >> 1 })
+        (0..8).fold(sum ^ u32::from(byte), |sum, _| {
+            if sum & 1 == 1 { sum >> 1 ^ 0x82f6_3b78 } else { sum >> 1 }
+        })
     })
 }
 
@@ -189,8 +234,8 @@ fn framed(bytes: &[u8]) -> Vec<u8> {
 
 /// Serves malformed peer streams at `url` for `duration`. Returns the number of streams served.
 pub fn serve_streams(url: &str, cluster: u64, view: &ClusterView, duration: Duration) -> usize {
-    let listener =
-        TcpListener::bind(url.strip_prefix("http://").expect("HTTP URL")).expect("bind the stopped member's peer port");
+    let listener = TcpListener::bind(url.strip_prefix("http://").expect("HTTP URL"))
+        .expect("bind the stopped member's peer port");
     listener.set_nonblocking(true).expect("set nonblocking");
     let bodies = streams(view);
     let deadline = Instant::now() + duration;
@@ -207,7 +252,8 @@ pub fn serve_streams(url: &str, cluster: u64, view: &ClusterView, duration: Dura
         let body = &bodies[served % bodies.len()];
         let version = ["3.5.16", "9.9.9", "nonsense", "3.5.16", "3.5.16", "3.5.16"][served % 6];
         let head = format!(
-            "HTTP/1.1 200 OK\r\nx-server-version: {version}\r\nx-etcd-cluster-id: {cluster:x}\r\ntransfer-encoding: chunked\r\n\r\n{:x}\r\n",
+            "HTTP/1.1 200 OK\r\nx-server-version: {version}\r\nx-etcd-cluster-id: {cluster:x}\r\n\
+             transfer-encoding: chunked\r\n\r\n{:x}\r\n",
             body.len()
         );
         let _ = socket.write_all(&[head.as_bytes(), body, b"\r\n"].concat());
@@ -236,10 +282,13 @@ fn streams(view: &ClusterView) -> Vec<Vec<u8>> {
         [&[1][..], &u64::MAX.to_be_bytes(), &vec![0; 1 << 20]].concat(),
     ];
     // Impersonate the stopped member.
-    let impersonated = ClusterView { victim: view.others[0], others: vec![view.victim, view.others[1]], ..*view };
+    let impersonated =
+        ClusterView { victim: view.others[0], others: vec![view.victim, view.others[1]], ..*view };
     for kind in 0..=24 {
-        let frames: Vec<u8> =
-            messages(kind, Sender::Member, &impersonated).iter().flat_map(|message| framed(&message.encode_to_vec())).collect();
+        let frames: Vec<u8> = messages(kind, Sender::Member, &impersonated)
+            .iter()
+            .flat_map(|message| framed(&message.encode_to_vec()))
+            .collect();
         bodies.push(frames);
     }
     bodies

@@ -22,7 +22,8 @@ use tonic::transport::{Channel, Endpoint};
 
 /// Maximum RSS of a member: well above normal usage, and well below the amount of data sent to it.
 const RSS_BYTES_MAX: u64 = 1 << 30;
-/// Timeouts that exceed scheduling stalls on a busy machine, so that only an attack can cause a leader change.
+/// Timeouts that exceed scheduling stalls on a busy machine, so that only an attack can cause a
+/// leader change.
 const TIMING: [&str; 2] = ["--heartbeat-interval=300", "--election-timeout=3000"];
 
 /// The allowed effect of an attack on leadership.
@@ -54,14 +55,18 @@ impl Harness {
         let permit = LoadPermit::acquire();
         // The tests open thousands of connections.
         let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-        setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("raise file descriptor limit");
+        setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
+            .expect("raise file descriptor limit");
         let cluster = Cluster::start_with(&[Kind::Quorate; 3], &TIMING, &[]);
         let urls: Vec<MemberUrls> = cluster
             .members
             .iter()
             .map(|member| MemberUrls { client: member.client.clone(), peer: member.peer.clone() })
             .collect();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .expect("build runtime");
         let workload = Workload::start(urls.iter().map(|urls| urls.client.clone()).collect());
         let harness = Harness {
             cluster: RefCell::new(cluster),
@@ -111,7 +116,10 @@ impl Harness {
     /// The headers that a member of the cluster would send.
     pub fn peer_headers(&self) -> String {
         let cluster = self.cluster_id();
-        format!("x-server-version: 3.5.16\r\nx-min-cluster-version: 3.0.0\r\nx-etcd-cluster-id: {cluster:x}\r\n")
+        format!(
+            "x-server-version: 3.5.16\r\nx-min-cluster-version: 3.0.0\r\nx-etcd-cluster-id: \
+             {cluster:x}\r\n"
+        )
     }
 
     /// Collects the cluster state needed to forge messages to `victim`.
@@ -119,14 +127,21 @@ impl Harness {
         let status = self.agreed_status();
         let id = |index| self.header(index).1;
         let others = (0..3).filter(|&index| index != victim).map(id).collect();
-        ClusterView { victim: id(victim), others, leader: status.leader, term: status.raft_term, index: status.raft_index }
+        ClusterView {
+            victim: id(victim),
+            others,
+            leader: status.leader,
+            term: status.raft_term,
+            index: status.raft_index,
+        }
     }
 
     /// Like `view`, but first waits until no entries are in flight.
     pub fn settled_view(&self, victim: usize) -> ClusterView {
         let mut last = 0;
         wait("the log to stop growing", || {
-            let indexes: BTreeSet<u64> = (0..3).filter_map(|index| Some(self.status(index)?.raft_index)).collect();
+            let indexes: BTreeSet<u64> =
+                (0..3).filter_map(|index| Some(self.status(index)?.raft_index)).collect();
             let is_stable = indexes.len() == 1 && indexes.contains(&last);
             last = indexes.last().copied().unwrap_or(0);
             std::thread::sleep(Duration::from_millis(200));
@@ -181,26 +196,39 @@ impl Harness {
         self.workload.paused.store(false, Ordering::SeqCst);
     }
 
-    /// Waits until all running members agree on the leader and term, and returns one member's status.
+    /// Waits until all running members agree on the leader and term, and returns one member's
+    /// status.
     fn agreed_status(&self) -> StatusResponse {
         let mut agreed_status = None;
         wait("all members to agree on a leader", || {
-            let running: Vec<usize> = (0..3).filter(|&index| self.cluster.borrow().members[index].is_running()).collect();
-            let all: Vec<StatusResponse> = running.iter().filter_map(|&index| self.status(index)).collect();
-            let views: BTreeSet<(u64, u64)> = all.iter().map(|status| (status.leader, status.raft_term)).collect();
-            let unanimous = all.len() == running.len() && views.len() == 1 && views.iter().all(|&(leader, _)| leader != 0);
+            let running: Vec<usize> =
+                (0..3).filter(|&index| self.cluster.borrow().members[index].is_running()).collect();
+            let all: Vec<StatusResponse> =
+                running.iter().filter_map(|&index| self.status(index)).collect();
+            let views: BTreeSet<(u64, u64)> =
+                all.iter().map(|status| (status.leader, status.raft_term)).collect();
+            let unanimous = all.len() == running.len()
+                && views.len() == 1
+                && views.iter().all(|&(leader, _)| leader != 0);
             agreed_status = all.into_iter().next().filter(|_| unanimous);
             agreed_status.is_some()
         });
         agreed_status.expect("members agreed")
     }
 
-    /// Asserts that all members are healthy and within the memory limit, that puts succeed, and that no acknowledged put is lost.
+    /// Asserts that all members are healthy and within the memory limit, that puts succeed, and
+    /// that no acknowledged put is lost.
     pub fn check(&self, after: &str, leader: Leader) {
         let mut sizes = Vec::new();
         for member in &self.cluster.borrow().members {
-            let rss_bytes = rss_bytes(member.pid()).unwrap_or_else(|| panic!("{} exited after {after}", member.name));
-            assert!(rss_bytes < RSS_BYTES_MAX, "{} uses {} MiB after {after}", member.name, rss_bytes >> 20);
+            let rss_bytes = rss_bytes(member.pid())
+                .unwrap_or_else(|| panic!("{} exited after {after}", member.name));
+            assert!(
+                rss_bytes < RSS_BYTES_MAX,
+                "{} uses {} MiB after {after}",
+                member.name,
+                rss_bytes >> 20
+            );
             sizes.push(rss_bytes >> 20);
             member.wait_healthy();
         }
@@ -219,7 +247,11 @@ impl Harness {
         for urls in &self.urls {
             let stored_keys = self.block_on(stored_keys(&urls.client));
             let lost: Vec<&String> = acknowledged.difference(&stored_keys).take(5).collect();
-            assert!(lost.is_empty(), "acknowledged keys {lost:?} are missing on {} after {after}", urls.client);
+            assert!(
+                lost.is_empty(),
+                "acknowledged keys {lost:?} are missing on {} after {after}",
+                urls.client
+            );
         }
         println!("after {after}: {sizes:?} MiB resident, {} puts acknowledged", acknowledged.len());
     }
@@ -235,7 +267,12 @@ pub fn rss_bytes(pid: u32) -> Option<u64> {
 
 pub async fn connect(url: &str) -> Option<Channel> {
     let endpoint = Endpoint::from_shared(url.to_owned()).expect("valid URL");
-    endpoint.connect_timeout(Duration::from_secs(5)).timeout(Duration::from_secs(20)).connect().await.ok()
+    endpoint
+        .connect_timeout(Duration::from_secs(5))
+        .timeout(Duration::from_secs(20))
+        .connect()
+        .await
+        .ok()
 }
 
 /// Lists the workload's keys with linearizable reads.
@@ -244,8 +281,13 @@ async fn stored_keys(url: &str) -> BTreeSet<String> {
     let mut keys = BTreeSet::new();
     let mut next = b"load/".to_vec();
     loop {
-        let range =
-            RangeRequest { key: next.into(), range_end: "load0".into(), keys_only: true, limit: 1000, ..RangeRequest::default() };
+        let range = RangeRequest {
+            key: next.into(),
+            range_end: "load0".into(),
+            keys_only: true,
+            limit: 1000,
+            ..RangeRequest::default()
+        };
         let response = kv.range(range).await.expect("range succeeds").into_inner();
         keys.extend(response.kvs.iter().map(|kv| String::from_utf8_lossy(&kv.key).into_owned()));
         match response.kvs.last() {
@@ -270,14 +312,23 @@ impl Workload {
         let stop = Arc::<AtomicBool>::default();
         let shared = (Arc::clone(&acknowledged), paused.clone(), stop.clone());
         let thread = std::thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .expect("build runtime");
             runtime.block_on(async {
                 let (acknowledged, paused, stop) = shared;
                 let tasks: Vec<_> = urls
                     .into_iter()
                     .enumerate()
                     .map(|(client_id, url)| {
-                        tokio::spawn(client(client_id, url, Arc::clone(&acknowledged), paused.clone(), stop.clone()))
+                        tokio::spawn(client(
+                            client_id,
+                            url,
+                            Arc::clone(&acknowledged),
+                            paused.clone(),
+                            stop.clone(),
+                        ))
                     })
                     .collect();
                 for task in tasks {

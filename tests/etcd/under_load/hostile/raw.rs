@@ -34,8 +34,12 @@ impl Connection {
 
 /// Sends a well-formed request. Returns the HTTP status code, or "" if there is no response.
 pub fn http_status(url: &str, method: &str, path: &str, headers: &str, body: &[u8]) -> String {
-    let head =
-        format!("{method} {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {}\r\n{headers}\r\n", body.len());
-    let response = Connection::open(url).send_and_read(&[head.as_bytes(), body].concat(), Duration::from_secs(10));
+    let head = format!(
+        "{method} {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: {}\r\n\
+         {headers}\r\n",
+        body.len()
+    );
+    let response = Connection::open(url)
+        .send_and_read(&[head.as_bytes(), body].concat(), Duration::from_secs(10));
     String::from_utf8_lossy(&response).split(' ').nth(1).unwrap_or("").to_owned()
 }

@@ -1,8 +1,9 @@
-//! Checks that each lease lasted for the TTL of every acknowledged renewal, by its client's clock, and expired once renewals
-//! stopped.
+//! Checks that each lease lasted for the TTL of every acknowledged renewal, by its client's clock,
+//! and expired once renewals stopped.
 //!
-//! A deposed Go leader can acknowledge a renewal that its successor never sees, and revoke a lease that its successor has renewed
-//! (etcd#15247). So a lease may end early if it has outlasted the term of a Go leader.
+//! A deposed Go leader can acknowledge a renewal that its successor never sees, and revoke a lease
+//! that its successor has renewed (etcd#15247). So a lease may end early if it has outlasted the
+//! term of a Go leader.
 
 use super::linearizability::Log;
 use super::model::Key;
@@ -32,7 +33,11 @@ pub struct Deletion {
 impl LeaseHistory {
     /// Earliest allowed expiry time. A renewal takes effect no earlier than it was sent.
     fn alive_until(&self) -> u64 {
-        self.renewals.iter().map(|&(sent, ttl)| sent + ttl.max(0) as u64 * 1_000_000_000).max().unwrap_or(0)
+        self.renewals
+            .iter()
+            .map(|&(sent, ttl)| sent + ttl.max(0) as u64 * 1_000_000_000)
+            .max()
+            .unwrap_or(0)
     }
 }
 
@@ -56,15 +61,18 @@ pub fn check(
         if let Some(&Deletion { at, term }) = deletions.get(&lease.key) {
             if at < until && !(lease.term..term).any(|term| go_terms.contains(&term)) {
                 return Err(format!(
-                    "lease {:x} was revoked early: key {:08} was deleted at {at} ns, but must live until {until} ns: \
-                     {lease:?}",
+                    "lease {:x} was revoked early: key {:08} was deleted at {at} ns, but must live \
+                     until {until} ns: {lease:?}",
                     lease.id, lease.key
                 ));
             }
             expired += u32::from(lease.revoked_at.is_none());
         }
         if live_keys.contains(&lease.key) {
-            return Err(format!("lease {:x} never expired after renewals stopped: {lease:?}", lease.id));
+            return Err(format!(
+                "lease {:x} never expired after renewals stopped: {lease:?}",
+                lease.id
+            ));
         }
     }
     Ok(expired)

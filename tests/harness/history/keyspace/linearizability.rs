@@ -1,8 +1,9 @@
 //! Linearizability checker.
 //!
-//! Checking linearizability takes exponential time in general, but each response carries its revision, so no search is needed.
-//! Operations are sorted by revision and replayed on a model, each response is compared, and one sweep checks that order against
-//! real time, in O(n log n) overall. Indeterminate writes are resolved from the audit watcher's events.
+//! Checking linearizability takes exponential time in general, but each response carries its
+//! revision, so no search is needed. Operations are sorted by revision and replayed on a model,
+//! each response is compared, and one sweep checks that order against real time, in O(n log n)
+//! overall. Indeterminate writes are resolved from the audit watcher's events.
 
 use super::model::{Change, Entry, Key, Operation, State, Step};
 use crate::harness::history::{self, order_violations};
@@ -32,15 +33,27 @@ impl Log {
     }
 }
 
-/// Replays `operations` against `audit_log`, the observed changes of every revision from `first` on. Fails with the first violation.
-pub fn check(first: i64, operations: &[Operation], audit_log: &[(i64, Vec<ObservedChange>)]) -> Result<Log, String> {
+/// Replays `operations` against `audit_log`, the observed changes of every revision from `first`
+/// on. Fails with the first violation.
+pub fn check(
+    first: i64,
+    operations: &[Operation],
+    audit_log: &[(i64, Vec<ObservedChange>)],
+) -> Result<Log, String> {
     let indeterminate = IndeterminateWrites::of(operations);
     let mut writes: BTreeMap<i64, usize> = BTreeMap::new();
     let mut reads: Vec<(i64, usize)> = Vec::new();
     for (index, operation) in operations.iter().enumerate() {
         let Some((_, response)) = &operation.response else { continue };
         if !response.wrote() {
-            reads.push((if operation.call.revision > 0 { operation.call.revision } else { response.revision }, index));
+            reads.push((
+                if operation.call.revision > 0 {
+                    operation.call.revision
+                } else {
+                    response.revision
+                },
+                index,
+            ));
         } else if let Some(other) = writes.insert(response.revision, index) {
             return Err(format!(
                 "two writes were acknowledged at revision {}: {:?} and {:?}",
@@ -53,34 +66,52 @@ pub fn check(first: i64, operations: &[Operation], audit_log: &[(i64, Vec<Observ
     let mut effects = Vec::new();
     let mut state = State::default();
     let mut log = Log { first, changes: Vec::new() };
-    let check_reads = |state: &State, upto: i64, reads: &mut std::iter::Peekable<std::vec::IntoIter<(i64, usize)>>| {
-        while let Some((_, index)) = reads.next_if(|&(revision, _)| revision <= upto) {
-            compare(state, &operations[index])?;
-        }
-        Ok::<(), String>(())
-    };
+    let check_reads =
+        |state: &State,
+         upto: i64,
+         reads: &mut std::iter::Peekable<std::vec::IntoIter<(i64, usize)>>| {
+            while let Some((_, index)) = reads.next_if(|&(revision, _)| revision <= upto) {
+                compare(state, &operations[index])?;
+            }
+            Ok::<(), String>(())
+        };
     check_reads(&state, first - 1, &mut reads)?;
     for (revision, observed) in audit_log {
         if *revision <= log.head() {
-            return Err(format!("audit watcher received revision {revision} after {}: duplicated or out of order", log.head()));
+            return Err(format!(
+                "audit watcher received revision {revision} after {}: duplicated or out of order",
+                log.head()
+            ));
         } else if *revision != log.head() + 1 {
-            return Err(format!("audit log is missing revision {}; the next is {revision}", log.head() + 1));
+            return Err(format!(
+                "audit log is missing revision {}; the next is {revision}",
+                log.head() + 1
+            ));
         }
         let changes = match writes.remove(revision) {
             Some(index) => {
                 let operation = &operations[index];
                 let changes = compare(&state, operation)?;
-                let matches =
-                    changes.len() == observed.len() && changes.iter().zip(observed).all(|(c, s)| (c.key, c.current) == *s);
+                let matches = changes.len() == observed.len()
+                    && changes.iter().zip(observed).all(|(c, s)| (c.key, c.current) == *s);
                 if !matches {
-                    return Err(format!("revision {revision} was acknowledged as {operation:?}, but observed as {observed:?}"));
+                    return Err(format!(
+                        "revision {revision} was acknowledged as {operation:?}, but observed as \
+                         {observed:?}"
+                    ));
                 }
                 changes
             }
             None => {
                 let (changes, invoked_at) = indeterminate.resolve(&state, *revision, observed)?;
                 let version = revision.cast_unsigned();
-                effects.push(history::Operation { client: 0, is_write: true, start: invoked_at, end: u64::MAX, version });
+                effects.push(history::Operation {
+                    client: 0,
+                    is_write: true,
+                    start: invoked_at,
+                    end: u64::MAX,
+                    version,
+                });
                 changes
             }
         };
@@ -96,7 +127,11 @@ pub fn check(first: i64, operations: &[Operation], audit_log: &[(i64, Vec<Observ
         ));
     }
     if let Some((revision, index)) = reads.next() {
-        return Err(format!("a read saw revision {revision}, but the history ends at {}: {:?}", log.head(), operations[index]));
+        return Err(format!(
+            "a read saw revision {revision}, but the history ends at {}: {:?}",
+            log.head(),
+            operations[index]
+        ));
     }
     check_applied_once(&log)?;
     effects.extend(operations.iter().filter_map(effect));
@@ -114,7 +149,8 @@ fn compare(state: &State, operation: &Operation) -> Result<Vec<Change>, String> 
     if expected == *actual {
         return Ok(changes);
     }
-    let kind = if changes.is_empty() { "stale or incorrect read" } else { "incorrect write response" };
+    let kind =
+        if changes.is_empty() { "stale or incorrect read" } else { "incorrect write response" };
     Err(format!(
         "{kind} at revision {}: client {} called {:?}\n  received {:?}\n  expected {:?}",
         actual.revision, operation.client, operation.call, actual, expected
@@ -133,8 +169,12 @@ impl IndeterminateWrites {
         for operation in operations.iter().filter(|operations| operations.response.is_none()) {
             for step in operation.call.steps() {
                 match *step {
-                    Step::Put { value, .. } => drop(indeterminate.puts.insert(value, operation.invoked_at)),
-                    Step::Delete { from, to } => indeterminate.deletes.push((from, to, operation.invoked_at)),
+                    Step::Put { value, .. } => {
+                        drop(indeterminate.puts.insert(value, operation.invoked_at))
+                    }
+                    Step::Delete { from, to } => {
+                        indeterminate.deletes.push((from, to, operation.invoked_at))
+                    }
                     Step::Range { .. } => {}
                 }
             }
@@ -142,9 +182,14 @@ impl IndeterminateWrites {
         indeterminate
     }
 
-    /// Attributes each change of an unacknowledged revision to an indeterminate write or the end of a lease. Returns the changes
-    /// and the earliest time at which they could have been applied.
-    fn resolve(&self, state: &State, revision: i64, observed: &[ObservedChange]) -> Result<(Vec<Change>, u64), String> {
+    /// Attributes each change of an unacknowledged revision to an indeterminate write or the end of
+    /// a lease. Returns the changes and the earliest time at which they could have been applied.
+    fn resolve(
+        &self,
+        state: &State,
+        revision: i64,
+        observed: &[ObservedChange],
+    ) -> Result<(Vec<Change>, u64), String> {
         let mut changes = Vec::new();
         let mut earliest = 0;
         for &(key, current) in observed {
@@ -152,17 +197,27 @@ impl IndeterminateWrites {
             match current {
                 Some(entry) => {
                     let Some(&invoked_at) = self.puts.get(&entry.value) else {
-                        return Err(format!("no client wrote the value at revision {revision}: {key:08} = {entry:?}"));
+                        return Err(format!(
+                            "no client wrote the value at revision {revision}: {key:08} = {entry:?}"
+                        ));
                     };
                     earliest = earliest.max(invoked_at);
-                    let (created, version) = previous.map_or((revision, 1), |entry| (entry.create_revision, entry.version + 1));
-                    if (entry.create_revision, entry.mod_revision, entry.version) != (created, revision, version) {
-                        return Err(format!("{key:08} was observed as {entry:?} at revision {revision}, after {previous:?}"));
+                    let (created, version) = previous
+                        .map_or((revision, 1), |entry| (entry.create_revision, entry.version + 1));
+                    if (entry.create_revision, entry.mod_revision, entry.version)
+                        != (created, revision, version)
+                    {
+                        return Err(format!(
+                            "{key:08} was observed as {entry:?} at revision {revision}, after \
+                             {previous:?}"
+                        ));
                     }
                 }
                 None => {
                     let Some(entry) = previous else {
-                        return Err(format!("{key:08} was deleted at revision {revision}, but did not exist"));
+                        return Err(format!(
+                            "{key:08} was deleted at revision {revision}, but did not exist"
+                        ));
                     };
                     let first_delete = self
                         .deletes
@@ -174,7 +229,8 @@ impl IndeterminateWrites {
                         Some(invoked_at) if entry.lease == 0 => earliest = earliest.max(invoked_at),
                         None if entry.lease == 0 => {
                             return Err(format!(
-                                "no client deleted {key:08}, which disappeared at revision {revision}: {entry:?}"
+                                "no client deleted {key:08}, which disappeared at revision \
+                                 {revision}: {entry:?}"
                             ));
                         }
                         _ => {}
@@ -203,9 +259,11 @@ fn check_applied_once(log: &Log) -> Result<(), String> {
     Ok(())
 }
 
-/// An operation's position in revision order and its real-time interval. Serializable reads may be stale, so they have none.
+/// An operation's position in revision order and its real-time interval. Serializable reads may be
+/// stale, so they have none.
 fn effect(operation: &Operation) -> Option<history::Operation> {
-    let (completed_at, response) = operation.response.as_ref().filter(|_| !operation.call.serializable)?;
+    let (completed_at, response) =
+        operation.response.as_ref().filter(|_| !operation.call.serializable)?;
     Some(history::Operation {
         client: operation.client as usize,
         is_write: response.wrote(),

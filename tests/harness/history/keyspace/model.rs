@@ -2,7 +2,8 @@
 //!
 //! Keys and values are integers. Each value is written at most once, so it identifies its writer.
 //!
-//! Unlike the other keyspace models, this one shares no type with the server, and is itself tested against Go etcd.
+//! Unlike the other keyspace models, this one shares no type with the server, and is itself tested
+//! against Go etcd.
 
 use std::collections::BTreeMap;
 
@@ -137,7 +138,8 @@ impl State {
             })
     }
 
-    /// Returns the expected result and changes of executing `call` at `revision`, without applying them.
+    /// Returns the expected result and changes of executing `call` at `revision`, without applying
+    /// them.
     pub fn evaluate(&self, call: &Call, revision: i64) -> (CallResult, Vec<Change>) {
         let succeeded = call.guards.iter().all(|guard| self.satisfies(guard));
         let mut state = Overlay { base: self, pending: BTreeMap::new() };
@@ -183,9 +185,10 @@ impl Overlay<'_> {
         match *step {
             Step::Put { key, value, lease } => {
                 let previous = self.get(key);
-                let (create_revision, version) =
-                    previous.map_or((revision, 1), |entry| (entry.create_revision, entry.version + 1));
-                let current = Some(Entry { value, create_revision, mod_revision: revision, version, lease });
+                let (create_revision, version) = previous
+                    .map_or((revision, 1), |entry| (entry.create_revision, entry.version + 1));
+                let current =
+                    Some(Entry { value, create_revision, mod_revision: revision, version, lease });
                 changes.push(Change { key, current, previous });
                 self.pending.insert(key, current);
                 StepResult::Put(previous)

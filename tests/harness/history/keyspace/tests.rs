@@ -2,7 +2,9 @@
 
 use super::leases::{self, Deletion, LeaseHistory};
 use super::linearizability::{self, Log, ObservedChange};
-use super::model::{Call, CallResult, Entry, Guard, Key, Operation, State, Step, StepResult, Target};
+use super::model::{
+    Call, CallResult, Entry, Guard, Key, Operation, State, Step, StepResult, Target,
+};
 use super::watches::{self, Notification, WatchHistory};
 use std::collections::{BTreeSet, HashMap};
 
@@ -28,11 +30,19 @@ impl ReferenceStore {
         if changes.is_empty() {
             response.revision = self.head();
         } else {
-            self.audit_log.push((response.revision, changes.iter().map(|change| (change.key, change.current)).collect()));
+            self.audit_log.push((
+                response.revision,
+                changes.iter().map(|change| (change.key, change.current)).collect(),
+            ));
         }
         self.state.apply(&changes);
         let at = self.operations.len() as u64 * 1_000;
-        self.operations.push(Operation { client: 1, call, invoked_at: at, response: Some((at + 500, response)) });
+        self.operations.push(Operation {
+            client: 1,
+            call,
+            invoked_at: at,
+            response: Some((at + 500, response)),
+        });
         self.operations.last_mut().expect("just pushed")
     }
 
@@ -63,7 +73,10 @@ fn valid_history() -> ReferenceStore {
     store.call(Call::single(Step::Delete { from: 1, to: 3 }));
     let swap = |equals: i64, value: u64| Call {
         guards: vec![Guard { key: 1, target: Target::Modified, equals }],
-        then: vec![Step::Put { key: 1, value, lease: 0 }, Step::Put { key: 7, value: value + 1, lease: 0 }],
+        then: vec![
+            Step::Put { key: 1, value, lease: 0 },
+            Step::Put { key: 7, value: value + 1, lease: 0 },
+        ],
         otherwise: vec![Step::Range { from: 1, to: 2 }],
         ..Call::default()
     };
@@ -74,7 +87,13 @@ fn valid_history() -> ReferenceStore {
 }
 
 fn entry(value: u64, revision: i64, version: i64) -> Entry {
-    Entry { value, create_revision: revision - version + 1, mod_revision: revision, version, lease: 0 }
+    Entry {
+        value,
+        create_revision: revision - version + 1,
+        mod_revision: revision,
+        version,
+        lease: 0,
+    }
 }
 
 #[test]
@@ -107,8 +126,15 @@ fn detects_lost_write() {
     });
     assert!(store.violation().contains("two writes were acknowledged"), "{}", store.violation());
     // The history ends before the write's revision.
-    store.operations.last_mut().expect("history is not empty").response.as_mut().expect("operation completed").1.revision =
-        revision + 1;
+    store
+        .operations
+        .last_mut()
+        .expect("history is not empty")
+        .response
+        .as_mut()
+        .expect("operation completed")
+        .1
+        .revision = revision + 1;
     assert!(store.violation().contains("lost write"), "{}", store.violation());
     // The watcher saw a different change at the write's revision.
     let mut store = valid_history();
@@ -123,12 +149,24 @@ fn detects_stale_read() {
     store.put(1, 10);
     store.put(1, 11);
     let (_, response) = store.read(1).response.as_mut().expect("operation completed");
-    *response = CallResult { revision: 2, succeeded: true, results: vec![StepResult::Ranged(vec![(1, entry(10, 2, 1))])] };
+    *response = CallResult {
+        revision: 2,
+        succeeded: true,
+        results: vec![StepResult::Ranged(vec![(1, entry(10, 2, 1))])],
+    };
     assert!(store.violation().contains("stale read"), "{}", store.violation());
     store.operations.last_mut().expect("history is not empty").call.serializable = true;
     store.check().expect("a serializable read may be stale");
     // The revision is current, but the value is stale.
-    store.operations.last_mut().expect("history is not empty").response.as_mut().expect("operation completed").1.revision = 3;
+    store
+        .operations
+        .last_mut()
+        .expect("history is not empty")
+        .response
+        .as_mut()
+        .expect("operation completed")
+        .1
+        .revision = 3;
     assert!(store.violation().contains("stale or incorrect read"), "{}", store.violation());
 }
 
@@ -167,8 +205,12 @@ fn detects_unrequested_change() {
 #[test]
 fn detects_incorrect_compare_and_swap() {
     let mut store = valid_history();
-    let failed =
-        store.operations.iter_mut().filter(|operation| !operation.call.guards.is_empty()).nth(1).expect("history has two swaps");
+    let failed = store
+        .operations
+        .iter_mut()
+        .filter(|operation| !operation.call.guards.is_empty())
+        .nth(1)
+        .expect("history has two swaps");
     failed.response.as_mut().expect("operation completed").1.succeeded = true;
     assert!(store.violation().contains("incorrect read"), "{}", store.violation());
 }
@@ -224,7 +266,8 @@ fn detects_lost_event() {
         notifications.insert(2, Notification::Bookmark { revision: 4 });
     });
     assert!(violation.contains("a bookmark at 4 came before"), "{violation}");
-    // The audit watcher is the reference for all checks, so gaps in its events must be detected too.
+    // The audit watcher is the reference for all checks, so gaps in its events must be detected
+    // too.
     let mut store = valid_history();
     store.audit_log.remove(2);
     assert!(store.violation().contains("audit log is missing revision 4"), "{}", store.violation());
@@ -243,18 +286,23 @@ fn detects_reordered_or_split_events() {
     let violation = tampered(|notifications| notifications.swap(1, 2));
     assert!(violation.contains("out of order") || violation.contains("lost"), "{violation}");
     let violation = tampered(|notifications| {
-        let Some(Notification::Event { response, .. }) = notifications.last_mut() else { panic!("expected an event") };
+        let Some(Notification::Event { response, .. }) = notifications.last_mut() else {
+            panic!("expected an event")
+        };
         *response += 1;
     });
     assert!(violation.contains("was split"), "{violation}");
-    let violation = tampered(|notifications| notifications.insert(2, Notification::Bookmark { revision: 5 }));
+    let violation =
+        tampered(|notifications| notifications.insert(2, Notification::Bookmark { revision: 5 }));
     assert!(violation.contains("bookmark"), "{violation}");
 }
 
 #[test]
 fn detects_incorrect_event_value() {
     let violation = tampered(|notifications| {
-        let Notification::Event { current: Some(entry), .. } = &mut notifications[1] else { panic!("expected a put event") };
+        let Notification::Event { current: Some(entry), .. } = &mut notifications[1] else {
+            panic!("expected a put event")
+        };
         entry.value += 1;
     });
     assert!(violation.contains("received as"), "{violation}");
@@ -264,7 +312,9 @@ fn detects_incorrect_event_value() {
 fn detects_missing_previous_value() {
     let log = valid_history().check().expect("history is valid");
     let mut history = notifications(&log);
-    let Notification::Event { previous: before, at, .. } = &mut history.notifications[1] else { panic!("expected a put event") };
+    let Notification::Event { previous: before, at, .. } = &mut history.notifications[1] else {
+        panic!("expected a put event")
+    };
     *before = None;
     *at = 10;
     let violation = watches::check(&log, &history, &[]).expect_err("no compaction happened");
@@ -280,7 +330,13 @@ fn detects_early_revocation() {
     store.call(Call::single(Step::Put { key: 5, value: 50, lease: 77 }));
     store.audit_log.push((3, vec![(5, None)]));
     let log = store.check().expect("lease expiry needs no delete request");
-    let lease = LeaseHistory { id: 77, term: 2, key: 5, renewals: vec![(0, 2), (SECOND, 2)], revoked_at: None };
+    let lease = LeaseHistory {
+        id: 77,
+        term: 2,
+        key: 5,
+        renewals: vec![(0, 2), (SECOND, 2)],
+        revoked_at: None,
+    };
     let check = |lease: &LeaseHistory, at: u64, go_term: u64| {
         let deletions = HashMap::from([(5, Deletion { at, term: 3 })]);
         leases::check(&log, std::slice::from_ref(lease), &deletions, &BTreeSet::from([go_term]))
@@ -298,6 +354,7 @@ fn detects_early_revocation() {
     // A lease that is not renewed must expire.
     store.audit_log.pop();
     let log = store.check().expect("history is valid");
-    let violation = leases::check(&log, &[lease], &HashMap::new(), &BTreeSet::new()).expect_err("lease never expired");
+    let violation = leases::check(&log, &[lease], &HashMap::new(), &BTreeSet::new())
+        .expect_err("lease never expired");
     assert!(violation.contains("never expired"), "{violation}");
 }

@@ -1,4 +1,5 @@
-//! Checks that a watcher received every event for its keys exactly once and in order, across reconnections.
+//! Checks that a watcher received every event for its keys exactly once and in order, across
+//! reconnections.
 
 use super::linearizability::Log;
 use super::model::{Change, Entry, Key};
@@ -42,14 +43,18 @@ pub struct WatchHistory {
     pub resumed: u32,
 }
 
-/// Fails with the first mismatch between `log` and the watcher's events. `compactions` holds the request time and revision of
-/// each compaction.
+/// Fails with the first mismatch between `log` and the watcher's events. `compactions` holds the
+/// request time and revision of each compaction.
 pub fn check(log: &Log, history: &WatchHistory, compactions: &[(u64, i64)]) -> Result<(), String> {
     let violation = |reason: String| {
-        Err(format!("watcher {} ({:08}..{:08} from {}): {reason}", history.name, history.from, history.to, history.start))
+        Err(format!(
+            "watcher {} ({:08}..{:08} from {}): {reason}",
+            history.name, history.from, history.to, history.start
+        ))
     };
     let wanted = |change: &Change| {
-        (history.from..history.to).contains(&change.key) && if change.current.is_some() { history.puts } else { history.deletes }
+        (history.from..history.to).contains(&change.key)
+            && if change.current.is_some() { history.puts } else { history.deletes }
     };
     let mut expected = log.from(history.start).filter(|(_, change)| wanted(change)).peekable();
     // The previous event with its response number, and the latest bookmark.
@@ -60,26 +65,42 @@ pub fn check(log: &Log, history: &WatchHistory, compactions: &[(u64, i64)]) -> R
             Notification::Event { revision, key, current, previous, at, response } => {
                 if let Some((last_revision, last_key, last_response)) = last {
                     if (revision, key) == (last_revision, last_key) {
-                        return violation(format!("event for {key:08} at {revision} was duplicated"));
+                        return violation(format!(
+                            "event for {key:08} at {revision} was duplicated"
+                        ));
                     }
                     if revision < last_revision {
                         return violation(format!(
-                            "event for {key:08} at {revision} came after {last_revision}: duplicated or out of order"
+                            "event for {key:08} at {revision} came after {last_revision}: \
+                             duplicated or out of order"
                         ));
                     }
                     if revision == last_revision && response != last_response {
-                        return violation(format!("revision {revision} was split over two responses"));
+                        return violation(format!(
+                            "revision {revision} was split over two responses"
+                        ));
                     }
                 }
                 if revision <= bookmark {
-                    return violation(format!("event for {key:08} at {revision} came after a bookmark at {bookmark}"));
+                    return violation(format!(
+                        "event for {key:08} at {revision} came after a bookmark at {bookmark}"
+                    ));
                 }
                 match expected.next() {
-                    None => return violation(format!("{key:08} = {current:?} at {revision} never happened")),
-                    Some((at, change)) if (at, change.key) != (revision, key) => {
-                        let reason = if (at, change.key) < (revision, key) { "lost" } else { "spurious or out of order" };
+                    None => {
                         return violation(format!(
-                            "an event was {reason}: received {key:08} at {revision}, expected {:08} at {at}",
+                            "{key:08} = {current:?} at {revision} never happened"
+                        ));
+                    }
+                    Some((at, change)) if (at, change.key) != (revision, key) => {
+                        let reason = if (at, change.key) < (revision, key) {
+                            "lost"
+                        } else {
+                            "spurious or out of order"
+                        };
+                        return violation(format!(
+                            "an event was {reason}: received {key:08} at {revision}, expected \
+                             {:08} at {at}",
                             change.key
                         ));
                     }
@@ -89,15 +110,19 @@ pub fn check(log: &Log, history: &WatchHistory, compactions: &[(u64, i64)]) -> R
                             change.current
                         ));
                     }
-                    // The previous value may be compacted before a lagging watcher receives the event.
+                    // The previous value may be compacted before a lagging watcher receives the
+                    // event.
                     Some((_, change))
                         if history.prev_kv
                             && change.previous != previous
                             && !(previous.is_none()
-                                && compactions.iter().any(|&(requested_at, upto)| requested_at < at && upto >= revision)) =>
+                                && compactions.iter().any(|&(requested_at, upto)| {
+                                    requested_at < at && upto >= revision
+                                })) =>
                     {
                         return violation(format!(
-                            "value of {key:08} before {revision} was {:?}, but received as {previous:?}",
+                            "value of {key:08} before {revision} was {:?}, but received as \
+                             {previous:?}",
                             change.previous
                         ));
                     }
@@ -115,13 +140,16 @@ pub fn check(log: &Log, history: &WatchHistory, compactions: &[(u64, i64)]) -> R
                 }
                 bookmark = bookmark.max(revision);
             }
-            Notification::Compacted { to } => while expected.next_if(|(at, _)| *at < to).is_some() {},
+            Notification::Compacted { to } => {
+                while expected.next_if(|(at, _)| *at < to).is_some() {}
+            }
         }
     }
     match expected.next_if(|(at, _)| *at <= history.end) {
-        Some((at, change)) => {
-            violation(format!("an event was lost: {:08} at {at}; the watcher waited up to revision {}", change.key, history.end))
-        }
+        Some((at, change)) => violation(format!(
+            "an event was lost: {:08} at {at}; the watcher waited up to revision {}",
+            change.key, history.end
+        )),
         None => Ok(()),
     }
 }

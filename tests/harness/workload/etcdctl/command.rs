@@ -18,17 +18,32 @@ impl Etcdctl {
     pub fn new(cluster: &Cluster) -> Etcdctl {
         let program = peer("etcdctl-3.5.16/etcdctl").expect("etcdctl is available");
         let Some(certificates) = &cluster.certificates else {
-            return Etcdctl { program, endpoints: cluster.addresses.clone(), credentials: Vec::new() };
+            return Etcdctl {
+                program,
+                endpoints: cluster.addresses.clone(),
+                credentials: Vec::new(),
+            };
         };
-        let endpoints =
-            cluster.all().into_iter().map(|member| format!("https://{}:2379", cluster.members.host(member))).collect();
-        let credentials = vec![format!("--cacert={}", certificates.authority()), format!("--user=root:{ROOT_PASSWORD}")];
+        let endpoints = cluster
+            .all()
+            .into_iter()
+            .map(|member| format!("https://{}:2379", cluster.members.host(member)))
+            .collect();
+        let credentials = vec![
+            format!("--cacert={}", certificates.authority()),
+            format!("--user=root:{ROOT_PASSWORD}"),
+        ];
         Etcdctl { program, endpoints, credentials }
     }
 
-    /// Starts a long-running command. It gets more time for its first requests, which precede the fault.
+    /// Starts a long-running command. It gets more time for its first requests, which precede the
+    /// fault.
     pub fn spawn(&self, member: Option<usize>, arguments: &[&str]) -> Process {
-        Process::spawn(self.command(member).args(["--dial-timeout=60s", "--command-timeout=60s"]).args(arguments))
+        Process::spawn(
+            self.command(member)
+                .args(["--dial-timeout=60s", "--command-timeout=60s"])
+                .args(arguments),
+        )
     }
 
     /// Repeats a command until it succeeds, and returns its output.
@@ -48,7 +63,8 @@ impl Etcdctl {
     }
 
     fn command(&self, member: Option<usize>) -> Command {
-        let endpoints = member.map_or_else(|| self.endpoints.join(","), |member| self.endpoints[member].clone());
+        let endpoints = member
+            .map_or_else(|| self.endpoints.join(","), |member| self.endpoints[member].clone());
         let mut command = Command::new(&self.program);
         command.args(["--endpoints", &endpoints]).args(&self.credentials).env("GOMAXPROCS", "1");
         command

@@ -29,7 +29,8 @@ impl Traffic {
             let prefix = prefix.to_owned();
             let sender = sender.clone();
             let (stop, stopped) = mpsc::channel();
-            let is_running = move |_: &usize| stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout);
+            let is_running =
+                move |_: &usize| stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout);
             thread::spawn(move || {
                 for number in (0..).take_while(is_running) {
                     let key = is_writer.then(|| format!("{prefix}{number}"));
@@ -41,8 +42,16 @@ impl Traffic {
                     if let Some(output) = output {
                         let client = usize::from(is_writer);
                         let end = microseconds(epoch);
-                        let _ =
-                            sender.send((Operation { client, is_write: is_writer, start, end, version: revision(&output) }, key));
+                        let _ = sender.send((
+                            Operation {
+                                client,
+                                is_write: is_writer,
+                                start,
+                                end,
+                                version: revision(&output),
+                            },
+                            key,
+                        ));
                     }
                 }
             });
@@ -61,7 +70,11 @@ impl Traffic {
         let mut key = None;
         wait("a write", || {
             self.operations.extend(self.completed.try_iter());
-            key = self.operations.iter().filter(|(operation, _)| operation.start > now).find_map(|(_, key)| key.clone());
+            key = self
+                .operations
+                .iter()
+                .filter(|(operation, _)| operation.start > now)
+                .find_map(|(_, key)| key.clone());
             key.is_some()
         });
         key.expect("a write succeeded")
@@ -69,7 +82,8 @@ impl Traffic {
 
     pub fn stop(&mut self) -> History {
         self.stops.clear();
-        let (operations, keys): (_, Vec<_>) = self.operations.drain(..).chain(&self.completed).unzip();
+        let (operations, keys): (_, Vec<_>) =
+            self.operations.drain(..).chain(&self.completed).unzip();
         History { operations, created: keys.into_iter().flatten().collect(), ..History::default() }
     }
 }

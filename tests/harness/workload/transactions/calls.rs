@@ -2,7 +2,9 @@
 
 use super::context::Context;
 use super::wire::{self, Failure};
-use crate::harness::history::keyspace::model::{Call, CallResult, Guard, Key, Operation, Step, StepResult, Target};
+use crate::harness::history::keyspace::model::{
+    Call, CallResult, Guard, Key, Operation, Step, StepResult, Target,
+};
 use consensus::Rng;
 use etcd_wire::pb::etcdserverpb::CompactionRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -13,7 +15,8 @@ use std::time::Duration;
 
 /// Number of keys, small enough to cause contention.
 pub const KEYS: Key = 200;
-/// Longer than an election but shorter than the server's timeout, so that clients abandon requests that may still complete.
+/// Longer than an election but shorter than the server's timeout, so that clients abandon requests
+/// that may still complete.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Number of revisions that compaction retains.
 const RETAINED_REVISIONS: i64 = 5_000;
@@ -21,14 +24,21 @@ const RETAINED_REVISIONS: i64 = 5_000;
 /// Issues one operation at a time until the shared operation count is reached or the round ends.
 pub async fn client(client_id: u32, context: Arc<Context>) {
     let mut rng = context.rng(u64::from(client_id) + 1);
-    let mut members: Vec<_> = (0..context.channels.size()).map(|member| KvClient::new(context.channel(member))).collect();
+    let mut members: Vec<_> =
+        (0..context.channels.size()).map(|member| KvClient::new(context.channel(member))).collect();
     let mut member = client_id as usize % members.len();
     let mut mod_revisions: HashMap<Key, i64> = HashMap::new();
     let mut history = Vec::new();
-    while !context.is_stopping() && context.invoked.fetch_add(1, Ordering::Relaxed) < context.intensity.operations {
+    while !context.is_stopping()
+        && context.invoked.fetch_add(1, Ordering::Relaxed) < context.intensity.operations
+    {
         let call = random_call(&mut rng, &context, &mod_revisions);
         let invoked_at = context.now();
-        let outcome = tokio::time::timeout(REQUEST_TIMEOUT, wire::execute(context.namespace, &mut members[member], &call)).await;
+        let outcome = tokio::time::timeout(
+            REQUEST_TIMEOUT,
+            wire::execute(context.namespace, &mut members[member], &call),
+        )
+        .await;
         let completed_at = context.now();
         let response = match outcome {
             Ok(Ok(response)) => {
@@ -81,11 +91,18 @@ fn random_call(rng: &mut Rng, context: &Context, mod_revisions: &HashMap<Key, i6
         68..74 => Call { serializable: true, ..Call::single(single(first)) },
         74..77 => {
             let back = rng.below(RETAINED_REVISIONS as u64 / 2) as i64;
-            Call { revision: (context.head.load(Ordering::Relaxed) - back).max(1), ..Call::single(single(first)) }
+            Call {
+                revision: (context.head.load(Ordering::Relaxed) - back).max(1),
+                ..Call::single(single(first))
+            }
         }
         // Compare-and-swap on the last known mod revision.
         77..90 => Call {
-            guards: vec![Guard { key: first, target: Target::Modified, equals: mod_revisions.get(&first).copied().unwrap_or(0) }],
+            guards: vec![Guard {
+                key: first,
+                target: Target::Modified,
+                equals: mod_revisions.get(&first).copied().unwrap_or(0),
+            }],
             then: vec![put(first)],
             otherwise: vec![single(first)],
             ..Call::default()
@@ -94,11 +111,18 @@ fn random_call(rng: &mut Rng, context: &Context, mod_revisions: &HashMap<Key, i6
         90..95 if first != second => Call {
             guards: vec![Guard { key: first, target: Target::Version, equals: 0 }],
             then: vec![put(first), single(second)],
-            otherwise: vec![Step::Delete { from: first, to: first + 1 }, put(second), single(first)],
+            otherwise: vec![
+                Step::Delete { from: first, to: first + 1 },
+                put(second),
+                single(first),
+            ],
             ..Call::default()
         },
         // Multi-key transaction.
-        _ => Call { then: vec![put(KEYS + first), put(2 * KEYS + first), single(first)], ..Call::default() },
+        _ => Call {
+            then: vec![put(KEYS + first), put(2 * KEYS + first), single(first)],
+            ..Call::default()
+        },
     }
 }
 
@@ -108,7 +132,9 @@ fn track_revisions(mod_revisions: &mut HashMap<Key, i64>, call: &Call, response:
     for (step, result) in steps.iter().zip(&response.results) {
         match (step, result) {
             (Step::Put { key, .. }, _) => drop(mod_revisions.insert(*key, response.revision)),
-            (Step::Delete { from, to }, _) => mod_revisions.retain(|key, _| !(*from..*to).contains(key)),
+            (Step::Delete { from, to }, _) => {
+                mod_revisions.retain(|key, _| !(*from..*to).contains(key))
+            }
             (Step::Range { from, to }, StepResult::Ranged(entries)) => {
                 mod_revisions.retain(|key, _| !(*from..*to).contains(key));
                 mod_revisions.extend(entries.iter().map(|(key, entry)| (*key, entry.mod_revision)));
@@ -124,12 +150,16 @@ pub async fn compactor(context: Arc<Context>) {
     let mut compacted = 0;
     while !context.is_stopping() {
         tokio::time::sleep(Duration::from_millis(250)).await;
-        let revision = context.compactions.revision_max().min(context.head.load(Ordering::Relaxed)) - RETAINED_REVISIONS;
+        let revision = context.compactions.revision_max().min(context.head.load(Ordering::Relaxed))
+            - RETAINED_REVISIONS;
         if revision < compacted + 1_000 {
             continue;
         }
         let mut kv = KvClient::new(context.channel(rng.below(3) as usize));
-        let request = CompactionRequest { revision: context.compactions.begin(revision), physical: rng.one_in(1, 2) };
+        let request = CompactionRequest {
+            revision: context.compactions.begin(revision),
+            physical: rng.one_in(1, 2),
+        };
         if let Ok(Ok(_)) = tokio::time::timeout(REQUEST_TIMEOUT, kv.compact(request)).await {
             compacted = revision;
         }

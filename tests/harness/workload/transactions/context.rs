@@ -1,4 +1,5 @@
-//! State shared by all clients of a round: the clock, the channels, the recorded histories and the progress.
+//! State shared by all clients of a round: the clock, the channels, the recorded histories and the
+//! progress.
 
 use super::Intensity;
 use super::wire::Namespace;

@@ -4,7 +4,9 @@ use super::calls::KEYS;
 use super::context::Context;
 use super::holders::{FIRST_KEY, LAST_KEY};
 use super::wire::{self, Failure};
-use crate::harness::history::keyspace::model::{Call, CallResult, Key, Operation, Step, StepResult};
+use crate::harness::history::keyspace::model::{
+    Call, CallResult, Key, Operation, Step, StepResult,
+};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,7 +27,9 @@ pub async fn settle(context: Arc<Context>) {
     let started = Instant::now();
     let leases = || Call::single(Step::Range { from: FIRST_KEY, to: LAST_KEY });
     let has_keys = |result: CallResult| !matches!(&result.results[..], [StepResult::Ranged(keys)] if keys.is_empty());
-    while execute(&context, 0, leases).await.is_some_and(has_keys) && started.elapsed() < EXPIRY_TIMEOUT {
+    while execute(&context, 0, leases).await.is_some_and(has_keys)
+        && started.elapsed() < EXPIRY_TIMEOUT
+    {
         sleep(RETRY_INTERVAL).await;
     }
 
@@ -40,7 +44,8 @@ pub async fn settle(context: Arc<Context>) {
         }
     }
 
-    // Other workloads are still writing, so only a write after the reads is sure to follow their revisions.
+    // Other workloads are still writing, so only a write after the reads is sure to follow their
+    // revisions.
     context.final_revision.store(write(&context).await, Ordering::SeqCst);
 }
 
@@ -50,13 +55,19 @@ async fn write(context: &Context) -> i64 {
     execute(context, 1, put).await.expect("a put has no revision that could be compacted").revision
 }
 
-/// Records a call, and repeats it until the member responds. Returns `None` for a read of a compacted revision.
+/// Records a call, and repeats it until the member responds. Returns `None` for a read of a
+/// compacted revision.
 async fn execute(context: &Context, member: usize, call: impl Fn() -> Call) -> Option<CallResult> {
     loop {
         let call = call();
         let mut kv = KvClient::new(context.channel(member)).max_decoding_message_size(usize::MAX);
         let invoked_at = context.now();
-        let response = match timeout(REQUEST_TIMEOUT, wire::execute(context.namespace, &mut kv, &call)).await {
+        let response = match timeout(
+            REQUEST_TIMEOUT,
+            wire::execute(context.namespace, &mut kv, &call),
+        )
+        .await
+        {
             Ok(Ok(response)) => Some(response),
             Ok(Err(Failure::Compacted)) if call.revision > 0 => return None,
             Ok(Err(Failure::Malformed(reason))) => {
@@ -67,7 +78,12 @@ async fn execute(context: &Context, member: usize, call: impl Fn() -> Call) -> O
         };
 
         let completion = response.clone().map(|response| (context.now(), response));
-        context.record().operations.push(Operation { client: 2_000, call, invoked_at, response: completion });
+        context.record().operations.push(Operation {
+            client: 2_000,
+            call,
+            invoked_at,
+            response: completion,
+        });
         if response.is_some() {
             return response;
         }

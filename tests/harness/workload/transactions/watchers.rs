@@ -10,7 +10,9 @@ use consensus::Rng;
 use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
 use etcd_wire::pb::etcdserverpb::watch_create_request::FilterType;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd_wire::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
+use etcd_wire::pb::etcdserverpb::{
+    WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
+};
 use etcd_wire::pb::mvccpb::event::EventType;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -31,8 +33,8 @@ enum StreamEnd {
     Compacted(i64),
 }
 
-/// Watches from `history.start` to the final revision. The audit watcher covers the keys of all workloads, and holds back
-/// compactions.
+/// Watches from `history.start` to the final revision. The audit watcher covers the keys of all
+/// workloads, and holds back compactions.
 pub async fn watcher(number: u32, mut history: WatchHistory, context: Arc<Context>) {
     let mut rng = context.rng((2 << 32) + u64::from(number));
     let mut next = history.start;
@@ -44,7 +46,8 @@ pub async fn watcher(number: u32, mut history: WatchHistory, context: Arc<Contex
             StreamEnd::Compacted(to) => {
                 if to <= next {
                     context.report_violation(format!(
-                        "watcher {} requested revision {next}, but was canceled with compact revision {to}",
+                        "watcher {} requested revision {next}, but was canceled with compact \
+                         revision {to}",
                         history.name
                     ));
                 }
@@ -71,8 +74,11 @@ async fn run_stream(
     let request = |union| WatchRequest { request_union: Some(union) };
     let create = RequestUnion::CreateRequest(create(context.namespace, history, *next));
     requests.send(request(create)).await.expect("queue create request");
-    let mut client = WatchClient::new(context.channel(member)).max_decoding_message_size(usize::MAX);
-    let Ok(Ok(response)) = tokio::time::timeout(OPEN_TIMEOUT, client.watch(RequestStream(outgoing))).await else {
+    let mut client =
+        WatchClient::new(context.channel(member)).max_decoding_message_size(usize::MAX);
+    let Ok(Ok(response)) =
+        tokio::time::timeout(OPEN_TIMEOUT, client.watch(RequestStream(outgoing))).await
+    else {
         return StreamEnd::Reconnect;
     };
     let mut stream = response.into_inner();
@@ -89,13 +95,15 @@ async fn run_stream(
         if last == 0 && tokio::time::Instant::now() > switch_at {
             return StreamEnd::Reconnect;
         }
-        let message = match tokio::time::timeout(Duration::from_millis(500), stream.message()).await {
+        let message = match tokio::time::timeout(Duration::from_millis(500), stream.message()).await
+        {
             Ok(Ok(Some(message))) => message,
             Ok(_) => return StreamEnd::Reconnect,
             Err(_) => {
                 // Request progress to distinguish an idle stream from a partitioned member.
                 idle_periods += 1;
-                let sent = requests.try_send(request(RequestUnion::ProgressRequest(WatchProgressRequest {})));
+                let sent = requests
+                    .try_send(request(RequestUnion::ProgressRequest(WatchProgressRequest {})));
                 if sent.is_err() || idle_periods > IDLE_PERIODS_MAX {
                     return StreamEnd::Reconnect;
                 }
@@ -110,14 +118,17 @@ async fn run_stream(
         if message.canceled {
             return StreamEnd::Reconnect;
         }
-        if let Err(Failure::Malformed(reason)) = record_response(&message, history, next, *count, context) {
+        if let Err(Failure::Malformed(reason)) =
+            record_response(&message, history, next, *count, context)
+        {
             context.report_violation(format!("watcher {}: {reason}", history.name));
         }
         if is_audit {
             context.compactions.set_revision_max(*next - 1);
         }
         if rng.one_in(1, 500) {
-            let _ = requests.try_send(request(RequestUnion::ProgressRequest(WatchProgressRequest {})));
+            let _ =
+                requests.try_send(request(RequestUnion::ProgressRequest(WatchProgressRequest {})));
         }
     }
 }
@@ -152,7 +163,10 @@ fn record_response(
     let at = context.now();
     let namespace = context.namespace;
     for event in &message.events {
-        let kv = event.kv.as_ref().ok_or_else(|| Failure::Malformed("event without a key".to_owned()))?;
+        let kv = event
+            .kv
+            .as_ref()
+            .ok_or_else(|| Failure::Malformed("event without a key".to_owned()))?;
         *next = (*next).max(kv.mod_revision + 1);
         if history.name == AUDIT && !namespace.contains(&kv.key) {
             history.notifications.push(Notification::Foreign { revision: kv.mod_revision });
@@ -163,16 +177,28 @@ fn record_response(
             EventType::Put => wire::entry(namespace, kv).map(|(key, entry)| (key, Some(entry)))?,
             EventType::Delete => (namespace.decode(&kv.key)?, None),
         };
-        let previous = event.prev_kv.as_ref().map(|kv| wire::entry(namespace, kv)).transpose()?.map(|(_, entry)| entry);
-        history.notifications.push(Notification::Event { revision: kv.mod_revision, key, current, previous, at, response });
+        let previous = event
+            .prev_kv
+            .as_ref()
+            .map(|kv| wire::entry(namespace, kv))
+            .transpose()?
+            .map(|(_, entry)| entry);
+        history.notifications.push(Notification::Event {
+            revision: kv.mod_revision,
+            key,
+            current,
+            previous,
+            at,
+            response,
+        });
         if current.is_none() && key >= FIRST_KEY {
             let term = message.header.as_ref().map_or(0, |header| header.raft_term);
             context.record().deletions.entry(key).or_insert(Deletion { at, term });
         }
     }
     let header = message.header.as_ref().map_or(0, |header| header.revision);
-    // Requested progress notifications have watch id -1, and periodic ones have the watcher's id. Both guarantee that all earlier
-    // events were delivered.
+    // Requested progress notifications have watch id -1, and periodic ones have the watcher's id.
+    // Both guarantee that all earlier events were delivered.
     if message.events.is_empty() && !message.created && header > 0 {
         history.notifications.push(Notification::Bookmark { revision: header });
         *next = (*next).max(header + 1);

@@ -1,14 +1,16 @@
 //! Conversion between model types and etcd's gRPC messages.
 
 use crate::harness::client::MemberChannel;
-use crate::harness::history::keyspace::model::{Call, CallResult, Entry, Guard, Key, Step, StepResult, Target};
+use crate::harness::history::keyspace::model::{
+    Call, CallResult, Entry, Guard, Key, Step, StepResult, Target,
+};
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::request_op::Request as Op;
 use etcd_wire::pb::etcdserverpb::response_op::Response;
 use etcd_wire::pb::etcdserverpb::{
-    Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp,
-    ResponseHeader, TxnRequest,
+    Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
+    RangeResponse, RequestOp, ResponseHeader, TxnRequest,
 };
 use etcd_wire::pb::mvccpb::KeyValue;
 use std::pin::Pin;
@@ -25,7 +27,8 @@ pub enum Failure {
     Malformed(String),
 }
 
-/// The prefix of a round's keys. A late write of an earlier round then counts as one of another workload.
+/// The prefix of a round's keys. A late write of an earlier round then counts as one of another
+/// workload.
 #[derive(Clone, Copy)]
 pub struct Namespace {
     pub round: usize,
@@ -43,7 +46,9 @@ impl Namespace {
     pub fn decode(self, text: &[u8]) -> Result<Key, Failure> {
         let digits = text.strip_prefix(self.prefix().as_bytes()).filter(|digits| digits.len() == 8);
         let number = digits.and_then(|digits| std::str::from_utf8(digits).ok()?.parse().ok());
-        number.ok_or_else(|| Failure::Malformed(format!("unexpected key: {:?}", String::from_utf8_lossy(text))))
+        number.ok_or_else(|| {
+            Failure::Malformed(format!("unexpected key: {:?}", String::from_utf8_lossy(text)))
+        })
     }
 
     fn prefix(self) -> String {
@@ -59,12 +64,20 @@ fn encode_value(value: u64) -> Vec<u8> {
 }
 
 pub fn entry(namespace: Namespace, kv: &KeyValue) -> Result<(Key, Entry), Failure> {
-    let value: Option<u64> =
-        kv.value.get(..20).and_then(|digits| std::str::from_utf8(digits).ok()).and_then(|text| text.parse().ok());
+    let value: Option<u64> = kv
+        .value
+        .get(..20)
+        .and_then(|digits| std::str::from_utf8(digits).ok())
+        .and_then(|text| text.parse().ok());
     let value = value.filter(|value| encode_value(*value) == kv.value);
     let value = value.ok_or_else(|| Failure::Malformed(format!("corrupt value: {kv:?}")))?;
-    let entry =
-        Entry { value, create_revision: kv.create_revision, mod_revision: kv.mod_revision, version: kv.version, lease: kv.lease };
+    let entry = Entry {
+        value,
+        create_revision: kv.create_revision,
+        mod_revision: kv.mod_revision,
+        version: kv.version,
+        lease: kv.lease,
+    };
     Ok((namespace.decode(&kv.key)?, entry))
 }
 
@@ -80,20 +93,35 @@ impl<T> futures_core::Stream for RequestStream<T> {
 }
 
 /// Executes `call` without a timeout.
-pub async fn execute(namespace: Namespace, kv: &mut KvClient<MemberChannel>, call: &Call) -> Result<CallResult, Failure> {
+pub async fn execute(
+    namespace: Namespace,
+    kv: &mut KvClient<MemberChannel>,
+    call: &Call,
+) -> Result<CallResult, Failure> {
     if let ([], [step], []) = (&call.guards[..], &call.then[..], &call.otherwise[..]) {
         return Ok(match step {
             Step::Put { key, value, lease } => {
-                let response = kv.put(put(namespace, *key, *value, *lease)).await.map_err(classify_error)?.into_inner();
+                let response = kv
+                    .put(put(namespace, *key, *value, *lease))
+                    .await
+                    .map_err(classify_error)?
+                    .into_inner();
                 single_result(response.header.as_ref(), put_result(namespace, &response)?)?
             }
             Step::Delete { from, to } => {
-                let response = kv.delete_range(delete(namespace, *from, *to)).await.map_err(classify_error)?.into_inner();
+                let response = kv
+                    .delete_range(delete(namespace, *from, *to))
+                    .await
+                    .map_err(classify_error)?
+                    .into_inner();
                 single_result(response.header.as_ref(), delete_result(namespace, &response)?)?
             }
             Step::Range { from, to } => {
-                let request =
-                    RangeRequest { revision: call.revision, serializable: call.serializable, ..range(namespace, *from, *to) };
+                let request = RangeRequest {
+                    revision: call.revision,
+                    serializable: call.serializable,
+                    ..range(namespace, *from, *to)
+                };
                 let response = kv.range(request).await.map_err(classify_error)?.into_inner();
                 single_result(response.header.as_ref(), range_result(namespace, &response)?)?
             }
@@ -116,7 +144,11 @@ pub async fn execute(namespace: Namespace, kv: &mut KvClient<MemberChannel>, cal
             other => Err(Failure::Malformed(format!("unexpected step response: {other:?}"))),
         })
         .collect();
-    Ok(CallResult { revision: revision(response.header.as_ref())?, succeeded: response.succeeded, results: results? })
+    Ok(CallResult {
+        revision: revision(response.header.as_ref())?,
+        succeeded: response.succeeded,
+        results: results?,
+    })
 }
 
 fn put(namespace: Namespace, key: Key, value: u64, lease: i64) -> PutRequest {
@@ -130,11 +162,19 @@ fn put(namespace: Namespace, key: Key, value: u64, lease: i64) -> PutRequest {
 }
 
 fn delete(namespace: Namespace, from: Key, to: Key) -> DeleteRangeRequest {
-    DeleteRangeRequest { key: namespace.encode(from).into(), range_end: namespace.encode(to).into(), prev_kv: true }
+    DeleteRangeRequest {
+        key: namespace.encode(from).into(),
+        range_end: namespace.encode(to).into(),
+        prev_kv: true,
+    }
 }
 
 fn range(namespace: Namespace, from: Key, to: Key) -> RangeRequest {
-    RangeRequest { key: namespace.encode(from).into(), range_end: namespace.encode(to).into(), ..RangeRequest::default() }
+    RangeRequest {
+        key: namespace.encode(from).into(),
+        range_end: namespace.encode(to).into(),
+        ..RangeRequest::default()
+    }
 }
 
 fn operation(namespace: Namespace, step: &Step) -> RequestOp {
@@ -161,22 +201,42 @@ fn compare(namespace: Namespace, guard: &Guard) -> Compare {
     }
 }
 
-fn single_result(header: Option<&ResponseHeader>, result: StepResult) -> Result<CallResult, Failure> {
+fn single_result(
+    header: Option<&ResponseHeader>,
+    result: StepResult,
+) -> Result<CallResult, Failure> {
     Ok(CallResult { revision: revision(header)?, succeeded: true, results: vec![result] })
 }
 
 fn revision(header: Option<&ResponseHeader>) -> Result<i64, Failure> {
-    header.map(|header| header.revision).ok_or_else(|| Failure::Malformed("response without a header".to_owned()))
+    header
+        .map(|header| header.revision)
+        .ok_or_else(|| Failure::Malformed("response without a header".to_owned()))
 }
 
 fn put_result(namespace: Namespace, response: &PutResponse) -> Result<StepResult, Failure> {
-    Ok(StepResult::Put(response.prev_kv.as_ref().map(|kv| entry(namespace, kv)).transpose()?.map(|(_, entry)| entry)))
+    Ok(StepResult::Put(
+        response
+            .prev_kv
+            .as_ref()
+            .map(|kv| entry(namespace, kv))
+            .transpose()?
+            .map(|(_, entry)| entry),
+    ))
 }
 
-fn delete_result(namespace: Namespace, response: &DeleteRangeResponse) -> Result<StepResult, Failure> {
-    let keys: Vec<(Key, Entry)> = response.prev_kvs.iter().map(|kv| entry(namespace, kv)).collect::<Result<_, _>>()?;
+fn delete_result(
+    namespace: Namespace,
+    response: &DeleteRangeResponse,
+) -> Result<StepResult, Failure> {
+    let keys: Vec<(Key, Entry)> =
+        response.prev_kvs.iter().map(|kv| entry(namespace, kv)).collect::<Result<_, _>>()?;
     if response.deleted != keys.len() as i64 {
-        return Err(Failure::Malformed(format!("{} deleted, but {} previous values", response.deleted, keys.len())));
+        return Err(Failure::Malformed(format!(
+            "{} deleted, but {} previous values",
+            response.deleted,
+            keys.len()
+        )));
     }
     Ok(StepResult::Deleted(keys))
 }
@@ -190,9 +250,15 @@ fn range_result(namespace: Namespace, response: &RangeResponse) -> Result<StepRe
             response.more
         )));
     }
-    Ok(StepResult::Ranged(response.kvs.iter().map(|kv| entry(namespace, kv)).collect::<Result<_, _>>()?))
+    Ok(StepResult::Ranged(
+        response.kvs.iter().map(|kv| entry(namespace, kv)).collect::<Result<_, _>>()?,
+    ))
 }
 
 fn classify_error(status: tonic::Status) -> Failure {
-    if status.message().contains("has been compacted") { Failure::Compacted } else { Failure::Indeterminate }
+    if status.message().contains("has been compacted") {
+        Failure::Compacted
+    } else {
+        Failure::Indeterminate
+    }
 }

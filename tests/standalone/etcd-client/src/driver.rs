@@ -1,4 +1,5 @@
-//! The client matrix's driver for etcd-client. `tests/deployment/originals/client_matrix/driver.rs` defines the protocol.
+//! The client matrix's driver for etcd-client. `tests/deployment/originals/client_matrix/driver.rs`
+//! defines the protocol.
 
 use etcd_client::{Certificate, Client, ConnectOptions, Error, Identity, TlsOptions};
 use std::path::Path;
@@ -9,8 +10,13 @@ pub async fn run(address: &str, certificates: Option<&Path>) -> Result<(), Error
     let client = match certificates {
         None => Client::connect([format!("http://{address}")], None).await?,
         Some(dir) => {
-            let identity = Identity::from_pem(fs::read(dir.join("client.crt"))?, fs::read(dir.join("client.key"))?);
-            let tls = TlsOptions::new().ca_certificate(Certificate::from_pem(fs::read(dir.join("ca.crt"))?)).identity(identity);
+            let identity = Identity::from_pem(
+                fs::read(dir.join("client.crt"))?,
+                fs::read(dir.join("client.key"))?,
+            );
+            let tls = TlsOptions::new()
+                .ca_certificate(Certificate::from_pem(fs::read(dir.join("ca.crt"))?))
+                .identity(identity);
             let options = ConnectOptions::new().with_tls(tls).with_user("alice", "secret");
             Client::connect([format!("https://{address}")], Some(options)).await?
         }
@@ -18,7 +24,9 @@ pub async fn run(address: &str, certificates: Option<&Path>) -> Result<(), Error
     println!("ready");
 
     let (sender, mut lines) = mpsc::unbounded_channel();
-    thread::spawn(move || io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
+    thread::spawn(move || {
+        io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
+    });
     while let Some(line) = lines.recv().await {
         let client = client.clone();
         tokio::spawn(async move {

@@ -1,13 +1,15 @@
-//! Exercises a cluster with the etcd-client crate and prints the responses, so that two clusters can be compared.
+//! Exercises a cluster with the etcd-client crate and prints the responses, so that two clusters
+//! can be compared.
 //!
-//! Usage: `etcd-client-check ENDPOINT…`, with the leader first, or `etcd-client-check driver ADDRESS [CERTIFICATES]`.
+//! Usage: `etcd-client-check ENDPOINT…`, with the leader first, or `etcd-client-check driver
+//! ADDRESS [CERTIFICATES]`.
 
 mod driver;
 mod everyday;
 
 use etcd_client::{
-    Client, Compare, CompareOp, DeleteOptions, Error, GetOptions, KeyValue, PutOptions, SortOrder, SortTarget, Txn, TxnOp,
-    TxnOpResponse,
+    Client, Compare, CompareOp, DeleteOptions, Error, GetOptions, KeyValue, PutOptions, SortOrder,
+    SortTarget, Txn, TxnOp, TxnOpResponse,
 };
 
 #[tokio::main(flavor = "current_thread")]
@@ -24,23 +26,39 @@ async fn main() -> Result<(), Error> {
     }
     let put = client.put("k1", "again", Some(PutOptions::new().with_prev_key())).await?;
     println!("put k1: previous {}", put.prev_key().map_or_else(|| "none".into(), format_kv));
-    println!("put to an unknown lease: {}", failure(client.put("k1", "x", Some(PutOptions::new().with_lease(77))).await));
+    println!(
+        "put to an unknown lease: {}",
+        failure(client.put("k1", "x", Some(PutOptions::new().with_lease(77))).await)
+    );
     println!("put without a key: {}", failure(client.put("", "x", None).await));
 
-    let options = GetOptions::new().with_prefix().with_sort(SortTarget::Mod, SortOrder::Descend).with_limit(3);
+    let options = GetOptions::new()
+        .with_prefix()
+        .with_sort(SortTarget::Mod, SortOrder::Descend)
+        .with_limit(3);
     let got = client.get("k", Some(options)).await?;
     println!("get k*: count {}, more {}", got.count(), got.more());
     got.kvs().iter().for_each(|kv| println!("  {}", format_kv(kv)));
     let got = client.get("k1", Some(GetOptions::new().with_revision(3))).await?;
     got.kvs().iter().for_each(|kv| println!("get k1 at 3: {}", format_kv(kv)));
-    println!("get from the future: {}", failure(client.get("k1", Some(GetOptions::new().with_revision(999))).await));
+    println!(
+        "get from the future: {}",
+        failure(client.get("k1", Some(GetOptions::new().with_revision(999))).await)
+    );
 
     let txn = Txn::new()
-        .when([Compare::value("k1", CompareOp::Equal, "again"), Compare::version("none", CompareOp::Equal, 0)])
+        .when([
+            Compare::value("k1", CompareOp::Equal, "again"),
+            Compare::version("none", CompareOp::Equal, 0),
+        ])
         .and_then([
             TxnOp::put("k1", "swapped", None),
             TxnOp::get("k1", None),
-            TxnOp::txn(Txn::new().when([Compare::version("k1", CompareOp::Greater, 1)]).and_then([TxnOp::delete("k2", None)])),
+            TxnOp::txn(
+                Txn::new()
+                    .when([Compare::version("k1", CompareOp::Greater, 1)])
+                    .and_then([TxnOp::delete("k2", None)]),
+            ),
         ])
         .or_else([TxnOp::get("k0", None)]);
     for _ in 0..2 {
@@ -51,15 +69,25 @@ async fn main() -> Result<(), Error> {
     let duplicate = Txn::new().and_then([TxnOp::put("d", "1", None), TxnOp::put("d", "2", None)]);
     println!("txn with a key twice: {}", failure(client.txn(duplicate).await));
 
-    let deleted = client.delete("k", Some(DeleteOptions::new().with_prefix().with_prev_key())).await?;
+    let deleted =
+        client.delete("k", Some(DeleteOptions::new().with_prefix().with_prev_key())).await?;
     println!("delete k*: {}", deleted.deleted());
     deleted.prev_kvs().iter().for_each(|kv| println!("  {}", format_kv(kv)));
 
-    let mut names: Vec<String> = client.member_list().await?.members().iter().map(|member| member.name().to_owned()).collect();
+    let mut names: Vec<String> = client
+        .member_list()
+        .await?
+        .members()
+        .iter()
+        .map(|member| member.name().to_owned())
+        .collect();
     names.sort();
     println!("members: {}", names.join(" "));
     let status = client.status().await?;
-    println!("leads: {}", status.header().is_some_and(|header| header.member_id() == status.leader()));
+    println!(
+        "leads: {}",
+        status.header().is_some_and(|header| header.member_id() == status.leader())
+    );
 
     let mut last = Client::connect(&endpoints[endpoints.len() - 1..], None).await?;
     everyday::watches(&mut client, &mut last).await?;
@@ -92,7 +120,9 @@ fn print_op(response: &TxnOpResponse, depth: usize) {
     let indent = "  ".repeat(depth);
     match response {
         TxnOpResponse::Put(_) => println!("{indent}put"),
-        TxnOpResponse::Get(got) => got.kvs().iter().for_each(|kv| println!("{indent}get {}", format_kv(kv))),
+        TxnOpResponse::Get(got) => {
+            got.kvs().iter().for_each(|kv| println!("{indent}get {}", format_kv(kv)))
+        }
         TxnOpResponse::Delete(deleted) => println!("{indent}delete {}", deleted.deleted()),
         TxnOpResponse::Txn(txn_response) => {
             println!("{indent}txn: succeeded {}", txn_response.succeeded());

@@ -1,5 +1,5 @@
-//! Generates `crates/etcd/wire/src/pb` from etcd's .proto files. `messages check` verifies the checked-in code, and `messages
-//! write` regenerates it.
+//! Generates `crates/etcd/wire/src/pb` from etcd's .proto files. `messages check` verifies the
+//! checked-in code, and `messages write` regenerates it.
 
 mod services;
 
@@ -13,13 +13,23 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-const FILES: [&str; 6] = ["raft_internal.proto", "raftpb.proto", "leasepb.proto", "v3lockpb.proto", "v3electionpb.proto", HEALTH];
+const FILES: [&str; 6] = [
+    "raft_internal.proto",
+    "raftpb.proto",
+    "leasepb.proto",
+    "v3lockpb.proto",
+    "v3electionpb.proto",
+    HEALTH,
+];
 
 /// Defined by gRPC, not by etcd.
 const HEALTH: &str = "health.proto";
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(3).ok_or("cannot find the repository root")?;
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(3)
+        .ok_or("cannot find the repository root")?;
     let dir = root.join("crates/etcd/wire/src/pb");
     let mut sources = BTreeMap::<PathBuf, String>::new();
     let (modules, descriptors) = generate(&root.join("crates/etcd/wire/proto"))?;
@@ -85,7 +95,8 @@ fn generate(dir: &Path) -> Result<(Sources, Vec<u8>), Box<dyn Error>> {
         requests.push((Module::from_parts([name]), file));
     }
     let generated = config.generate(requests)?;
-    let mut sources: Sources = generated.into_iter().map(|(name, text)| (name.to_string(), text)).collect();
+    let mut sources: Sources =
+        generated.into_iter().map(|(name, text)| (name.to_string(), text)).collect();
     descriptor_set.file.retain(|file| file.name() != HEALTH);
     // Expose a package that spans several files as one module.
     for (part, package) in parts {
@@ -100,12 +111,14 @@ fn split(module: &Path, text: &str, files: &mut BTreeMap<PathBuf, String>) {
     let mut outer = String::new();
     let mut lines = text.lines();
     while let Some(line) = lines.next() {
-        let Some(name) = line.strip_prefix("pub mod ").and_then(|rest| rest.strip_suffix(" {")) else {
+        let Some(name) = line.strip_prefix("pub mod ").and_then(|rest| rest.strip_suffix(" {"))
+        else {
             outer.extend([line, "\n"]);
             continue;
         };
         outer.push_str(&format!("pub mod {name};\n"));
-        let inner = lines.by_ref().take_while(|line| *line != "}").flat_map(|line| [line, "\n"]).collect();
+        let inner =
+            lines.by_ref().take_while(|line| *line != "}").flat_map(|line| [line, "\n"]).collect();
         files.insert(module.join(name).with_extension("rs"), inner);
     }
     files.insert(module.with_extension("rs"), outer);
@@ -119,7 +132,11 @@ fn format(root: &Path, text: &str) -> Result<String, Box<dyn Error>> {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
-        .map_err(|error| format!("failed to run rustfmt (install it with `rustup component add rustfmt`): {error}"))?;
+        .map_err(|error| {
+            format!(
+                "failed to run rustfmt (install it with `rustup component add rustfmt`): {error}"
+            )
+        })?;
     rustfmt.stdin.take().expect("stdin is piped").write_all(text.as_bytes())?;
     let output = rustfmt.wait_with_output()?;
     if output.status.success() {

@@ -1,4 +1,5 @@
-//! Generates a server trait and a client for each service. The code shared by all calls is handwritten, in `etcd::grpc`.
+//! Generates a server trait and a client for each service. The code shared by all calls is
+//! handwritten, in `etcd::grpc`.
 
 use prost_build::{Method, Service, ServiceGenerator};
 use std::collections::BTreeSet;
@@ -19,14 +20,19 @@ impl ServiceGenerator for Services {
             self.message_types.extend([method.input_type.clone(), method.output_type.clone()]);
         }
         let module = service.name.to_lowercase();
-        let written = client(&service, &module, text).and_then(|()| server(&service, &module, text));
+        let written =
+            client(&service, &module, text).and_then(|()| server(&service, &module, text));
         written.expect("writing to a String cannot fail");
     }
 
     fn finalize(&mut self, text: &mut String) {
-        let message_types: Vec<String> = std::mem::take(&mut self.message_types).into_iter().collect();
+        let message_types: Vec<String> =
+            std::mem::take(&mut self.message_types).into_iter().collect();
         if !message_types.is_empty() {
-            text.push_str(&format!("{FEATURE}\ncrate::grpc::messages!({});\n", message_types.join(", ")));
+            text.push_str(&format!(
+                "{FEATURE}\ncrate::grpc::messages!({});\n",
+                message_types.join(", ")
+            ));
         }
     }
 }
@@ -59,7 +65,9 @@ fn client(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
         let (request, output) = match kind(method) {
             "unary" => (format!("IntoRequest<{input}>"), output),
             "server_streaming" => (format!("IntoRequest<{input}>"), format!("Streaming<{output}>")),
-            _ => (format!("IntoStreamingRequest<Message = {input}>"), format!("Streaming<{output}>")),
+            _ => {
+                (format!("IntoStreamingRequest<Message = {input}>"), format!("Streaming<{output}>"))
+            }
         };
         writeln!(
             text,
@@ -113,7 +121,8 @@ fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
     for method in &service.methods {
         writeln!(
             text,
-            "            \"{}\" => CallHandler::{}(move |request| async move {{ service.{}(request).await }}),",
+            "            \"{}\" => CallHandler::{}(move |request| async move {{ \
+             service.{}(request).await }}),",
             method.proto_name,
             kind(method),
             method.name

@@ -24,20 +24,28 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn start(variant: Variant) -> Result<Cluster> {
-        // Below the ephemeral range, so that no outgoing connection takes a port before its member listens.
-        let addresses = (27_000..28_000).filter_map(|port| TcpListener::bind(("127.0.0.1", port)).ok()?.local_addr().ok());
-        let peers: Vec<String> = (1..=MEMBERS).zip(addresses).map(|(id, address)| format!("{id}={address}")).collect();
+        // Below the ephemeral range, so that no outgoing connection takes a port before its member
+        // listens.
+        let addresses = (27_000..28_000)
+            .filter_map(|port| TcpListener::bind(("127.0.0.1", port)).ok()?.local_addr().ok());
+        let peers: Vec<String> =
+            (1..=MEMBERS).zip(addresses).map(|(id, address)| format!("{id}={address}")).collect();
         let (sender, responses) = channel();
         let mut cluster = Cluster { members: Vec::new(), responses, dir: tempfile::tempdir()? };
 
         for id in (1..=MEMBERS).map(|id| id.to_string()) {
             let mut command = Command::new(std::env::current_exe()?);
-            command.args(["member", &variant.to_string(), &id]).arg(cluster.dir.path().join(&id)).arg(peers.join(","));
+            command
+                .args(["member", &variant.to_string(), &id])
+                .arg(cluster.dir.path().join(&id))
+                .arg(peers.join(","));
             let mut member = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
 
             let output = BufReader::new(member.stdout.take().expect("stdout is piped"));
             let sender = sender.clone();
-            thread::spawn(move || output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
+            thread::spawn(move || {
+                output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
+            });
             cluster.members.push(member);
         }
 
@@ -61,10 +69,17 @@ impl Cluster {
         let start = Instant::now();
         kill_process(pid, signal)?;
         // The old leader must not commit the write.
-        waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::STOPPED | WaitIdOptions::NOWAIT)?;
+        waitid(
+            WaitId::Pid(pid),
+            WaitIdOptions::EXITED | WaitIdOptions::STOPPED | WaitIdOptions::NOWAIT,
+        )?;
 
-        (0..MEMBERS).filter(|&member| member != leader).try_for_each(|member| self.send(member, "write"))?;
-        self.responses.recv_timeout(TIMEOUT).context("no write succeeded after the leader failed")?;
+        (0..MEMBERS)
+            .filter(|&member| member != leader)
+            .try_for_each(|member| self.send(member, "write"))?;
+        self.responses
+            .recv_timeout(TIMEOUT)
+            .context("no write succeeded after the leader failed")?;
         Ok(start.elapsed())
     }
 
@@ -83,7 +98,9 @@ impl Cluster {
 
     fn request(&mut self, member: usize, request: &str) -> Result<String> {
         self.send(member, request)?;
-        self.responses.recv_timeout(TIMEOUT).with_context(|| format!("member {} did not respond to {request:?}", member + 1))
+        self.responses
+            .recv_timeout(TIMEOUT)
+            .with_context(|| format!("member {} did not respond to {request:?}", member + 1))
     }
 
     fn send(&mut self, member: usize, request: &str) -> Result<()> {

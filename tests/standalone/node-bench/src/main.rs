@@ -1,8 +1,9 @@
 //! Benchmarks `raft-node` beside openraft, with three processes each on loopback.
 //!
-//! [`service`] has the state machine and the settings of both. The clients are tasks in the leader's process, so no client protocol
-//! is measured. The best tuning depends on the machine and the load: both libraries run with both Tokio runtimes, openraft also with
-//! two replication settings, and each row reports the best of each.
+//! [`service`] has the state machine and the settings of both. The clients are tasks in the
+//! leader's process, so no client protocol is measured. The best tuning depends on the machine and
+//! the load: both libraries run with both Tokio runtimes, openraft also with two replication
+//! settings, and each row reports the best of each.
 
 mod cluster;
 mod member;
@@ -34,7 +35,8 @@ fn main() -> Result<()> {
         [] => compare(3),
         [rounds] => compare(rounds.parse::<NonZero<usize>>().context(USAGE)?.get()),
         [command, variant, id, dir, peers] if command == "member" => {
-            let variant = VARIANTS.into_iter().find(|known| known.to_string() == *variant).context(USAGE)?;
+            let variant =
+                VARIANTS.into_iter().find(|known| known.to_string() == *variant).context(USAGE)?;
             member::run(variant, id.parse()?, dir.as_ref(), raft_node::parse_peers(peers)?)
         }
         _ => bail!(USAGE),
@@ -58,7 +60,10 @@ fn compare(rounds: usize) -> Result<()> {
     }
 
     let cores = std::thread::available_parallelism()?;
-    println!("Median (range). Rounds: {rounds}. Cores: {cores}. Data: {}.\n\n{table}", std::env::temp_dir().display());
+    println!(
+        "Median (range). Rounds: {rounds}. Cores: {cores}. Data: {}.\n\n{table}",
+        std::env::temp_dir().display()
+    );
     Ok(())
 }
 
@@ -82,7 +87,11 @@ fn measure_failovers(variant: Variant, table: &mut Table) -> Result<()> {
         let mut cluster = Cluster::start(variant)?;
         // Outlast the timers of the first election.
         cluster.load(1, service::ELECTION_TIMEOUT + WARM_UP)?;
-        table.record(variant, Metric::Failover { fault }, cluster.fail_over(signal)?.as_secs_f64() * 1e3);
+        table.record(
+            variant,
+            Metric::Failover { fault },
+            cluster.fail_over(signal)?.as_secs_f64() * 1e3,
+        );
     }
     Ok(())
 }

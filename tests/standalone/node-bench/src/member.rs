@@ -1,4 +1,5 @@
-//! A member's process. It responds to each line of its standard input with one line, and exits at the end of the input.
+//! A member's process. It responds to each line of its standard input with one line, and exits at
+//! the end of the input.
 //!
 //! | Request | Response |
 //! |---|---|
@@ -41,13 +42,17 @@ pub enum Variant {
 
 pub fn run(variant: Variant, id: u64, dir: &Path, peers: Peers) -> Result<()> {
     let mut runtime = match variant {
-        Variant::RaftNode { is_parallel: true } | Variant::Openraft { is_parallel: true, .. } => Builder::new_multi_thread(),
+        Variant::RaftNode { is_parallel: true } | Variant::Openraft { is_parallel: true, .. } => {
+            Builder::new_multi_thread()
+        }
         _ => Builder::new_current_thread(),
     };
     runtime.enable_all().build()?.block_on(async {
         match variant {
             Variant::RaftNode { .. } => serve(on_raft_node::start(id, dir, peers).await?).await,
-            Variant::Openraft { is_eager, .. } => serve(on_openraft::start(id, dir, peers, is_eager).await?).await,
+            Variant::Openraft { is_eager, .. } => {
+                serve(on_openraft::start(id, dir, peers, is_eager).await?).await
+            }
         }
     })
 }
@@ -55,7 +60,8 @@ pub fn run(variant: Variant, id: u64, dir: &Path, peers: Peers) -> Result<()> {
 async fn serve(service: impl Service) -> Result<()> {
     let (sender, mut requests) = mpsc::unbounded_channel();
     std::thread::spawn(move || {
-        let _ = std::io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.send(line));
+        let _ =
+            std::io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.send(line));
         // A pending request may never complete.
         std::process::exit(0)
     });
@@ -69,7 +75,9 @@ async fn serve(service: impl Service) -> Result<()> {
                 }
                 println!("ok");
             }
-            ["load", clients, millis] => load(&service, clients.parse()?, Duration::from_millis(millis.parse()?)).await?,
+            ["load", clients, millis] => {
+                load(&service, clients.parse()?, Duration::from_millis(millis.parse()?)).await?
+            }
             _ => bail!("unknown request {request:?}"),
         }
     }
@@ -79,19 +87,25 @@ async fn serve(service: impl Service) -> Result<()> {
 /// Each client has one write in flight. A failed write fails the benchmark.
 async fn load(service: &impl Service, clients: usize, duration: Duration) -> Result<()> {
     let start = Instant::now();
-    let tasks: JoinSet<_> = (0..clients).map(|client| write_until(service.clone(), client, start + duration)).collect();
+    let tasks: JoinSet<_> =
+        (0..clients).map(|client| write_until(service.clone(), client, start + duration)).collect();
     let results = tasks.join_all().await;
     let elapsed = start.elapsed();
     ensure!(service.leads(), "the leader changed under load; use an idle machine");
 
     let mut latencies = results.into_iter().collect::<Result<Vec<_>>>()?.concat();
     latencies.sort_unstable();
-    let [p50, p99] = [50, 99].map(|percentile| latencies[latencies.len() * percentile / 100].as_micros());
+    let [p50, p99] =
+        [50, 99].map(|percentile| latencies[latencies.len() * percentile / 100].as_micros());
     println!("{} {p50} {p99}", latencies.len() as f64 / elapsed.as_secs_f64());
     Ok(())
 }
 
-async fn write_until(service: impl Service, client: usize, deadline: Instant) -> Result<Vec<Duration>> {
+async fn write_until(
+    service: impl Service,
+    client: usize,
+    deadline: Instant,
+) -> Result<Vec<Duration>> {
     let mut latencies = Vec::new();
     let mut start = Instant::now();
     while start < deadline || latencies.is_empty() {

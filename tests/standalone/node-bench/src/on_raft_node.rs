@@ -1,6 +1,8 @@
 //! The service on `raft-node`.
 
-use crate::service::{ELECTION_TIMEOUT, HEARTBEAT_INTERVAL, Peers, SNAPSHOT_ENTRIES, Service, Slots};
+use crate::service::{
+    ELECTION_TIMEOUT, HEARTBEAT_INTERVAL, Peers, SNAPSHOT_ENTRIES, Service, Slots,
+};
 use anyhow::Result;
 use raft_node::{ApplyError, Node, Options, Snapshot, StateMachine};
 use std::io::{self, BufRead};

@@ -1,4 +1,5 @@
-//! The service that both libraries replicate, and their common settings, which are `raft-node`'s defaults.
+//! The service that both libraries replicate, and their common settings, which are `raft-node`'s
+//! defaults.
 
 use anyhow::Result;
 use std::collections::BTreeMap;

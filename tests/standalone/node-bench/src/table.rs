@@ -29,7 +29,10 @@ impl Table {
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "| | raft-node | openraft 0.10.2 | Ratio (above 1: raft-node leads) | Best tunings |")?;
+        writeln!(
+            f,
+            "| | raft-node | openraft 0.10.2 | Ratio (above 1: raft-node leads) | Best tunings |"
+        )?;
         write!(f, "|---|--:|--:|--:|---|")?;
         for (metric, results) in &self.0 {
             let score = |samples: &Samples| match metric {
@@ -37,13 +40,21 @@ impl fmt::Display for Table {
                 _ => samples.median().recip(),
             };
             let best = |is_own: bool| {
-                let tunings = results.iter().filter(|(variant, _)| matches!(variant, Variant::RaftNode { .. }) == is_own);
-                tunings.max_by(|a, b| score(a.1).total_cmp(&score(b.1))).expect("both libraries were measured")
+                let tunings = results
+                    .iter()
+                    .filter(|(variant, _)| matches!(variant, Variant::RaftNode { .. }) == is_own);
+                tunings
+                    .max_by(|a, b| score(a.1).total_cmp(&score(b.1)))
+                    .expect("both libraries were measured")
             };
 
             let (own_variant, own) = best(true);
             let (other_variant, other) = best(false);
-            write!(f, "\n| {metric} | {own} | {other} | {:.2} | {own_variant}; {other_variant} |", score(own) / score(other))?;
+            write!(
+                f,
+                "\n| {metric} | {own} | {other} | {:.2} | {own_variant}; {other_variant} |",
+                score(own) / score(other)
+            )?;
         }
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! The client matrix's driver for zookeeper-client. `tests/deployment/originals/client_matrix/driver.rs` defines the protocol.
+//! The client matrix's driver for zookeeper-client.
+//! `tests/deployment/originals/client_matrix/driver.rs` defines the protocol.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,13 +16,19 @@ pub async fn run(address: &str, certificates: Option<&Path>) -> Result<(), zk::E
             let tls = zk::TlsOptions::new()
                 .with_pem_ca(&read("ca.crt"))?
                 .with_pem_identity(&read("client.crt"), &read("client.key"))?;
-            connector.with_tls(tls).with_auth("digest", b"alice:secret").secure_connect(address).await?
+            connector
+                .with_tls(tls)
+                .with_auth("digest", b"alice:secret")
+                .secure_connect(address)
+                .await?
         }
     };
     println!("ready");
 
     let (sender, mut lines) = mpsc::unbounded_channel();
-    thread::spawn(move || io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
+    thread::spawn(move || {
+        io::stdin().lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
+    });
     while let Some(line) = lines.recv().await {
         let client = client.clone();
         tokio::spawn(async move {
@@ -39,12 +46,16 @@ async fn execute(client: zk::Client, line: &str) -> Result<(), zk::Error> {
             client.set_data(key, value.as_bytes(), None).await?;
             println!("put {key}");
         }
-        ["get", key] => println!("get {key} {}", String::from_utf8_lossy(&client.get_data(key).await?.0)),
+        ["get", key] => {
+            println!("get {key} {}", String::from_utf8_lossy(&client.get_data(key).await?.0))
+        }
         ["watch", key] => {
             let (_, _, watcher) = client.get_and_watch_data(key).await?;
             println!("watch {key}");
             match watcher.changed().await {
-                event if event.event_type == zk::EventType::NodeDataChanged => println!("event {key}"),
+                event if event.event_type == zk::EventType::NodeDataChanged => {
+                    println!("event {key}")
+                }
                 event => println!("error {event:?}"),
             }
         }

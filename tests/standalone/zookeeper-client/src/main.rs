@@ -1,24 +1,33 @@
-//! Exercises an ensemble with the zookeeper-client crate and prints the replies, omitting values that differ between runs.
+//! Exercises an ensemble with the zookeeper-client crate and prints the replies, omitting values
+//! that differ between runs.
 //!
-//! Usage: `zookeeper-client-check HOSTS`, or `zookeeper-client-check driver ADDRESS [CERTIFICATES]`.
+//! Usage: `zookeeper-client-check HOSTS`, or `zookeeper-client-check driver ADDRESS
+//! [CERTIFICATES]`.
 
 mod driver;
 
 use std::time::Duration;
 use zookeeper_client as zk;
 
-static OPEN: &zk::CreateOptions<'static> = &zk::CreateMode::Persistent.with_acls(zk::Acls::anyone_all());
-static SEQUENTIAL: &zk::CreateOptions<'static> = &zk::CreateMode::PersistentSequential.with_acls(zk::Acls::anyone_all());
-static EPHEMERAL: &zk::CreateOptions<'static> = &zk::CreateMode::Ephemeral.with_acls(zk::Acls::anyone_all());
-static CONTAINER: &zk::CreateOptions<'static> = &zk::CreateMode::Container.with_acls(zk::Acls::anyone_all());
+static OPEN: &zk::CreateOptions<'static> =
+    &zk::CreateMode::Persistent.with_acls(zk::Acls::anyone_all());
+static SEQUENTIAL: &zk::CreateOptions<'static> =
+    &zk::CreateMode::PersistentSequential.with_acls(zk::Acls::anyone_all());
+static EPHEMERAL: &zk::CreateOptions<'static> =
+    &zk::CreateMode::Ephemeral.with_acls(zk::Acls::anyone_all());
+static CONTAINER: &zk::CreateOptions<'static> =
+    &zk::CreateMode::Container.with_acls(zk::Acls::anyone_all());
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     let all = async {
         match arguments.first().expect("first argument is the connect string").as_str() {
             "driver" => driver::run(&arguments[1], arguments.get(2).map(AsRef::as_ref)).await,
-            hosts => tokio::time::timeout(Duration::from_secs(60), drive(hosts)).await.expect("checks finish within 60 s"),
+            hosts => tokio::time::timeout(Duration::from_secs(60), drive(hosts))
+                .await
+                .expect("checks finish within 60 s"),
         }
     };
     if let Err(error) = runtime.block_on(all) {
@@ -28,7 +37,10 @@ fn main() {
 }
 
 async fn drive(hosts: &str) -> Result<(), zk::Error> {
-    let client = zk::Client::connector().with_session_timeout(Duration::from_secs(20)).connect(hosts).await?;
+    let client = zk::Client::connector()
+        .with_session_timeout(Duration::from_secs(20))
+        .connect(hosts)
+        .await?;
     println!("connected: timeout {:?}, {:?}", client.session_timeout(), client.state());
     nodes(&client).await?;
     watches(&client, hosts).await?;
@@ -64,8 +76,13 @@ async fn nodes(client: &zk::Client) -> Result<(), zk::Error> {
         println!("sequence: {sequence}");
     }
     client.create("/crate/box", b"", CONTAINER).await?;
-    let with_ttl = zk::CreateMode::Persistent.with_acls(zk::Acls::anyone_all()).with_ttl(Duration::from_secs(60));
-    println!("ttl: {:?}", client.create("/crate/ttl", b"", &with_ttl).await.map(|(stat, _)| format_stat(&stat)));
+    let with_ttl = zk::CreateMode::Persistent
+        .with_acls(zk::Acls::anyone_all())
+        .with_ttl(Duration::from_secs(60));
+    println!(
+        "ttl: {:?}",
+        client.create("/crate/ttl", b"", &with_ttl).await.map(|(stat, _)| format_stat(&stat))
+    );
     client.create("/crate/mine", b"", EPHEMERAL).await?;
     println!("ephemerals: {:?}", client.list_ephemerals("/crate").await?);
     println!("below an ephemeral: {:?}", client.create("/crate/mine/x", b"", OPEN).await.err());
@@ -73,7 +90,11 @@ async fn nodes(client: &zk::Client) -> Result<(), zk::Error> {
     children.sort();
     println!("children: {children:?}, {} below", client.count_descendants_number("/crate").await?);
     println!("not empty: {:?}", client.delete("/crate", None).await.err());
-    println!("missing: {:?} {:?}", client.check_stat("/none").await?, client.get_data("/none").await.err());
+    println!(
+        "missing: {:?} {:?}",
+        client.check_stat("/none").await?,
+        client.get_data("/none").await.err()
+    );
     client.sync("/").await
 }
 
@@ -114,8 +135,12 @@ async fn multi(client: &zk::Client) -> Result<(), zk::Error> {
     reader.add_get_data("/none")?;
     for result in reader.commit().await? {
         match result {
-            zk::MultiReadResult::Data { data, stat } => println!("read: {data:?} {}", format_stat(&stat)),
-            zk::MultiReadResult::Children { children } => println!("read: {} children", children.len()),
+            zk::MultiReadResult::Data { data, stat } => {
+                println!("read: {data:?} {}", format_stat(&stat))
+            }
+            zk::MultiReadResult::Children { children } => {
+                println!("read: {} children", children.len())
+            }
             zk::MultiReadResult::Error { err } => println!("read: {err:?}"),
             _ => println!("read: unknown result type"),
         }
@@ -130,7 +155,10 @@ async fn acls(client: &zk::Client) -> Result<(), zk::Error> {
     client.create("/crate/secret", b"s", &creator_only).await?;
     let (acl, stat) = client.get_acl("/crate/secret").await?;
     println!("acl: {acl:?} {}", format_stat(&stat));
-    println!("set acl: {}", format_stat(&client.set_acl("/crate/secret", &zk::Acls::anyone_read(), Some(0)).await?));
+    println!(
+        "set acl: {}",
+        format_stat(&client.set_acl("/crate/secret", &zk::Acls::anyone_read(), Some(0)).await?)
+    );
     println!("now: {:?}", client.set_data("/crate/secret", b"", None).await.err());
     println!("config: {}", String::from_utf8_lossy(&client.get_config().await?.0).lines().count());
     Ok(())
@@ -140,7 +168,9 @@ async fn locks(client: &zk::Client, hosts: &str) -> Result<(), zk::Error> {
     let prefix = || zk::LockPrefix::new_curator("/crate/locks", "latch-").expect("valid lock path");
     let options = || {
         let ancestors = zk::CreateMode::Persistent.with_acls(zk::Acls::anyone_all());
-        zk::LockOptions::new(zk::Acls::anyone_all()).with_ancestor_options(ancestors).expect("valid lock options")
+        zk::LockOptions::new(zk::Acls::anyone_all())
+            .with_ancestor_options(ancestors)
+            .expect("valid lock options")
     };
     let held = client.lock(prefix(), b"first", options()).await?;
     held.create("/crate/guarded", b"1", OPEN).await?;
@@ -151,7 +181,10 @@ async fn locks(client: &zk::Client, hosts: &str) -> Result<(), zk::Error> {
     println!("locked twice: {early}");
     drop(held);
     let held = waiting.await?;
-    println!("then locked: {}", format_stat(&held.set_data("/crate/guarded", b"2", Some(0)).await?));
+    println!(
+        "then locked: {}",
+        format_stat(&held.set_data("/crate/guarded", b"2", Some(0)).await?)
+    );
     Ok(())
 }
 
@@ -162,6 +195,9 @@ async fn sessions(hosts: &str) -> Result<(), zk::Error> {
     let last = hosts.rsplit(',').next().expect("connect string has an address");
     let again = zk::Client::connector().with_session(session).connect(last).await?;
     again.sync("/").await?;
-    println!("moved: {:?}", again.check_stat("/crate/moving").await?.map(|stat| format_stat(&stat)));
+    println!(
+        "moved: {:?}",
+        again.check_stat("/crate/moving").await?.map(|stat| format_stat(&stat))
+    );
     Ok(())
 }

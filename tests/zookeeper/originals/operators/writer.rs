@@ -19,7 +19,8 @@ pub(super) struct Writer {
 impl Writer {
     /// Writes to the hosts in turn, until the writer is dropped.
     pub(super) fn start(hosts: &'static [&'static str], port: u16) -> Arc<Writer> {
-        let writer = Arc::new(Writer { port, attempts: AtomicU32::new(0), acknowledged: Mutex::default() });
+        let writer =
+            Arc::new(Writer { port, attempts: AtomicU32::new(0), acknowledged: Mutex::default() });
         let weak = Arc::downgrade(&writer);
         thread::spawn(move || {
             for host in hosts.iter().cycle() {
@@ -51,7 +52,11 @@ impl Writer {
 
     fn zk(&self, host: &str, arguments: &[&str]) -> Option<String> {
         let mut command = network::command(host, quorate_binary());
-        let output = command.args(["zk", "--servers", &format!("127.0.0.1:{}", self.port)]).args(arguments).output().ok()?;
+        let output = command
+            .args(["zk", "--servers", &format!("127.0.0.1:{}", self.port)])
+            .args(arguments)
+            .output()
+            .ok()?;
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
     }
 }

@@ -78,20 +78,30 @@ impl<'a> Cluster<'a> {
 
     /// Returns the writes per second.
     pub(super) fn overwrite(&self, count: u64, value_bytes: u64) -> Result<f64> {
-        let workload = if self.site.product == Product::Etcd { "put --clients 100" } else { "set --connections 100 --window 10" };
+        let workload = if self.site.product == Product::Etcd {
+            "put --clients 100"
+        } else {
+            "set --connections 100 --window 10"
+        };
         self.bench(workload, count, value_bytes)
     }
 
     /// The highest revision or zxid. Fails unless all members serve.
     pub(super) fn version(&self) -> Result<u64> {
-        self.members.iter().try_fold(0, |highest: u64, member| Ok(highest.max(self.version_at(member.client)?)))
+        self.members
+            .iter()
+            .try_fold(0, |highest: u64, member| Ok(highest.max(self.version_at(member.client)?)))
     }
 
     /// Waits until the archive's first range reaches `version`. After a gap, it never does.
     pub(super) fn wait_for_archive(&self, version: u64) -> Result<()> {
         let archived = || {
-            let output =
-                read(Command::new(self.site.program).args(["backup", "list", "--json"]).arg(self.site.archive())).ok()?;
+            let output = read(
+                Command::new(self.site.program)
+                    .args(["backup", "list", "--json"])
+                    .arg(self.site.archive()),
+            )
+            .ok()?;
             let list: Value = serde_json::from_str(&output).ok()?;
             let end = &list["ranges"][0]["to"];
             end["revision"].as_u64().or_else(|| parse_zxid(end["zxid"].as_str()?))
@@ -109,23 +119,38 @@ impl<'a> Cluster<'a> {
     fn zookeeper_config(&self, member: usize, has_backup: bool) -> String {
         let mut lines = vec![
             "dataDir=.\ntickTime=2000\ninitLimit=10\nsyncLimit=5".to_owned(),
-            format!("clientPortAddress=127.0.0.1\nclientPort={}", self.members[member].client.port()),
+            format!(
+                "clientPortAddress=127.0.0.1\nclientPort={}",
+                self.members[member].client.port()
+            ),
         ];
         if self.members.len() == 1 {
-            // A single server only fills the archive, and snapshots of its large tree would fill the disk.
+            // A single server only fills the archive, and snapshots of its large tree would fill
+            // the disk.
             lines.push("snapCount=1000000000".to_owned());
         } else {
             let servers = self.members.iter().zip(1..);
-            lines.extend(servers.map(|(server, id)| format!("server.{id}={}:{}", server.peer, server.election.port())));
+            lines.extend(servers.map(|(server, id)| {
+                format!("server.{id}={}:{}", server.peer, server.election.port())
+            }));
         }
-        lines.extend(has_backup.then(|| format!("quorate.backup.url={}", self.site.archive().display())));
+        lines.extend(
+            has_backup.then(|| format!("quorate.backup.url={}", self.site.archive().display())),
+        );
         lines.join("\n")
     }
 
     fn bench(&self, workload: &str, count: u64, value_bytes: u64) -> Result<f64> {
-        let endpoints: Vec<String> = self.members.iter().map(|member| member.client.to_string()).collect();
-        let options = format!("--total {count} --value-size {value_bytes} --random-values --endpoints {}", endpoints.join(","));
-        let report = self.query(&format!("bench {} {workload} {options} --keep --json", self.site.product.name()))?;
+        let endpoints: Vec<String> =
+            self.members.iter().map(|member| member.client.to_string()).collect();
+        let options = format!(
+            "--total {count} --value-size {value_bytes} --random-values --endpoints {}",
+            endpoints.join(",")
+        );
+        let report = self.query(&format!(
+            "bench {} {workload} {options} --keep --json",
+            self.site.product.name()
+        ))?;
 
         match report["requests_per_second"].as_f64() {
             Some(rate) if count_failures(&report) == 0 => Ok(rate),
@@ -136,11 +161,14 @@ impl<'a> Cluster<'a> {
     fn version_at(&self, address: SocketAddr) -> Result<u64> {
         let mut stream = TcpStream::connect(address)?;
         let version = if self.site.product == Product::Etcd {
-            self.query(&format!("get none -w json --endpoints {address}"))?["header"]["revision"].as_u64()
+            self.query(&format!("get none -w json --endpoints {address}"))?["header"]["revision"]
+                .as_u64()
         } else {
             stream.set_read_timeout(Some(TIMEOUT))?;
             stream.write_all(b"srvr")?;
-            io::read_to_string(stream)?.lines().find_map(|line| parse_zxid(line.strip_prefix("Zxid: ")?))
+            io::read_to_string(stream)?
+                .lines()
+                .find_map(|line| parse_zxid(line.strip_prefix("Zxid: ")?))
         };
         version.with_context(|| format!("{address} does not serve"))
     }

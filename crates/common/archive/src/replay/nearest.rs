@@ -5,7 +5,8 @@ use crate::format::ReadError;
 use archivist::{Catalog, Missing, Moment, Product, Range, SegmentReader, TimeError};
 use std::collections::BTreeSet;
 
-/// A state of the archive. A revision or zxid alone does not identify one, because a recovery reuses them.
+/// A state of the archive. A revision or zxid alone does not identify one, because a recovery
+/// reuses them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Point {
     pub(super) timeline: u64,
@@ -38,7 +39,12 @@ impl Point {
 
 /// The end of an error message.
 pub(super) fn nearest(catalog: &Catalog, points: impl IntoIterator<Item = Point>) -> String {
-    match points.into_iter().map(|point| point.describe(catalog.product())).collect::<Vec<_>>().as_slice() {
+    match points
+        .into_iter()
+        .map(|point| point.describe(catalog.product()))
+        .collect::<Vec<_>>()
+        .as_slice()
+    {
         [] => ". No other point can be restored".to_owned(),
         [one] => format!(". The nearest restorable point is {one}"),
         all => format!(". The nearest restorable points are {}", all.join(" and ")),
@@ -47,9 +53,20 @@ pub(super) fn nearest(catalog: &Catalog, points: impl IntoIterator<Item = Point>
 
 pub(super) fn explain_outside(catalog: &Catalog, point: u64) -> RestoreError {
     let ranges = catalog.ranges();
-    let before = ranges.iter().map(Point::last_of).filter(|it| it.moment.point < point).max_by_key(|it| it.moment.point);
-    let after = ranges.iter().map(Point::first_of).filter(|it| it.moment.point > point).min_by_key(|it| it.moment.point);
-    RestoreError::Outside { target: catalog.product().point(point), nearest: nearest(catalog, before.into_iter().chain(after)) }
+    let before = ranges
+        .iter()
+        .map(Point::last_of)
+        .filter(|it| it.moment.point < point)
+        .max_by_key(|it| it.moment.point);
+    let after = ranges
+        .iter()
+        .map(Point::first_of)
+        .filter(|it| it.moment.point > point)
+        .min_by_key(|it| it.moment.point);
+    RestoreError::Outside {
+        target: catalog.product().point(point),
+        nearest: nearest(catalog, before.into_iter().chain(after)),
+    }
 }
 
 pub(super) fn explain_time(
@@ -72,18 +89,24 @@ pub(super) fn explain_time(
         TimeError::Outside(_) => RestoreError::Outside { target: time, nearest },
         TimeError::Unknown(..) => RestoreError::UnknownTime { time, nearest },
         TimeError::Ambiguous(_) => RestoreError::AmbiguousTime { time, nearest },
-        TimeError::Read(ReadError::Damaged(damage), _) => RestoreError::Damaged { damage: vec![damage], nearest },
+        TimeError::Read(ReadError::Damaged(damage), _) => {
+            RestoreError::Damaged { damage: vec![damage], nearest }
+        }
         TimeError::Read(ReadError::Unavailable(error), _) => error.into(),
     }
 }
 
-/// The states that a [`TimeError`] can name. Timelines may overlap in both time and numbers, so each is searched alone.
+/// The states that a [`TimeError`] can name. Timelines may overlap in both time and numbers, so
+/// each is searched alone.
 fn points_near(catalog: &Catalog, time_ms: u64, reader: &mut impl SegmentReader) -> Vec<Point> {
-    let mut points: Vec<Point> = catalog.ranges().iter().flat_map(|it| [Point::first_of(it), Point::last_of(it)]).collect();
+    let mut points: Vec<Point> =
+        catalog.ranges().iter().flat_map(|it| [Point::first_of(it), Point::last_of(it)]).collect();
     for timeline in catalog.runs().iter().map(|run| run.timeline).collect::<BTreeSet<u64>>() {
         let mut alone = catalog.clone();
         alone.select_timeline(timeline);
-        let moments = alone.select_time(time_ms, reader).map_or_else(|error| moments_of(&error), |found| vec![found.moment]);
+        let moments = alone
+            .select_time(time_ms, reader)
+            .map_or_else(|error| moments_of(&error), |found| vec![found.moment]);
         points.extend(moments.into_iter().map(|moment| Point { timeline, moment }));
     }
     points

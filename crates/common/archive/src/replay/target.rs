@@ -42,7 +42,9 @@ impl Target {
             Target::Time(time_ms) => {
                 let mut reader = Reader { store, time_ms: M::time_ms };
                 match catalog.select_time(time_ms, &mut reader) {
-                    Ok(selection) => Ok((&catalog.runs()[selection.run], Stop::Position(selection.position))),
+                    Ok(selection) => {
+                        Ok((&catalog.runs()[selection.run], Stop::Position(selection.position)))
+                    }
                     Err(error) => Err(explain_time(catalog, time_ms, error, &mut reader)),
                 }
             }
@@ -58,8 +60,8 @@ impl Target {
         }
         let end = Point::unrestorable_end(catalog)?;
         Some(format!(
-            "the result is {}, but the cluster had archived up to {}. The later segments are missing; if this archive is a copy, \
-             copy them and restore again",
+            "the result is {}, but the cluster had archived up to {}. The later segments are \
+             missing; if this archive is a copy, copy them and restore again",
             restored.describe(catalog.product()),
             end.describe(catalog.product())
         ))
@@ -106,7 +108,8 @@ fn last_run(catalog: &Catalog) -> Result<&Run, RestoreError> {
 }
 
 fn run_with(catalog: &Catalog, point: u64) -> Result<&Run, RestoreError> {
-    let run = catalog.runs().iter().rfind(|run| run.range().is_some_and(|range| contains(&range, point)));
+    let run =
+        catalog.runs().iter().rfind(|run| run.range().is_some_and(|range| contains(&range, point)));
     let run = run.ok_or_else(|| explain_outside(catalog, point))?;
 
     let timelines = timelines_with(catalog, point);
@@ -117,7 +120,8 @@ fn run_with(catalog: &Catalog, point: u64) -> Result<&Run, RestoreError> {
     }
 }
 
-/// The timelines that have passed `point`, in order. One that cannot restore it still counts: the operator may mean that one.
+/// The timelines that have passed `point`, in order. One that cannot restore it still counts: the
+/// operator may mean that one.
 fn timelines_with(catalog: &Catalog, point: u64) -> Vec<u64> {
     let mut spans = BTreeMap::new();
     for run in catalog.runs() {
@@ -128,23 +132,38 @@ fn timelines_with(catalog: &Catalog, point: u64) -> Vec<u64> {
             *last = moment.point.max(*last);
         }
     }
-    spans.into_iter().filter(|(_, (first, last))| (*first..=*last).contains(&point)).map(|(timeline, _)| timeline).collect()
+    spans
+        .into_iter()
+        .filter(|(_, (first, last))| (*first..=*last).contains(&point))
+        .map(|(timeline, _)| timeline)
+        .collect()
 }
 
-/// Around an upgrade from 0.2.0 or a rollback, both formats have the same writes, unless a recovery lies between them.
+/// Around an upgrade from 0.2.0 or a rollback, both formats have the same writes, unless a recovery
+/// lies between them.
 fn continues_legacy(catalog: &Catalog, timeline: u64) -> bool {
     let ranges = catalog.ranges();
     ranges.iter().any(|range| range.timeline == timeline)
-        && !ranges.iter().any(|range| range.timeline <= timeline && range.origin == Some(Origin::Recovery))
+        && !ranges
+            .iter()
+            .any(|range| range.timeline <= timeline && range.origin == Some(Origin::Recovery))
 }
 
 fn explain_ambiguity(catalog: &Catalog, point: u64, timelines: &[u64]) -> RestoreError {
     let ranges = catalog.ranges();
-    let choice = |timeline: &u64| match ranges.iter().find(|range| range.timeline == *timeline && contains(range, point)) {
-        Some(range) => format!("--timeline {timeline} (from {} to {})", range.first.time(), range.last.time()),
+    let choice = |timeline: &u64| match ranges
+        .iter()
+        .find(|range| range.timeline == *timeline && contains(range, point))
+    {
+        Some(range) => {
+            format!("--timeline {timeline} (from {} to {})", range.first.time(), range.last.time())
+        }
         None => format!("--timeline {timeline} (which cannot restore it)"),
     };
-    RestoreError::AmbiguousPoint { point: catalog.product().point(point), choices: timelines.iter().map(choice).collect() }
+    RestoreError::AmbiguousPoint {
+        point: catalog.product().point(point),
+        choices: timelines.iter().map(choice).collect(),
+    }
 }
 
 fn contains(range: &Range, point: u64) -> bool {

@@ -10,7 +10,8 @@ const RESOLUTION_MS: u64 = 1000;
 const DRIFT_DIVISOR: u64 = 1000;
 /// Maximum age of a sample that is extrapolated.
 const SAMPLE_AGE_MAX: Duration = Duration::from_secs(600);
-/// Maximum age of a sample that is preferred to a newer one with much wider bounds, as from a large upload.
+/// Maximum age of a sample that is preferred to a newer one with much wider bounds, as from a large
+/// upload.
 const PREFERRED_AGE_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Default, Debug)]
@@ -38,7 +39,9 @@ impl ServerClock {
 
     pub(super) fn bounds_ms(&self, now: Instant) -> Option<RangeInclusive<u64>> {
         let sample = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        sample.filter(|sample| now - sample.received <= SAMPLE_AGE_MAX).map(|sample| sample.bounds_ms(now))
+        sample
+            .filter(|sample| now - sample.received <= SAMPLE_AGE_MAX)
+            .map(|sample| sample.bounds_ms(now))
     }
 }
 
@@ -46,8 +49,10 @@ impl Sample {
     fn is_better_than(self, new: Sample) -> bool {
         let old_bounds = self.bounds_ms(new.received);
         let new_bounds = new.bounds_ms(new.received);
-        let is_consistent = old_bounds.start() <= new_bounds.end() && new_bounds.start() <= old_bounds.end();
-        let is_narrower = old_bounds.end() - old_bounds.start() + RESOLUTION_MS / 4 < new_bounds.end() - new_bounds.start();
+        let is_consistent =
+            old_bounds.start() <= new_bounds.end() && new_bounds.start() <= old_bounds.end();
+        let is_narrower = old_bounds.end() - old_bounds.start() + RESOLUTION_MS / 4
+            < new_bounds.end() - new_bounds.start();
         is_consistent && is_narrower && new.received - self.received <= PREFERRED_AGE_MAX
     }
 

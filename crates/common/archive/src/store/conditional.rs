@@ -1,8 +1,9 @@
 //! Conditional writes, also on S3 servers that do not implement them.
 //!
-//! The first update tests the server. It reads and compares the object, and then writes the new contents with a false condition,
-//! and with the true one. If the server ignores the false condition, the result is that of the emulation: read, compare, write.
-//! The test needs no object of its own, which Object Lock would retain.
+//! The first update tests the server. It reads and compares the object, and then writes the new
+//! contents with a false condition, and with the true one. If the server ignores the false
+//! condition, the result is that of the emulation: read, compare, write. The test needs no object
+//! of its own, which Object Lock would retain.
 //!
 //! A version is the digest of the contents, a space, and the ETag, which may be empty.
 
@@ -15,7 +16,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 const FALSE_ETAG: &str = "\"00000000000000000000000000000000\"";
 
-/// Single requests, which return the object's ETag. They are not retried, because a later write needs a new comparison.
+/// Single requests, which return the object's ETag. They are not retried, because a later write
+/// needs a new comparison.
 pub(super) trait Requests {
     fn read(&self, name: &str) -> Result<Option<(Bytes, String)>, Failure>;
 
@@ -49,7 +51,8 @@ impl Conditions {
         contents: &Bytes,
         expected: Option<&Version>,
     ) -> Result<Option<Version>, Failure> {
-        let expected = expected.map(|version| version.0.split_once(' ').unwrap_or((version.0.as_str(), "")));
+        let expected =
+            expected.map(|version| version.0.split_once(' ').unwrap_or((version.0.as_str(), "")));
         let is_native = self.is_verified.load(Ordering::Relaxed) && self.defect.get().is_none();
         if let Some((_, etag)) = expected.filter(|(_, etag)| is_native && !etag.is_empty()) {
             match outcome(server.write(name, contents, if_match(etag)))? {
@@ -61,7 +64,9 @@ impl Conditions {
 
         // A creation always reads first, because the test does not cover If-None-Match.
         let current = server.read(name)?;
-        if current.as_ref().map(|(bytes, _)| digest(bytes)).as_deref() != expected.map(|(digest, _)| digest) {
+        if current.as_ref().map(|(bytes, _)| digest(bytes)).as_deref()
+            != expected.map(|(digest, _)| digest)
+        {
             return Ok(None);
         }
 
@@ -102,7 +107,8 @@ impl Conditions {
         };
 
         let result = server.write(name, contents, mode);
-        let is_rejected = result.as_ref().is_err_and(|failure| failure.kind == Kind::PreconditionFailed);
+        let is_rejected =
+            result.as_ref().is_err_and(|failure| failure.kind == Kind::PreconditionFailed);
         if is_rejected && server.read(name)?.as_ref() == current {
             return Ok(Outcome::Unusable("rejects a condition that holds"));
         }
@@ -112,7 +118,10 @@ impl Conditions {
 
     fn record(&self, defect: &'static str) {
         if self.defect.set(defect).is_ok() {
-            tracing::warn!("the backup's S3 server {defect}; conditional writes are emulated with a read before each write");
+            tracing::warn!(
+                "the backup's S3 server {defect}; conditional writes are emulated with a read \
+                 before each write"
+            );
         }
     }
 }
@@ -162,10 +171,9 @@ mod tests {
         }
 
         fn etag(&self) -> Option<String> {
-            self.object
-                .borrow()
-                .as_ref()
-                .map(|bytes| if self.behavior == Behavior::NoEtag { String::new() } else { digest(bytes) })
+            self.object.borrow().as_ref().map(|bytes| {
+                if self.behavior == Behavior::NoEtag { String::new() } else { digest(bytes) }
+            })
         }
     }
 
@@ -185,7 +193,9 @@ mod tests {
                 (PutMode::Overwrite, _) | (_, Behavior::Ignores) => None,
                 (PutMode::Create, _) => self.etag().map(|_| Kind::PreconditionFailed),
                 (_, Behavior::Fails(kind)) => Some(kind),
-                (PutMode::Update(version), _) => (version.e_tag != self.etag()).then_some(Kind::PreconditionFailed),
+                (PutMode::Update(version), _) => {
+                    (version.e_tag != self.etag()).then_some(Kind::PreconditionFailed)
+                }
             };
             if let Some(kind) = rejection {
                 return Err(Failure { kind, message: String::new() });

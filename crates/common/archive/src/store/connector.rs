@@ -1,5 +1,6 @@
-//! Connections to S3, direct or through a proxy, with the resolver, the TLS library and the trusted CAs that the rest of Quorate
-//! uses. The S3 library's own connections would add rustls, and would not count the bytes that they transfer.
+//! Connections to S3, direct or through a proxy, with the resolver, the TLS library and the trusted
+//! CAs that the rest of Quorate uses. The S3 library's own connections would add rustls, and would
+//! not count the bytes that they transfer.
 
 use super::progress::ByteCount;
 use super::proxy::{Proxies, is_https};
@@ -17,7 +18,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tower::{BoxError, Service};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Maximum size of the unsent data in a socket. A full send buffer would hide the progress of a slow upload.
+/// Maximum size of the unsent data in a socket. A full send buffer would hide the progress of a
+/// slow upload.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 128 << 10;
 
@@ -69,7 +71,11 @@ impl Connector {
         let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
 
         let host = target.host().unwrap_or_default();
-        let inner = if is_https(&target) { self.tls.connect(socket, host).await? } else { tls::Stream::plain(socket) };
+        let inner = if is_https(&target) {
+            self.tls.connect(socket, host).await?
+        } else {
+            tls::Stream::plain(socket)
+        };
         Ok(TokioIo::new(Stream { inner, is_forwarded, transferred: ByteCount::default() }))
     }
 }
@@ -81,7 +87,11 @@ impl Connection for Stream {
 }
 
 impl AsyncRead for Stream {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         let filled = buffer.filled().len();
         let result = Pin::new(&mut self.inner).poll_read(cx, buffer);
         self.transferred.add(buffer.filled().len() - filled);
@@ -90,7 +100,11 @@ impl AsyncRead for Stream {
 }
 
 impl AsyncWrite for Stream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let written = ready!(Pin::new(&mut self.inner).poll_write(cx, bytes))?;
         self.transferred.add(written);
         Poll::Ready(Ok(written))

@@ -17,7 +17,8 @@ use storage::permissions::{self, create_dir as make_dir};
 const TEMPORARY_DIR: &str = "tmp";
 /// The file that conditional writes lock.
 const LOCK_FILE: &str = "tmp/lock";
-/// An empty directory that becomes the parent of an empty object on a full disk. In ext4, a new directory needs a block.
+/// An empty directory that becomes the parent of an empty object on a full disk. In ext4, a new
+/// directory needs a block.
 const SPARE_DIR: &str = "tmp/spare";
 /// Timeout for the lock, after which a write proceeds without it: the holder may be paused.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -29,7 +30,8 @@ const FINE_TIMESTAMP_ERROR_MS: u64 = 50;
 const COARSE_TIMESTAMP_ERROR_MS: u64 = 2000;
 /// The age at which a temporary file is taken for the remains of a crash.
 const ABANDONED_AGE: Duration = Duration::from_secs(3600);
-/// On a member's file system, the archive leaves this fraction free, but at most `RESERVE_BYTES_MAX`.
+/// On a member's file system, the archive leaves this fraction free, but at most
+/// `RESERVE_BYTES_MAX`.
 const RESERVE_DIVISOR: u64 = 4;
 const RESERVE_BYTES_MAX: u64 = 8 << 30;
 
@@ -45,7 +47,11 @@ pub(super) struct Directory {
 struct Temporary(PathBuf);
 
 impl Directory {
-    pub(super) fn open(root: &Path, is_new: bool, member_dirs: &[PathBuf]) -> Result<Directory, StoreError> {
+    pub(super) fn open(
+        root: &Path,
+        is_new: bool,
+        member_dirs: &[PathBuf],
+    ) -> Result<Directory, StoreError> {
         let failed = |error: io::Error| StoreError::OpenDirectory { root: root.to_owned(), error };
         if is_new {
             permissions::create_dir_all(root).map_err(failed)?;
@@ -53,11 +59,13 @@ impl Directory {
         fs::read_dir(root).map_err(failed)?;
         let device = |dir: &Path| fs::metadata(dir).ok().map(|metadata| metadata.dev());
         let shares_member_disk = member_dirs.iter().any(|dir| device(dir) == device(root));
-        let reserve_bytes = shares_member_disk.then(|| reserve_bytes(root)).transpose().map_err(failed)?;
+        let reserve_bytes =
+            shares_member_disk.then(|| reserve_bytes(root)).transpose().map_err(failed)?;
         Ok(Directory { root: root.to_owned(), reserve_bytes, dir_creation: Mutex::new(()) })
     }
 
-    /// Empty objects and the manifest are exempt from the reserve, so that a full archive can be pruned.
+    /// Empty objects and the manifest are exempt from the reserve, so that a full archive can be
+    /// pruned.
     fn write(&self, name: &str, contents: &[u8]) -> io::Result<()> {
         if contents.is_empty() && self.create_empty(name)? {
             return Ok(());
@@ -78,8 +86,13 @@ impl Directory {
         let make_dir = |dir: &Path| make_dir(dir).or_else(|error| self.use_spare_dir(dir, error));
         let file = retry_while(is_deleted, || {
             self.ensure_dir(dir, &make_dir)?;
-            self.create_file(&path)
-                .or_else(|error| if error.kind() == ErrorKind::AlreadyExists { File::open(&path) } else { Err(error) })
+            self.create_file(&path).or_else(|error| {
+                if error.kind() == ErrorKind::AlreadyExists {
+                    File::open(&path)
+                } else {
+                    Err(error)
+                }
+            })
         })?;
 
         file.sync_all()?;
@@ -90,11 +103,21 @@ impl Directory {
     /// Recovers from the failure to create a directory, if the disk is full.
     fn use_spare_dir(&self, dir: &Path, error: io::Error) -> io::Result<()> {
         let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
-        if is_full && fs::rename(self.root.join(SPARE_DIR), dir).is_ok() { Ok(()) } else { Err(error) }
+        if is_full && fs::rename(self.root.join(SPARE_DIR), dir).is_ok() {
+            Ok(())
+        } else {
+            Err(error)
+        }
     }
 
-    /// Ignores the space reserve, so that retention can still run. The lock is not held during a sync.
-    fn write_if(&self, name: &str, contents: &[u8], expected: Option<&Version>) -> io::Result<Option<Version>> {
+    /// Ignores the space reserve, so that retention can still run. The lock is not held during a
+    /// sync.
+    fn write_if(
+        &self,
+        name: &str,
+        contents: &[u8],
+        expected: Option<&Version>,
+    ) -> io::Result<Option<Version>> {
         let temporary = self.stage(contents)?;
 
         let lock = self.lock();
@@ -126,7 +149,9 @@ impl Directory {
     fn publish(&self, temporary: &Temporary, name: &str) -> io::Result<PathBuf> {
         let path = self.root.join(name);
         let dir = path.parent().expect("the path is below the root");
-        retry_while(is_deleted, || self.ensure_dir(dir, &make_dir).and_then(|()| fs::rename(&temporary.0, &path)))?;
+        retry_while(is_deleted, || {
+            self.ensure_dir(dir, &make_dir).and_then(|()| fs::rename(&temporary.0, &path))
+        })?;
         Ok(dir.to_owned())
     }
 
@@ -137,12 +162,15 @@ impl Directory {
     /// Returns `None` after the timeout, or if the file system has no locks.
     fn lock(&self) -> Option<File> {
         let path = self.root.join(LOCK_FILE);
-        let file = self.create_file(&path).or_else(|_| OpenOptions::new().write(true).open(&path)).ok()?;
+        let file =
+            self.create_file(&path).or_else(|_| OpenOptions::new().write(true).open(&path)).ok()?;
         let start = Instant::now();
         loop {
             match file.try_lock() {
                 Ok(()) => return Some(file),
-                Err(TryLockError::WouldBlock) if start.elapsed() < LOCK_TIMEOUT => std::thread::sleep(LOCK_POLL_INTERVAL),
+                Err(TryLockError::WouldBlock) if start.elapsed() < LOCK_TIMEOUT => {
+                    std::thread::sleep(LOCK_POLL_INTERVAL)
+                }
                 Err(_) => return None,
             }
         }
@@ -155,16 +183,27 @@ impl Directory {
             return Ok(());
         }
         let reserve = cli::units::size(reserve);
-        Err(io::Error::other(format!("the last {reserve} of this disk are left to the member; move the archive to another disk")))
+        Err(io::Error::other(format!(
+            "the last {reserve} of this disk are left to the member; move the archive to another \
+             disk"
+        )))
     }
 
-    fn ensure_dir(&self, dir: &Path, make_dir: &impl Fn(&Path) -> io::Result<()>) -> io::Result<()> {
+    fn ensure_dir(
+        &self,
+        dir: &Path,
+        make_dir: &impl Fn(&Path) -> io::Result<()>,
+    ) -> io::Result<()> {
         let _guard = self.dir_creation.lock().unwrap_or_else(PoisonError::into_inner);
         self.create_dir(dir, make_dir)
     }
 
     /// Durably creates a directory and its parents, but not the root.
-    fn create_dir(&self, dir: &Path, make_dir: &impl Fn(&Path) -> io::Result<()>) -> io::Result<()> {
+    fn create_dir(
+        &self,
+        dir: &Path,
+        make_dir: &impl Fn(&Path) -> io::Result<()>,
+    ) -> io::Result<()> {
         let Some(parent) = dir.parent() else { return Ok(()) };
         if dir == self.root || dir.is_dir() {
             return Ok(());
@@ -182,11 +221,12 @@ impl Directory {
     }
 
     fn create_file(&self, path: &Path) -> io::Result<File> {
-        permissions::open(OpenOptions::new().write(true).create_new(true), path).inspect(|file| self.set_owner(file))
+        permissions::open(OpenOptions::new().write(true).create_new(true), path)
+            .inspect(|file| self.set_owner(file))
     }
 
-    /// Gives a file that the superuser has created to the members' user. If the superuser owns the root, as with a Kubernetes
-    /// volume, the temporary directory identifies that user.
+    /// Gives a file that the superuser has created to the members' user. If the superuser owns the
+    /// root, as with a Kubernetes volume, the temporary directory identifies that user.
     fn set_owner(&self, file: &File) {
         if !rustix::process::geteuid().is_root() {
             return;
@@ -212,7 +252,9 @@ impl Directory {
 
     /// The paths of the files below `dir`, relative to the root.
     fn files(&self, dir: &str) -> io::Result<Vec<String>> {
-        let entries = self.unless_deleted(|| fs::read_dir(self.root.join(dir))?.collect::<io::Result<Vec<_>>>())?;
+        let entries = self.unless_deleted(|| {
+            fs::read_dir(self.root.join(dir))?.collect::<io::Result<Vec<_>>>()
+        })?;
         let mut names = Vec::new();
         for entry in entries.unwrap_or_default() {
             let name = format!("{dir}/{}", entry.file_name().to_string_lossy());
@@ -226,11 +268,13 @@ impl Directory {
         Ok(names)
     }
 
-    /// Returns `None` if the operation's file is missing, but fails if the root is. A stale NFS handle means that the file was
-    /// deleted or replaced, and a retry shows which.
+    /// Returns `None` if the operation's file is missing, but fails if the root is. A stale NFS
+    /// handle means that the file was deleted or replaced, and a retry shows which.
     fn unless_deleted<T>(&self, operation: impl FnMut() -> io::Result<T>) -> io::Result<Option<T>> {
         match retry_while(is_stale, operation) {
-            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            Err(error)
+                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
+            {
                 fs::read_dir(&self.root).map(|_| None)
             }
             result => result.map(Some),
@@ -251,7 +295,12 @@ impl Store for Directory {
         self.write(name, &contents).map_err(|error| self.write_error(error))
     }
 
-    fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>, StoreError> {
+    fn put_if(
+        &self,
+        name: &str,
+        contents: Bytes,
+        expected: Option<&Version>,
+    ) -> Result<Option<Version>, StoreError> {
         self.write_if(name, &contents, expected).map_err(|error| self.write_error(error))
     }
 
@@ -261,7 +310,9 @@ impl Store for Directory {
 
     fn check_readable(&self, name: &str) -> Result<(), StoreError> {
         let read = self.unless_deleted(|| File::open(self.root.join(name))?.read(&mut [0; 16]));
-        read.map_err(|error| self.error("read", name, error))?.map(drop).ok_or_else(|| StoreError::Missing(name.to_owned()))
+        read.map_err(|error| self.error("read", name, error))?
+            .map(drop)
+            .ok_or_else(|| StoreError::Missing(name.to_owned()))
     }
 
     fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>, StoreError> {
@@ -274,7 +325,8 @@ impl Store for Directory {
 
     fn delete(&self, name: &str) -> Result<(), StoreError> {
         let path = self.root.join(name);
-        self.unless_deleted(|| fs::remove_file(&path)).map_err(|error| self.error("delete", name, error))?;
+        self.unless_deleted(|| fs::remove_file(&path))
+            .map_err(|error| self.error("delete", name, error))?;
         if let Some(dir) = path.parent().filter(|&dir| dir != self.root) {
             // This succeeds only if the directory is empty.
             let _ = fs::remove_dir(dir);
@@ -291,7 +343,11 @@ impl Store for Directory {
         drop(temporary);
 
         let modified = metadata.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
-        let error_ms = if modified.subsec_nanos() == 0 { COARSE_TIMESTAMP_ERROR_MS } else { FINE_TIMESTAMP_ERROR_MS };
+        let error_ms = if modified.subsec_nanos() == 0 {
+            COARSE_TIMESTAMP_ERROR_MS
+        } else {
+            FINE_TIMESTAMP_ERROR_MS
+        };
         let earliest = (modified.as_millis() as u64).saturating_sub(error_ms);
         let latest = (modified + start.elapsed()).as_millis() as u64 + error_ms;
         Some(earliest..=latest)
@@ -319,10 +375,12 @@ fn reserve_bytes(root: &Path) -> io::Result<u64> {
     Ok((disk.f_blocks.saturating_mul(disk.f_frsize) / RESERVE_DIVISOR).min(RESERVE_BYTES_MAX))
 }
 
-/// `now` is the file system's time, because a member with a fast clock would remove files that are being written.
+/// `now` is the file system's time, because a member with a fast clock would remove files that are
+/// being written.
 fn remove_abandoned(dir: &Path, now: SystemTime) {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    for entry in entries.filter(|entry| entry.file_name().to_str().is_some_and(Temporary::is_name)) {
+    for entry in entries.filter(|entry| entry.file_name().to_str().is_some_and(Temporary::is_name))
+    {
         let modified = entry.metadata().and_then(|metadata| metadata.modified()).unwrap_or(now);
         if now.duration_since(modified).is_ok_and(|age| age > ABANDONED_AGE) {
             let _ = fs::remove_file(entry.path());
@@ -330,7 +388,10 @@ fn remove_abandoned(dir: &Path, now: SystemTime) {
     }
 }
 
-fn retry_while<T>(is_retryable: fn(&io::Error) -> bool, mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+fn retry_while<T>(
+    is_retryable: fn(&io::Error) -> bool,
+    mut operation: impl FnMut() -> io::Result<T>,
+) -> io::Result<T> {
     for _ in 0..RETRIES_MAX {
         match operation() {
             Err(error) if is_retryable(&error) => {}
@@ -386,7 +447,11 @@ mod tests {
         fs::remove_dir(&store.root).unwrap();
         assert!(store.put_if("manifest", "1".into(), None).is_err());
         assert_eq!(store.clock_ms(), None);
-        assert!(store.get("manifest").is_err() && store.get_versioned("manifest").is_err() && store.list("log").is_err());
+        assert!(
+            store.get("manifest").is_err()
+                && store.get_versioned("manifest").is_err()
+                && store.list("log").is_err()
+        );
     }
 
     #[test]
@@ -413,14 +478,22 @@ mod tests {
         store.put("log/0/a", "x".into()).unwrap();
         store.put("log/0/b", "x".into()).unwrap();
         store.reserve_bytes = Some(u64::MAX);
-        assert!(store.put("log/0/c", "x".into()).unwrap_err().to_string().contains("left to the member"));
+        assert!(
+            store
+                .put("log/0/c", "x".into())
+                .unwrap_err()
+                .to_string()
+                .contains("left to the member")
+        );
 
         for name in ["marks/a", "marks/a", "log/0/a"] {
             store.put(name, Bytes::new()).unwrap();
             assert_eq!(store.get(name).unwrap(), Some(Bytes::new()));
         }
         store.put("manifest", "1".into()).unwrap();
-        assert!(store.put_if("manifest", "2".into(), Some(&Version(digest(b"1")))).unwrap().is_some());
+        assert!(
+            store.put_if("manifest", "2".into(), Some(&Version(digest(b"1")))).unwrap().is_some()
+        );
         store.delete("log/0/b").unwrap();
     }
 
@@ -428,7 +501,9 @@ mod tests {
     fn spare_directory_serves_a_full_disk_and_is_replaced() {
         let (_dir, store) = open();
         let create_on_full_disk = |name: &str| {
-            store.ensure_dir(&store.root.join(name), &|dir: &Path| store.use_spare_dir(dir, ErrorKind::StorageFull.into()))
+            store.ensure_dir(&store.root.join(name), &|dir: &Path| {
+                store.use_spare_dir(dir, ErrorKind::StorageFull.into())
+            })
         };
         store.put("log/0/a", "x".into()).unwrap();
         create_on_full_disk("marks").unwrap();
@@ -452,7 +527,9 @@ mod tests {
         assert_eq!(listed, names);
         assert_eq!(store.list("other").unwrap(), Vec::<String>::new());
         assert_eq!(store.check_readable("marks/d").unwrap_err().to_string(), "marks/d is missing");
-        assert!(store.check_readable("marks/0").unwrap_err().to_string().starts_with("cannot read"));
+        assert!(
+            store.check_readable("marks/0").unwrap_err().to_string().starts_with("cannot read")
+        );
     }
 
     #[test]

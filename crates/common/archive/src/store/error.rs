@@ -24,7 +24,8 @@ pub enum StoreError {
     Bucket { action: &'static str, url: String, error: Box<dyn Error + Send + Sync> },
 }
 
-/// An invalid [`Location`](super::Location). The message omits the text, which may contain credentials.
+/// An invalid [`Location`](super::Location). The message omits the text, which may contain
+/// credentials.
 #[derive(Debug, thiserror::Error)]
 pub enum LocationError {
     #[error("{EXPECTED_LOCATION}")]
@@ -32,8 +33,8 @@ pub enum LocationError {
     #[error("{EXPECTED_LOCATION}; the address of an S3 server belongs in AWS_ENDPOINT_URL")]
     HttpUrl,
     #[error(
-        "an S3 URL takes no credentials or options; set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and \
-         AWS_ENDPOINT_URL in the environment"
+        "an S3 URL takes no credentials or options; set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, \
+         AWS_REGION and AWS_ENDPOINT_URL in the environment"
     )]
     Credentials,
     #[error("expected s3://BUCKET/PREFIX; set AWS_ENDPOINT_URL for a server other than AWS")]
@@ -61,16 +62,24 @@ pub(super) enum ConfigError {
     EndpointSyntax(InvalidUri),
     #[error("the region {region} has no FIPS endpoint for S3; unset AWS_USE_FIPS_ENDPOINT")]
     NoFipsEndpoint { region: String },
-    #[error("AWS_S3_EXPRESS supports neither FIPS, dual-stack nor other partitions; use an ordinary bucket")]
+    #[error(
+        "AWS_S3_EXPRESS supports neither FIPS, dual-stack nor other partitions; use an ordinary \
+         bucket"
+    )]
     NoExpressEndpoint,
     #[error(
-        "no credentials: AWS_EC2_METADATA_DISABLED excludes the instance's role, and no other source is configured; set \
-         AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a web identity or AWS_PROFILE"
+        "no credentials: AWS_EC2_METADATA_DISABLED excludes the instance's role, and no other \
+         source is configured; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a web identity or \
+         AWS_PROFILE"
     )]
     NoCredentials,
-    #[error("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY need each other, also in a profile; set both")]
+    #[error(
+        "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY need each other, also in a profile; set both"
+    )]
     IncompleteKeys,
-    #[error("AWS_SSE_KMS_KEY_ID needs AWS_SERVER_SIDE_ENCRYPTION=aws:kms; set that, or unset the key")]
+    #[error(
+        "AWS_SSE_KMS_KEY_ID needs AWS_SERVER_SIDE_ENCRYPTION=aws:kms; set that, or unset the key"
+    )]
     KmsKeyWithoutKms,
     #[error("cannot load AWS_CA_BUNDLE: {0}")]
     CaBundle(TlsSetupError),
@@ -79,11 +88,14 @@ pub(super) enum ConfigError {
     #[error("{} is not an INI file", .0.display())]
     NotIniFile(PathBuf),
     #[error(
-        "the profile {0:?} of AWS_PROFILE does not exist; add it to ~/.aws/credentials or AWS_SHARED_CREDENTIALS_FILE, \
-         or unset AWS_PROFILE"
+        "the profile {0:?} of AWS_PROFILE does not exist; add it to ~/.aws/credentials or \
+         AWS_SHARED_CREDENTIALS_FILE, or unset AWS_PROFILE"
     )]
     UnknownProfile(String),
-    #[error("the profile {0:?} of AWS_PROFILE has no aws_access_key_id; roles and SSO in a profile are not supported")]
+    #[error(
+        "the profile {0:?} of AWS_PROFILE has no aws_access_key_id; roles and SSO in a profile are \
+         not supported"
+    )]
     ProfileWithoutKeys(String),
     #[error("{0}")]
     Client(Failure),

@@ -1,6 +1,7 @@
 //! The failure of one request to S3 or to a credential server, and whether a retry may succeed.
 //!
-//! Elements are found by a text search, because an error's body need not be well-formed XML: it may come from a proxy.
+//! Elements are found by a text search, because an error's body need not be well-formed XML: it may
+//! come from a proxy.
 
 use http::response::Parts;
 use http::{HeaderMap, StatusCode, Uri};
@@ -26,8 +27,14 @@ const RETRYABLE_CODES: &[&str] = &[
     "ThrottlingException",
     "XAmzContentSHA256Mismatch",
 ];
-/// The errors of Google Cloud Storage, Cloudflare R2 and Alibaba OSS for an object that must not be replaced.
-const LOCK_CODES: &[&str] = &["RetentionPolicyNotMet", "ObjectUnderActiveHold", "ObjectLockedByBucketPolicy", "FileImmutable"];
+/// The errors of Google Cloud Storage, Cloudflare R2 and Alibaba OSS for an object that must not be
+/// replaced.
+const LOCK_CODES: &[&str] = &[
+    "RetentionPolicyNotMet",
+    "ObjectUnderActiveHold",
+    "ObjectLockedByBucketPolicy",
+    "FileImmutable",
+];
 /// Some servers report a used-up quota as `AccessDenied`, with one of these in the message.
 const QUOTA_WORDS: &[&str] = &["quota", "cap exceeded"];
 const SECRET_HEADERS: &[&str] = &[
@@ -80,19 +87,24 @@ impl Failure {
         Failure { kind: Kind::Permanent, message: message.to_string() }
     }
 
-    /// Keeps the code, the message and the region. Other elements repeat the access key and the session token.
+    /// Keeps the code, the message and the region. Other elements repeat the access key and the
+    /// session token.
     pub(super) fn from_response(head: &Parts, body: &str, secrets: &[String]) -> Failure {
         let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
         let code = element(body, "Code");
         let explanation = element(body, "Message");
-        let is_quota = explanation.is_some_and(|text| QUOTA_WORDS.iter().any(|word| text.to_ascii_lowercase().contains(word)));
+        let is_quota = explanation.is_some_and(|text| {
+            QUOTA_WORDS.iter().any(|word| text.to_ascii_lowercase().contains(word))
+        });
         let kind = match (head.status.as_u16(), code.unwrap_or_default()) {
             (_, code) if LOCK_CODES.contains(&code) => Kind::Locked,
             (_, "MaxVersionsExceeded") => Kind::TooManyVersions,
             (_, "InvalidObjectState") => Kind::Cold,
             (403, "AccessDenied" | "") if !is_quota => Kind::Denied,
             (416, _) => Kind::OutOfRange,
-            (501, _) | (_, "NotImplemented") | (400, "InvalidArgument" | "InvalidRequest") => Kind::Unsupported,
+            (501, _) | (_, "NotImplemented") | (400, "InvalidArgument" | "InvalidRequest") => {
+                Kind::Unsupported
+            }
             (412, _) => Kind::PreconditionFailed,
             (409, "ConditionalRequestConflict") => Kind::ConcurrentWrite,
             (404, "NoSuchKey") => Kind::Missing,
@@ -112,15 +124,27 @@ impl Failure {
         let mut message = parts.join(": ");
 
         let is_wrong_region = head.status == StatusCode::MOVED_PERMANENTLY
-            || matches!(code, Some("TemporaryRedirect" | "AuthorizationHeaderMalformed" | "IllegalLocationConstraintException"));
-        if is_wrong_region && let Some(region) = header("x-amz-bucket-region").or_else(|| element(body, "Region")) {
+            || matches!(
+                code,
+                Some(
+                    "TemporaryRedirect"
+                        | "AuthorizationHeaderMalformed"
+                        | "IllegalLocationConstraintException"
+                )
+            );
+        if is_wrong_region
+            && let Some(region) = header("x-amz-bucket-region").or_else(|| element(body, "Region"))
+        {
             message = format!("{message}; set AWS_REGION={}", clean(region));
         }
         Failure { kind, message }
     }
 
     pub(super) fn with_advice(self, advice: &str) -> Failure {
-        Failure { kind: self.kind, message: format!("{}; {advice}", self.message.trim_end_matches('.')) }
+        Failure {
+            kind: self.kind,
+            message: format!("{}; {advice}", self.message.trim_end_matches('.')),
+        }
     }
 }
 
@@ -128,12 +152,17 @@ impl Failure {
 impl From<object_store::Error> for Failure {
     fn from(error: object_store::Error) -> Failure {
         let failure = causes(&error).find_map(|cause| cause.downcast_ref::<Failure>()).cloned();
-        failure.unwrap_or_else(|| Failure { kind: Kind::Permanent, message: printable(&error.to_string()) })
+        failure.unwrap_or_else(|| Failure {
+            kind: Kind::Permanent,
+            message: printable(&error.to_string()),
+        })
     }
 }
 
 /// The error and its sources.
-pub(super) fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+pub(super) fn causes<'a>(
+    error: &'a (dyn Error + 'static),
+) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
     std::iter::successors(Some(error), |&error| error.source())
 }
 
@@ -141,11 +170,17 @@ pub(super) fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item
 pub(super) fn secrets(uri: &Uri, headers: &HeaderMap) -> Vec<String> {
     let mut secrets = Vec::new();
     for value in SECRET_HEADERS.iter().filter_map(|&name| headers.get(name)?.to_str().ok()) {
-        let fields = ["Credential=", "Signature="].map(|field| value.split_once(field)?.1.split(['/', ',']).next());
+        let fields = ["Credential=", "Signature="]
+            .map(|field| value.split_once(field)?.1.split(['/', ',']).next());
         secrets.push(value.to_owned());
         secrets.extend(fields.into_iter().flatten().map(str::to_owned));
     }
-    for token in uri.query().unwrap_or_default().split('&').filter_map(|pair| pair.strip_prefix("WebIdentityToken=")) {
+    for token in uri
+        .query()
+        .unwrap_or_default()
+        .split('&')
+        .filter_map(|pair| pair.strip_prefix("WebIdentityToken="))
+    {
         secrets.push(token.to_owned());
         secrets.push(percent_decode_str(token).decode_utf8_lossy().trim().to_owned());
     }
@@ -169,7 +204,8 @@ fn redact(text: &str, secret: &str) -> String {
     }
     for (start, _) in text.rmatch_indices(secret) {
         let end = start + secret.len();
-        let is_in_word = text[..start].ends_with(char::is_alphanumeric) || text[end..].starts_with(char::is_alphanumeric);
+        let is_in_word = text[..start].ends_with(char::is_alphanumeric)
+            || text[end..].starts_with(char::is_alphanumeric);
         if !is_in_word || secret.len() >= DISTINCT_SECRET_BYTES_MIN {
             redacted.replace_range(start..end, "***");
         }
@@ -182,7 +218,13 @@ mod tests {
     use super::*;
 
     fn head(status: u16) -> Parts {
-        http::Response::builder().status(status).header("x-amz-bucket-region", "eu-west-1").body(()).unwrap().into_parts().0
+        http::Response::builder()
+            .status(status)
+            .header("x-amz-bucket-region", "eu-west-1")
+            .body(())
+            .unwrap()
+            .into_parts()
+            .0
     }
 
     #[test]
@@ -203,7 +245,11 @@ mod tests {
             (502, "", Kind::Transient),
         ] {
             let body = format!("<Error><Code>{code}</Code></Error>");
-            assert_eq!(Failure::from_response(&head(status), &body, &[]).kind, kind, "{status} {code}");
+            assert_eq!(
+                Failure::from_response(&head(status), &body, &[]).kind,
+                kind,
+                "{status} {code}"
+            );
         }
     }
 
@@ -217,7 +263,8 @@ mod tests {
     #[test]
     fn character_references_are_resolved_unless_the_text_is_malformed() {
         for (text, expected) in [("&#34;a&#34;&#xA;&amp;lt;", "\"a\" &lt;"), ("a & b", "a & b")] {
-            let failure = Failure::from_response(&head(400), &format!("<Message>{text}</Message>"), &[]);
+            let failure =
+                Failure::from_response(&head(400), &format!("<Message>{text}</Message>"), &[]);
             assert_eq!(failure.message, format!("400 Bad Request: {expected}"));
         }
     }
@@ -225,9 +272,13 @@ mod tests {
     #[test]
     fn message_has_the_explanation_and_the_region_but_no_credentials() {
         let mut headers = HeaderMap::new();
-        headers.insert("authorization", "AWS4-HMAC-SHA256 Credential=id/20260101/s3, Signature=0f0f".parse().unwrap());
+        headers.insert(
+            "authorization",
+            "AWS4-HMAC-SHA256 Credential=id/20260101/s3, Signature=0f0f".parse().unwrap(),
+        );
         let secrets = secrets(&Uri::from_static("/?WebIdentityToken=a.b.c%0A"), &headers);
-        let body = "<Code>Moved</Code><Message>Invalid &quot;id&quot;\n0f0f\x1ba.b.c</Message><Token-0>other</Token-0>";
+        let body = "<Code>Moved</Code><Message>Invalid &quot;id&quot;\n\
+             0f0f\x1ba.b.c</Message><Token-0>other</Token-0>";
         assert_eq!(
             Failure::from_response(&head(301), body, &secrets).message,
             "301 Moved Permanently: Moved: Invalid \"***\" *** ***; set AWS_REGION=eu-west-1"

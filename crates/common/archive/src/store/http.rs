@@ -1,8 +1,9 @@
-//! The S3 library's HTTP client. It turns an error response into a [`Failure`], because the library's errors hide the status,
-//! the code and the headers, and quote the whole body.
+//! The S3 library's HTTP client. It turns an error response into a [`Failure`], because the
+//! library's errors hide the status, the code and the headers, and quote the whole body.
 //!
-//! The library's default client, reqwest, hides its connections. Timeouts by [`Progress`] need their byte counts and a socket
-//! option; with reqwest's timeouts, a slow upload would fail like a stalled one.
+//! The library's default client, reqwest, hides its connections. Timeouts by [`Progress`] need
+//! their byte counts and a socket option; with reqwest's timeouts, a slow upload would fail like a
+//! stalled one.
 
 use super::clock::ServerClock;
 use super::connector::Connector;
@@ -17,7 +18,8 @@ use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpService,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody,
+    HttpResponse, HttpService,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,7 +52,9 @@ impl HttpConnector for Transport {
 impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let route = self.describe_route(&request);
-        self.send(request).await.map_err(|failure| HttpError::new(HttpErrorKind::Unknown, self.attribute(failure, &route)))
+        self.send(request).await.map_err(|failure| {
+            HttpError::new(HttpErrorKind::Unknown, self.attribute(failure, &route))
+        })
     }
 }
 
@@ -61,7 +65,8 @@ impl Transport {
             // These addresses are local to the host, and their responses are plaintext credentials.
             Server::Container | Server::InstanceMetadata => Proxies::default(),
         });
-        let client = Client::builder(TokioExecutor::new()).build(Connector { tls, proxies: proxies.clone() });
+        let client = Client::builder(TokioExecutor::new())
+            .build(Connector { tls, proxies: proxies.clone() });
         Transport { server, client, proxies, has_responded: Arc::default() }
     }
 
@@ -69,8 +74,12 @@ impl Transport {
     async fn send(&self, mut request: HttpRequest) -> Result<HttpResponse, Failure> {
         let is_forwarded = self.authorize(&mut request)?;
         let secrets = failure::secrets(request.uri(), request.headers());
-        let is_token_request = matches!(self.server, Server::InstanceMetadata) && request.method() == Method::PUT;
-        let is_listing = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "list-type=2"));
+        let is_token_request =
+            matches!(self.server, Server::InstanceMetadata) && request.method() == Method::PUT;
+        let is_listing = request
+            .uri()
+            .query()
+            .is_some_and(|query| query.split('&').any(|pair| pair == "list-type=2"));
 
         let progress = Progress::of(&mut request);
         let sent = Instant::now();
@@ -80,8 +89,10 @@ impl Transport {
         self.has_responded.fetch_or(head.status.is_success() || !is_forwarded, Ordering::Relaxed);
         let body = progress.wait(body.collect()).await?.to_bytes();
 
-        // An error without a code may come from a proxy, and a response with an age comes from a cache.
-        let error = (!head.status.is_success()).then(|| String::from_utf8_lossy(&body).into_owned());
+        // An error without a code may come from a proxy, and a response with an age comes from a
+        // cache.
+        let error =
+            (!head.status.is_success()).then(|| String::from_utf8_lossy(&body).into_owned());
         if error.as_deref().is_none_or(|xml| failure::element(xml, "Code").is_some()) {
             self.has_responded.store(true, Ordering::Relaxed);
             if let (Server::S3(clock), Some(date)) = (&self.server, head.headers.get(DATE))
@@ -109,7 +120,8 @@ impl Transport {
         }
     }
 
-    /// Adds the container's token or the proxy's credentials. Returns whether a proxy forwards the request in plaintext.
+    /// Adds the container's token or the proxy's credentials. Returns whether a proxy forwards the
+    /// request in plaintext.
     fn authorize(&self, request: &mut HttpRequest) -> Result<bool, Failure> {
         if matches!(self.server, Server::Container) {
             request.headers_mut().remove(AUTHORIZATION);
@@ -118,7 +130,9 @@ impl Transport {
             }
         }
 
-        let Some(proxy) = self.proxies.select(request.uri()).map_err(Failure::permanent)? else { return Ok(false) };
+        let Some(proxy) = self.proxies.select(request.uri()).map_err(Failure::permanent)? else {
+            return Ok(false);
+        };
         if is_https(request.uri()) {
             return Ok(false);
         }
@@ -130,7 +144,11 @@ impl Transport {
 
     /// Omits the path and the query, which may contain a token.
     fn describe_route(&self, request: &HttpRequest) -> String {
-        let address = request.uri().authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default();
+        let address = request
+            .uri()
+            .authority()
+            .and_then(|authority| authority.as_str().rsplit('@').next())
+            .unwrap_or_default();
         match self.proxies.select(request.uri()) {
             Ok(Some(proxy)) => format!("{address} through the proxy {}", proxy.uri),
             _ => address.to_owned(),
@@ -139,7 +157,9 @@ impl Transport {
 
     fn attribute(&self, failure: Failure, route: &str) -> Failure {
         let kind = match (failure.kind, &self.server) {
-            (Kind::Transient, _) if !self.has_responded.load(Ordering::Relaxed) => Kind::Unreachable,
+            (Kind::Transient, _) if !self.has_responded.load(Ordering::Relaxed) => {
+                Kind::Unreachable
+            }
             (Kind::Transient, _) | (_, Server::S3(_)) => failure.kind,
             // The status of a credential server says nothing about an object.
             _ => Kind::Permanent,
@@ -148,17 +168,22 @@ impl Transport {
             Server::S3(_) => "",
             Server::Sts => "no credentials for the web identity from ",
             Server::Container => "no container credentials from ",
-            Server::InstanceMetadata => "no credentials in the environment, or from the instance metadata service at ",
+            Server::InstanceMetadata => {
+                "no credentials in the environment, or from the instance metadata service at "
+            }
         };
         Failure { kind, message: format!("{context}{route}: {failure}") }
     }
 }
 
-/// The library takes a page without a token for the last one. Objects that are not listed would then count as lost.
+/// The library takes a page without a token for the last one. Objects that are not listed would
+/// then count as lost.
 fn check_continuation(page: &str) -> Result<(), Failure> {
-    let is_truncated = failure::element(page, "IsTruncated").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    let is_truncated = failure::element(page, "IsTruncated")
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"));
     if is_truncated && failure::element(page, "NextContinuationToken").is_none() {
-        let message = "the listing is truncated, but has no continuation token; the server must support ListObjectsV2";
+        let message = "the listing is truncated, but has no continuation token; the server must support \
+             ListObjectsV2";
         return Err(Failure::permanent(message));
     }
     Ok(())
@@ -166,9 +191,12 @@ fn check_continuation(page: &str) -> Result<(), Failure> {
 
 /// The file is read for each request, because its token is rotated.
 fn container_token() -> Result<Option<HeaderValue>, Failure> {
-    let token = match std::env::var_os("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").filter(|path| !path.is_empty()) {
-        Some(path) => std::fs::read_to_string(&path)
-            .map_err(|error| Failure::permanent(format!("cannot read {}: {error}", path.display())))?,
+    let token = match std::env::var_os("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")
+        .filter(|path| !path.is_empty())
+    {
+        Some(path) => std::fs::read_to_string(&path).map_err(|error| {
+            Failure::permanent(format!("cannot read {}: {error}", path.display()))
+        })?,
         None => std::env::var("AWS_CONTAINER_AUTHORIZATION_TOKEN").unwrap_or_default(),
     };
     let token = HeaderValue::from_str(token.trim())

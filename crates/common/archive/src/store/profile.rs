@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// The variable with a file's path, and the file's name in `~/.aws`.
-const FILES: [(&str, &str); 2] = [("AWS_SHARED_CREDENTIALS_FILE", "credentials"), ("AWS_CONFIG_FILE", "config")];
+const FILES: [(&str, &str); 2] =
+    [("AWS_SHARED_CREDENTIALS_FILE", "credentials"), ("AWS_CONFIG_FILE", "config")];
 /// The settings of a profile, each with the variable that takes precedence.
 const KEYS: [(&str, &str); 3] = [
     ("aws_access_key_id", "AWS_ACCESS_KEY_ID"),
@@ -26,13 +27,17 @@ const OTHER_SETTINGS: [(&str, &str); 9] = [
     ("ec2_metadata_v1_disabled", "AWS_EC2_METADATA_V1_DISABLED"),
 ];
 /// Settings with which the AWS CLI would use another identity or server.
-const UNSUPPORTED: [&str; 5] = ["role_arn", "sso_session", "sso_start_url", "credential_process", "services"];
+const UNSUPPORTED: [&str; 5] =
+    ["role_arn", "sso_session", "sso_start_url", "credential_process", "services"];
 
 /// A nested setting, such as `addressing_style` below `s3`, has its plain name.
 type Section = BTreeMap<String, String>;
 
 /// Fills the unset variables from the profile.
-pub(super) fn apply(variables: &mut Variables, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
+pub(super) fn apply(
+    variables: &mut Variables,
+    warnings: &mut Vec<String>,
+) -> Result<(), ConfigError> {
     let selected = variables.get("AWS_PROFILE").map(str::to_owned);
     let name = selected.as_deref().unwrap_or("default");
     let source = variables.credential_source();
@@ -43,9 +48,14 @@ pub(super) fn apply(variables: &mut Variables, warnings: &mut Vec<String>) -> Re
         let mut sections = read(variables, variable, file)?;
         // An empty file, such as /dev/null, is the usual way to disable the default one.
         let is_given = variables.has(variable) && !sections.is_empty();
-        let Some(section) = section_names(file, name).iter().find_map(|name| sections.remove(&name.to_lowercase())) else {
+        let Some(section) =
+            section_names(file, name).iter().find_map(|name| sections.remove(&name.to_lowercase()))
+        else {
             if is_given {
-                warnings.push(format!("{variable} has no effect: it has no section [{}]", section_names(file, name)[0]));
+                warnings.push(format!(
+                    "{variable} has no effect: it has no section [{}]",
+                    section_names(file, name)[0]
+                ));
             }
             continue;
         };
@@ -58,21 +68,33 @@ pub(super) fn apply(variables: &mut Variables, warnings: &mut Vec<String>) -> Re
             && (is_given || selected.is_some())
         {
             let selector = if is_given { variable } else { "AWS_PROFILE" };
-            warnings.push(format!("the keys of {selector} have no effect: {source} takes precedence"));
+            warnings
+                .push(format!("the keys of {selector} have no effect: {source} takes precedence"));
         } else if is_given && !has_effect {
-            warnings.push(format!("{variable} has no effect: its profile {name:?} adds nothing to the other settings"));
+            warnings.push(format!(
+                "{variable} has no effect: its profile {name:?} adds nothing to the other settings"
+            ));
         }
         if selected.is_some() || is_given || source.is_none() {
-            let unsupported = UNSUPPORTED.into_iter().filter(|&setting| section.contains_key(setting));
-            warnings.extend(unsupported.map(|setting| format!("{setting} in the AWS profile {name:?} is not supported")));
+            let unsupported =
+                UNSUPPORTED.into_iter().filter(|&setting| section.contains_key(setting));
+            warnings.extend(
+                unsupported.map(|setting| {
+                    format!("{setting} in the AWS profile {name:?} is not supported")
+                }),
+            );
         }
     }
 
     match selected.as_ref() {
         Some(_) if !exists => Err(ConfigError::UnknownProfile(name.to_owned())),
-        Some(_) if variables.credential_source().is_none() => Err(ConfigError::ProfileWithoutKeys(name.to_owned())),
+        Some(_) if variables.credential_source().is_none() => {
+            Err(ConfigError::ProfileWithoutKeys(name.to_owned()))
+        }
         Some(_) if !is_used => {
-            warnings.push(format!("AWS_PROFILE has no effect: the profile {name:?} adds nothing to the other settings"));
+            warnings.push(format!(
+                "AWS_PROFILE has no effect: the profile {name:?} adds nothing to the other settings"
+            ));
             Ok(())
         }
         _ => Ok(()),
@@ -84,7 +106,8 @@ fn apply_section(section: &Section, variables: &mut Variables) -> bool {
     let keys: &[(&str, &str)] = if variables.credential_source().is_none() { &KEYS } else { &[] };
     let mut has_effect = false;
     for (setting, variable) in keys.iter().copied().chain(OTHER_SETTINGS) {
-        has_effect |= section.get(setting).is_some_and(|value| variables.set_default(variable, value));
+        has_effect |=
+            section.get(setting).is_some_and(|value| variables.set_default(variable, value));
     }
     has_effect
 }
@@ -98,9 +121,16 @@ fn section_names(file: &str, profile: &str) -> Vec<String> {
     }
 }
 
-fn read(variables: &Variables, variable: &str, file: &str) -> Result<BTreeMap<String, Section>, ConfigError> {
-    let default = || Some(std::env::home_dir()?.join(".aws").join(file)).filter(|path| path.is_file());
-    let Some(path) = variables.get(variable).map(PathBuf::from).or_else(default) else { return Ok(BTreeMap::new()) };
+fn read(
+    variables: &Variables,
+    variable: &str,
+    file: &str,
+) -> Result<BTreeMap<String, Section>, ConfigError> {
+    let default =
+        || Some(std::env::home_dir()?.join(".aws").join(file)).filter(|path| path.is_file());
+    let Some(path) = variables.get(variable).map(PathBuf::from).or_else(default) else {
+        return Ok(BTreeMap::new());
+    };
 
     let text = cli::text::read(&path).map_err(|error| ConfigError::UnreadableFile {
         path: path.clone(),
@@ -113,10 +143,16 @@ fn read(variables: &Variables, variable: &str, file: &str) -> Result<BTreeMap<St
 /// Names become lowercase. The parser's error is dropped, because it may quote a secret.
 fn parse(text: &[u8]) -> Option<BTreeMap<String, Section>> {
     let setting = |(name, value): (String, Option<String>)| {
-        Some((name, value?.trim_matches(['"', '\'']).trim().to_owned())).filter(|(_, value)| !value.is_empty())
+        Some((name, value?.trim_matches(['"', '\'']).trim().to_owned()))
+            .filter(|(_, value)| !value.is_empty())
     };
     let sections = Ini::new().read(String::from_utf8_lossy(text).replace('\r', "\n")).ok()?;
-    Some(sections.into_iter().map(|(name, settings)| (name, settings.into_iter().filter_map(setting).collect())).collect())
+    Some(
+        sections
+            .into_iter()
+            .map(|(name, settings)| (name, settings.into_iter().filter_map(setting).collect()))
+            .collect(),
+    )
 }
 
 #[cfg(test)]
@@ -125,8 +161,14 @@ mod tests {
 
     #[test]
     fn profile_is_read_as_people_save_it() {
-        let sections = parse(b"[Prod]\rAWS_ACCESS_KEY_ID=\"id\"\r\nregion =\ns3 =\n  addressing_style = path\n").unwrap();
+        let sections = parse(
+            b"[Prod]\rAWS_ACCESS_KEY_ID=\"id\"\r\nregion =\ns3 =\n  addressing_style = path\n",
+        )
+        .unwrap();
         let expected = [("aws_access_key_id", "id"), ("addressing_style", "path")];
-        assert_eq!(sections["prod"], Section::from(expected.map(|(name, value)| (name.to_owned(), value.to_owned()))));
+        assert_eq!(
+            sections["prod"],
+            Section::from(expected.map(|(name, value)| (name.to_owned(), value.to_owned())))
+        );
     }
 }

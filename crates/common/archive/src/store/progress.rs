@@ -1,5 +1,6 @@
-//! Times out a request whose connection transfers nothing. A slow transfer may take any time: no rule of `archivist` depends on
-//! when a request ends, because other members take over the lease, and a late write of the manifest conflicts.
+//! Times out a request whose connection transfers nothing. A slow transfer may take any time: no
+//! rule of `archivist` depends on when a request ends, because other members take over the lease,
+//! and a late write of the manifest conflicts.
 
 use super::failure::{self, Failure, Kind};
 use hyper_util::client::legacy::connect::{CaptureConnection, capture_connection};
@@ -14,8 +15,10 @@ use std::time::Duration;
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(STALLED_CHECKS_MAX);
 /// The timeout counts checks, so that a pause of this process does not look like a stall.
 const STALLED_CHECKS_MAX: u64 = 15;
-const CHECK_INTERVAL: Duration = if cfg!(test) { Duration::from_millis(10) } else { Duration::from_secs(1) };
-/// An upload gets a further check for each multiple of this size, because a proxy may accept it at once, and forward it slowly.
+const CHECK_INTERVAL: Duration =
+    if cfg!(test) { Duration::from_millis(10) } else { Duration::from_secs(1) };
+/// An upload gets a further check for each multiple of this size, because a proxy may accept it at
+/// once, and forward it slowly.
 const BUFFERED_BYTES_PER_CHECK: u64 = 100_000;
 
 /// The number of bytes that a connection has sent and received.
@@ -36,12 +39,16 @@ impl ByteCount {
 
 impl Progress {
     pub(super) fn of(request: &mut HttpRequest) -> Progress {
-        let stalled_checks_max = STALLED_CHECKS_MAX + request.body().content_length() as u64 / BUFFERED_BYTES_PER_CHECK;
+        let stalled_checks_max =
+            STALLED_CHECKS_MAX + request.body().content_length() as u64 / BUFFERED_BYTES_PER_CHECK;
         Progress { connection: capture_connection(request), stalled_checks_max }
     }
 
     /// Waits for the response's head or its body.
-    pub(super) async fn wait<T, E: Error + 'static>(&self, transfer: impl Future<Output = Result<T, E>>) -> Result<T, Failure> {
+    pub(super) async fn wait<T, E: Error + 'static>(
+        &self,
+        transfer: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, Failure> {
         let mut transfer = pin!(transfer);
         let mut bytes = self.bytes();
         let mut stalled_checks = 0;
@@ -50,7 +57,12 @@ impl Progress {
             match tokio::time::timeout(CHECK_INTERVAL, &mut transfer).await {
                 Ok(Ok(value)) => return Ok(value),
                 // hyper's own message only names the phase that failed.
-                Ok(Err(error)) => break failure::causes(&error).last().map(ToString::to_string).unwrap_or_default(),
+                Ok(Err(error)) => {
+                    break failure::causes(&error)
+                        .last()
+                        .map(ToString::to_string)
+                        .unwrap_or_default();
+                }
                 Err(_) => {}
             }
 
@@ -83,8 +95,12 @@ mod tests {
 
     const CHUNK_BYTES: usize = 32 << 10;
 
-    /// The server shares the client's thread, so load delays both alike. It never closes the connection.
-    async fn exchange(upload_bytes: usize, serve: impl AsyncFnOnce(&mut TcpStream)) -> Result<usize, String> {
+    /// The server shares the client's thread, so load delays both alike. It never closes the
+    /// connection.
+    async fn exchange(
+        upload_bytes: usize,
+        serve: impl AsyncFnOnce(&mut TcpStream),
+    ) -> Result<usize, String> {
         let socket = TcpSocket::new_v4().unwrap();
         socket.set_recv_buffer_size(CHUNK_BYTES as u32).unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -100,7 +116,10 @@ mod tests {
             std::future::pending().await
         };
         // This kind of server is never reached through a proxy.
-        let transport = Transport::new(Server::InstanceMetadata, tls::Connector::new(tls::Settings::default(), None).unwrap());
+        let transport = Transport::new(
+            Server::InstanceMetadata,
+            tls::Connector::new(tls::Settings::default(), None).unwrap(),
+        );
         let response = tokio::select! {
             response = transport.call(request) => response,
             response = server => response,
@@ -138,8 +157,11 @@ mod tests {
 
     #[tokio::test]
     async fn stall_times_out_in_every_phase() {
-        for (upload_bytes, response) in [(1 << 20, ""), (0, ""), (0, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nx")] {
-            let stall = async |stream: &mut TcpStream| stream.write_all(response.as_bytes()).await.unwrap();
+        for (upload_bytes, response) in
+            [(1 << 20, ""), (0, ""), (0, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nx")]
+        {
+            let stall =
+                async |stream: &mut TcpStream| stream.write_all(response.as_bytes()).await.unwrap();
             let error = exchange(upload_bytes, stall).await.unwrap_err();
             assert!(error.contains("no data was transferred"), "{error}");
         }

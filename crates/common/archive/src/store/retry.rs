@@ -1,7 +1,8 @@
 //! Retries of S3 requests, with exponential backoff and jitter.
 //!
-//! The S3 library's retries are off. They repeat a single request, but a conditional write must read and compare again. They also
-//! count the whole time of a slow transfer against their timeout, and wait as long for a wrong address as for an outage.
+//! The S3 library's retries are off. They repeat a single request, but a conditional write must
+//! read and compare again. They also count the whole time of a slow transfer against their timeout,
+//! and wait as long for a wrong address as for an outage.
 
 use super::failure::{Failure, Kind};
 use super::progress::STALL_TIMEOUT;
@@ -13,19 +14,24 @@ const DELAY_MAX: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy)]
 pub(super) struct Retries {
     count_max: u32,
-    /// A failure after this time is final. An attempt counts with at most [`STALL_TIMEOUT`], so a long transfer is retried too.
+    /// A failure after this time is final. An attempt counts with at most [`STALL_TIMEOUT`], so a
+    /// long transfer is retried too.
     timeout: Duration,
 }
 
 impl Retries {
-    pub(super) const COMMAND: Retries = Retries { count_max: u32::MAX, timeout: Duration::from_secs(120) };
+    pub(super) const COMMAND: Retries =
+        Retries { count_max: u32::MAX, timeout: Duration::from_secs(120) };
     /// The uploader has its own retries, at a bounded rate.
     pub(super) const MEMBER: Retries = Retries { count_max: 2, timeout: Duration::from_secs(30) };
     /// For a request that is part of a retried operation.
     pub(super) const NONE: Retries = Retries { count_max: 0, timeout: Duration::ZERO };
     const UNREACHABLE: Retries = Retries { count_max: 4, timeout: Duration::from_secs(5) };
 
-    pub(super) fn run<T>(self, mut attempt: impl FnMut() -> Result<T, Failure>) -> Result<T, Failure> {
+    pub(super) fn run<T>(
+        self,
+        mut attempt: impl FnMut() -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
         let mut elapsed = Duration::ZERO;
         let mut count = 0;
         let mut delay = FIRST_DELAY;

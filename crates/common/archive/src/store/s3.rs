@@ -22,7 +22,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 use tokio::runtime::Runtime;
 
-/// The range that shows whether an object is readable. A HEAD request succeeds even for an object in cold storage.
+/// The range that shows whether an object is readable. A HEAD request succeeds even for an object
+/// in cold storage.
 const FIRST_BYTES: &str = "bytes=0-15";
 
 /// By URL. A member opens its archive again after each error.
@@ -38,7 +39,8 @@ struct Observations {
 pub(super) struct Bucket {
     builder: AmazonS3Builder,
     client: AmazonS3,
-    /// Requests `FIRST_BYTES`. With the library's own option for a range, a server that ignores it would cause an error.
+    /// Requests `FIRST_BYTES`. With the library's own option for a range, a server that ignores it
+    /// would cause an error.
     range_client: AmazonS3,
     prefix: String,
     url: String,
@@ -46,7 +48,8 @@ pub(super) struct Bucket {
     is_express: bool,
     retries: Retries,
     observations: Observations,
-    /// Has no thread of its own. Each caller polls its request, and one of the callers drives all connections.
+    /// Has no thread of its own. Each caller polls its request, and one of the callers drives all
+    /// connections.
     runtime: Runtime,
 }
 
@@ -56,34 +59,73 @@ pub(super) fn parse_prefix(prefix: &str) -> Result<String, LocationError> {
 }
 
 impl Bucket {
-    pub(super) fn open(bucket: &str, prefix: &str, retries: Retries, warn: fn(&str)) -> Result<Bucket, StoreError> {
+    pub(super) fn open(
+        bucket: &str,
+        prefix: &str,
+        retries: Retries,
+        warn: fn(&str),
+    ) -> Result<Bucket, StoreError> {
         let url = format!("s3://{bucket}/{prefix}");
-        let observations = OBSERVATIONS.lock().unwrap_or_else(PoisonError::into_inner).entry(url.clone()).or_default().clone();
+        let observations = OBSERVATIONS
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .entry(url.clone())
+            .or_default()
+            .clone();
 
-        let failed = |error: Box<dyn Error + Send + Sync>| StoreError::Bucket { action: "open", url: url.clone(), error };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| failed(error.into()))?;
+        let failed = |error: Box<dyn Error + Send + Sync>| StoreError::Bucket {
+            action: "open",
+            url: url.clone(),
+            error,
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(|error| failed(error.into()))?;
         let mut warnings = Vec::new();
-        let builder = Variables::new(std::env::vars_os())
-            .and_then(|variables| environment::configure(bucket, variables, observations.clock.clone(), &mut warnings));
+        let builder = Variables::new(std::env::vars_os()).and_then(|variables| {
+            environment::configure(bucket, variables, observations.clock.clone(), &mut warnings)
+        });
         for warning in warnings {
-            if observations.reported_warnings.lock().unwrap_or_else(PoisonError::into_inner).insert(warning.clone()) {
+            if observations
+                .reported_warnings
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(warning.clone())
+            {
                 warn(&warning);
             }
         }
 
         let builder = builder.map_err(|error| failed(error.into()))?;
         let client = builder.clone().build().map_err(|error| failed(error.into()))?;
-        let range_client = client_with_header(&builder, "range", FIRST_BYTES).map_err(|error| failed(error.into()))?;
+        let range_client = client_with_header(&builder, "range", FIRST_BYTES)
+            .map_err(|error| failed(error.into()))?;
 
         let is_express = bucket.ends_with("--x-s3") || bucket.ends_with("--xa-s3");
-        Ok(Bucket { builder, client, range_client, prefix: prefix.to_owned(), url, is_express, retries, observations, runtime })
+        Ok(Bucket {
+            builder,
+            client,
+            range_client,
+            prefix: prefix.to_owned(),
+            url,
+            is_express,
+            retries,
+            observations,
+            runtime,
+        })
     }
 
     fn path(&self, name: &str) -> Path {
-        Path::parse(format!("{}/{name}", self.prefix)).expect("the prefix was validated, and our names are valid")
+        Path::parse(format!("{}/{name}", self.prefix))
+            .expect("the prefix was validated, and our names are valid")
     }
 
-    fn retry<T>(&self, action: &'static str, attempt: impl FnMut() -> Result<T, Failure>) -> Result<T, StoreError> {
+    fn retry<T>(
+        &self,
+        action: &'static str,
+        attempt: impl FnMut() -> Result<T, Failure>,
+    ) -> Result<T, StoreError> {
         self.retries.run(attempt).map_err(|failure| self.error(action, failure))
     }
 
@@ -91,15 +133,21 @@ impl Bucket {
         StoreError::Bucket { action, url: self.url.clone(), error: failure.into() }
     }
 
-    fn send<T>(&self, request: impl Future<Output = object_store::Result<T>>) -> Result<T, Failure> {
+    fn send<T>(
+        &self,
+        request: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T, Failure> {
         self.runtime.block_on(request).map_err(Failure::from)
     }
 
-    /// Returns `None` if the object is missing. If `s3:ListBucket` is limited to a prefix, a server may deny the request for a
-    /// missing object. A listing then shows whether it exists.
+    /// Returns `None` if the object is missing. If `s3:ListBucket` is limited to a prefix, a server
+    /// may deny the request for a missing object. A listing then shows whether it exists.
     fn fetch(&self, client: &AmazonS3, name: &str) -> Result<Option<GetResult>, Failure> {
         let path = self.path(name);
-        let get = || unless_missing(self.send(client.get(&path))).map_err(|failure| advise_reader(failure, name));
+        let get = || {
+            unless_missing(self.send(client.get(&path)))
+                .map_err(|failure| advise_reader(failure, name))
+        };
         let denial = match get() {
             Err(failure) if failure.kind == Kind::Denied => failure,
             result => return result,
@@ -109,9 +157,9 @@ impl Bucket {
             Ok(keys) if !keys.contains(&path) => Ok(None),
             // Another member may have created the object after the denial.
             Ok(_) => get(),
-            Err(failure) if failure.kind == Kind::Denied => {
-                Err(denial.with_advice("without s3:ListBucket for the prefix, it is unknown whether the object exists"))
-            }
+            Err(failure) if failure.kind == Kind::Denied => Err(denial.with_advice(
+                "without s3:ListBucket for the prefix, it is unknown whether the object exists",
+            )),
             Err(failure) => Err(failure),
         }
     }
@@ -121,7 +169,8 @@ impl Bucket {
         let mut options = PaginatedListOptions::default();
         let mut keys = Vec::new();
         loop {
-            let page = retries.run(|| self.send(self.client.list_paginated(Some(prefix), options.clone())))?;
+            let page = retries
+                .run(|| self.send(self.client.list_paginated(Some(prefix), options.clone())))?;
             keys.extend(page.result.objects.into_iter().map(|object| object.location));
 
             // A page of a versioned bucket is empty if it covers only delete markers.
@@ -135,25 +184,38 @@ impl Bucket {
         }
     }
 
-    /// Object Lock requires a checksum, and more servers accept Content-MD5 than `x-amz-checksum-*`.
+    /// Object Lock requires a checksum, and more servers accept Content-MD5 than
+    /// `x-amz-checksum-*`.
     fn client_for_upload(&self, contents: &[u8]) -> object_store::Result<AmazonS3> {
         if self.is_express || self.builder.get_config_value(&Key::Checksum).is_some() {
             return Ok(self.client.clone());
         }
 
-        client_with_header(&self.builder, "content-md5", &BASE64_STANDARD.encode(&Md5::digest(contents)[..]))
+        client_with_header(
+            &self.builder,
+            "content-md5",
+            &BASE64_STANDARD.encode(&Md5::digest(contents)[..]),
+        )
     }
 }
 
 impl Store for Bucket {
     fn put(&self, name: &str, contents: Bytes) -> Result<(), StoreError> {
         let write = || self.write(name, &contents, PutMode::Overwrite);
-        self.retry("write to", || write().map_err(|failure| advise_writer(failure, name, false))).map(drop)
+        self.retry("write to", || write().map_err(|failure| advise_writer(failure, name, false)))
+            .map(drop)
     }
 
-    fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>, StoreError> {
+    fn put_if(
+        &self,
+        name: &str,
+        contents: Bytes,
+        expected: Option<&Version>,
+    ) -> Result<Option<Version>, StoreError> {
         let write = || self.observations.conditions.put_if(self, name, &contents, expected);
-        self.retry("write to", || write().map_err(|failure| advise_writer(failure, name, expected.is_some())))
+        self.retry("write to", || {
+            write().map_err(|failure| advise_writer(failure, name, expected.is_some()))
+        })
     }
 
     fn get(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
@@ -170,7 +232,9 @@ impl Store for Bucket {
     }
 
     fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>, StoreError> {
-        let Some((contents, etag)) = self.retry("read from", || self.read(name))? else { return Ok(None) };
+        let Some((contents, etag)) = self.retry("read from", || self.read(name))? else {
+            return Ok(None);
+        };
         let version = conditional::version(&contents, &etag);
         Ok(Some((contents, version)))
     }
@@ -179,11 +243,18 @@ impl Store for Bucket {
         let keys = self.list_keys(&format!("{}/", self.path(dir)), self.retries);
         let keys = keys.map_err(|failure| self.error("list", failure))?;
         let name_start = if self.prefix.is_empty() { 0 } else { self.prefix.len() + 1 };
-        Ok(keys.iter().filter_map(|key| key.as_ref().get(name_start..)).map(str::to_owned).collect())
+        Ok(keys
+            .iter()
+            .filter_map(|key| key.as_ref().get(name_start..))
+            .map(str::to_owned)
+            .collect())
     }
 
     fn delete(&self, name: &str) -> Result<(), StoreError> {
-        self.retry("delete from", || unless_missing(self.send(self.client.delete(&self.path(name))))).map(drop)
+        self.retry("delete from", || {
+            unless_missing(self.send(self.client.delete(&self.path(name))))
+        })
+        .map(drop)
     }
 
     fn clock_ms(&self) -> Option<RangeInclusive<u64>> {
@@ -200,22 +271,36 @@ impl Requests for Bucket {
 
     fn write(&self, name: &str, contents: &Bytes, mode: PutMode) -> Result<String, Failure> {
         let client = self.client_for_upload(contents)?;
-        let written = self.send(client.put_opts(&self.path(name), contents.clone().into(), mode.into()))?;
+        let written =
+            self.send(client.put_opts(&self.path(name), contents.clone().into(), mode.into()))?;
         Ok(written.e_tag.unwrap_or_default())
     }
 }
 
-/// The library signs an extra header only as a default of a client. The new client shares the connections and the credentials.
-fn client_with_header(builder: &AmazonS3Builder, name: &'static str, value: &str) -> object_store::Result<AmazonS3> {
-    let header = (HeaderName::from_static(name), HeaderValue::try_from(value).expect("our values are printable"));
-    builder.clone().with_client_options(ClientOptions::new().with_default_headers(HeaderMap::from_iter([header]))).build()
+/// The library signs an extra header only as a default of a client. The new client shares the
+/// connections and the credentials.
+fn client_with_header(
+    builder: &AmazonS3Builder,
+    name: &'static str,
+    value: &str,
+) -> object_store::Result<AmazonS3> {
+    let header = (
+        HeaderName::from_static(name),
+        HeaderValue::try_from(value).expect("our values are printable"),
+    );
+    builder
+        .clone()
+        .with_client_options(
+            ClientOptions::new().with_default_headers(HeaderMap::from_iter([header])),
+        )
+        .build()
 }
 
 fn advise_reader(failure: Failure, name: &str) -> Failure {
     match failure.kind {
         Kind::Cold => failure.with_advice(&format!(
-            "{name} is in cold storage. Copy the archive's objects back to a class that can be read at once, and remove the \
-             lifecycle rule or the tiering that moves them"
+            "{name} is in cold storage. Copy the archive's objects back to a class that can be \
+             read at once, and remove the lifecycle rule or the tiering that moves them"
         )),
         Kind::Denied => failure.with_advice(&format!("reading {name} needs s3:GetObject")),
         _ => failure,
@@ -227,15 +312,18 @@ fn advise_writer(failure: Failure, name: &str, is_replacement: bool) -> Failure 
     let manifest = Manifest::NAME;
     match failure.kind {
         Kind::Locked => failure.with_advice(&format!(
-            "the bucket's retention lock forbids overwriting, which is not supported, because the backup must replace its \
-             {manifest}. Remove the lock, or use a bucket with versioning and Object Lock"
+            "the bucket's retention lock forbids overwriting, which is not supported, because the \
+             backup must replace its {manifest}. Remove the lock, or use a bucket with versioning \
+             and Object Lock"
         )),
         Kind::TooManyVersions => failure.with_advice(&format!(
-            "{name} has reached the server's limit on versions. Delete its noncurrent versions, and expire them with a \
-             lifecycle rule, or raise the limit (object_max_versions in MinIO)"
+            "{name} has reached the server's limit on versions. Delete its noncurrent versions, \
+             and expire them with a lifecycle rule, or raise the limit (object_max_versions in \
+             MinIO)"
         )),
         Kind::Denied if is_replacement => failure.with_advice(&format!(
-            "the backup must replace its {name}, so the policy must grant s3:PutObject, and must not forbid overwriting"
+            "the backup must replace its {name}, so the policy must grant s3:PutObject, and must \
+             not forbid overwriting"
         )),
         _ => failure,
     }

@@ -1,7 +1,9 @@
-//! Gives the S3 client OpenSSL's hash functions, to sign its requests. The library computes the signatures; its own hash functions
-//! would add a second cryptography library, aws-lc or ring.
+//! Gives the S3 client OpenSSL's hash functions, to sign its requests. The library computes the
+//! signatures; its own hash functions would add a second cryptography library, aws-lc or ring.
 
-use object_store::client::{CryptoProvider, DigestAlgorithm, DigestContext, HmacContext, Signer, SigningAlgorithm};
+use object_store::client::{
+    CryptoProvider, DigestAlgorithm, DigestContext, HmacContext, Signer, SigningAlgorithm,
+};
 use object_store::{Error, Result};
 use tls::crypto::{Hash, Sha256};
 
@@ -62,7 +64,8 @@ impl HmacContext for Hmac {
 
     fn finish(&mut self) -> Result<&[u8]> {
         let result = Hash::Sha256.hmac(&self.secret, &self.message);
-        self.result = result.map_err(|error| Error::Generic { store: "S3", source: error.into() })?;
+        self.result =
+            result.map_err(|error| Error::Generic { store: "S3", source: error.into() })?;
         Ok(&self.result)
     }
 }
@@ -81,10 +84,16 @@ mod tests {
         let mut digest = OpenSsl.digest(DigestAlgorithm::Sha256).unwrap();
         digest.update(b"a");
         digest.update(b"bc");
-        assert_eq!(hex(digest.finish().unwrap()), "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
+        assert_eq!(
+            hex(digest.finish().unwrap()),
+            "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
+        );
         let mut hmac = OpenSsl.hmac(DigestAlgorithm::Sha256, b"Jefe").unwrap();
         hmac.update(b"what do ya want ");
         hmac.update(b"for nothing?");
-        assert_eq!(hex(hmac.finish().unwrap()), "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843");
+        assert_eq!(
+            hex(hmac.finish().unwrap()),
+            "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"
+        );
     }
 }

@@ -6,8 +6,11 @@ use std::ffi::OsString;
 
 const PREFIX: &str = "AWS_";
 /// Other names of a variable, which apply only if the variable is not set.
-const ALIASES: [(&str, &str); 3] =
-    [("AWS_DEFAULT_REGION", "AWS_REGION"), ("AWS_ENDPOINT", "AWS_ENDPOINT_URL"), ("AWS_TOKEN", "AWS_SESSION_TOKEN")];
+const ALIASES: [(&str, &str); 3] = [
+    ("AWS_DEFAULT_REGION", "AWS_REGION"),
+    ("AWS_ENDPOINT", "AWS_ENDPOINT_URL"),
+    ("AWS_TOKEN", "AWS_SESSION_TOKEN"),
+];
 
 pub(super) struct Variables(BTreeMap<String, String>);
 
@@ -20,10 +23,17 @@ impl Variables {
         for (name, value) in environment {
             let name: OsString = name.into();
             let value: OsString = value.into();
-            let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
-            let value = value.to_str().ok_or_else(|| ConfigError::NotUtf8 { name: name.to_owned() })?.trim();
-            // An empty address stays, as an invalid one. Its default would send the data to another server.
-            let is_address = name.starts_with("AWS_ENDPOINT") || (name.contains("METADATA") && name.ends_with("ENDPOINT"));
+            let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else {
+                continue;
+            };
+            let value = value
+                .to_str()
+                .ok_or_else(|| ConfigError::NotUtf8 { name: name.to_owned() })?
+                .trim();
+            // An empty address stays, as an invalid one. Its default would send the data to another
+            // server.
+            let is_address = name.starts_with("AWS_ENDPOINT")
+                || (name.contains("METADATA") && name.ends_with("ENDPOINT"));
             if !value.is_empty() || is_address {
                 variables.0.insert(name.to_owned(), value.to_owned());
             }
@@ -38,7 +48,9 @@ impl Variables {
     }
 
     /// The variables of an environment file if it has any, and otherwise those of this process.
-    pub(super) fn from_file_or_process(file: &[(String, String)]) -> Result<Variables, ConfigError> {
+    pub(super) fn from_file_or_process(
+        file: &[(String, String)],
+    ) -> Result<Variables, ConfigError> {
         if file.iter().any(|(name, _)| name.starts_with(PREFIX)) {
             Variables::new(file.iter().cloned())
         } else {
@@ -74,7 +86,8 @@ impl Variables {
         if self.has("AWS_ACCESS_KEY_ID") {
             Some("AWS_ACCESS_KEY_ID")
         } else {
-            (self.has("AWS_ROLE_ARN") && self.has("AWS_WEB_IDENTITY_TOKEN_FILE")).then_some("AWS_WEB_IDENTITY_TOKEN_FILE")
+            (self.has("AWS_ROLE_ARN") && self.has("AWS_WEB_IDENTITY_TOKEN_FILE"))
+                .then_some("AWS_WEB_IDENTITY_TOKEN_FILE")
         }
     }
 

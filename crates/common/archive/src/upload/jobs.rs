@@ -28,7 +28,12 @@ struct Worker {
 }
 
 /// Wakes the calling thread when the job has ended.
-pub(super) fn start(job: Job, backup: Backup, source: Arc<dyn Source>, store: Arc<dyn Store>) -> RunningJob {
+pub(super) fn start(
+    job: Job,
+    backup: Backup,
+    source: Arc<dyn Source>,
+    store: Arc<dyn Store>,
+) -> RunningJob {
     let worker = Worker { backup, source, store };
     let (sender, result) = mpsc::channel();
     let worker_sender = sender.clone();
@@ -36,7 +41,8 @@ pub(super) fn start(job: Job, backup: Backup, source: Arc<dyn Source>, store: Ar
 
     let spawned = thread::Builder::new().name("backup-job".to_owned()).spawn(move || {
         let result = storage::paced(|| without_panic(|| worker.run(job)));
-        let _ = worker_sender.send(result.unwrap_or_else(|error| JobResult::Failed(error.to_string())));
+        let _ =
+            worker_sender.send(result.unwrap_or_else(|error| JobResult::Failed(error.to_string())));
         caller.unpark();
     });
     if let Err(error) = spawned {
@@ -54,13 +60,17 @@ impl RunningJob {
 impl Worker {
     fn run(&self, job: Job) -> Result<JobResult, UploadError> {
         match job {
-            Job::Base { id } => self.upload_base(id).map_err(|error| UploadError::Base(Box::new(error))),
+            Job::Base { id } => {
+                self.upload_base(id).map_err(|error| UploadError::Base(Box::new(error)))
+            }
             Job::Hash => Ok(JobResult::Hash(self.source.hash())),
             Job::List => Ok(JobResult::Listed(list(&*self.store)?)),
-            Job::Check(names) => match names.iter().try_for_each(|name| self.store.check_readable(name)) {
-                Ok(()) => Ok(JobResult::Checked),
-                Err(error) => Err(UploadError::NotRestorable(error)),
-            },
+            Job::Check(names) => {
+                match names.iter().try_for_each(|name| self.store.check_readable(name)) {
+                    Ok(()) => Ok(JobResult::Checked),
+                    Err(error) => Err(UploadError::NotRestorable(error)),
+                }
+            }
             Job::Delete(names, note) => {
                 with_note(&*self.store, note, || self.delete(&names))?;
                 Ok(JobResult::Deleted)
@@ -69,8 +79,14 @@ impl Worker {
     }
 
     fn upload_base(&self, id: u64) -> Result<JobResult, UploadError> {
-        let BaseSnapshot { position, point, chunks } = self.source.snapshot().map_err(UploadError::Source)?;
-        let name = BaseName { id, moment: Moment { time_ms: self.backup.now().wall_ms, point }, position, is_legacy: false };
+        let BaseSnapshot { position, point, chunks } =
+            self.source.snapshot().map_err(UploadError::Source)?;
+        let name = BaseName {
+            id,
+            moment: Moment { time_ms: self.backup.now().wall_ms, point },
+            position,
+            is_legacy: false,
+        };
 
         let mut uploaded = Vec::new();
         let bytes = self.upload_parts(name, chunks, &mut uploaded).inspect_err(|_| {
@@ -115,7 +131,9 @@ impl Worker {
         while !self.backup.is_stopping() {
             attempts += 1;
             match self.store.put(name, object.clone()) {
-                Err(_) if attempts < PART_ATTEMPTS => thread::sleep(self.backup.settings().interval.min(PART_PAUSE_MAX)),
+                Err(_) if attempts < PART_ATTEMPTS => {
+                    thread::sleep(self.backup.settings().interval.min(PART_PAUSE_MAX))
+                }
                 result => return result.map_err(UploadError::Store),
             }
         }

@@ -44,7 +44,9 @@ impl Member for LocalMember {
     fn site(&self) -> Option<BTreeSet<u64>> {
         let addresses = if self.backup.is_stopping() { None } else { self.source.addresses() };
         let mut site = self.site.borrow_mut();
-        *site = addresses.map(|addresses| addresses.iter().map(|address| hash_address(address)).collect()).or(site.take());
+        *site = addresses
+            .map(|addresses| addresses.iter().map(|address| hash_address(address)).collect())
+            .or(site.take());
         site.clone()
     }
 
@@ -61,11 +63,17 @@ impl Member for LocalMember {
     }
 }
 
-/// Identifies the directory of `file`. A copy has another inode, a cloned volume another device, and a cloned machine another boot id.
+/// Identifies the directory of `file`. A copy has another inode, a cloned volume another device,
+/// and a cloned machine another boot id.
 pub(super) fn directory_id(file: &Path) -> Option<u64> {
     let boot_id = fs::read_to_string(BOOT_ID_FILE).ok()?;
     let dir = fs::metadata(file.parent()?).ok()?;
-    let created_ns = dir.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).unwrap_or_default().as_nanos();
+    let created_ns = dir
+        .created()
+        .ok()
+        .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
+        .unwrap_or_default()
+        .as_nanos();
     Some(hash(&format!("{boot_id} {} {} {created_ns}", dir.dev(), dir.ino())))
 }
 

@@ -29,21 +29,40 @@ impl Reporter {
             Event::BeganTimeline { number: timeline, origin, at } => {
                 let from = describe(at);
                 match origin {
-                    Origin::Start | Origin::Upgrade => info!(timeline, from, "the backup has started its archive"),
-                    Origin::Gap => warn!(timeline, from, "the backup continues on a new timeline, because the log has moved on"),
+                    Origin::Start | Origin::Upgrade => {
+                        info!(timeline, from, "the backup has started its archive")
+                    }
+                    Origin::Gap => warn!(
+                        timeline,
+                        from,
+                        "the backup continues on a new timeline, because the log has moved on"
+                    ),
                     Origin::Recovery => {
-                        warn!(timeline, from, "the backup continues on a new timeline, because the cluster has another history");
+                        warn!(
+                            timeline,
+                            from,
+                            "the backup continues on a new timeline, because the cluster has \
+                             another history"
+                        );
                     }
                 }
             }
-            Event::Shrank { to } => warn!(end = describe(to), "the backup's archive has shrunk; uploading the lost writes again"),
+            Event::Shrank { to } => warn!(
+                end = describe(to),
+                "the backup's archive has shrunk; uploading the lost writes again"
+            ),
             Event::Lost(missing) => warn!("the backup's archive is damaged: {missing}"),
             Event::Expired { oldest, retention_ms } => {
-                info!(retention = duration(retention_ms), "the backup's points before {} have expired", describe(oldest));
+                info!(
+                    retention = duration(retention_ms),
+                    "the backup's points before {} have expired",
+                    describe(oldest)
+                );
             }
             Event::KeepsRetention { retention_ms } => warn!(
-                "the backup keeps a retention of {}, which is longer than this member's. Once all members have the shorter one, \
-                 it applies after that time, or after `quorate backup prune`",
+                "the backup keeps a retention of {}, which is longer than this member's. Once all \
+                 members have the shorter one, it applies after that time, or after `quorate \
+                 backup prune`",
                 duration(retention_ms)
             ),
         }
@@ -56,15 +75,23 @@ impl Reporter {
             }
             return;
         };
-        if self.logged.is_some_and(|(kind, at)| kind == discriminant(failure) && at.elapsed() < LOG_INTERVAL) {
+        if self
+            .logged
+            .is_some_and(|(kind, at)| kind == discriminant(failure) && at.elapsed() < LOG_INTERVAL)
+        {
             return;
         }
         self.logged = Some((discriminant(failure), Instant::now()));
 
         let mut error = failure.to_string();
         if failure.needs_adoption() {
-            let command = format!("quorate backup adopt {} --member {:x}", cli::text::shell_word(&self.archive), self.process);
-            error += &format!(". To let this cluster continue the archive as it is, run `{command}`");
+            let command = format!(
+                "quorate backup adopt {} --member {:x}",
+                cli::text::shell_word(&self.archive),
+                self.process
+            );
+            error +=
+                &format!(". To let this cluster continue the archive as it is, run `{command}`");
         }
         warn!(archive = self.archive, error, "the backup failed; retrying");
     }

@@ -49,7 +49,11 @@ impl Runner {
         let uploader = Uploader::new(settings, stored, random_u64());
 
         Runner {
-            reporter: Reporter::new(configured.location.to_string(), settings.product, uploader.process()),
+            reporter: Reporter::new(
+                configured.location.to_string(),
+                settings.product,
+                uploader.process(),
+            ),
             uploader,
             member: LocalMember { backup, source, store: None, site: None.into() },
             dirs,
@@ -64,7 +68,8 @@ impl Runner {
     /// Returns once the member stops.
     pub(super) fn run(mut self) {
         let backup = self.member.backup.clone();
-        let poll_interval = (backup.settings().interval / 100).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
+        let poll_interval =
+            (backup.settings().interval / 100).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
         while !self.uploader.has_stopped() && !backup.is_abandoned() {
             if backup.is_stopping() {
                 self.uploader.stop();
@@ -102,13 +107,19 @@ impl Runner {
                 store.put(&name, encode_segment(&name, &segment)).map(|()| Response::Written)
             }
             Request::PutManifest(manifest) => {
-                let written = store.put_if(Manifest::NAME, encode_manifest(&manifest), self.version.as_ref())?;
+                let written = store.put_if(
+                    Manifest::NAME,
+                    encode_manifest(&manifest),
+                    self.version.as_ref(),
+                )?;
                 let Some(version) = written else { return Ok(Response::Conflict) };
                 self.version = Some(version);
                 Ok(Response::Written)
             }
             Request::Probe => probe(&*store).map(|()| Response::Written),
-            Request::PutNote(note) => store.put(&note.to_string(), Bytes::new()).map(|()| Response::Written),
+            Request::PutNote(note) => {
+                store.put(&note.to_string(), Bytes::new()).map(|()| Response::Written)
+            }
             Request::LogEmptyWrite => {
                 self.member.source.log_empty_write();
                 Ok(Response::Written)
@@ -122,7 +133,12 @@ impl Runner {
         {
             return Ok(store.clone());
         }
-        let store = self.member.backup.settings().location.open_for_member(self.may_create, &self.dirs.data)?;
+        let store = self
+            .member
+            .backup
+            .settings()
+            .location
+            .open_for_member(self.may_create, &self.dirs.data)?;
         self.may_create = false;
         Ok(self.member.store.insert(store).clone())
     }
@@ -137,7 +153,12 @@ impl Runner {
         if let Some(store) = &self.member.store
             && let Some(job) = self.uploader.poll_job(now)
         {
-            self.job = Some(jobs::start(job, self.member.backup.clone(), self.member.source.clone(), store.clone()));
+            self.job = Some(jobs::start(
+                job,
+                self.member.backup.clone(),
+                self.member.source.clone(),
+                store.clone(),
+            ));
         }
     }
 
@@ -146,7 +167,8 @@ impl Runner {
         if std::mem::replace(&mut self.stored, memory) != memory
             && let Err(error) = write_memory(&self.dirs.state_file, &memory)
         {
-            warn!(%error, "failed to store the backup's state; after a restart, this member may not recognize its archive");
+            warn!(%error, "failed to store the backup's state; after a restart, this member may not \
+                 recognize its archive");
         }
 
         let mut status = self.uploader.status();
@@ -155,9 +177,9 @@ impl Runner {
 
         // This thread publishes nothing more if a mount hangs.
         let deadline_ms = self.member.backup.now().monotonic_ms + millis(HANG_TIMEOUT);
-        status
-            .failure
-            .get_or_insert_with(|| (Failure::Io("the archive does not respond, or is very slow".to_owned()), deadline_ms));
+        status.failure.get_or_insert_with(|| {
+            (Failure::Io("the archive does not respond, or is very slow".to_owned()), deadline_ms)
+        });
         *self.member.backup.status() = status;
     }
 }

@@ -1,5 +1,5 @@
-//! Compares the manifest with a listing of the archive. That finds the lost objects, the objects that can be deleted, and a sample
-//! of objects to check for readability.
+//! Compares the manifest with a listing of the archive. That finds the lost objects, the objects
+//! that can be deleted, and a sample of objects to check for readability.
 
 use super::{Event, Job, Settings};
 use crate::retention::Legacy;
@@ -19,12 +19,14 @@ pub(super) struct Audit {
     /// The earliest time at which the last listing may be repeated.
     repeat_ms: u64,
     sample: Option<Vec<String>>,
-    /// The unreferenced objects in the last listing. They are deleted if the next listing finds them unreferenced too.
+    /// The unreferenced objects in the last listing. They are deleted if the next listing finds
+    /// them unreferenced too.
     doomed: BTreeSet<String>,
     deletions: Vec<String>,
     expiry: Option<Note>,
     findings: Option<Findings>,
-    /// The shortest retention of the manifests since the last listing. A restart may have lengthened it after a deletion.
+    /// The shortest retention of the manifests since the last listing. A restart may have
+    /// lengthened it after a deletion.
     retention_ms_min: Option<u64>,
 }
 
@@ -46,7 +48,8 @@ impl Audit {
 
     pub(super) fn on_manifest(&mut self, manifest: &Manifest) {
         if manifest.newest_base().is_some() {
-            self.retention_ms_min = Some(manifest.retention_ms().min(self.retention_ms_min.unwrap_or(u64::MAX)));
+            self.retention_ms_min =
+                Some(manifest.retention_ms().min(self.retention_ms_min.unwrap_or(u64::MAX)));
         }
     }
 
@@ -72,8 +75,8 @@ impl Audit {
         !self.deletions.is_empty()
     }
 
-    /// Evaluates a listing. `manifest` was read before the listing began. `expiry` is present if more has expired in `manifest`
-    /// than in the stored version.
+    /// Evaluates a listing. `manifest` was read before the listing began. `expiry` is present if
+    /// more has expired in `manifest` than in the stored version.
     pub(super) fn on_listed(
         &mut self,
         manifest: Manifest,
@@ -85,15 +88,19 @@ impl Audit {
         let now_ms = now.monotonic_ms;
         let pause_min_ms = listing.requests() * settings.interval_ms;
         self.repeat_ms = now_ms + pause_min_ms;
-        self.due_ms = now_ms + (manifest.retention_ms() / 4).clamp(pause_min_ms, pause_min_ms * INTERVALS_PER_REQUEST);
+        self.due_ms = now_ms
+            + (manifest.retention_ms() / 4)
+                .clamp(pause_min_ms, pause_min_ms * INTERVALS_PER_REQUEST);
 
         let garbage = manifest.garbage(&listing);
-        self.deletions = garbage.iter().filter(|name| self.doomed.contains(*name)).cloned().collect();
+        self.deletions =
+            garbage.iter().filter(|name| self.doomed.contains(*name)).cloned().collect();
         self.expiry = expiry;
         self.doomed = garbage.into_iter().collect();
 
         let retention_ms = self.retention_ms_min.take().unwrap_or(manifest.retention_ms());
-        let expired_before = manifest.unrecorded_expiry(&listing, now.wall_ms.saturating_sub(retention_ms));
+        let expired_before =
+            manifest.unrecorded_expiry(&listing, now.wall_ms.saturating_sub(retention_ms));
         let legacy = Legacy::find(&listing);
         let catalog = Catalog::of_timelines(&manifest, listing);
         self.sample = Some(catalog.iter().flat_map(Catalog::sample_of_latest).collect());
@@ -120,7 +127,8 @@ impl Audit {
         }
 
         // A missing object is no loss if it has expired since the listing.
-        let missing: Vec<Missing> = findings.missing.iter().copied().filter(|object| manifest.needs(object)).collect();
+        let missing: Vec<Missing> =
+            findings.missing.iter().copied().filter(|object| manifest.needs(object)).collect();
         events.extend(manifest.record_missing(&missing).into_iter().map(Event::Lost));
 
         if findings.is_head_lost && findings.manifest.newest_base() == manifest.newest_base() {

@@ -4,13 +4,16 @@ use super::view::{View, checksum};
 use super::{Event, Failure, Member};
 use crate::clock::{Period, WriterClock};
 use crate::manifest::{Base, Timeline};
-use crate::{BaseName, Manifest, Moment, Origin, Product, Segment, SegmentFormat, SegmentName, StateHash, TIME_TOLERANCE_MS};
+use crate::{
+    BaseName, Manifest, Moment, Origin, Product, Segment, SegmentFormat, SegmentName, StateHash,
+    TIME_TOLERANCE_MS,
+};
 use alloc::format;
 use alloc::vec::Vec;
 use consensus::{Entry, Position};
 
-/// Minimum size of the archived log that makes a base snapshot due. After a larger snapshot, the log must reach that snapshot's
-/// size.
+/// Minimum size of the archived log that makes a base snapshot due. After a larger snapshot, the
+/// log must reach that snapshot's size.
 const LOG_BYTES_MIN: u64 = 1 << 30;
 
 /// A version of the manifest that is not written yet.
@@ -29,7 +32,8 @@ pub(super) struct Draft {
     pub(super) took_ms: u64,
 }
 
-/// The results of jobs that wait to be archived. Each goes with the first segment that reaches its state.
+/// The results of jobs that wait to be archived. Each goes with the first segment that reaches its
+/// state.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Attachments {
     /// A base snapshot, and its size.
@@ -39,12 +43,27 @@ pub(super) struct Attachments {
 
 impl Draft {
     pub(super) fn new(manifest: Manifest, parent_generation: u64, view: View) -> Draft {
-        Draft { manifest, parent_generation, segment: None, archived: view.applied, view, events: Vec::new(), took_ms: 0 }
+        Draft {
+            manifest,
+            parent_generation,
+            segment: None,
+            archived: view.applied,
+            view,
+            events: Vec::new(),
+            took_ms: 0,
+        }
     }
 
-    /// Begins a timeline with a segment that has no entries. Its name identifies the `last` entry, so that members can check
-    /// whether their logs continue it.
-    pub(super) fn begin_timeline(&mut self, origin: Origin, product: Product, id: u64, last: &Entry, clock: WriterClock) {
+    /// Begins a timeline with a segment that has no entries. Its name identifies the `last` entry,
+    /// so that members can check whether their logs continue it.
+    pub(super) fn begin_timeline(
+        &mut self,
+        origin: Origin,
+        product: Product,
+        id: u64,
+        last: &Entry,
+        clock: WriterClock,
+    ) {
         let manifest = &mut self.manifest;
         let end = Moment { time_ms: clock.now.wall_ms, point: self.view.point };
         let name = SegmentName {
@@ -64,13 +83,19 @@ impl Draft {
         };
 
         let mut timeline = Timeline::new(name, origin);
-        let period = timeline.periods.resume(&name, WriterClock { previous: None, ..clock }, manifest.lease.tenure);
+        let period = timeline.periods.resume(
+            &name,
+            WriterClock { previous: None, ..clock },
+            manifest.lease.tenure,
+        );
         let (_, confirmed_ms) = self.view.progress.marks_upto(self.archived, clock.now);
         extend_period(period, &name, confirmed_ms, manifest.age_ms);
 
         manifest.point_max = manifest.highest_point();
         // Without a base snapshot, the previous timeline can restore nothing.
-        manifest.timelines.pop_if(|previous| previous.bases.is_empty() && previous.origin != Origin::Upgrade);
+        manifest
+            .timelines
+            .pop_if(|previous| previous.bases.is_empty() && previous.origin != Origin::Upgrade);
         manifest.timelines.push(timeline);
         manifest.next_base.claim = None;
         self.segment = Some((name, Segment::default()));
@@ -105,7 +130,11 @@ impl Draft {
         }
 
         // Within a period, the segments' times never decrease.
-        name.end.time_ms = confirmed_ms.max(if period.after == head.sequence { period.from_ms } else { head.end.time_ms });
+        name.end.time_ms = confirmed_ms.max(if period.after == head.sequence {
+            period.from_ms
+        } else {
+            head.end.time_ms
+        });
         if let Some(moment) = marks.last().map(|mark| mark.moment) {
             name.end = Moment { time_ms: name.end.time_ms.max(moment.time_ms), ..moment };
             name.written_ms = moment.time_ms;
@@ -120,27 +149,42 @@ impl Draft {
             next_base.log_bytes_left = bytes.max(LOG_BYTES_MIN);
             next_base.claim = None;
         }
-        let hash = attachments.hash.filter(|hash| !manifest.lease.has_backlog && hash.point <= name.end.point);
+        let hash = attachments
+            .hash
+            .filter(|hash| !manifest.lease.has_backlog && hash.point <= name.end.point);
         name.has_hash = hash.is_some();
 
         if !entries.is_empty() || base.is_some() || hash.is_some() || head.is_legacy() {
             timeline.head = name;
             self.segment = Some((name, Segment { marks, hash, entries, manifest: None }));
         }
-        extend_period(period, &SegmentName { end: name.end, ..timeline.head }, confirmed_ms, manifest.age_ms);
+        extend_period(
+            period,
+            &SegmentName { end: name.end, ..timeline.head },
+            confirmed_ms,
+            manifest.age_ms,
+        );
         Ok(())
     }
 
-    /// Reads the entries for one segment. Omits trailing entries without data, because a segment is identified by its last
-    /// entry's checksum.
-    fn read_entries(&mut self, member: &impl Member, after: Position) -> Result<Vec<Entry>, Failure> {
-        let Some(goal) = self.view.last.as_ref().map(|last| last.position).filter(|goal| *goal > after) else {
+    /// Reads the entries for one segment. Omits trailing entries without data, because a segment is
+    /// identified by its last entry's checksum.
+    fn read_entries(
+        &mut self,
+        member: &impl Member,
+        after: Position,
+    ) -> Result<Vec<Entry>, Failure> {
+        let Some(goal) =
+            self.view.last.as_ref().map(|last| last.position).filter(|goal| *goal > after)
+        else {
             return Ok(Vec::new());
         };
 
         let mut entries = member.read(after, goal).map_err(Failure::io)?;
         while entries.pop_if(|entry| entry.data.is_empty()).is_some() {}
-        let last = entries.last().ok_or_else(|| Failure::Io(format!("the log no longer has the entries after {after}")))?;
+        let last = entries.last().ok_or_else(|| {
+            Failure::Io(format!("the log no longer has the entries after {after}"))
+        })?;
         if last.position < goal {
             self.archived = last.position;
             self.manifest.lease.has_backlog = true;
@@ -167,5 +211,6 @@ fn extend_period(period: &mut Period, head: &SegmentName, confirmed_ms: u64, age
     period.last = head.sequence;
     period.age_ms = age_ms;
     period.confirmed_ms = period.confirmed_ms.max(confirmed_ms);
-    period.until_ms = period.until_ms.max(head.end.time_ms.min(period.confirmed_ms + TIME_TOLERANCE_MS));
+    period.until_ms =
+        period.until_ms.max(head.end.time_ms.min(period.confirmed_ms + TIME_TOLERANCE_MS));
 }

@@ -1,8 +1,10 @@
-//! The interface between an [`Uploader`](super::Uploader) and its driver: the member's state that it reads, and the requests and jobs
-//! that the driver executes on the archive.
+//! The interface between an [`Uploader`](super::Uploader) and its driver: the member's state that
+//! it reads, and the requests and jobs that the driver executes on the archive.
 
 use super::Failure;
-use crate::{BaseName, Listing, Manifest, Note, Now, Product, Progress, Segment, SegmentName, StateHash};
+use crate::{
+    BaseName, Listing, Manifest, Note, Now, Product, Progress, Segment, SegmentName, StateHash,
+};
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -23,7 +25,8 @@ pub struct Settings {
     pub retention_ms: u64,
     /// A hash of the archive's URL.
     pub location: u64,
-    /// Identifies the data directory until the machine restarts. A copy of the directory has another value.
+    /// Identifies the data directory until the machine restarts. A copy of the directory has
+    /// another value.
     pub directory: u64,
     /// Whether the member has started with data, which an operator may have restored.
     pub has_data: bool,
@@ -42,16 +45,16 @@ pub trait Member {
     /// Locks the member's progress. The replica waits while the result is held.
     fn progress(&self) -> impl DerefMut<Target = Progress>;
 
-    /// Hashes of the cluster's member addresses. Equal addresses prove nothing, but a cluster that shares none with the owner is
-    /// a copy.
+    /// Hashes of the cluster's member addresses. Equal addresses prove nothing, but a cluster that
+    /// shares none with the owner is a copy.
     fn site(&self) -> Option<BTreeSet<u64>>;
 
     fn history(&self) -> History;
 
     fn find(&self, position: Position) -> Result<LogLookup, Self::Error>;
 
-    /// Reads about [`SEGMENT_BYTES`] of the entries after `after`, up to `last`. Returns no entries if the log was compacted
-    /// beyond `after`.
+    /// Reads about [`SEGMENT_BYTES`] of the entries after `after`, up to `last`. Returns no entries
+    /// if the log was compacted beyond `after`.
     fn read(&self, after: Position, last: Position) -> Result<Vec<Entry>, Self::Error>;
 }
 
@@ -79,8 +82,8 @@ pub enum Request {
     /// Write and delete an object of [`SEGMENT_BYTES`], to test whether the archive has space.
     Probe,
     PutNote(Note),
-    /// Make the cluster commit a write that changes nothing, if its log can be without any. A timeline must begin at an entry
-    /// with data.
+    /// Make the cluster commit a write that changes nothing, if its log can be without any. A
+    /// timeline must begin at an entry with data.
     LogEmptyWrite,
 }
 
@@ -108,7 +111,8 @@ pub enum Job {
     List,
     /// Read the start of these objects, to check that they are readable.
     Check(Vec<String>),
-    /// Delete these objects. Write the note first or, if the archive has no space for it, afterwards.
+    /// Delete these objects. Write the note first or, if the archive has no space for it,
+    /// afterwards.
     Delete(Vec<String>, Option<Note>),
 }
 
@@ -145,12 +149,16 @@ impl Settings {
 impl Status {
     /// The age of the oldest write that is not known to be restorable, or 0.
     pub fn lag_ms(&self, progress: &Progress, now: Now) -> u64 {
-        let without_base_ms = self.lacks_base_since_ms.map_or(0, |since_ms| now.monotonic_ms.saturating_sub(since_ms));
+        let without_base_ms = self
+            .lacks_base_since_ms
+            .map_or(0, |since_ms| now.monotonic_ms.saturating_sub(since_ms));
         progress.lag_ms(now).max(without_base_ms)
     }
 
     /// Whether a failure has lasted for an interval.
     pub fn is_failing(&self, interval_ms: u64, now: Now) -> bool {
-        self.failure.as_ref().is_some_and(|(_, since_ms)| since_ms + interval_ms <= now.monotonic_ms)
+        self.failure
+            .as_ref()
+            .is_some_and(|(_, since_ms)| since_ms + interval_ms <= now.monotonic_ms)
     }
 }

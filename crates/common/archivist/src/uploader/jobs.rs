@@ -1,4 +1,5 @@
-//! Schedules the lease holder's long operations: base snapshots, hashes, listings, read checks and deletions.
+//! Schedules the lease holder's long operations: base snapshots, hashes, listings, read checks and
+//! deletions.
 
 use super::audit::Audit;
 use super::draft::{Attachments, Draft};
@@ -11,11 +12,13 @@ use consensus::Rng;
 
 /// Maximum time between base snapshots. One is due earlier after a quarter of the retention.
 const BASE_INTERVAL_MS_MAX: u64 = 24 * 3_600_000;
-/// Time, in lease durations, after which another member's reservation of the next base snapshot expires.
+/// Time, in lease durations, after which another member's reservation of the next base snapshot
+/// expires.
 const CLAIM_LEASES: u64 = 4;
 /// The pause after a hash, as a multiple of its duration.
 const HASH_PAUSE_FACTOR: u64 = 100;
-/// Maximum number of times that the delay after a failed job doubles. It starts at half a backup interval.
+/// Maximum number of times that the delay after a failed job doubles. It starts at half a backup
+/// interval.
 const RETRY_DOUBLINGS_MAX: u32 = 5;
 
 pub(super) struct Jobs {
@@ -85,16 +88,24 @@ impl Jobs {
         }
 
         let point = manifest.head()?.end.point;
-        if self.attachments.hash.is_none() && self.hashed.is_none_or(|(hashed, due_ms)| hashed < point && due_ms <= now_ms) {
+        if self.attachments.hash.is_none()
+            && self.hashed.is_none_or(|(hashed, due_ms)| hashed < point && due_ms <= now_ms)
+        {
             self.running = Some((Running::Hash { point }, now_ms));
             return Some(Job::Hash);
         }
         self.start_audit(manifest, None, now_ms)
     }
 
-    /// The next step of an [audit](super::audit). `unrecorded_ms` is the time for which a full archive has rejected the manifest.
-    /// Objects that have expired during that time are deleted too, to free space.
-    pub(super) fn start_audit(&mut self, manifest: &Manifest, unrecorded_ms: Option<u64>, now_ms: u64) -> Option<Job> {
+    /// The next step of an [audit](super::audit). `unrecorded_ms` is the time for which a full
+    /// archive has rejected the manifest. Objects that have expired during that time are deleted
+    /// too, to free space.
+    pub(super) fn start_audit(
+        &mut self,
+        manifest: &Manifest,
+        unrecorded_ms: Option<u64>,
+        now_ms: u64,
+    ) -> Option<Job> {
         if self.running.is_some() || now_ms < self.audit_retry.due_ms {
             return None;
         }
@@ -105,7 +116,8 @@ impl Jobs {
             (Running::Delete, job)
         } else if self.audit.is_due(now_ms) {
             let mut manifest = Box::new(manifest.aged(unrecorded_ms.unwrap_or(0)));
-            let expiry = unrecorded_ms.and_then(|_| manifest.expire()).and_then(|_| manifest.expiry_note());
+            let expiry =
+                unrecorded_ms.and_then(|_| manifest.expire()).and_then(|_| manifest.expiry_note());
             (Running::List(manifest, expiry), Job::List)
         } else {
             return None;
@@ -124,7 +136,9 @@ impl Jobs {
                 self.base_retry = Retry::default();
                 self.hashed = None;
             }
-            (Running::Base, JobResult::Failed(error)) => self.base_retry.on_failure(error, interval_ms, now_ms),
+            (Running::Base, JobResult::Failed(error)) => {
+                self.base_retry.on_failure(error, interval_ms, now_ms)
+            }
             (Running::Hash { point }, result) => {
                 let hash = if let JobResult::Hash(hash) = result { hash } else { None };
                 let pause_ms = interval_ms.max((now_ms - started_ms) * HASH_PAUSE_FACTOR);
@@ -139,7 +153,9 @@ impl Jobs {
                 }
             }
             (Running::Delete, JobResult::Deleted) => self.audit_retry = Retry::default(),
-            (Running::Delete, JobResult::Failed(error)) => self.audit_retry.on_failure(error, interval_ms, now_ms),
+            (Running::Delete, JobResult::Failed(error)) => {
+                self.audit_retry.on_failure(error, interval_ms, now_ms)
+            }
             (Running::List(..), JobResult::Failed(error)) => {
                 update(&mut self.unreadable, Some(Failure::Io(error.clone())), now_ms);
                 self.audit_retry.on_failure(error, interval_ms, now_ms);
@@ -163,7 +179,9 @@ impl Jobs {
         self.audit.on_manifest(manifest);
 
         let newest = manifest.newest_base().map(|base| base.name);
-        self.attachments.base.take_if(|(base, _)| newest.is_some_and(|it| base.id <= it.id || base.position < it.position));
+        self.attachments.base.take_if(|(base, _)| {
+            newest.is_some_and(|it| base.id <= it.id || base.position < it.position)
+        });
         if !is_base_due(manifest) {
             self.base_retry = Retry::default();
         }
@@ -176,8 +194,12 @@ impl Jobs {
     /// Discards all results, because the timeline has ended or the manifest was replaced.
     pub(super) fn reset(&mut self) {
         let running = self.running.take().map(|(_, started_ms)| (Running::Obsolete, started_ms));
-        *self =
-            Jobs { running, timeline: self.timeline, audit: self.audit.restarted(), ..Jobs::new(self.settings, self.process) };
+        *self = Jobs {
+            running,
+            timeline: self.timeline,
+            audit: self.audit.restarted(),
+            ..Jobs::new(self.settings, self.process)
+        };
     }
 
     pub(super) fn attachments(&self) -> Attachments {
@@ -195,7 +217,9 @@ impl Jobs {
         let age_ms = manifest.age_ms;
         let is_due = is_base_due(manifest) && draft.view.now.monotonic_ms >= self.base_retry.due_ms;
         let next = &mut manifest.next_base;
-        next.claim.take_if(|(_, claimed_ms)| next.claim_directory == self.settings.directory || *claimed_ms + lapse_ms < age_ms);
+        next.claim.take_if(|(_, claimed_ms)| {
+            next.claim_directory == self.settings.directory || *claimed_ms + lapse_ms < age_ms
+        });
         if is_due && !is_stopping && next.claim.is_none() {
             next.claim = Some((self.process, age_ms));
             next.claim_directory = self.settings.directory;
@@ -212,7 +236,8 @@ impl Jobs {
         }
     }
 
-    /// Whether a member that has lost the lease takes it back, so that its base snapshot is not wasted.
+    /// Whether a member that has lost the lease takes it back, so that its base snapshot is not
+    /// wasted.
     pub(super) fn needs_lease(&self, manifest: &Manifest) -> bool {
         !manifest.lease.has_base && (self.attachments.base.is_some() || self.has_claim(manifest))
     }
@@ -244,6 +269,8 @@ fn is_base_due(manifest: &Manifest) -> bool {
     let next = manifest.next_base;
     let interval_ms = (manifest.retention_ms() / 4).min(BASE_INTERVAL_MS_MAX);
     manifest.newest_base().is_none_or(|base| {
-        base.name.generation() < next.generation_min || next.log_bytes_left == 0 || base.age_ms + interval_ms <= manifest.age_ms
+        base.name.generation() < next.generation_min
+            || next.log_bytes_left == 0
+            || base.age_ms + interval_ms <= manifest.age_ms
     })
 }

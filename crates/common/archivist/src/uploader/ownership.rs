@@ -1,8 +1,10 @@
 //! Decides whether the archive belongs to this member's cluster.
 //!
-//! A cluster that was started on copies of the data directories has all the original's files, and may have its addresses. It differs
-//! only in that it does not share the original's *new* writes. So the members of one running cluster share a number, the *tenure*.
-//! A member joins the lease's tenure when it finds a write in the archive that its own cluster committed after the member started.
+//! A cluster that was started on copies of the data directories has all the original's files, and
+//! may have its addresses. It differs only in that it does not share the original's *new* writes.
+//! So the members of one running cluster share a number, the *tenure*. A member joins the lease's
+//! tenure when it finds a write in the archive that its own cluster committed after the member
+//! started.
 //!
 //! | The member | May it write? |
 //! |---|---|
@@ -16,7 +18,8 @@ use super::{Failure, Memory, Settings};
 use crate::{Listing, Manifest, Origin};
 use consensus::Position;
 
-/// Number of lease renewals that prove that another cluster is running. A single one may be the late write of a dead member.
+/// Number of lease renewals that prove that another cluster is running. A single one may be the
+/// late write of a dead member.
 const FOREIGN_RENEWALS_MIN: u32 = 2;
 /// Maximum number of generations that an object store without conditional writes may lose.
 const LOST_GENERATIONS_MAX: u64 = 8;
@@ -27,8 +30,8 @@ const REMEMBER_GENERATIONS: u64 = 16;
 pub(super) struct Ownership {
     settings: Settings,
     memory: Memory,
-    /// Whether this process, and not only an earlier one on its data directory, has seen its tenure hold the lease. Otherwise it
-    /// may have missed a recovery.
+    /// Whether this process, and not only an earlier one on its data directory, has seen its tenure
+    /// hold the lease. Otherwise it may have missed a recovery.
     has_seen_own_tenure: bool,
     has_seen_manifest: bool,
     /// Whether an earlier process has set [`Memory::started_empty`].
@@ -39,7 +42,8 @@ pub(super) struct Ownership {
     previous: Option<(u64, Option<Position>)>,
     /// The number of consecutive renewals by an owner that ignores this cluster's writes.
     foreign_renewals: u32,
-    /// An archived position that the member has not applied: its timeline's id, the position, and when it was read.
+    /// An archived position that the member has not applied: its timeline's id, the position, and
+    /// when it was read.
     awaited: Option<(u64, Position, u64)>,
 }
 
@@ -87,36 +91,55 @@ impl Ownership {
         manifest.generation.max(if self.knows(manifest) { self.generation } else { 0 }) + 1
     }
 
-    /// Fails if the archive has lost its manifest. Only a new archive, or one in the legacy format, has none.
+    /// Fails if the archive has lost its manifest. Only a new archive, or one in the legacy format,
+    /// has none.
     pub(super) fn check_without_manifest(&self, listing: &Listing) -> Result<(), Failure> {
         let is_legacy = self.memory.generation == 0 && !listing.legacy_segments.is_empty();
         let was_used = self.memory.has_used(self.settings.location) && !is_legacy;
-        if was_used || self.has_seen_manifest || listing.needs_manifest() { Err(Failure::Vanished) } else { Ok(()) }
+        if was_used || self.has_seen_manifest || listing.needs_manifest() {
+            Err(Failure::Vanished)
+        } else {
+            Ok(())
+        }
     }
 
-    /// Resolves `Behind` and `Adjoins`, for which the log alone does not show whether the archive has this cluster's history.
-    /// `manifest` was read at `read_ms`.
-    pub(super) fn refine(&mut self, relation: Relation, view: &View, manifest: &Manifest, read_ms: u64) -> Relation {
+    /// Resolves `Behind` and `Adjoins`, for which the log alone does not show whether the archive
+    /// has this cluster's history. `manifest` was read at `read_ms`.
+    pub(super) fn refine(
+        &mut self,
+        relation: Relation,
+        view: &View,
+        manifest: &Manifest,
+        read_ms: u64,
+    ) -> Relation {
         let last = manifest.end();
         self.awaited.take_if(|(timeline, position, _)| {
             *timeline != manifest.timeline_id() || *position <= view.applied || *position > last
         });
 
         match relation {
-            // An archived entry was committed. If a later sync does not reach it, this cluster did not commit it.
+            // An archived entry was committed. If a later sync does not reach it, this cluster did
+            // not commit it.
             Relation::Behind => {
-                let (_, _, read_ms) = *self.awaited.get_or_insert((manifest.timeline_id(), last, read_ms));
-                if view.progress.has_synced_since(read_ms + 1) { Relation::Diverged } else { relation }
+                let (_, _, read_ms) =
+                    *self.awaited.get_or_insert((manifest.timeline_id(), last, read_ms));
+                if view.progress.has_synced_since(read_ms + 1) {
+                    Relation::Diverged
+                } else {
+                    relation
+                }
             }
-            Relation::Adjoins if self.tenure(view, manifest) == Some(manifest.lease.tenure) => relation,
+            Relation::Adjoins if self.tenure(view, manifest) == Some(manifest.lease.tenure) => {
+                relation
+            }
             Relation::Adjoins if manifest.generation == 0 && self.knows(manifest) => relation,
             Relation::Adjoins => Relation::Compacted,
             _ => relation,
         }
     }
 
-    /// Decides whether and when the member may write. Returns `None` while it has to catch up. `process` is its id in the
-    /// manifest.
+    /// Decides whether and when the member may write. Returns `None` while it has to catch up.
+    /// `process` is its id in the manifest.
     pub(super) fn judge(
         &mut self,
         relation: Relation,
@@ -130,7 +153,9 @@ impl Ownership {
         }
 
         let new_timeline = match relation {
-            Relation::Behind if self.memory.rejected == manifest.archive => return Err(Failure::OtherHistory),
+            Relation::Behind if self.memory.rejected == manifest.archive => {
+                return Err(Failure::OtherHistory);
+            }
             Relation::Behind => return Ok(None),
             Relation::Matches | Relation::Adjoins => None,
             Relation::Empty => Some(Origin::Start),
@@ -151,18 +176,31 @@ impl Ownership {
         }
 
         let tenure = self.tenure(view, manifest);
-        let is_original = self.has_seen_own_tenure && tenure.is_some_and(|tenure| tenure < manifest.lease.tenure);
-        self.count_foreign_renewals(relation, view, manifest, tenure.is_none() || (is_original && new_timeline.is_some()));
-        let is_foreign = relation == Relation::Diverged || self.foreign_renewals >= FOREIGN_RENEWALS_MIN;
-        if is_original && (is_foreign || (new_timeline.is_none() && view.progress.is_current(view.now))) {
+        let is_original =
+            self.has_seen_own_tenure && tenure.is_some_and(|tenure| tenure < manifest.lease.tenure);
+        self.count_foreign_renewals(
+            relation,
+            view,
+            manifest,
+            tenure.is_none() || (is_original && new_timeline.is_some()),
+        );
+        let is_foreign =
+            relation == Relation::Diverged || self.foreign_renewals >= FOREIGN_RENEWALS_MIN;
+        if is_original
+            && (is_foreign || (new_timeline.is_none() && view.progress.is_current(view.now)))
+        {
             return right(When::Now, tenure);
         }
 
         self.check_not_foreign(relation, view, manifest)?;
         match relation {
             Relation::Empty => right(When::Now, None),
-            Relation::Matches | Relation::Adjoins if manifest.generation == 0 => right(When::Now, None),
-            Relation::Matches | Relation::Adjoins if tenure.is_some() => right(When::InTurn, tenure),
+            Relation::Matches | Relation::Adjoins if manifest.generation == 0 => {
+                right(When::Now, None)
+            }
+            Relation::Matches | Relation::Adjoins if tenure.is_some() => {
+                right(When::InTurn, tenure)
+            }
             _ if self.has_seen_own_tenure => right(When::OwnerIsSilent, tenure),
             _ => right(When::OwnerIsSilent, None),
         }
@@ -185,14 +223,19 @@ impl Ownership {
 
     /// Handles a manifest whose head the member's log continues.
     fn on_match(&mut self, relation: Relation, view: &View, manifest: &Manifest, process: u64) {
-        // An entry that both the member and the holder applied after they started cannot come from copied data. So if they share
-        // one, they are in the same running cluster.
+        // An entry that both the member and the holder applied after they started cannot come from
+        // copied data. So if they share one, they are in the same running cluster.
         let lease = &manifest.lease;
         let inherited = view.progress.inherited().map(|inherited| inherited.max(lease.start()));
         let shares_new_write = relation == Relation::Matches
-            && manifest.head().zip(inherited).is_some_and(|(head, inherited)| head.last > inherited);
+            && manifest
+                .head()
+                .zip(inherited)
+                .is_some_and(|(head, inherited)| head.last > inherited);
 
-        let is_member = shares_new_write || lease.holder == process || self.tenure(view, manifest) == Some(lease.tenure);
+        let is_member = shares_new_write
+            || lease.holder == process
+            || self.tenure(view, manifest) == Some(lease.tenure);
         if is_member && lease.tenure != 0 {
             self.join(manifest, view);
         } else {
@@ -208,7 +251,11 @@ impl Ownership {
     /// Records the archive's id and a recent state of it.
     fn remember(&mut self, manifest: &Manifest) {
         if !self.knows(manifest) {
-            self.memory = Memory { archive: manifest.archive, rejected: self.memory.rejected, ..Memory::default() };
+            self.memory = Memory {
+                archive: manifest.archive,
+                rejected: self.memory.rejected,
+                ..Memory::default()
+            };
             self.generation = 0;
             self.has_seen_own_tenure = false;
         }
@@ -216,15 +263,16 @@ impl Ownership {
         self.memory.location = self.settings.location;
         self.memory.started_empty = false;
 
-        let step = if self.memory.generation <= LOST_GENERATIONS_MAX { 0 } else { REMEMBER_GENERATIONS };
+        let step =
+            if self.memory.generation <= LOST_GENERATIONS_MAX { 0 } else { REMEMBER_GENERATIONS };
         if self.generation >= self.memory.generation + step {
             self.memory.generation = self.generation;
             self.memory.archived = manifest.head().map_or(Position::ZERO, |head| head.last);
         }
     }
 
-    /// Fails if another archive, or an older state of this one, has replaced the one that the member knows. An older state is no
-    /// loss if the member's log can bring it up to date.
+    /// Fails if another archive, or an older state of this one, has replaced the one that the
+    /// member knows. An older state is no loss if the member's log can bring it up to date.
     fn check_not_replaced(&self, manifest: &Manifest, can_continue: bool) -> Result<(), Failure> {
         let is_replaced = if self.knows(manifest) {
             !can_continue && manifest.generation + LOST_GENERATIONS_MAX < self.generation
@@ -233,35 +281,61 @@ impl Ownership {
             let is_adopted = manifest.tenure_min != 0;
             !may_have_lost_first_race && !is_adopted
         };
-        if is_replaced && self.memory.has_used(self.settings.location) { Err(Failure::Replaced) } else { Ok(()) }
+        if is_replaced && self.memory.has_used(self.settings.location) {
+            Err(Failure::Replaced)
+        } else {
+            Ok(())
+        }
     }
 
-    /// Counts the renewals of an owner that does not archive this cluster's writes, and so must be another cluster. Unless its
-    /// log has diverged, a member that can simply take over the lease does not count them.
-    fn count_foreign_renewals(&mut self, relation: Relation, view: &View, manifest: &Manifest, has_no_turn: bool) {
+    /// Counts the renewals of an owner that does not archive this cluster's writes, and so must be
+    /// another cluster. Unless its log has diverged, a member that can simply take over the lease
+    /// does not count them.
+    fn count_foreign_renewals(
+        &mut self,
+        relation: Relation,
+        view: &View,
+        manifest: &Manifest,
+        has_no_turn: bool,
+    ) {
         let lease = &manifest.lease;
         let last = manifest.head().map(|head| head.last);
 
         let previous = self.previous.replace((manifest.generation, last));
-        if let Some((_, previous_last)) = previous.filter(|previous| *previous != (manifest.generation, last)) {
+        if let Some((_, previous_last)) =
+            previous.filter(|previous| *previous != (manifest.generation, last))
+        {
             let has_all_writes = lease.is_current && !lease.has_backlog;
-            let ignores_own_writes =
-                !view.is_archived(manifest, relation) && (previous_last == last || relation == Relation::Compacted);
-            let is_foreign = relation == Relation::Diverged || (has_no_turn && has_all_writes && ignores_own_writes);
-            self.foreign_renewals = if is_foreign { self.foreign_renewals.saturating_add(1) } else { 0 };
+            let ignores_own_writes = !view.is_archived(manifest, relation)
+                && (previous_last == last || relation == Relation::Compacted);
+            let is_foreign = relation == Relation::Diverged
+                || (has_no_turn && has_all_writes && ignores_own_writes);
+            self.foreign_renewals =
+                if is_foreign { self.foreign_renewals.saturating_add(1) } else { 0 };
         }
     }
 
     /// Fails if the owner is another cluster, to which this one is no successor.
-    fn check_not_foreign(&mut self, relation: Relation, view: &View, manifest: &Manifest) -> Result<(), Failure> {
-        // A member that has started empty may write only as a replacement in the owner's cluster. A whole cluster that has
-        // started empty must not supersede the archive's latest state, not even once it has as many writes.
+    fn check_not_foreign(
+        &mut self,
+        relation: Relation,
+        view: &View,
+        manifest: &Manifest,
+    ) -> Result<(), Failure> {
+        // A member that has started empty may write only as a replacement in the owner's cluster. A
+        // whole cluster that has started empty must not supersede the archive's latest state, not
+        // even once it has as many writes.
         let is_other_cluster = relation == Relation::Diverged
             || manifest.head().is_some_and(|head| view.point < head.end.point)
             || manifest.lease.history.contradicts(&view.history);
-        // An earlier process may have received the owner's data, and have stopped before it read the archive.
-        let has_owner_data = self.started_empty_earlier && manifest.lease.history.shares_directory(&view.history);
-        let is_unrelated = is_other_cluster && !self.knows(manifest) && self.memory.started_empty && !has_owner_data;
+        // An earlier process may have received the owner's data, and have stopped before it read
+        // the archive.
+        let has_owner_data =
+            self.started_empty_earlier && manifest.lease.history.shares_directory(&view.history);
+        let is_unrelated = is_other_cluster
+            && !self.knows(manifest)
+            && self.memory.started_empty
+            && !has_owner_data;
         if is_unrelated || self.foreign_renewals >= FOREIGN_RENEWALS_MIN {
             self.memory.rejected = manifest.archive;
             self.memory.tenure = 0;
@@ -271,7 +345,11 @@ impl Ownership {
         let has_tenure = self.tenure(view, manifest).is_some();
         let has_moved = self.knows(manifest) && self.memory.directory == self.settings.directory;
         // The legacy format names no addresses.
-        let is_at_site = if lease.site.is_empty() { self.knows(manifest) } else { !lease.site.is_disjoint(&view.site) };
+        let is_at_site = if lease.site.is_empty() {
+            self.knows(manifest)
+        } else {
+            !lease.site.is_disjoint(&view.site)
+        };
         if self.memory.rejected == manifest.archive {
             Err(Failure::OtherHistory)
         } else if has_tenure || has_moved || is_at_site || relation == Relation::Empty {
@@ -281,10 +359,12 @@ impl Ownership {
         }
     }
 
-    /// The member's tenure, if it is still valid. It is not if the lease has an earlier tenure, or if an adoption has ended it.
+    /// The member's tenure, if it is still valid. It is not if the lease has an earlier tenure, or
+    /// if an adoption has ended it.
     fn tenure(&self, view: &View, manifest: &Manifest) -> Option<u64> {
         let Memory { directory, site, tenure, .. } = self.memory;
-        let is_own = self.has_seen_own_tenure || (directory == self.settings.directory && site == site_hash(view));
+        let is_own = self.has_seen_own_tenure
+            || (directory == self.settings.directory && site == site_hash(view));
         let is_valid = (manifest.tenure_min.max(1)..=manifest.lease.tenure).contains(&tenure);
         (self.knows(manifest) && is_own && is_valid).then_some(tenure)
     }

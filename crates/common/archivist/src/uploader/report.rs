@@ -11,23 +11,39 @@ pub enum Failure {
     Io(String),
     #[error("the archive is a backup of {}; give this cluster an empty directory or prefix", .0.name())]
     OtherProduct(Product),
-    #[error("the archive belongs to a cluster at other addresses; give this cluster an empty directory or prefix")]
+    #[error(
+        "the archive belongs to a cluster at other addresses; give this cluster an empty directory \
+         or prefix"
+    )]
     OtherSite,
-    #[error("the archive belongs to a cluster with other writes; give this cluster an empty directory or prefix")]
+    #[error(
+        "the archive belongs to a cluster with other writes; give this cluster an empty directory \
+         or prefix"
+    )]
     OtherHistory,
     #[error("the archive's manifest has vanished; check the mount, or restore the deleted objects")]
     Vanished,
     #[error("the archive's manifest is corrupt")]
     CorruptManifest,
-    #[error("the archive was replaced by an older state or by another archive; check the mount, or restore its latest state")]
+    #[error(
+        "the archive was replaced by an older state or by another archive; check the mount, or \
+         restore its latest state"
+    )]
     Replaced,
     #[error(
-        "objects of the archive are missing; `quorate backup verify` lists them, and `quorate backup snapshot` accepts the loss"
+        "objects of the archive are missing; `quorate backup verify` lists them, and `quorate \
+         backup snapshot` accepts the loss"
     )]
     Damaged,
-    #[error("the uploading member cannot list the archive, or read its latest state; that member's log has the reason")]
+    #[error(
+        "the uploading member cannot list the archive, or read its latest state; that member's log \
+         has the reason"
+    )]
     Unreadable,
-    #[error("this member's clock differs from the archive's by {0:+} ms, so restores by time are ambiguous; synchronize both")]
+    #[error(
+        "this member's clock differs from the archive's by {0:+} ms, so restores by time are \
+         ambiguous; synchronize both"
+    )]
     ClockSkew(i64),
 }
 

@@ -8,9 +8,10 @@
 //!
 //! So the holder sends two requests in each round, and every other member one.
 //!
-//! A holder with nothing to add is *idle*. It only reads in each round, and announces ever longer pauses between its renewals. A
-//! pause delays no write, because another member takes over as usual if a write is overdue. A member that must know whether the
-//! owner is running *wakes* the holder: it clears the pause in the manifest, and waits for a renewal.
+//! A holder with nothing to add is *idle*. It only reads in each round, and announces ever longer
+//! pauses between its renewals. A pause delays no write, because another member takes over as usual
+//! if a write is overdue. A member that must know whether the owner is running *wakes* the holder:
+//! it clears the pause in the manifest, and waits for a renewal.
 
 use super::Settings;
 use super::view::View;
@@ -31,8 +32,8 @@ const RETRY_PERCENT: u64 = 5;
 const REQUESTS_PER_ROUND_MAX: u64 = 5;
 /// Number of rounds after which the duration of an upload no longer extends the lease.
 const UPLOAD_TIME_ROUNDS: u64 = 6;
-/// Minimum and maximum pause of an idle holder, in rounds. With the default interval, the maximum keeps the latest restorable
-/// time less than five minutes old.
+/// Minimum and maximum pause of an idle holder, in rounds. With the default interval, the maximum
+/// keeps the latest restorable time less than five minutes old.
 const IDLE_ROUNDS_MIN: u64 = 3;
 const IDLE_ROUNDS_MAX: u64 = 28;
 
@@ -44,12 +45,13 @@ pub(super) struct Turn {
     read_ms: u64,
     /// The number of requests that the last read took.
     read_requests: u64,
-    /// The number of manifest versions that this process has seen. The pause in the first may have been announced by a dead
-    /// holder.
+    /// The number of manifest versions that this process has seen. The pause in the first may have
+    /// been announced by a dead holder.
     versions: u32,
     /// Since when all reads have shown the same manifest.
     unchanged_since_ms: Option<u64>,
-    /// After a successful probe, the time until which this member waits for one that can continue the timeline without a gap.
+    /// After a successful probe, the time until which this member waits for one that can continue
+    /// the timeline without a gap.
     probed_until_ms: Option<u64>,
     /// A decaying maximum of the time that this member's uploads took.
     upload_ms: u64,
@@ -101,12 +103,14 @@ impl Turn {
         self.upload_ms > self.round_ms() / 2
     }
 
-    /// Records the number of requests that a read took. Without a manifest, a read lists all objects.
+    /// Records the number of requests that a read took. Without a manifest, a read lists all
+    /// objects.
     pub(super) fn set_read_cost(&mut self, requests: u64) {
         self.read_requests = requests;
     }
 
-    /// Sets the duration of this member's lease. The upload of its segment has just taken `took_ms`.
+    /// Sets the duration of this member's lease. The upload of its segment has just taken
+    /// `took_ms`.
     pub(super) fn set_duration(&self, lease: &mut Lease, took_ms: u64) {
         lease.upload_ms = self.upload_ms.max(took_ms);
         lease.duration_ms = self.settings.part(LEASE_PERCENT) + 2 * lease.upload_ms;
@@ -114,10 +118,15 @@ impl Turn {
 
     /// The pause that a holder announces if it has nothing to add to `manifest`.
     pub(super) fn next_idle_ms(&self, manifest: &Manifest) -> u64 {
-        manifest.lease.idle_ms.saturating_mul(2).clamp(IDLE_ROUNDS_MIN * self.round_ms(), IDLE_ROUNDS_MAX * self.round_ms())
+        manifest
+            .lease
+            .idle_ms
+            .saturating_mul(2)
+            .clamp(IDLE_ROUNDS_MIN * self.round_ms(), IDLE_ROUNDS_MAX * self.round_ms())
     }
 
-    /// When a member in the holder's tenure reads again. `oldest_ms` is the time of its oldest unarchived write.
+    /// When a member in the holder's tenure reads again. `oldest_ms` is the time of its oldest
+    /// unarchived write.
     pub(super) fn next_read_ms(&self, manifest: &Manifest, oldest_ms: Option<u64>) -> u64 {
         let lease_ms = self.lease_ms(manifest);
         match oldest_ms.map(|oldest_ms| oldest_ms + lease_ms) {
@@ -131,32 +140,42 @@ impl Turn {
         let lease = &manifest.lease;
         let lease_ms = self.lease_ms(manifest);
         if !view.progress.is_current(view.now) {
-            let idle_ms = if view.progress.oldest_ms().is_some() { 0 } else { self.idle_ms(manifest) };
+            let idle_ms =
+                if view.progress.oldest_ms().is_some() { 0 } else { self.idle_ms(manifest) };
             return self.silence_ms() >= 2 * lease_ms + idle_ms;
         }
 
         // While no write waits, even a lagging or impaired holder may finish its base snapshot.
         let has_writes = view.progress.oldest_ms().is_some();
-        let may_finish = !has_writes && manifest.next_base.claim.is_some_and(|(process, _)| process == lease.holder);
+        let may_finish = !has_writes
+            && manifest.next_base.claim.is_some_and(|(process, _)| process == lease.holder);
 
         let is_fitter = !may_finish && (!lease.is_current || (lease.is_impaired && !is_impaired));
         let is_overdue = self.is_overdue(manifest, view);
-        let is_much_faster = has_writes && !lease.has_base && lease.upload_ms > (4 * self.upload_ms).max(self.round_ms());
+        let is_much_faster = has_writes
+            && !lease.has_base
+            && lease.upload_ms > (4 * self.upload_ms).max(self.round_ms());
         let is_silent = self.silence_ms() >= lease_ms + self.idle_ms(manifest);
         is_fitter || (is_overdue && !lease.has_backlog) || is_much_faster || is_silent
     }
 
     /// Whether the holder should have archived the member's oldest write before the last read.
     pub(super) fn is_overdue(&self, manifest: &Manifest, view: &View) -> bool {
-        view.progress.oldest_ms().is_some_and(|oldest_ms| oldest_ms + self.lease_ms(manifest) <= self.read_ms)
+        view.progress
+            .oldest_ms()
+            .is_some_and(|oldest_ms| oldest_ms + self.lease_ms(manifest) <= self.read_ms)
     }
 
-    /// Decides how to wait for the owner to stop. `leaves_gap`: this member's log does not reach back to the archive's end.
+    /// Decides how to wait for the owner to stop. `leaves_gap`: this member's log does not reach
+    /// back to the archive's end.
     ///
-    /// The owner may be silent only because the archive is full, and another member's log may still close the gap. So a member
-    /// that would leave one first tests that the archive accepts writes, and then gives the others time.
+    /// The owner may be silent only because the archive is full, and another member's log may still
+    /// close the gap. So a member that would leave one first tests that the archive accepts writes,
+    /// and then gives the others time.
     pub(super) fn vacancy(&self, manifest: &Manifest, view: &View, leaves_gap: bool) -> Vacancy {
-        if manifest.lease.idle_ms != 0 && (self.idle_ms(manifest) == 0 || self.is_overdue(manifest, view)) {
+        if manifest.lease.idle_ms != 0
+            && (self.idle_ms(manifest) == 0 || self.is_overdue(manifest, view))
+        {
             return Vacancy::Wake;
         }
 
@@ -167,7 +186,11 @@ impl Turn {
             Some(until_ms) => (until_ms, Vacancy::Vacant),
             None => (since_ms + lease_ms, Vacancy::Probe),
         };
-        if self.read_ms >= due_ms { step } else { Vacancy::ReadAgainAt(due_ms.min(self.read_ms + self.read_pause_ms())) }
+        if self.read_ms >= due_ms {
+            step
+        } else {
+            Vacancy::ReadAgainAt(due_ms.min(self.read_ms + self.read_pause_ms()))
+        }
     }
 
     pub(super) fn on_read(&mut self, has_changed: bool, started_ms: u64, now_ms: u64) {
@@ -179,7 +202,8 @@ impl Turn {
         self.unchanged_since_ms.get_or_insert(now_ms);
     }
 
-    /// Restarts the measurement of the owner's silence. The owner cannot renew its lease during an outage of the archive.
+    /// Restarts the measurement of the owner's silence. The owner cannot renew its lease during an
+    /// outage of the archive.
     pub(super) fn on_unreadable(&mut self) {
         self.unchanged_since_ms = None;
         self.probed_until_ms = None;
@@ -214,11 +238,12 @@ impl Turn {
 
     fn lease_ms(&self, manifest: &Manifest) -> u64 {
         let legacy_ms = self.settings.part(LEGACY_LEASE_PERCENT);
-        self.jitter_ms + if manifest.lease.holder == 0 { legacy_ms } else { manifest.lease.duration_ms }
+        self.jitter_ms
+            + if manifest.lease.holder == 0 { legacy_ms } else { manifest.lease.duration_ms }
     }
 
-    /// The holder's announced pause, or 0 unless this process has seen the manifest change, and so knows that the holder was
-    /// running.
+    /// The holder's announced pause, or 0 unless this process has seen the manifest change, and so
+    /// knows that the holder was running.
     fn idle_ms(&self, manifest: &Manifest) -> u64 {
         if self.versions > 1 { manifest.lease.idle_ms } else { 0 }
     }

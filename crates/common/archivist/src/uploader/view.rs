@@ -37,9 +37,14 @@ pub(super) enum Relation {
 }
 
 impl View {
-    /// `progress` was taken from the member at `now`. Returns `None` until the member's log has its applied position: an entry is
-    /// applied once a quorum has it, and until then this log may have uncommitted entries before it.
-    pub(super) fn new(member: &impl Member, progress: &Progress, now: Now) -> Result<Option<View>, Failure> {
+    /// `progress` was taken from the member at `now`. Returns `None` until the member's log has its
+    /// applied position: an entry is applied once a quorum has it, and until then this log may have
+    /// uncommitted entries before it.
+    pub(super) fn new(
+        member: &impl Member,
+        progress: &Progress,
+        now: Now,
+    ) -> Result<Option<View>, Failure> {
         let Some((applied, point)) = progress.applied() else { return Ok(None) };
         let last = match member.find(applied).map_err(Failure::io)? {
             LogLookup::Found(last) => Some(last),
@@ -57,36 +62,50 @@ impl View {
         }))
     }
 
-    pub(super) fn relate(&self, member: &impl Member, manifest: &Manifest) -> Result<Relation, Failure> {
+    pub(super) fn relate(
+        &self,
+        member: &impl Member,
+        manifest: &Manifest,
+    ) -> Result<Relation, Failure> {
         let Some(head) = manifest.head() else { return Ok(Relation::Empty) };
         if manifest.end() > self.applied {
             return Ok(Relation::Behind);
         }
 
-        // The newest base snapshot may lie after the head. If this log has a write in between, a replay on that snapshot would
-        // skip it.
-        if let Some(base) = manifest.newest_base().map(|base| base.name.position).filter(|base| *base > head.last) {
+        // The newest base snapshot may lie after the head. If this log has a write in between, a
+        // replay on that snapshot would skip it.
+        if let Some(base) =
+            manifest.newest_base().map(|base| base.name.position).filter(|base| *base > head.last)
+        {
             match member.find(base.min(self.applied)).map_err(Failure::io)? {
-                LogLookup::Found(entry) if entry.position != head.last => return Ok(Relation::Diverged),
+                LogLookup::Found(entry) if entry.position != head.last => {
+                    return Ok(Relation::Diverged);
+                }
                 LogLookup::Absent if base.index != 0 => return Ok(Relation::Diverged),
                 _ => {}
             }
         }
 
         Ok(match member.find(head.last).map_err(Failure::io)? {
-            LogLookup::Found(entry) if entry.position == head.last && checksum(&entry) == head.last_checksum => Relation::Matches,
+            LogLookup::Found(entry)
+                if entry.position == head.last && checksum(&entry) == head.last_checksum =>
+            {
+                Relation::Matches
+            }
             LogLookup::Found(_) | LogLookup::Absent => Relation::Diverged,
             LogLookup::Start => Relation::Adjoins,
             LogLookup::Compacted => Relation::Compacted,
         })
     }
 
-    /// Whether the archive has all of the member's state. An empty archive never does, even if the log is empty: the member may
-    /// have been restored from a snapshot.
+    /// Whether the archive has all of the member's state. An empty archive never does, even if the
+    /// log is empty: the member may have been restored from a snapshot.
     pub(super) fn is_archived(&self, manifest: &Manifest, relation: Relation) -> bool {
         let Some(head) = manifest.head() else { return false };
         match relation {
-            Relation::Matches | Relation::Adjoins => self.last.as_ref().is_none_or(|last| last.position == head.last),
+            Relation::Matches | Relation::Adjoins => {
+                self.last.as_ref().is_none_or(|last| last.position == head.last)
+            }
             Relation::Compacted => self.last.is_none() && self.point == head.end.point,
             Relation::Empty | Relation::Behind | Relation::Diverged => false,
         }

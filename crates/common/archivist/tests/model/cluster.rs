@@ -1,4 +1,5 @@
-//! A cluster's committed log. Each write has the state before it and after it, so a replay shows any missing or foreign entry.
+//! A cluster's committed log. Each write has the state before it and after it, so a replay shows
+//! any missing or foreign entry.
 
 use archivist::Product;
 use consensus::{Entry, EntryKind, Position};
@@ -37,9 +38,21 @@ pub struct Commit {
 
 impl Cluster {
     pub fn new(role: Role, product: Product, state: State, time_ms: u64) -> Cluster {
-        let first = Commit { entry: entry(Position::ZERO, Vec::new()), state, point: 0, time_ms, is_restore: false };
-        let mut cluster =
-            Cluster { role, log: vec![first], write_pause_ms: Some(1000), has_quorum: true, product, position: Position::ZERO };
+        let first = Commit {
+            entry: entry(Position::ZERO, Vec::new()),
+            state,
+            point: 0,
+            time_ms,
+            is_restore: false,
+        };
+        let mut cluster = Cluster {
+            role,
+            log: vec![first],
+            write_pause_ms: Some(1000),
+            has_quorum: true,
+            product,
+            position: Position::ZERO,
+        };
         cluster.elect(time_ms);
         cluster
     }
@@ -55,11 +68,20 @@ impl Cluster {
             return;
         }
         self.position.index += 1;
-        self.log.push(Commit { entry: entry(self.position, Vec::new()), time_ms, is_restore: false, ..*self.last() });
+        self.log.push(Commit {
+            entry: entry(self.position, Vec::new()),
+            time_ms,
+            is_restore: false,
+            ..*self.last()
+        });
     }
 
     pub fn write(&mut self, state: State, time_ms: u64) {
-        self.append([self.last().state.to_le_bytes(), state.to_le_bytes()].concat(), state, time_ms);
+        self.append(
+            [self.last().state.to_le_bytes(), state.to_le_bytes()].concat(),
+            state,
+            time_ms,
+        );
     }
 
     pub fn restore(&mut self, state: State, time_ms: u64) {
@@ -67,7 +89,8 @@ impl Cluster {
         self.append(Vec::new(), state, time_ms);
     }
 
-    /// Continues from the commit `index` in the next epoch, which the discarded commits may have used too.
+    /// Continues from the commit `index` in the next epoch, which the discarded commits may have
+    /// used too.
     pub fn fork(&mut self, index: usize, time_ms: u64) {
         self.log.truncate(index + 1);
         self.position = self.last().entry.position;
@@ -81,14 +104,29 @@ impl Cluster {
 
     fn append(&mut self, data: Vec<u8>, state: State, time_ms: u64) {
         self.position.index += 1;
-        let point = if self.product == Product::Etcd { self.last().point + 1 } else { self.position.zxid() };
-        self.log.push(Commit { is_restore: data.is_empty(), entry: entry(self.position, data), state, point, time_ms });
+        let point = if self.product == Product::Etcd {
+            self.last().point + 1
+        } else {
+            self.position.zxid()
+        };
+        self.log.push(Commit {
+            is_restore: data.is_empty(),
+            entry: entry(self.position, data),
+            state,
+            point,
+            time_ms,
+        });
     }
 }
 
 pub fn apply(state: State, entry: &Entry) -> State {
     let Some((before, after)) = entry.data.split_first_chunk() else { return state };
-    assert_eq!(u64::from_le_bytes(*before), state, "a replay leaves the history at {}", entry.position);
+    assert_eq!(
+        u64::from_le_bytes(*before),
+        state,
+        "a replay leaves the history at {}",
+        entry.position
+    );
     u64::from_le_bytes(after.try_into().unwrap())
 }
 

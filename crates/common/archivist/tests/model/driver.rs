@@ -1,8 +1,12 @@
-//! Performs the uploaders' requests and jobs. A request that was sent takes effect even if its process has exited.
+//! Performs the uploaders' requests and jobs. A request that was sent takes effect even if its
+//! process has exited.
 
 use super::cluster::State;
 use super::{Link, Object, SECOND, TICK, World};
-use archivist::{BaseName, Job, JobResult, Listing, Manifest, Moment, Note, PartName, Product, Request, Response, StateHash};
+use archivist::{
+    BaseName, Job, JobResult, Listing, Manifest, Moment, Note, PartName, Product, Request,
+    Response, StateHash,
+};
 use std::rc::Rc;
 
 /// Maximum delay of a write that takes effect after it has failed.
@@ -52,8 +56,12 @@ impl World {
         let step = match job {
             Job::Base { id } => {
                 self.counts.bases_started += 1;
-                let moment = Moment { time_ms: self.nodes[node].now(self.now_ms).wall_ms, point: commit.point };
-                let base = BaseName { id, moment, position: commit.entry.position, is_legacy: false };
+                let moment = Moment {
+                    time_ms: self.nodes[node].now(self.now_ms).wall_ms,
+                    point: commit.point,
+                };
+                let base =
+                    BaseName { id, moment, position: commit.entry.position, is_legacy: false };
                 Step::Part(PartName { base, number: 0, is_last: false }, commit.state)
             }
             Job::Hash => {
@@ -68,7 +76,8 @@ impl World {
     }
 
     pub(super) fn perform(&mut self, Operation { node, process, step }: Operation) {
-        let is_awaited = self.processes[node].as_ref().is_some_and(|it| Some(it.uploader.process()) == process);
+        let is_awaited =
+            self.processes[node].as_ref().is_some_and(|it| Some(it.uploader.process()) == process);
         let mut version = None;
         let next = match step {
             Step::Request(Request::Read, _) => {
@@ -98,12 +107,17 @@ impl World {
                 Step::Respond(Response::Conflict)
             }
             Step::Request(Request::PutManifest(manifest), expected) => {
-                let operation = Operation { node, process, step: Step::Overwrite(manifest.into(), expected) };
+                let operation =
+                    Operation { node, process, step: Step::Overwrite(manifest.into(), expected) };
                 if self.config.has_conditional_writes {
                     return self.perform(operation);
                 }
                 self.counts.requests += 1;
-                let delay_ms = if process.is_some() { self.latency_ms(node) / 8 } else { self.rng.below(LATE_MS_MAX) };
+                let delay_ms = if process.is_some() {
+                    self.latency_ms(node) / 8
+                } else {
+                    self.rng.below(LATE_MS_MAX)
+                };
                 return self.operations.push((self.now_ms + delay_ms, operation));
             }
             Step::Overwrite(manifest, expected) => {
@@ -118,15 +132,25 @@ impl World {
                 self.store.objects.insert(part.to_string(), Object::Part(state));
                 if !part.is_last && is_awaited {
                     let delay_ms = 4 * self.latency_ms(node);
-                    return self.begin(node, delay_ms, Step::Part(PartName { number: 1, is_last: true, ..part }, state));
+                    return self.begin(
+                        node,
+                        delay_ms,
+                        Step::Part(PartName { number: 1, is_last: true, ..part }, state),
+                    );
                 }
                 Step::Finish(JobResult::Base { name: part.base, bytes: 1 })
             }
             Step::List => Step::Finish(JobResult::Listed(self.list())),
             Step::Check(ref names) => {
                 self.counts.requests += names.len() as u64;
-                let is_readable = |name: &String| self.store.objects.contains_key(name) && !self.store.unreadable.contains(name);
-                if names.iter().all(is_readable) { Step::Finish(JobResult::Checked) } else { step.failure() }
+                let is_readable = |name: &String| {
+                    self.store.objects.contains_key(name) && !self.store.unreadable.contains(name)
+                };
+                if names.iter().all(is_readable) {
+                    Step::Finish(JobResult::Checked)
+                } else {
+                    step.failure()
+                }
             }
             Step::Delete(ref names, note) => {
                 self.trace(format_args!("m{node} deletes {} objects", names.len()));
@@ -164,7 +188,8 @@ impl World {
                 let failure = step.failure();
                 if self.rng.one_in(2, 3) {
                     let late_ms = self.rng.below(2) * self.rng.below(LATE_MS_MAX);
-                    self.operations.push((self.now_ms + late_ms, Operation { node, process: None, step }));
+                    self.operations
+                        .push((self.now_ms + late_ms, Operation { node, process: None, step }));
                 }
                 self.schedule(node, delay_ms, failure);
             }

@@ -2,7 +2,10 @@
 
 use super::cluster::{Cluster, Role};
 use super::{Config, INTERVAL, SECOND};
-use archivist::{JobResult, LogLookup, Manifest, Member, Memory, Now, Product, Progress, Response, Settings, Uploader};
+use archivist::{
+    JobResult, LogLookup, Manifest, Member, Memory, Now, Product, Progress, Response, Settings,
+    Uploader,
+};
 use consensus::{DirId, DirIds, Entry, NodeId, Position};
 use identity::{History, Lineage};
 use std::cell::RefCell;
@@ -72,8 +75,14 @@ impl Node {
     pub fn start(&mut self, config: &Config, seed: u64, now_ms: u64) -> Process {
         let Node { retention_ms, directory, .. } = *self;
         let has_data = self.applied > 0 && !std::mem::take(&mut self.is_joining);
-        let settings =
-            Settings { product: config.product, interval_ms: INTERVAL, retention_ms, location: LOCATION, directory, has_data };
+        let settings = Settings {
+            product: config.product,
+            interval_ms: INTERVAL,
+            retention_ms,
+            location: LOCATION,
+            directory,
+            has_data,
+        };
         self.started_ms = now_ms;
         self.leaderless_ms = now_ms;
         self.faulty_ms = now_ms;
@@ -94,7 +103,10 @@ impl Node {
     }
 
     pub fn now(&self, now_ms: u64) -> Now {
-        Now { monotonic_ms: now_ms - self.started_ms, wall_ms: now_ms.saturating_add_signed(self.clock_error_ms) }
+        Now {
+            monotonic_ms: now_ms - self.started_ms,
+            wall_ms: now_ms.saturating_add_signed(self.clock_error_ms),
+        }
     }
 
     pub fn replicate(&mut self, process: &mut Process, cluster: &Cluster, now_ms: u64) {
@@ -109,7 +121,11 @@ impl Node {
             return;
         }
 
-        while let Some(commit) = cluster.log.get(self.applied + 1).filter(|commit| commit.time_ms + self.lag_ms <= now_ms) {
+        while let Some(commit) = cluster
+            .log
+            .get(self.applied + 1)
+            .filter(|commit| commit.time_ms + self.lag_ms <= now_ms)
+        {
             self.applied += 1;
             if commit.is_restore {
                 self.compacted = self.applied;
@@ -128,7 +144,9 @@ impl Node {
     }
 
     pub fn compact(&mut self, needed_from: Option<Position>, cluster: &Cluster, config: &Config) {
-        let needed = cluster.log.partition_point(|commit| needed_from.is_none_or(|needed| commit.entry.position < needed));
+        let needed = cluster.log.partition_point(|commit| {
+            needed_from.is_none_or(|needed| commit.entry.position < needed)
+        });
         let bound = self.applied.saturating_sub(config.log_entries_max);
         self.compacted = self.compacted.max(bound).max(needed.min(self.applied).saturating_sub(1));
     }
@@ -179,7 +197,15 @@ impl Member for Replica<'_> {
 
     fn read(&self, after: Position, last: Position) -> Result<Vec<Entry>, Infallible> {
         let log = &self.cluster.log[self.node.compacted..=self.node.applied];
-        let entries = log.iter().map(|commit| &commit.entry).skip_while(|entry| entry.position != after).skip(1);
-        Ok(entries.take_while(|entry| entry.position <= last).take(self.config.read_entries_max).cloned().collect())
+        let entries = log
+            .iter()
+            .map(|commit| &commit.entry)
+            .skip_while(|entry| entry.position != after)
+            .skip(1);
+        Ok(entries
+            .take_while(|entry| entry.position <= last)
+            .take(self.config.read_entries_max)
+            .cloned()
+            .collect())
     }
 }

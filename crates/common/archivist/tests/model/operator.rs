@@ -14,7 +14,8 @@ const CONVERGENCE_TIMEOUT_MS: u64 = 10 * MINUTE;
 impl World {
     pub fn start(&mut self, node: usize) {
         if self.processes[node].is_none() {
-            self.processes[node] = Some(self.nodes[node].start(&self.config, self.rng.next_u64(), self.now_ms));
+            self.processes[node] =
+                Some(self.nodes[node].start(&self.config, self.rng.next_u64(), self.now_ms));
         }
     }
 
@@ -42,7 +43,13 @@ impl World {
     pub fn replace(&mut self, node: usize) {
         self.reboot(node);
         let applied = self.clusters[self.nodes[node].cluster].log.len() - 1;
-        self.nodes[node] = Node { is_joining: true, applied, compacted: applied, memory: String::new(), ..self.nodes[node] };
+        self.nodes[node] = Node {
+            is_joining: true,
+            applied,
+            compacted: applied,
+            memory: String::new(),
+            ..self.nodes[node]
+        };
     }
 
     pub fn set_retention(&mut self, node: usize, retention_ms: u64) {
@@ -71,10 +78,16 @@ impl World {
         self.clusters[0].restore(self.rng.next_u64(), self.now_ms);
     }
 
-    /// Adds a stopped cluster of one member, from the files of `source` unless it is empty. Returns its node.
+    /// Adds a stopped cluster of one member, from the files of `source` unless it is empty. Returns
+    /// its node.
     pub fn add_cluster(&mut self, role: Role, source: usize) -> usize {
         let Node { applied, compacted, retention_ms, .. } = self.nodes[source];
-        let mut node = Node { cluster: self.clusters.len(), directory: self.rng.next_u64(), retention_ms, ..Node::default() };
+        let mut node = Node {
+            cluster: self.clusters.len(),
+            directory: self.rng.next_u64(),
+            retention_ms,
+            ..Node::default()
+        };
         let mut cluster = Cluster::new(role, self.config.product, self.rng.next_u64(), self.now_ms);
         if role != Role::EmptyAtSameAddresses {
             node = Node { applied, compacted, memory: self.nodes[source].memory.clone(), ..node };
@@ -123,7 +136,11 @@ impl World {
         let listing = self.store.listing();
         if self.store.manifest.as_ref().is_none_or(|manifest| manifest.is_older_than(&listing)) {
             let contained = self.store.contained_manifest(None).map(Manifest::without_lease);
-            self.store.manifest = Some(contained.unwrap_or_else(|| Manifest::rebuild(&listing, self.rng.next_u64())).into());
+            self.store.manifest = Some(
+                contained
+                    .unwrap_or_else(|| Manifest::rebuild(&listing, self.rng.next_u64()))
+                    .into(),
+            );
         }
         let heir = self.process(node).uploader.process();
         self.edit_manifest().offer_to(heir);
@@ -166,11 +183,20 @@ impl World {
         let mut red_ms = self.now_ms;
         while self.now_ms < red_ms.max(self.oracle.lost_update_ms) + 4 * INTERVAL {
             self.run(SECOND);
-            let reports_clock =
-                |node| self.wrong_clock_needs_lease() && matches!(self.failure(node), Some(Failure::ClockSkew(_)));
-            if let Some(node) = self.members().find(|node| !self.is_green(*node) && !reports_clock(*node)) {
+            let reports_clock = |node| {
+                self.wrong_clock_needs_lease()
+                    && matches!(self.failure(node), Some(Failure::ClockSkew(_)))
+            };
+            if let Some(node) =
+                self.members().find(|node| !self.is_green(*node) && !reports_clock(*node))
+            {
                 red_ms = self.now_ms;
-                assert!(red_ms < deadline_ms, "a member stays red: m{node} {:?}, lag {}", self.failure(node), self.lag_ms(node));
+                assert!(
+                    red_ms < deadline_ms,
+                    "a member stays red: m{node} {:?}, lag {}",
+                    self.failure(node),
+                    self.lag_ms(node)
+                );
             }
         }
 
@@ -179,9 +205,11 @@ impl World {
         self.check_archive(16);
     }
 
-    /// A member with a wrong clock takes the lease now and then, if the holder's retention is shorter than its own.
+    /// A member with a wrong clock takes the lease now and then, if the holder's retention is
+    /// shorter than its own.
     pub fn wrong_clock_needs_lease(&self) -> bool {
-        self.config.clock_error_ms != 0 && self.members().any(|node| self.nodes[node].retention_ms < self.nodes[0].retention_ms)
+        self.config.clock_error_ms != 0
+            && self.members().any(|node| self.nodes[node].retention_ms < self.nodes[0].retention_ms)
     }
 
     fn edit_manifest(&mut self) -> &mut Manifest {

@@ -1,7 +1,9 @@
 //! The objects of an archive, and restores from them.
 
 use super::cluster::{State, apply};
-use archivist::{BaseName, Catalog, Listing, Manifest, Run, Segment, SegmentName, SegmentReader, TimeError};
+use archivist::{
+    BaseName, Catalog, Listing, Manifest, Run, Segment, SegmentName, SegmentReader, TimeError,
+};
 use consensus::{Entry, Position};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -49,17 +51,25 @@ impl Store {
 
     pub fn catalog(&self) -> Option<Catalog> {
         let listing = self.listing();
-        Catalog::new(self.manifest.as_deref(), self.contained_manifest(self.manifest.as_deref()), listing)
+        Catalog::new(
+            self.manifest.as_deref(),
+            self.contained_manifest(self.manifest.as_deref()),
+            listing,
+        )
     }
 
     pub fn contained_manifest(&self, stored: Option<&Manifest>) -> Option<Manifest> {
-        let read = |name: &SegmentName| Ok::<_, Infallible>(self.segment(name).manifest.as_deref().cloned());
+        let read = |name: &SegmentName| {
+            Ok::<_, Infallible>(self.segment(name).manifest.as_deref().cloned())
+        };
         Manifest::from_segments(stored, &self.listing(), read).unwrap()
     }
 
     /// Every state from `base` to the end of its run.
     pub fn replay(&self, catalog: &Catalog, run: &Run, base: &BaseName) -> Vec<(Position, State)> {
-        let Object::Part(state) = self.objects[&catalog.parts_of(base)[0].to_string()] else { panic!("invalid part") };
+        let Object::Part(state) = self.objects[&catalog.parts_of(base)[0].to_string()] else {
+            panic!("invalid part")
+        };
         let mut states = vec![(base.position, state)];
         for entry in run.after(base).iter().flat_map(|name| &self.segment(name).entries) {
             let (position, state) = states[states.len() - 1];
@@ -70,16 +80,30 @@ impl Store {
         states
     }
 
-    pub fn restore_time(&self, catalog: &Catalog, time_ms: u64) -> Result<State, TimeError<Infallible>> {
+    pub fn restore_time(
+        &self,
+        catalog: &Catalog,
+        time_ms: u64,
+    ) -> Result<State, TimeError<Infallible>> {
         let selection = catalog.select_time(time_ms, &mut &*self)?;
         let run = &catalog.runs()[selection.run];
-        let base = run.bases.iter().rfind(|base| base.position <= selection.position).expect("a base precedes the selection");
+        let base = run
+            .bases
+            .iter()
+            .rfind(|base| base.position <= selection.position)
+            .expect("a base precedes the selection");
         let states = self.replay(catalog, run, base);
-        Ok(states.iter().find(|(position, _)| *position == selection.position).expect("the run has the selection").1)
+        Ok(states
+            .iter()
+            .find(|(position, _)| *position == selection.position)
+            .expect("the run has the selection")
+            .1)
     }
 
     fn segment(&self, name: &SegmentName) -> &Segment {
-        let Some(Object::Segment(segment)) = self.objects.get(&name.to_string()) else { panic!("{name} is missing") };
+        let Some(Object::Segment(segment)) = self.objects.get(&name.to_string()) else {
+            panic!("{name} is missing")
+        };
         segment
     }
 }

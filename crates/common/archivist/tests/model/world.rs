@@ -14,7 +14,8 @@ use std::ops::Range;
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
     pub product: Product,
-    /// The number of members that upload. The quorum does not depend on them, because others may run Go or Java.
+    /// The number of members that upload. The quorum does not depend on them, because others may
+    /// run Go or Java.
     pub members: usize,
     pub retention_ms: u64,
     pub read_entries_max: usize,
@@ -74,7 +75,11 @@ impl World {
     pub fn new(config: Config, seed: u64) -> World {
         let mut rng = Rng::new(seed);
         let production = Cluster::new(Role::Production, config.product, rng.next_u64(), START);
-        let node = |_| Node { directory: rng.next_u64(), retention_ms: config.retention_ms, ..Node::default() };
+        let node = |_| Node {
+            directory: rng.next_u64(),
+            retention_ms: config.retention_ms,
+            ..Node::default()
+        };
         World {
             config,
             nodes: (0..config.members).map(node).collect(),
@@ -88,7 +93,8 @@ impl World {
             counts: Counts::default(),
             oracle: Oracle::default(),
             operations: Vec::new(),
-            trace_level: std::env::var("QUORATE_BACKUP_TRACE").map_or(0, |level| level.parse().unwrap()),
+            trace_level: std::env::var("QUORATE_BACKUP_TRACE")
+                .map_or(0, |level| level.parse().unwrap()),
         }
     }
 
@@ -113,11 +119,16 @@ impl World {
 
     pub fn lag_ms(&self, node: usize) -> u64 {
         let process = self.process(node);
-        process.uploader.status().lag_ms(&process.progress.borrow(), self.nodes[node].now(self.now_ms))
+        process
+            .uploader
+            .status()
+            .lag_ms(&process.progress.borrow(), self.nodes[node].now(self.now_ms))
     }
 
     pub fn is_green(&self, node: usize) -> bool {
-        self.processes[node].is_some() && self.failure(node).is_none() && self.lag_ms(node) <= 2 * INTERVAL
+        self.processes[node].is_some()
+            && self.failure(node).is_none()
+            && self.lag_ms(node) <= 2 * INTERVAL
     }
 
     pub fn trace(&self, message: Arguments) {
@@ -136,7 +147,8 @@ impl World {
                 }
             }
 
-            let due: Vec<_> = self.operations.extract_if(.., |(due_ms, _)| *due_ms <= self.now_ms).collect();
+            let due: Vec<_> =
+                self.operations.extract_if(.., |(due_ms, _)| *due_ms <= self.now_ms).collect();
             due.into_iter().for_each(|(_, operation)| self.perform(operation));
             (0..self.nodes.len()).for_each(|node| self.step(node));
             self.check_tick();
@@ -147,9 +159,14 @@ impl World {
         let node = &mut self.nodes[index];
         let cluster = &self.clusters[node.cluster];
         let process = self.processes[index].as_mut().filter(|_| !node.is_paused);
-        let is_current =
-            cluster.has_quorum && node.lag_ms == 0 && process.as_ref().is_some_and(|it| it.stop_deadline_ms.is_none());
-        if !is_current || node.link != Link::Working || self.store.capacity.is_some() || self.store.rejects_writes {
+        let is_current = cluster.has_quorum
+            && node.lag_ms == 0
+            && process.as_ref().is_some_and(|it| it.stop_deadline_ms.is_none());
+        if !is_current
+            || node.link != Link::Working
+            || self.store.capacity.is_some()
+            || self.store.rejects_writes
+        {
             node.faulty_ms = self.now_ms;
         }
 
@@ -160,7 +177,13 @@ impl World {
         }
 
         let now = node.now(self.now_ms);
-        let replica = Replica { node, cluster, progress: &process.progress, config: &self.config, now_ms: self.now_ms };
+        let replica = Replica {
+            node,
+            cluster,
+            progress: &process.progress,
+            config: &self.config,
+            now_ms: self.now_ms,
+        };
         let uploader = &mut process.uploader;
         let memory = uploader.memory();
         if let Some(response) = process.response.take() {
@@ -175,7 +198,9 @@ impl World {
             node.memory = uploader.memory().to_string();
         }
 
-        let has_exited = process.stop_deadline_ms.is_some_and(|deadline_ms| uploader.has_stopped() || deadline_ms <= self.now_ms);
+        let has_exited = process
+            .stop_deadline_ms
+            .is_some_and(|deadline_ms| uploader.has_stopped() || deadline_ms <= self.now_ms);
         for event in uploader.take_events() {
             self.trace(format_args!("m{index} {event:?}"));
             self.events.push(event);

@@ -86,7 +86,10 @@ impl Episode {
     pub fn run(self, world: &mut World) {
         let node = pick_node(world);
         world.clusters[0].write_pause_ms = pick(&mut world.rng, &WRITE_PAUSES);
-        world.trace(format_args!("== {self:?} m{node}, writes {:?}", world.clusters[0].write_pause_ms));
+        world.trace(format_args!(
+            "== {self:?} m{node}, writes {:?}",
+            world.clusters[0].write_pause_ms
+        ));
         run_up_to(world, 2 * INTERVAL);
 
         match self {
@@ -148,7 +151,8 @@ fn restart_with_faults(world: &mut World) {
 }
 
 fn inject_faults(world: &mut World, count: u64) {
-    // A step also shifts the labels since the last upload, which the earlier faults may have delayed.
+    // A step also shifts the labels since the last upload, which the earlier faults may have
+    // delayed.
     let since_ms = world.now_ms;
     let mut clock_errors = Vec::new();
     for _ in 0..count {
@@ -175,7 +179,9 @@ fn inject_faults(world: &mut World, count: u64) {
 fn pick_fault(world: &mut World) -> Fault {
     let rng = &mut world.rng;
     match rng.below(19) {
-        0 | 1 => Fault::Clock(pick(rng, &[5 * SECOND, MINUTE, 30 * DAY]).cast_signed() * pick(rng, &[-1, 1])),
+        0 | 1 => Fault::Clock(
+            pick(rng, &[5 * SECOND, MINUTE, 30 * DAY]).cast_signed() * pick(rng, &[-1, 1]),
+        ),
         2 | 3 => Fault::Lag(pick(rng, &[SECOND / 2, 3 * SECOND, 20 * SECOND, 70 * SECOND])),
         4 => Fault::Pause,
         5 => Fault::Crash,
@@ -235,14 +241,17 @@ fn record_clock_error(world: &mut World, since_ms: u64, error_ms: i64, is_unknow
     }
 
     for shift_ms in [0, error_ms] {
-        let times =
-            (since_ms - INTERVAL).saturating_add_signed(shift_ms)..=(world.now_ms + INTERVAL).saturating_add_signed(shift_ms);
+        let times = (since_ms - INTERVAL).saturating_add_signed(shift_ms)
+            ..=(world.now_ms + INTERVAL).saturating_add_signed(shift_ms);
         world.oracle.unknowable.extend(is_unknowable.then(|| times.clone()));
         world.oracle.misread.push(times);
     }
 
     // The jump from a slow clock to another member's looks like a pause of the cluster.
-    world.oracle.unknowable.extend(is_unknowable.then(|| since_ms.saturating_add_signed(error_ms)..=since_ms));
+    world
+        .oracle
+        .unknowable
+        .extend(is_unknowable.then(|| since_ms.saturating_add_signed(error_ms)..=since_ms));
     world.oracle.has_hidden_clock_error = false;
 }
 
@@ -259,13 +268,18 @@ fn change_retention(world: &mut World, node: usize) {
 }
 
 fn copy(world: &mut World, source: usize) {
-    let role = pick(&mut world.rng, &[Role::CopyElsewhere, Role::CopyAtSameAddresses, Role::CopyAtSameAddresses]);
+    let role = pick(
+        &mut world.rng,
+        &[Role::CopyElsewhere, Role::CopyAtSameAddresses, Role::CopyAtSameAddresses],
+    );
     let copy = world.add_cluster(role, source);
     let write_pause_ms = pick(&mut world.rng, &WRITE_PAUSES);
     let is_partitioned = world.rng.one_in(1, 2);
     run_up_to(world, 2 * INTERVAL);
 
-    world.trace(format_args!("== {role:?}, writes {write_pause_ms:?}, production is partitioned: {is_partitioned}"));
+    world.trace(format_args!(
+        "== {role:?}, writes {write_pause_ms:?}, production is partitioned: {is_partitioned}"
+    ));
     if is_partitioned {
         world.set_links(Link::Down);
     }
@@ -281,7 +295,10 @@ fn copy(world: &mut World, source: usize) {
         world.reboot(copy);
         world.start(copy);
         world.run(MINUTE);
-        assert_ne!(world.holder, copy, "another cluster takes the archive after its original has stopped");
+        assert_ne!(
+            world.holder, copy,
+            "another cluster takes the archive after its original has stopped"
+        );
     }
     world.stop_cluster(copy);
 }
@@ -344,16 +361,21 @@ fn roll_back(world: &mut World, node: usize) {
 
 fn slow_uploads(world: &mut World) {
     // The uploads must keep up with the writes.
-    world.clusters[0].write_pause_ms = world.clusters[0].write_pause_ms.map(|pause_ms| pause_ms.max(3 * SECOND));
+    world.clusters[0].write_pause_ms =
+        world.clusters[0].write_pause_ms.map(|pause_ms| pause_ms.max(3 * SECOND));
     let before = world.counts;
     for node in world.members() {
-        world.nodes[node].link = Link::Slow(pick(&mut world.rng, &[6 * SECOND, 12 * SECOND, 20 * SECOND]));
+        world.nodes[node].link =
+            Link::Slow(pick(&mut world.rng, &[6 * SECOND, 12 * SECOND, 20 * SECOND]));
     }
     world.run(5 * MINUTE);
 
     let started = world.counts.bases_started - before.bases_started;
     let recorded = world.counts.bases_recorded - before.bases_recorded;
-    assert!(recorded > 0 && started <= recorded + 2, "base snapshots are wasted: {recorded} of {started} are recorded");
+    assert!(
+        recorded > 0 && started <= recorded + 2,
+        "base snapshots are wasted: {recorded} of {started} are recorded"
+    );
 }
 
 fn wait_for_idle_store(world: &mut World) {

@@ -1,6 +1,7 @@
 //! Checks whether a server could use its directories, without modifying them.
 //!
-//! `procfs-core` cannot parse /proc/locks here: it does not distinguish the holder of a lock from its waiters.
+//! `procfs-core` cannot parse /proc/locks here: it does not distinguish the holder of a lock from
+//! its waiters.
 
 use rustix::fs::{Access, access, major, minor, stat};
 use std::fs;
@@ -10,9 +11,12 @@ use std::path::Path;
 pub fn warnings(dir: &Path, lock: &str) -> Vec<String> {
     let path = dir.display();
     let process = describe_lock_holder(&dir.join(lock));
-    let in_use = process.map(|process| format!("{path} is in use by {process}: stop that process before starting this server"));
+    let in_use = process.map(|process| {
+        format!("{path} is in use by {process}: stop that process before starting this server")
+    });
     let reason = unwritable_reason(dir);
-    let unwritable = reason.map(|reason| format!("{path} is not writable by the current user: {reason}"));
+    let unwritable =
+        reason.map(|reason| format!("{path} is not writable by the current user: {reason}"));
     in_use.into_iter().chain(unwritable).collect()
 }
 
@@ -36,10 +40,12 @@ fn describe_lock_holder(lock: &Path) -> Option<String> {
     Some(format!("{} (pid {pid})", if name.is_empty() { "a process" } else { name.trim() }))
 }
 
-/// Finds the pid that holds the lock on `file_id` in a /proc/locks table. Skips waiters, which are marked with `->`.
+/// Finds the pid that holds the lock on `file_id` in a /proc/locks table. Skips waiters, which are
+/// marked with `->`.
 fn lock_holder_pid(table: &str, file_id: &str) -> Option<u32> {
     let fields = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-    let lines = table.lines().map(fields).filter(|fields| fields.get(1).is_some_and(|kind| kind != "->"));
+    let lines =
+        table.lines().map(fields).filter(|fields| fields.get(1).is_some_and(|kind| kind != "->"));
     let mut matching = lines.filter(|fields| fields.get(5).is_some_and(|id| id == file_id));
     matching.find_map(|fields| fields[4].parse().ok())
 }
@@ -76,7 +82,11 @@ mod tests {
                      2: FLOCK  ADVISORY  WRITE 4711 fe:00:123 0 EOF\n\
                      2: -> FLOCK  ADVISORY  WRITE 4712 fe:00:124 0 EOF\n";
         assert_eq!(
-            (lock_holder_pid(table, "fe:00:123"), lock_holder_pid(table, "fe:00:124"), lock_holder_pid(table, "fe:00:1")),
+            (
+                lock_holder_pid(table, "fe:00:123"),
+                lock_holder_pid(table, "fe:00:124"),
+                lock_holder_pid(table, "fe:00:1")
+            ),
             (Some(4711), None, None)
         );
     }

@@ -5,19 +5,26 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
-/// Returns a warning for each address that cannot be bound. Never listens, so the check is invisible to clients.
+/// Returns a warning for each address that cannot be bound. Never listens, so the check is
+/// invisible to clients.
 pub fn warnings(addresses: impl IntoIterator<Item = SocketAddr>) -> Vec<String> {
-    let addresses: BTreeSet<SocketAddr> = addresses.into_iter().filter(|address| address.port() != 0).collect();
+    let addresses: BTreeSet<SocketAddr> =
+        addresses.into_iter().filter(|address| address.port() != 0).collect();
     addresses.into_iter().filter_map(warning).collect()
 }
 
 fn warning(address: SocketAddr) -> Option<String> {
     match crate::socket::bind(address, false).err()?.kind() {
-        ErrorKind::AddrInUse => {
-            Some(format!("{address} is in use by {}: stop that process before starting this server", port_owner(address.port())))
+        ErrorKind::AddrInUse => Some(format!(
+            "{address} is in use by {}: stop that process before starting this server",
+            port_owner(address.port())
+        )),
+        ErrorKind::AddrNotAvailable => {
+            Some(format!("{address} is not currently assigned to this host"))
         }
-        ErrorKind::AddrNotAvailable => Some(format!("{address} is not currently assigned to this host")),
-        ErrorKind::PermissionDenied => Some(format!("the current user lacks permission to listen on {address}")),
+        ErrorKind::PermissionDenied => {
+            Some(format!("the current user lacks permission to listen on {address}"))
+        }
         // For example, a host without IPv6, where servers bind only the available addresses.
         _ => None,
     }

@@ -6,7 +6,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// A restartable process that appends its output to a log file. Dropping it does not stop the process.
+/// A restartable process that appends its output to a log file. Dropping it does not stop the
+/// process.
 pub struct MemberProcess {
     pub log: PathBuf,
     child: Option<Child>,
@@ -20,11 +21,16 @@ impl MemberProcess {
 
     pub fn spawn(&mut self, command: &mut Command) -> Result<()> {
         command.stdin(Stdio::null()).stdout(open_log(&self.log)?).stderr(open_log(&self.log)?);
-        self.child = Some(command.spawn().with_context(|| format!("cannot run {}", command.get_program().display()))?);
+        self.child = Some(
+            command
+                .spawn()
+                .with_context(|| format!("cannot run {}", command.get_program().display()))?,
+        );
         Ok(())
     }
 
-    /// The process id, from the start until [`Self::kill`] or [`Self::has_exited`] observes the exit.
+    /// The process id, from the start until [`Self::kill`] or [`Self::has_exited`] observes the
+    /// exit.
     pub fn pid(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
@@ -60,7 +66,8 @@ pub fn open_log(path: &Path) -> Result<File> {
     file.with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// The flags that name an etcd member and its data directory in `dir`. Each pair has the listen URL and the advertised URL.
+/// The flags that name an etcd member and its data directory in `dir`. Each pair has the listen URL
+/// and the advertised URL.
 pub fn etcd_flags(dir: &Path, name: &str, client: [&str; 2], peer: [&str; 2]) -> Vec<String> {
     vec![
         format!("--name={name}"),

@@ -1,7 +1,8 @@
 //! Network namespaces that stand for hosts. Needs Linux, root, util-linux and iproute2.
 //!
-//! A process starts a copy of itself with [`isolate`]. The copy adds the hosts and their names, which disappear when it and its
-//! children exit. Addresses and routes are up to the caller. All functions block.
+//! A process starts a copy of itself with [`isolate`]. The copy adds the hosts and their names,
+//! which disappear when it and its children exit. Addresses and routes are up to the caller. All
+//! functions block.
 
 use anyhow::{Context, Result, anyhow};
 use std::fs::{self, File};
@@ -14,22 +15,31 @@ pub fn isolate(mut unshare: Command) -> Command {
     unshare.args(["--net", "--mount", "--propagation=private", "--"]);
     unshare.env("PATH", format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap_or_default()));
     // No HTTP proxy is reachable from the new network.
-    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().to_lowercase().ends_with("_proxy")) {
+    for (name, _) in std::env::vars_os()
+        .filter(|(name, _)| name.to_string_lossy().to_lowercase().ends_with("_proxy"))
+    {
         unshare.env_remove(name);
     }
     unshare
 }
 
-/// Creates a host whose `eth0` is connected to the new device `link` in this process's namespace. `options` apply to `eth0`, and
-/// `commands` are lines for [`ip`] that run on the host.
+/// Creates a host whose `eth0` is connected to the new device `link` in this process's namespace.
+/// `options` apply to `eth0`, and `commands` are lines for [`ip`] that run on the host.
 pub fn add_host(dir: &Path, name: &str, link: &str, options: &str, commands: &str) -> Result<()> {
     let namespace = path(dir, name);
     let pid = std::process::id();
     overwrite(&namespace, "")?;
-    let commands =
-        format!("link add eth0 {options} type veth peer name {link} netns {pid}\nlink set lo up\nlink set eth0 up\n{commands}");
-    execute(Command::new("unshare").arg(format!("--net={}", namespace.display())).args(["ip", "-batch", "-"]), &commands)
-        .with_context(|| format!("cannot create host {name}"))?;
+    let commands = format!(
+        "link add eth0 {options} type veth peer name {link} netns {pid}\nlink set lo up\nlink set \
+         eth0 up\n{commands}"
+    );
+    execute(
+        Command::new("unshare")
+            .arg(format!("--net={}", namespace.display()))
+            .args(["ip", "-batch", "-"]),
+        &commands,
+    )
+    .with_context(|| format!("cannot create host {name}"))?;
     ip(&format!("link set dev {link} up\n"))
 }
 
@@ -45,7 +55,10 @@ pub fn mount_names(dir: &Path, lines: &str) -> Result<()> {
     for name in ["hosts", "nsswitch.conf"] {
         let target = Path::new("/etc").join(name);
         if name == "hosts" || target.exists() {
-            execute(Command::new("mount").args(["--no-mtab", "--bind"]).args([dir.join(name), target]), "")?;
+            execute(
+                Command::new("mount").args(["--no-mtab", "--bind"]).args([dir.join(name), target]),
+                "",
+            )?;
         }
     }
     // nscd would resolve names from the machine's files.
@@ -55,7 +68,8 @@ pub fn mount_names(dir: &Path, lines: &str) -> Result<()> {
     Ok(())
 }
 
-/// Replaces the lines with others of the same length. A concurrent lookup never finds the file truncated.
+/// Replaces the lines with others of the same length. A concurrent lookup never finds the file
+/// truncated.
 pub fn update_names(dir: &Path, lines: &str) -> Result<()> {
     let machine = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     overwrite(&dir.join("hosts"), &format!("{lines}127.0.0.1 localhost {}\n", machine.trim()))
@@ -67,12 +81,17 @@ pub fn ip(commands: &str) -> Result<()> {
     result.map(drop).with_context(|| format!("cannot configure the network with {commands:?}"))
 }
 
-/// Runs a command with this standard input. Returns its standard output, or its standard error if it fails.
+/// Runs a command with this standard input. Returns its standard output, or its standard error if
+/// it fails.
 pub fn execute(command: &mut Command, input: &str) -> Result<Vec<u8>> {
     let program = command.get_program().display().to_string();
     let run_error = || format!("cannot run {program}");
-    let mut child =
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().with_context(run_error)?;
+    let mut child = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .with_context(run_error)?;
     // If the command exits early, its own error is more useful.
     let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
     let output = child.wait_with_output().with_context(run_error)?;
@@ -84,5 +103,6 @@ pub fn execute(command: &mut Command, input: &str) -> Result<Vec<u8>> {
 
 fn overwrite(path: &Path, text: &str) -> Result<()> {
     let file = File::options().write(true).create(true).truncate(false).open(path);
-    file.and_then(|mut file| file.write_all(text.as_bytes())).with_context(|| format!("cannot write {}", path.display()))
+    file.and_then(|mut file| file.write_all(text.as_bytes()))
+        .with_context(|| format!("cannot write {}", path.display()))
 }

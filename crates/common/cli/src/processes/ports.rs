@@ -15,7 +15,8 @@ fn is_free(port: u16) -> bool {
     !matches!(TcpListener::bind((Ipv4Addr::LOCALHOST, port)), Err(error) if error.kind() == io::ErrorKind::AddrInUse)
 }
 
-/// Waits briefly for `port` to become free, since a killed cluster takes time to release its ports. Returns false on timeout.
+/// Waits briefly for `port` to become free, since a killed cluster takes time to release its ports.
+/// Returns false on timeout.
 pub fn wait_until_free(port: u16) -> bool {
     const TIMEOUT: Duration = Duration::from_secs(1);
     let start = Instant::now();
@@ -30,20 +31,22 @@ pub fn wait_until_free(port: u16) -> bool {
     }
 }
 
-/// Returns distinct free ports below Linux's ephemeral range. An outgoing connection could take an ephemeral port while its
-/// member restarts.
+/// Returns distinct free ports below Linux's ephemeral range. An outgoing connection could take an
+/// ephemeral port while its member restarts.
 pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
     // Lower ports are reserved for tests that start members.
     const FIRST: u16 = 24_000;
     const COUNT: u16 = 8_000;
-    // Start at a random offset (each hasher has a different seed), so that concurrent processes rarely collide.
+    // Start at a random offset (each hasher has a different seed), so that concurrent processes
+    // rarely collide.
     let offset = RandomState::new().hash_one(()) % u64::from(COUNT);
     let ports = (FIRST..FIRST + COUNT).cycle().skip(offset as usize).take(COUNT.into());
     let ports: Vec<u16> = ports.filter(|&port| is_free(port)).take(count).collect();
     if ports.len() < count { Err(io::ErrorKind::AddrInUse.into()) } else { Ok(ports) }
 }
 
-/// Describes the process listening on `port`, such as "etcd (pid 4711)", if it is visible to the current user.
+/// Describes the process listening on `port`, such as "etcd (pid 4711)", if it is visible to the
+/// current user.
 pub fn port_owner(port: u16) -> String {
     match listening_process(port) {
         Some((pid, name)) => format!("{name} (pid {pid})"),
@@ -77,8 +80,12 @@ fn listening_inodes(table: &str, port: u16) -> Vec<u64> {
         page_size: 0,
         is_little_endian: cfg!(target_endian = "little"),
     };
-    let Ok(TcpNetEntries(sockets)) = TcpNetEntries::from_read(table.as_bytes(), &system) else { return Vec::new() };
-    let listeners = sockets.iter().filter(|socket| socket.state == TcpState::Listen && socket.local_address.port() == port);
+    let Ok(TcpNetEntries(sockets)) = TcpNetEntries::from_read(table.as_bytes(), &system) else {
+        return Vec::new();
+    };
+    let listeners = sockets
+        .iter()
+        .filter(|socket| socket.state == TcpState::Listen && socket.local_address.port() == port);
     listeners.map(|socket| socket.inode).collect()
 }
 
@@ -86,7 +93,9 @@ fn listening_inodes(table: &str, port: u16) -> Vec<u64> {
 fn socket_owner(inode: u64) -> Option<(u32, String)> {
     let link_target = format!("socket:[{inode}]");
     for process in fs::read_dir("/proc").ok()?.flatten() {
-        let Some(pid) = process.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
+        let Some(pid) = process.file_name().to_str().and_then(|name| name.parse().ok()) else {
+            continue;
+        };
         if has_open(&process.path(), &link_target) {
             let name = fs::read_to_string(process.path().join("comm")).unwrap_or_default();
             return Some((pid, name.trim().to_owned()));
@@ -97,7 +106,9 @@ fn socket_owner(inode: u64) -> Option<(u32, String)> {
 
 fn has_open(process: &Path, link_target: &str) -> bool {
     let Ok(files) = fs::read_dir(process.join("fd")) else { return false };
-    files.flatten().any(|file| fs::read_link(file.path()).is_ok_and(|target| target.as_os_str() == link_target))
+    files.flatten().any(|file| {
+        fs::read_link(file.path()).is_ok_and(|target| target.as_os_str() == link_target)
+    })
 }
 
 #[cfg(test)]
@@ -109,7 +120,11 @@ mod tests {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("bind a free port");
         let port = listener.local_addr().expect("listener is bound").port();
         assert!(!is_free(port));
-        assert!(port_owner(port).ends_with(&format!("(pid {})", std::process::id())), "{}", port_owner(port));
+        assert!(
+            port_owner(port).ends_with(&format!("(pid {})", std::process::id())),
+            "{}",
+            port_owner(port)
+        );
         drop(listener);
         // A child process of another test holds a copy of the socket until it calls exec.
         assert!(wait_until_free(port));
@@ -117,10 +132,11 @@ mod tests {
 
     #[test]
     fn matches_only_listeners_on_the_port() {
-        let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n\
-                     0: 0100007F:094B 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 111 1\n\
-                     1: 0100007F:094B 0100007F:C001 01 00000000:00000000 00:00000000 00000000     0        0 222 1\n\
-                     2: 0100007F:094C 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 333 1\n";
+        let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  \
+             timeout inode\n0: 0100007F:094B 00000000:0000 0A 00000000:00000000 00:00000000 \
+             00000000     0        0 111 1\n1: 0100007F:094B 0100007F:C001 01 00000000:00000000 \
+             00:00000000 00000000     0        0 222 1\n2: 0100007F:094C 00000000:0000 0A \
+             00000000:00000000 00:00000000 00000000     0        0 333 1\n";
         assert_eq!(listening_inodes(table, 2379), [111]);
     }
 

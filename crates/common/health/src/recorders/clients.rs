@@ -46,7 +46,8 @@ impl ClientRecorder {
         lock(&self.0).compaction_denied_at.is_some_and(|at| at.elapsed() < DENIED_COMPACTION_WINDOW)
     }
 
-    /// Replaces the addresses of the stalled watchers, and logs the new ones. Facts are public, so they hold only the number.
+    /// Replaces the addresses of the stalled watchers, and logs the new ones. Facts are public, so
+    /// they hold only the number.
     pub fn set_stalled_watchers(&self, stalled: BTreeSet<SocketAddr>) {
         let previous = std::mem::replace(&mut lock(&self.0).stalled, stalled.clone());
         for address in stalled.difference(&previous).take(NAMED_MAX) {

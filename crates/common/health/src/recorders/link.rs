@@ -8,7 +8,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// Number of round trips whose minimum is reported. A single slow one may only mean that a process was busy.
+/// Number of round trips whose minimum is reported. A single slow one may only mean that a process
+/// was busy.
 const ROUND_TRIPS_MAX: usize = 3;
 const SOCKETS_MAX: usize = 16;
 const RECONNECTS_MAX: usize = 64;
@@ -49,12 +50,14 @@ impl LinkRecorder {
         }
     }
 
-    /// Records a measured round trip. Without any, the kernel's estimate is reported, which includes delayed acknowledgements.
+    /// Records a measured round trip. Without any, the kernel's estimate is reported, which
+    /// includes delayed acknowledgements.
     pub fn record_round_trip(&self, duration: Duration) {
         push_bounded(&mut lock(&self.0).round_trips, ROUND_TRIPS_MAX, (Instant::now(), duration));
     }
 
-    /// Records that a broken link works again. Omit restarts and elections, if they can be told apart.
+    /// Records that a broken link works again. Omit restarts and elections, if they can be told
+    /// apart.
     pub fn record_reconnect(&self) {
         push_bounded(&mut lock(&self.0).reconnects, RECONNECTS_MAX, Instant::now());
     }
@@ -73,7 +76,12 @@ impl LinkRecorder {
 }
 
 impl Link {
-    fn sample(&mut self, now: Instant, interval: Duration, read: impl Fn(SocketAddr, SocketAddr) -> Option<TcpStatistics>) {
+    fn sample(
+        &mut self,
+        now: Instant,
+        interval: Duration,
+        read: impl Fn(SocketAddr, SocketAddr) -> Option<TcpStatistics>,
+    ) {
         if self.samples.back().is_some_and(|last| now - last.at < interval) {
             return;
         }
@@ -83,7 +91,8 @@ impl Link {
             sample.sent += u64::from(current.sent.wrapping_sub(previous.sent));
             sample.lost += i64::from(current.lost.wrapping_sub(previous.lost).cast_signed());
             if current.sent != previous.sent {
-                sample.round_trip_us = sample.round_trip_us.into_iter().chain([current.round_trip_us.into()]).min();
+                sample.round_trip_us =
+                    sample.round_trip_us.into_iter().chain([current.round_trip_us.into()]).min();
             }
             *previous = current;
             true
@@ -93,12 +102,27 @@ impl Link {
     }
 
     fn facts(&self, now: Instant) -> LinkFacts {
-        let measured = self.round_trips.iter().filter(|(at, _)| now - *at < WINDOW).map(|(_, duration)| micros(*duration));
-        let estimated = self.samples.iter().rev().filter_map(|sample| sample.round_trip_us).take(ROUND_TRIPS_MAX);
+        let measured = self
+            .round_trips
+            .iter()
+            .filter(|(at, _)| now - *at < WINDOW)
+            .map(|(_, duration)| micros(*duration));
+        let estimated = self
+            .samples
+            .iter()
+            .rev()
+            .filter_map(|sample| sample.round_trip_us)
+            .take(ROUND_TRIPS_MAX);
         LinkFacts {
             round_trip_us: measured.min().or(estimated.min()),
             sent_packets: self.samples.iter().map(|sample| sample.sent).sum(),
-            lost_packets: self.samples.iter().map(|sample| sample.lost).sum::<i64>().try_into().unwrap_or(0),
+            lost_packets: self
+                .samples
+                .iter()
+                .map(|sample| sample.lost)
+                .sum::<i64>()
+                .try_into()
+                .unwrap_or(0),
             reconnects: self.reconnects.iter().filter(|at| now - **at < WINDOW).count() as u64,
             ..LinkFacts::default()
         }
@@ -113,10 +137,17 @@ mod tests {
     fn loss_is_corrected_by_later_samples_and_expires() {
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let start = Instant::now();
-        let mut link = Link { sockets: [(address, address, TcpStatistics::default())].into(), ..Link::default() };
-        for (second, sent, lost, expected) in [(0, 100, 9, (100, 9)), (5, 150, 7, (150, 7)), (16, 200, 7, (100, 0))] {
+        let mut link = Link {
+            sockets: [(address, address, TcpStatistics::default())].into(),
+            ..Link::default()
+        };
+        for (second, sent, lost, expected) in
+            [(0, 100, 9, (100, 9)), (5, 150, 7, (150, 7)), (16, 200, 7, (100, 0))]
+        {
             let now = start + Duration::from_secs(second);
-            link.sample(now, SAMPLE_INTERVAL, |_, _| Some(TcpStatistics { sent, lost, round_trip_us: 1 }));
+            link.sample(now, SAMPLE_INTERVAL, |_, _| {
+                Some(TcpStatistics { sent, lost, round_trip_us: 1 })
+            });
             assert_eq!((link.facts(now).sent_packets, link.facts(now).lost_packets), expected);
         }
         link.sample(start + 2 * WINDOW, SAMPLE_INTERVAL, |_, _| None);

@@ -6,7 +6,8 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// Number of syncs behind the median. It is small, so that thousands of earlier fast syncs do not hide a disk that became slow.
+/// Number of syncs behind the median. It is small, so that thousands of earlier fast syncs do not
+/// hide a disk that became slow.
 const LATEST_MAX: usize = 9;
 /// Minimum duration of a sync that is remembered even if fast ones follow.
 const STALL_MIN: Duration = Duration::from_millis(500);
@@ -56,8 +57,13 @@ impl Syncs {
     }
 
     fn facts(&self, now: Instant) -> SyncFacts {
-        let [mut latest, stalls]: [Vec<u64>; 2] = [&self.latest, &self.stalls]
-            .map(|syncs| syncs.iter().filter(|(end, _)| now - *end < WINDOW).map(|(_, duration)| micros(*duration)).collect());
+        let [mut latest, stalls]: [Vec<u64>; 2] = [&self.latest, &self.stalls].map(|syncs| {
+            syncs
+                .iter()
+                .filter(|(end, _)| now - *end < WINDOW)
+                .map(|(_, duration)| micros(*duration))
+                .collect()
+        });
         latest.sort_unstable();
         SyncFacts {
             count: latest.len() as u64,
@@ -82,9 +88,18 @@ mod tests {
             now += Duration::from_millis(millis);
             syncs.finish(now);
         }
-        let expected = SyncFacts { count: 9, median_us: 200_000, max_us: 900_000, stalled_us: 900_000, pending_us: 0 };
+        let expected = SyncFacts {
+            count: 9,
+            median_us: 200_000,
+            max_us: 900_000,
+            stalled_us: 900_000,
+            pending_us: 0,
+        };
         assert_eq!(syncs.facts(now), expected);
         syncs.pending_since = Some(now);
-        assert_eq!(syncs.facts(now + WINDOW), SyncFacts { pending_us: micros(WINDOW), ..SyncFacts::default() });
+        assert_eq!(
+            syncs.facts(now + WINDOW),
+            SyncFacts { pending_us: micros(WINDOW), ..SyncFacts::default() }
+        );
     }
 }

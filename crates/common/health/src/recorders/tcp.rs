@@ -1,6 +1,7 @@
 //! Reads the kernel's statistics of a TCP connection through sock_diag(7), as `ss -i` does.
 //!
-//! The lookup is by address, so it needs no access to a socket that TLS and HTTP own. The layouts are in linux/inet_diag.h:
+//! The lookup is by address, so it needs no access to a socket that TLS and HTTP own. The layouts
+//! are in linux/inet_diag.h:
 //!
 //! ```text
 //!   request   nlmsghdr (16)  inet_diag_req_v2 (56)
@@ -14,7 +15,8 @@ use std::net::SocketAddr;
 pub(super) struct TcpStatistics {
     /// Segments with data, including retransmissions.
     pub(super) sent: u32,
-    /// Retransmissions, except those that the peer reported as duplicates: delayed acknowledgements cause these on healthy links.
+    /// Retransmissions, except those that the peer reported as duplicates: delayed acknowledgements
+    /// cause these on healthy links.
     pub(super) lost: u32,
     pub(super) round_trip_us: u32,
 }
@@ -53,23 +55,31 @@ mod linux {
     pub(super) fn statistics(local: SocketAddr, remote: SocketAddr) -> Option<TcpStatistics> {
         // The kernel queues the response during the write.
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-        let socket = socket_with(AddressFamily::NETLINK, SocketType::DGRAM, flags, Some(netlink::SOCK_DIAG)).ok()?;
+        let socket =
+            socket_with(AddressFamily::NETLINK, SocketType::DGRAM, flags, Some(netlink::SOCK_DIAG))
+                .ok()?;
         rustix::io::write(&socket, &request(local, remote)).ok()?;
         let mut response = [0u8; 2048];
         let length = rustix::io::read(&socket, &mut response[..]).ok()?;
         // After a connection closes, the lookup finds its listener.
-        let info = tcp_info(&response[..length]).filter(|info| info.first() == Some(&TCP_ESTABLISHED))?;
+        let info =
+            tcp_info(&response[..length]).filter(|info| info.first() == Some(&TCP_ESTABLISHED))?;
         let field = |offset: usize| Some(u32::from_ne_bytes(*info.get(offset..)?.first_chunk()?));
         let lost = field(TOTAL_RETRANS)?.wrapping_sub(field(DSACK_DUPS)?);
         Some(TcpStatistics { sent: field(DATA_SEGS_OUT)?, lost, round_trip_us: field(RTT)? })
     }
 
     fn request(local: SocketAddr, remote: SocketAddr) -> Vec<u8> {
-        let family = if local.ip().to_canonical().is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
-        let [source, destination] = [local, remote].map(|address| match address.ip().to_canonical() {
-            IpAddr::V4(ip) => (u128::from(ip.to_bits()) << 96).to_be_bytes(),
-            IpAddr::V6(ip) => ip.octets(),
-        });
+        let family = if local.ip().to_canonical().is_ipv4() {
+            AddressFamily::INET
+        } else {
+            AddressFamily::INET6
+        };
+        let [source, destination] =
+            [local, remote].map(|address| match address.ip().to_canonical() {
+                IpAddr::V4(ip) => (u128::from(ip.to_bits()) << 96).to_be_bytes(),
+                IpAddr::V6(ip) => ip.octets(),
+            });
         [
             &REQUEST_BYTES.to_ne_bytes()[..],
             &SOCK_DIAG_BY_FAMILY.to_ne_bytes(),
@@ -88,7 +98,8 @@ mod linux {
     }
 
     fn tcp_info(response: &[u8]) -> Option<&[u8]> {
-        let field = |offset: usize| Some(u16::from_ne_bytes(*response.get(offset..)?.first_chunk()?));
+        let field =
+            |offset: usize| Some(u16::from_ne_bytes(*response.get(offset..)?.first_chunk()?));
         let mut offset = (field(4)? == SOCK_DIAG_BY_FAMILY).then_some(ATTRIBUTES_OFFSET)?;
         loop {
             let length = usize::from(field(offset)?);

@@ -17,7 +17,8 @@ struct Failures {
 }
 
 impl TlsFailures {
-    /// Records the outcome of a connection attempt. `None` means that it succeeded, or did not reach TLS.
+    /// Records the outcome of a connection attempt. `None` means that it succeeded, or did not
+    /// reach TLS.
     pub fn record(&self, peer: u64, reason: Option<String>) {
         let (has_changes, failures) = &*self.0;
         let mut failures = lock(failures);
@@ -33,7 +34,8 @@ impl TlsFailures {
 
     /// Ends the failures of the peers that have left the membership.
     pub fn retain(&self, is_member: impl Fn(u64) -> bool) {
-        let departed: Vec<u64> = lock(&self.0.1).reasons.keys().copied().filter(|&peer| !is_member(peer)).collect();
+        let departed: Vec<u64> =
+            lock(&self.0.1).reasons.keys().copied().filter(|&peer| !is_member(peer)).collect();
         departed.into_iter().for_each(|peer| self.record(peer, None));
     }
 
@@ -41,7 +43,8 @@ impl TlsFailures {
         lock(&self.0.1).reasons.get(&peer).cloned()
     }
 
-    /// Takes the peers whose failure has started or ended. Cheap enough for every iteration of an event loop.
+    /// Takes the peers whose failure has started or ended. Cheap enough for every iteration of an
+    /// event loop.
     pub fn take_changes(&self) -> BTreeMap<u64, Option<String>> {
         let (has_changes, failures) = &*self.0;
         if !has_changes.load(Ordering::Acquire) {

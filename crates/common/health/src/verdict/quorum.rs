@@ -3,11 +3,15 @@
 use crate::Member;
 use std::collections::BTreeMap;
 
-/// The smallest number of available members whose failure leaves no quorum. Zero if there is no quorum.
+/// The smallest number of available members whose failure leaves no quorum. Zero if there is no
+/// quorum.
 ///
-/// A quorum has more than half of the weight in more than half of the groups, and a majority is the case of one group. The worst
-/// failures therefore hit the heaviest members of the weakest groups.
-pub(super) fn failures_to_lose(members: &[Member], is_available: impl Fn(&Member) -> bool) -> usize {
+/// A quorum has more than half of the weight in more than half of the groups, and a majority is the
+/// case of one group. The worst failures therefore hit the heaviest members of the weakest groups.
+pub(super) fn failures_to_lose(
+    members: &[Member],
+    is_available: impl Fn(&Member) -> bool,
+) -> usize {
     let voters = members.iter().filter(|member| member.is_voter);
     let is_hierarchical = voters.clone().any(|voter| voter.group.is_some());
     let mut groups: BTreeMap<Option<u64>, (u128, Vec<u128>)> = BTreeMap::new();
@@ -19,9 +23,12 @@ pub(super) fn failures_to_lose(members: &[Member], is_available: impl Fn(&Member
     }
     let failures_to_lose_group = |(total, mut available): (u128, Vec<u128>)| {
         available.sort_unstable();
-        (1..=available.len()).filter(|&survivors| available[..survivors].iter().sum::<u128>() > total / 2).count()
+        (1..=available.len())
+            .filter(|&survivors| available[..survivors].iter().sum::<u128>() > total / 2)
+            .count()
     };
-    let mut failures: Vec<usize> = groups.into_values().filter(|(total, _)| *total > 0).map(failures_to_lose_group).collect();
+    let mut failures: Vec<usize> =
+        groups.into_values().filter(|(total, _)| *total > 0).map(failures_to_lose_group).collect();
     failures.sort_unstable();
     failures[..failures.len().div_ceil(2)].iter().sum()
 }
@@ -41,7 +48,8 @@ mod tests {
         ] {
             let by_id = |values: [u64; 6]| (0..).map(NodeId).zip(values).collect();
             let hierarchy = Some(Hierarchy { groups: by_id(groups), weights: by_id(weights) });
-            let configuration = Configuration { hierarchy, ..Configuration::of((0..6).map(NodeId)) };
+            let configuration =
+                Configuration { hierarchy, ..Configuration::of((0..6).map(NodeId)) };
             let members: [Member; 6] = std::array::from_fn(|id| Member {
                 id: id.to_string(),
                 is_voter: true,
@@ -50,9 +58,17 @@ mod tests {
                 ..Member::default()
             });
             for up in 0..64u64 {
-                let fatal = (0..64u64).filter(|failed| !configuration.is_quorum(|id| (up & !failed) & (1 << id.0) != 0));
-                let actual = failures_to_lose(&members, |member| up & (1 << member.id.parse::<u64>().unwrap()) != 0);
-                assert_eq!(Some(actual as u32), fatal.map(u64::count_ones).min(), "{groups:?} {weights:?} {up:b}");
+                let fatal = (0..64u64).filter(|failed| {
+                    !configuration.is_quorum(|id| (up & !failed) & (1 << id.0) != 0)
+                });
+                let actual = failures_to_lose(&members, |member| {
+                    up & (1 << member.id.parse::<u64>().unwrap()) != 0
+                });
+                assert_eq!(
+                    Some(actual as u32),
+                    fatal.map(u64::count_ones).min(),
+                    "{groups:?} {weights:?} {up:b}"
+                );
             }
         }
     }

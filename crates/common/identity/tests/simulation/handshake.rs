@@ -17,27 +17,42 @@ impl World {
 
         let is_accepted = self.accepts(to, from, self.claim(from, member), from)
             && self.accepts(from, member, self.claim(to, from), to)
-            && (self.product == Product::ZooKeeper || id(to) == id(member) && self.admits_process(to, from));
-        self.trace.push(format!("node {from} reaches node {to} as member {member}; accepted: {is_accepted}"));
+            && (self.product == Product::ZooKeeper
+                || id(to) == id(member) && self.admits_process(to, from));
+        self.trace.push(format!(
+            "node {from} reaches node {to} as member {member}; accepted: {is_accepted}"
+        ));
 
         if is_accepted {
-            self.events.extend((self.nodes[from].release != self.nodes[to].release).then_some("accepted other release"));
+            self.events.extend(
+                (self.nodes[from].release != self.nodes[to].release)
+                    .then_some("accepted other release"),
+            );
             self.link(from, member, to);
             self.link(to, from % SIZE, from);
         } else if is_peer {
             self.check(!self.must_accept(from, to), "true peers reject each other");
         } else if from / SIZE != to / SIZE {
-            self.events.insert(if from / SIZE == COPY && to / SIZE == 0 { "rejected copy" } else { "rejected neighbor" });
+            self.events.insert(if from / SIZE == COPY && to / SIZE == 0 {
+                "rejected copy"
+            } else {
+                "rejected neighbor"
+            });
         }
     }
 
     /// The claim that `node` makes to `member`, as it arrives.
     pub fn claim(&self, node: usize, member: usize) -> Option<Claim> {
-        let claim = Claim { recipient_host: Some(self.host(self.name(node, member))), ..Claim::new(self.identity(node)) };
+        let claim = Claim {
+            recipient_host: Some(self.host(self.name(node, member))),
+            ..Claim::new(self.identity(node))
+        };
         match (self.product, self.nodes[node].release) {
-            (Product::ZooKeeper, Release::Current) => {
-                transmit(&Claim { recipient: Some(id(member)), dir_id: self.nodes[node].volume.dir_id, ..claim })
-            }
+            (Product::ZooKeeper, Release::Current) => transmit(&Claim {
+                recipient: Some(id(member)),
+                dir_id: self.nodes[node].volume.dir_id,
+                ..claim
+            }),
             (Product::Etcd, Release::Current | Release::Earlier) => Some(claim),
             _ => None,
         }
@@ -47,11 +62,17 @@ impl World {
     pub fn accepts(&self, node: usize, member: usize, claim: Option<Claim>, sender: usize) -> bool {
         let cluster = |node: usize| self.nodes[node].volume.history.cluster;
         match (self.product, self.nodes[node].release, claim) {
-            (Product::Etcd, Release::Original, _) | (Product::Etcd, _, None) => cluster(node) == cluster(sender),
+            (Product::Etcd, Release::Original, _) | (Product::Etcd, _, None) => {
+                cluster(node) == cluster(sender)
+            }
             (Product::ZooKeeper, Release::Original | Release::Earlier, _) => true,
-            (_, _, Some(claim)) => self.identity(node).verify(&claim, id(member), &[&self.host(self.name(node, member))]).is_ok(),
+            (_, _, Some(claim)) => self
+                .identity(node)
+                .verify(&claim, id(member), &[&self.host(self.name(node, member))])
+                .is_ok(),
             (_, _, None) => {
-                let hosts: Vec<String> = (0..SIZE).map(|member| self.host(self.name(sender, member))).collect();
+                let hosts: Vec<String> =
+                    (0..SIZE).map(|member| self.host(self.name(sender, member))).collect();
                 self.identity(node).verify_membership(hosts.iter().map(String::as_str)).is_ok()
             }
         }
@@ -63,26 +84,39 @@ impl World {
             return true;
         }
 
-        let process =
-            |node: usize| self.nodes[node].process.filter(|_| self.nodes[node].release != Release::Original).unwrap_or(0);
+        let process = |node: usize| {
+            self.nodes[node]
+                .process
+                .filter(|_| self.nodes[node].release != Release::Original)
+                .unwrap_or(0)
+        };
         let mut incumbent = Incumbent::default();
         if let Some(linked) = self.nodes[node].links[caller % SIZE] {
             incumbent.on_connected(Instant::ZERO, process(linked));
         }
-        let is_pod = self.nodes[node].pod.as_ref().is_some_and(|own| own.has_member(&[&self.host(self.name(node, caller))]));
-        let says_no_pod = self.nodes[caller].release == Release::Current && self.nodes[caller].pod.is_none();
+        let is_pod = self.nodes[node]
+            .pod
+            .as_ref()
+            .is_some_and(|own| own.has_member(&[&self.host(self.name(node, caller))]));
+        let says_no_pod =
+            self.nodes[caller].release == Release::Current && self.nodes[caller].pod.is_none();
         incumbent.admit(Instant::ZERO, process(caller), is_pod && says_no_pod).is_ok()
     }
 
-    /// Whether either end can know that the connection is wrong. The network drops the other wrong connections, so this function
-    /// states the limits of the mechanism.
+    /// Whether either end can know that the connection is wrong. The network drops the other wrong
+    /// connections, so this function states the limits of the mechanism.
     fn has_evidence(&self, from: usize, to: usize, member: usize) -> bool {
         let [caller, callee] = [from, to].map(|node| &self.nodes[node]);
         let both = |holds: fn(&Node) -> bool| holds(caller) && holds(callee);
         let are_current = both(|node| node.release == Release::Current);
         // A pod whose membership names its own Service knows where its peers run.
-        let is_at_home = |node: usize| self.nodes[node].pod.is_some() && self.nodes[node].volume.membership == node / SIZE;
-        if are_current && (id(to) != id(member) || both(|node| node.pod.is_some()) && (is_at_home(from) || is_at_home(to))) {
+        let is_at_home = |node: usize| {
+            self.nodes[node].pod.is_some() && self.nodes[node].volume.membership == node / SIZE
+        };
+        if are_current
+            && (id(to) != id(member)
+                || both(|node| node.pod.is_some()) && (is_at_home(from) || is_at_home(to)))
+        {
             return true;
         }
 
@@ -90,7 +124,9 @@ impl World {
         let is_other_membership = caller.volume.membership != callee.volume.membership;
         match self.product {
             // A copy has the founders of its original.
-            Product::ZooKeeper if are_current => from / SIZE % COPY != to / SIZE % COPY && one.is_founded() && other.is_founded(),
+            Product::ZooKeeper if are_current => {
+                from / SIZE % COPY != to / SIZE % COPY && one.is_founded() && other.is_founded()
+            }
             Product::ZooKeeper => {
                 is_other_membership
                     && [from, to].into_iter().any(|node| {
@@ -99,13 +135,19 @@ impl World {
                             && self.nodes[node].volume.history.lineage.is_some()
                     })
             }
-            Product::Etcd if !both(|node| node.release != Release::Original) => one.cluster != other.cluster,
+            Product::Etcd if !both(|node| node.release != Release::Original) => {
+                one.cluster != other.cluster
+            }
             Product::Etcd => {
-                let know_same_member = one.dir_ids.iter().any(|(member, _)| other.dir_ids.get(member).is_some());
-                let has_rival =
-                    callee.release == Release::Current && callee.links[from % SIZE].is_some_and(|linked| linked != from);
+                let know_same_member =
+                    one.dir_ids.iter().any(|(member, _)| other.dir_ids.get(member).is_some());
+                let has_rival = callee.release == Release::Current
+                    && callee.links[from % SIZE].is_some_and(|linked| linked != from);
                 let is_outside_pod = are_current && is_at_home(to) && caller.pod.is_none();
-                one.cluster != other.cluster || is_other_membership && know_same_member || has_rival || is_outside_pod
+                one.cluster != other.cluster
+                    || is_other_membership && know_same_member
+                    || has_rival
+                    || is_outside_pod
             }
         }
     }
@@ -118,7 +160,11 @@ impl World {
 
     fn identity(&self, node: usize) -> Identity {
         let Node { volume, pod, release, .. } = &self.nodes[node];
-        Identity { member: id(node), history: volume.history.clone(), pod: pod.clone().filter(|_| *release == Release::Current) }
+        Identity {
+            member: id(node),
+            history: volume.history.clone(),
+            pod: pod.clone().filter(|_| *release == Release::Current),
+        }
     }
 }
 

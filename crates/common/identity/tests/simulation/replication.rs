@@ -1,4 +1,5 @@
-//! A protocol that trusts its connections. An election, the synchronization and one write are a single step.
+//! A protocol that trusts its connections. An election, the synchronization and one write are a
+//! single step.
 
 use super::handshake::transmit;
 use super::world::{COPY, Product, Release, SIZE, World, id};
@@ -8,7 +9,8 @@ use identity::Founding;
 impl World {
     /// etcd stores a peer's directory ids, and ZooKeeper adopts a later membership.
     pub fn link(&mut self, node: usize, member: usize, peer: usize) {
-        let has_dir_ids = [node, peer].iter().all(|&node| self.nodes[node].release != Release::Original);
+        let has_dir_ids =
+            [node, peer].iter().all(|&node| self.nodes[node].release != Release::Original);
         let theirs = self.nodes[peer].volume.clone();
         self.nodes[node].links[member] = Some(peer);
 
@@ -20,16 +22,25 @@ impl World {
         if self.product == Product::ZooKeeper && theirs.log.last() > own.log.last() {
             own.membership = theirs.membership;
         }
-        self.check(self.nodes[node].volume.membership == membership, "clusters mix: a server has a foreign membership");
+        self.check(
+            self.nodes[node].volume.membership == membership,
+            "clusters mix: a server has a foreign membership",
+        );
     }
 
     pub fn lead(&mut self, leader: usize, may_crash: bool) {
         let volume = |node: usize| &self.nodes[node].volume;
         let mut nodes = vec![leader];
         nodes.extend(
-            self.nodes[leader].links.iter().flatten().filter(|&&node| volume(node).log.last() <= volume(leader).log.last()),
+            self.nodes[leader]
+                .links
+                .iter()
+                .flatten()
+                .filter(|&&node| volume(node).log.last() <= volume(leader).log.last()),
         );
-        if volume(leader).is_catching_up || 2 * nodes.iter().filter(|&&node| !volume(node).is_catching_up).count() <= SIZE {
+        if volume(leader).is_catching_up
+            || 2 * nodes.iter().filter(|&&node| !volume(node).is_catching_up).count() <= SIZE
+        {
             return;
         }
         if self.rng.one_in(1, 2) {
@@ -65,13 +76,20 @@ impl World {
             foundings[0].on_voter(&claim, &configuration);
         }
 
-        for (index, &node) in nodes.iter().enumerate().skip(1).filter(|&(_, &node)| self.nodes[node].release == Release::Current)
+        for (index, &node) in nodes
+            .iter()
+            .enumerate()
+            .skip(1)
+            .filter(|&(_, &node)| self.nodes[node].release == Release::Current)
         {
             let mut claim = self.claim(leader, node).unwrap();
             claim.sender.history.founders = foundings[0].proposed().cloned().unwrap_or_default();
             let claim = transmit(&claim).unwrap();
             foundings[index].on_leader(&claim);
-            self.check(self.accepts(node, leader, Some(claim), leader), "a learner rejects its leader's founders");
+            self.check(
+                self.accepts(node, leader, Some(claim), leader),
+                "a learner rejects its leader's founders",
+            );
         }
         foundings
     }
@@ -80,7 +98,10 @@ impl World {
         let site = nodes[0] / SIZE;
         let mut log = self.nodes[nodes[0]].volume.log.clone();
         let acknowledged = (0..self.writes.len()).filter(|&write| self.writes[write] == site);
-        self.check(site == COPY || acknowledged.eq(log.iter().copied()), "clusters mix: an acknowledged write is lost");
+        self.check(
+            site == COPY || acknowledged.eq(log.iter().copied()),
+            "clusters mix: an acknowledged write is lost",
+        );
 
         log.push(self.writes.len());
         self.writes.push(site);

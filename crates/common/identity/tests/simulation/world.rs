@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 pub const SIZE: usize = 3;
-/// The site that runs on copies of site 0's volumes. Site 1 is an independent cluster with the same member ids.
+/// The site that runs on copies of site 0's volumes. Site 1 is an independent cluster with the same
+/// member ids.
 pub const COPY: usize = 2;
 const NODES: usize = 3 * SIZE;
 
@@ -58,7 +59,8 @@ pub struct Volume {
     /// The site whose hosts the membership names.
     pub membership: usize,
     pub log: Vec<usize>,
-    /// The server does not vote until it has a leader's data. The reconciler's simulation covers old volumes that do.
+    /// The server does not vote until it has a leader's data. The reconciler's simulation covers
+    /// old volumes that do.
     pub is_catching_up: bool,
 }
 
@@ -93,7 +95,8 @@ impl World {
         }
     }
 
-    /// Stops the copy and corrects DNS. Without a restart, every member must then replicate a new write.
+    /// Stops the copy and corrects DNS. Without a restart, every member must then replicate a new
+    /// write.
     pub fn converge(&mut self) {
         nodes_of(COPY).for_each(|node| self.stop(node));
         let nodes = 0..COPY * SIZE;
@@ -105,14 +108,18 @@ impl World {
         for node in nodes {
             let Volume { log, history, .. } = &self.nodes[node].volume;
             self.check(log.last() >= Some(&first_new), "a member does not recover");
-            let can_found = self.product == Product::ZooKeeper && self.all_of_site(node, |peer| peer.release == Release::Current);
+            let can_found = self.product == Product::ZooKeeper
+                && self.all_of_site(node, |peer| peer.release == Release::Current);
             self.check(!can_found || history.is_founded(), "an ensemble has no founders");
         }
     }
 
-    /// The running node at the address in `name`'s record. The outer `None` means that there is no record.
+    /// The running node at the address in `name`'s record. The outer `None` means that there is no
+    /// record.
     pub fn resolve(&self, name: usize) -> Option<Option<usize>> {
-        self.dns[name].map(|address| self.nodes.iter().position(|node| node.address == address && node.process.is_some()))
+        self.dns[name].map(|address| {
+            self.nodes.iter().position(|node| node.address == address && node.process.is_some())
+        })
     }
 
     /// The node that `node`'s membership names as `member`.
@@ -136,7 +143,12 @@ impl World {
     }
 
     pub fn check(&self, holds: bool, violation: &str) {
-        assert!(holds, "seed {}: {violation}\n{}", self.seed, self.trace[self.trace.len().saturating_sub(30)..].join("\n"));
+        assert!(
+            holds,
+            "seed {}: {violation}\n{}",
+            self.seed,
+            self.trace[self.trace.len().saturating_sub(30)..].join("\n")
+        );
     }
 
     pub fn pick(&mut self, count: usize) -> usize {
@@ -149,15 +161,23 @@ impl World {
         let history = match self.product {
             Product::Etcd => History { cluster: Some(self.rng.below(2)), ..History::default() },
             // An adopted release has the lineage zero.
-            Product::ZooKeeper => {
-                History { lineage: has_pods.then(|| Lineage::new(self.rng.below(2) * self.rng.next_u64())), ..History::default() }
-            }
+            Product::ZooKeeper => History {
+                lineage: has_pods.then(|| Lineage::new(self.rng.below(2) * self.rng.next_u64())),
+                ..History::default()
+            },
         };
 
         for node in nodes_of(site) {
-            let release =
-                if is_mixed { [Release::Original, Release::Earlier, Release::Current][self.pick(3)] } else { Release::Current };
-            let pod = PodName::parse(&format!("pod-{}.members.site-{site}.svc.cluster.local", node % SIZE)).filter(|_| has_pods);
+            let release = if is_mixed {
+                [Release::Original, Release::Earlier, Release::Current][self.pick(3)]
+            } else {
+                Release::Current
+            };
+            let pod = PodName::parse(&format!(
+                "pod-{}.members.site-{site}.svc.cluster.local",
+                node % SIZE
+            ))
+            .filter(|_| has_pods);
             let volume = self.empty_volume(node, history.clone());
             let process = (site != COPY).then(|| self.rng.next_u64());
             self.nodes.push(Node {
@@ -175,8 +195,10 @@ impl World {
 
     fn empty_volume(&mut self, node: usize, History { cluster, lineage, .. }: History) -> Volume {
         let dir_id = DirId::new(self.rng.next_u64());
-        let dir_ids =
-            dir_id.filter(|_| self.product == Product::Etcd).map(|dir_id| DirIds::of(id(node), dir_id)).unwrap_or_default();
+        let dir_ids = dir_id
+            .filter(|_| self.product == Product::Etcd)
+            .map(|dir_id| DirIds::of(id(node), dir_id))
+            .unwrap_or_default();
         Volume {
             history: History { cluster, lineage, dir_ids, ..History::default() },
             dir_id,
@@ -185,7 +207,8 @@ impl World {
         }
     }
 
-    /// A copy calls the original's hosts. ZooKeeper may have new server lines instead, and keeps its identity.
+    /// A copy calls the original's hosts. ZooKeeper may have new server lines instead, and keeps
+    /// its identity.
     fn start_copy(&mut self) {
         let is_relocated = self.product == Product::ZooKeeper && self.rng.one_in(1, 2);
         for node in nodes_of(COPY) {
@@ -212,7 +235,8 @@ impl World {
             }
             2 | 3 => {
                 let other = self.pick(NODES);
-                (self.nodes[node].address, self.nodes[other].address) = (self.nodes[other].address, self.nodes[node].address);
+                (self.nodes[node].address, self.nodes[other].address) =
+                    (self.nodes[other].address, self.nodes[node].address);
                 self.restart(node);
                 if self.nodes[other].process.is_some() {
                     self.restart(other);
@@ -224,7 +248,8 @@ impl World {
                 "wipe"
             }
             5 if self.may_lose_volume(node) => {
-                self.nodes[node].volume = Volume { is_catching_up: true, ..self.nodes[node].snapshot.clone() };
+                self.nodes[node].volume =
+                    Volume { is_catching_up: true, ..self.nodes[node].snapshot.clone() };
                 self.restart(node);
                 "roll back"
             }
@@ -246,8 +271,9 @@ impl World {
         self.trace.push(format!("node {node}: {fault}"));
     }
 
-    /// A site loses one volume at a time, and only once all members have stored its identity. Before that, a ZooKeeper quorum
-    /// without founders could choose new ones, and reject the server that has the first.
+    /// A site loses one volume at a time, and only once all members have stored its identity.
+    /// Before that, a ZooKeeper quorum without founders could choose new ones, and reject the
+    /// server that has the first.
     fn may_lose_volume(&self, node: usize) -> bool {
         node / SIZE != COPY
             && self.all_of_site(node, |Node { volume, detached, .. }| {
@@ -259,7 +285,8 @@ impl World {
             })
     }
 
-    /// ZooKeeper rejoins under its old id. etcd would vote at once, so its peers must reject it until its volume returns.
+    /// ZooKeeper rejoins under its old id. etcd would vote at once, so its peers must reject it
+    /// until its volume returns.
     fn wipe(&mut self, node: usize) {
         let empty = self.empty_volume(node, self.nodes[node].volume.history.clone());
         let old = std::mem::replace(&mut self.nodes[node].volume, empty);

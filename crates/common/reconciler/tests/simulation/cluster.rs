@@ -1,4 +1,5 @@
-//! The model of the consensus protocol: a committed membership, which changes only with a quorum, and servers that learn of it late.
+//! The model of the consensus protocol: a committed membership, which changes only with a quorum,
+//! and servers that learn of it late.
 
 use super::world::{PODS, Stuck, World};
 use reconciler::{Change, Joining, Lineage, Member, ServerState};
@@ -55,19 +56,25 @@ impl World {
         if self.leader(history).is_none() {
             self.histories[history].leader = self.can_lead(history, ordinal).then_some(ordinal);
         }
-        let leaders = (0..self.histories.len()).filter(|&history| self.leader(history).is_some()).count();
+        let leaders =
+            (0..self.histories.len()).filter(|&history| self.leader(history).is_some()).count();
         self.check_unless_restored(leaders <= 1, "two clusters have a leader");
         let leader = self.leader(history).filter(|&leader| self.is_connected(leader, ordinal));
         let mut seats = self.histories[history].seats.clone();
         let seat = seats.iter().position(|seat| seat.id == data.id);
-        if let Some((seat, leader)) = seat.filter(|&seat| !seats[seat].is_voter && self.slot(ordinal).stuck.is_none()).zip(leader)
+        if let Some((seat, leader)) = seat
+            .filter(|&seat| !seats[seat].is_voter && self.slot(ordinal).stuck.is_none())
+            .zip(leader)
         {
             seats[seat].is_voter = true;
             self.commit(history, leader, &seats);
         }
         let version = self.histories[history].version;
         let is_amnesiac = seat.is_some_and(|seat| seats[seat].data != Some(data.serial));
-        self.check_unless_restored(!is_amnesiac, "a server runs in the place of a member that lost its data");
+        self.check_unless_restored(
+            !is_amnesiac,
+            "a server runs in the place of a member that lost its data",
+        );
         let slot = &mut self.slots[usize::from(ordinal)];
         if leader.is_some() && seat.is_none() && self.joining == Joining::AsLearner {
             // etcd's peers report the removal, and the pod sets its data aside.
@@ -76,9 +83,15 @@ impl World {
             return;
         }
         if leader.is_some() {
-            slot.data = Some(Data { known_seats: seats, known_version: version, is_rolled_back: false, ..data });
+            slot.data = Some(Data {
+                known_seats: seats,
+                known_version: version,
+                is_rolled_back: false,
+                ..data
+            });
         }
-        slot.process.as_mut().unwrap().server = Some(Server { is_serving: leader.is_some(), is_leader: leader == Some(ordinal) });
+        slot.process.as_mut().unwrap().server =
+            Some(Server { is_serving: leader.is_some(), is_leader: leader == Some(ordinal) });
     }
 
     pub fn observe(&mut self, ordinal: u8, confirm: bool) -> Option<ServerState> {
@@ -108,10 +121,15 @@ impl World {
         })
     }
 
-    /// Applies a change with the checks of the servers. etcd forwards it to a later leader, and ZooKeeper does not.
+    /// Applies a change with the checks of the servers. etcd forwards it to a later leader, and
+    /// ZooKeeper does not.
     pub fn change(&mut self, ordinal: u8, size: u8, change: &Change, version: u64) {
         let Data { history, id: own_id, .. } = *self.running(ordinal).unwrap();
-        let Some(leader) = self.leader(history).filter(|&leader| self.is_connected(leader, ordinal)) else { return };
+        let Some(leader) =
+            self.leader(history).filter(|&leader| self.is_connected(leader, ordinal))
+        else {
+            return;
+        };
         let is_etcd = self.joining == Joining::AsLearner;
         if !is_etcd && (leader != ordinal || version != self.histories[history].version) {
             return;
@@ -120,27 +138,40 @@ impl World {
         let removed = match *change {
             Change::Add { id, ref host } => {
                 let ordinal = self.names.ordinal(host).unwrap();
-                let data = self.running(ordinal).filter(|data| data.history == history && self.is_connected(leader, ordinal));
+                let data = self
+                    .running(ordinal)
+                    .filter(|data| data.history == history && self.is_connected(leader, ordinal));
                 let data = data.filter(|_| self.slot(ordinal).stuck.is_none());
-                if seats.iter().any(|seat| seat.ordinal == ordinal || !seat.is_voter) || !is_etcd && data.is_none() {
+                if seats.iter().any(|seat| seat.ordinal == ordinal || !seat.is_voter)
+                    || !is_etcd && data.is_none()
+                {
                     return;
                 }
-                seats.push(Seat { id, ordinal, is_voter: !is_etcd, data: data.filter(|_| !is_etcd).map(|data| data.serial) });
+                seats.push(Seat {
+                    id,
+                    ordinal,
+                    is_voter: !is_etcd,
+                    data: data.filter(|_| !is_etcd).map(|data| data.serial),
+                });
                 None
             }
             Change::Remove { id } => Some(id),
             Change::Leave { successor } => {
                 self.events.push("leave");
                 if is_etcd {
-                    self.histories[history].leader = seats.iter().find(|seat| seat.id == successor).map(|seat| seat.ordinal);
+                    self.histories[history].leader =
+                        seats.iter().find(|seat| seat.id == successor).map(|seat| seat.ordinal);
                     return;
                 }
                 Some(own_id)
             }
         };
-        if let Some(seat) = seats.iter().position(|seat| Some(seat.id) == removed).map(|index| seats.remove(index)) {
-            let is_intact =
-                seat.data.is_some() && seat.data == self.slots[usize::from(seat.ordinal)].data.as_ref().map(|data| data.serial);
+        if let Some(seat) =
+            seats.iter().position(|seat| Some(seat.id) == removed).map(|index| seats.remove(index))
+        {
+            let is_intact = seat.data.is_some()
+                && seat.data
+                    == self.slots[usize::from(seat.ordinal)].data.as_ref().map(|data| data.serial);
             self.check_removal(ordinal, &seat, is_intact, size);
         }
         self.commit(history, leader, &seats);
@@ -148,10 +179,14 @@ impl World {
 
     /// The quorum that commits a change has logged it.
     fn commit(&mut self, history: usize, leader: u8, seats: &[Seat]) {
-        let present = self.histories[history].seats.iter().filter(|seat| self.is_present(history, seat, leader));
+        let present = self.histories[history]
+            .seats
+            .iter()
+            .filter(|seat| self.is_present(history, seat, leader));
         let present: Vec<u8> = present.map(|seat| seat.ordinal).collect();
         // A promotion keeps the version.
-        let version = self.histories[history].version + u64::from(seats.len() != self.histories[history].seats.len());
+        let version = self.histories[history].version
+            + u64::from(seats.len() != self.histories[history].seats.len());
         if self.rng.one_in(1, 3) {
             self.take_snapshots();
         }
@@ -173,13 +208,20 @@ impl World {
     /// Whether a majority of the voters still has its data.
     pub fn can_have_quorum(&self, history: usize) -> bool {
         let voters = || voters(&self.histories[history].seats);
-        let has_data =
-            |seat: &&Seat| self.slots[usize::from(seat.ordinal)].data.as_ref().is_some_and(|data| seat.data == Some(data.serial));
+        let has_data = |seat: &&Seat| {
+            self.slots[usize::from(seat.ordinal)]
+                .data
+                .as_ref()
+                .is_some_and(|data| seat.data == Some(data.serial))
+        };
         2 * voters().filter(has_data).count() > voters().count()
     }
 
     pub fn is_voter(&self, data: &Data) -> bool {
-        self.histories[data.history].seats.iter().any(|seat| seat.is_voter && seat.data == Some(data.serial))
+        self.histories[data.history]
+            .seats
+            .iter()
+            .any(|seat| seat.is_voter && seat.data == Some(data.serial))
     }
 
     fn can_lead(&self, history: usize, ordinal: u8) -> bool {
@@ -191,9 +233,11 @@ impl World {
     }
 
     fn is_present(&self, history: usize, seat: &Seat, from: u8) -> bool {
-        let data =
-            self.running(seat.ordinal).filter(|_| seat.is_voter || self.slot(seat.ordinal).stuck != Some(Stuck::Connecting));
-        data.is_some_and(|data| (data.history, data.id) == (history, seat.id)) && self.is_connected(from, seat.ordinal)
+        let data = self
+            .running(seat.ordinal)
+            .filter(|_| seat.is_voter || self.slot(seat.ordinal).stuck != Some(Stuck::Connecting));
+        data.is_some_and(|data| (data.history, data.id) == (history, seat.id))
+            && self.is_connected(from, seat.ordinal)
     }
 
     pub fn running(&self, ordinal: u8) -> Option<&Data> {

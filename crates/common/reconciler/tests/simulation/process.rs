@@ -25,14 +25,28 @@ impl World {
         let ticket = self.rng.next_u64() | 1 << 63;
         let slot = &mut self.slots[usize::from(ordinal)];
         let Some(process) = &mut slot.process else {
-            let volume = slot.data.as_ref().map_or(Volume::Empty { ticket }, |data| Volume::Data(data.lineage));
-            let pod = Pod::new(self.names.clone(), ordinal, self.joining, slot.sizes, volume, slot.marks);
-            slot.process = Some(Process { pod, server: None, knowledge: Knowledge::new(self.now), round: Round::Idle });
+            let volume = slot
+                .data
+                .as_ref()
+                .map_or(Volume::Empty { ticket }, |data| Volume::Data(data.lineage));
+            let pod =
+                Pod::new(self.names.clone(), ordinal, self.joining, slot.sizes, volume, slot.marks);
+            slot.process = Some(Process {
+                pod,
+                server: None,
+                knowledge: Knowledge::new(self.now),
+                round: Round::Idle,
+            });
             return;
         };
         let round = match std::mem::replace(&mut process.round, Round::Idle) {
-            Round::Idle => Round::Polling { sizes: slot.sizes, probes: process.pod.needs_poll().then(Vec::new) },
-            Round::Polling { sizes, probes: Some(mut probes) } if probes.len() < usize::from(PODS) => {
+            Round::Idle => Round::Polling {
+                sizes: slot.sizes,
+                probes: process.pod.needs_poll().then(Vec::new),
+            },
+            Round::Polling { sizes, probes: Some(mut probes) }
+                if probes.len() < usize::from(PODS) =>
+            {
                 let probe = self.probe(Some(ordinal), probes.len() as u8);
                 self.record_probe(ordinal, probes.len() as u8, &probe);
                 probes.push(probe);
@@ -56,7 +70,11 @@ impl World {
                 Round::Idle
             }
         };
-        self.slots[usize::from(ordinal)].process.iter_mut().zip([round]).for_each(|(process, round)| process.round = round);
+        self.slots[usize::from(ordinal)]
+            .process
+            .iter_mut()
+            .zip([round])
+            .for_each(|(process, round)| process.round = round);
     }
 
     /// `from` is `None` for a Job.
@@ -69,7 +87,9 @@ impl World {
             Dns::Stale(other) => other,
         };
         match &self.slots[usize::from(target)].process {
-            Some(process) if self.is_connected(from.unwrap_or(0), target) => Probe::Responded(process.pod.report()),
+            Some(process) if self.is_connected(from.unwrap_or(0), target) => {
+                Probe::Responded(process.pod.report())
+            }
             _ => Probe::Unreachable(String::new()),
         }
     }
@@ -94,7 +114,10 @@ impl World {
             Action::Restart => self.slots[index].process = None,
             Action::SetDataAside => {
                 let history = self.slots[index].data.take().unwrap().history;
-                self.check(self.is_superseded(history), "data that no recovery has replaced was set aside");
+                self.check(
+                    self.is_superseded(history),
+                    "data that no recovery has replaced was set aside",
+                );
                 self.slots[index].process = None;
             }
         }
@@ -108,17 +131,34 @@ impl World {
             Start::Resume => {}
             Start::Bootstrap(lineage) => {
                 let pods = self.slots.iter().take(usize::from(self.sizes.replicas));
-                let has_voter = pods.filter_map(|slot| slot.data.as_ref()).any(|data| self.is_voter(data));
-                self.check_unless_restored(!has_voter, "a cluster was bootstrapped while a voter has data");
-                self.events.push(if self.histories.is_empty() { "bootstrap" } else { "second bootstrap" });
-                self.found(ordinal, serial, if is_etcd { serial } else { u64::from(ordinal) + 1 }, lineage);
+                let has_voter =
+                    pods.filter_map(|slot| slot.data.as_ref()).any(|data| self.is_voter(data));
+                self.check_unless_restored(
+                    !has_voter,
+                    "a cluster was bootstrapped while a voter has data",
+                );
+                self.events.push(if self.histories.is_empty() {
+                    "bootstrap"
+                } else {
+                    "second bootstrap"
+                });
+                self.found(
+                    ordinal,
+                    serial,
+                    if is_etcd { serial } else { u64::from(ordinal) + 1 },
+                    lineage,
+                );
             }
-            Start::Join { .. } if self.slots[index].stuck == Some(Stuck::Starting) => return self.slots[index].process = None,
+            Start::Join { .. } if self.slots[index].stuck == Some(Stuck::Starting) => {
+                return self.slots[index].process = None;
+            }
             Start::Join { lineage, hosts } => {
                 self.events.push("join");
                 let leader = self.names.ordinal(&hosts[0]).unwrap();
-                let history = self.slots[index].process.as_ref().unwrap().knowledge.history_of(leader);
-                let seat = self.histories[history].seats.iter_mut().find(|seat| seat.ordinal == ordinal);
+                let history =
+                    self.slots[index].process.as_ref().unwrap().knowledge.history_of(leader);
+                let seat =
+                    self.histories[history].seats.iter_mut().find(|seat| seat.ordinal == ordinal);
                 let id = match seat {
                     // etcd finds its ID by its peer URL.
                     Some(seat) if is_etcd => {
@@ -128,8 +168,15 @@ impl World {
                     None if is_etcd => return self.slots[index].process = None,
                     _ => u64::from(ordinal) + 1,
                 };
-                self.slots[index].data =
-                    Some(Data { serial, lineage, history, id, known_seats: Vec::new(), known_version: 0, is_rolled_back: false });
+                self.slots[index].data = Some(Data {
+                    serial,
+                    lineage,
+                    history,
+                    id,
+                    known_seats: Vec::new(),
+                    known_version: 0,
+                    is_rolled_back: false,
+                });
             }
         }
         self.slots[index].process.as_mut().unwrap().server = Some(Server::default());
@@ -143,10 +190,26 @@ impl World {
             .slot(ordinal)
             .data
             .iter()
-            .flat_map(|data| self.histories[data.history].abandoned.iter().copied().chain([data.lineage.id]))
+            .flat_map(|data| {
+                self.histories[data.history].abandoned.iter().copied().chain([data.lineage.id])
+            })
             .collect();
-        self.histories.push(History { seats: seats.clone(), version: 1, leader: None, lineage, abandoned, forked_at: None });
-        self.slots[usize::from(ordinal)].data =
-            Some(Data { serial, lineage, history, id, known_seats: seats, known_version: 1, is_rolled_back: false });
+        self.histories.push(History {
+            seats: seats.clone(),
+            version: 1,
+            leader: None,
+            lineage,
+            abandoned,
+            forked_at: None,
+        });
+        self.slots[usize::from(ordinal)].data = Some(Data {
+            serial,
+            lineage,
+            history,
+            id,
+            known_seats: seats,
+            known_version: 1,
+            is_rolled_back: false,
+        });
     }
 }

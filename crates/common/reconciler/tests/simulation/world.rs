@@ -1,16 +1,20 @@
-//! The model of Kubernetes and of the operator: pods, volumes, DNS, the Service, the size's ConfigMap, Helm's hook, and the faults.
+//! The model of Kubernetes and of the operator: pods, volumes, DNS, the Service, the size's
+//! ConfigMap, Helm's hook, and the faults.
 
 use super::cluster::{Data, History};
 use super::process::Process;
 use super::snapshots::Snapshots;
 use consensus::Rng;
-use reconciler::{Joining, Marks, PodNames, Poll, Probe, Sizes, Wait, check_recovery, check_scale_down};
+use reconciler::{
+    Joining, Marks, PodNames, Poll, Probe, Sizes, Wait, check_recovery, check_scale_down,
+};
 use std::time::Duration;
 
 pub const PODS: u8 = 5;
 /// Maximum number of steps without faults until all pods are ready.
 const CONVERGENCE_STEPS_MAX: usize = 60_000;
-/// Number of steps after which the operator deletes the restored volumes, if the pods have not converged.
+/// Number of steps after which the operator deletes the restored volumes, if the pods have not
+/// converged.
 const RESTORE_STEPS_MAX: usize = 6_000;
 /// Number of steps between the operator's checks.
 const OPERATOR_STEPS: usize = 500;
@@ -18,7 +22,8 @@ const OPERATOR_STEPS: usize = 500;
 const GROWTH_STEPS: usize = 1_000;
 const STEP: Duration = Duration::from_millis(50);
 const READINESS_INTERVAL: Duration = Duration::from_secs(2);
-/// Time from a pod's last successful readiness probe until it gets no more clients: three failures, and the proxies' delay.
+/// Time from a pod's last successful readiness probe until it gets no more clients: three failures,
+/// and the proxies' delay.
 const ENDPOINT_LIFETIME: Duration = Duration::from_secs(8);
 
 pub struct World {
@@ -116,7 +121,8 @@ impl World {
         }
     }
 
-    /// Ends all faults. The operator does only what a pod's message says, and undoes a restore that does not settle.
+    /// Ends all faults. The operator does only what a pod's message says, and undoes a restore that
+    /// does not settle.
     pub fn converge(&mut self) {
         self.trace.push("all faults end".into());
         (0..PODS).for_each(|ordinal| self.heal(ordinal));
@@ -164,7 +170,8 @@ impl World {
         self.is_calm = false;
     }
 
-    /// Volumes from before a scale-up return to a healthy cluster, and at first their pods may see no other.
+    /// Volumes from before a scale-up return to a healthy cluster, and at first their pods may see
+    /// no other.
     pub fn grow_and_restore(&mut self) {
         let index = self.snapshots.len();
         let size = usize::from(self.sizes.desired);
@@ -178,7 +185,8 @@ impl World {
         self.converge();
     }
 
-    /// A lost majority returns after a recovery, and elects a leader before it sees the survivor, which is slow to start.
+    /// A lost majority returns after a recovery, and elects a leader before it sees the survivor,
+    /// which is slow to start.
     pub fn recover_and_return(&mut self) {
         let index = self.snapshots.len();
         self.take_snapshots();
@@ -198,7 +206,8 @@ impl World {
         self.converge();
     }
 
-    /// A sole member's volume returns after a scale-up, while the other pods still report the state in which they joined.
+    /// A sole member's volume returns after a scale-up, while the other pods still report the state
+    /// in which they joined.
     pub fn restore_beside_outdated_reports(&mut self) {
         self.scale(1);
         (1..PODS).for_each(|ordinal| self.replace_volume(ordinal));
@@ -208,7 +217,9 @@ impl World {
         self.sizes.desired = 3;
         for _ in 0..GROWTH_STEPS {
             self.step();
-            self.slots[1..].iter_mut().for_each(|slot| slot.is_paused = slot.is_paused || slot.reports_serving());
+            self.slots[1..]
+                .iter_mut()
+                .for_each(|slot| slot.is_paused = slot.is_paused || slot.reports_serving());
         }
 
         self.restore_snapshots(index);
@@ -228,9 +239,17 @@ impl World {
     pub fn check(&self, holds: bool, violation: &str) {
         if !holds {
             let trace = self.trace[self.trace.len().saturating_sub(40)..].join("\n");
-            let slots: Vec<_> =
-                self.slots.iter().map(|slot| (&slot.data, slot.process.as_ref().map(|process| process.pod.wait()))).collect();
-            panic!("seed {}: {violation}\n{trace}\n{:?}\n{:?}\n{slots:?}", self.seed, self.sizes, self.histories.last());
+            let slots: Vec<_> = self
+                .slots
+                .iter()
+                .map(|slot| (&slot.data, slot.process.as_ref().map(|process| process.pod.wait())))
+                .collect();
+            panic!(
+                "seed {}: {violation}\n{trace}\n{:?}\n{:?}\n{slots:?}",
+                self.seed,
+                self.sizes,
+                self.histories.last()
+            );
         }
     }
 
@@ -321,8 +340,9 @@ impl World {
     }
 
     fn make_stuck(&mut self, ordinal: u8) {
-        self.slots[usize::from(ordinal)].stuck =
-            Some([Stuck::Starting, Stuck::Connecting, Stuck::CatchingUp][self.rng.below(3) as usize]);
+        self.slots[usize::from(ordinal)].stuck = Some(
+            [Stuck::Starting, Stuck::Connecting, Stuck::CatchingUp][self.rng.below(3) as usize],
+        );
     }
 
     fn heal(&mut self, ordinal: u8) {
@@ -359,8 +379,14 @@ impl World {
         self.trace.push(format!("the StatefulSet has {desired} replicas"));
         self.sizes.replicas = desired;
         for ordinal in usize::from(desired.min(replicas))..usize::from(desired.max(replicas)) {
-            let data = self.slots[ordinal].data.as_ref().filter(|data| desired < replicas && self.can_have_quorum(data.history));
-            self.check_unless_restored(data.is_none_or(|data| !self.is_voter(data)), "the pod of a voter was deleted");
+            let data = self.slots[ordinal]
+                .data
+                .as_ref()
+                .filter(|data| desired < replicas && self.can_have_quorum(data.history));
+            self.check_unless_restored(
+                data.is_none_or(|data| !self.is_voter(data)),
+                "the pod of a voter was deleted",
+            );
             (self.slots[ordinal].process, self.slots[ordinal].sizes) = (None, self.sizes);
         }
         self.events.push(if desired < replicas { "scale down" } else { "scale up" });
@@ -372,7 +398,12 @@ impl World {
             return;
         }
         let poll = Poll::new(&self.names, (0..PODS).map(|other| self.probe(Some(ordinal), other)));
-        let Ok(parent) = check_recovery(&self.names, ordinal, self.slots[usize::from(ordinal)].sizes, [&poll, &poll]) else {
+        let Ok(parent) = check_recovery(
+            &self.names,
+            ordinal,
+            self.slots[usize::from(ordinal)].sizes,
+            [&poll, &poll],
+        ) else {
             return;
         };
         let is_needed = !(0..self.histories.len()).any(|history| self.can_have_quorum(history));
@@ -389,11 +420,17 @@ impl World {
 
     fn follow_advice(&mut self) {
         for ordinal in 0..self.sizes.replicas {
-            match self.slots[usize::from(ordinal)].process.as_ref().and_then(|process| process.pod.wait()) {
+            match self.slots[usize::from(ordinal)]
+                .process
+                .as_ref()
+                .and_then(|process| process.pod.wait())
+            {
                 Some(Wait::MajorityLost { survivor }) => self.recover(survivor),
                 Some(Wait::ForeignData | Wait::Outdated { .. }) => self.replace_volume(ordinal),
                 Some(Wait::DeletedPod { ordinal }) => self.sizes.desired = ordinal + 1,
-                Some(Wait::NoMemberLeft) => (0..PODS).for_each(|ordinal| self.replace_volume(ordinal)),
+                Some(Wait::NoMemberLeft) => {
+                    (0..PODS).for_each(|ordinal| self.replace_volume(ordinal))
+                }
                 _ => continue,
             }
             return;
@@ -402,8 +439,10 @@ impl World {
 
     fn is_settled(&self) -> bool {
         let history = |ordinal| self.running(ordinal).map(|data| data.history);
-        let has_size =
-            |history| self.leader(history).is_some() && self.histories[history].seats.len() == usize::from(self.sizes.desired);
+        let has_size = |history| {
+            self.leader(history).is_some()
+                && self.histories[history].seats.len() == usize::from(self.sizes.desired)
+        };
         self.sizes.replicas == self.sizes.desired
             && self.slots.iter().take(self.sizes.desired.into()).all(Slot::is_ready)
             && (0..self.histories.len()).any(has_size)
@@ -417,6 +456,9 @@ impl Slot {
     }
 
     fn reports_serving(&self) -> bool {
-        self.process.as_ref().and_then(|process| process.pod.report().server).is_some_and(|server| server.is_serving)
+        self.process
+            .as_ref()
+            .and_then(|process| process.pod.report().server)
+            .is_some_and(|server| server.is_serving)
     }
 }

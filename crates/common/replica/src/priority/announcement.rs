@@ -9,8 +9,8 @@
 
 use core::fmt;
 
-/// A member's preference as leader. The highest value wins. The default is in the middle of the range, so that a single setting
-/// can prefer or avoid a member.
+/// A member's preference as leader. The highest value wins. The default is in the middle of the
+/// range, so that a single setting can prefer or avoid a member.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct LeaderPriority(u32);
 
@@ -43,7 +43,8 @@ impl Default for LeaderPriority {
 pub struct PriorityAnnouncement {
     /// The configured priority, or the lowest one while the member is behind with applying entries.
     pub priority: LeaderPriority,
-    /// The number of voters that the member has links to, including itself. `None` if it is not ready to lead.
+    /// The number of voters that the member has links to, including itself. `None` if it is not
+    /// ready to lead.
     pub reachable_voters: Option<usize>,
 }
 
@@ -56,10 +57,15 @@ impl PriorityAnnouncement {
     /// The inverse of `Display`. The sender of an invalid text counts as not ready.
     pub fn parse(text: &[u8]) -> PriorityAnnouncement {
         let mut words = core::str::from_utf8(text).unwrap_or_default().split_whitespace();
-        let Some(priority) = words.next().and_then(|word| LeaderPriority::new(word.parse::<u32>().ok()?)) else {
+        let Some(priority) =
+            words.next().and_then(|word| LeaderPriority::new(word.parse::<u32>().ok()?))
+        else {
             return PriorityAnnouncement::not_ready(LeaderPriority::default());
         };
-        PriorityAnnouncement { priority, reachable_voters: words.find_map(|word| word.strip_prefix("ready=")?.parse().ok()) }
+        PriorityAnnouncement {
+            priority,
+            reachable_voters: words.find_map(|word| word.strip_prefix("ready=")?.parse().ok()),
+        }
     }
 }
 

@@ -1,7 +1,8 @@
 //! The time for which a voter must be healthy before it receives leadership.
 //!
-//! A failure is a transfer that did not make its target the leader, or a short tenure. Each one multiplies the probation, which
-//! therefore soon exceeds the uptime of a crash-looping member. All members count short tenures, since any of them may lead next.
+//! A failure is a transfer that did not make its target the leader, or a short tenure. Each one
+//! multiplies the probation, which therefore soon exceeds the uptime of a crash-looping member. All
+//! members count short tenures, since any of them may lead next.
 
 use consensus::{Instant, NodeId, SmallMap};
 use core::time::Duration;
@@ -24,7 +25,8 @@ pub(super) struct Probations {
     failures: SmallMap<NodeId, (u32, Instant)>,
     /// The last known leader, and when it was first observed.
     tenure: Option<(NodeId, Instant)>,
-    /// The target of the last transfer, which counts as failed unless the target is the next leader.
+    /// The target of the last transfer, which counts as failed unless the target is the next
+    /// leader.
     target: Option<NodeId>,
 }
 
@@ -34,7 +36,9 @@ impl Probations {
     }
 
     pub(super) fn duration(&self, now: Instant, id: NodeId) -> Duration {
-        self.interval * PROBATION_INTERVALS * BACKOFF_FACTOR.pow(self.failure_count(now, id).min(FAILURES_MAX))
+        self.interval
+            * PROBATION_INTERVALS
+            * BACKOFF_FACTOR.pow(self.failure_count(now, id).min(FAILURES_MAX))
     }
 
     pub(super) fn on_transfer(&mut self, now: Instant, target: NodeId) {
@@ -43,7 +47,11 @@ impl Probations {
     }
 
     pub(super) fn observe_leader(&mut self, now: Instant, leader: Option<NodeId>) {
-        let Some(leader) = leader.filter(|&leader| self.tenure.is_none_or(|(previous, _)| previous != leader)) else { return };
+        let Some(leader) =
+            leader.filter(|&leader| self.tenure.is_none_or(|(previous, _)| previous != leader))
+        else {
+            return;
+        };
         if let Some((previous, since)) = self.tenure.replace((leader, now)) {
             if now.since(since) < self.interval * STABLE_TENURE_INTERVALS {
                 self.record_failure(now, previous);
@@ -63,6 +71,9 @@ impl Probations {
     }
 
     fn failure_count(&self, now: Instant, id: NodeId) -> u32 {
-        self.failures.get(&id).filter(|&&(_, at)| now.since(at) < self.interval * EXPIRY_INTERVALS).map_or(0, |&(count, _)| count)
+        self.failures
+            .get(&id)
+            .filter(|&&(_, at)| now.since(at) < self.interval * EXPIRY_INTERVALS)
+            .map_or(0, |&(count, _)| count)
     }
 }

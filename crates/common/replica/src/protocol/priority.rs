@@ -11,7 +11,12 @@ impl<C: Consensus> ProtocolRunner<C> {
     }
 
     /// Applies leader priorities. Call it after each batch of inputs.
-    pub fn poll_priority(&mut self, now: Instant, view: impl FnOnce(&C) -> PriorityView<'_>, effects: &mut ProtocolEffects<C>) {
+    pub fn poll_priority(
+        &mut self,
+        now: Instant,
+        view: impl FnOnce(&C) -> PriorityView<'_>,
+        effects: &mut ProtocolEffects<C>,
+    ) {
         // A leader's view is too expensive to build for nothing.
         if self.role == Role::Leader && !self.priority.is_active() {
             return;
@@ -28,12 +33,19 @@ impl<C: Consensus> ProtocolRunner<C> {
         view.successors.retain(|(id, ..)| self.connected_peers.contains(id));
         self.priority.observe(now, leader, &view);
 
-        // Without pending entries, only the probe from this member's time as leader reveals a hung replica.
+        // Without pending entries, only the probe from this member's time as leader reveals a hung
+        // replica.
         let is_ready = keeps_up && follows && !self.installing && !self.probes.is_pending();
-        let is_reachable =
-            |id: &&NodeId| **id == self.me || self.connected_peers.contains(*id) || view.election_links.contains(*id);
-        let reachable_voters = is_ready.then(|| view.configuration.voters.iter().filter(is_reachable).count());
-        effects.extend(self.priority.announce(now, reachable_voters).map(ProtocolEffect::AnnouncePriority));
+        let is_reachable = |id: &&NodeId| {
+            **id == self.me
+                || self.connected_peers.contains(*id)
+                || view.election_links.contains(*id)
+        };
+        let reachable_voters =
+            is_ready.then(|| view.configuration.voters.iter().filter(is_reachable).count());
+        effects.extend(
+            self.priority.announce(now, reachable_voters).map(ProtocolEffect::AnnouncePriority),
+        );
 
         // A Raft leader accepts no proposals during another transfer.
         if !view.keeps_leadership
@@ -46,10 +58,20 @@ impl<C: Consensus> ProtocolRunner<C> {
         }
     }
 
-    /// Transfers leadership, by default to the follower with the highest priority, and declines to take it back for a while.
-    pub(super) fn resign(&mut self, now: Instant, to: Option<NodeId>, effects: &mut ProtocolEffects<C>) {
+    /// Transfers leadership, by default to the follower with the highest priority, and declines to
+    /// take it back for a while.
+    pub(super) fn resign(
+        &mut self,
+        now: Instant,
+        to: Option<NodeId>,
+        effects: &mut ProtocolEffects<C>,
+    ) {
         self.priority.readiness.resigned_at = Some(now);
-        let to = if to.is_none() && self.role == Role::Leader { self.priority.preferred_successor() } else { to };
+        let to = if to.is_none() && self.role == Role::Leader {
+            self.priority.preferred_successor()
+        } else {
+            to
+        };
         self.step(now, Input::TransferLeadership { to }, effects);
     }
 }

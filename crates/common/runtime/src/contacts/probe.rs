@@ -1,7 +1,8 @@
 //! Finds out how a silent peer's host responds to new connections.
 //!
-//! Unlike the [failure detector's probes](crate::host_probe), this one can take a second. It spreads several attempts over that
-//! time, so that neither one lost packet nor a repair in the meantime leads to a wrong result.
+//! Unlike the [failure detector's probes](crate::host_probe), this one can take a second. It
+//! spreads several attempts over that time, so that neither one lost packet nor a repair in the
+//! meantime leads to a wrong result.
 
 use super::half_open;
 use crate::cuts;
@@ -33,7 +34,8 @@ pub struct PeerProbe {
 impl PeerProbe {
     /// Returns the event to record, and its text. The address that responds best decides.
     pub async fn run(self, addresses: Vec<SocketAddr>) -> Option<(Event, String)> {
-        let probes: JoinSet<_> = addresses.iter().map(|&address| probe_address(address, self.connect_timeout)).collect();
+        let probes: JoinSet<_> =
+            addresses.iter().map(|&address| probe_address(address, self.connect_timeout)).collect();
         let results = probes.join_all().await;
         let (result, description) = [
             (ProbeResult::Connected, "host accepts connections"),
@@ -45,22 +47,31 @@ impl PeerProbe {
         .find(|(result, _)| results.contains(&Some(*result)))?;
         let inbound = match result {
             ProbeResult::Connected if !self.is_overdue => return None,
-            ProbeResult::Unreachable => spawn_blocking(move || half_open::receives_from(&addresses)).await.ok()?,
+            ProbeResult::Unreachable => {
+                spawn_blocking(move || half_open::receives_from(&addresses)).await.ok()?
+            }
             _ => None,
         };
-        let suffix = if inbound == Some(true) { ", but its connection attempts arrive" } else { "" };
+        let suffix =
+            if inbound == Some(true) { ", but its connection attempts arrive" } else { "" };
         let text = format!("probed {}: {description}{suffix}", self.name);
         Some((Event::PeerProbed { peer: self.name, result, inbound }, text))
     }
 }
 
 async fn probe_address(address: SocketAddr, connect_timeout: Duration) -> Option<ProbeResult> {
-    let attempts: JoinSet<_> = (0..ATTEMPTS).map(|index| attempt(address, ATTEMPT_INTERVAL * index, connect_timeout)).collect();
+    let attempts: JoinSet<_> = (0..ATTEMPTS)
+        .map(|index| attempt(address, ATTEMPT_INTERVAL * index, connect_timeout))
+        .collect();
     attempts.join_all().await.into_iter().flatten().reduce(combine)
 }
 
 /// Returns `None` after a local error, which says nothing about the peer.
-async fn attempt(address: SocketAddr, delay: Duration, connect_timeout: Duration) -> Option<ProbeResult> {
+async fn attempt(
+    address: SocketAddr,
+    delay: Duration,
+    connect_timeout: Duration,
+) -> Option<ProbeResult> {
     sleep(delay).await;
     let connect = async {
         cuts::wait_until_reachable(address).await;
@@ -71,8 +82,12 @@ async fn attempt(address: SocketAddr, delay: Duration, connect_timeout: Duration
             Ok(Ok(0) | Err(_)) => Some(ProbeResult::Refused),
             _ => Some(ProbeResult::Connected),
         },
-        Ok(Err(ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset)) => Some(ProbeResult::Refused),
-        Ok(Err(ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable)) | Err(_) => Some(ProbeResult::Unreachable),
+        Ok(Err(ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset)) => {
+            Some(ProbeResult::Refused)
+        }
+        Ok(Err(ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable)) | Err(_) => {
+            Some(ProbeResult::Unreachable)
+        }
         Ok(Err(_)) => None,
     }
 }
@@ -80,7 +95,8 @@ async fn attempt(address: SocketAddr, delay: Duration, connect_timeout: Duration
 fn combine(one: ProbeResult, other: ProbeResult) -> ProbeResult {
     match (one, other) {
         // The process exited or restarted during the probe.
-        (ProbeResult::Connected, ProbeResult::Refused) | (ProbeResult::Refused, ProbeResult::Connected) => ProbeResult::Refused,
+        (ProbeResult::Connected, ProbeResult::Refused)
+        | (ProbeResult::Refused, ProbeResult::Connected) => ProbeResult::Refused,
         _ if one == other => one,
         _ => ProbeResult::Intermittent,
     }
@@ -92,8 +108,17 @@ mod tests {
     use tokio::net::TcpListener;
 
     async fn result(listener: &TcpListener, is_overdue: bool) -> Option<ProbeResult> {
-        let probe = PeerProbe { peer: NodeId(1), name: "1".to_owned(), is_overdue, connect_timeout: Duration::ZERO };
-        let (Event::PeerProbed { result, .. }, _) = probe.run(vec![listener.local_addr().unwrap()]).await? else { return None };
+        let probe = PeerProbe {
+            peer: NodeId(1),
+            name: "1".to_owned(),
+            is_overdue,
+            connect_timeout: Duration::ZERO,
+        };
+        let (Event::PeerProbed { result, .. }, _) =
+            probe.run(vec![listener.local_addr().unwrap()]).await?
+        else {
+            return None;
+        };
         Some(result)
     }
 
@@ -106,7 +131,12 @@ mod tests {
                 drop(proxy.accept().await);
             }
         };
-        let results = tokio::join!(result(&paused, true), result(&paused, false), result(&proxy, true), close_connections);
+        let results = tokio::join!(
+            result(&paused, true),
+            result(&paused, false),
+            result(&proxy, true),
+            close_connections
+        );
         assert_eq!(results, (Some(ProbeResult::Connected), None, Some(ProbeResult::Refused), ()));
     }
 

@@ -31,9 +31,15 @@ impl LeaderHistory {
             if let Some(last) = last {
                 last.to = Some(now);
             }
-            self.0.extend(leader.map(|(leader, era)| LeaderPeriod { from: now, to: None, leader: leader.to_owned(), era }));
+            self.0.extend(leader.map(|(leader, era)| LeaderPeriod {
+                from: now,
+                to: None,
+                leader: leader.to_owned(),
+                era,
+            }));
         }
-        while self.0.front().and_then(|period| period.to).is_some_and(|to| to + RETENTION_MS < now) {
+        while self.0.front().and_then(|period| period.to).is_some_and(|to| to + RETENTION_MS < now)
+        {
             self.0.pop_front();
         }
     }
@@ -58,8 +64,16 @@ mod tests {
         history.record(25, None);
         history.record(30, Some(("m2", 3)));
         history.record(40, Some(("m2", 4)));
-        let period = |from, to, leader: &str, era| LeaderPeriod { from, to, leader: leader.to_owned(), era };
-        assert_eq!(history.all(), [period(10, Some(20), "m1", 2), period(30, Some(40), "m2", 3), period(40, None, "m2", 4)]);
+        let period =
+            |from, to, leader: &str, era| LeaderPeriod { from, to, leader: leader.to_owned(), era };
+        assert_eq!(
+            history.all(),
+            [
+                period(10, Some(20), "m1", 2),
+                period(30, Some(40), "m2", 3),
+                period(40, None, "m2", 4)
+            ]
+        );
         history.record(41 + RETENTION_MS, None);
         assert_eq!(history.all(), [period(40, Some(41 + RETENTION_MS), "m2", 4)]);
     }

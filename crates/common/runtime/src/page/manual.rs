@@ -1,4 +1,5 @@
-//! Renders `docs/problems.md`, to which the findings link. It is embedded because members often have no internet access.
+//! Renders `docs/problems.md`, to which the findings link. It is embedded because members often
+//! have no internet access.
 
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd, TextMergeStream};
 
@@ -21,11 +22,14 @@ pub(super) fn html() -> String {
 }
 
 fn render(markdown: &str) -> String {
-    let mut parser = TextMergeStream::new(Parser::new_ext(markdown, Options::ENABLE_TABLES)).peekable();
+    let mut parser =
+        TextMergeStream::new(Parser::new_ext(markdown, Options::ENABLE_TABLES)).peekable();
     let mut events = Vec::new();
     let mut other_page = None;
     while let Some(mut event) = parser.next() {
-        if let (Event::Start(Tag::Heading { id, .. }), Some(Event::Text(title))) = (&mut event, parser.peek()) {
+        if let (Event::Start(Tag::Heading { id, .. }), Some(Event::Text(title))) =
+            (&mut event, parser.peek())
+        {
             *id = Some(title.to_lowercase().replace(' ', "-").into());
         }
         match event {
@@ -34,7 +38,11 @@ fn render(markdown: &str) -> String {
                 other_page = Some(format!("docs/{dest_url}"))
             }
             Event::End(TagEnd::Link) => match other_page.take() {
-                Some(path) => events.extend([Event::Text(" (".into()), Event::Code(path.into()), Event::Text(")".into())]),
+                Some(path) => events.extend([
+                    Event::Text(" (".into()),
+                    Event::Code(path.into()),
+                    Event::Text(")".into()),
+                ]),
                 None => events.push(event),
             },
             _ => events.push(event),
@@ -53,7 +61,8 @@ mod tests {
     fn text_is_escaped_and_only_local_targets_are_links() {
         assert_eq!(
             render("See `<b>`, [a](#a) & [b](b.md#c)."),
-            "<p>See <code>&lt;b&gt;</code>, <a href=\"#a\">a</a> &amp; b (<code>docs/b.md#c</code>).</p>\n"
+            "<p>See <code>&lt;b&gt;</code>, <a href=\"#a\">a</a> &amp; b \
+             (<code>docs/b.md#c</code>).</p>\n"
         );
     }
 }

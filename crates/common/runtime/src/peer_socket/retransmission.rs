@@ -1,4 +1,5 @@
-//! Linux's per-socket limits for TCP's retransmission timeout (RTO). Within them, the kernel still follows the round-trip time.
+//! Linux's per-socket limits for TCP's retransmission timeout (RTO). Within them, the kernel still
+//! follows the round-trip time.
 
 use libc::{IPPROTO_TCP, TCP_THIN_LINEAR_TIMEOUTS, TCP_USER_TIMEOUT, c_int, socklen_t};
 use std::os::fd::{AsFd, AsRawFd};
@@ -18,7 +19,8 @@ pub(super) fn shorten_timeouts(socket: &impl AsFd) {
     set(socket, TCP_THIN_LINEAR_TIMEOUTS, 1);
     set(socket, TCP_RTO_MIN_US, RTO_MIN_US);
     if set(socket, TCP_RTO_MAX_MS, RTO_MAX_MS) {
-        // Otherwise the kernel would derive about 15 s from the maximum RTO, which can be less than `syncLimit`.
+        // Otherwise the kernel would derive about 15 s from the maximum RTO, which can be less than
+        // `syncLimit`.
         set(socket, TCP_USER_TIMEOUT, USER_TIMEOUT_MS);
     }
 }
@@ -28,8 +30,11 @@ pub(super) fn shorten_timeouts(socket: &impl AsFd) {
 fn set(socket: &impl AsFd, option: c_int, value: c_int) -> bool {
     let descriptor = socket.as_fd().as_raw_fd();
     let length = size_of::<c_int>() as socklen_t;
-    // SAFETY: the descriptor is borrowed, and the kernel only reads `length` bytes of `value` during the call.
-    unsafe { libc::setsockopt(descriptor, IPPROTO_TCP, option, (&raw const value).cast(), length) == 0 }
+    // SAFETY: the descriptor is borrowed, and the kernel only reads `length` bytes of `value`
+    // during the call.
+    unsafe {
+        libc::setsockopt(descriptor, IPPROTO_TCP, option, (&raw const value).cast(), length) == 0
+    }
 }
 
 #[cfg(test)]
@@ -42,7 +47,10 @@ mod tests {
     fn supported_options_are_set() {
         let [socket, other] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
         shorten_timeouts(&socket);
-        assert_eq!(tcp_thin_linear_timeouts(&socket) == Ok(true), set(&other, TCP_THIN_LINEAR_TIMEOUTS, 1));
+        assert_eq!(
+            tcp_thin_linear_timeouts(&socket) == Ok(true),
+            set(&other, TCP_THIN_LINEAR_TIMEOUTS, 1)
+        );
         assert_eq!(tcp_user_timeout(&socket) == Ok(300_000), set(&other, TCP_RTO_MAX_MS, 120_000));
         assert_eq!(set(&socket, TCP_RTO_MIN_US, RTO_MIN_US), set(&other, TCP_RTO_MIN_US, 200_000));
     }

@@ -1,7 +1,8 @@
-//! A disk that keeps its changes in memory: for good ([`Disk::preview`]), or until they are synced (`Disk::lossy`).
+//! A disk that keeps its changes in memory: for good ([`Disk::preview`]), or until they are synced
+//! (`Disk::lossy`).
 //!
-//! `kill -9` alone does not test durability, because written data survives in the page cache. On the lossy disk, killing the process
-//! is equivalent to a power failure:
+//! `kill -9` alone does not test durability, because written data survives in the page cache. On
+//! the lossy disk, killing the process is equivalent to a power failure:
 //!
 //! ```text
 //!   write_at         buffered in memory                          sync       → written to the backing file
@@ -18,7 +19,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 const SCRATCH_DIR: &str = ".lossy";
 const PAGE_BYTES: usize = 4096;
 
-/// An in-memory overlay of unsynced changes on an OS directory. Directory creation is durable immediately.
+/// An in-memory overlay of unsynced changes on an OS directory. Directory creation is durable
+/// immediately.
 pub(super) struct Overlay {
     real: Disk,
     /// Whether a sync passes the changes on to `real`.
@@ -95,7 +97,8 @@ fn parent_dir(path: &str) -> &str {
 impl FileSystem for Overlay {
     fn open(&self, path: &str) -> io::Result<File> {
         let state = self.load_dir(parent_dir(path))?;
-        let failure = || self.real.open(path).err().unwrap_or_else(|| io::ErrorKind::NotFound.into());
+        let failure =
+            || self.real.open(path).err().unwrap_or_else(|| io::ErrorKind::NotFound.into());
         let contents = state.files.get(path).ok_or_else(failure)?;
         Ok(Box::new(OverlayFile { contents: Arc::clone(contents), persists: self.persists }))
     }
@@ -161,7 +164,8 @@ impl FileSystem for Overlay {
             }
         }
         while !pending_renames.is_empty() {
-            let occupied: SmallSet<String> = pending_renames.iter().map(|path| lock(&state.files[path]).path.clone()).collect();
+            let occupied: SmallSet<String> =
+                pending_renames.iter().map(|path| lock(&state.files[path]).path.clone()).collect();
             let free = pending_renames.iter().position(|path| !occupied.contains(path));
             let path = pending_renames.remove(free.unwrap_or(0));
             let mut contents = lock(&state.files[&path]);
@@ -169,7 +173,8 @@ impl FileSystem for Overlay {
             contents.path = path;
         }
         // Apply removals, unless another file now occupies the path.
-        let (removals, other_removals) = std::mem::take(&mut state.removed).into_iter().partition(|(path, _)| in_dir(path));
+        let (removals, other_removals) =
+            std::mem::take(&mut state.removed).into_iter().partition(|(path, _)| in_dir(path));
         state.removed = other_removals;
         let removals: Vec<(String, Arc<Mutex<Contents>>)> = removals;
         for (_, contents) in removals {
@@ -211,7 +216,8 @@ fn lock(contents: &Arc<Mutex<Contents>>) -> MutexGuard<'_, Contents> {
 impl DiskFile for OverlayFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let contents = lock(&self.contents);
-        let remaining = usize::try_from(contents.length.saturating_sub(offset)).unwrap_or(usize::MAX);
+        let remaining =
+            usize::try_from(contents.length.saturating_sub(offset)).unwrap_or(usize::MAX);
         let count = buffer.len().min(remaining);
         contents.read(offset, &mut buffer[..count])?;
         Ok(count)
@@ -271,7 +277,8 @@ impl Contents {
         let Some(real) = &self.real else { return Ok(()) };
         for (page, bytes) in &self.pages {
             let offset = page * PAGE_BYTES as u64;
-            let count = usize::try_from(self.length - offset).map_or(PAGE_BYTES, |remaining| remaining.min(PAGE_BYTES));
+            let count = usize::try_from(self.length - offset)
+                .map_or(PAGE_BYTES, |remaining| remaining.min(PAGE_BYTES));
             real.write_at(offset, &bytes[..count])?;
         }
         real.sync()?;

@@ -27,7 +27,11 @@ fn rejected<T>() -> io::Result<T> {
 impl FileSystem for ReadOnlyDir {
     fn open(&self, path: &str) -> io::Result<File> {
         let file = fs::File::open(self.0.join(path))?;
-        if file.metadata()?.is_dir() { Err(io::ErrorKind::IsADirectory.into()) } else { Ok(Box::new(ReadOnlyFile(file))) }
+        if file.metadata()?.is_dir() {
+            Err(io::ErrorKind::IsADirectory.into())
+        } else {
+            Ok(Box::new(ReadOnlyFile(file)))
+        }
     }
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {

@@ -46,7 +46,8 @@ impl RealFiles {
 pub struct FileLock(File);
 
 impl FileLock {
-    /// Opens an existing file for [`FileLock::exclusive`], for writing if possible: NFS rejects the lock otherwise.
+    /// Opens an existing file for [`FileLock::exclusive`], for writing if possible: NFS rejects the
+    /// lock otherwise.
     pub fn open_for_exclusive(path: &Path) -> io::Result<File> {
         OpenOptions::new().read(true).write(true).open(path).or_else(|_| File::open(path))
     }
@@ -66,7 +67,8 @@ impl FileLock {
 
 impl Drop for FileLock {
     fn drop(&mut self) {
-        // Closing is not enough: a child forked by another thread shares the descriptor until it calls exec.
+        // Closing is not enough: a child forked by another thread shares the descriptor until it
+        // calls exec.
         let _ = self.0.unlock();
     }
 }
@@ -77,12 +79,17 @@ fn join_path(root: &Path, path: &str) -> PathBuf {
 
 impl FileSystem for RealFiles {
     fn open(&self, path: &str) -> io::Result<super::File> {
-        Ok(Box::new(retry_on_fd_exhaustion(|| OpenOptions::new().read(true).write(true).open(self.path(path)))?))
+        Ok(Box::new(retry_on_fd_exhaustion(|| {
+            OpenOptions::new().read(true).write(true).open(self.path(path))
+        })?))
     }
 
     fn create(&self, path: &str) -> io::Result<super::File> {
         Ok(Box::new(retry_on_fd_exhaustion(|| {
-            permissions::open(OpenOptions::new().read(true).write(true).create_new(true), &self.path(path))
+            permissions::open(
+                OpenOptions::new().read(true).write(true).create_new(true),
+                &self.path(path),
+            )
         })?))
     }
 
@@ -114,11 +121,18 @@ impl FileSystem for RealFiles {
 
     fn create_dir(&self, path: &str) -> io::Result<()> {
         let path = self.path(path);
-        let missing: Vec<&Path> = path.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists()).collect();
+        let missing: Vec<&Path> = path
+            .ancestors()
+            .take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists())
+            .collect();
         permissions::create_dir_all(&path)?;
-        // A caller that syncs files in the directory expects the directory itself to survive a power failure.
+        // A caller that syncs files in the directory expects the directory itself to survive a
+        // power failure.
         for created in missing {
-            let parent = created.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+            let parent = created
+                .parent()
+                .filter(|parent| !parent.as_os_str().is_empty())
+                .unwrap_or(Path::new("."));
             fsync_dir(parent)?;
         }
         Ok(())
@@ -157,8 +171,8 @@ fn fsync_dir(path: &Path) -> io::Result<()> {
     retry_on_fd_exhaustion(|| File::open(path))?.sync_all()
 }
 
-/// Retries `open` while file descriptors are exhausted, so that a burst of connections does not stop the member. Retrying is safe
-/// because such a failure has no effect on the disk.
+/// Retries `open` while file descriptors are exhausted, so that a burst of connections does not
+/// stop the member. Retrying is safe because such a failure has no effect on the disk.
 fn retry_on_fd_exhaustion<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     // These values are the same on all of Rust's Unix targets.
     const ENFILE: i32 = 23;
@@ -166,7 +180,10 @@ fn retry_on_fd_exhaustion<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Res
     let start = Instant::now();
     loop {
         match open() {
-            Err(error) if matches!(error.raw_os_error(), Some(EMFILE | ENFILE)) && start.elapsed() < FD_WAIT_TIMEOUT => {
+            Err(error)
+                if matches!(error.raw_os_error(), Some(EMFILE | ENFILE))
+                    && start.elapsed() < FD_WAIT_TIMEOUT =>
+            {
                 sleep(Duration::from_millis(20));
             }
             result => return result,
@@ -196,7 +213,8 @@ impl DiskFile for File {
         if let [data] = slices {
             return self.write_all_at(data, offset);
         }
-        let mut slices: Vec<IoSlice<'_>> = slices.iter().filter(|data| !data.is_empty()).map(|data| IoSlice::new(data)).collect();
+        let mut slices: Vec<IoSlice<'_>> =
+            slices.iter().filter(|data| !data.is_empty()).map(|data| IoSlice::new(data)).collect();
         let mut rest = &mut slices[..];
         while !rest.is_empty() {
             match rustix::io::pwritev(self, rest, offset) {
@@ -236,7 +254,8 @@ impl DiskFile for File {
         if range.is_empty() {
             return;
         }
-        // The kernel keeps a page that the range covers only in part, and arm64 pages can be as large as 64 KiB.
+        // The kernel keeps a page that the range covers only in part, and arm64 pages can be as
+        // large as 64 KiB.
         let page_bytes = rustix::param::page_size() as u64;
         let start = range.start - range.start % page_bytes;
         let length = std::num::NonZeroU64::new(range.end.next_multiple_of(page_bytes) - start);
@@ -247,7 +266,12 @@ impl DiskFile for File {
     #[cfg(target_os = "linux")]
     fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {
         use rustix::fs::{FallocateFlags, fallocate};
-        Ok(fallocate(self, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, range.start, range.end - range.start)?)
+        Ok(fallocate(
+            self,
+            FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+            range.start,
+            range.end - range.start,
+        )?)
     }
 
     #[cfg(not(target_os = "linux"))]
@@ -278,8 +302,12 @@ mod tests {
             if remaining > 0 { Err(io::Error::from_raw_os_error(24)) } else { Ok(remaining) }
         });
         assert_eq!(opened.expect("third attempt succeeds"), 0);
-        let result = retry_on_fd_exhaustion(|| -> io::Result<()> { Err(io::ErrorKind::NotFound.into()) });
-        assert_eq!(result.expect_err("other errors are not retried").kind(), io::ErrorKind::NotFound);
+        let result =
+            retry_on_fd_exhaustion(|| -> io::Result<()> { Err(io::ErrorKind::NotFound.into()) });
+        assert_eq!(
+            result.expect_err("other errors are not retried").kind(),
+            io::ErrorKind::NotFound
+        );
     }
 
     #[test]
@@ -296,7 +324,8 @@ mod tests {
     #[cfg(target_os = "linux")]
     fn vectored_write_reports_full_disk() {
         let full = OpenOptions::new().write(true).open("/dev/full").expect("open /dev/full");
-        let error = DiskFile::write_vectored_at(&full, 0, &[b"head", b"entry"]).expect_err("writes to /dev/full fail");
+        let error = DiskFile::write_vectored_at(&full, 0, &[b"head", b"entry"])
+            .expect_err("writes to /dev/full fail");
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
     }
 
@@ -311,12 +340,16 @@ mod tests {
     #[test]
     fn next_data_range_skips_holes() {
         let file = tempfile::tempfile().expect("create temp file");
-        DiskFile::write_at(&file, 0, b"head").and_then(|()| DiskFile::write_at(&file, (8 << 20) - 1, b"end")).expect("write");
+        DiskFile::write_at(&file, 0, b"head")
+            .and_then(|()| DiskFile::write_at(&file, (8 << 20) - 1, b"end"))
+            .expect("write");
         let length = (8 << 20) + 2;
         let head = file.next_data_range(0).expect("find data range");
         assert!(head.start == 0 && (4..=length).contains(&head.end), "{head:?}");
         if head.end == length {
-            return crate::skip::skip("the file system of the temporary directory reports no holes");
+            return crate::skip::skip(
+                "the file system of the temporary directory reports no holes",
+            );
         }
 
         let end = file.next_data_range(head.end).expect("find data range");
@@ -338,9 +371,13 @@ mod tests {
     fn drop_unlocks_despite_inherited_descriptor() {
         let dir = tempfile::tempdir().expect("create temp dir");
         let disk = RealFiles::new(dir.path());
-        let lock = FileLock::exclusive(File::create(dir.path().join("lock")).expect("create file")).expect("lock");
+        let lock = FileLock::exclusive(File::create(dir.path().join("lock")).expect("create file"))
+            .expect("lock");
         let inherited = lock.0.try_clone().expect("duplicate descriptor");
-        assert_eq!(disk.lock("lock").err().map(|error| error.kind()), Some(io::ErrorKind::WouldBlock));
+        assert_eq!(
+            disk.lock("lock").err().map(|error| error.kind()),
+            Some(io::ErrorKind::WouldBlock)
+        );
         drop(lock);
         disk.lock("lock").expect("lock was released");
         drop(inherited);

@@ -1,4 +1,5 @@
-//! Frees the space of removed files on a background thread. The kernel does that work when the last descriptor is closed.
+//! Frees the space of removed files on a background thread. The kernel does that work when the last
+//! descriptor is closed.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,11 +13,13 @@ const QUEUED_MAX: usize = 64;
 
 static CLOSER: LazyLock<SyncSender<File>> = LazyLock::new(|| {
     let (sender, files) = sync_channel(QUEUED_MAX);
-    let _ = Builder::new().name("reclaim".to_owned()).spawn(move || files.into_iter().for_each(drop));
+    let _ =
+        Builder::new().name("reclaim".to_owned()).spawn(move || files.into_iter().for_each(drop));
     sender
 });
 
-/// Removes the file's name at once. Without a descriptor, a thread or queue space, the caller also frees its space.
+/// Removes the file's name at once. Without a descriptor, a thread or queue space, the caller also
+/// frees its space.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     remove_with(path, &CLOSER)
 }
@@ -44,6 +47,9 @@ mod tests {
             remove_with(&path, &closer).unwrap();
             assert_eq!(remove_with(&path, &closer).unwrap_err().kind(), io::ErrorKind::NotFound);
         }
-        assert_eq!(files.try_iter().map(|file| io::read_to_string(file).unwrap()).collect::<Vec<_>>(), ["queued"]);
+        assert_eq!(
+            files.try_iter().map(|file| io::read_to_string(file).unwrap()).collect::<Vec<_>>(),
+            ["queued"]
+        );
     }
 }

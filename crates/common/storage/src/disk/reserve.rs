@@ -4,9 +4,9 @@
 //!   quorate.reserve/0 … 15    empty files with preallocated blocks, so copies and backups of them take no space
 //! ```
 //!
-//! An operation that fails for lack of space deletes one slice, and is repeated. The other program can therefore take only the rest
-//! of that slice. A running member leaves some slices for its next start, and then waits for space, as it would for a slow disk.
-//! A failed sync is never repeated.
+//! An operation that fails for lack of space deletes one slice, and is repeated. The other program
+//! can therefore take only the rest of that slice. A running member leaves some slices for its next
+//! start, and then waits for space, as it would for a slow disk. A failed sync is never repeated.
 
 use super::free_space::{ReportLag, free_and_total};
 use super::{Disk, DiskFile, File, FileSystem, Lock};
@@ -51,8 +51,8 @@ pub struct AvailableSpace {
 struct ReserveState {
     /// The size of each slice that is held.
     slices: Vec<u64>,
-    /// Whether an operation ran out of space, and the reserve is not whole again. The reported free space is then unusable, for
-    /// example because of a quota.
+    /// Whether an operation ran out of space, and the reserve is not whole again. The reported free
+    /// space is then unusable, for example because of a quota.
     is_depleted: bool,
     /// Number of operations that ran out of space and are being repeated.
     blocked_operations: usize,
@@ -69,14 +69,23 @@ enum Phase {
 impl Reserve {
     /// Finds the slices in `root`, which need not exist yet.
     pub fn open(root: &Path) -> Reserve {
-        let size = |number| fs::metadata(slice_path(root, number)).ok().map(|file| file.blocks() * 512).filter(|&size| size > 0);
+        let size = |number| {
+            fs::metadata(slice_path(root, number))
+                .ok()
+                .map(|file| file.blocks() * 512)
+                .filter(|&size| size > 0)
+        };
         let state = ReserveState {
             slices: (0..SLICES).map_while(size).collect(),
             is_depleted: false,
             blocked_operations: 0,
             phase: Phase::Starting,
         };
-        Reserve { root: root.into(), state: Arc::new(Mutex::new(state)), report_lag: Arc::default() }
+        Reserve {
+            root: root.into(),
+            state: Arc::new(Mutex::new(state)),
+            report_lag: Arc::default(),
+        }
     }
 
     /// Deletes the reserve of a stopped member, if possible.
@@ -104,19 +113,23 @@ impl Reserve {
         self.report_lag.refresh(&self.root);
         let (free_bytes, total_bytes) = free_and_total(&self.root)?;
         let state = self.state();
-        let available_bytes = state.slices.iter().sum::<u64>() + if state.is_depleted { 0 } else { free_bytes };
+        let available_bytes =
+            state.slices.iter().sum::<u64>() + if state.is_depleted { 0 } else { free_bytes };
         Some(AvailableSpace { available_bytes, total_bytes })
     }
 
-    /// Grows the reserve toward `bytes`, as far as there is room. Without support for preallocation, it stays empty.
+    /// Grows the reserve toward `bytes`, as far as there is room. Without support for
+    /// preallocation, it stays empty.
     pub fn refill(&self, bytes: u64) {
         let slice_bytes = (bytes / SLICES as u64).max(1);
         loop {
             let mut state = self.state();
             let number = state.slices.len();
-            // Under a quota, the file system reports free space. A refill would take back the slice that an operation needs.
+            // Under a quota, the file system reports free space. A refill would take back the slice
+            // that an operation needs.
             if state.blocked_operations > 0
-                || free_and_total(&self.root).is_none_or(|(free_bytes, _)| free_bytes < 2 * slice_bytes)
+                || free_and_total(&self.root)
+                    .is_none_or(|(free_bytes, _)| free_bytes < 2 * slice_bytes)
             {
                 return;
             }
@@ -160,7 +173,9 @@ impl Reserve {
         if let Phase::Running(on_shortage) = &state.phase {
             on_shortage();
         }
-        if state.slices.len() > if matches!(state.phase, Phase::Starting) { 0 } else { STARTUP_SLICES } {
+        if state.slices.len()
+            > if matches!(state.phase, Phase::Starting) { 0 } else { STARTUP_SLICES }
+        {
             state.slices.pop();
             // An operator may have deleted it.
             let _ = fs::remove_file(slice_path(&self.root, state.slices.len()));
@@ -179,7 +194,8 @@ impl Reserve {
     }
 }
 
-/// Runs work that can be abandoned: it fails at once for lack of space. Also returns whether that has happened.
+/// Runs work that can be abandoned: it fails at once for lack of space. Also returns whether that
+/// has happened.
 pub fn without_reserve<T>(work: impl FnOnce() -> T) -> (T, bool) {
     struct Scope;
     impl Drop for Scope {
@@ -206,14 +222,19 @@ fn allocate(root: &Path, number: usize, bytes: u64) -> io::Result<()> {
         _ => {}
     }
     let path = slice_path(root, number);
-    let file = permissions::open(OpenOptions::new().write(true).create(true).truncate(false), &path)?;
+    let file =
+        permissions::open(OpenOptions::new().write(true).create(true).truncate(false), &path)?;
     preallocate(&file, bytes).inspect_err(|error| {
         if is_out_of_space(error) {
             let _ = fs::remove_file(&path);
         }
     })?;
     // ZFS reports success without reserving anything.
-    if file.metadata()?.blocks() * 512 < bytes / 2 { Err(io::ErrorKind::Unsupported.into()) } else { Ok(()) }
+    if file.metadata()?.blocks() * 512 < bytes / 2 {
+        Err(io::ErrorKind::Unsupported.into())
+    } else {
+        Ok(())
+    }
 }
 
 #[cfg(target_os = "linux")]
@@ -238,7 +259,10 @@ impl Protected<Disk> {
     }
 }
 
-#[deny(clippy::missing_trait_methods, reason = "a default method would hide that of the wrapped disk")]
+#[deny(
+    clippy::missing_trait_methods,
+    reason = "a default method would hide that of the wrapped disk"
+)]
 impl FileSystem for Protected<Disk> {
     fn open(&self, path: &str) -> io::Result<File> {
         self.inner.open(path).map(|file| self.protect(file))
@@ -259,7 +283,9 @@ impl FileSystem for Protected<Disk> {
     fn link(&self, from: &str, to: &str) -> io::Result<()> {
         self.reserve.retry(|| {
             // A failed copy leaves a partial file.
-            self.inner.link(from, to).inspect_err(|error| drop(is_out_of_space(error).then(|| self.inner.remove(to))))
+            self.inner
+                .link(from, to)
+                .inspect_err(|error| drop(is_out_of_space(error).then(|| self.inner.remove(to))))
         })
     }
 
@@ -296,7 +322,10 @@ impl FileSystem for Protected<Disk> {
     }
 }
 
-#[deny(clippy::missing_trait_methods, reason = "a default method would hide that of the wrapped file")]
+#[deny(
+    clippy::missing_trait_methods,
+    reason = "a default method would hide that of the wrapped file"
+)]
 impl DiskFile for Protected<File> {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         self.inner.read_at(offset, buffer)
@@ -357,8 +386,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let reserve = filled(dir.path());
         let attempts = Cell::new(0);
-        reserve.retry(|| if attempts.replace(attempts.get() + 1) < 2 { always_full() } else { Ok(()) }).unwrap();
-        assert_eq!(reserve.measure().unwrap().available_bytes, 14 << 16, "the reported free space does not count");
+        reserve
+            .retry(|| if attempts.replace(attempts.get() + 1) < 2 { always_full() } else { Ok(()) })
+            .unwrap();
+        assert_eq!(
+            reserve.measure().unwrap().available_bytes,
+            14 << 16,
+            "the reported free space does not count"
+        );
         assert_eq!(Reserve::open(dir.path()).state().slices.len(), 14);
         reserve.refill(1 << 20);
         assert!(reserve.measure().unwrap().available_bytes > 1 << 20);

@@ -22,7 +22,8 @@ pub enum Component {
 }
 
 impl Component {
-    const ALL: [Component; 4] = [Component::DataFile, Component::Snapshot, Component::Log, Component::Metadata];
+    const ALL: [Component; 4] =
+        [Component::DataFile, Component::Snapshot, Component::Log, Component::Metadata];
 
     /// The stable name in the history, the journal and the status.
     pub fn name(self) -> &'static str {
@@ -49,10 +50,15 @@ impl Damage {
         Damage { component, file: file.into(), detail: detail.to_string() }
     }
 
-    /// Names the damaged file for an operator. There is only one data file, and its path on the disk is not the real one.
+    /// Names the damaged file for an operator. There is only one data file, and its path on the
+    /// disk is not the real one.
     pub fn subject(&self) -> String {
         let component = self.component.name().replace('_', " ");
-        if self.component == Component::DataFile { component } else { format!("{component} ({})", self.file) }
+        if self.component == Component::DataFile {
+            component
+        } else {
+            format!("{component} ({})", self.file)
+        }
     }
 }
 
@@ -98,7 +104,8 @@ impl Record {
     /// Whether the record counts toward [`super::REPAIRS_MAX`].
     pub fn is_recent_repair(&self, now: Duration) -> bool {
         // The wall clock may have been set back.
-        self.state != State::Reported && now.as_secs().abs_diff(self.unix_seconds) < WINDOW.as_secs()
+        self.state != State::Reported
+            && now.as_secs().abs_diff(self.unix_seconds) < WINDOW.as_secs()
     }
 
     pub(super) fn is(&self, component: Component, state: State) -> bool {
@@ -107,7 +114,8 @@ impl Record {
 
     pub(super) fn encode(&self) -> String {
         let Record { number, unix_seconds, state, damage } = self;
-        let detail: String = escape_controls(&damage.detail, &[]).chars().take(DETAIL_CHARS_MAX).collect();
+        let detail: String =
+            escape_controls(&damage.detail, &[]).chars().take(DETAIL_CHARS_MAX).collect();
         let state = state.name();
         let component = damage.component.name();
         let file = escape_controls(&damage.file, &[]);
@@ -121,12 +129,18 @@ impl Record {
             return None;
         }
         let fields: Vec<&str> = fields.split('\t').collect();
-        let [number, unix_seconds, state, component, file, detail, ..] = fields[..] else { return None };
+        let [number, unix_seconds, state, component, file, detail, ..] = fields[..] else {
+            return None;
+        };
         Some(Record {
             number: number.parse().ok()?,
             unix_seconds: unix_seconds.parse().ok()?,
             state: State::ALL.into_iter().find(|known| known.name() == state)?,
-            damage: Damage::new(Component::ALL.into_iter().find(|known| known.name() == component)?, file, detail),
+            damage: Damage::new(
+                Component::ALL.into_iter().find(|known| known.name() == component)?,
+                file,
+                detail,
+            ),
         })
     }
 }

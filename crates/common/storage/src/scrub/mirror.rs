@@ -1,7 +1,8 @@
-//! Keeps a directory's small files in memory, so that the scrub can verify and rewrite them. Some have no checksum.
+//! Keeps a directory's small files in memory, so that the scrub can verify and rewrite them. Some
+//! have no checksum.
 //!
-//! The member replaces these files by renaming, through [`Mirror::disk`]. One lock covers a rename and the update of the copy, so
-//! the scrub never restores an outdated version.
+//! The member replaces these files by renaming, through [`Mirror::disk`]. One lock covers a rename
+//! and the update of the copy, so the scrub never restores an outdated version.
 
 use super::{ScrubError, Scrubber, is_damage};
 use crate::repair::{Component, Damage};
@@ -62,8 +63,13 @@ impl Mirror {
         }
     }
 
-    /// Rewrites the files that differ from their copies, and returns the first damage. An operator may delete the `optional` files.
-    pub fn scrub(&self, scrubber: &mut Scrubber<'_>, optional: &[&str]) -> Result<Option<Damage>, ScrubError> {
+    /// Rewrites the files that differ from their copies, and returns the first damage. An operator
+    /// may delete the `optional` files.
+    pub fn scrub(
+        &self,
+        scrubber: &mut Scrubber<'_>,
+        optional: &[&str],
+    ) -> Result<Option<Damage>, ScrubError> {
         let mut first = None;
         for path in self.paths {
             self.check_in_place()?;
@@ -79,7 +85,8 @@ impl Mirror {
         Ok(first)
     }
 
-    /// Fails if the directory was moved, emptied or replaced, as restore procedures do. The member must then neither write nor restart.
+    /// Fails if the directory was moved, emptied or replaced, as restore procedures do. The member
+    /// must then neither write nor restart.
     pub fn check_in_place(&self) -> Result<(), ScrubError> {
         if self.placement(&self.copies()) != Placement::InPlace {
             let dir = self.disk.describe("");
@@ -97,11 +104,20 @@ impl Mirror {
         let detail = match read(scrubber.open(&self.disk, path)) {
             Ok(bytes) if bytes == copy.bytes => return Ok(None),
             Ok(_) => format!("{} differs from the data that was written", self.disk.describe(path)),
-            Err(error) if is_damage(&error) => format!("cannot read {}: {error}", self.disk.describe(path)),
-            Err(error) => return Err(disk_error(&self.disk, DiskOperation::Read, path)(error).into()),
+            Err(error) if is_damage(&error) => {
+                format!("cannot read {}: {error}", self.disk.describe(path))
+            }
+            Err(error) => {
+                return Err(disk_error(&self.disk, DiskOperation::Read, path)(error).into());
+            }
         };
         let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
-        replace_file(&self.disk, &format!("{}{TEMP_FILE}", &path[..path.len() - name.len()]), path, &copy.bytes)?;
+        replace_file(
+            &self.disk,
+            &format!("{}{TEMP_FILE}", &path[..path.len() - name.len()]),
+            path,
+            &copy.bytes,
+        )?;
         copy.inode = self.disk.inode(path).ok();
         self.disk.sync_dir(dir).map_err(disk_error(&self.disk, DiskOperation::Sync, dir))?;
         Ok(Some(Damage::new(Component::Metadata, path, detail)))
@@ -114,7 +130,9 @@ impl Mirror {
         let mut placement = Placement::Removed;
         for (path, copy) in copies {
             match self.disk.inode(path) {
-                Ok(inode) if copy.inode.as_ref().is_some_and(|known| *known != inode) => placement = Placement::Replaced,
+                Ok(inode) if copy.inode.as_ref().is_some_and(|known| *known != inode) => {
+                    placement = Placement::Replaced
+                }
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 _ => return Placement::InPlace,
             }
@@ -139,12 +157,17 @@ impl Mirror {
 
 fn read(file: io::Result<File>) -> io::Result<Vec<u8>> {
     let file = file?;
-    let length = Some(file.len()?).filter(|&length| length <= FILE_BYTES_MAX).ok_or(io::ErrorKind::InvalidData)?;
+    let length = Some(file.len()?)
+        .filter(|&length| length <= FILE_BYTES_MAX)
+        .ok_or(io::ErrorKind::InvalidData)?;
     let mut bytes = vec![0; length as usize];
     file.read_at(0, &mut bytes).map(|_| bytes)
 }
 
-#[deny(clippy::missing_trait_methods, reason = "a default method would hide that of the wrapped disk")]
+#[deny(
+    clippy::missing_trait_methods,
+    reason = "a default method would hide that of the wrapped disk"
+)]
 impl FileSystem for Mirror {
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.forget(from);

@@ -6,10 +6,11 @@
 //!   remove_next                  0007 │ 0008 …
 //! ```
 //!
-//! Each removal is synced before the next, because a crash must not leave a gap between segments. With many segments on a slow
-//! disk this takes seconds, and a leader that cannot write for that long loses leadership. Compaction therefore only queues the
-//! segments, and the WAL thread removes them one at a time between writes. After a crash the log may start earlier than it did;
-//! the next compaction corrects that.
+//! Each removal is synced before the next, because a crash must not leave a gap between segments.
+//! With many segments on a slow disk this takes seconds, and a leader that cannot write for that
+//! long loses leadership. Compaction therefore only queues the segments, and the WAL thread removes
+//! them one at a time between writes. After a crash the log may start earlier than it did; the next
+//! compaction corrects that.
 
 use super::Log;
 use super::segment::{self, DIR, Segment};
@@ -24,7 +25,8 @@ pub struct DurablePosition {
 }
 
 impl DurablePosition {
-    /// Only the storage of a state machine may call this, after it has synced all changes up to `position`.
+    /// Only the storage of a state machine may call this, after it has synced all changes up to
+    /// `position`.
     pub fn assume_durable(position: Position) -> DurablePosition {
         DurablePosition { position }
     }
@@ -36,12 +38,13 @@ impl DurablePosition {
 }
 
 impl Log {
-    /// Drops the segments whose entries are all at or below index `upto`, which must not exceed `covered`. [`Log::remove_next`]
-    /// deletes their files.
+    /// Drops the segments whose entries are all at or below index `upto`, which must not exceed
+    /// `covered`. [`Log::remove_next`] deletes their files.
     pub fn compact(&mut self, upto: u64, covered: &DurablePosition) -> Result<(), DiskError> {
         let durable = covered.position().index;
         assert!(upto <= durable, "cannot compact past the durable position: {upto} > {durable}");
-        let first_retained = self.segments.iter().rposition(|segment| segment.base.index <= upto).unwrap_or(0);
+        let first_retained =
+            self.segments.iter().rposition(|segment| segment.base.index <= upto).unwrap_or(0);
         if first_retained == 0 {
             return Ok(());
         }
@@ -50,13 +53,15 @@ impl Log {
         let Segment { number, base, .. } = self.segments[first_retained];
         self.history.compact(base);
         self.index.lock().expect("index lock poisoned").compact(base.index, number);
-        self.pending_removal.extend(self.segments.drain(..first_retained).map(|obsolete| obsolete.number));
+        self.pending_removal
+            .extend(self.segments.drain(..first_retained).map(|obsolete| obsolete.number));
         Ok(())
     }
 
     /// The index up to which the log must be compacted to take about `bytes` at most.
     pub fn index_for_size(&self, bytes: u64) -> u64 {
-        let count = usize::try_from(bytes / self.options.segment_bytes).unwrap_or(usize::MAX).max(1);
+        let count =
+            usize::try_from(bytes / self.options.segment_bytes).unwrap_or(usize::MAX).max(1);
         self.segments[self.segments.len().saturating_sub(count)].base.index
     }
 
@@ -70,7 +75,11 @@ impl Log {
         self.unless_failed(|log| {
             let Some(number) = log.pending_removal.pop_front() else { return Ok(()) };
             let path = segment::path(number);
-            log.disk.remove_large(&path).map_err(disk_error(&log.disk, DiskOperation::Remove, &path))?;
+            log.disk.remove_large(&path).map_err(disk_error(
+                &log.disk,
+                DiskOperation::Remove,
+                &path,
+            ))?;
             log.disk.sync_dir(DIR).map_err(disk_error(&log.disk, DiskOperation::Sync, DIR))
         })
     }

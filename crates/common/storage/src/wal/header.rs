@@ -22,7 +22,8 @@
 //!  512 └───────────────────────────────────────────┘   integers are little-endian
 //! ```
 //!
-//! Magic, format and checksum have the same offsets in every format, so a newer format can be distinguished from corruption.
+//! Magic, format and checksum have the same offsets in every format, so a newer format can be
+//! distinguished from corruption.
 
 use crate::identity::Identity;
 use bytes::{Buf, BufMut};
@@ -48,7 +49,8 @@ pub(super) struct Header {
     pub(super) identity: Identity,
     /// The segment's number; segments are numbered without gaps.
     pub(super) segment: u64,
-    /// Number of the segment's first record. Record numbers start at 1 and are contiguous across segments.
+    /// Number of the segment's first record. Record numbers start at 1 and are contiguous across
+    /// segments.
     pub(super) first: u64,
     /// Number of the last record known to be durable when the segment was created.
     pub(super) synced: u64,
@@ -90,7 +92,8 @@ impl Header {
             self.hard_state.current,
             self.hard_state.committed,
             self.hard_state.vote.map_or(0, |vote| vote.0),
-            if self.hard_state.vote.is_some() { VOTED } else { 0 } | if self.is_reset { RESET } else { 0 },
+            if self.hard_state.vote.is_some() { VOTED } else { 0 }
+                | if self.is_reset { RESET } else { 0 },
             self.lost.map_or(0, |lost| lost.epoch),
             self.lost.map_or(0, |lost| lost.index),
         ] {
@@ -129,7 +132,16 @@ impl Header {
         let vote = (flags & VOTED != 0).then_some(NodeId(vote));
         let hard_state = HardState { epoch, current, vote, committed };
         let lost = (format == FORMAT).then(|| Position { epoch: number(), index: number() });
-        FirstSector::Header(Header { identity, segment, first, synced, base, hard_state, is_reset: flags & RESET != 0, lost })
+        FirstSector::Header(Header {
+            identity,
+            segment,
+            first,
+            synced,
+            base,
+            hard_state,
+            is_reset: flags & RESET != 0,
+            lost,
+        })
     }
 }
 
@@ -157,7 +169,9 @@ mod tests {
         };
         let mut sector = Vec::new();
         header.encode(&mut sector);
-        assert!(matches!(Header::decode(&sector), FirstSector::Header(decoded) if decoded == header));
+        assert!(
+            matches!(Header::decode(&sector), FirstSector::Header(decoded) if decoded == header)
+        );
         for bit in 0..SECTOR * 8 {
             let mut corrupt = sector.clone();
             corrupt[bit / 8] ^= 1 << (bit % 8);

@@ -18,8 +18,8 @@ pub(super) struct IndexPoint {
 
 /// The index points of a log and the segment files that they refer to.
 ///
-/// A truncation always starts a new point. A reader that starts at one point and stops at the next point's first entry therefore
-/// never returns a truncated entry.
+/// A truncation always starts a new point. A reader that starts at one point and stops at the next
+/// point's first entry therefore never returns a truncated entry.
 #[derive(Debug)]
 pub(super) struct Index<F = File> {
     base: u64,
@@ -36,7 +36,13 @@ pub(super) type RecordsToRead<F> = (IndexPoint, Arc<F>, u64);
 impl<F> Index<F> {
     /// Creates an empty index that starts after `base`.
     pub(super) fn after(base: u64) -> Index<F> {
-        Index { base, last: base, segments: SmallMap::new(), points: VecDeque::new(), force_point: true }
+        Index {
+            base,
+            last: base,
+            segments: SmallMap::new(),
+            points: VecDeque::new(),
+            force_point: true,
+        }
     }
 
     /// Makes a segment available to readers.
@@ -60,7 +66,8 @@ impl<F> Index<F> {
         if count == 0 {
             return;
         }
-        let near = |point: &IndexPoint| point.segment == segment && offset - point.offset < POINT_BYTES;
+        let near =
+            |point: &IndexPoint| point.segment == segment && offset - point.offset < POINT_BYTES;
         if self.force_point || !self.points.back().is_some_and(near) {
             self.points.push_back(IndexPoint { first: after + 1, segment, offset });
             self.force_point = false;
@@ -86,8 +93,8 @@ impl<F> Index<F> {
         self.base
     }
 
-    /// Plans a read of `first..=last`, or of the prefix that `points` index points cover. The plan is empty if `first` is not in
-    /// the log.
+    /// Plans a read of `first..=last`, or of the prefix that `points` index points cover. The plan
+    /// is empty if `first` is not in the log.
     pub(super) fn plan(&self, first: u64, last: u64, points: usize) -> Vec<RecordsToRead<F>> {
         let mut plan = Vec::new();
         let last = last.min(self.last);

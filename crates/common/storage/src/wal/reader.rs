@@ -16,8 +16,8 @@ const WINDOW_BYTES: usize = 2 * POINT_BYTES as usize;
 
 /// A cloneable handle that reads entries concurrently with the writer.
 ///
-/// Reads verify checksums and include unsynced entries. Each result reflects the log at a single instant during the call, so
-/// entries removed before the call are never returned.
+/// Reads verify checksums and include unsynced entries. Each result reflects the log at a single
+/// instant during the call, so entries removed before the call are never returned.
 pub struct LogReader {
     disk: Disk,
     identity: Identity,
@@ -26,7 +26,11 @@ pub struct LogReader {
 
 impl Clone for LogReader {
     fn clone(&self) -> Self {
-        LogReader { disk: self.disk.clone(), identity: self.identity, index: Arc::clone(&self.index) }
+        LogReader {
+            disk: self.disk.clone(),
+            identity: self.identity,
+            index: Arc::clone(&self.index),
+        }
     }
 }
 
@@ -40,8 +44,8 @@ impl LogReader {
         self.index.lock().expect("index lock poisoned").base()
     }
 
-    /// Reads the longest prefix of `first..=last` whose data fits in `budget` bytes, but at least one entry. The result is empty
-    /// if `first` is not in the log.
+    /// Reads the longest prefix of `first..=last` whose data fits in `budget` bytes, but at least
+    /// one entry. The result is empty if `first` is not in the log.
     ///
     /// # Errors
     ///
@@ -49,8 +53,14 @@ impl LogReader {
     pub fn read(&self, first: u64, last: u64, budget: usize) -> Result<Vec<Entry>, DiskError> {
         let points = budget / POINT_BYTES as usize + 2;
         let plan = self.index.lock().expect("index lock poisoned").plan(first, last, points);
-        let mut collector = EntryCollector { entries: Vec::new(), next: first, remaining_bytes: budget, full: false };
-        // The planned records are never overwritten, so the result reflects the log at planning time.
+        let mut collector = EntryCollector {
+            entries: Vec::new(),
+            next: first,
+            remaining_bytes: budget,
+            full: false,
+        };
+        // The planned records are never overwritten, so the result reflects the log at planning
+        // time.
         for (point, file, upto) in &plan {
             let seed = ChecksumSeed::of(self.identity, point.segment);
             collector.read(file, seed, point.offset, *upto).map_err(|source| {
@@ -75,11 +85,18 @@ struct EntryCollector {
 
 impl EntryCollector {
     /// Collects the entries up to index `upto` from the records starting at `offset`.
-    fn read(&mut self, file: &File, seed: ChecksumSeed, mut offset: u64, upto: u64) -> io::Result<()> {
+    fn read(
+        &mut self,
+        file: &File,
+        seed: ChecksumSeed,
+        mut offset: u64,
+        upto: u64,
+    ) -> io::Result<()> {
         debug_assert!(offset >= HEADER_BYTES, "offset is inside the segment header");
         let mut window = ReadBuffer::with_capacity(file, WINDOW_BYTES);
         while self.next <= upto && !self.full {
-            let header = RecordHeader::decode(window.at(offset, RECORD_HEADER)?).ok_or_else(|| corrupt_record(offset))?;
+            let header = RecordHeader::decode(window.at(offset, RECORD_HEADER)?)
+                .ok_or_else(|| corrupt_record(offset))?;
             let size = usize::try_from(header.size()).map_err(|_| corrupt_record(offset))?;
             // A corrupt header may claim any length, so check large records against the file size.
             if header.length == 0 || (size > WINDOW_BYTES && offset + header.size() > file.len()?) {

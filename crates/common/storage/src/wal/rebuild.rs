@@ -7,11 +7,12 @@
 //! | Only the term | The same | the end of that term |
 //! | Not even the term and vote | No repair | |
 //!
-//! If entries are lost, the new log is in the next term. Every leader that knows of their acknowledgement is then outdated, and
-//! its successor starts without a match index. Go etcd never lowers a match index, and would not resend the entries otherwise.
+//! If entries are lost, the new log is in the next term. Every leader that knows of their
+//! acknowledgement is then outdated, and its successor starts without a match index. Go etcd never
+//! lowers a match index, and would not resend the entries otherwise.
 //!
-//! One rename commits the repair. The segment header carries the bound, in a format that earlier releases reject. The old
-//! segments are kept until the log has reached the bound.
+//! One rename commits the repair. The segment header carries the bound, in a format that earlier
+//! releases reject. The old segments are kept until the log has reached the bound.
 
 use super::Log;
 use super::header::{FirstSector, Header, SECTOR};
@@ -36,20 +37,37 @@ pub struct LogRepair {
 }
 
 impl LogRepair {
-    /// Plans a repair without changing the disk. Returns `None` if the latest term and vote are lost.
+    /// Plans a repair without changing the disk. Returns `None` if the latest term and vote are
+    /// lost.
     ///
-    /// Everything up to `covered` must be durable outside the WAL. `is_end_lost` states that the log was longer than it appears.
-    pub fn plan(disk: &Disk, identity: Identity, covered: Position, is_end_lost: bool) -> Result<Option<LogRepair>, DiskError> {
+    /// Everything up to `covered` must be durable outside the WAL. `is_end_lost` states that the
+    /// log was longer than it appears.
+    pub fn plan(
+        disk: &Disk,
+        identity: Identity,
+        covered: Position,
+        is_end_lost: bool,
+    ) -> Result<Option<LogRepair>, DiskError> {
         let remains = Remains::read(disk, identity, covered, is_end_lost)?;
         if !remains.is_vote_known {
             return Ok(None);
         }
-        // The commit index must be the latest too: a member with two membership changes must know that the first is committed.
+        // The commit index must be the latest too: a member with two membership changes must know
+        // that the first is committed.
         let complete = match remains.last {
             Some(last) if remains.is_hard_state_latest => remains.count_up_to(last),
             _ => None,
         };
-        let Remains { mut entries, committed, mut hard_state, last, mut lost, unused, corrupt_segments, .. } = remains;
+        let Remains {
+            mut entries,
+            committed,
+            mut hard_state,
+            last,
+            mut lost,
+            unused,
+            corrupt_segments,
+            ..
+        } = remains;
         let set_aside = corrupt_segments.first().copied();
         entries.truncate(complete.unwrap_or((committed - covered.index) as usize));
         if complete.is_none() {
@@ -82,10 +100,15 @@ impl LogRepair {
             set_aside_copy(disk, &segment::path(number))?;
         }
         remove_if_exists(disk, TEMP_FILE)?;
-        let file = disk.create(TEMP_FILE).map_err(disk_error(disk, DiskOperation::Create, TEMP_FILE))?;
+        let file =
+            disk.create(TEMP_FILE).map_err(disk_error(disk, DiskOperation::Create, TEMP_FILE))?;
         let bytes = self.encode();
         let slices: Vec<&[u8]> = bytes.slices(0).collect();
-        file.write_vectored_at(0, &slices).map_err(disk_error(disk, DiskOperation::Write, TEMP_FILE))?;
+        file.write_vectored_at(0, &slices).map_err(disk_error(
+            disk,
+            DiskOperation::Write,
+            TEMP_FILE,
+        ))?;
         file.sync().map_err(disk_error(disk, DiskOperation::Sync, TEMP_FILE))?;
         let obsolete = segment::numbers(disk)?;
         disk.rename(TEMP_FILE, &segment::path(self.header.segment)).map_err(disk_error(
@@ -107,7 +130,8 @@ impl LogRepair {
         let mut after = self.header.base;
         for (number, entry) in (self.header.first..).zip(&self.entries) {
             // All records are durable before the segment exists.
-            let context = RecordContext { seed, offset: bytes.written() as u64, number, synced: number - 1 };
+            let context =
+                RecordContext { seed, offset: bytes.written() as u64, number, synced: number - 1 };
             encode(&mut bytes, context, None, Some((after, std::slice::from_ref(entry))));
             after = entry.position;
         }
@@ -116,13 +140,15 @@ impl LogRepair {
 }
 
 impl Log {
-    /// An upper bound on the entries that a repair has dropped, until the synced log has reached it again. The member may have
-    /// acknowledged them, so it must not vote for a log that ends earlier, including its own.
+    /// An upper bound on the entries that a repair has dropped, until the synced log has reached it
+    /// again. The member may have acknowledged them, so it must not vote for a log that ends
+    /// earlier, including its own.
     pub fn lost(&self) -> Option<Position> {
         self.lost
     }
 
-    /// Removes the bound from the segment headers once the log, which must be synced, has reached it.
+    /// Removes the bound from the segment headers once the log, which must be synced, has reached
+    /// it.
     pub(super) fn clear_reached_bound(&mut self) -> Result<(), DiskError> {
         let last = self.last();
         if self.lost.take_if(|lost| *lost <= last).is_none() {
@@ -134,11 +160,13 @@ impl Log {
         self.disk.sync_dir(DIR).map_err(disk_error(&self.disk, DiskOperation::Sync, DIR))?;
         for Segment { number, file, .. } in &self.segments {
             let mut sector = vec![0; SECTOR];
-            file.read_at(0, &mut sector).map_err(self.segment_error(DiskOperation::Read, *number))?;
+            file.read_at(0, &mut sector)
+                .map_err(self.segment_error(DiskOperation::Read, *number))?;
             if let FirstSector::Header(header) = Header::decode(&sector) {
                 sector.clear();
                 Header { lost: None, ..header }.encode(&mut sector);
-                file.write_at(0, &sector).map_err(self.segment_error(DiskOperation::Write, *number))?;
+                file.write_at(0, &sector)
+                    .map_err(self.segment_error(DiskOperation::Write, *number))?;
                 file.sync().map_err(self.segment_error(DiskOperation::Sync, *number))?;
             }
         }

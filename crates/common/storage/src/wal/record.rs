@@ -18,10 +18,11 @@
 //!   flags:    1 has hard state   2 vote is set   4 has append
 //! ```
 //!
-//! The seed binds a record to one location in one member's log. A misdirected write, or a record embedded in a client's value,
-//! fails the checksum.
+//! The seed binds a record to one location in one member's log. A misdirected write, or a record
+//! embedded in a client's value, fails the checksum.
 //!
-//! A *sync mark* is a record without a payload that exists only to carry `synced`. It has the next record's number.
+//! A *sync mark* is a record without a payload that exists only to carry `synced`. It has the next
+//! record's number.
 
 use crate::identity::Identity;
 use bytes::{Buf, BufMut, Bytes};
@@ -50,7 +51,8 @@ impl ChecksumSeed {
     }
 
     fn checksum<'a>(self, offset: u64, rest: impl IntoIterator<Item = &'a [u8]>) -> u32 {
-        rest.into_iter().fold(crc32c::crc32c_append(self.0, &offset.to_le_bytes()), crc32c::crc32c_append)
+        rest.into_iter()
+            .fold(crc32c::crc32c_append(self.0, &offset.to_le_bytes()), crc32c::crc32c_append)
     }
 }
 
@@ -74,7 +76,12 @@ impl RecordHeader {
         }
         let checksum = bytes.get_u32_le();
         let length = bytes.get_u32_le();
-        Some(RecordHeader { checksum, length, number: bytes.get_u64_le(), synced: bytes.get_u64_le() })
+        Some(RecordHeader {
+            checksum,
+            length,
+            number: bytes.get_u64_le(),
+            synced: bytes.get_u64_le(),
+        })
     }
 
     pub(super) fn with_length(self, length: u32) -> RecordHeader {
@@ -114,7 +121,8 @@ pub(super) fn encode(
     frame(out, context, |out| {
         let buffer = out.owned_mut();
         let voted = hard_state.is_some_and(|hard_state| hard_state.vote.is_some());
-        let flags = [(hard_state.is_some(), HARD_STATE), (voted, VOTED), (append.is_some(), APPEND)];
+        let flags =
+            [(hard_state.is_some(), HARD_STATE), (voted, VOTED), (append.is_some(), APPEND)];
         buffer.put_u8(flags.iter().filter(|(set, _)| *set).map(|(_, flag)| flag).sum());
         if let Some(hard_state) = hard_state {
             buffer.put_u64_le(hard_state.epoch);
@@ -133,7 +141,8 @@ pub(super) fn encode(
                     EntryKind::Command => 0,
                     EntryKind::Configuration => 1,
                 });
-                buffer.put_u32_le(u32::try_from(entry.data.len()).expect("entry length fits in u32"));
+                buffer
+                    .put_u32_le(u32::try_from(entry.data.len()).expect("entry length fits in u32"));
                 out.put_data(&entry.data);
             }
         }
@@ -207,7 +216,10 @@ impl<'a> Payload<'a> {
             payload.hard_state = Some(HardState { epoch, current, vote, committed });
         }
         if flags & APPEND != 0 {
-            let after = Position { epoch: bytes.try_get_u64_le().ok()?, index: bytes.try_get_u64_le().ok()? };
+            let after = Position {
+                epoch: bytes.try_get_u64_le().ok()?,
+                index: bytes.try_get_u64_le().ok()?,
+            };
             let count = bytes.try_get_u32_le().ok()?;
             payload.append = Some(AppendRecord { after, count, entries: bytes });
             bytes = &[];
@@ -291,8 +303,14 @@ mod tests {
             let record = encoded(None, Some((Position::new(3, 10), &entries)));
             let header = RecordHeader::decode(&record).unwrap();
             assert!(header.matches(&record, context(512).seed, 512));
-            let append = Payload::decode(&record[RECORD_HEADER..][..header.length as usize]).unwrap().append.unwrap();
-            assert_eq!(append.entries().map(|entry| entry.unwrap().to_entry()).collect::<Vec<_>>(), entries);
+            let append = Payload::decode(&record[RECORD_HEADER..][..header.length as usize])
+                .unwrap()
+                .append
+                .unwrap();
+            assert_eq!(
+                append.entries().map(|entry| entry.unwrap().to_entry()).collect::<Vec<_>>(),
+                entries
+            );
         }
     }
 
@@ -304,13 +322,16 @@ mod tests {
             kind,
             data: Bytes::from_static(data.as_bytes()),
         };
-        let entries = [entry(3, 11, EntryKind::Command, "put"), entry(4, 12, EntryKind::Configuration, "")];
+        let entries =
+            [entry(3, 11, EntryKind::Command, "put"), entry(4, 12, EntryKind::Configuration, "")];
         let buffer = encoded(Some(&hard_state), Some((Position::new(3, 10), &entries)));
 
         let header = RecordHeader::decode(&buffer).unwrap();
         assert_eq!((header.number, header.synced, header.size()), (8, 5, buffer.len() as u64));
         assert!(header.matches(&buffer, context(512).seed, 512));
-        let payload = Payload::decode(&buffer[RECORD_HEADER..RECORD_HEADER + header.length as usize]).unwrap();
+        let payload =
+            Payload::decode(&buffer[RECORD_HEADER..RECORD_HEADER + header.length as usize])
+                .unwrap();
         assert_eq!(payload.hard_state, Some(hard_state));
         let append = payload.append.unwrap();
         assert_eq!((append.after, append.count), (Position::new(3, 10), 2));
@@ -342,8 +363,14 @@ mod tests {
     #[test]
     fn wrong_entry_count_is_rejected() {
         let append = AppendRecord { after: Position::ZERO, count: u32::MAX, entries: &[0; 20] };
-        assert_eq!(append.entries().map(|entry| entry.is_some()).collect::<Vec<_>>(), [true, false]);
+        assert_eq!(
+            append.entries().map(|entry| entry.is_some()).collect::<Vec<_>>(),
+            [true, false]
+        );
         let append = AppendRecord { after: Position::ZERO, count: 1, entries: &[0; 20] };
-        assert_eq!(append.entries().map(|entry| entry.is_some()).collect::<Vec<_>>(), [true, false]);
+        assert_eq!(
+            append.entries().map(|entry| entry.is_some()).collect::<Vec<_>>(),
+            [true, false]
+        );
     }
 }

@@ -8,9 +8,9 @@
 //!   5. rewrite and sync the records that are not proven durable
 //! ```
 //!
-//! Step 4 is synced before any other write, so a truncated record can never reappear after a new one. Step 5 handles a process
-//! crash or failed sync without a reboot: the data may exist only in the page cache, marked clean, and a sync persists it only if
-//! it is rewritten.
+//! Step 4 is synced before any other write, so a truncated record can never reappear after a new
+//! one. Step 5 handles a process crash or failed sync without a reboot: the data may exist only in
+//! the page cache, marked clean, and a sync persists it only if it is rewritten.
 
 use super::header::{FORMAT, FirstSector, HEADER_BYTES};
 use super::history::EpochHistory;
@@ -33,7 +33,9 @@ pub enum RecoveryError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// Synced data is unreadable. The log was not modified.
-    #[error("{segment} is corrupt at byte {offset}: synced data is unreadable; the WAL was not modified")]
+    #[error(
+        "{segment} is corrupt at byte {offset}: synced data is unreadable; the WAL was not modified"
+    )]
     Corrupt {
         /// The segment's path.
         segment: String,
@@ -46,8 +48,12 @@ pub enum RecoveryError {
         /// The segment's path.
         segment: String,
     },
-    /// A record has a valid checksum but is inconsistent with earlier records. The log was not modified.
-    #[error("{segment}: the record at byte {offset} is inconsistent with earlier records; the WAL was not modified")]
+    /// A record has a valid checksum but is inconsistent with earlier records. The log was not
+    /// modified.
+    #[error(
+        "{segment}: the record at byte {offset} is inconsistent with earlier records; the WAL was \
+         not modified"
+    )]
     Inconsistent {
         /// The segment's path.
         segment: String,
@@ -94,13 +100,19 @@ pub(super) struct RecoveredLog {
 }
 
 /// Replays the log and repairs the effects of a crash.
-pub(super) fn recover(disk: &Disk, identity: Identity, summary: Option<Summary>) -> Result<RecoveredLog, RecoveryError> {
+pub(super) fn recover(
+    disk: &Disk,
+    identity: Identity,
+    summary: Option<Summary>,
+) -> Result<RecoveredLog, RecoveryError> {
     let mut obsolete = segment::list(disk)?;
     for segment_file in &obsolete {
         check_identity_and_format(disk, segment_file, identity)?;
     }
-    let start =
-        obsolete.iter().rposition(|segment_file| segment_file.header().is_some_and(|header| header.is_reset)).unwrap_or(0);
+    let start = obsolete
+        .iter()
+        .rposition(|segment_file| segment_file.header().is_some_and(|header| header.is_reset))
+        .unwrap_or(0);
     let live = obsolete.split_off(start);
     let mut scanner = LogScanner::new(disk, identity, &live)?;
     scanner.read_all()?;
@@ -115,8 +127,16 @@ pub(super) fn recover(disk: &Disk, identity: Identity, summary: Option<Summary>)
     scanner.repair(end, obsolete, lost.is_some())?;
     let LogScanner { history, hard_state, mut index, next, scanned, .. } = scanner;
 
-    let mut recovery =
-        RecoveredLog { segments: Vec::new(), history, hard_state, index: Index::after(0), tail: 0, allocated: 0, next, lost };
+    let mut recovery = RecoveredLog {
+        segments: Vec::new(),
+        history,
+        hard_state,
+        index: Index::after(0),
+        tail: 0,
+        allocated: 0,
+        next,
+        lost,
+    };
     for (segment_file, (base, end)) in live.into_iter().zip(scanned) {
         let file = Arc::new(segment_file.file);
         index.add_segment(segment_file.number, Arc::clone(&file));
@@ -128,13 +148,23 @@ pub(super) fn recover(disk: &Disk, identity: Identity, summary: Option<Summary>)
     Ok(recovery)
 }
 
-fn check_identity_and_format(disk: &Disk, segment_file: &SegmentFile, expected: Identity) -> Result<(), RecoveryError> {
+fn check_identity_and_format(
+    disk: &Disk,
+    segment_file: &SegmentFile,
+    expected: Identity,
+) -> Result<(), RecoveryError> {
     let segment = || disk.describe(&segment::path(segment_file.number));
     match &segment_file.first_sector {
         FirstSector::Header(header) if header.identity != expected => {
-            Err(RecoveryError::IdentityMismatch { segment: segment(), found: header.identity, expected })
+            Err(RecoveryError::IdentityMismatch {
+                segment: segment(),
+                found: header.identity,
+                expected,
+            })
         }
-        &FirstSector::UnsupportedFormat(found) => Err(RecoveryError::Version { segment: segment(), found, supported: FORMAT }),
+        &FirstSector::UnsupportedFormat(found) => {
+            Err(RecoveryError::Version { segment: segment(), found, supported: FORMAT })
+        }
         FirstSector::Header(_) | FirstSector::Invalid => Ok(()),
     }
 }
@@ -166,12 +196,19 @@ struct LogScanner<'a> {
 }
 
 impl<'a> LogScanner<'a> {
-    fn new(disk: &'a Disk, identity: Identity, live: &'a [SegmentFile]) -> Result<LogScanner<'a>, RecoveryError> {
+    fn new(
+        disk: &'a Disk,
+        identity: Identity,
+        live: &'a [SegmentFile],
+    ) -> Result<LogScanner<'a>, RecoveryError> {
         let Some(first) = live.first() else {
             return Err(RecoveryError::Missing { segment: disk.describe(&segment::path(1)) });
         };
         let Some(header) = first.header() else {
-            return Err(RecoveryError::Corrupt { segment: disk.describe(&segment::path(first.number)), offset: 0 });
+            return Err(RecoveryError::Corrupt {
+                segment: disk.describe(&segment::path(first.number)),
+                offset: 0,
+            });
         };
         Ok(LogScanner {
             disk,
@@ -192,10 +229,15 @@ impl<'a> LogScanner<'a> {
         for segment_index in 0..self.live.len() {
             let segment_file = &self.live[segment_index];
             let Some(header) = segment_file.header() else { break };
-            if segment_file.number != self.live[0].number + segment_index as u64 || header.first > self.next {
+            if segment_file.number != self.live[0].number + segment_index as u64
+                || header.first > self.next
+            {
                 break;
             }
-            if header.first < self.next || header.base != self.history.last() || header.hard_state != self.hard_state {
+            if header.first < self.next
+                || header.base != self.history.last()
+                || header.hard_state != self.hard_state
+            {
                 return Err(self.inconsistent(RecordLocation { segment_index, offset: 0 }));
             }
             self.advance_synced(header.synced);
@@ -214,12 +256,23 @@ impl<'a> LogScanner<'a> {
         let mut offset = HEADER_BYTES;
         loop {
             self.scanned[segment_index].1 = offset;
-            let bytes = window.at(offset, RECORD_HEADER).map_err(disk_error(self.disk, DiskOperation::Read, &path))?;
+            let bytes = window.at(offset, RECORD_HEADER).map_err(disk_error(
+                self.disk,
+                DiskOperation::Read,
+                &path,
+            ))?;
             let Some(header) = RecordHeader::decode(bytes) else { break };
-            if header.length == 0 || header.number != self.next || header.size() > segment_file.length - offset {
+            if header.length == 0
+                || header.number != self.next
+                || header.size() > segment_file.length - offset
+            {
                 break;
             }
-            let record = window.at(offset, header.size() as usize).map_err(disk_error(self.disk, DiskOperation::Read, &path))?;
+            let record = window.at(offset, header.size() as usize).map_err(disk_error(
+                self.disk,
+                DiskOperation::Read,
+                &path,
+            ))?;
             if !header.matches(record, seed, offset) {
                 break;
             }
@@ -244,7 +297,8 @@ impl<'a> LogScanner<'a> {
             return Some(());
         };
         if append.after.index < self.history.base().index {
-            // The first retained segment's base entry was later overwritten, so the log starts at the truncation point.
+            // The first retained segment's base entry was later overwritten, so the log starts at
+            // the truncation point.
             self.history = EpochHistory::after(append.after);
         } else if self.history.contains(append.after) {
             self.history.truncate(append.after);
@@ -272,8 +326,8 @@ impl<'a> LogScanner<'a> {
         }
     }
 
-    /// Verifies that no durable record is missing after the last valid one. Returns the offset up to which the tail must be
-    /// zeroed.
+    /// Verifies that no durable record is missing after the last valid one. Returns the offset up
+    /// to which the tail must be zeroed.
     fn verify_tail(&mut self) -> Result<u64, RecoveryError> {
         let last = self.scanned.len() - 1;
         let tail = self.scanned[last].1;
@@ -283,14 +337,12 @@ impl<'a> LogScanner<'a> {
             let path = segment::path(segment_file.number);
             let seed = ChecksumSeed::of(self.identity, segment_file.number);
             if segment_index > last {
-                proven_synced = proven_synced.max(segment_file.header().map_or(0, |header| header.synced));
+                proven_synced =
+                    proven_synced.max(segment_file.header().map_or(0, |header| header.synced));
             }
             let from = if segment_index == last { tail } else { HEADER_BYTES };
-            let scan = scan_tail(&segment_file.file, seed, from, segment_file.length, self.next).map_err(disk_error(
-                self.disk,
-                DiskOperation::Read,
-                &path,
-            ))?;
+            let scan = scan_tail(&segment_file.file, seed, from, segment_file.length, self.next)
+                .map_err(disk_error(self.disk, DiskOperation::Read, &path))?;
             proven_synced = proven_synced.max(scan.synced);
             if segment_index == last {
                 zero_end = scan.end;
@@ -299,7 +351,8 @@ impl<'a> LogScanner<'a> {
                 return Err(self.corruption_error(last));
             }
         }
-        // Record numbers are contiguous across a gap in segment numbers, so the missing segment did exist.
+        // Record numbers are contiguous across a gap in segment numbers, so the missing segment did
+        // exist.
         if let Some(later) = self.live.get(last + 1)
             && later.number != self.live[last].number + 1
             && later.header().is_some_and(|header| header.first == self.next)
@@ -314,7 +367,9 @@ impl<'a> LogScanner<'a> {
     fn verify_reaches(&self, summary: Summary) -> Result<(), RecoveryError> {
         let last = self.scanned.len() - 1;
         if self.live.iter().all(|segment_file| segment_file.number < summary.segment) {
-            Err(RecoveryError::Missing { segment: self.disk.describe(&segment::path(summary.segment)) })
+            Err(RecoveryError::Missing {
+                segment: self.disk.describe(&segment::path(summary.segment)),
+            })
         } else if self.live[last].number < summary.segment || self.next < summary.next {
             Err(self.corruption_error(last))
         } else {
@@ -329,8 +384,16 @@ impl<'a> LogScanner<'a> {
         let offset = self.scanned[last].1;
         let path = segment::path(*number);
         let seed = ChecksumSeed::of(self.identity, *number);
-        let is_torn = is_torn(file, seed, offset, self.next).map_err(disk_error(self.disk, DiskOperation::Read, &path))?;
-        if is_torn { Ok(()) } else { Err(RecoveryError::Corrupt { segment: self.disk.describe(&path), offset }) }
+        let is_torn = is_torn(file, seed, offset, self.next).map_err(disk_error(
+            self.disk,
+            DiskOperation::Read,
+            &path,
+        ))?;
+        if is_torn {
+            Ok(())
+        } else {
+            Err(RecoveryError::Corrupt { segment: self.disk.describe(&path), offset })
+        }
     }
 
     /// Builds the error for the corruption that stopped the scan in segment `last`.
@@ -338,8 +401,12 @@ impl<'a> LogScanner<'a> {
         let number = self.live[last].number;
         let describe = |number| self.disk.describe(&segment::path(number));
         match self.live.get(last + 1) {
-            Some(later) if later.number != number + 1 => RecoveryError::Missing { segment: describe(number + 1) },
-            Some(later) if later.header().is_none() => RecoveryError::Corrupt { segment: describe(later.number), offset: 0 },
+            Some(later) if later.number != number + 1 => {
+                RecoveryError::Missing { segment: describe(number + 1) }
+            }
+            Some(later) if later.header().is_none() => {
+                RecoveryError::Corrupt { segment: describe(later.number), offset: 0 }
+            }
             _ => RecoveryError::Corrupt { segment: describe(number), offset: self.scanned[last].1 },
         }
     }
@@ -350,7 +417,12 @@ impl<'a> LogScanner<'a> {
     }
 
     /// Makes the replayed records durable and erases everything else.
-    fn repair(&self, zero_end: u64, obsolete: Vec<SegmentFile>, is_repairing: bool) -> Result<(), RecoveryError> {
+    fn repair(
+        &self,
+        zero_end: u64,
+        obsolete: Vec<SegmentFile>,
+        is_repairing: bool,
+    ) -> Result<(), RecoveryError> {
         let last = self.scanned.len() - 1;
         // Remove in reverse order, so that after a crash the log is still torn at the same record.
         for later in self.live[last + 1..].iter().rev() {
@@ -359,12 +431,20 @@ impl<'a> LogScanner<'a> {
         self.sync_dir()?;
 
         let tail = self.scanned[last].1;
-        let rewrite_from =
-            self.unconfirmed.front().map_or(RecordLocation { segment_index: last, offset: tail }, |unconfirmed| unconfirmed.1);
+        let rewrite_from = self
+            .unconfirmed
+            .front()
+            .map_or(RecordLocation { segment_index: last, offset: tail }, |unconfirmed| {
+                unconfirmed.1
+            });
         for segment_index in rewrite_from.segment_index..=last {
             let SegmentFile { number, file, .. } = &self.live[segment_index];
             let path = segment::path(*number);
-            let from = if segment_index == rewrite_from.segment_index { rewrite_from.offset } else { HEADER_BYTES };
+            let from = if segment_index == rewrite_from.segment_index {
+                rewrite_from.offset
+            } else {
+                HEADER_BYTES
+            };
             // If the first record is not proven durable, neither is the segment header.
             let from = if from == HEADER_BYTES { 0 } else { from };
             let end = self.scanned[segment_index].1;
@@ -372,15 +452,27 @@ impl<'a> LogScanner<'a> {
             if from == zero_end {
                 continue;
             }
-            rewrite_range(file, from, end).map_err(disk_error(self.disk, DiskOperation::Write, &path))?;
-            write_zeros(file, end, zero_end).map_err(disk_error(self.disk, DiskOperation::Write, &path))?;
+            rewrite_range(file, from, end).map_err(disk_error(
+                self.disk,
+                DiskOperation::Write,
+                &path,
+            ))?;
+            write_zeros(file, end, zero_end).map_err(disk_error(
+                self.disk,
+                DiskOperation::Write,
+                &path,
+            ))?;
             file.sync().map_err(disk_error(self.disk, DiskOperation::Sync, &path))?;
         }
         if !obsolete.is_empty() {
             let SegmentFile { number, file, .. } = &self.live[0];
             let path = segment::path(*number);
             // The reset header must be durable before the obsolete segments are removed.
-            rewrite_range(file, 0, HEADER_BYTES).map_err(disk_error(self.disk, DiskOperation::Write, &path))?;
+            rewrite_range(file, 0, HEADER_BYTES).map_err(disk_error(
+                self.disk,
+                DiskOperation::Write,
+                &path,
+            ))?;
             file.sync().map_err(disk_error(self.disk, DiskOperation::Sync, &path))?;
             for earlier in &obsolete {
                 segment::retire(self.disk, earlier.number, is_repairing)?;
@@ -396,6 +488,10 @@ impl<'a> LogScanner<'a> {
     }
 
     fn sync_dir(&self) -> Result<(), DiskError> {
-        self.disk.sync_dir(segment::DIR).map_err(disk_error(self.disk, DiskOperation::Sync, segment::DIR))
+        self.disk.sync_dir(segment::DIR).map_err(disk_error(
+            self.disk,
+            DiskOperation::Sync,
+            segment::DIR,
+        ))
     }
 }

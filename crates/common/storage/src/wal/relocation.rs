@@ -8,8 +8,8 @@ use crate::error::{DiskError, DiskOperation};
 use std::io;
 
 impl Log {
-    /// Closes the log, durably copies it to `to`, and opens and verifies the copy. `to` must not contain a log. The original
-    /// files remain.
+    /// Closes the log, durably copies it to `to`, and opens and verifies the copy. `to` must not
+    /// contain a log. The original files remain.
     pub fn copy_to(self, to: &Disk) -> Result<Log, DiskError> {
         let from = self.disk.clone();
         let options = self.options;
@@ -24,8 +24,10 @@ impl Log {
             copy_across(&from, to, &path).map_err(disk_error(to, DiskOperation::Write, &path))?;
         }
         to.sync_dir(DIR).map_err(disk_error(to, DiskOperation::Sync, DIR))?;
-        let verify_error = |reason: String| disk_error(to, DiskOperation::Read, DIR)(io::Error::other(reason));
-        let copy = Log::open(to, options, identity).map_err(|error| verify_error(error.to_string()))?;
+        let verify_error =
+            |reason: String| disk_error(to, DiskOperation::Read, DIR)(io::Error::other(reason));
+        let copy =
+            Log::open(to, options, identity).map_err(|error| verify_error(error.to_string()))?;
         if copy.metadata() != metadata {
             return Err(verify_error("the copy does not match the original WAL".to_owned()));
         }

@@ -4,9 +4,10 @@
 //!   header │ 17 │ 18 │ ?? │ ?? │ 21 │ 22 │ summary
 //! ```
 //!
-//! A gap may hide votes, entries and truncations. After it, the hard state and the end of the log are unknown until a record, a
-//! segment header or the summary states them again. Entries need no such care: a position identifies an entry and all entries
-//! before it (Raft §5.3), so the entries that link the data file to the end of the log are the log.
+//! A gap may hide votes, entries and truncations. After it, the hard state and the end of the log
+//! are unknown until a record, a segment header or the summary states them again. Entries need no
+//! such care: a position identifies an entry and all entries before it (Raft §5.3), so the entries
+//! that link the data file to the end of the log are the log.
 
 use super::header::{FirstSector, HEADER_BYTES, Header, SECTOR};
 use super::record::{ALIGN, ChecksumSeed, Payload, RECORD_HEADER, RecordHeader};
@@ -85,14 +86,24 @@ struct Scan {
 }
 
 impl Remains {
-    /// Reads the log after `covered`. `is_end_lost` states that records followed the last readable one.
-    pub(super) fn read(disk: &Disk, identity: Identity, covered: Position, is_end_lost: bool) -> Result<Remains, DiskError> {
+    /// Reads the log after `covered`. `is_end_lost` states that records followed the last readable
+    /// one.
+    pub(super) fn read(
+        disk: &Disk,
+        identity: Identity,
+        covered: Position,
+        is_end_lost: bool,
+    ) -> Result<Remains, DiskError> {
         let stored = StoredSummary::read(disk, identity)?;
         let numbers = segment::numbers(disk)?;
         let mut scan = Scan::default();
         for &number in &numbers {
             let path = segment::path(number);
-            scan.read_segment(disk, identity, number, covered).map_err(disk_error(disk, DiskOperation::Read, &path))?;
+            scan.read_segment(disk, identity, number, covered).map_err(disk_error(
+                disk,
+                DiskOperation::Read,
+                &path,
+            ))?;
         }
         let has_header = scan.items.iter().any(|item| item.kind == ItemKind::Header);
         let summary = stored.valid().filter(|summary| !scan.proves_outdated(summary));
@@ -118,12 +129,16 @@ impl Remains {
         let (readable_end, offset, end) = remains.replay(scan.items, scan.durable_before);
         let is_end_known = end.next >= scan.durable_before
             && (summary.is_some_and(|summary| summary.is_closed)
-                || readable_end == end && !scan.has_unreadable_end && ends_in_torn_write(disk, identity, end, offset)?);
+                || readable_end == end
+                    && !scan.has_unreadable_end
+                    && ends_in_torn_write(disk, identity, end, offset)?);
         if is_end_lost || !is_end_known || remains.last.is_some_and(|last| last < covered) {
             remains.on_gap(readable_end.segment, end.segment);
         }
         remains.is_vote_known = remains.hard_state.epoch >= covered.epoch
-            && (summary.is_some() || remains.is_hard_state_latest && (has_header || stored == StoredSummary::Missing));
+            && (summary.is_some()
+                || remains.is_hard_state_latest
+                    && (has_header || stored == StoredSummary::Missing));
         remains.corrupt_segments.retain(|number| numbers.contains(number));
         Ok(remains)
     }
@@ -135,7 +150,8 @@ impl Remains {
         (found == position).then_some(count)
     }
 
-    /// Replays the items up to a torn tail. Returns the place and offset that they reach without the summary, and the place with it.
+    /// Replays the items up to a torn tail. Returns the place and offset that they reach without
+    /// the summary, and the place with it.
     fn replay(&mut self, items: Vec<Item>, durable_before: u64) -> (Place, u64, Place) {
         let mut readable_end = Place::default();
         let mut offset = 0;
@@ -149,7 +165,10 @@ impl Remains {
                     self.on_gap(end.segment, item.place.segment);
                 }
             }
-            end = Place { next: item.place.next + u64::from(item.kind == ItemKind::Record), ..item.place };
+            end = Place {
+                next: item.place.next + u64::from(item.kind == ItemKind::Record),
+                ..item.place
+            };
             if item.kind != ItemKind::Summary {
                 readable_end = end;
                 offset = item.end_offset;
@@ -184,7 +203,13 @@ impl Remains {
 }
 
 impl Scan {
-    fn read_segment(&mut self, disk: &Disk, identity: Identity, segment: u64, covered: Position) -> io::Result<()> {
+    fn read_segment(
+        &mut self,
+        disk: &Disk,
+        identity: Identity,
+        segment: u64,
+        covered: Position,
+    ) -> io::Result<()> {
         let (bytes, unreadable_end) = read_sectors(disk, &segment::path(segment))?;
         self.has_unreadable_end |= unreadable_end > 0;
         if let FirstSector::Header(header) = Header::decode(&bytes)
@@ -195,7 +220,12 @@ impl Scan {
             }
             self.durable_before = self.durable_before.max(header.synced + 1);
             self.lost = self.lost.max(header.lost);
-            self.add_state(Place { segment, next: header.first }, ItemKind::Header, header.hard_state, header.base);
+            self.add_state(
+                Place { segment, next: header.first },
+                ItemKind::Header,
+                header.hard_state,
+                header.base,
+            );
         }
         let seed = ChecksumSeed::of(identity, segment);
         let mut offset = HEADER_BYTES as usize;
@@ -206,7 +236,9 @@ impl Scan {
             };
             self.durable_before = self.durable_before.max(header.synced + 1);
             offset += header.size() as usize;
-            if let Some(item) = decode_record(Place { segment, next: header.number }, payload, covered) {
+            if let Some(item) =
+                decode_record(Place { segment, next: header.number }, payload, covered)
+            {
                 self.items.push(Item { end_offset: offset as u64, ..item });
                 self.has_unreadable_end = unreadable_end > offset;
             }
@@ -218,7 +250,9 @@ impl Scan {
     fn proves_outdated(&self, summary: &Summary) -> bool {
         let vote = |hard_state: HardState| (hard_state.epoch, hard_state.vote);
         let is_unsummarized = |item: &Item| {
-            let has_new_vote = item.hard_state.is_some_and(|hard_state| vote(hard_state) != vote(summary.hard_state));
+            let has_new_vote = item
+                .hard_state
+                .is_some_and(|hard_state| vote(hard_state) != vote(summary.hard_state));
             summary.is_closed || has_new_vote && item.place.next < self.durable_before
         };
         summary.is_closed && self.durable_before > summary.next
@@ -240,12 +274,20 @@ impl Scan {
         let at = self.items.partition_point(|item| (item.place, item.kind) < (place, kind));
         let hard_state = Some(hard_state);
         let last = Some(last);
-        self.items.insert(at, Item { place, end_offset: HEADER_BYTES, kind, hard_state, last, entries: Vec::new() });
+        self.items.insert(
+            at,
+            Item { place, end_offset: HEADER_BYTES, kind, hard_state, last, entries: Vec::new() },
+        );
     }
 }
 
 /// Whether nothing but an interrupted write follows `offset`, the end of the valid records.
-pub(super) fn ends_in_torn_write(disk: &Disk, identity: Identity, end: Place, offset: u64) -> Result<bool, DiskError> {
+pub(super) fn ends_in_torn_write(
+    disk: &Disk,
+    identity: Identity,
+    end: Place,
+    offset: u64,
+) -> Result<bool, DiskError> {
     let path = segment::path(end.segment);
     let seed = ChecksumSeed::of(identity, end.segment);
     match disk.open(&path).and_then(|file| is_torn(&file, seed, offset, end.next)) {
@@ -255,7 +297,8 @@ pub(super) fn ends_in_torn_write(disk: &Disk, identity: Identity, end: Place, of
     }
 }
 
-/// Reads a file, with zeros for unreadable sectors. Also returns the end of the last such sector, or 0.
+/// Reads a file, with zeros for unreadable sectors. Also returns the end of the last such sector,
+/// or 0.
 pub(super) fn read_sectors(disk: &Disk, path: &str) -> io::Result<(Vec<u8>, usize)> {
     let file = disk.open(path)?;
     let mut bytes = vec![0; file.len()? as usize];
@@ -276,18 +319,31 @@ pub(super) fn read_sectors(disk: &Disk, path: &str) -> io::Result<(Vec<u8>, usiz
 }
 
 /// The valid record or sync mark at `offset`, with its payload.
-pub(super) fn record_at(bytes: &[u8], seed: ChecksumSeed, offset: usize) -> Option<(RecordHeader, &[u8])> {
+pub(super) fn record_at(
+    bytes: &[u8],
+    seed: ChecksumSeed,
+    offset: usize,
+) -> Option<(RecordHeader, &[u8])> {
     let rest = &bytes[offset..];
-    let header =
-        RecordHeader::decode(rest).filter(|header| header.synced < header.number && header.number < RECORD_NUMBER_MAX)?;
+    let header = RecordHeader::decode(rest)
+        .filter(|header| header.synced < header.number && header.number < RECORD_NUMBER_MAX)?;
     let record = rest.get(..usize::try_from(header.size()).ok()?)?;
-    header.matches(record, seed, offset as u64).then(|| (header, &record[RECORD_HEADER..][..header.length as usize]))
+    header
+        .matches(record, seed, offset as u64)
+        .then(|| (header, &record[RECORD_HEADER..][..header.length as usize]))
 }
 
 /// Returns `None` for a sync mark or a malformed payload.
 fn decode_record(place: Place, payload: &[u8], covered: Position) -> Option<Item> {
     let Payload { hard_state, append } = Payload::decode(payload)?;
-    let mut item = Item { place, end_offset: 0, kind: ItemKind::Record, hard_state, last: None, entries: Vec::new() };
+    let mut item = Item {
+        place,
+        end_offset: 0,
+        kind: ItemKind::Record,
+        hard_state,
+        last: None,
+        entries: Vec::new(),
+    };
     if let Some(append) = append {
         let mut previous = append.after;
         for entry in append.entries() {

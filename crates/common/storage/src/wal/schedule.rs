@@ -1,7 +1,7 @@
 //! Schedules the work of the WAL thread.
 //!
-//! All queued writes share one sync. Removing a file requires a directory sync, so at most one file is removed between two
-//! batches:
+//! All queued writes share one sync. Removing a file requires a directory sync, so at most one file
+//! is removed between two batches:
 //!
 //! ```text
 //!   write, sync │ remove one │ write, sync │ remove one │ … back-to-back removals while no writes are queued
@@ -40,8 +40,8 @@ impl<Command> Default for LogSchedule<Command> {
 }
 
 impl<Command> LogSchedule<Command> {
-    /// Chooses the next step. `dequeue` returns the next queued command. `into_writes` extracts a command's writes, or returns
-    /// the command if it is not a write.
+    /// Chooses the next step. `dequeue` returns the next queued command. `into_writes` extracts a
+    /// command's writes, or returns the command if it is not a write.
     pub fn next(
         &mut self,
         mut dequeue: impl FnMut() -> Option<Command>,
@@ -55,7 +55,8 @@ impl<Command> LogSchedule<Command> {
         while let Some(command) = self.next.take().or_else(&mut dequeue) {
             match into_writes(command) {
                 Ok(persists) => batch.extend(persists),
-                // The command may make files obsolete, but queued writes take priority over removing them.
+                // The command may make files obsolete, but queued writes take priority over
+                // removing them.
                 Err(other) if batch.is_empty() => {
                     self.removable = true;
                     self.removal_due = false;
@@ -100,7 +101,9 @@ mod tests {
 
     fn into_writes(command: Command) -> Result<Vec<Persist>, Command> {
         match command {
-            Command::Write(ticket) => Ok(vec![Persist { ticket: Ticket(ticket), hard_state: None, append: None }]),
+            Command::Write(ticket) => {
+                Ok(vec![Persist { ticket: Ticket(ticket), hard_state: None, append: None }])
+            }
             Command::Other => Err(Command::Other),
         }
     }
@@ -119,7 +122,8 @@ mod tests {
     #[test]
     fn batches_writes_and_removes_one_file_between_batches() {
         let mut schedule = LogSchedule::default();
-        let mut queue = vec![Command::Write(1), Command::Write(2), Command::Other, Command::Write(3)];
+        let mut queue =
+            vec![Command::Write(1), Command::Write(2), Command::Other, Command::Write(3)];
         let mut steps = Vec::new();
         for _ in 0..8 {
             steps.push(step(&mut schedule, &mut queue));
@@ -128,7 +132,10 @@ mod tests {
                 queue.extend((steps.len() == 2).then_some(Command::Write(4)));
             }
         }
-        assert_eq!(steps, ["write 2", "remove", "other", "write 2", "remove", "remove", "remove", "wait"]);
+        assert_eq!(
+            steps,
+            ["write 2", "remove", "other", "write 2", "remove", "remove", "remove", "wait"]
+        );
         schedule.resume_with(Command::Other);
         assert_eq!(step(&mut schedule, &mut queue), "other");
         queue.push(Command::Write(5));

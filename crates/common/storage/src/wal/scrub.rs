@@ -1,7 +1,7 @@
 //! Verifies the segments of a WAL that is in use.
 //!
-//! Written records never change, so the scrub needs no lock. A segment leaves the index before its file is removed, which
-//! distinguishes a compaction from a lost file.
+//! Written records never change, so the scrub needs no lock. A segment leaves the index before its
+//! file is removed, which distinguishes a compaction from a lost file.
 
 use super::Log;
 use super::header::{FirstSector, HEADER_BYTES, Header, SECTOR};
@@ -24,10 +24,13 @@ pub struct LogScrub {
 }
 
 impl Log {
-    /// Verifies the summary, which changes with every sync. Returns the damage if it had to be rewritten.
+    /// Verifies the summary, which changes with every sync. Returns the damage if it had to be
+    /// rewritten.
     pub fn scrub_summary(&mut self) -> Result<Option<Damage>, DiskError> {
         evict(&self.disk, LOG_SUMMARY);
-        if self.summary.is_none() || StoredSummary::read(&self.disk, self.identity)?.valid().is_some() {
+        if self.summary.is_none()
+            || StoredSummary::read(&self.disk, self.identity)?.valid().is_some()
+        {
             return Ok(None);
         }
         self.sync()?;
@@ -67,25 +70,50 @@ impl LogScrub {
         Ok(())
     }
 
-    /// Verifies a segment up to the record numbered `end`, and returns the number of its first record.
-    fn verify(&self, scrubber: &mut Scrubber<'_>, number: u64, end: u64) -> Result<u64, ScrubError> {
+    /// Verifies a segment up to the record numbered `end`, and returns the number of its first
+    /// record.
+    fn verify(
+        &self,
+        scrubber: &mut Scrubber<'_>,
+        number: u64,
+        end: u64,
+    ) -> Result<u64, ScrubError> {
         let path = segment::path(number);
         let unreadable = |error| ScrubError::of_read(Component::Log, &self.disk, &path, error);
-        let corrupt = |at| Damage::new(Component::Log, &path, format!("{} is corrupt at byte {at}", self.disk.describe(&path)));
+        let corrupt = |at| {
+            Damage::new(
+                Component::Log,
+                &path,
+                format!("{} is corrupt at byte {at}", self.disk.describe(&path)),
+            )
+        };
         let file = scrubber.open(&self.disk, &path).map_err(unreadable)?;
         let length = file.len().map_err(unreadable)?;
         let mut window = ReadBuffer::with_capacity(&file, READ_BYTES);
         let first = match Header::decode(window.at(0, SECTOR).map_err(unreadable)?) {
-            FirstSector::Header(header) if header.segment == number && header.identity == self.identity => header.first,
+            FirstSector::Header(header)
+                if header.segment == number && header.identity == self.identity =>
+            {
+                header.first
+            }
             _ => return Err(corrupt(0).into()),
         };
         let seed = ChecksumSeed::of(self.identity, number);
         let mut offset = HEADER_BYTES;
         for record in (first..end).take_while(|_| self.is_live(number)) {
-            let header = RecordHeader::decode(window.at(offset, RECORD_HEADER).map_err(unreadable)?)
-                .filter(|header| header.number == record && header.length > 0 && offset + header.size() <= length)
-                .ok_or_else(|| corrupt(offset))?;
-            if !header.matches(window.at(offset, header.size() as usize).map_err(unreadable)?, seed, offset) {
+            let header =
+                RecordHeader::decode(window.at(offset, RECORD_HEADER).map_err(unreadable)?)
+                    .filter(|header| {
+                        header.number == record
+                            && header.length > 0
+                            && offset + header.size() <= length
+                    })
+                    .ok_or_else(|| corrupt(offset))?;
+            if !header.matches(
+                window.at(offset, header.size() as usize).map_err(unreadable)?,
+                seed,
+                offset,
+            ) {
                 return Err(corrupt(offset).into());
             }
             offset += header.size();

@@ -51,7 +51,8 @@ impl SegmentFile {
 
 /// Opens all segments in order. Other files are ignored.
 pub(super) fn list(disk: &Disk) -> Result<Vec<SegmentFile>, DiskError> {
-    // A missing directory may be a link to a disk that is not mounted, so it does not count as missing segments.
+    // A missing directory may be a link to a disk that is not mounted, so it does not count as
+    // missing segments.
     disk.list(DIR).map_err(disk_error(disk, DiskOperation::List, DIR))?;
     numbers(disk)?.into_iter().map(|number| open(disk, number)).collect()
 }
@@ -67,17 +68,24 @@ pub(super) fn paths(disk: &Disk) -> Result<Vec<String>, DiskError> {
     Ok(numbers(disk)?.into_iter().map(path).collect())
 }
 
-/// Removes a replaced segment, or keeps it under another name for a salvage. Does not sync the directory.
+/// Removes a replaced segment, or keeps it under another name for a salvage. Does not sync the
+/// directory.
 pub(super) fn retire(disk: &Disk, number: u64, keep: bool) -> Result<(), DiskError> {
     let path = path(number);
-    let retired = if keep { disk.rename(&path, &format!("{path}{KEPT_SUFFIX}")) } else { disk.remove(&path) };
+    let retired =
+        if keep { disk.rename(&path, &format!("{path}{KEPT_SUFFIX}")) } else { disk.remove(&path) };
     retired.map_err(disk_error(disk, DiskOperation::Remove, &path))
 }
 
 /// Returns the numbers and paths of the segments that [`retire`] has kept.
 pub(super) fn kept(disk: &Disk) -> Result<BTreeMap<u64, String>, DiskError> {
     let names = list_dir(disk, DIR)?.unwrap_or_default();
-    Ok(names.iter().filter_map(|name| Some((number(name.strip_suffix(KEPT_SUFFIX)?)?, format!("{DIR}/{name}")))).collect())
+    Ok(names
+        .iter()
+        .filter_map(|name| {
+            Some((number(name.strip_suffix(KEPT_SUFFIX)?)?, format!("{DIR}/{name}")))
+        })
+        .collect())
 }
 
 fn open(disk: &Disk, number: u64) -> Result<SegmentFile, DiskError> {
@@ -85,8 +93,11 @@ fn open(disk: &Disk, number: u64) -> Result<SegmentFile, DiskError> {
     let file = disk.open(&path).map_err(disk_error(disk, DiskOperation::Open, &path))?;
     let length = file.len().map_err(disk_error(disk, DiskOperation::Read, &path))?;
     let mut window = ReadBuffer::with_capacity(&file, HEADER_BYTES as usize);
-    let first_sector =
-        Header::decode(window.at(0, HEADER_BYTES as usize).map_err(disk_error(disk, DiskOperation::Read, &path))?);
+    let first_sector = Header::decode(window.at(0, HEADER_BYTES as usize).map_err(disk_error(
+        disk,
+        DiskOperation::Read,
+        &path,
+    ))?);
     // A header that does not match the file name is invalid.
     let first_sector = match first_sector {
         FirstSector::Header(header) if header.segment != number => FirstSector::Invalid,

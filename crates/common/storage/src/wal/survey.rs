@@ -1,5 +1,5 @@
-//! Reads all valid entries of a WAL without modifying it, for offline verification and salvage. Unlike [`super::remains`], it
-//! also returns the entries after a gap.
+//! Reads all valid entries of a WAL without modifying it, for offline verification and salvage.
+//! Unlike [`super::remains`], it also returns the entries after a gap.
 
 use super::header::{FORMAT, FirstSector, HEADER_BYTES, Header};
 use super::record::{ALIGN, ChecksumSeed, Payload, RECORD_HEADER};
@@ -64,20 +64,36 @@ impl LogSurvey {
         }
         let stored = StoredSummary::read(disk, identity)?;
         if let Some(summary) = stored.valid() {
-            let at = scan.items.partition_point(|item| (item.end.0, item.numbers.1) <= (summary.segment, summary.next));
+            let at = scan.items.partition_point(|item| {
+                (item.end.0, item.numbers.1) <= (summary.segment, summary.next)
+            });
             // A crash can leave a summary from before the last reset.
             if at > 0 || scan.items.is_empty() {
-                scan.items.insert(at, Item::state(summary.segment, summary.next, summary.hard_state.committed, summary.last));
+                scan.items.insert(
+                    at,
+                    Item::state(
+                        summary.segment,
+                        summary.next,
+                        summary.hard_state.committed,
+                        summary.last,
+                    ),
+                );
             }
             scan.durable_before = scan.durable_before.max(summary.next);
         }
-        // Without a summary, corruption of the last records and their sync mark looks like a torn write.
+        // Without a summary, corruption of the last records and their sync mark looks like a torn
+        // write.
         let is_end_ambiguous = scan.has_invalid_end && stored.valid().is_none();
         let (mut survey, end, offset) = scan.replay(disk);
-        let is_end_known = survey.is_end_lost || stored.valid().is_some_and(|summary| summary.is_closed);
+        let is_end_known =
+            survey.is_end_lost || stored.valid().is_some_and(|summary| summary.is_closed);
         if !is_end_known && !ends_in_torn_write(disk, identity, end, offset)? {
             survey.is_end_lost = true;
-            survey.report(disk, &segment::path(end.segment), format!("the record at byte {offset} is corrupt"));
+            survey.report(
+                disk,
+                &segment::path(end.segment),
+                format!("the record at byte {offset} is corrupt"),
+            );
         }
         survey.is_end_lost |= is_end_ambiguous;
         let newest = stored.valid().map_or(1, |summary| summary.segment);
@@ -112,7 +128,8 @@ impl LogSurvey {
     fn append(&mut self, after: Position, entries: Vec<Entry>, committed: u64) {
         self.truncate(after.index);
         if self.entries.last().is_some_and(|last| last.position.epoch != after.epoch) {
-            // The records in the gap span a leader change, so they may have replaced uncommitted entries.
+            // The records in the gap span a leader change, so they may have replaced uncommitted
+            // entries.
             self.truncate(committed);
         }
         self.last = entries.last().map_or(after.index, |entry| entry.position.index);
@@ -126,19 +143,37 @@ impl LogSurvey {
 }
 
 impl Scan {
-    fn read_segment(&mut self, disk: &Disk, identity: Identity, segment: u64, path: &str) -> Result<(), RecoveryError> {
-        let (bytes, _) = read_sectors(disk, path).map_err(disk_error(disk, DiskOperation::Read, path))?;
+    fn read_segment(
+        &mut self,
+        disk: &Disk,
+        identity: Identity,
+        segment: u64,
+        path: &str,
+    ) -> Result<(), RecoveryError> {
+        let (bytes, _) =
+            read_sectors(disk, path).map_err(disk_error(disk, DiskOperation::Read, path))?;
         match Header::decode(&bytes) {
-            FirstSector::Header(header) if (header.identity, header.segment) == (identity, segment) => {
+            FirstSector::Header(header)
+                if (header.identity, header.segment) == (identity, segment) =>
+            {
                 if header.is_reset {
                     *self = Scan::default();
                 }
                 self.durable_before = self.durable_before.max(header.synced + 1);
                 self.lost = self.lost.max(header.lost);
-                self.items.push(Item::state(segment, header.first, header.hard_state.committed, header.base));
+                self.items.push(Item::state(
+                    segment,
+                    header.first,
+                    header.hard_state.committed,
+                    header.base,
+                ));
             }
             FirstSector::UnsupportedFormat(found) => {
-                return Err(RecoveryError::Version { segment: disk.describe(path), found, supported: FORMAT });
+                return Err(RecoveryError::Version {
+                    segment: disk.describe(path),
+                    found,
+                    supported: FORMAT,
+                });
             }
             FirstSector::Header(_) | FirstSector::Invalid => self.invalid_headers.push(segment),
         }
@@ -155,7 +190,8 @@ impl Scan {
             self.durable_before = self.durable_before.max(header.synced + 1);
             self.items.extend(Item::record(header.number, (segment, offset), payload));
         }
-        self.has_invalid_end = bytes.iter().skip(valid_end).filter(|byte| **byte != 0).count() > RECORD_HEADER;
+        self.has_invalid_end =
+            bytes.iter().skip(valid_end).filter(|byte| **byte != 0).count() > RECORD_HEADER;
         Ok(())
     }
 
@@ -164,9 +200,14 @@ impl Scan {
         let mut survey = LogSurvey { is_end_lost: true, lost: self.lost, ..LogSurvey::default() };
         let report_gap = |survey: &mut LogSurvey, (segment, offset): (u64, usize), records: u64| {
             survey.is_end_lost = true;
-            survey.report(disk, &segment::path(segment), format!("unreadable or missing records after byte {offset}: {records}"));
+            survey.report(
+                disk,
+                &segment::path(segment),
+                format!("unreadable or missing records after byte {offset}: {records}"),
+            );
         };
-        let (mut next, mut end) = self.items.first().map_or((u64::MAX, (u64::MAX, 0)), |item| (item.numbers.0, item.end));
+        let (mut next, mut end) =
+            self.items.first().map_or((u64::MAX, (u64::MAX, 0)), |item| (item.numbers.0, item.end));
         let mut committed = 0;
         for item in self.items {
             if item.numbers.0 > next {
@@ -190,7 +231,11 @@ impl Scan {
         }
         // A crash can tear the header of a segment that has no durable record.
         for segment in self.invalid_headers.into_iter().filter(|segment| *segment <= end.0) {
-            survey.report(disk, &segment::path(segment), "the header is corrupt or belongs to another log".to_owned());
+            survey.report(
+                disk,
+                &segment::path(segment),
+                "the header is corrupt or belongs to another log".to_owned(),
+            );
         }
         (survey, Place { segment: end.0, next }, end.1 as u64)
     }
@@ -198,15 +243,30 @@ impl Scan {
 
 impl Item {
     fn state(segment: u64, next: u64, committed: u64, last: Position) -> Item {
-        Item { numbers: (next, next), end: (segment, HEADER_BYTES as usize), committed, after: Some(last), entries: Vec::new() }
+        Item {
+            numbers: (next, next),
+            end: (segment, HEADER_BYTES as usize),
+            committed,
+            after: Some(last),
+            entries: Vec::new(),
+        }
     }
 
     /// Returns `None` for a sync mark or a malformed payload.
     fn record(number: u64, end: (u64, usize), payload: &[u8]) -> Option<Item> {
         let Payload { hard_state, append } = Payload::decode(payload)?;
-        let entries =
-            append.iter().flat_map(|append| append.entries()).map(|entry| Some(entry?.to_entry())).collect::<Option<_>>()?;
+        let entries = append
+            .iter()
+            .flat_map(|append| append.entries())
+            .map(|entry| Some(entry?.to_entry()))
+            .collect::<Option<_>>()?;
         let committed = hard_state.map_or(0, |hard_state| hard_state.committed);
-        Some(Item { numbers: (number, number + 1), end, committed, after: append.map(|append| append.after), entries })
+        Some(Item {
+            numbers: (number, number + 1),
+            end,
+            committed,
+            after: append.map(|append| append.after),
+            entries,
+        })
     }
 }

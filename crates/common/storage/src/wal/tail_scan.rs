@@ -1,7 +1,8 @@
 //! Distinguishes a torn tail from corruption.
 //!
-//! When the next record is unreadable, recovery must determine whether it was ever durable. Later records reveal this, because
-//! each one stores the last record that was durable when it was written:
+//! When the next record is unreadable, recovery must determine whether it was ever durable. Later
+//! records reveal this, because each one stores the last record that was durable when it was
+//! written:
 //!
 //! ```text
 //!        records    │ 17 │ 18 │ ?? │ 20 │ 21 │ 0000…
@@ -9,11 +10,13 @@
 //!        synced     │ 15 │ 15 │    │ 18 │ 20 │            21 proves that 20, and thus 19, was durable: corruption
 //! ```
 //!
-//! Recovery therefore scans the rest of the log for valid records, sync marks and headers. A sync mark is written to the next
-//! sector after each sync, so even the last records of an idle log have a proof of durability outside their own sector.
+//! Recovery therefore scans the rest of the log for valid records, sync marks and headers. A sync
+//! mark is written to the next sector after each sync, so even the last records of an idle log have
+//! a proof of durability outside their own sector.
 //!
-//! After a power failure, the mark and the latest [`super::summary`] may both be missing. The record itself must then look torn
-//! ([`crate::torn`]). Only corruption that zeroes one of its sectors, or that hits a record with a sector of zeros, can pass for that.
+//! After a power failure, the mark and the latest [`super::summary`] may both be missing. The
+//! record itself must then look torn ([`crate::torn`]). Only corruption that zeroes one of its
+//! sectors, or that hits a record with a sector of zeros, can pass for that.
 
 use super::record::{ALIGN, ChecksumSeed, RECORD_HEADER, RecordHeader};
 use crate::disk::{File, ReadBuffer};
@@ -36,9 +39,15 @@ pub(super) struct TailScan {
     pub(super) end: u64,
 }
 
-/// Scans a segment from offset `from`, where record `next` was expected but not found. Stops early on proof that the record was
-/// durable.
-pub(super) fn scan_tail(file: &File, seed: ChecksumSeed, from: u64, length: u64, next: u64) -> io::Result<TailScan> {
+/// Scans a segment from offset `from`, where record `next` was expected but not found. Stops early
+/// on proof that the record was durable.
+pub(super) fn scan_tail(
+    file: &File,
+    seed: ChecksumSeed,
+    from: u64,
+    length: u64,
+    next: u64,
+) -> io::Result<TailScan> {
     let mut scan = TailScan { synced: 0, end: from };
     // The minimum record size bounds the highest plausible record number.
     let highest = next.saturating_add(LOG_BYTES_MAX / RECORD_HEADER as u64);
@@ -58,7 +67,9 @@ pub(super) fn scan_tail(file: &File, seed: ChecksumSeed, from: u64, length: u64,
                     continue;
                 }
                 let candidate = at + offset as u64;
-                let Some(header) = record_at(&mut records, seed, candidate, length, next..=highest)? else {
+                let Some(header) =
+                    record_at(&mut records, seed, candidate, length, next..=highest)?
+                else {
                     scan.end = candidate + word.len() as u64;
                     continue;
                 };
@@ -78,15 +89,17 @@ pub(super) fn scan_tail(file: &File, seed: ChecksumSeed, from: u64, length: u64,
     Ok(scan)
 }
 
-/// Whether the bytes at `offset`, where the valid record `next` was expected, are no record or a torn one.
+/// Whether the bytes at `offset`, where the valid record `next` was expected, are no record or a
+/// torn one.
 pub(super) fn is_torn(file: &File, seed: ChecksumSeed, offset: u64, next: u64) -> io::Result<bool> {
     let length = file.len()?;
     let mut window = ReadBuffer::with_capacity(file, RECORD_HEADER);
-    let header = RecordHeader::decode(window.at(offset, RECORD_HEADER)?).filter(|header| header.number == next);
+    let header = RecordHeader::decode(window.at(offset, RECORD_HEADER)?)
+        .filter(|header| header.number == next);
     // A flipped bit in the length would extend the record into the zeros after it.
-    for intact in
-        header.into_iter().flat_map(|header| (0..u32::BITS).map(move |bit| header.with_length(header.length ^ 1 << bit)))
-    {
+    for intact in header.into_iter().flat_map(|header| {
+        (0..u32::BITS).map(move |bit| header.with_length(header.length ^ 1 << bit))
+    }) {
         if intact.length > 0 && offset + intact.size() <= length {
             let mut record = window.at(offset, intact.size() as usize)?.to_vec();
             record[4..8].copy_from_slice(&intact.length.to_le_bytes());
@@ -97,7 +110,9 @@ pub(super) fn is_torn(file: &File, seed: ChecksumSeed, offset: u64, next: u64) -
     }
     let end = offset + RECORD_HEADER as u64 + header.map_or(0, |header| u64::from(header.length));
     let is_mark = |at, sector: &[u8]| {
-        RecordHeader::decode(sector).is_some_and(|mark| mark.length == 0 && mark.matches(&sector[..RECORD_HEADER], seed, at))
+        RecordHeader::decode(sector).is_some_and(|mark| {
+            mark.length == 0 && mark.matches(&sector[..RECORD_HEADER], seed, at)
+        })
     };
     has_unwritten_sector(file, offset..end, RECORD_HEADER, is_mark)
 }
@@ -114,7 +129,10 @@ fn record_at(
         return Ok(None);
     };
     // These cheap checks reject almost all garbage before the full record is read.
-    if !numbers.contains(&header.number) || header.synced >= header.number || header.size() > length - offset {
+    if !numbers.contains(&header.number)
+        || header.synced >= header.number
+        || header.size() > length - offset
+    {
         return Ok(None);
     }
     let record = window.at(offset, header.size() as usize)?;

@@ -43,7 +43,8 @@ struct Contents {
     durable: Arc<Vec<u8>>,
     /// Writes since the last sync.
     writes: Vec<(usize, Vec<u8>)>,
-    /// After a failed sync, earlier writes stay readable until a power failure, but no later sync makes them durable.
+    /// After a failed sync, earlier writes stay readable until a power failure, but no later sync
+    /// makes them durable.
     sync_failed: bool,
 }
 
@@ -56,7 +57,8 @@ enum DirChange {
 
 impl DirChange {
     fn dir(&self) -> &str {
-        let (DirChange::Create(path, _) | DirChange::Rename(path, _) | DirChange::Remove(path)) = self;
+        let (DirChange::Create(path, _) | DirChange::Rename(path, _) | DirChange::Remove(path)) =
+            self;
         parent_dir(path)
     }
 
@@ -90,7 +92,8 @@ impl MemoryDisk {
         MemoryDisk::default()
     }
 
-    /// Simulates a process crash: the next `operations` mutating operations succeed and all later ones fail.
+    /// Simulates a process crash: the next `operations` mutating operations succeed and all later
+    /// ones fail.
     pub(crate) fn crash_after(&self, operations: u64) {
         self.state().fuel = Some(operations);
     }
@@ -138,10 +141,19 @@ impl MemoryDisk {
     pub(crate) fn after_the_worst_power_failure(&self) -> MemoryDisk {
         let state = self.state();
         let names = state.durable_names.clone();
-        let durable =
-            |file: &Contents| Contents { current: file.durable.clone(), durable: file.durable.clone(), ..Contents::default() };
+        let durable = |file: &Contents| Contents {
+            current: file.durable.clone(),
+            durable: file.durable.clone(),
+            ..Contents::default()
+        };
         let files = state.files.iter().map(durable).collect();
-        let after = State { files, durable_names: names.clone(), names, dirs: state.dirs.clone(), ..State::default() };
+        let after = State {
+            files,
+            durable_names: names.clone(),
+            names,
+            dirs: state.dirs.clone(),
+            ..State::default()
+        };
         MemoryDisk { state: Arc::new(Mutex::new(after)) }
     }
 
@@ -189,7 +201,11 @@ impl MemoryDisk {
         let mut state = self.state();
         let file = state.files.len();
         let bytes = Arc::new(bytes.to_vec());
-        state.files.push(Contents { current: Arc::clone(&bytes), durable: bytes, ..Contents::default() });
+        state.files.push(Contents {
+            current: Arc::clone(&bytes),
+            durable: bytes,
+            ..Contents::default()
+        });
         state.names.insert(path.to_owned(), file);
         state.durable_names.insert(path.to_owned(), file);
         state.dirs.insert(parent_dir(path).to_owned());
@@ -214,7 +230,8 @@ impl Contents {
         let mut bytes = self.durable.to_vec();
         let mode = rng.below(5);
         let keep_upto = rng.below(self.writes.len() as u64 + 1) as usize;
-        // The page cache writes whole sectors, so a write never survives without the earlier ones to its sector.
+        // The page cache writes whole sectors, so a write never survives without the earlier ones
+        // to its sector.
         let mut stale_sectors = std::collections::BTreeSet::new();
         for (number, (offset, data)) in self.writes.iter().enumerate() {
             let torn = rng.one_in(1, 4);
@@ -303,7 +320,8 @@ impl FileSystem for MemoryDisk {
         }
         let children = state.names.keys().chain(state.dirs.iter().filter(|name| !name.is_empty()));
         let children = children.filter(|path| parent_dir(path) == dir);
-        let mut names: Vec<String> = children.map(|path| path.rsplit('/').next().unwrap().to_owned()).collect();
+        let mut names: Vec<String> =
+            children.map(|path| path.rsplit('/').next().unwrap().to_owned()).collect();
         names.sort();
         Ok(names)
     }

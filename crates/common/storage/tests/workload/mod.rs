@@ -8,7 +8,8 @@ use storage::{DiskError, Identity, Log, LogOptions};
 pub(crate) const IDENTITY: Identity = Identity(*b"cluster1member01");
 
 /// Small enough that a short test fills several segments.
-pub(crate) const SMALL: LogOptions = LogOptions { segment_bytes: 8 << 10, preallocate_bytes: 1 << 10, record_bytes: 600 };
+pub(crate) const SMALL: LogOptions =
+    LogOptions { segment_bytes: 8 << 10, preallocate_bytes: 1 << 10, record_bytes: 600 };
 
 /// The logical contents of a log.
 #[derive(Clone, PartialEq, Eq)]
@@ -22,7 +23,9 @@ pub(crate) struct State {
 impl fmt::Debug for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?} after {}:", self.hard_state, self.base)?;
-        self.entries.iter().try_for_each(|entry| write!(f, " {}={}", entry.position, entry.data.len()))
+        self.entries
+            .iter()
+            .try_for_each(|entry| write!(f, " {}={}", entry.position, entry.data.len()))
     }
 }
 
@@ -36,7 +39,11 @@ impl State {
     }
 
     pub(crate) fn at(&self, index: u64) -> Position {
-        if index == self.base.index { self.base } else { self.entries[(index - self.base.index) as usize - 1].position }
+        if index == self.base.index {
+            self.base
+        } else {
+            self.entries[(index - self.base.index) as usize - 1].position
+        }
     }
 
     pub(crate) fn apply(&mut self, persist: &Persist) {
@@ -49,13 +56,17 @@ impl State {
         }
     }
 
-    /// Returns the states that a crash while writing `persist` can leave: one per prefix of its entries.
+    /// Returns the states that a crash while writing `persist` can leave: one per prefix of its
+    /// entries.
     pub(crate) fn partial_states(&self, persist: &Persist) -> Vec<State> {
         let Some(append) = &persist.append else { return Vec::new() };
         let part = |count: usize| {
             let entries = append.entries[..count].to_vec();
             let mut state = self.clone();
-            state.apply(&Persist { append: Some(Append { after: append.after, entries }), ..persist.clone() });
+            state.apply(&Persist {
+                append: Some(Append { after: append.after, entries }),
+                ..persist.clone()
+            });
             state
         };
         (1..append.entries.len()).map(part).collect()
@@ -77,7 +88,10 @@ impl State {
             assert!(!read.is_empty(), "log is not readable up to its last index {last}");
             entries.extend(read);
         }
-        assert!(log.reader().read(last + 1, last + 9, 100).unwrap().is_empty(), "read returned entries past the end");
+        assert!(
+            log.reader().read(last + 1, last + 9, 100).unwrap().is_empty(),
+            "read returned entries past the end"
+        );
         let mut runs: Vec<(u64, u64)> = Vec::new();
         for entry in &entries {
             if runs.last().is_none_or(|run| run.1 != entry.position.epoch) {
@@ -106,7 +120,8 @@ impl Writer {
         &mut self.rng
     }
 
-    /// Generates the next write for a log in `state`. Entries up to `committed` are never truncated.
+    /// Generates the next write for a log in `state`. Entries up to `committed` are never
+    /// truncated.
     pub(crate) fn next(&mut self, state: &State, committed: u64) -> Persist {
         self.ticket += 1;
         let mut hard_state = None;
@@ -137,7 +152,8 @@ impl Writer {
         let mut data = format!("{:08}", self.written).into_bytes();
         // Pad with bytes that a buggy reader could misinterpret.
         data.resize(8 + length, [0, 1, 0xff][self.rng.below(3) as usize]);
-        let kind = if self.rng.one_in(1, 9) { EntryKind::Configuration } else { EntryKind::Command };
+        let kind =
+            if self.rng.one_in(1, 9) { EntryKind::Configuration } else { EntryKind::Command };
         Entry { position: Position::new(self.epoch, index), kind, data: Bytes::from(data) }
     }
 }

@@ -78,6 +78,10 @@ pub(crate) struct ScopeArgs {
 }
 
 pub(crate) fn member_id(text: &str) -> anyhow::Result<u64> {
-    u64::from_str_radix(text, 16)
-        .map_err(|_| anyhow!("bad member ID arg (strconv.ParseUint: parsing {text:?}: invalid syntax), expecting ID in Hex"))
+    u64::from_str_radix(text, 16).map_err(|_| {
+        anyhow!(
+            "bad member ID arg (strconv.ParseUint: parsing {text:?}: invalid syntax), expecting ID \
+             in Hex"
+        )
+    })
 }

@@ -8,10 +8,12 @@ use std::ffi::OsString;
 
 #[derive(Parser)]
 pub(crate) struct WatchCommandArgs {
-    /// Key, and optionally the exclusive end of the range [default: ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END]
+    /// Key, and optionally the exclusive end of the range [default: ETCDCTL_WATCH_KEY and
+    /// ETCDCTL_WATCH_RANGE_END]
     #[arg(value_name = "KEY", value_parser = raw_bytes())]
     pub(crate) range: Vec<Bytes>,
-    /// Command to run for each event, with ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE set
+    /// Command to run for each event, with ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE,
+    /// ETCD_WATCH_KEY and ETCD_WATCH_VALUE set
     #[arg(last = true)]
     pub(crate) command: Vec<OsString>,
     /// Read `watch ...` and `progress` requests from standard input
@@ -36,7 +38,8 @@ pub(crate) struct LockArgs {
     /// Name of the lock
     #[arg(value_parser = raw_bytes())]
     pub(crate) name: Bytes,
-    /// Command to run while holding the lock, with ETCD_LOCK_KEY and ETCD_LOCK_REV set; put -- before a command with flags
+    /// Command to run while holding the lock, with ETCD_LOCK_KEY and ETCD_LOCK_REV set; put --
+    /// before a command with flags
     pub(crate) command: Vec<OsString>,
     /// Seconds after which the lock is released if this process fails
     #[arg(long, default_value_t = 10)]

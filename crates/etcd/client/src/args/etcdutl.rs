@@ -25,7 +25,8 @@ pub(crate) enum EtcdutlCommand {
     /// Inspect and restore snapshots
     #[command(subcommand)]
     Snapshot(SnapshotFileCommand),
-    /// Defragment the data of a stopped Go etcd member (Quorate members reclaim space automatically)
+    /// Defragment the data of a stopped Go etcd member (Quorate members reclaim space
+    /// automatically)
     Defrag {
         /// Data directory of the stopped member
         #[arg(long)]
@@ -47,7 +48,8 @@ pub(crate) enum EtcdutlCommand {
         /// New storage version: 3.5, 3.6 or 3.7
         #[arg(long, value_name = "X.Y")]
         target_version: String,
-        /// Set the version even if it, or the current one, is unknown; etcd may then misread the data
+        /// Set the version even if it, or the current one, is unknown; etcd may then misread the
+        /// data
         #[arg(long)]
         force: bool,
     },

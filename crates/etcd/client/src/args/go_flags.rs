@@ -1,9 +1,10 @@
 //! Translates the command-line syntax of Go's cobra into clap's.
 //!
-//! Cobra accepts flags before the command name, `--switch=false`, repeated flags (the last one wins), values that start with a
-//! hyphen, and unique prefixes of command names.
+//! Cobra accepts flags before the command name, `--switch=false`, repeated flags (the last one
+//! wins), values that start with a hyphen, and unique prefixes of command names.
 //!
-//! Existing etcdctl scripts rely on these forms, and clap cannot be configured to accept all of them.
+//! Existing etcdctl scripts rely on these forms, and clap cannot be configured to accept all of
+//! them.
 
 use super::words::split_once;
 use crate::error::{Error, Result};
@@ -26,7 +27,12 @@ pub(crate) fn parse_line<T: Parser>(words: &[OsString]) -> anyhow::Result<T> {
 /// Returns a parse error on one line, without the usage.
 pub(crate) fn summary(error: &clap::Error) -> String {
     let text = error.to_string();
-    text.trim_start_matches("error: ").lines().take_while(|line| !line.is_empty()).map(str::trim).collect::<Vec<_>>().join(" ")
+    text.trim_start_matches("error: ")
+        .lines()
+        .take_while(|line| !line.is_empty())
+        .map(str::trim)
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 pub(crate) struct CommandLine<'a> {
@@ -47,7 +53,15 @@ impl<'a> CommandLine<'a> {
     /// Splits `words`. The flags of `root` are global.
     pub(crate) fn split(root: &'a Command, words: &[OsString]) -> Result<Self> {
         let (path, flags, given, positionals) = Default::default();
-        let mut line = CommandLine { command: root, path, flags, given, positionals, separator: None, wants_help: false };
+        let mut line = CommandLine {
+            command: root,
+            path,
+            flags,
+            given,
+            positionals,
+            separator: None,
+            wants_help: false,
+        };
         let mut values = Vec::new();
         let mut words = words.iter().map(|word| word.as_bytes());
         while let Some(word) = words.next() {
@@ -60,18 +74,28 @@ impl<'a> CommandLine<'a> {
                 b"--help" | b"-h" => line.wants_help = true,
                 [b'-', _, ..] => {
                     for (flag, value) in split_flags(root, line.command, word)? {
-                        let missing = || Error::failed(format!("flag needs an argument: --{}", long(flag)));
-                        values.push((long(flag), owned(value.or_else(|| words.next()).ok_or_else(missing)?)));
+                        let missing =
+                            || Error::failed(format!("flag needs an argument: --{}", long(flag)));
+                        values.push((
+                            long(flag),
+                            owned(value.or_else(|| words.next()).ok_or_else(missing)?),
+                        ));
                     }
                 }
-                // Cobra does not take an empty word, such as an unset variable in quotes, for a command.
-                _ if word.is_empty() || !line.command.has_subcommands() => line.positionals.push(owned(word)),
+                // Cobra does not take an empty word, such as an unset variable in quotes, for a
+                // command.
+                _ if word.is_empty() || !line.command.has_subcommands() => {
+                    line.positionals.push(owned(word))
+                }
                 b"help" => line.wants_help = true,
                 _ => line.descend(root, &String::from_utf8_lossy(word))?,
             }
         }
         if line.command.has_subcommands() && !line.positionals.is_empty() {
-            return Err(Error::failed(format!("expected a command before {:?}; see --help", line.positionals[0])));
+            return Err(Error::failed(format!(
+                "expected a command before {:?}; see --help",
+                line.positionals[0]
+            )));
         }
         line.wants_help |= line.command.has_subcommands();
         if !line.wants_help {
@@ -80,7 +104,9 @@ impl<'a> CommandLine<'a> {
                 line.set(find_flag(root, line.command, &format!("--{name}"))?, value)?;
             }
             if line.takes_command() && line.separator == Some(line.positionals.len()) {
-                return Err(Error::usage("bad number of arguments (found separator --, but no commands)"));
+                return Err(Error::usage(
+                    "bad number of arguments (found separator --, but no commands)",
+                ));
             }
         }
         Ok(line)
@@ -93,9 +119,14 @@ impl<'a> CommandLine<'a> {
             Some(value) => OsString::from_iter([format!("--{name}=").as_ref(), value.as_os_str()]),
             None => format!("--{name}").into(),
         }));
-        let separator = if self.takes_command() { self.separator.unwrap_or(self.positionals.len()) } else { 0 };
+        let separator =
+            if self.takes_command() { self.separator.unwrap_or(self.positionals.len()) } else { 0 };
         let (before, after) = self.positionals.split_at(separator);
-        T::from_arg_matches(&root.clone().try_get_matches_from([&words[..], before, &["--".into()], after].concat())?)
+        T::from_arg_matches(
+            &root
+                .clone()
+                .try_get_matches_from([&words[..], before, &["--".into()], after].concat())?,
+        )
     }
 
     /// Whether `--` introduces a command to run, instead of only ending the flags.
@@ -104,16 +135,25 @@ impl<'a> CommandLine<'a> {
     }
 
     fn descend(&mut self, root: &Command, word: &str) -> Result {
-        let names = |command: &'a Command| once(command.get_name()).chain(command.get_all_aliases());
+        let names =
+            |command: &'a Command| once(command.get_name()).chain(command.get_all_aliases());
         let parent = self.command;
-        let matching: Vec<_> = parent.get_subcommands().filter(|child| names(child).any(|name| name.starts_with(word))).collect();
+        let matching: Vec<_> = parent
+            .get_subcommands()
+            .filter(|child| names(child).any(|name| name.starts_with(word)))
+            .collect();
         self.command = match (parent.find_subcommand(word), &matching[..]) {
             (Some(child), _) | (None, &[child]) => child,
             _ => {
                 let hint = nearest(word, parent.get_subcommands().flat_map(names));
-                let hint = hint.map_or_else(|| "see --help".to_owned(), |name| format!("did you mean {name}?"));
+                let hint = hint.map_or_else(
+                    || "see --help".to_owned(),
+                    |name| format!("did you mean {name}?"),
+                );
                 let path = [&[root.get_name()], &self.path[..]].concat().join(" ");
-                return Err(Error::failed(format!("unknown command {word:?} for {path:?}; {hint}")));
+                return Err(Error::failed(format!(
+                    "unknown command {word:?} for {path:?}; {hint}"
+                )));
             }
         };
         self.path.push(self.command.get_name());
@@ -124,24 +164,39 @@ impl<'a> CommandLine<'a> {
         let name = long(flag);
         self.given.insert(name, value.clone());
         let value_type = flag.get_value_parser().type_id();
-        let is_integer = name != "lease" && (value_type == TypeId::of::<i64>() || value_type == TypeId::of::<usize>());
+        let is_integer = name != "lease"
+            && (value_type == TypeId::of::<i64>() || value_type == TypeId::of::<usize>());
         let value = match (name, value.to_string_lossy().as_ref(), self.flags.get(name)) {
-            ("cert" | "key" | "cacert", "", _) => return Err(Error::usage(format!("empty string is passed to --{name} option"))),
-            ("endpoints", _, Some(Some(earlier))) => [earlier.as_os_str(), &value].join(OsStr::new(",")),
+            ("cert" | "key" | "cacert", "", _) => {
+                return Err(Error::usage(format!("empty string is passed to --{name} option")));
+            }
+            ("endpoints", _, Some(Some(earlier))) => {
+                [earlier.as_os_str(), &value].join(OsStr::new(","))
+            }
             (_, "", _) if is_integer || value_type == TypeId::of::<Duration>() => {
                 return Err(Error::failed(format!(
                     "invalid argument \"\" for \"--{name}\" flag: give a value, or omit the flag"
                 )));
             }
-            (_, text, _) if is_integer => integer(text).map_or_else(|| value.clone(), |number| number.to_string().into()),
+            (_, text, _) if is_integer => {
+                integer(text).map_or_else(|| value.clone(), |number| number.to_string().into())
+            }
             _ if !is_bool(flag) => value.clone(),
             (_, "1" | "t" | "T" | "true" | "TRUE" | "True", _) => "true".into(),
             (_, "0" | "f" | "F" | "false" | "FALSE" | "False", _) => "false".into(),
-            _ => return Err(Error::failed(format!("invalid argument {value:?} for \"--{name}\" flag: expected true or false"))),
+            _ => {
+                return Err(Error::failed(format!(
+                    "invalid argument {value:?} for \"--{name}\" flag: expected true or false"
+                )));
+            }
         };
         let takes_value = flag.get_action().takes_values();
         // Go does not distinguish an empty string from an absent one.
-        let is_unset = if takes_value { value.is_empty() && flag.get_default_values().is_empty() } else { value == "false" };
+        let is_unset = if takes_value {
+            value.is_empty() && flag.get_default_values().is_empty()
+        } else {
+            value == "false"
+        };
         if is_unset {
             self.flags.remove(name);
         } else {
@@ -162,10 +217,15 @@ fn integer(text: &str) -> Option<i64> {
 type FlagAndValue<'a, 'w> = (&'a Arg, Option<&'w [u8]>);
 
 /// Splits `--name[=value]`, or `-abc[[=]value]` where all but the last letter are switches.
-fn split_flags<'a, 'w>(root: &'a Command, command: &'a Command, word: &'w [u8]) -> Result<Vec<FlagAndValue<'a, 'w>>> {
+fn split_flags<'a, 'w>(
+    root: &'a Command,
+    command: &'a Command,
+    word: &'w [u8],
+) -> Result<Vec<FlagAndValue<'a, 'w>>> {
     const TRUE: &[u8] = b"true";
     if word.starts_with(b"--") {
-        let (name, value) = split_once(word, b'=').map_or((word, None), |(name, value)| (name, Some(value)));
+        let (name, value) =
+            split_once(word, b'=').map_or((word, None), |(name, value)| (name, Some(value)));
         let flag = find_flag(root, command, &String::from_utf8_lossy(name))?;
         return Ok(vec![(flag, value.or(is_bool(flag).then_some(TRUE)))]);
     }
@@ -184,9 +244,11 @@ fn split_flags<'a, 'w>(root: &'a Command, command: &'a Command, word: &'w [u8]) 
     Ok(flags)
 }
 
-/// Finds a global flag, or a flag of `command` or its descendants. Hidden flags count as unknown, unless they are global.
+/// Finds a global flag, or a flag of `command` or its descendants. Hidden flags count as unknown,
+/// unless they are global.
 fn find_flag<'a>(root: &'a Command, command: &'a Command, name: &str) -> Result<&'a Arg> {
-    let descendants = || command.get_subcommands().flat_map(|child| once(child).chain(child.get_subcommands()));
+    let descendants =
+        || command.get_subcommands().flat_map(|child| once(child).chain(child.get_subcommands()));
     let commands = || [root, command].into_iter().chain(descendants());
     let flags = || {
         commands()
@@ -196,7 +258,8 @@ fn find_flag<'a>(root: &'a Command, command: &'a Command, name: &str) -> Result<
     let Some(name) = name.strip_prefix("--") else {
         let letter = name.chars().nth(1).unwrap_or_default();
         let flag = flags().find(|flag| flag.get_short() == Some(letter));
-        return flag.ok_or_else(|| Error::failed(format!("unknown shorthand flag: {letter:?} in {name}")));
+        return flag
+            .ok_or_else(|| Error::failed(format!("unknown shorthand flag: {letter:?} in {name}")));
     };
     flags().find(|flag| long(flag) == name).ok_or_else(|| {
         let hint = nearest(name, flags().map(long)).map(|name| format!("; did you mean --{name}?"));

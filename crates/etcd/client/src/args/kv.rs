@@ -26,7 +26,8 @@ impl KeyRangeArgs {
         KeyRangeArgs { key: prefix.clone(), range_end: None, prefix: true, from_key: false }
     }
 
-    /// Returns a request's `key` and `range_end`. A single zero byte leaves that side of the range unbounded.
+    /// Returns a request's `key` and `range_end`. A single zero byte leaves that side of the range
+    /// unbounded.
     pub(crate) fn bounds(&self) -> (Bytes, Bytes) {
         let end = match &self.range_end {
             Some(end) => end.clone().into(),
@@ -34,7 +35,11 @@ impl KeyRangeArgs {
             None if self.prefix => prefix_end(&self.key),
             None => Vec::new(),
         };
-        let start = if (self.prefix || self.from_key) && self.key.is_empty() { vec![0] } else { self.key.clone().into() };
+        let start = if (self.prefix || self.from_key) && self.key.is_empty() {
+            vec![0]
+        } else {
+            self.key.clone().into()
+        };
         (start.into(), end.into())
     }
 }
@@ -141,7 +146,8 @@ pub(crate) struct PutArgs {
 pub(crate) struct DelArgs {
     #[command(flatten)]
     pub(crate) keys: KeyRangeArgs,
-    /// Confirm that RANGE_END is intended; without this flag, etcdctl warns and waits for two seconds
+    /// Confirm that RANGE_END is intended; without this flag, etcdctl warns and waits for two
+    /// seconds
     #[arg(long)]
     pub(crate) range: bool,
     /// Print the deleted key-value pairs
@@ -150,8 +156,10 @@ pub(crate) struct DelArgs {
 }
 
 #[derive(Args)]
-#[command(after_help = "If the member fails, the watch resumes on another endpoint without losing or repeating events.\n\n\
-                        Example: quorate watch --prefix users/ --rev 1 -w table")]
+#[command(
+    after_help = "If the member fails, the watch resumes on another endpoint without losing or repeating \
+         events.\n\nExample: quorate watch --prefix users/ --rev 1 -w table"
+)]
 pub(crate) struct WatchArgs {
     #[command(flatten)]
     pub(crate) keys: KeyRangeArgs,
@@ -213,7 +221,10 @@ pub(crate) enum LeaseCommand {
         once: bool,
     },
     /// Show the remaining TTL of a lease
-    #[command(visible_alias = "timetolive", after_help = "Example: quorate lease ttl 694d9f2a81c0b313 --keys")]
+    #[command(
+        visible_alias = "timetolive",
+        after_help = "Example: quorate lease ttl 694d9f2a81c0b313 --keys"
+    )]
     Ttl {
         /// Hexadecimal lease ID
         #[arg(value_parser = lease_id)]
@@ -251,7 +262,8 @@ mod tests {
             ("k", None, false, true, ("k", "\0")),
             ("k", Some("m"), false, false, ("k", "m")),
         ] {
-            let args = KeyRangeArgs { key: key.into(), range_end: end.map(Bytes::from), prefix, from_key };
+            let args =
+                KeyRangeArgs { key: key.into(), range_end: end.map(Bytes::from), prefix, from_key };
             assert_eq!(args.bounds(), (expected.0.into(), expected.1.into()));
         }
     }

@@ -42,10 +42,21 @@ pub struct TlsArgs {
     #[arg(long, value_name = "FILE", env = "ETCDCTL_CERT", help_heading = "TLS")]
     pub(crate) cert: Option<String>,
     /// Private key of the client certificate
-    #[arg(id = "tls-key", long = "key", value_name = "FILE", env = "ETCDCTL_KEY", help_heading = "TLS")]
+    #[arg(
+        id = "tls-key",
+        long = "key",
+        value_name = "FILE",
+        env = "ETCDCTL_KEY",
+        help_heading = "TLS"
+    )]
     pub(crate) key: Option<String>,
     /// Do not verify server certificates
-    #[arg(long, env = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY", help_heading = "TLS", optional_bool = "false")]
+    #[arg(
+        long,
+        env = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY",
+        help_heading = "TLS",
+        optional_bool = "false"
+    )]
     pub(crate) insecure_skip_tls_verify: bool,
     /// Use http:// for endpoints without a scheme, unless another TLS option is given
     #[arg(long, env = "ETCDCTL_INSECURE_TRANSPORT", help_heading = "TLS", optional_bool = "true")]
@@ -55,20 +66,32 @@ pub struct TlsArgs {
 impl TlsArgs {
     /// Whether any option asks for TLS.
     pub(crate) fn imply_tls(&self) -> bool {
-        let has_file = [&self.cacert, &self.cert, &self.key].into_iter().flatten().any(|file| !file.is_empty());
+        let has_file = [&self.cacert, &self.cert, &self.key]
+            .into_iter()
+            .flatten()
+            .any(|file| !file.is_empty());
         has_file || self.insecure_skip_tls_verify || !self.insecure_transport
     }
 
     /// Whether the command line changed a setting, as opposed to the `ETCDCTL_*` variables.
     pub fn differs_from_environment(&self) -> bool {
-        let matches = TlsArgs::augment_args(clap::Command::new("tls")).try_get_matches_from(["tls"]);
-        matches.and_then(|matches| TlsArgs::from_arg_matches(&matches)).is_ok_and(|environment| environment != *self)
+        let matches =
+            TlsArgs::augment_args(clap::Command::new("tls")).try_get_matches_from(["tls"]);
+        matches
+            .and_then(|matches| TlsArgs::from_arg_matches(&matches))
+            .is_ok_and(|environment| environment != *self)
     }
 }
 
 impl Default for TlsArgs {
     fn default() -> TlsArgs {
-        TlsArgs { cacert: None, cert: None, key: None, insecure_skip_tls_verify: false, insecure_transport: true }
+        TlsArgs {
+            cacert: None,
+            cert: None,
+            key: None,
+            insecure_skip_tls_verify: false,
+            insecure_transport: true,
+        }
     }
 }
 
@@ -96,7 +119,9 @@ impl OutputArgs {
 
     /// Like [`OutputArgs::is_json`], for a command that also reads the `ETCDCTL_*` variables.
     pub fn is_json_for_etcd(&self) -> bool {
-        self.is_json() || (self.write_out.is_none() && variable("WRITE_OUT").is_some_and(|format| format == "json"))
+        self.is_json()
+            || (self.write_out.is_none()
+                && variable("WRITE_OUT").is_some_and(|format| format == "json"))
     }
 }
 
@@ -108,10 +133,12 @@ pub(crate) struct QuorateOptions {
     /// Same as -w json
     #[arg(long, conflicts_with = "write_out")]
     pub(crate) json: bool,
-    /// Request timeout, including retries [default: ETCDCTL_COMMAND_TIMEOUT, else 8; for status, 2 per query]
+    /// Request timeout, including retries [default: ETCDCTL_COMMAND_TIMEOUT, else 8; for status, 2
+    /// per query]
     #[arg(long, alias = "command-timeout", value_name = "SECONDS", value_parser = cli::units::seconds)]
     pub(crate) timeout: Option<Duration>,
-    /// Timeout for each connection attempt; with several endpoints, at most a quarter of --timeout [default: ETCDCTL_DIAL_TIMEOUT, else 1]
+    /// Timeout for each connection attempt; with several endpoints, at most a quarter of --timeout
+    /// [default: ETCDCTL_DIAL_TIMEOUT, else 1]
     #[arg(long, value_name = "SECONDS", value_parser = cli::units::seconds)]
     pub(crate) dial_timeout: Option<Duration>,
     #[command(flatten)]
@@ -122,12 +149,15 @@ impl QuorateOptions {
     /// Fills in the options that the command line omits, and warns about settings without effect.
     pub(crate) fn apply_variables(&mut self, prints_values_only: bool) {
         if self.write_out.is_none() && !self.json && !prints_values_only {
-            let format = parse_variable("WRITE_OUT", |name| format_named(name).ok_or("expected simple, table or json"));
+            let format = parse_variable("WRITE_OUT", |name| {
+                format_named(name).ok_or("expected simple, table or json")
+            });
             // `simple` is etcdctl's default, and selects each command's own.
             self.write_out = format.filter(|format| *format != Format::Simple);
         }
         self.timeout = self.timeout.or_else(|| parse_variable("COMMAND_TIMEOUT", go_duration));
-        self.dial_timeout = self.dial_timeout.or_else(|| parse_variable("DIAL_TIMEOUT", go_duration));
+        self.dial_timeout =
+            self.dial_timeout.or_else(|| parse_variable("DIAL_TIMEOUT", go_duration));
         let ConnectionArgs { endpoints, user, password, token, .. } = &mut self.connection;
         if user.is_none() {
             *token = variable("AUTH_JWT_TOKEN");
@@ -136,7 +166,9 @@ impl QuorateOptions {
             eprintln!("quorate: warning: {MISSING_USER}");
         }
         if endpoints.is_empty() && variable("DISCOVERY_SRV").is_some() {
-            eprintln!("quorate: warning: only etcdctl reads ETCDCTL_DISCOVERY_SRV; set --endpoints");
+            eprintln!(
+                "quorate: warning: only etcdctl reads ETCDCTL_DISCOVERY_SRV; set --endpoints"
+            );
         }
     }
 }
@@ -149,7 +181,11 @@ fn variable(name: &str) -> Option<String> {
 /// An invalid value is only a warning, because it may be valid for etcdctl.
 fn parse_variable<T>(name: &str, parse: impl Fn(&str) -> Result<T, &'static str>) -> Option<T> {
     let value = variable(name)?;
-    parse(&value).inspect_err(|reason| eprintln!("quorate: warning: ignoring ETCDCTL_{name}={value}: {reason}")).ok()
+    parse(&value)
+        .inspect_err(|reason| {
+            eprintln!("quorate: warning: ignoring ETCDCTL_{name}={value}: {reason}")
+        })
+        .ok()
 }
 
 #[derive(Args)]
@@ -157,7 +193,8 @@ pub(crate) struct EtcdctlOptions {
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "simple")]
     pub(crate) write_out: Format,
-    /// Print keys and values in hexadecimal; with -w fields and `member list -w json`, print IDs in hexadecimal
+    /// Print keys and values in hexadecimal; with -w fields and `member list -w json`, print IDs in
+    /// hexadecimal
     #[arg(long)]
     pub(crate) hex: bool,
     /// Request timeout, including retries [default: 5s, and none for the transfer of a snapshot]
@@ -166,7 +203,8 @@ pub(crate) struct EtcdctlOptions {
     /// Connection timeout
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = go_duration)]
     pub(crate) dial_timeout: Duration,
-    /// Idle time before a connection is checked with a ping; raised to 6s, because members reject frequent pings. 0 disables pings
+    /// Idle time before a connection is checked with a ping; raised to 6s, because members reject
+    /// frequent pings. 0 disables pings
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = go_duration)]
     pub(crate) keepalive_time: Duration,
     /// Timeout for the response to a ping
@@ -204,14 +242,24 @@ pub(super) trait ArgExt {
 
 impl ArgExt for clap::Arg {
     fn optional_bool(self, default: &'static str) -> Self {
-        let arg = self.action(ArgAction::Set).value_name("BOOL").value_parser(BoolishValueParser::new()).required(false);
-        arg.num_args(0..=1).require_equals(true).default_value(default).default_missing_value("true")
+        let arg = self
+            .action(ArgAction::Set)
+            .value_name("BOOL")
+            .value_parser(BoolishValueParser::new())
+            .required(false);
+        arg.num_args(0..=1)
+            .require_equals(true)
+            .default_value(default)
+            .default_missing_value("true")
     }
 }
 
 fn quorate_format() -> impl TypedValueParser<Value = Format> {
-    let formats =
-        [("simple", "Plain text"), ("table", "Aligned columns"), ("json", "etcdctl's JSON, with keys and values in base64")];
+    let formats = [
+        ("simple", "Plain text"),
+        ("table", "Aligned columns"),
+        ("json", "etcdctl's JSON, with keys and values in base64"),
+    ];
     PossibleValuesParser::new(formats.map(|(name, help)| PossibleValue::new(name).help(help)))
         .map(|name| format_named(&name).unwrap_or(Format::Simple))
 }
@@ -228,5 +276,7 @@ fn format_named(name: &str) -> Option<Format> {
 pub(crate) fn go_duration(text: &str) -> Result<Duration, &'static str> {
     let text = if text.starts_with('.') { &format!("0{text}") } else { text };
     let duration = if text == "0" { Some(SignedDuration::ZERO) } else { text.parse().ok() };
-    duration.and_then(|duration| duration.try_into().ok()).ok_or("expected a duration such as 500ms, 5s or 1m30s")
+    duration
+        .and_then(|duration| duration.try_into().ok())
+        .ok_or("expected a duration such as 500ms, 5s or 1m30s")
 }

@@ -9,7 +9,8 @@ pub(crate) enum SnapshotCommand {
     Save {
         /// Output file; an existing file is replaced only after the snapshot is complete
         file: PathBuf,
-        /// Linearizable (l), or serializable (s): the member's own data, which needs no quorum and may lack acknowledged writes
+        /// Linearizable (l), or serializable (s): the member's own data, which needs no quorum and
+        /// may lack acknowledged writes
         #[arg(long, default_value = "l", value_parser = ["l", "s"])]
         consistency: String,
     },
@@ -29,17 +30,20 @@ pub(crate) enum SnapshotFileCommand {
 }
 
 #[derive(Args)]
-#[command(after_help = "Example (run on each machine with the same copies and its own name, directory and URL):
+#[command(
+    after_help = "Example (run on each machine with the same copies and its own name, directory and URL):
   quorate restore backup/m1 backup/m2 backup/m3 --data-dir new/m1 --name m1 \\
     --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380 \\
-    --initial-advertise-peer-urls http://10.0.0.1:2380")]
+    --initial-advertise-peer-urls http://10.0.0.1:2380"
+)]
 pub(crate) struct RestoreArgs {
-    /// One snapshot file, or the data directories of stopped members of one cluster; they are not modified. The directory
-    /// with the most recent log is used, so pass a majority to avoid losing writes. For members that use --wal-dir, also
-    /// pass that directory, copied at the same time
+    /// One snapshot file, or the data directories of stopped members of one cluster; they are not
+    /// modified. The directory with the most recent log is used, so pass a majority to avoid losing
+    /// writes. For members that use --wal-dir, also pass that directory, copied at the same time
     #[arg(required = true)]
     pub(crate) copies: Vec<PathBuf>,
-    /// Accept members whose --wal-dir is lost. If such a member crashed, its last seconds of writes are missing
+    /// Accept members whose --wal-dir is lost. If such a member crashed, its last seconds of writes
+    /// are missing
     #[arg(long)]
     pub(crate) without_logs: bool,
     /// Accept a snapshot without a checksum, such as `member/snap/db` of a stopped Go etcd member
@@ -48,7 +52,8 @@ pub(crate) struct RestoreArgs {
     /// Data directory of the new member; must be empty or absent [default: NAME.etcd]
     #[arg(long)]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Separate WAL directory; must be empty or absent. The WAL moves there when the member starts with the same --wal-dir
+    /// Separate WAL directory; must be empty or absent. The WAL moves there when the member starts
+    /// with the same --wal-dir
     #[arg(long)]
     pub(crate) wal_dir: Option<PathBuf>,
     /// Name of the new member
@@ -63,8 +68,9 @@ pub(crate) struct RestoreArgs {
     /// Comma-separated peer URLs of the new member
     #[arg(long, value_delimiter = ',', default_value = "http://localhost:2380")]
     pub(crate) initial_advertise_peer_urls: Vec<String>,
-    /// Amount to add to the revision, the same on every member. By default, the cluster continues at a revision derived from the
-    /// clock, above all that clients can have seen, and keeps its history
+    /// Amount to add to the revision, the same on every member. By default, the cluster continues
+    /// at a revision derived from the clock, above all that clients can have seen, and keeps its
+    /// history
     #[arg(long, value_name = "REVISIONS", default_value_t = 0, requires = "mark_compacted")]
     #[arg(value_parser = value_parser!(i64).range(0..))]
     pub(crate) bump_revision: i64,
@@ -83,11 +89,13 @@ pub(crate) struct DataDirArgs {
 }
 
 #[derive(Args)]
-#[command(after_help = "If several data directories survive, inspect each and recover the one with the most recent log.
+#[command(
+    after_help = "If several data directories survive, inspect each and recover the one with the most recent log.
 
 Example: m2 and m3 are permanently lost, and m1 is stopped.
   quorate recover m1          shows the state of m1 and which writes may be lost
-  quorate recover m1 --yes    makes m1 the only member; start it as before, then add new members")]
+  quorate recover m1 --yes    makes m1 the only member; start it as before, then add new members"
+)]
 pub(crate) struct RecoverArgs {
     #[command(flatten)]
     pub(crate) member: DataDirArgs,

@@ -24,5 +24,6 @@ pub(crate) enum ClusterVersionCommand {
 }
 
 fn cluster_version(text: &str) -> Result<Version, &'static str> {
-    Version::parse_cluster(text.trim_start_matches('v')).ok_or("expected an etcd version, such as 3.6")
+    Version::parse_cluster(text.trim_start_matches('v'))
+        .ok_or("expected an etcd version, such as 3.6")
 }

@@ -1,4 +1,5 @@
-//! Splits the input lines of `txn` and `watch --interactive` into arguments, with Go's string literals.
+//! Splits the input lines of `txn` and `watch --interactive` into arguments, with Go's string
+//! literals.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -11,7 +12,8 @@ pub(crate) fn split(line: &[u8]) -> Result<Vec<OsString>, &'static str> {
         let (word, remainder) = match first {
             b'"' | b'\'' => quoted(rest).ok_or("unterminated quote or invalid escape sequence")?,
             _ => {
-                let (word, remainder) = rest.split_at(rest.iter().position(u8::is_ascii_whitespace).unwrap_or(rest.len()));
+                let (word, remainder) = rest
+                    .split_at(rest.iter().position(u8::is_ascii_whitespace).unwrap_or(rest.len()));
                 (word.to_vec(), remainder)
             }
         };
@@ -21,7 +23,8 @@ pub(crate) fn split(line: &[u8]) -> Result<Vec<OsString>, &'static str> {
     Ok(words)
 }
 
-/// Parses a leading quoted string, and returns it with the remaining text. Escapes apply only within double quotes.
+/// Parses a leading quoted string, and returns it with the remaining text. Escapes apply only
+/// within double quotes.
 pub(crate) fn quoted(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let (&quote, mut rest) = text.split_first().filter(|(quote, _)| b"\"'`".contains(quote))?;
     let mut inner = Vec::new();
@@ -38,14 +41,19 @@ pub(crate) fn quoted(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
 fn unescape(rest: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
     let kind = *rest.split_off_first()?;
     let mut number = |digits: usize, radix: u32| {
-        rest.split_off(..digits)?.iter().try_fold(0, |number, &digit| Some(number * radix + char::from(digit).to_digit(radix)?))
+        rest.split_off(..digits)?
+            .iter()
+            .try_fold(0, |number, &digit| Some(number * radix + char::from(digit).to_digit(radix)?))
     };
     match kind {
         b'x' => out.push(number(2, 16)? as u8),
         b'0'..=b'3' => out.push((kind - b'0') * 64 + number(2, 8)? as u8),
         b'u' => out.extend(char::from_u32(number(4, 16)?)?.to_string().bytes()),
         b'U' => out.extend(char::from_u32(number(8, 16)?)?.to_string().bytes()),
-        _ => out.push(b"\x07\x08\x0c\n\r\t\x0b\\\""[b"abfnrtv\\\"".iter().position(|&letter| letter == kind)?]),
+        _ => out.push(
+            b"\x07\x08\x0c\n\r\t\x0b\\\""
+                [b"abfnrtv\\\"".iter().position(|&letter| letter == kind)?],
+        ),
     }
     Some(())
 }
@@ -67,7 +75,8 @@ mod tests {
 
     #[test]
     fn invalid_literals_are_rejected() {
-        for line in [r#""a"#, "'a", r#""\q""#, r#""\x1""#, r#""\400""#, r#""\Uffffffff""#, r#""\"#] {
+        for line in [r#""a"#, "'a", r#""\q""#, r#""\x1""#, r#""\400""#, r#""\Uffffffff""#, r#""\"#]
+        {
             assert!(split(line.as_bytes()).is_err(), "{line}");
         }
     }

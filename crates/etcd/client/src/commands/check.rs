@@ -9,7 +9,9 @@ use crate::error::{Error, Result};
 use crate::output::Response;
 use bytes::Bytes;
 use cli::signals::Signals;
-use etcd_wire::pb::etcdserverpb::{CompactionRequest, DefragmentRequest, DeleteRangeRequest, PutRequest, RangeRequest};
+use etcd_wire::pb::etcdserverpb::{
+    CompactionRequest, DefragmentRequest, DeleteRangeRequest, PutRequest, RangeRequest,
+};
 use futures_util::future::join_all;
 use indicatif::ProgressBar;
 use runtime::clock::random_u64;
@@ -21,7 +23,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const PERF_DURATION: Duration = Duration::from_secs(60);
-/// Maximum lag behind the schedule that the writers may make up. It covers the timer's resolution, but not a stall.
+/// Maximum lag behind the schedule that the writers may make up. It covers the timer's resolution,
+/// but not a stall.
 const CATCH_UP_MAX: Duration = Duration::from_millis(10);
 /// Minimum timeout for the writes and the cleanup.
 const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(30);
@@ -96,7 +99,8 @@ impl<'a> Check<'a> {
     async fn datascale(&self, keys: u64) -> Result<bool> {
         let before = self.resident_bytes("before").await?;
         println!(
-            "Start data scale check for work load [{keys} key-value pairs, 1024 bytes per key-value, {} concurrent clients].",
+            "Start data scale check for work load [{keys} key-value pairs, 1024 bytes per \
+             key-value, {} concurrent clients].",
             self.writers
         );
         let start = Instant::now();
@@ -118,13 +122,21 @@ impl<'a> Check<'a> {
         }
         let passed = results.report_errors();
         if passed {
-            println!("PASS: Approximate system memory used : {:.2} MB.", (after? - before) / f64::from(1 << 20));
+            println!(
+                "PASS: Approximate system memory used : {:.2} MB.",
+                (after? - before) / f64::from(1 << 20)
+            );
         }
         Ok(passed)
     }
 
     /// Writes a random key at each time that `schedule` returns, until it ends or a signal arrives.
-    async fn write(&self, key_bytes: usize, value_bytes: usize, schedule: impl Fn() -> Option<Instant>) -> Results {
+    async fn write(
+        &self,
+        key_bytes: usize,
+        value_bytes: usize,
+        schedule: impl Fn() -> Option<Instant>,
+    ) -> Results {
         let results = RefCell::new(Results::default());
         let is_interrupted = Cell::new(false);
         let mut signals = Signals::listen();
@@ -136,15 +148,20 @@ impl<'a> Check<'a> {
                 tokio::time::sleep_until(at).await;
                 let mut key = [&self.args.prefix[..], &random_u64().to_be_bytes()].concat();
                 key.resize(self.args.prefix.len() + key_bytes, 0);
-                let request = PutRequest { key: key.into(), value: value.clone(), ..Default::default() };
+                let request =
+                    PutRequest { key: key.into(), value: value.clone(), ..Default::default() };
                 let start = Instant::now();
                 match client.write(async |rpc| rpc.kv().put(request.clone()).await).await {
                     Ok(_) => results.borrow_mut().latencies.push(start.elapsed().as_secs_f64()),
-                    Err(error) => *results.borrow_mut().errors.entry(error.message).or_default() += 1,
+                    Err(error) => {
+                        *results.borrow_mut().errors.entry(error.message).or_default() += 1
+                    }
                 }
             }
         };
-        let mut writers = pin!(join_all((0..self.writers).map(|index| writer(&self.clients[index % CONNECTIONS]))));
+        let mut writers = pin!(join_all(
+            (0..self.writers).map(|index| writer(&self.clients[index % CONNECTIONS]))
+        ));
         tokio::select! {
             _ = &mut writers => {}
             () = signals.wait_for_shutdown() => {
@@ -161,17 +178,25 @@ impl<'a> Check<'a> {
         let (key, range_end) = KeyRangeArgs::of_prefix(&self.args.prefix).bounds();
         let request = DeleteRangeRequest { key, range_end, prev_kv: false };
         let deleted = client.write(async |rpc| rpc.kv().delete_range(request.clone()).await).await;
-        let deleted = deleted.map_err(|error| error.reword(|message| format!("cannot delete the test keys: {message}")))?;
+        let deleted = deleted.map_err(|error| {
+            error.reword(|message| format!("cannot delete the test keys: {message}"))
+        })?;
         if self.args.auto_compact {
             let revision = deleted.header().revision;
             println!("Compacting with revision {revision}");
-            client.write(async |rpc| rpc.kv().compact(CompactionRequest { revision, physical: true }).await).await?;
+            client
+                .write(async |rpc| {
+                    rpc.kv().compact(CompactionRequest { revision, physical: true }).await
+                })
+                .await?;
             println!("Compacted with revision {revision}");
         }
         if self.args.auto_defrag {
             for (endpoint, client) in self.ctx.connection.endpoints.iter().zip(client.split()) {
                 println!("Defragmenting {endpoint:?}");
-                client.write(async |rpc| rpc.maintenance().defragment(DefragmentRequest {}).await).await?;
+                client
+                    .write(async |rpc| rpc.maintenance().defragment(DefragmentRequest {}).await)
+                    .await?;
                 println!("Defragmented {endpoint:?}");
             }
         }
@@ -180,12 +205,18 @@ impl<'a> Check<'a> {
 
     async fn resident_bytes(&self, when: &str) -> Result<f64> {
         const METRIC: &str = "process_resident_memory_bytes";
-        let http = StatusClient::new(http_connector(&self.ctx.connection.tls).map_err(Error::usage)?);
-        let metrics = http.metrics(&self.clients[0].endpoints[0].url, REQUEST_TIMEOUT_MIN).await.unwrap_or_default();
-        metrics.lines().find_map(|line| line.strip_prefix(METRIC)?.trim().parse().ok()).ok_or_else(|| {
-            println!("FAIL: Could not read {METRIC} {when} the put operations.");
-            Error::reported()
-        })
+        let http =
+            StatusClient::new(http_connector(&self.ctx.connection.tls).map_err(Error::usage)?);
+        let metrics = http
+            .metrics(&self.clients[0].endpoints[0].url, REQUEST_TIMEOUT_MIN)
+            .await
+            .unwrap_or_default();
+        metrics.lines().find_map(|line| line.strip_prefix(METRIC)?.trim().parse().ok()).ok_or_else(
+            || {
+                println!("FAIL: Could not read {METRIC} {when} the put operations.");
+                Error::reported()
+            },
+        )
     }
 }
 
@@ -212,14 +243,32 @@ impl Results {
         let rate = count / elapsed.as_secs_f64();
         let slowest = self.latencies.iter().copied().fold(0.0, f64::max);
         let mean = self.latencies.iter().sum::<f64>() / count;
-        let deviation = self.latencies.iter().fold(0.0, |sum, latency| sum + (latency - mean).powi(2) / count).sqrt();
+        let deviation = self
+            .latencies
+            .iter()
+            .fold(0.0, |sum, latency| sum + (latency - mean).powi(2) / count)
+            .sqrt();
         [
-            (rate > 0.9 * f64::from(target_rate), "Throughput is", "FAIL: Throughput too low:", format!("{rate:.0} writes/s")),
-            (slowest <= 0.5, "Slowest request took", "Slowest request took too long:", format!("{slowest:.6}s")),
+            (
+                rate > 0.9 * f64::from(target_rate),
+                "Throughput is",
+                "FAIL: Throughput too low:",
+                format!("{rate:.0} writes/s"),
+            ),
+            (
+                slowest <= 0.5,
+                "Slowest request took",
+                "Slowest request took too long:",
+                format!("{slowest:.6}s"),
+            ),
             (deviation <= 0.1, "Stddev is", "Stddev too high:", format!("{deviation:.6}s")),
         ]
         .map(|(passed, success, failure, value)| {
-            let line = if passed { format!("PASS: {success} {value}") } else { format!("{failure} {value}") };
+            let line = if passed {
+                format!("PASS: {success} {value}")
+            } else {
+                format!("{failure} {value}")
+            };
             (passed, line)
         })
     }
@@ -237,7 +286,8 @@ mod tests {
             (vec![0.51; 10], [true, false, true]),
             ([0.01, 0.3].repeat(5), [true, true, false]),
         ] {
-            let verdicts = Results { latencies, ..Results::default() }.verdicts(Duration::from_secs(1), 10);
+            let verdicts =
+                Results { latencies, ..Results::default() }.verdicts(Duration::from_secs(1), 10);
             assert_eq!(verdicts.map(|(passed, _)| passed), expected);
         }
     }

@@ -1,6 +1,8 @@
-//! `lock` and `elect`, which follow the protocol of clientv3's `concurrency` package and so interoperate with it.
+//! `lock` and `elect`, which follow the protocol of clientv3's `concurrency` package and so
+//! interoperate with it.
 //!
-//! Each contender creates the key `NAME/LEASE`. The key with the lowest create revision holds the lock or the leadership.
+//! Each contender creates the key `NAME/LEASE`. The key with the lowest create revision holds the
+//! lock or the leadership.
 
 use super::child::Child;
 use super::{Context, lease};
@@ -31,7 +33,15 @@ pub(crate) async fn lock(ctx: &Context, args: &LockArgs) -> Result {
         eprintln!("Warning: --ttl must be positive; using {DEFAULT_TTL_SECONDS}");
     }
     let ttl = if args.ttl > 0 { args.ttl } else { DEFAULT_TTL_SECONDS };
-    Contender { name: &args.name, value: Bytes::new(), ttl, command: &args.command, expired: "session expired" }.run(ctx).await
+    Contender {
+        name: &args.name,
+        value: Bytes::new(),
+        ttl,
+        command: &args.command,
+        expired: "session expired",
+    }
+    .run(ctx)
+    .await
 }
 
 pub(crate) async fn elect(ctx: &Context, args: ElectArgs) -> Result {
@@ -40,7 +50,9 @@ pub(crate) async fn elect(ctx: &Context, args: ElectArgs) -> Result {
         (Some(_), true) => Err(Error::usage("proposal given but -l is set")),
         (Some(value), false) => {
             let expired = "elect: session expired";
-            Contender { name: &args.name, value, ttl: DEFAULT_TTL_SECONDS, command: &[], expired }.run(ctx).await
+            Contender { name: &args.name, value, ttl: DEFAULT_TTL_SECONDS, command: &[], expired }
+                .run(ctx)
+                .await
         }
         (None, true) => {
             let client = ctx.client()?;
@@ -71,7 +83,8 @@ impl Contender<'_> {
         let grant = async || {
             let attempt = client.read(async |rpc| {
                 let sent = Instant::now();
-                let response = rpc.lease().lease_grant(pb::LeaseGrantRequest { ttl: self.ttl, id: 0 }).await?;
+                let response =
+                    rpc.lease().lease_grant(pb::LeaseGrantRequest { ttl: self.ttl, id: 0 }).await?;
                 Ok(response.map(|granted| (granted.id, lease::Validity::new(sent, granted.ttl))))
             });
             attempt.await
@@ -82,7 +95,10 @@ impl Contender<'_> {
         };
         let expiry = async {
             let cause = lease::keep_alive(&client, id, Some(validity), |_| Ok(())).await.err();
-            Error { cause: cause.map(|error| error.cause.unwrap_or(error.message)), ..Error::failed(self.expired) }
+            Error {
+                cause: cause.map(|error| error.cause.unwrap_or(error.message)),
+                ..Error::failed(self.expired)
+            }
         };
         let outcome = self.hold(ctx, &client, id, expiry, &mut signals).await;
         // Scripts stop their work when this process exits, so do not delay the news of an expiry.
@@ -90,7 +106,10 @@ impl Contender<'_> {
             return outcome;
         }
         // Revoking deletes the key, and prevents a delayed request from creating it again.
-        match client.read(async |rpc| rpc.lease().lease_revoke(pb::LeaseRevokeRequest { id }).await).await {
+        match client
+            .read(async |rpc| rpc.lease().lease_revoke(pb::LeaseRevokeRequest { id }).await)
+            .await
+        {
             Err(error) if error.message != lease::NOT_FOUND => outcome.and(Err(error)),
             _ => outcome,
         }
@@ -120,8 +139,10 @@ impl Contender<'_> {
                 () = signals.wait_for_shutdown() => Ok(()),
             };
         }
-        let variables =
-            [("ETCD_LOCK_KEY", OsString::from_vec(key.into())), ("ETCD_LOCK_REV", own.header().revision.to_string().into())];
+        let variables = [
+            ("ETCD_LOCK_KEY", OsString::from_vec(key.into())),
+            ("ETCD_LOCK_REV", own.header().revision.to_string().into()),
+        ];
         // A signal must not release the lock while the command is running.
         let mut child = Child::spawn(self.command, &variables)?;
         let error = tokio::select! {
@@ -130,7 +151,10 @@ impl Contender<'_> {
         };
 
         // The next contender can have the lock from now on.
-        eprintln!("Warning: stopping the command, which no longer holds the lock; a longer --ttl outlasts a longer outage");
+        eprintln!(
+            "Warning: stopping the command, which no longer holds the lock; a longer --ttl \
+             outlasts a longer outage"
+        );
         child.terminate().await;
         Err(error)
     }
@@ -139,22 +163,42 @@ impl Contender<'_> {
     async fn acquire(&self, client: &Client, key: &Bytes, lease: i64) -> Result<RangeResponse> {
         let target = CompareTarget::Create.into();
         let target_union = Some(TargetUnion::CreateRevision(0));
-        let put = pb::PutRequest { key: key.clone(), value: self.value.clone(), lease, ..Default::default() };
+        let put = pb::PutRequest {
+            key: key.clone(),
+            value: self.value.clone(),
+            lease,
+            ..Default::default()
+        };
         // The comparison makes the transaction safe to repeat.
         let create = pb::TxnRequest {
-            compare: vec![pb::Compare { key: key.clone(), target, target_union, ..Default::default() }],
+            compare: vec![pb::Compare {
+                key: key.clone(),
+                target,
+                target_union,
+                ..Default::default()
+            }],
             success: vec![pb::RequestOp { request: Some(Request::RequestPut(put)) }],
             failure: Vec::new(),
         };
-        until_available(async || client.read(async |rpc| rpc.kv().txn(create.clone()).await).await).await?;
-        let read_own = async || match range(client, RangeRequest { key: key.clone(), ..Default::default() }).await? {
-            own if own.kvs.is_empty() => Err(Error::failed(self.expired)),
-            own => Ok(own),
-        };
+        until_available(async || client.read(async |rpc| rpc.kv().txn(create.clone()).await).await)
+            .await?;
+        let read_own =
+            async || match range(client, RangeRequest { key: key.clone(), ..Default::default() })
+                .await?
+            {
+                own if own.kvs.is_empty() => Err(Error::failed(self.expired)),
+                own => Ok(own),
+            };
         let max_create_revision = read_own().await?.kvs[0].create_revision - 1;
         loop {
-            let older =
-                range(client, RangeRequest { max_create_revision, ..first_contender(self.name, SortOrder::Descend) }).await?;
+            let older = range(
+                client,
+                RangeRequest {
+                    max_create_revision,
+                    ..first_contender(self.name, SortOrder::Descend)
+                },
+            )
+            .await?;
             let Some(predecessor) = older.kvs.first() else { return read_own().await };
             until_deleted(client, &predecessor.key, older.header().revision, |_| Ok(())).await?;
         }
@@ -170,8 +214,17 @@ async fn observe(ctx: &Context, client: &Client, name: &[u8]) -> Result {
         let mut header = header.unwrap_or_default();
         if kvs.is_empty() {
             let RangeRequest { key, range_end, .. } = request.clone();
-            let watch = pb::WatchCreateRequest { key, range_end, start_revision: header.revision + 1, ..Default::default() };
-            let Some(response) = next_unless_compacted(&mut Watcher::open(client, watch).await?).await? else { continue };
+            let watch = pb::WatchCreateRequest {
+                key,
+                range_end,
+                start_revision: header.revision + 1,
+                ..Default::default()
+            };
+            let Some(response) =
+                next_unless_compacted(&mut Watcher::open(client, watch).await?).await?
+            else {
+                continue;
+            };
             // The range was empty, so the first event is a put.
             let Some(kv) = response.events.into_iter().find_map(|event| event.kv) else { continue };
             header.revision = kv.mod_revision;
@@ -184,15 +237,28 @@ async fn observe(ctx: &Context, client: &Client, name: &[u8]) -> Result {
 }
 
 /// Returns when the key is deleted after `revision`, or when a compaction hides whether it was.
-async fn until_deleted(client: &Client, key: &Bytes, revision: i64, on_put: impl Fn(RangeResponse) -> Result) -> Result {
-    let watch = pb::WatchCreateRequest { key: key.clone(), start_revision: revision + 1, ..Default::default() };
+async fn until_deleted(
+    client: &Client,
+    key: &Bytes,
+    revision: i64,
+    on_put: impl Fn(RangeResponse) -> Result,
+) -> Result {
+    let watch = pb::WatchCreateRequest {
+        key: key.clone(),
+        start_revision: revision + 1,
+        ..Default::default()
+    };
     let mut watcher = Watcher::open(client, watch).await?;
     while let Some(response) = next_unless_compacted(&mut watcher).await? {
         for event in response.events {
             if event.r#type() == EventType::Delete {
                 return Ok(());
             }
-            on_put(RangeResponse { header: response.header, kvs: Vec::from_iter(event.kv), ..Default::default() })?;
+            on_put(RangeResponse {
+                header: response.header,
+                kvs: Vec::from_iter(event.kv),
+                ..Default::default()
+            })?;
         }
     }
     Ok(())
@@ -220,5 +286,6 @@ fn first_contender(name: &[u8], order: SortOrder) -> RangeRequest {
 }
 
 async fn range(client: &Client, request: RangeRequest) -> Result<RangeResponse> {
-    until_available(async || client.read(async |rpc| rpc.kv().range(request.clone()).await).await).await
+    until_available(async || client.read(async |rpc| rpc.kv().range(request.clone()).await).await)
+        .await
 }

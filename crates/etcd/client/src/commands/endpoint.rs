@@ -1,4 +1,5 @@
-//! Commands that contact every endpoint, so that one failed member does not hide the results of the others.
+//! Commands that contact every endpoint, so that one failed member does not hide the results of the
+//! others.
 
 use super::{Context, maintenance};
 use crate::args::cluster::{EndpointCommand, ScopeArgs};
@@ -6,7 +7,9 @@ use crate::connection::Client;
 use crate::connection::endpoint::Endpoint;
 use crate::error::{Error, Result};
 use crate::output::{self, Health, go};
-use etcd_wire::pb::etcdserverpb::{DefragmentRequest, HashKvRequest, MemberListRequest, RangeRequest};
+use etcd_wire::pb::etcdserverpb::{
+    DefragmentRequest, HashKvRequest, MemberListRequest, RangeRequest,
+};
 use futures_util::future::join_all;
 use std::time::Instant;
 use tokio::task::LocalSet;
@@ -15,13 +18,16 @@ pub(crate) async fn run(ctx: &Context, command: EndpointCommand) -> Result {
     match command {
         EndpointCommand::Health(scope) => health(ctx, scope).await,
         EndpointCommand::Status(scope) => {
-            let (statuses, outcome) = query_each(clients(ctx, scope).await?, "status", maintenance::status).await;
+            let (statuses, outcome) =
+                query_each(clients(ctx, scope).await?, "status", maintenance::status).await;
             ctx.printer.statuses(&statuses)?;
             outcome.map_err(|error| Error { kind: error.kind, ..Error::reported() })
         }
         EndpointCommand::Hashkv { scope, rev } => {
             let request = HashKvRequest { revision: rev };
-            let hash = async |client: &Client| client.read(async |rpc| rpc.maintenance().hash_kv(request).await).await;
+            let hash = async |client: &Client| {
+                client.read(async |rpc| rpc.maintenance().hash_kv(request).await).await
+            };
             let (hashes, outcome) = query_each(clients(ctx, scope).await?, "hash", hash).await;
             ctx.printer.hashes(&hashes).and(outcome)
         }
@@ -32,13 +38,20 @@ pub(crate) async fn defragment(ctx: &Context, scope: ScopeArgs) -> Result {
     let mut outcome = Ok(());
     for (endpoint, client) in clients(ctx, scope).await? {
         let start = Instant::now();
-        let result = client.write(async |rpc| rpc.maintenance().defragment(DefragmentRequest {}).await).await;
+        let result = client
+            .write(async |rpc| rpc.maintenance().defragment(DefragmentRequest {}).await)
+            .await;
         let took = go::duration(start.elapsed());
         match result.map_err(Error::report_cause) {
             Ok(_) if ctx.is_quorate_json() => {
-                output::write(format!("{}\n", serde_json::json!({ "endpoint": endpoint, "took": took })))?;
+                output::write(format!(
+                    "{}\n",
+                    serde_json::json!({ "endpoint": endpoint, "took": took })
+                ))?;
             }
-            Ok(_) => output::write(format!("Finished defragmenting etcd member[{endpoint}]. took {took}\n"))?,
+            Ok(_) => output::write(format!(
+                "Finished defragmenting etcd member[{endpoint}]. took {took}\n"
+            ))?,
             Err(error) => {
                 eprintln!("Failed to defragment etcd member[{endpoint}]. took {took}. ({error})");
                 outcome = Err(Error { kind: error.kind, ..Error::reported() });
@@ -48,7 +61,8 @@ pub(crate) async fn defragment(ctx: &Context, scope: ScopeArgs) -> Result {
     outcome
 }
 
-/// Returns a client for each endpoint in scope, along with the endpoint as the user or the member list spells it.
+/// Returns a client for each endpoint in scope, along with the endpoint as the user or the member
+/// list spells it.
 async fn clients(ctx: &Context, scope: ScopeArgs) -> Result<Vec<(String, Client)>> {
     let mut client = ctx.client()?;
     let mut args = ctx.connection.clone();
@@ -56,18 +70,27 @@ async fn clients(ctx: &Context, scope: ScopeArgs) -> Result<Vec<(String, Client)
     client.policy.check_leader = false;
     if scope.cluster {
         let failed = |error: Error| {
-            Error::failed(format!("failed to fetch endpoints from etcd cluster member list: {}", error.report_cause()))
+            Error::failed(format!(
+                "failed to fetch endpoints from etcd cluster member list: {}",
+                error.report_cause()
+            ))
         };
         // The members that are left must be found without a quorum, too. Go's etcdctl demands one.
         let request = MemberListRequest { linearizable: ctx.is_etcdctl() };
-        let members = client.read(async |rpc| rpc.cluster().member_list(request).await).await.map_err(failed)?.members;
+        let members = client
+            .read(async |rpc| rpc.cluster().member_list(request).await)
+            .await
+            .map_err(failed)?
+            .members;
         args.endpoints = members.into_iter().flat_map(|member| member.client_ur_ls).collect();
         if client.protects_credentials() {
             for url in args.endpoints.extract_if(.., |url| url.starts_with("http://")) {
                 eprintln!("Warning: skipping {url}, which would get the credentials in plaintext");
             }
             if args.endpoints.is_empty() {
-                return Err(Error::failed("no member advertises an https:// URL; list the members in --endpoints"));
+                return Err(Error::failed(
+                    "no member advertises an https:// URL; list the members in --endpoints",
+                ));
             }
         }
         client.endpoints = Endpoint::parse_leniently(&args).map_err(Error::usage)?;
@@ -106,19 +129,29 @@ async fn health(ctx: &Context, scope: ScopeArgs) -> Result {
     clients.iter_mut().for_each(|(_, client)| client.policy.check_leader = ctx.policy.check_leader);
 
     let tasks = LocalSet::new();
-    let checks: Vec<_> =
-        clients.into_iter().map(|(endpoint, client)| tasks.spawn_local(check_health(endpoint, client))).collect();
+    let checks: Vec<_> = clients
+        .into_iter()
+        .map(|(endpoint, client)| tasks.spawn_local(check_health(endpoint, client)))
+        .collect();
     let mut results = Vec::new();
     for check in checks {
         results.push(tasks.run_until(check).await.map_err(Error::failed)?);
     }
     ctx.printer.health(&results)?;
-    if results.iter().all(Health::is_healthy) { Ok(()) } else { Err(Error::failed("unhealthy cluster")) }
+    if results.iter().all(Health::is_healthy) {
+        Ok(())
+    } else {
+        Err(Error::failed("unhealthy cluster"))
+    }
 }
 
 async fn check_health(endpoint: String, client: Client) -> Health {
     let start = Instant::now();
-    let read = client.read(async |rpc| rpc.kv().range(RangeRequest { key: "health".into(), ..Default::default() }).await).await;
+    let read = client
+        .read(async |rpc| {
+            rpc.kv().range(RangeRequest { key: "health".into(), ..Default::default() }).await
+        })
+        .await;
     let took = start.elapsed();
     let error = match read {
         // A permission error also proves that the member reached a quorum.
@@ -126,7 +159,8 @@ async fn check_health(endpoint: String, client: Client) -> Health {
         _ => match maintenance::list_alarms(&client).await {
             Ok(response) if response.alarms.is_empty() => String::new(),
             Ok(response) => {
-                let names: Vec<_> = response.alarms.iter().map(|alarm| alarm.alarm().as_str_name()).collect();
+                let names: Vec<_> =
+                    response.alarms.iter().map(|alarm| alarm.alarm().as_str_name()).collect();
                 format!("Active Alarm(s): {} ", names.join(" "))
             }
             Err(_) => "Unable to fetch the alarm list".to_owned(),

@@ -6,17 +6,24 @@ use crate::connection::{RpcResult, Session};
 use crate::error::{Error, Result};
 use crate::output::{Format, Selection, go};
 use etcd_wire::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
-use etcd_wire::pb::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse};
+use etcd_wire::pb::etcdserverpb::{
+    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse,
+};
 use std::io::Read;
 use std::time::Duration;
 
-/// Time for the user to interrupt the deletion of a range, whose end may have been meant as a second key.
+/// Time for the user to interrupt the deletion of a range, whose end may have been meant as a
+/// second key.
 const RANGE_DELETE_DELAY: Duration = Duration::from_secs(2);
 
 pub(super) async fn get(ctx: &Context, args: &GetArgs) -> Result {
     let request = range_request(args)?;
     let range = async |rpc: Session| {
-        if args.stream { range_stream(rpc, request.clone()).await } else { rpc.kv().range(request.clone()).await }
+        if args.stream {
+            range_stream(rpc, request.clone()).await
+        } else {
+            rpc.kv().range(request.clone()).await
+        }
     };
     let response = ctx.client()?.read(range).await?;
     if ctx.is_etcdctl() && args.count_only && ctx.printer.format != Format::Fields {
@@ -38,8 +45,12 @@ pub(super) async fn get(ctx: &Context, args: &GetArgs) -> Result {
     ctx.printer.range(&response, selection)?;
     if !ctx.is_etcdctl() && response.count == 0 && !args.count_only {
         match &args.keys {
-            keys if keys.prefix => eprintln!("quorate: no key has the prefix {}", go::quote(&keys.key)),
-            keys if keys.range_end.is_some() || keys.from_key => eprintln!("quorate: there are no keys in that range"),
+            keys if keys.prefix => {
+                eprintln!("quorate: no key has the prefix {}", go::quote(&keys.key))
+            }
+            keys if keys.range_end.is_some() || keys.from_key => {
+                eprintln!("quorate: there are no keys in that range")
+            }
             keys => eprintln!("quorate: no such key: {}", go::quote(&keys.key)),
         }
     }
@@ -68,9 +79,13 @@ pub(super) async fn put(ctx: &Context, args: &PutArgs) -> Result {
     if args.value.is_none() && !args.ignore_value {
         let mut value = Vec::new();
         let read = std::io::stdin().read_to_end(&mut value);
-        read.map_err(|error| Error::usage(format!("cannot read the value from standard input: {error}")))?;
+        read.map_err(|error| {
+            Error::usage(format!("cannot read the value from standard input: {error}"))
+        })?;
         if value.is_empty() && ctx.is_etcdctl() {
-            return Err(Error::usage("put command needs 1 argument and input from stdin or 2 arguments"));
+            return Err(Error::usage(
+                "put command needs 1 argument and input from stdin or 2 arguments",
+            ));
         }
         request.value = value.into();
     }
@@ -81,14 +96,16 @@ pub(super) async fn delete(ctx: &Context, args: &DelArgs) -> Result {
     if ctx.is_etcdctl() {
         warn_about_range(args);
     }
-    ctx.printer.delete(&ctx.client()?.write(async |rpc| rpc.kv().delete_range(delete_request(args)).await).await?)
+    ctx.printer.delete(
+        &ctx.client()?.write(async |rpc| rpc.kv().delete_range(delete_request(args)).await).await?,
+    )
 }
 
 pub(super) fn warn_about_range(args: &DelArgs) {
     if let (Some(end), false) = (&args.keys.range_end, args.range) {
         eprintln!(
-            "Warning: Keys between {} and {} will be deleted. Please interrupt the command within next 2 seconds to cancel. \
-             You can provide `--range` flag to avoid the delay.",
+            "Warning: Keys between {} and {} will be deleted. Please interrupt the command within \
+             next 2 seconds to cancel. You can provide `--range` flag to avoid the delay.",
             go::quote(&args.keys.key),
             go::quote(end)
         );
@@ -96,8 +113,14 @@ pub(super) fn warn_about_range(args: &DelArgs) {
     }
 }
 
-pub(super) async fn compact(ctx: &Context, &CompactArgs { revision, physical }: &CompactArgs) -> Result {
-    let response = ctx.client()?.write(async |rpc| rpc.kv().compact(CompactionRequest { revision, physical }).await).await?;
+pub(super) async fn compact(
+    ctx: &Context,
+    &CompactArgs { revision, physical }: &CompactArgs,
+) -> Result {
+    let response = ctx
+        .client()?
+        .write(async |rpc| rpc.kv().compact(CompactionRequest { revision, physical }).await)
+        .await?;
     ctx.printer.notice(&response, &format!("compacted revision {revision}"))
 }
 
@@ -113,9 +136,14 @@ pub(super) fn delete_request(args: &DelArgs) -> DeleteRangeRequest {
 }
 
 pub(super) fn range_request(args: &GetArgs) -> Result<RangeRequest> {
-    for (name, min, max) in [("Create", args.min_create_rev, args.max_create_rev), ("Mod", args.min_mod_rev, args.max_mod_rev)] {
+    for (name, min, max) in [
+        ("Create", args.min_create_rev, args.max_create_rev),
+        ("Mod", args.min_mod_rev, args.max_mod_rev),
+    ] {
         if 0 < max && max < min {
-            return Err(Error::unsupported(format!("getMin{name}Rev(={min}) > getMax{name}Rev(={max})")));
+            return Err(Error::unsupported(format!(
+                "getMin{name}Rev(={min}) > getMax{name}Rev(={max})"
+            )));
         }
     }
     let target = match args.sort_by {

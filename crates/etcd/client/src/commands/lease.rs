@@ -22,20 +22,32 @@ pub(super) async fn run(ctx: &Context, command: LeaseCommand) -> Result {
     };
     match command {
         LeaseCommand::Grant { ttl } => {
-            let result = client.write(async |rpc| rpc.lease().lease_grant(pb::LeaseGrantRequest { ttl, id: 0 }).await).await;
+            let result = client
+                .write(async |rpc| {
+                    rpc.lease().lease_grant(pb::LeaseGrantRequest { ttl, id: 0 }).await
+                })
+                .await;
             ctx.printer.lease_granted(&result.map_err(|error| failed_to("grant", error))?)
         }
         LeaseCommand::Revoke { id } => {
-            let result = client.write(async |rpc| rpc.lease().lease_revoke(pb::LeaseRevokeRequest { id }).await).await;
-            ctx.printer.confirmation(&result.map_err(|error| failed_to("revoke", error))?, &format!("lease {id:016x} revoked"))
+            let result = client
+                .write(async |rpc| rpc.lease().lease_revoke(pb::LeaseRevokeRequest { id }).await)
+                .await;
+            ctx.printer.confirmation(
+                &result.map_err(|error| failed_to("revoke", error))?,
+                &format!("lease {id:016x} revoked"),
+            )
         }
         LeaseCommand::Ttl { id, keys } => {
             let request = pb::LeaseTimeToLiveRequest { id, keys };
-            let result = client.read(async |rpc| rpc.lease().lease_time_to_live(request).await).await;
+            let result =
+                client.read(async |rpc| rpc.lease().lease_time_to_live(request).await).await;
             ctx.printer.lease_ttl(&result.map_err(Error::into_bad_connection)?, keys)
         }
         LeaseCommand::List => {
-            let result = client.read(async |rpc| rpc.lease().lease_leases(pb::LeaseLeasesRequest {}).await).await;
+            let result = client
+                .read(async |rpc| rpc.lease().lease_leases(pb::LeaseLeasesRequest {}).await)
+                .await;
             ctx.printer.leases(&result.map_err(Error::into_bad_connection)?)
         }
         LeaseCommand::KeepAlive { id, once: true } => {
@@ -46,13 +58,17 @@ pub(super) async fn run(ctx: &Context, command: LeaseCommand) -> Result {
         }
         LeaseCommand::KeepAlive { id, once: false } => {
             let mut is_first = true;
-            keep_alive(&client, id, None, |response| ctx.printer.lease_renewed(response, std::mem::take(&mut is_first))).await?;
+            keep_alive(&client, id, None, |response| {
+                ctx.printer.lease_renewed(response, std::mem::take(&mut is_first))
+            })
+            .await?;
             ctx.printer.lease_expired(id)
         }
     }
 }
 
-/// The period in which a lease cannot expire. It starts when the grant or renewal is sent, not when the response arrives.
+/// The period in which a lease cannot expire. It starts when the grant or renewal is sent, not when
+/// the response arrives.
 #[derive(Clone, Copy)]
 pub(super) struct Validity {
     sent: Instant,
@@ -69,8 +85,8 @@ impl Validity {
     }
 }
 
-/// Renews a lease every third of its TTL, as etcd's client does. Returns when the lease is gone, and fails once it may have
-/// expired without a renewal.
+/// Renews a lease every third of its TTL, as etcd's client does. Returns when the lease is gone,
+/// and fails once it may have expired without a renewal.
 pub(super) async fn keep_alive(
     client: &Client,
     id: i64,
@@ -97,11 +113,16 @@ pub(super) async fn keep_alive(
 }
 
 /// Returns the response, and the time at which its request was sent.
-async fn renew(client: &Client, id: i64, attempt_timeout: Duration) -> Result<(pb::LeaseKeepAliveResponse, Instant)> {
+async fn renew(
+    client: &Client,
+    id: i64,
+    attempt_timeout: Duration,
+) -> Result<(pb::LeaseKeepAliveResponse, Instant)> {
     let renewal = client.read(async |rpc| {
         let requests = tokio_stream::once(pb::LeaseKeepAliveRequest { id });
         let sent = Instant::now();
-        let exchange = async { rpc.lease().lease_keep_alive(requests).await?.into_inner().message().await };
+        let exchange =
+            async { rpc.lease().lease_keep_alive(requests).await?.into_inner().message().await };
         let response = tokio::time::timeout(attempt_timeout, exchange).await.unwrap_or(Ok(None))?;
         response
             .map(|response| Response::new((response, sent)))

@@ -9,7 +9,8 @@ use crate::output::Response;
 use etcd_wire::pb::etcdserverpb::alarm_request::AlarmAction;
 use etcd_wire::pb::etcdserverpb::downgrade_request::DowngradeAction;
 use etcd_wire::pb::etcdserverpb::{
-    AlarmMember, AlarmRequest, AlarmResponse, DowngradeRequest, MoveLeaderRequest, StatusRequest, StatusResponse,
+    AlarmMember, AlarmRequest, AlarmResponse, DowngradeRequest, MoveLeaderRequest, StatusRequest,
+    StatusResponse,
 };
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -30,7 +31,9 @@ pub(crate) async fn alarm(ctx: &Context, command: AlarmCommand) -> Result {
         // Like clientv3, disarm the alarms one by one and merge the responses, without a header.
         for AlarmMember { member_id, alarm } in std::mem::take(&mut response).alarms {
             let request = AlarmRequest { action: AlarmAction::Deactivate.into(), member_id, alarm };
-            response.alarms.extend(client.write(async |rpc| rpc.maintenance().alarm(request).await).await?.alarms);
+            response.alarms.extend(
+                client.write(async |rpc| rpc.maintenance().alarm(request).await).await?.alarms,
+            );
         }
     }
     ctx.printer.alarms(&response)
@@ -38,7 +41,9 @@ pub(crate) async fn alarm(ctx: &Context, command: AlarmCommand) -> Result {
 
 pub(crate) async fn downgrade(ctx: &Context, command: DowngradeCommand) -> Result {
     let (action, version) = match command {
-        DowngradeCommand::Validate { target_version } => (DowngradeAction::Validate, target_version),
+        DowngradeCommand::Validate { target_version } => {
+            (DowngradeAction::Validate, target_version)
+        }
         DowngradeCommand::Enable { target_version } => (DowngradeAction::Enable, target_version),
         DowngradeCommand::Cancel => (DowngradeAction::Cancel, String::new()),
     };
@@ -46,9 +51,13 @@ pub(crate) async fn downgrade(ctx: &Context, command: DowngradeCommand) -> Resul
         return Err(Error::usage("target version not provided"));
     }
     let request = DowngradeRequest { action: action.into(), version };
-    let response = ctx.client()?.write(async |rpc| rpc.maintenance().downgrade(request.clone()).await).await?;
+    let response =
+        ctx.client()?.write(async |rpc| rpc.maintenance().downgrade(request.clone()).await).await?;
     let verb = action.as_str_name().to_lowercase();
-    ctx.printer.text(&response, &format!("Downgrade {verb} success, cluster version {}\n", response.version))
+    ctx.printer.text(
+        &response,
+        &format!("Downgrade {verb} success, cluster version {}\n", response.version),
+    )
 }
 
 pub(crate) async fn move_leader(ctx: &Context, target: &str) -> Result {
@@ -57,15 +66,23 @@ pub(crate) async fn move_leader(ctx: &Context, target: &str) -> Result {
     let mut failure = Error::usage(if ctx.is_etcdctl() {
         format!("no leader endpoint given at [{}]", ctx.connection.endpoints.join(" "))
     } else {
-        "no endpoint is the leader; add the leader to --endpoints (`quorate status` names it)".to_owned()
+        "no endpoint is the leader; add the leader to --endpoints (`quorate status` names it)"
+            .to_owned()
     });
     let mut statuses: FuturesUnordered<_> =
         client.split().into_iter().map(async |client| (status(&client).await, client)).collect();
     while let Some((status, client)) = statuses.next().await {
         let Ok(status) = status.map_err(|error| failure = error) else { continue };
         if status.header().member_id == status.leader {
-            let response = client.write(async |rpc| rpc.maintenance().move_leader(MoveLeaderRequest { target_id }).await).await?;
-            return ctx.printer.text(&response, &format!("Leadership transferred from {:x} to {target_id:x}\n", status.leader));
+            let response = client
+                .write(async |rpc| {
+                    rpc.maintenance().move_leader(MoveLeaderRequest { target_id }).await
+                })
+                .await?;
+            return ctx.printer.text(
+                &response,
+                &format!("Leadership transferred from {:x} to {target_id:x}\n", status.leader),
+            );
         }
     }
     Err(failure)

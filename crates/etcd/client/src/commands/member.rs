@@ -20,53 +20,77 @@ pub(super) async fn run(ctx: &Context, command: MemberCommand) -> Result {
             let mut client = client.clone();
             let request = pb::MemberListRequest { linearizable: consistency == "l" };
             client.policy.check_leader &= request.linearizable;
-            ctx.printer.members(&client.read(async |rpc| rpc.cluster().member_list(request).await).await?)
+            ctx.printer
+                .members(&client.read(async |rpc| rpc.cluster().member_list(request).await).await?)
         }
         MemberCommand::Add { name, peer_urls, learner } => {
             if !ctx.is_etcdctl() {
                 check_new_member(client, &name, &peer_urls).await?;
             }
             let request = pb::MemberAddRequest { peer_ur_ls: peer_urls, is_learner: learner };
-            match reconfigure(client, async |rpc| rpc.cluster().member_add(request.clone()).await).await {
+            match reconfigure(client, async |rpc| rpc.cluster().member_add(request.clone()).await)
+                .await
+            {
                 Err(error) if error.message == TOO_MANY_LEARNERS && !ctx.is_etcdctl() => {
-                    Err(Error::failed(format!("{error}: a new member has not caught up yet; start it, or remove it by its ID")))
+                    Err(Error::failed(format!(
+                        "{error}: a new member has not caught up yet; start it, or remove it by \
+                         its ID"
+                    )))
                 }
                 result => ctx.printer.member_added(&name, &request, &result?),
             }
         }
         MemberCommand::Remove { member } => {
             let request = pb::MemberRemoveRequest { id: resolve(&member).await? };
-            let response = reconfigure(client, async |rpc| rpc.cluster().member_remove(request).await).await?;
+            let response =
+                reconfigure(client, async |rpc| rpc.cluster().member_remove(request).await).await?;
             ctx.printer.member_changed(request.id, "removed from", &response)
         }
         MemberCommand::Update { member, peer_urls } => {
-            let request = pb::MemberUpdateRequest { id: resolve(&member).await?, peer_ur_ls: peer_urls };
-            let response = reconfigure(client, async |rpc| rpc.cluster().member_update(request.clone()).await).await?;
+            let request =
+                pb::MemberUpdateRequest { id: resolve(&member).await?, peer_ur_ls: peer_urls };
+            let response =
+                reconfigure(client, async |rpc| rpc.cluster().member_update(request.clone()).await)
+                    .await?;
             ctx.printer.member_changed(request.id, "updated in", &response)
         }
         MemberCommand::Promote { member } => {
             let request = pb::MemberPromoteRequest { id: resolve(&member).await? };
-            let response = reconfigure(client, async |rpc| rpc.cluster().member_promote(request).await).await?;
+            let response =
+                reconfigure(client, async |rpc| rpc.cluster().member_promote(request).await)
+                    .await?;
             ctx.printer.member_changed(request.id, "promoted in", &response)
         }
     }
 }
 
 async fn list(client: &Client) -> Result<pb::MemberListResponse> {
-    client.read(async |rpc| rpc.cluster().member_list(pb::MemberListRequest { linearizable: true }).await).await
+    client
+        .read(async |rpc| {
+            rpc.cluster().member_list(pb::MemberListRequest { linearizable: true }).await
+        })
+        .await
 }
 
 /// Sends a membership change, and retries while the cluster may still become healthy.
-pub(crate) async fn reconfigure<T>(client: &Client, request: impl AsyncFn(Session) -> RpcResult<T>) -> Result<T> {
+pub(crate) async fn reconfigure<T>(
+    client: &Client,
+    request: impl AsyncFn(Session) -> RpcResult<T>,
+) -> Result<T> {
     let start = Instant::now();
     loop {
         let attempt = client.write(async |rpc| match request(rpc).await {
-            // The change was not proposed, so report a definite rejection instead of an unknown outcome.
-            Err(status) if status.message() == UNHEALTHY => Err(Status::failed_precondition(UNHEALTHY)),
+            // The change was not proposed, so report a definite rejection instead of an unknown
+            // outcome.
+            Err(status) if status.message() == UNHEALTHY => {
+                Err(Status::failed_precondition(UNHEALTHY))
+            }
             result => result,
         });
         match attempt.await {
-            Err(error) if error.message == UNHEALTHY && start.elapsed() < client.policy.reconfigure_timeout => {}
+            Err(error)
+                if error.message == UNHEALTHY
+                    && start.elapsed() < client.policy.reconfigure_timeout => {}
             result => return result,
         }
         tokio::time::sleep(UNHEALTHY_RETRY_DELAY).await;
@@ -74,18 +98,30 @@ pub(crate) async fn reconfigure<T>(client: &Client, request: impl AsyncFn(Sessio
 }
 
 async fn check_new_member(client: &Client, name: &str, peer_urls: &[String]) -> Result {
-    if let Some(url) = peer_urls.iter().find(|url| !url.starts_with("http://") && !url.starts_with("https://")) {
-        return Err(Error::usage(format!("invalid peer URL {url:?}: expected http://host:port or https://host:port")));
+    if let Some(url) =
+        peer_urls.iter().find(|url| !url.starts_with("http://") && !url.starts_with("https://"))
+    {
+        return Err(Error::usage(format!(
+            "invalid peer URL {url:?}: expected http://host:port or https://host:port"
+        )));
     }
-    let Some(pb::Member { id, .. }) = list(client).await?.members.into_iter().find(|member| member.name == name) else {
+    let Some(pb::Member { id, .. }) =
+        list(client).await?.members.into_iter().find(|member| member.name == name)
+    else {
         return Ok(());
     };
-    Err(Error::usage(format!("member {id:x} is already named {name}; choose another name, or remove that member first")))
+    Err(Error::usage(format!(
+        "member {id:x} is already named {name}; choose another name, or remove that member first"
+    )))
 }
 
 /// Returns the ID that an argument stands for. etcdctl accepts no names.
 pub(super) async fn resolve(ctx: &Context, client: &Client, member: &str) -> Result<u64> {
-    if ctx.is_etcdctl() { member_id(member).map_err(Error::usage) } else { find(client, member).await }
+    if ctx.is_etcdctl() {
+        member_id(member).map_err(Error::usage)
+    } else {
+        find(client, member).await
+    }
 }
 
 /// Returns the ID of the member with this ID or name.
@@ -97,11 +133,19 @@ pub(crate) async fn find(client: &Client, id_or_name: &str) -> Result<u64> {
         (Some(member), _) | (None, &[member]) => Ok(member.id),
         (None, []) => {
             let describe = |pb::Member { id, name, .. }: &pb::Member| {
-                format!("{id:x} ({})", if name.is_empty() { "unnamed until it starts" } else { name })
+                format!(
+                    "{id:x} ({})",
+                    if name.is_empty() { "unnamed until it starts" } else { name }
+                )
             };
             let known: Vec<_> = members.iter().map(describe).collect();
-            Err(Error::usage(format!("no member has the ID or name {id_or_name:?}; the members are {}", known.join(", "))))
+            Err(Error::usage(format!(
+                "no member has the ID or name {id_or_name:?}; the members are {}",
+                known.join(", ")
+            )))
         }
-        _ => Err(Error::usage(format!("several members are named {id_or_name:?}; use an ID from `quorate member list`"))),
+        _ => Err(Error::usage(format!(
+            "several members are named {id_or_name:?}; use an ID from `quorate member list`"
+        ))),
     }
 }

@@ -1,7 +1,8 @@
-//! `make-mirror`: copies a prefix at one revision, then applies each later revision as a transaction.
+//! `make-mirror`: copies a prefix at one revision, then applies each later revision as a
+//! transaction.
 //!
-//! A write with an unknown outcome stops the mirror. If it were repeated, the first attempt could still be applied later, and
-//! overwrite a newer value.
+//! A write with an unknown outcome stops the mirror. If it were repeated, the first attempt could
+//! still be applied later, and overwrite a newer value.
 
 use super::Context;
 use crate::args::etcdctl::MirrorArgs;
@@ -13,7 +14,9 @@ use crate::error::Result;
 use crate::output::{self, Response};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::request_op::Request;
-use etcd_wire::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest};
+use etcd_wire::pb::etcdserverpb::{
+    DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
+};
 use etcd_wire::pb::mvccpb::event::EventType;
 use etcd_wire::pb::mvccpb::{Event, KeyValue};
 use std::cell::Cell;
@@ -43,7 +46,9 @@ pub(crate) async fn run(ctx: &Context, args: MirrorArgs) -> Result {
     let mirror = Mirror {
         destination: Client::new(&destination, policy)?,
         source: Client::new(&ctx.connection, policy)?,
-        destination_prefix: args.dest_prefix.unwrap_or_else(|| if args.no_dest_prefix { Bytes::new() } else { prefix.clone() }),
+        destination_prefix: args
+            .dest_prefix
+            .unwrap_or_else(|| if args.no_dest_prefix { Bytes::new() } else { prefix.clone() }),
         prefix,
         txn_ops_max: if args.max_txn_ops == 0 { usize::MAX } else { args.max_txn_ops },
         mirrored: Cell::new(0),
@@ -66,22 +71,40 @@ struct Mirror {
 
 impl Mirror {
     async fn run(&self, first_revision: i64) -> Result {
-        // Report an unreachable destination or a wrong password even if there is nothing to write yet.
+        // Report an unreachable destination or a wrong password even if there is nothing to write
+        // yet.
         until_available(async || self.destination.connect().await).await?;
         let (key, range_end) = KeyRangeArgs::of_prefix(&self.prefix).bounds();
-        let start_revision =
-            if first_revision > 1 { first_revision } else { self.copy(key.clone(), range_end.clone()).await? + 1 };
+        let start_revision = if first_revision > 1 {
+            first_revision
+        } else {
+            self.copy(key.clone(), range_end.clone()).await? + 1
+        };
         // Progress notifications let the watch of an idle prefix resume after a compaction.
-        let request = WatchCreateRequest { key, range_end, start_revision, progress_notify: true, ..Default::default() };
+        let request = WatchCreateRequest {
+            key,
+            range_end,
+            start_revision,
+            progress_notify: true,
+            ..Default::default()
+        };
         let mut watcher = Watcher::open(&self.source, request).await?;
         let revision = |event: &Event| event.kv.as_ref().map_or(0, |kv| kv.mod_revision);
         loop {
             let events = watcher.next_events().await?.events;
-            for batch in events.chunk_by(|a, b| revision(a) == revision(b)).flat_map(|events| events.chunks(self.txn_ops_max)) {
-                let request =
-                    TxnRequest { success: batch.iter().map(|event| self.operation(event)).collect(), ..Default::default() };
-                let write = async || self.destination.write(async |rpc| rpc.kv().txn(request.clone()).await).await;
-                let advise = |message| format!("{message}; continue with --rev {}", revision(&batch[0]));
+            for batch in events
+                .chunk_by(|a, b| revision(a) == revision(b))
+                .flat_map(|events| events.chunks(self.txn_ops_max))
+            {
+                let request = TxnRequest {
+                    success: batch.iter().map(|event| self.operation(event)).collect(),
+                    ..Default::default()
+                };
+                let write = async || {
+                    self.destination.write(async |rpc| rpc.kv().txn(request.clone()).await).await
+                };
+                let advise =
+                    |message| format!("{message}; continue with --rev {}", revision(&batch[0]));
                 until_available(write).await.map_err(|error| error.reword(advise))?;
                 self.mirrored.update(|count| count + batch.len());
             }
@@ -92,13 +115,18 @@ impl Mirror {
     async fn copy(&self, key: Bytes, range_end: Bytes) -> Result<i64> {
         let mut request = RangeRequest { key, range_end, limit: PAGE_KEYS, ..Default::default() };
         loop {
-            let page =
-                until_available(async || self.source.read(async |rpc| rpc.kv().range(request.clone()).await).await).await?;
+            let page = until_available(async || {
+                self.source.read(async |rpc| rpc.kv().range(request.clone()).await).await
+            })
+            .await?;
             if request.revision == 0 {
                 request.revision = page.header().revision;
             }
             for kv in &page.kvs {
-                until_available(async || self.destination.write(async |rpc| rpc.kv().put(self.put(kv)).await).await).await?;
+                until_available(async || {
+                    self.destination.write(async |rpc| rpc.kv().put(self.put(kv)).await).await
+                })
+                .await?;
                 self.mirrored.update(|count| count + 1);
             }
             match page.kvs.last() {
@@ -111,7 +139,10 @@ impl Mirror {
     fn operation(&self, event: &Event) -> RequestOp {
         let request = event.kv.as_ref().map(|kv| match event.r#type() {
             EventType::Put => Request::RequestPut(self.put(kv)),
-            EventType::Delete => Request::RequestDeleteRange(DeleteRangeRequest { key: self.key(kv), ..Default::default() }),
+            EventType::Delete => Request::RequestDeleteRange(DeleteRangeRequest {
+                key: self.key(kv),
+                ..Default::default()
+            }),
         });
         RequestOp { request }
     }
@@ -121,7 +152,9 @@ impl Mirror {
     }
 
     fn key(&self, kv: &KeyValue) -> Bytes {
-        [&self.destination_prefix[..], kv.key.strip_prefix(&self.prefix[..]).unwrap_or(&kv.key)].concat().into()
+        [&self.destination_prefix[..], kv.key.strip_prefix(&self.prefix[..]).unwrap_or(&kv.key)]
+            .concat()
+            .into()
     }
 
     async fn report(&self) -> Result {

@@ -13,13 +13,20 @@ const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(crate) fn defragment(data_dir: &Path, timeout: Duration) -> Result {
     let directory = data_dir.display();
-    let failed = |error| Error::failed(format!("Failed to defragment etcd data[{directory}] ({error})"));
+    let failed =
+        |error| Error::failed(format!("Failed to defragment etcd data[{directory}] ({error})"));
     let database = wait_for_lock(timeout, || Database::of_member(data_dir)).map_err(failed)?;
     if database.is_quorate() {
-        eprintln!("{directory} was not changed: a Quorate member reclaims free space while it runs");
+        eprintln!(
+            "{directory} was not changed: a Quorate member reclaims free space while it runs"
+        );
     } else {
         let (before, after) = database.defragment().map_err(failed)?;
-        eprintln!("finished defragmenting directory {directory}: {} before, {} after", size(before), size(after));
+        eprintln!(
+            "finished defragmenting directory {directory}: {} before, {} after",
+            size(before),
+            size(after)
+        );
     }
     Ok(())
 }
@@ -27,15 +34,23 @@ pub(crate) fn defragment(data_dir: &Path, timeout: Duration) -> Result {
 pub(crate) fn migrate(data_dir: &Path, target: &str, force: bool, timeout: Duration) -> Result {
     let version = match Version::parse(&format!("{target}.0")) {
         Some(version) if target.matches('.').count() == 1 => version,
-        _ => return Err(Error::usage(format!(r#"wrong target version format, expected "X.Y", got {target:?}"#))),
+        _ => {
+            return Err(Error::usage(format!(
+                r#"wrong target version format, expected "X.Y", got {target:?}"#
+            )));
+        }
     };
     if version.release() < (3, 5) {
-        return Err(Error::usage(format!(r#"target version {target:?} not supported. Minimal "3.5""#)));
+        return Err(Error::usage(format!(
+            r#"target version {target:?} not supported. Minimal "3.5""#
+        )));
     }
-    let database = wait_for_lock(timeout, || Database::of_member(data_dir)).map_err(Error::failed)?;
+    let database =
+        wait_for_lock(timeout, || Database::of_member(data_dir)).map_err(Error::failed)?;
     if database.is_quorate() && target == API_VERSION {
         eprintln!(
-            "storage version up-to-date: Quorate needs no migration. To run Go etcd on this directory, use `quorate to-etcd`"
+            "storage version up-to-date: Quorate needs no migration. To run Go etcd on this \
+             directory, use `quorate to-etcd`"
         );
     } else if database.set_storage_version(version, force).map_err(Error::failed)? {
         eprintln!("updated storage version to {version}");
@@ -58,13 +73,18 @@ fn open(path: &Path, timeout: Duration) -> Result<Database> {
 }
 
 /// Retries while a member uses the database. A zero timeout means no limit.
-fn wait_for_lock(timeout: Duration, open: impl Fn() -> Result<Database, DatabaseError>) -> Result<Database, DatabaseError> {
+fn wait_for_lock(
+    timeout: Duration,
+    open: impl Fn() -> Result<Database, DatabaseError>,
+) -> Result<Database, DatabaseError> {
     let start = Instant::now();
     let mut result = open();
     if let Err(DatabaseError::InUse(path)) = &result {
         eprintln!("waiting for etcd to close and release its lock on {path:?}");
     }
-    while matches!(result, Err(DatabaseError::InUse(_))) && (timeout.is_zero() || start.elapsed() < timeout) {
+    while matches!(result, Err(DatabaseError::InUse(_)))
+        && (timeout.is_zero() || start.elapsed() < timeout)
+    {
         std::thread::sleep(LOCK_POLL_INTERVAL);
         result = open();
     }

@@ -20,7 +20,9 @@ pub(crate) fn run(args: &RecoverArgs) -> Result {
 
 /// Converts the data directory for Go etcd.
 pub(crate) fn to_etcd(args: &DataDirArgs) -> Result {
-    cli::progress::with_progress("converting", || convert(args)).map(|report| println!("{report}")).map_err(Error::failed)
+    cli::progress::with_progress("converting", || convert(args))
+        .map(|report| println!("{report}"))
+        .map_err(Error::failed)
 }
 
 fn convert(DataDirArgs { data_dir, wal_dir }: &DataDirArgs) -> anyhow::Result<String> {
@@ -30,23 +32,31 @@ fn convert(DataDirArgs { data_dir, wal_dir }: &DataDirArgs) -> anyhow::Result<St
     };
     let backup = convert_to_etcd(data_dir, wal_dir.as_deref()).map_err(anyhow::Error::msg)?;
     let directory = data_dir.display();
-    let version = required_version(data_dir).map_err(|error| anyhow!("cannot read the converted data: {error}"))?;
+    let version = required_version(data_dir)
+        .map_err(|error| anyhow!("cannot read the converted data: {error}"))?;
     let downgrade_note = if version > Version::V3_5 {
-        " For an older Go etcd, first start Quorate again and run `quorate cluster-version downgrade`."
+        " For an older Go etcd, first start Quorate again and run `quorate cluster-version \
+         downgrade`."
     } else {
         ""
     };
     let version = version.release_name();
     let wal_note = wal_dir.map_or_else(String::new, |wal_dir| {
-        format!(", but without --wal-dir={}: the WAL is now in {directory}/member/wal", wal_dir.display())
+        format!(
+            ", but without --wal-dir={}: the WAL is now in {directory}/member/wal",
+            wal_dir.display()
+        )
     });
     let quota_note = quota_for(data_dir).map_or_else(String::new, |bytes| {
-        format!(" Go etcd rejects writes above its default quota of 2 GiB, so also pass --quota-backend-bytes={bytes}.")
+        format!(
+            " Go etcd rejects writes above its default quota of 2 GiB, so also pass \
+             --quota-backend-bytes={bytes}."
+        )
     });
     Ok(format!(
-        "Converted {directory} for Go etcd. Start Go etcd {version} with the same flags{wal_note}.{quota_note}{downgrade_note}\n\
-         Quorate's files are kept in {}. \
-         They become stale once Go etcd starts; delete them after verifying that the member is healthy.",
+        "Converted {directory} for Go etcd. Start Go etcd {version} with the same \
+         flags{wal_note}.{quota_note}{downgrade_note}\nQuorate's files are kept in {}. They become \
+         stale once Go etcd starts; delete them after verifying that the member is healthy.",
         backup.display()
     ))
 }
@@ -59,7 +69,9 @@ fn quota_for(data_dir: &Path) -> Option<u64> {
     (size >= DEFAULT / 2).then(|| (size * 2).max(8 << 30))
 }
 
-fn recover(RecoverArgs { member: DataDirArgs { data_dir, wal_dir }, yes }: &RecoverArgs) -> anyhow::Result<String> {
+fn recover(
+    RecoverArgs { member: DataDirArgs { data_dir, wal_dir }, yes }: &RecoverArgs,
+) -> anyhow::Result<String> {
     let wal_dir = match wal_dir {
         Some(directory) => resolve_wal_dir(data_dir, directory)?,
         None => None,
@@ -71,18 +83,20 @@ fn recover(RecoverArgs { member: DataDirArgs { data_dir, wal_dir }, yes }: &Reco
         let revisions = if *yes {
             "It now continues above every revision that a client can have seen."
         } else {
-            "If this directory is an older copy, add --yes to continue above every revision that a client can have seen."
+            "If this directory is an older copy, add --yes to continue above every revision that a \
+             client can have seen."
         };
         return Ok(format!(
-            "{directory}: {} is already the only member of its cluster. {revisions} Start it as before.",
+            "{directory}: {} is already the only member of its cluster. {revisions} Start it as \
+             before.",
             summary.member.name
         ));
     }
     let next = if *yes {
         format!(
-            "{} is now the only member of its cluster, and continues above every revision that a client can have seen. Start it as \
-             before. Move the data directories of the removed members \
-             aside before adding new members with `quorate member add`.",
+            "{} is now the only member of its cluster, and continues above every revision that a \
+             client can have seen. Start it as before. Move the data directories of the removed \
+             members aside before adding new members with `quorate member add`.",
             summary.member.name
         )
     } else {
@@ -95,9 +109,12 @@ fn recover(RecoverArgs { member: DataDirArgs { data_dir, wal_dir }, yes }: &Reco
 }
 
 fn describe(summary: &StoppedMemberSummary) -> String {
-    let StoppedMemberSummary { identity, member, others, last, committed, wal_modified, .. } = summary;
-    let wal_modified = wal_modified.and_then(|wal_modified| wal_modified.duration_since(UNIX_EPOCH).ok());
-    let wal_modified = wal_modified.map(|since| format!(", written at {}", rfc3339(Duration::from_secs(since.as_secs()))));
+    let StoppedMemberSummary { identity, member, others, last, committed, wal_modified, .. } =
+        summary;
+    let wal_modified =
+        wal_modified.and_then(|wal_modified| wal_modified.duration_since(UNIX_EPOCH).ok());
+    let wal_modified = wal_modified
+        .map(|since| format!(", written at {}", rfc3339(Duration::from_secs(since.as_secs()))));
     let others: Vec<String> = others
         .iter()
         .map(|other| {
@@ -111,11 +128,12 @@ fn describe(summary: &StoppedMemberSummary) -> String {
         .collect();
     let uncommitted = last.index.saturating_sub(*committed);
     let mut text = format!(
-        "{} is {identity}. Its log ends with entry {} of term {}{}.\nOther members: {}.\n\nRecovery loses any writes that \
-         the other members acknowledged after that entry. If one of their data directories survives, inspect it too. The \
-         most recent log has the highest last term or, if the terms are equal, the highest last index.\nPermanently stop the \
-         other members before starting this one: a Go etcd member that connects to it concludes that it was removed, and \
-         cannot be restarted.",
+        "{} is {identity}. Its log ends with entry {} of term {}{}.\nOther members: {}.\n\n\
+         Recovery loses any writes that the other members acknowledged after that entry. If one of \
+         their data directories survives, inspect it too. The most recent log has the highest last \
+         term or, if the terms are equal, the highest last index.\nPermanently stop the other \
+         members before starting this one: a Go etcd member that connects to it concludes that it \
+         was removed, and cannot be restarted.",
         member.name,
         last.index,
         last.epoch,
@@ -124,8 +142,8 @@ fn describe(summary: &StoppedMemberSummary) -> String {
     );
     if uncommitted > 0 {
         text.push_str(&format!(
-            "\nThe last {uncommitted} entries are not known to be committed. They are kept, so a write may be present even \
-             though its client received an error."
+            "\nThe last {uncommitted} entries are not known to be committed. They are kept, so a \
+             write may be present even though its client received an error."
         ));
     }
     text

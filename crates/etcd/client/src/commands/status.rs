@@ -1,7 +1,7 @@
 //! `quorate status`: the status of each endpoint, and the verdict on the whole cluster.
 //!
-//! A Quorate member supplies the facts of all its peers. The client ports fill the gaps: members that run Go etcd, and those
-//! beyond a partition.
+//! A Quorate member supplies the facts of all its peers. The client ports fill the gaps: members
+//! that run Go etcd, and those beyond a partition.
 
 mod probe;
 
@@ -36,7 +36,8 @@ pub struct StatusOptions {
     pub check: bool,
 }
 
-/// Prints the status of another product and returns the exit code, or returns `None` if the endpoints do not run it either.
+/// Prints the status of another product and returns the exit code, or returns `None` if the
+/// endpoints do not run it either.
 pub type StatusFallback = fn(StatusOptions) -> Option<ExitCode>;
 
 pub(crate) fn run(ctx: &Context, check: bool, fallback: StatusFallback) -> Result<ExitCode> {
@@ -51,7 +52,13 @@ pub(crate) fn run(ctx: &Context, check: bool, fallback: StatusFallback) -> Resul
         let tls = ctx.connection.tls.clone();
         let tls_files = [tls.cacert, tls.cert, tls.key];
         let json = matches!(ctx.printer.format, Format::Json);
-        if let Some(code) = fallback(StatusOptions { endpoints, tls_files, timeout: ctx.policy.query_timeout, json, check }) {
+        if let Some(code) = fallback(StatusOptions {
+            endpoints,
+            tls_files,
+            timeout: ctx.policy.query_timeout,
+            json,
+            check,
+        }) {
             return Ok(code);
         }
     }
@@ -62,38 +69,57 @@ pub(crate) fn run(ctx: &Context, check: bool, fallback: StatusFallback) -> Resul
     Err(Error { kind: ErrorKind::Verdict(code), ..outcome.err().unwrap_or_else(Error::reported) })
 }
 
-/// Prints the report. Returns the exit code for `--check` if an endpoint is an etcd member, and the failures of the endpoints.
+/// Prints the report. Returns the exit code for `--check` if an endpoint is an etcd member, and the
+/// failures of the endpoints.
 async fn report(ctx: &Context, check: bool) -> Result<(Option<u8>, Result)> {
     let client = ctx.client()?;
     let timeout = ctx.policy.query_timeout.unwrap_or(PROBE_TIMEOUT);
     let started = Instant::now();
     let needs_verdict = check || matches!(ctx.printer.format, Format::Columns | Format::Json);
     let view = async |endpoint: &Endpoint| {
-        let json = endpoint.get_json("/quorate/facts", ctx.policy.query_timeout.unwrap_or(FACTS_TIMEOUT)).await?;
-        serde_json::from_value::<ClusterFacts>(json).ok().filter(|cluster| !cluster.members.is_empty())
+        let json = endpoint
+            .get_json("/quorate/facts", ctx.policy.query_timeout.unwrap_or(FACTS_TIMEOUT))
+            .await?;
+        serde_json::from_value::<ClusterFacts>(json)
+            .ok()
+            .filter(|cluster| !cluster.members.is_empty())
     };
     let view_endpoints: &[Endpoint] = if needs_verdict { &client.endpoints } else { &[] };
     let (probes, views) = tokio::join!(
-        join_all(client.endpoints.iter().map(|endpoint| Probe::run(ctx, &client, endpoint, timeout))),
+        join_all(
+            client.endpoints.iter().map(|endpoint| Probe::run(ctx, &client, endpoint, timeout))
+        ),
         join_all(view_endpoints.iter().map(view)),
     );
-    let failures: Vec<_> =
-        probes.iter().filter_map(|probe| probe.status.as_ref().err()).map(|error| format!("{error:#}")).collect();
+    let failures: Vec<_> = probes
+        .iter()
+        .filter_map(|probe| probe.status.as_ref().err())
+        .map(|error| format!("{error:#}"))
+        .collect();
     let outcome = match (failures.len(), probes.len()) {
         (0, _) => Ok(()),
         (down, total) if down == total => Err(ctx.policy.unavailable(&failures)),
-        (down, total) => Err(Error::failed(format!("{down} of {total} members did not respond\n  {}", failures.join("\n  ")))),
+        (down, total) => Err(Error::failed(format!(
+            "{down} of {total} members did not respond\n  {}",
+            failures.join("\n  ")
+        ))),
     };
     if !probes.iter().any(Probe::is_usable) {
-        return Ok((probes.iter().any(|probe| probe.member(&[]).is_some()).then_some(EXIT_UNKNOWN), outcome));
+        return Ok((
+            probes.iter().any(|probe| probe.member(&[]).is_some()).then_some(EXIT_UNKNOWN),
+            outcome,
+        ));
     }
     let mut verdict = None;
     if needs_verdict {
-        let reporters = |cluster: &ClusterFacts| cluster.members.iter().filter(|member| member.facts.is_some()).count();
+        let reporters = |cluster: &ClusterFacts| {
+            cluster.members.iter().filter(|member| member.facts.is_some()).count()
+        };
         let view = views.into_iter().flatten().max_by_key(reporters);
         let mut cluster = complete(ctx, &client, view, &probes, started).await;
-        let seeds =
-            probes.iter().filter_map(|probe| Some((&probe.endpoint, probe.session.as_ref()?, probe.status.as_ref().ok()?)));
+        let seeds = probes.iter().filter_map(|probe| {
+            Some((&probe.endpoint, probe.session.as_ref()?, probe.status.as_ref().ok()?))
+        });
         super::top::name_dominants(ctx, &seeds.collect::<Vec<_>>(), &mut cluster).await;
         verdict = Some(judge(&cluster));
     }
@@ -102,7 +128,8 @@ async fn report(ctx: &Context, check: bool) -> Result<(Option<u8>, Result)> {
     Ok((Some(verdict.map_or(0, |verdict| verdict.exit_code()).max(has_failure.into())), outcome))
 }
 
-/// Adds the facts that a member's `view` lacks, from the given endpoints and then from the advertised client URLs.
+/// Adds the facts that a member's `view` lacks, from the given endpoints and then from the
+/// advertised client URLs.
 async fn complete(
     ctx: &Context,
     client: &Client,
@@ -120,16 +147,24 @@ async fn complete(
             is_voter: !member.is_learner,
             ..Member::default()
         });
-        ClusterFacts { is_partial: listed.is_empty(), ..ClusterFacts::new(Product::Etcd, members.collect()) }
+        ClusterFacts {
+            is_partial: listed.is_empty(),
+            ..ClusterFacts::new(Product::Etcd, members.collect())
+        }
     });
     probes.iter().for_each(|probe| merge(&mut cluster, probe, started));
 
     let gaps = gaps(&cluster);
-    let urls = listed.iter().filter(|member| gaps.contains(&format!("{:x}", member.id))).flat_map(|member| &member.client_ur_ls);
+    let urls = listed
+        .iter()
+        .filter(|member| gaps.contains(&format!("{:x}", member.id)))
+        .flat_map(|member| &member.client_ur_ls);
     let urls = urls.filter(|url| probes.iter().all(|probe| probe.endpoint.url != **url));
     let given = probes.iter().find(|probe| probe.session.is_some());
     let endpoints: Vec<_> = urls.filter_map(|url| given?.endpoint.sibling(url)).collect();
-    for probe in join_all(endpoints.iter().map(|endpoint| Probe::run(ctx, client, endpoint, timeout))).await {
+    for probe in
+        join_all(endpoints.iter().map(|endpoint| Probe::run(ctx, client, endpoint, timeout))).await
+    {
         merge(&mut cluster, &probe, started);
     }
     cluster.members.sort_by(|one, other| one.name.cmp(&other.name));
@@ -139,10 +174,16 @@ async fn complete(
 /// The ids of the members without facts, except those that a leader knows to be down.
 fn gaps(cluster: &ClusterFacts) -> Vec<String> {
     let members = cluster.members.iter().zip(judge(cluster).members);
-    let leader = members.clone().find(|(_, verdict)| verdict.is_leader).and_then(|(member, _)| member.facts.as_ref());
-    let is_lost = |id: &str| leader.is_some_and(|facts| facts.links.iter().any(|link| link.peer == id && !link.is_up));
-    let gaps = members
-        .filter(|(member, verdict)| member.facts.is_none() && !(verdict.state == MemberState::Down && is_lost(&member.id)));
+    let leader = members
+        .clone()
+        .find(|(_, verdict)| verdict.is_leader)
+        .and_then(|(member, _)| member.facts.as_ref());
+    let is_lost = |id: &str| {
+        leader.is_some_and(|facts| facts.links.iter().any(|link| link.peer == id && !link.is_up))
+    };
+    let gaps = members.filter(|(member, verdict)| {
+        member.facts.is_none() && !(verdict.state == MemberState::Down && is_lost(&member.id))
+    });
     gaps.map(|(_, verdict)| verdict.id).collect()
 }
 
@@ -150,7 +191,9 @@ fn gaps(cluster: &ClusterFacts) -> Vec<String> {
 async fn member_list(probes: &[Probe], timeout: Duration) -> Vec<pb::Member> {
     for session in probes.iter().filter_map(|probe| probe.session.as_ref()) {
         let request = MemberListRequest { linearizable: false };
-        if let Ok(Ok(response)) = tokio::time::timeout(timeout, session.cluster().member_list(request)).await {
+        if let Ok(Ok(response)) =
+            tokio::time::timeout(timeout, session.cluster().member_list(request)).await
+        {
             return response.into_inner().members;
         }
     }

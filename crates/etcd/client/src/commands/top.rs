@@ -26,29 +26,45 @@ pub(crate) async fn run(ctx: &Context, args: &TopArgs) -> Result {
     let mut report = ClusterReport::new(args, KeySyntax::Bytes).map_err(Error::usage)?;
     let client = ctx.client()?;
     let timeout = ctx.policy.query_timeout.unwrap_or(STEP_TIMEOUT);
-    let probes = join_all(client.endpoints.iter().map(|endpoint| client.probe(endpoint, timeout))).await;
+    let probes =
+        join_all(client.endpoints.iter().map(|endpoint| client.probe(endpoint, timeout))).await;
     let seeds = client.endpoints.iter().zip(&probes);
-    let seeds: Vec<_> =
-        seeds.filter_map(|(endpoint, probe)| probe.as_ref().ok().map(|(session, status)| (endpoint, session, status))).collect();
+    let seeds: Vec<_> = seeds
+        .filter_map(|(endpoint, probe)| {
+            probe.as_ref().ok().map(|(session, status)| (endpoint, session, status))
+        })
+        .collect();
     if seeds.is_empty() {
         // This explains missing or wrong credentials.
         client.connect().await?;
-        let failures: Vec<_> = probes.into_iter().filter_map(Result::err).map(|error| format!("{error:#}")).collect();
+        let failures: Vec<_> =
+            probes.into_iter().filter_map(Result::err).map(|error| format!("{error:#}")).collect();
         return Err(ctx.policy.unavailable(&failures));
     }
     let members = members(&seeds, timeout).await;
     if members.iter().all(|member| member.peer_ur_ls.is_empty()) {
-        eprintln!("Warning: no endpoint serves the member list; add a voting member to --endpoints to cover all members");
+        eprintln!(
+            "Warning: no endpoint serves the member list; add a voting member to --endpoints to \
+             cover all members"
+        );
         for (endpoint, probe) in client.endpoints.iter().zip(&probes) {
             if let Err(error) = probe {
                 report.add_failure(endpoint.to_string(), error);
             }
         }
     }
-    for (member, session) in members.iter().zip(join_all(members.iter().map(|member| connect(&seeds, member, timeout))).await) {
-        let name = if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() };
+    for (member, session) in members
+        .iter()
+        .zip(join_all(members.iter().map(|member| connect(&seeds, member, timeout))).await)
+    {
+        let name =
+            if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() };
         match session {
-            Ok(session) => report.add(name, ctx.policy.timeout, async |query: &Query| session.usage(query).await).await,
+            Ok(session) => {
+                report
+                    .add(name, ctx.policy.timeout, async |query: &Query| session.usage(query).await)
+                    .await
+            }
             Err(error) => report.add_failure(name, error),
         }
     }
@@ -57,36 +73,55 @@ pub(crate) async fn run(ctx: &Context, args: &TopArgs) -> Result {
 
 /// Adds the names that the caller may see. On any failure, the facts stay anonymous.
 pub(super) async fn name_dominants(ctx: &Context, seeds: &[Seed<'_>], cluster: &mut ClusterFacts) {
-    if !cluster.members.iter().filter_map(|member| member.facts.as_ref()).any(|facts| usage::needs_names(facts, true)) {
+    if !cluster
+        .members
+        .iter()
+        .filter_map(|member| member.facts.as_ref())
+        .any(|facts| usage::needs_names(facts, true))
+    {
         return;
     }
     let timeout = ctx.policy.query_timeout.unwrap_or(STEP_TIMEOUT);
     let mut needs_prefix = true;
     for listed in members(seeds, timeout).await {
-        let member = cluster.members.iter_mut().find(|member| member.id == format!("{:x}", listed.id));
-        if let Some(facts) =
-            member.and_then(|member| member.facts.as_mut()).filter(|facts| usage::needs_names(facts, needs_prefix))
+        let member =
+            cluster.members.iter_mut().find(|member| member.id == format!("{:x}", listed.id));
+        if let Some(facts) = member
+            .and_then(|member| member.facts.as_mut())
+            .filter(|facts| usage::needs_names(facts, needs_prefix))
             && let Ok(session) = connect(seeds, &listed, timeout).await
         {
-            usage::name_dominants(facts, &mut needs_prefix, timeout, async |query: &Query| session.usage(query).await).await;
+            usage::name_dominants(facts, &mut needs_prefix, timeout, async |query: &Query| {
+                session.usage(query).await
+            })
+            .await;
         }
     }
 }
 
-/// Lists the members without a quorum, the seeds first. Learners do not serve the list, so it may hold only the seeds.
+/// Lists the members without a quorum, the seeds first. Learners do not serve the list, so it may
+/// hold only the seeds.
 async fn members(seeds: &[Seed<'_>], timeout: Duration) -> Vec<pb::Member> {
     for (_, session, _) in seeds {
         let request = MemberListRequest { linearizable: false };
-        if let Ok(Ok(response)) = tokio::time::timeout(timeout, session.cluster().member_list(request)).await {
+        if let Ok(Ok(response)) =
+            tokio::time::timeout(timeout, session.cluster().member_list(request)).await
+        {
             let mut members = response.into_inner().members;
-            members.sort_by_key(|member| (seeds.iter().all(|seed| member_id(seed.2) != member.id), member.name.clone()));
+            members.sort_by_key(|member| {
+                (seeds.iter().all(|seed| member_id(seed.2) != member.id), member.name.clone())
+            });
             return members;
         }
     }
     seeds.iter().map(|seed| pb::Member { id: member_id(seed.2), ..pb::Member::default() }).collect()
 }
 
-async fn connect(seeds: &[Seed<'_>], member: &pb::Member, timeout: Duration) -> anyhow::Result<Session> {
+async fn connect(
+    seeds: &[Seed<'_>],
+    member: &pb::Member,
+    timeout: Duration,
+) -> anyhow::Result<Session> {
     if let Some(&(_, session, _)) = seeds.iter().find(|seed| member_id(seed.2) == member.id) {
         return Ok(session.clone());
     }

@@ -25,18 +25,25 @@ use etcd_wire::pb::etcdserverpb::request_op::Request;
 use etcd_wire::pb::etcdserverpb::{Compare, RequestOp, TxnRequest};
 use std::io::BufRead;
 
-const PROMPTS: [&str; 3] = ["compares:", "success requests (get, put, del):", "failure requests (get, put, del):"];
+const PROMPTS: [&str; 3] =
+    ["compares:", "success requests (get, put, del):", "failure requests (get, put, del):"];
 
 const UNREADABLE: &str = "cannot read the transaction";
 
 pub(super) async fn run(ctx: &Context, interactive: bool) -> Result {
     let client = ctx.client()?;
-    let request = read(std::io::stdin().lock(), ctx.policy.dialect, interactive).map_err(Error::invalid_input)?;
+    let request = read(std::io::stdin().lock(), ctx.policy.dialect, interactive)
+        .map_err(Error::invalid_input)?;
     ctx.printer.txn(&client.write(async |rpc| rpc.kv().txn(request.clone()).await).await?)
 }
 
-/// Reads three sections, each ended by an empty line. Only the last empty line proves that the writer has not died halfway.
-fn read(mut input: impl BufRead, dialect: Dialect, interactive: bool) -> anyhow::Result<TxnRequest> {
+/// Reads three sections, each ended by an empty line. Only the last empty line proves that the
+/// writer has not died halfway.
+fn read(
+    mut input: impl BufRead,
+    dialect: Dialect,
+    interactive: bool,
+) -> anyhow::Result<TxnRequest> {
     let mut request = TxnRequest::default();
     for (section, prompt) in PROMPTS.into_iter().enumerate() {
         if interactive {
@@ -48,8 +55,9 @@ fn read(mut input: impl BufRead, dialect: Dialect, interactive: bool) -> anyhow:
                 (None, _) if dialect == Dialect::Etcdctl => bail!("EOF"),
                 (None, _) => {
                     bail!(
-                        "the input ends in section {} of 3, so nothing was committed; end the comparisons, the requests on \
-                         success and the requests on failure each with an empty line",
+                        "the input ends in section {} of 3, so nothing was committed; end the \
+                         comparisons, the requests on success and the requests on failure each \
+                         with an empty line",
                         section + 1
                     );
                 }
@@ -66,7 +74,10 @@ fn read(mut input: impl BufRead, dialect: Dialect, interactive: bool) -> anyhow:
         let mut rest = Vec::new();
         input.read_to_end(&mut rest).context(UNREADABLE)?;
         if let Some(line) = String::from_utf8_lossy(rest.trim_ascii()).lines().next() {
-            bail!("{line:?} follows the third section; a transaction has three: comparisons, success, failure");
+            bail!(
+                "{line:?} follows the third section; a transaction has three: comparisons, \
+                 success, failure"
+            );
         }
     }
     Ok(request)
@@ -85,8 +96,11 @@ fn read_line(input: &mut impl BufRead) -> anyhow::Result<Option<Vec<u8>>> {
 /// Parses a line such as `mod("k") > "5"`.
 fn comparison(line: &[u8]) -> anyhow::Result<Compare> {
     let text = String::from_utf8_lossy(line);
-    let invalid =
-        || anyhow!(r#"malformed comparison: {text}; expected a form such as mod("key") > "5" or value("key") = "text""#);
+    let invalid = || {
+        anyhow!(
+            r#"malformed comparison: {text}; expected a form such as mod("key") > "5" or value("key") = "text""#
+        )
+    };
     let (target, rest) = split_once(line, b'(').ok_or_else(invalid)?;
     let (key, rest) = quoted(rest.trim_ascii_start()).ok_or_else(invalid)?;
     let (result, rest) = match rest.strip_prefix(b")").ok_or_else(invalid)?.trim_ascii_start() {
@@ -98,17 +112,29 @@ fn comparison(line: &[u8]) -> anyhow::Result<Compare> {
     };
     let Some((value, [])) = quoted(rest.trim_ascii_start()) else { return Err(invalid()) };
     let digits = String::from_utf8_lossy(&value);
-    let number =
-        || digits.parse::<i64>().map_err(|_| anyhow!("invalid txn compare request: {text} ({digits:?} is not an integer)"));
+    let number = || {
+        digits.parse::<i64>().map_err(|_| {
+            anyhow!("invalid txn compare request: {text} ({digits:?} is not an integer)")
+        })
+    };
     let (target, union) = match target {
         b"ver" | b"version" => (CompareTarget::Version, TargetUnion::Version(number()?)),
         b"c" | b"create" => (CompareTarget::Create, TargetUnion::CreateRevision(number()?)),
         b"m" | b"mod" => (CompareTarget::Mod, TargetUnion::ModRevision(number()?)),
         b"val" | b"value" => (CompareTarget::Value, TargetUnion::Value(value.clone().into())),
-        b"lease" => (CompareTarget::Lease, TargetUnion::Lease(lease_id(&digits).map_err(anyhow::Error::msg)?)),
+        b"lease" => (
+            CompareTarget::Lease,
+            TargetUnion::Lease(lease_id(&digits).map_err(anyhow::Error::msg)?),
+        ),
         _ => return Err(invalid()),
     };
-    Ok(Compare { result: result.into(), target: target.into(), key: key.into(), target_union: Some(union), ..Default::default() })
+    Ok(Compare {
+        result: result.into(),
+        target: target.into(),
+        key: key.into(),
+        target_union: Some(union),
+        ..Default::default()
+    })
 }
 
 /// A request within a transaction.
@@ -133,16 +159,23 @@ fn operation(line: &[u8], dialect: Dialect) -> anyhow::Result<RequestOp> {
         Dialect::Quorate => {
             // A line may be a complete `quorate` command, with connection and output options.
             let options = arguments_of::<QuorateOptions>().into_iter().map(|arg| arg.global(true));
-            let matches = Operation::command().no_binary_name(true).args(options).try_get_matches_from(words);
-            matches.and_then(|matches| Operation::from_arg_matches(&matches)).map_err(|error| anyhow!(go_flags::summary(&error)))
+            let matches =
+                Operation::command().no_binary_name(true).args(options).try_get_matches_from(words);
+            matches
+                .and_then(|matches| Operation::from_arg_matches(&matches))
+                .map_err(|error| anyhow!(go_flags::summary(&error)))
         }
     };
     let request = match parsed.map_err(|error| invalid(&format!("{error:#}")))? {
-        Operation::Put(PutArgs { value: None, ignore_value: false, .. }) => return Err(invalid("the put has no value")),
+        Operation::Put(PutArgs { value: None, ignore_value: false, .. }) => {
+            return Err(invalid("the put has no value"));
+        }
         Operation::Put(args) => Request::RequestPut(put_request(&args)),
         Operation::Get(args) => {
             if args.print_value_only || args.stream {
-                eprintln!("Warning: --print-value-only and --stream have no effect in a transaction");
+                eprintln!(
+                    "Warning: --print-value-only and --stream have no effect in a transaction"
+                );
             }
             Request::RequestRange(range_request(&args)?)
         }
@@ -166,11 +199,19 @@ mod tests {
 
     #[test]
     fn input_that_is_cut_anywhere_is_rejected() {
-        let input = b"value(\"from\") = \"9\"\n\nput from 0\nput to 9\n\nput failed 1\nget from\n\n";
+        let input =
+            b"value(\"from\") = \"9\"\n\nput from 0\nput to 9\n\nput failed 1\nget from\n\n";
         for length in 0..input.len() {
-            assert_eq!(read(&input[..length], Dialect::Etcdctl, false).unwrap_err().to_string(), "EOF", "{length}");
+            assert_eq!(
+                read(&input[..length], Dialect::Etcdctl, false).unwrap_err().to_string(),
+                "EOF",
+                "{length}"
+            );
             assert!(
-                read(&input[..length], Dialect::Quorate, false).unwrap_err().to_string().contains("nothing was committed"),
+                read(&input[..length], Dialect::Quorate, false)
+                    .unwrap_err()
+                    .to_string()
+                    .contains("nothing was committed"),
                 "{length}"
             );
         }
@@ -181,18 +222,29 @@ mod tests {
 
     #[test]
     fn parses_all_three_sections() {
-        let input = "mod(\"k 1\") > \"5\"\nvalue(\"k\") = \"a\\\"b\"\n\nput 'k 1' \"a b\" --lease 1f\ndel --prefix old/\n\nget k -w json\n\n";
+        let input = "mod(\"k 1\") > \"5\"\nvalue(\"k\") = \"a\\\"b\"\n\nput 'k 1' \"a b\" --lease 1f\ndel \
+             --prefix old/\n\nget k -w json\n\n";
         let request = parse(input).expect("valid transaction");
         assert_eq!(
             (request.compare[0].key.as_ref(), &request.compare[0].target_union),
             (&b"k 1"[..], &Some(TargetUnion::ModRevision(5)))
         );
         assert_eq!(request.compare[1].target_union, Some(TargetUnion::Value("a\"b".into())));
-        let Some(Request::RequestPut(put)) = &request.success[0].request else { panic!("expected a put") };
-        assert_eq!((put.key.as_ref(), put.value.as_ref(), put.lease), (&b"k 1"[..], &b"a b"[..], 31));
-        let Some(Request::RequestDeleteRange(del)) = &request.success[1].request else { panic!("expected a delete") };
+        let Some(Request::RequestPut(put)) = &request.success[0].request else {
+            panic!("expected a put")
+        };
+        assert_eq!(
+            (put.key.as_ref(), put.value.as_ref(), put.lease),
+            (&b"k 1"[..], &b"a b"[..], 31)
+        );
+        let Some(Request::RequestDeleteRange(del)) = &request.success[1].request else {
+            panic!("expected a delete")
+        };
         assert_eq!((del.key.as_ref(), del.range_end.as_ref()), (&b"old/"[..], &b"old0"[..]));
-        assert!(matches!(&request.failure[..], [RequestOp { request: Some(Request::RequestRange(_)) }]));
+        assert!(matches!(
+            &request.failure[..],
+            [RequestOp { request: Some(Request::RequestRange(_)) }]
+        ));
         assert_eq!(parse("\nput k v").expect("comparisons are optional").success.len(), 1);
     }
 

@@ -22,10 +22,22 @@ pub(crate) const RANGE_VARIABLES: [&str; 2] = ["ETCDCTL_WATCH_KEY", "ETCDCTL_WAT
 
 pub(crate) async fn quorate(ctx: &Context, args: &WatchArgs) -> Result {
     let filters = [(args.deletes_only, FilterType::Noput), (args.puts_only, FilterType::Nodelete)];
-    let filters = filters.into_iter().filter(|(enabled, _)| *enabled).map(|(_, filter)| filter.into()).collect();
+    let filters = filters
+        .into_iter()
+        .filter(|(enabled, _)| *enabled)
+        .map(|(_, filter)| filter.into())
+        .collect();
     let (key, range_end) = args.keys.bounds();
     let &WatchArgs { rev: start_revision, progress_notify, prev_kv, .. } = args;
-    let request = WatchCreateRequest { key, range_end, start_revision, progress_notify, filters, prev_kv, ..Default::default() };
+    let request = WatchCreateRequest {
+        key,
+        range_end,
+        start_revision,
+        progress_notify,
+        filters,
+        prev_kv,
+        ..Default::default()
+    };
     let mut watcher = Watcher::open(&ctx.streaming_client()?, request).await?;
     let limit = args.limit.unwrap_or(usize::MAX);
     let mut printed = 0;
@@ -40,11 +52,14 @@ pub(crate) async fn quorate(ctx: &Context, args: &WatchArgs) -> Result {
             return Err(Error::failed(match response.compact_revision {
                 0 => cancel_reason(&response).to_owned(),
                 oldest if next == args.rev => {
-                    format!("revision {next} has been compacted; the oldest available is --rev {oldest}")
+                    format!(
+                        "revision {next} has been compacted; the oldest available is --rev {oldest}"
+                    )
                 }
                 oldest => format!(
-                    "cannot resume at revision {next}: events before revision {oldest} have been compacted; \
-                     read the keys again, then watch from the revision of that response + 1"
+                    "cannot resume at revision {next}: events before revision {oldest} have been \
+                     compacted; read the keys again, then watch from the revision of that response \
+                     + 1"
                 ),
             }));
         }
@@ -55,8 +70,16 @@ pub(crate) async fn quorate(ctx: &Context, args: &WatchArgs) -> Result {
 
 pub(crate) async fn etcdctl(ctx: &Context, args: WatchCommandArgs) -> Result {
     if args.interactive {
-        if args.prefix || args.prev_kv || args.progress_notify || args.rev != 0 || args.range.len() + args.command.len() > 0 {
-            eprintln!("Warning: with --interactive, the key, command and flags of a watch apply only on its input line");
+        if args.prefix
+            || args.prev_kv
+            || args.progress_notify
+            || args.rev != 0
+            || args.range.len() + args.command.len() > 0
+        {
+            eprintln!(
+                "Warning: with --interactive, the key, command and flags of a watch apply only on \
+                 its input line"
+            );
         }
         return interactive(ctx).await;
     }
@@ -68,8 +91,12 @@ pub(crate) async fn etcdctl(ctx: &Context, args: WatchCommandArgs) -> Result {
 async fn interactive(ctx: &Context) -> Result {
     let client = ctx.client()?;
     let (sender, mut lines) = mpsc::channel(1);
-    std::thread::spawn(move || std::io::stdin().lock().split(b'\n').try_for_each(|line| sender.blocking_send(line)));
-    let unreadable = |reason: String| Error::invalid_input(format!("error reading watch request line: {reason}"));
+    std::thread::spawn(move || {
+        std::io::stdin().lock().split(b'\n').try_for_each(|line| sender.blocking_send(line))
+    });
+    let unreadable = |reason: String| {
+        Error::invalid_input(format!("error reading watch request line: {reason}"))
+    };
     let mut watches = FuturesUnordered::new();
     let mut progress = Vec::new();
     loop {
@@ -93,7 +120,9 @@ async fn interactive(ctx: &Context) -> Result {
                     Err(error) => eprintln!("Invalid command {text} ({error})"),
                 }
             }
-            Some((verb, _)) if verb == "progress" => progress.iter().for_each(|progress| progress.notify_one()),
+            Some((verb, _)) if verb == "progress" => {
+                progress.iter().for_each(|progress| progress.notify_one())
+            }
             Some(_) => eprintln!("Invalid command {text} (only support watch)"),
             None => eprintln!("Invalid command: {text} (watch and progress supported)"),
         }
@@ -101,30 +130,53 @@ async fn interactive(ctx: &Context) -> Result {
 }
 
 fn create_request(args: &WatchCommandArgs) -> Result<WatchCreateRequest> {
-    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(|value| Bytes::from(value.into_vec()));
+    let variable = |name| {
+        std::env::var_os(name)
+            .filter(|value| !value.is_empty())
+            .map(|value| Bytes::from(value.into_vec()))
+    };
     let (key, range_end) = match (&args.range[..], RANGE_VARIABLES.map(variable)) {
         (_, [None, Some(end)]) => {
-            return Err(Error::usage(format!("ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END={}", go::quote(&end))));
+            return Err(Error::usage(format!(
+                "ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END={}",
+                go::quote(&end)
+            )));
         }
         ([], [Some(key), end]) => (key, end),
-        (_, [Some(_), _]) => return Err(Error::usage("bad number of arguments (found conflicting environment key)")),
+        (_, [Some(_), _]) => {
+            return Err(Error::usage(
+                "bad number of arguments (found conflicting environment key)",
+            ));
+        }
         ([], _) => return Err(Error::usage("bad number of arguments")),
         ([key], _) => (key.clone(), None),
         ([key, end], _) => (key.clone(), Some(end.clone())),
-        _ => return Err(Error::usage("bad number of arguments (expected KEY [RANGE_END] [-- COMMAND])")),
+        _ => {
+            return Err(Error::usage(
+                "bad number of arguments (expected KEY [RANGE_END] [-- COMMAND])",
+            ));
+        }
     };
     let &WatchCommandArgs { prefix, rev: start_revision, progress_notify, prev_kv, .. } = args;
     if prefix && range_end.is_some() {
         return Err(Error::usage("`range_end` and `--prefix` are mutually exclusive"));
     }
     let (key, range_end) = KeyRangeArgs { key, range_end, prefix, from_key: false }.bounds();
-    Ok(WatchCreateRequest { key, range_end, start_revision, progress_notify, prev_kv, ..Default::default() })
+    Ok(WatchCreateRequest {
+        key,
+        range_end,
+        start_revision,
+        progress_notify,
+        prev_kv,
+        ..Default::default()
+    })
 }
 
 /// Prints events and runs the command for each, until the watch is canceled.
 async fn follow(ctx: &Context, mut watcher: Watcher, command: Vec<OsString>) -> Result {
     loop {
-        let canceled = |cancel_reason| WatchResponse { canceled: true, cancel_reason, ..Default::default() };
+        let canceled =
+            |cancel_reason| WatchResponse { canceled: true, cancel_reason, ..Default::default() };
         let response = match watcher.next().await {
             Ok(response) if response.created => canceled(response.cancel_reason),
             Ok(response) => response,

@@ -15,7 +15,8 @@ pub(super) const OLD_AUTH_REVISION: &str = "etcdserver: revision of auth store i
 pub(super) const USER_EMPTY: &str = "etcdserver: user name is empty";
 
 /// Errors that a new token resolves. The rejected request had no effect.
-pub(super) const STALE_TOKEN: [&str; 3] = ["etcdserver: invalid auth token", OLD_AUTH_REVISION, USER_EMPTY];
+pub(super) const STALE_TOKEN: [&str; 3] =
+    ["etcdserver: invalid auth token", OLD_AUTH_REVISION, USER_EMPTY];
 
 /// Go's timeout message, which scripts search for.
 pub(crate) const DEADLINE_EXCEEDED: &str = "context deadline exceeded";
@@ -28,13 +29,16 @@ pub(crate) struct KeepAlive {
 }
 
 impl KeepAlive {
-    /// etcd closes connections that ping more often than every 5 s (`embed.DefaultGRPCKeepAliveMinTime`).
-    const DEFAULT: KeepAlive = KeepAlive { interval: Duration::from_secs(6), timeout: Duration::from_secs(3) };
+    /// etcd closes connections that ping more often than every 5 s
+    /// (`embed.DefaultGRPCKeepAliveMinTime`).
+    const DEFAULT: KeepAlive =
+        KeepAlive { interval: Duration::from_secs(6), timeout: Duration::from_secs(3) };
 
     /// As in gRPC, a zero interval disables pings, and a zero timeout means 20 s.
     pub(crate) fn new(interval: Duration, timeout: Duration) -> Option<KeepAlive> {
         let timeout = if timeout.is_zero() { Duration::from_secs(20) } else { timeout };
-        (!interval.is_zero()).then(|| KeepAlive { interval: interval.max(KeepAlive::DEFAULT.interval), timeout })
+        (!interval.is_zero())
+            .then(|| KeepAlive { interval: interval.max(KeepAlive::DEFAULT.interval), timeout })
     }
 }
 
@@ -87,7 +91,13 @@ impl Policy {
         debug: false,
         check_leader: true,
         retry_unreachable: false,
-        transient_codes: &[Code::Unavailable, Code::DeadlineExceeded, Code::Cancelled, Code::Unknown, Code::ResourceExhausted],
+        transient_codes: &[
+            Code::Unavailable,
+            Code::DeadlineExceeded,
+            Code::Cancelled,
+            Code::Unknown,
+            Code::ResourceExhausted,
+        ],
         retry_writes_after: &[NO_LEADER, "etcdserver: too many requests"],
         // etcd considers a cluster unhealthy until its peers have been connected for five seconds.
         reconfigure_timeout: Duration::from_secs(10),
@@ -108,7 +118,11 @@ impl Policy {
 
     /// Enables pings, unless the user controls them.
     pub(crate) fn for_streams(self) -> Policy {
-        if self.dialect == Dialect::Quorate { Policy { keep_alive: Some(KeepAlive::DEFAULT), ..self } } else { self }
+        if self.dialect == Dialect::Quorate {
+            Policy { keep_alive: Some(KeepAlive::DEFAULT), ..self }
+        } else {
+            self
+        }
     }
 
     /// Whether another attempt may succeed. A status with a source is a transport error.
@@ -116,7 +130,8 @@ impl Policy {
         self.transient_codes.contains(&status.code()) || status.source().is_some()
     }
 
-    /// The error for a request that is not retried. Like clientv3, etcdctl adds the code unless the error is etcd's own.
+    /// The error for a request that is not retried. Like clientv3, etcdctl adds the code unless the
+    /// error is etcd's own.
     pub(crate) fn rejected(&self, status: &Status) -> Error {
         let message = status.message();
         if self.dialect == Dialect::Quorate
@@ -125,29 +140,37 @@ impl Policy {
         {
             return Error::failed(message);
         }
-        if let Some(sizes) = message.strip_prefix("Error, decoded message length too large: found ") {
+        if let Some(sizes) = message.strip_prefix("Error, decoded message length too large: found ")
+        {
             // Translate tonic's error for --max-recv-bytes.
             let sizes = sizes.replace(" bytes", "").replace(", the limit is:", " vs.");
-            return self.rejected(&Status::resource_exhausted(format!("grpc: received message larger than max ({sizes})")));
+            return self.rejected(&Status::resource_exhausted(format!(
+                "grpc: received message larger than max ({sizes})"
+            )));
         }
         let code = if status.source().is_some() { Code::Unavailable } else { status.code() };
         Error::failed(format!("rpc error: code = {code:?} desc = {}", describe(status)))
     }
 
-    /// The error for a request that no endpoint served. `failures` has one "URL: reason" entry per endpoint.
+    /// The error for a request that no endpoint served. `failures` has one "URL: reason" entry per
+    /// endpoint.
     pub(crate) fn unavailable(&self, failures: &[String]) -> Error {
         let all_refused = failures.iter().all(|failure| failure.ends_with(CONNECTION_REFUSED));
         let runs_dev = |product| read_dev(&endpoints_file_path(product)).is_some();
         let hint = if all_refused && runs_dev(Product::Zookeeper) && !runs_dev(Product::Etcd) {
-            "\nThe running `quorate dev` cluster is ZooKeeper: use `quorate zk`, as in `quorate zk status`. For etcd, set --endpoints."
+            "\nThe running `quorate dev` cluster is ZooKeeper: use `quorate zk`, as in `quorate zk \
+             status`. For etcd, set --endpoints."
         } else if all_refused {
-            "\nIs the cluster running? Start one with `quorate dev`, or set --endpoints.\n\
-             A member that cannot serve refuses connections, too. For the reason, run `quorate status` with another member's endpoint."
+            "\nIs the cluster running? Start one with `quorate dev`, or set --endpoints.\nA member \
+             that cannot serve refuses connections, too. For the reason, run `quorate status` with \
+             another member's endpoint."
         } else {
             ""
         };
         let (message, cause) = match self.dialect {
-            Dialect::Quorate => (format!("no member is available\n  {}{hint}", failures.join("\n  ")), None),
+            Dialect::Quorate => {
+                (format!("no member is available\n  {}{hint}", failures.join("\n  ")), None)
+            }
             Dialect::Etcdctl => (DEADLINE_EXCEEDED.to_owned(), Some(failures.join("; "))),
         };
         Error { cause, is_retryable: true, ..Error::failed(message) }

@@ -34,18 +34,20 @@ pub(super) fn credentials(args: &ConnectionArgs) -> Result<Option<Credentials>> 
         return Ok(Some(Credentials::Token(token.clone())));
     }
     let user = args.user.as_deref().unwrap_or_default();
-    let (name, password) = match (args.password.as_deref().unwrap_or_default(), user.split_once(':')) {
-        _ if user.is_empty() => return Ok(None),
-        ("", None) => (user, password::read(args.password_prompt.unwrap_or("Password: "))?),
-        ("", Some((name, password))) => (name, password.to_owned()),
-        (password, _) => (user, password.to_owned()),
-    };
+    let (name, password) =
+        match (args.password.as_deref().unwrap_or_default(), user.split_once(':')) {
+            _ if user.is_empty() => return Ok(None),
+            ("", None) => (user, password::read(args.password_prompt.unwrap_or("Password: "))?),
+            ("", Some((name, password))) => (name, password.to_owned()),
+            (password, _) => (user, password.to_owned()),
+        };
     // As in clientv3, `--user root:$UNSET` is anonymous.
     Ok((!name.is_empty() && !password.is_empty())
         .then(|| Credentials::Password(AuthenticateRequest { name: name.to_owned(), password })))
 }
 
-/// Asks the member to reject the request, or end the stream, if it has no leader (clientv3's `WithRequireLeader`).
+/// Asks the member to reject the request, or end the stream, if it has no leader (clientv3's
+/// `WithRequireLeader`).
 pub(super) fn require_leader<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
@@ -78,7 +80,8 @@ impl Session {
     }
 
     pub(super) fn anonymous(channel: Channel, policy: &Policy) -> Session {
-        let transport = Transport { channel, token: None, request_bytes_max: policy.request_bytes_max };
+        let transport =
+            Transport { channel, token: None, request_bytes_max: policy.request_bytes_max };
         Session { transport, response_bytes_max: policy.response_bytes_max.unwrap_or(usize::MAX) }
     }
 
@@ -87,23 +90,41 @@ impl Session {
     }
 
     /// Obtains a token. The session stays anonymous if the cluster has authentication disabled.
-    pub(super) async fn authenticate(&mut self, credentials: Credentials, timeout: Duration) -> Result<(), Status> {
+    pub(super) async fn authenticate(
+        &mut self,
+        credentials: Credentials,
+        timeout: Duration,
+    ) -> Result<(), Status> {
         let token = match credentials {
             Credentials::Token(token) => token,
-            Credentials::Password(request) => match tokio::time::timeout(timeout, self.auth().authenticate(request)).await {
-                Ok(Ok(response)) => response.into_inner().token,
-                Ok(Err(status)) if status.message() == AUTH_NOT_ENABLED => return Ok(()),
-                Ok(Err(status)) => return Err(status),
-                Err(_) => return Err(Status::unavailable(format!("authentication timed out after {} ms", timeout.as_millis()))),
-            },
+            Credentials::Password(request) => {
+                match tokio::time::timeout(timeout, self.auth().authenticate(request)).await {
+                    Ok(Ok(response)) => response.into_inner().token,
+                    Ok(Err(status)) if status.message() == AUTH_NOT_ENABLED => return Ok(()),
+                    Ok(Err(status)) => return Err(status),
+                    Err(_) => {
+                        return Err(Status::unavailable(format!(
+                            "authentication timed out after {} ms",
+                            timeout.as_millis()
+                        )));
+                    }
+                }
+            }
         };
-        self.transport.token =
-            Some(token.parse().map_err(|_| Status::invalid_argument("the auth token has invalid characters"))?);
+        self.transport.token = Some(
+            token
+                .parse()
+                .map_err(|_| Status::invalid_argument("the auth token has invalid characters"))?,
+        );
         Ok(())
     }
 
     /// Connects to another member with the same token. A learner accepts tokens, but issues none.
-    pub(crate) async fn redial(&self, endpoint: &Endpoint, timeout: Duration) -> anyhow::Result<(Session, StatusResponse)> {
+    pub(crate) async fn redial(
+        &self,
+        endpoint: &Endpoint,
+        timeout: Duration,
+    ) -> anyhow::Result<(Session, StatusResponse)> {
         let mut session = self.clone();
         session.transport.channel = endpoint.connect(timeout).await?;
         session.status(timeout).await.map(|status| (session, status))
@@ -115,20 +136,30 @@ impl Session {
         const UNSUPPORTED: &str = "it runs Go etcd, which records no usage";
         let request = http::Request::post(format!("{}?{query}", usage::ROUTE)).body(Body::empty());
         let response = self.transport.clone().oneshot(request?).await;
-        let response = response.map_err(|error| anyhow!("{}; perhaps {UNSUPPORTED}", root_cause(&*error)))?;
+        let response =
+            response.map_err(|error| anyhow!("{}; perhaps {UNSUPPORTED}", root_cause(&*error)))?;
         let status = response.status();
         if matches!(status, StatusCode::NOT_FOUND | StatusCode::UNSUPPORTED_MEDIA_TYPE) {
             bail!(UNSUPPORTED);
         }
         let body = Limited::new(response.into_body(), BODY_BYTES_MAX).collect().await;
         let body = body.map_err(|error| anyhow!(root_cause(&*error)))?.to_bytes();
-        if status.is_success() { Ok(body.into()) } else { Err(anyhow!("{:.512}", String::from_utf8_lossy(&body).trim())) }
+        if status.is_success() {
+            Ok(body.into())
+        } else {
+            Err(anyhow!("{:.512}", String::from_utf8_lossy(&body).trim()))
+        }
     }
 
     pub(super) async fn status(&self, timeout: Duration) -> anyhow::Result<StatusResponse> {
         match tokio::time::timeout(timeout, self.maintenance().status(StatusRequest {})).await {
-            Ok(result) => result.map(tonic::Response::into_inner).map_err(|status| anyhow!(describe(&status))),
-            Err(_) => Err(anyhow!("connected, but received no response within {} ms", timeout.as_millis())),
+            Ok(result) => {
+                result.map(tonic::Response::into_inner).map_err(|status| anyhow!(describe(&status)))
+            }
+            Err(_) => Err(anyhow!(
+                "connected, but received no response within {} ms",
+                timeout.as_millis()
+            )),
         }
     }
 }

@@ -49,10 +49,14 @@ impl Service<Request<Body>> for Transport {
 /// Checks the length prefix of a call's first message. Later messages of our streams are smaller.
 async fn check_size(mut body: Body, max: usize) -> Result<Body, Status> {
     let first = body.frame().await.transpose()?;
-    let length =
-        first.as_ref().and_then(|frame| frame.data_ref()?.get(1..)?.first_chunk().copied()).map_or(0, u32::from_be_bytes);
+    let length = first
+        .as_ref()
+        .and_then(|frame| frame.data_ref()?.get(1..)?.first_chunk().copied())
+        .map_or(0, u32::from_be_bytes);
     if length as usize > max {
-        return Err(Status::resource_exhausted(format!("trying to send message larger than max ({length} vs. {max})")));
+        return Err(Status::resource_exhausted(format!(
+            "trying to send message larger than max ({length} vs. {max})"
+        )));
     }
     Ok(Body::new(StreamBody::new(stream::iter(first.map(Ok)).chain(BodyStream::new(body)))))
 }

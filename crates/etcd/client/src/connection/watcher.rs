@@ -1,7 +1,8 @@
 //! A watch that resumes on another endpoint when its member fails.
 //!
-//! The watch does not request fragments, so all events of a revision arrive in one response. Resuming at the first revision
-//! that has not been returned therefore neither loses nor repeats an event.
+//! The watch does not request fragments, so all events of a revision arrive in one response.
+//! Resuming at the first revision that has not been returned therefore neither loses nor repeats an
+//! event.
 
 use super::policy::{NO_LEADER, STALE_TOKEN};
 use super::session::require_leader;
@@ -10,7 +11,9 @@ use crate::dialect::Dialect;
 use crate::error::{Error, Result};
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd_wire::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
+use etcd_wire::pb::etcdserverpb::{
+    WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
+};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
@@ -46,10 +49,13 @@ impl Watcher {
         let mut client = client.clone();
         // Even with a short timeout, leave time to try every endpoint.
         let per_endpoint = client.policy.stagger + CREATE_TIMEOUT;
-        client.policy.timeout = client.policy.timeout.max(per_endpoint * client.endpoints.len() as u32);
+        client.policy.timeout =
+            client.policy.timeout.max(per_endpoint * client.endpoints.len() as u32);
         let stream = match client.policy.dialect {
             Dialect::Quorate => Stream::open(&client, &request).await?,
-            Dialect::Etcdctl => until_available(async || Stream::open(&client, &request).await).await?,
+            Dialect::Etcdctl => {
+                until_available(async || Stream::open(&client, &request).await).await?
+            }
         };
         if request.start_revision == 0 {
             request.start_revision = stream.created.header.unwrap_or_default().revision + 1;
@@ -67,7 +73,8 @@ impl Watcher {
         if response.canceled { Err(Error::failed(cancel_reason(&response))) } else { Ok(response) }
     }
 
-    /// Returns events, a progress notification or a cancellation. Waits indefinitely for an unavailable cluster.
+    /// Returns events, a progress notification or a cancellation. Waits indefinitely for an
+    /// unavailable cluster.
     pub(crate) async fn next(&mut self) -> Result<WatchResponse> {
         while !self.stream.created.canceled {
             let message = tokio::select! {
@@ -78,10 +85,13 @@ impl Watcher {
                 }
             };
             let reason = match message {
-                Ok(Some(response)) if response.cancel_reason.ends_with(NO_LEADER) => response.cancel_reason,
+                Ok(Some(response)) if response.cancel_reason.ends_with(NO_LEADER) => {
+                    response.cancel_reason
+                }
                 Ok(Some(response)) if response.canceled => return Ok(response),
                 Ok(Some(response)) => {
-                    let delivered = match response.events.last().and_then(|event| event.kv.as_ref()) {
+                    let delivered = match response.events.last().and_then(|event| event.kv.as_ref())
+                    {
                         Some(kv) => kv.mod_revision,
                         None => response.header.unwrap_or_default().revision,
                     };
@@ -93,11 +103,15 @@ impl Watcher {
                 Err(status) => return Err(self.client.policy.rejected(&status)),
             };
             if self.client.policy.dialect == Dialect::Quorate || self.client.policy.debug {
-                eprintln!("quorate: watch interrupted ({reason}); resuming at revision {}", self.next_revision());
+                eprintln!(
+                    "quorate: watch interrupted ({reason}); resuming at revision {}",
+                    self.next_revision()
+                );
             }
             self.client.disconnect();
             tokio::time::sleep(self.client.policy.retry_delay).await;
-            self.stream = until_available(async || Stream::open(&self.client, &self.request).await).await?;
+            self.stream =
+                until_available(async || Stream::open(&self.client, &self.request).await).await?;
         }
         Ok(self.stream.created.clone())
     }
@@ -114,7 +128,11 @@ pub(crate) fn cancel_reason(response: &WatchResponse) -> &str {
 impl Stream {
     async fn open(client: &Client, request: &WatchCreateRequest) -> Result<Stream> {
         let attempt = async |rpc| {
-            let created = tokio::time::timeout(client.step_timeout(CREATE_TIMEOUT), Stream::create(rpc, request.clone())).await;
+            let created = tokio::time::timeout(
+                client.step_timeout(CREATE_TIMEOUT),
+                Stream::create(rpc, request.clone()),
+            )
+            .await;
             created.map_err(|_| Status::unavailable("creating the watch timed out"))?
         };
         client.read(attempt).await
@@ -123,10 +141,17 @@ impl Stream {
     async fn create(rpc: Session, request: WatchCreateRequest) -> RpcResult<Stream> {
         let (requests, receiver) = mpsc::unbounded_channel();
         requests.send(RequestUnion::CreateRequest(request)).expect("the receiver is in scope");
-        let outgoing = UnboundedReceiverStream::new(receiver).map(|request| WatchRequest { request_union: Some(request) });
+        let outgoing = UnboundedReceiverStream::new(receiver)
+            .map(|request| WatchRequest { request_union: Some(request) });
         let mut responses = rpc.watch().watch(require_leader(outgoing)).await?.into_inner();
-        let created = responses.message().await?.ok_or_else(|| Status::unavailable("the stream ended without a response"))?;
-        match STALE_TOKEN.into_iter().find(|message| rpc.token().is_some() && created.cancel_reason.ends_with(message)) {
+        let created = responses
+            .message()
+            .await?
+            .ok_or_else(|| Status::unavailable("the stream ended without a response"))?;
+        match STALE_TOKEN
+            .into_iter()
+            .find(|message| rpc.token().is_some() && created.cancel_reason.ends_with(message))
+        {
             Some(message) => Err(Status::unauthenticated(message)),
             None => Ok(Response::new(Stream { created, responses, requests, _session: rpc })),
         }

@@ -5,7 +5,9 @@ use super::{exit_code, run_tool_command};
 use crate::args::options::{ConnectionArgs, EtcdctlOptions};
 use crate::args::snapshot::SnapshotCommand;
 use crate::args::{Etcdctl, EtcdctlCommand, SharedCommand};
-use crate::commands::{self, Context, block_on, check, concurrency, endpoint, maintenance, mirror, offline, watch};
+use crate::commands::{
+    self, Context, block_on, check, concurrency, endpoint, maintenance, mirror, offline, watch,
+};
 use crate::connection::{KeepAlive, Policy};
 use crate::error::{Error, Result};
 use crate::output;
@@ -18,8 +20,11 @@ use std::time::Duration;
 
 /// Runs `etcdctl` with the arguments that follow the program name.
 pub fn etcdctl(arguments: &[OsString]) -> ExitCode {
-    let variables = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
-    let variables = variables.filter(|(name, value)| name.starts_with("ETCDCTL_") && !value.is_empty()).collect();
+    let variables =
+        std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
+    let variables = variables
+        .filter(|(name, value)| name.starts_with("ETCDCTL_") && !value.is_empty())
+        .collect();
     exit_code(syntax::parse(&definition(), arguments, &variables).and_then(|parsed| match parsed {
         Parsed::Help(text) => output::write(text),
         Parsed::Command(line) => execute(line),
@@ -27,8 +32,10 @@ pub fn etcdctl(arguments: &[OsString]) -> ExitCode {
 }
 
 pub(super) fn definition() -> Command {
-    syntax::define("etcdctl", Etcdctl::command())
-        .after_help("Each option above can also be set in the environment, for example --endpoints as ETCDCTL_ENDPOINTS.")
+    syntax::define("etcdctl", Etcdctl::command()).after_help(
+        "Each option above can also be set in the environment, for example --endpoints as \
+             ETCDCTL_ENDPOINTS.",
+    )
 }
 
 fn execute(Etcdctl { command, options }: Etcdctl) -> Result {
@@ -41,7 +48,10 @@ fn execute(Etcdctl { command, options }: Etcdctl) -> Result {
     );
     let connection = if is_offline { ConnectionArgs::default() } else { connection(&options)? };
     let ctx = &Context::new(connection, policy(&options), options.write_out, options.hex);
-    if !matches!(command, EtcdctlCommand::Lock(_) | EtcdctlCommand::Elect(_) | EtcdctlCommand::Check(_)) {
+    if !matches!(
+        command,
+        EtcdctlCommand::Lock(_) | EtcdctlCommand::Elect(_) | EtcdctlCommand::Check(_)
+    ) {
         exit_on_signal_as_init();
     }
     match command {
@@ -52,11 +62,15 @@ fn execute(Etcdctl { command, options }: Etcdctl) -> Result {
         EtcdctlCommand::MakeMirror(args) => block_on(mirror::run(ctx, *args)),
         EtcdctlCommand::Check(command) => block_on(check::run(ctx, command)),
         EtcdctlCommand::Alarm(command) => block_on(maintenance::alarm(ctx, command)),
-        EtcdctlCommand::Defrag { data_dir: Some(data_dir), .. } => offline::defragment(&data_dir, policy(&options).timeout),
+        EtcdctlCommand::Defrag { data_dir: Some(data_dir), .. } => {
+            offline::defragment(&data_dir, policy(&options).timeout)
+        }
         EtcdctlCommand::Defrag { scope, .. } => block_on(endpoint::defragment(ctx, scope)),
         EtcdctlCommand::Downgrade(command) => block_on(maintenance::downgrade(ctx, command)),
         EtcdctlCommand::Endpoint(command) => block_on(endpoint::run(ctx, command)),
-        EtcdctlCommand::MoveLeader { id } => block_on(maintenance::move_leader(ctx, &format!("{id:x}"))),
+        EtcdctlCommand::MoveLeader { id } => {
+            block_on(maintenance::move_leader(ctx, &format!("{id:x}")))
+        }
         EtcdctlCommand::Options => {
             let template = "The following options can be passed to any command:\n\n{options}";
             output::write(definition().help_template(template).render_help().to_string())
@@ -67,7 +81,8 @@ fn execute(Etcdctl { command, options }: Etcdctl) -> Result {
 
 fn policy(options: &EtcdctlOptions) -> Policy {
     let limit = |bytes: usize| (bytes > 0).then_some(bytes);
-    let connect_timeout = if options.dial_timeout.is_zero() { Duration::MAX } else { options.dial_timeout };
+    let connect_timeout =
+        if options.dial_timeout.is_zero() { Duration::MAX } else { options.dial_timeout };
     Policy {
         timeout: options.command_timeout.unwrap_or(Policy::ETCDCTL.timeout),
         transfer_timeout: options.command_timeout,
@@ -82,27 +97,40 @@ fn policy(options: &EtcdctlOptions) -> Policy {
 }
 
 fn connection(options: &EtcdctlOptions) -> Result<ConnectionArgs> {
-    let mut connection = ConnectionArgs { token: options.auth_jwt_token.clone(), ..options.connection.clone() };
+    let mut connection =
+        ConnectionArgs { token: options.auth_jwt_token.clone(), ..options.connection.clone() };
     // Go reads the list as CSV, so quotes that an environment file leaves in the value are removed.
     let endpoints = connection.endpoints.iter().map(|endpoint| endpoint.trim().trim_matches('"'));
-    connection.endpoints = endpoints.filter(|endpoint| !endpoint.is_empty()).map(str::to_owned).collect();
+    connection.endpoints =
+        endpoints.filter(|endpoint| !endpoint.is_empty()).map(str::to_owned).collect();
     if let Some(domain) = &options.discovery_srv {
-        let lookup = srv::lookup(srv::ETCD_CLIENT, options.discovery_srv_name.as_deref().unwrap_or_default(), domain);
-        connection.endpoints = block_on(async { lookup.await.map_err(Error::failed) })?.iter().map(srv::Record::url).collect();
+        let lookup = srv::lookup(
+            srv::ETCD_CLIENT,
+            options.discovery_srv_name.as_deref().unwrap_or_default(),
+            domain,
+        );
+        connection.endpoints = block_on(async { lookup.await.map_err(Error::failed) })?
+            .iter()
+            .map(srv::Record::url)
+            .collect();
         if !options.insecure_discovery || connection.tls.imply_tls() {
-            for endpoint in connection.endpoints.extract_if(.., |endpoint| endpoint.starts_with("http://")) {
+            for endpoint in
+                connection.endpoints.extract_if(.., |endpoint| endpoint.starts_with("http://"))
+            {
                 eprintln!("ignoring discovered insecure endpoint {endpoint:?}");
             }
         }
         if !options.insecure_discovery {
-            // DNS responses can be forged, so the certificate must be valid for the domain that the user named.
+            // DNS responses can be forged, so the certificate must be valid for the domain that the
+            // user named.
             connection.server_name = Some(domain.clone());
         }
     }
     Ok(connection)
 }
 
-/// Exits on SIGTERM and SIGINT as the first process of a container, for which these signals have no default action.
+/// Exits on SIGTERM and SIGINT as the first process of a container, for which these signals have no
+/// default action.
 fn exit_on_signal_as_init() {
     if std::process::id() == 1 {
         std::thread::spawn(|| {

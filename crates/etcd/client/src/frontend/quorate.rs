@@ -3,7 +3,9 @@
 use crate::args::cluster::MemberCommand;
 use crate::args::options::QuorateOptions;
 use crate::args::{QuorateCommand, SharedCommand, arguments_of};
-use crate::commands::{self, Context, block_on, endpoint, maintenance, recover, restore, status, watch};
+use crate::commands::{
+    self, Context, block_on, endpoint, maintenance, recover, restore, status, watch,
+};
 use crate::connection::Policy;
 use crate::dialect::Dialect;
 use crate::output::Format;
@@ -22,7 +24,8 @@ impl Command {
         let policy = self.options.policy();
         let QuorateOptions { write_out, json, connection, .. } = self.options;
         let format = write_out.or(json.then_some(Format::Json)).unwrap_or(match *self.command {
-            QuorateCommand::Status { .. } | QuorateCommand::Shared(SharedCommand::Member(MemberCommand::List { .. })) => {
+            QuorateCommand::Status { .. }
+            | QuorateCommand::Shared(SharedCommand::Member(MemberCommand::List { .. })) => {
                 Format::Columns
             }
             _ => Format::Simple,
@@ -31,14 +34,19 @@ impl Command {
         let result = match *self.command {
             QuorateCommand::Shared(command) => commands::run(&ctx, command),
             QuorateCommand::Status { check } => {
-                return status::run(&ctx, check, status_fallback).unwrap_or_else(|error| error.report(Dialect::Quorate));
+                return status::run(&ctx, check, status_fallback)
+                    .unwrap_or_else(|error| error.report(Dialect::Quorate));
             }
             QuorateCommand::Alarm(command) => block_on(maintenance::alarm(&ctx, command)),
             QuorateCommand::Endpoint(command) => block_on(endpoint::run(&ctx, command)),
             QuorateCommand::Defrag { scope } => block_on(endpoint::defragment(&ctx, scope)),
-            QuorateCommand::MoveLeader { member } => block_on(maintenance::move_leader(&ctx, &member)),
+            QuorateCommand::MoveLeader { member } => {
+                block_on(maintenance::move_leader(&ctx, &member))
+            }
             QuorateCommand::Top(args) => block_on(commands::top::run(&ctx, &args)),
-            QuorateCommand::ClusterVersion(command) => block_on(commands::version::run(&ctx, command)),
+            QuorateCommand::ClusterVersion(command) => {
+                block_on(commands::version::run(&ctx, command))
+            }
             QuorateCommand::Restore(args) => restore::run(&args, Dialect::Quorate),
             QuorateCommand::Watch(args) => block_on(watch::quorate(&ctx, &args)),
             QuorateCommand::Recover(args) => recover::run(&args),
@@ -55,7 +63,9 @@ impl QuorateOptions {
             None => Policy::QUORATE.connect_timeout,
             Some(dial_timeout) if self.connection.endpoints.len() == 1 => dial_timeout,
             // A hung member must leave time to try the others again.
-            Some(dial_timeout) => dial_timeout.min(Policy::QUORATE.connect_timeout.max(timeout / 4)),
+            Some(dial_timeout) => {
+                dial_timeout.min(Policy::QUORATE.connect_timeout.max(timeout / 4))
+            }
         };
         Policy { timeout, query_timeout: self.timeout, connect_timeout, ..Policy::QUORATE }
     }
@@ -65,11 +75,13 @@ impl QuorateOptions {
 fn add_options(parent: &str, command: clap::Command, options: &[clap::Arg]) -> clap::Command {
     let name = command.get_name().to_owned();
     match (parent, name.as_str()) {
-        _ if command.has_subcommands() => command.mut_subcommands(|child| add_options(&name, child, options)),
-        (_, "restore" | "recover" | "to-etcd") => command,
-        ("snapshot", "status") => {
-            command.args(options.iter().filter(|arg| arg.get_id() == "write_out" || arg.get_id() == "json"))
+        _ if command.has_subcommands() => {
+            command.mut_subcommands(|child| add_options(&name, child, options))
         }
+        (_, "restore" | "recover" | "to-etcd") => command,
+        ("snapshot", "status") => command.args(
+            options.iter().filter(|arg| arg.get_id() == "write_out" || arg.get_id() == "json"),
+        ),
         _ => command.args(options),
     }
 }
@@ -78,9 +90,15 @@ impl Subcommand for Command {
     fn augment_subcommands(parent: clap::Command) -> clap::Command {
         let root = QuorateCommand::augment_subcommands(clap::Command::default());
         // `quorate zk` calls the endpoints servers.
-        let with_alias = |arg: clap::Arg| if arg.get_id() == "endpoints" { arg.alias("servers") } else { arg };
-        let root = add_options("", root, &arguments_of::<QuorateOptions>().into_iter().map(with_alias).collect::<Vec<_>>());
-        parent.subcommands(root.get_subcommands().map(|command| command.clone().display_order(None)))
+        let with_alias =
+            |arg: clap::Arg| if arg.get_id() == "endpoints" { arg.alias("servers") } else { arg };
+        let root = add_options(
+            "",
+            root,
+            &arguments_of::<QuorateOptions>().into_iter().map(with_alias).collect::<Vec<_>>(),
+        );
+        parent
+            .subcommands(root.get_subcommands().map(|command| command.clone().display_order(None)))
     }
 
     fn augment_subcommands_for_update(parent: clap::Command) -> clap::Command {
@@ -102,12 +120,18 @@ impl FromArgMatches for Command {
         let contacts_cluster = leaf.ids().any(|id| id == "insecure_transport");
         let options = if contacts_cluster {
             let mut options = QuorateOptions::from_arg_matches(leaf)?;
-            options.apply_variables(leaf.try_get_one("print_value_only").ok().flatten() == Some(&true));
+            options.apply_variables(
+                leaf.try_get_one("print_value_only").ok().flatten() == Some(&true),
+            );
             options
         } else {
             let write_out = leaf.try_get_one("write_out").ok().flatten();
             let json = leaf.try_get_one("json").ok().flatten();
-            QuorateOptions { write_out: write_out.copied(), json: json == Some(&true), ..Default::default() }
+            QuorateOptions {
+                write_out: write_out.copied(),
+                json: json == Some(&true),
+                ..Default::default()
+            }
         };
         Ok(Command { command: Box::new(QuorateCommand::from_arg_matches(matches)?), options })
     }

@@ -10,17 +10,29 @@ use crate::output::Format;
 
 fn parse(line: &str) -> Result<Parsed<Etcdctl>> {
     let words: Vec<_> = line.split(' ').map(Into::into).collect();
-    syntax::parse(&etcdctl::definition(), &words, &[("ETCDCTL_ENDPOINTS".to_owned(), "a:1".into())].into())
+    syntax::parse(
+        &etcdctl::definition(),
+        &words,
+        &[("ETCDCTL_ENDPOINTS".to_owned(), "a:1".into())].into(),
+    )
 }
 
 #[test]
 fn flags_are_accepted_in_any_position_and_form() {
-    let parsed = parse("--limit 3 -w=json get a --keys-only --prefix --prefix=false --rev=2 -- --order");
-    let Ok(Parsed::Command(Etcdctl { command: EtcdctlCommand::Shared(SharedCommand::Get(get)), options })) = parsed else {
+    let parsed =
+        parse("--limit 3 -w=json get a --keys-only --prefix --prefix=false --rev=2 -- --order");
+    let Ok(Parsed::Command(Etcdctl {
+        command: EtcdctlCommand::Shared(SharedCommand::Get(get)),
+        options,
+    })) = parsed
+    else {
         panic!("expected get")
     };
     assert_eq!(get.keys.bounds(), ("a".into(), "--order".into()));
-    assert_eq!((get.limit, get.rev, get.keys_only, get.keys.prefix, options.write_out), (3, 2, true, false, Format::Json));
+    assert_eq!(
+        (get.limit, get.rev, get.keys_only, get.keys.prefix, options.write_out),
+        (3, 2, true, false, Format::Json)
+    );
     assert_eq!(options.connection.endpoints, ["a:1"]);
 
     let Ok(Parsed::Command(Etcdctl { command, options })) =
@@ -28,7 +40,10 @@ fn flags_are_accepted_in_any_position_and_form() {
     else {
         panic!("expected a command")
     };
-    assert!(matches!(command, EtcdctlCommand::Shared(SharedCommand::Lease(LeaseCommand::KeepAlive { id: 1, once: true }))));
+    assert!(matches!(
+        command,
+        EtcdctlCommand::Shared(SharedCommand::Lease(LeaseCommand::KeepAlive { id: 1, once: true }))
+    ));
     assert_eq!(options.connection.endpoints, ["b:1", "c:1"]);
 }
 
@@ -36,10 +51,15 @@ fn flags_are_accepted_in_any_position_and_form() {
 fn a_unique_prefix_selects_a_command() {
     assert!(matches!(
         parse("end healt"),
-        Ok(Parsed::Command(Etcdctl { command: EtcdctlCommand::Endpoint(EndpointCommand::Health(_)), .. }))
+        Ok(Parsed::Command(Etcdctl {
+            command: EtcdctlCommand::Endpoint(EndpointCommand::Health(_)),
+            ..
+        }))
     ));
     assert!(matches!(parse("me"), Ok(Parsed::Help(help)) if help.contains("promote")));
-    assert!(matches!(parse("endpoint"), Ok(Parsed::Help(help)) if help.contains("health") && !help.contains("promote")));
+    assert!(
+        matches!(parse("endpoint"), Ok(Parsed::Help(help)) if help.contains("health") && !help.contains("promote"))
+    );
 }
 
 #[test]
@@ -68,14 +88,20 @@ fn every_command_and_flag_of_go_is_defined() {
     let roots = [etcdctl::definition(), etcdutl::definition()];
     roots.iter().for_each(|root| root.clone().debug_assert());
     for line in include_str!("go_commands.txt").lines().filter(|line| !line.starts_with('#')) {
-        let (flags, path): (Vec<_>, Vec<_>) = line.split(' ').partition(|word| word.starts_with('-'));
+        let (flags, path): (Vec<_>, Vec<_>) =
+            line.split(' ').partition(|word| word.starts_with('-'));
         let root = roots.iter().find(|root| root.get_name() == path[0]).expect(line);
-        let command = path[1..].iter().fold(root, |parent, name| parent.find_subcommand(name).expect(line));
+        let command =
+            path[1..].iter().fold(root, |parent, name| parent.find_subcommand(name).expect(line));
         let spelling = |arg: &clap::Arg| {
             let short = arg.get_short().map(|letter| format!("-{letter},")).unwrap_or_default();
             Some(format!("{short}--{}{}", arg.get_long()?, if is_bool(arg) { "" } else { "=" }))
         };
-        let ours: Vec<_> = command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(spelling).collect();
-        assert!(flags.iter().all(|flag| ours.iter().any(|ours| ours == flag)), "{line}: found {ours:?}");
+        let ours: Vec<_> =
+            command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(spelling).collect();
+        assert!(
+            flags.iter().all(|flag| ours.iter().any(|ours| ours == flag)),
+            "{line}: found {ours:?}"
+        );
     }
 }

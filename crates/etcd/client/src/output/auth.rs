@@ -10,7 +10,13 @@ use etcd_wire::pb::etcdserverpb as pb;
 
 impl Printer {
     pub(crate) fn auth_status(&self, response: &pb::AuthStatusResponse) -> Result {
-        self.text(response, &format!("Authentication Status: {}\nAuthRevision: {}\n", response.enabled, response.auth_revision))
+        self.text(
+            response,
+            &format!(
+                "Authentication Status: {}\nAuthRevision: {}\n",
+                response.enabled, response.auth_revision
+            ),
+        )
     }
 
     pub(crate) fn users(&self, response: &pb::AuthUserListResponse) -> Result {
@@ -22,18 +28,28 @@ impl Printer {
         self.text(response, &format!("User: {name}\nRoles:{roles}\n"))
     }
 
-    pub(crate) fn user_details(&self, name: &str, roles: &[(&str, pb::AuthRoleGetResponse)]) -> Result {
+    pub(crate) fn user_details(
+        &self,
+        name: &str,
+        roles: &[(&str, pb::AuthRoleGetResponse)],
+    ) -> Result {
         let format = if self.dialect == Dialect::Quorate { Format::Simple } else { self.format };
         self.batch(|printer| {
             printer.format = format;
             printer.print(format!("User: {name}\n"))?;
-            roles.iter().try_for_each(|(role, response)| printer.print("\n").and_then(|()| printer.role(role, response)))
+            roles.iter().try_for_each(|(role, response)| {
+                printer.print("\n").and_then(|()| printer.role(role, response))
+            })
         })
     }
 
     pub(crate) fn roles(&self, response: &pb::AuthRoleListResponse) -> Result {
         if self.format == Format::Fields {
-            let roles: String = response.roles.iter().map(|role| format!(" {}", go::quote(role.as_bytes()))).collect();
+            let roles: String = response
+                .roles
+                .iter()
+                .map(|role| format!(" {}", go::quote(role.as_bytes())))
+                .collect();
             return self.print(self.fields(response).line(&format!("\"Roles\" :{roles}")));
         }
         self.text(response, &lines(&response.roles))
@@ -43,7 +59,8 @@ impl Printer {
         if self.format == Format::Fields {
             return self.print(self.fields(response).each(&response.perm, |fields, permission| {
                 // etcdctl prints an extra space here.
-                let fields = fields.plain("PermType", format!(" {}", permission.perm_type().as_str_name()));
+                let fields =
+                    fields.plain("PermType", format!(" {}", permission.perm_type().as_str_name()));
                 fields.quoted("Key", &permission.key).quoted("RangeEnd", &permission.range_end)
             }));
         }
@@ -51,10 +68,17 @@ impl Printer {
             if name == "root" && response.perm.is_empty() && self.dialect == Dialect::Etcdctl {
                 return b"\t[, <open ended>\n".to_vec();
             }
-            let granted = response.perm.iter().filter(|permission| [access, Type::Readwrite].contains(&permission.perm_type()));
+            let granted = response
+                .perm
+                .iter()
+                .filter(|permission| [access, Type::Readwrite].contains(&permission.perm_type()));
             granted.flat_map(permission_line).collect()
         });
-        self.text(response, &[format!("Role {name}\nKV Read:\n").as_bytes(), &read, b"KV Write:\n", &write].concat())
+        self.text(
+            response,
+            &[format!("Role {name}\nKV Read:\n").as_bytes(), &read, b"KV Write:\n", &write]
+                .concat(),
+        )
     }
 }
 

@@ -17,7 +17,9 @@ impl Fields {
         Fields { text: String::new(), hex }
             .id("ClusterID", header.cluster_id)
             .id("MemberID", header.member_id)
-            .each((header.revision > 0).then_some(header.revision), |fields, revision| fields.plain("Revision", revision))
+            .each((header.revision > 0).then_some(header.revision), |fields, revision| {
+                fields.plain("Revision", revision)
+            })
             .plain("RaftTerm", header.raft_term)
     }
 
@@ -45,7 +47,11 @@ impl Fields {
         self.plain(name, go::quote(value.as_ref()))
     }
 
-    pub(super) fn each<T>(self, items: impl IntoIterator<Item = T>, add: impl Fn(Fields, T) -> Fields) -> Fields {
+    pub(super) fn each<T>(
+        self,
+        items: impl IntoIterator<Item = T>,
+        add: impl Fn(Fields, T) -> Fields,
+    ) -> Fields {
         items.into_iter().fold(self, add)
     }
 

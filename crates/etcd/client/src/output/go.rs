@@ -17,8 +17,12 @@ pub(crate) fn quote(bytes: &[u8]) -> String {
                 '\r' => text += "\\r",
                 '\t' => text += "\\t",
                 '\u{b}' => text += "\\v",
-                character if character < ' ' || character == '\u{7f}' => text += &format!("\\x{:02x}", u32::from(character)),
-                character if character.is_ascii() || is_printable(character) => text.push(character),
+                character if character < ' ' || character == '\u{7f}' => {
+                    text += &format!("\\x{:02x}", u32::from(character))
+                }
+                character if character.is_ascii() || is_printable(character) => {
+                    text.push(character)
+                }
                 ..='\u{ffff}' => text += &format!("\\u{:04x}", u32::from(character)),
                 _ => text += &format!("\\U{:08x}", u32::from(character)),
             }
@@ -31,7 +35,8 @@ pub(crate) fn quote(bytes: &[u8]) -> String {
     text
 }
 
-/// Rust escapes the same Unicode categories as Go, provided that a combining mark does not start the string.
+/// Rust escapes the same Unicode categories as Go, provided that a combining mark does not start
+/// the string.
 fn is_printable(character: char) -> bool {
     format!("a{character}").escape_debug().count() == 2
 }
@@ -58,8 +63,8 @@ mod tests {
 
     #[test]
     fn durations_are_formatted_as_in_go() {
-        let durations =
-            [0, 7, 1_500, 17_874_352, 2_000_000_000, 1_002_000_000].map(|nanos| duration(Duration::from_nanos(nanos)));
+        let durations = [0, 7, 1_500, 17_874_352, 2_000_000_000, 1_002_000_000]
+            .map(|nanos| duration(Duration::from_nanos(nanos)));
         assert_eq!(durations, ["0s", "7ns", "1.5µs", "17.874352ms", "2s", "1.002s"]);
     }
 }

@@ -1,4 +1,5 @@
-//! JSON as Go encodes protobuf structs: `.proto` field names, numbers unquoted, bytes in base64, default values omitted.
+//! JSON as Go encodes protobuf structs: `.proto` field names, numbers unquoted, bytes in base64,
+//! default values omitted.
 
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::transcode::{JsonForm, MessageType, to_json};
@@ -38,8 +39,10 @@ responses! {
 }
 
 pub(super) fn message(full_name: &str, message: &impl Message) -> String {
-    let descriptor = MessageType::by_name(full_name).unwrap_or_else(|| panic!("unknown message type {full_name}"));
-    to_json(descriptor, &message.encode_to_vec(), JsonForm::Etcdctl).expect("prost produces valid protobuf")
+    let descriptor = MessageType::by_name(full_name)
+        .unwrap_or_else(|| panic!("unknown message type {full_name}"));
+    to_json(descriptor, &message.encode_to_vec(), JsonForm::Etcdctl)
+        .expect("prost produces valid protobuf")
 }
 
 pub(super) fn response<R: Response>(response: &R) -> String {
@@ -50,7 +53,8 @@ pub(super) fn header(response: &impl Response) -> String {
     message("etcdserverpb.ResponseHeader", &response.header())
 }
 
-/// Encodes a clientv3 struct that embeds the response header: the header's fields, followed by `fields`.
+/// Encodes a clientv3 struct that embeds the response header: the header's fields, followed by
+/// `fields`.
 pub(super) fn with_embedded_header(response: &impl Response, fields: &str) -> String {
     match header(response).trim_matches(['{', '}']) {
         "" => format!("{{{fields}}}"),
@@ -67,5 +71,7 @@ pub(super) fn array<T>(items: impl IntoIterator<Item = T>, encode: impl Fn(T) ->
 }
 
 pub(super) fn sort_keys(json: &str) -> String {
-    serde_json::from_str::<serde_json::Value>(json).expect("the printer produces valid JSON").to_string()
+    serde_json::from_str::<serde_json::Value>(json)
+        .expect("the printer produces valid JSON")
+        .to_string()
 }

@@ -4,7 +4,9 @@ use super::table::{cell, columns};
 use super::{Format, Printer, Response, json, lines};
 use crate::dialect::Dialect;
 use crate::error::Result;
-use etcd_wire::pb::etcdserverpb::{DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse, WatchResponse, response_op};
+use etcd_wire::pb::etcdserverpb::{
+    DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse, WatchResponse, response_op,
+};
 use etcd_wire::pb::mvccpb::{Event, KeyValue};
 
 /// The parts of a range response that the simple format shows.
@@ -26,12 +28,16 @@ impl Printer {
                 Selection::Values => self.byte_lines("", kvs.iter().map(|kv| &kv.value[..])),
                 Selection::Count => format!("{count}\n").into_bytes(),
             }),
-            Format::Columns if matches!(selection, Selection::Count) => self.print(format!("{count}\n")),
+            Format::Columns if matches!(selection, Selection::Count) => {
+                self.print(format!("{count}\n"))
+            }
             Format::Columns => match count - kvs.len() as i64 {
                 omitted @ 1.. => self.print(format!("{}{omitted} more\n", key_table(kvs))),
                 _ => self.print(key_table(kvs)),
             },
-            Format::Fields => self.print(self.fields(response).pairs("", kvs).plain("More", more).plain("Count", count)),
+            Format::Fields => self.print(
+                self.fields(response).pairs("", kvs).plain("More", more).plain("Count", count),
+            ),
             _ => self.encoded(response),
         }
     }
@@ -51,16 +57,24 @@ impl Printer {
         let noun = if *deleted == 1 { "key" } else { "keys" };
         match self.format {
             Format::Simple => self.print(self.pairs(&format!("{deleted}\n"), prev_kvs)),
-            Format::Columns => self.print(write_summary(&format!("{deleted} {noun} deleted"), response, prev_kvs)),
-            Format::Fields => self.print(self.fields(response).plain("Deleted", deleted).pairs("Prev", prev_kvs)),
+            Format::Columns => {
+                self.print(write_summary(&format!("{deleted} {noun} deleted"), response, prev_kvs))
+            }
+            Format::Fields => {
+                self.print(self.fields(response).plain("Deleted", deleted).pairs("Prev", prev_kvs))
+            }
             _ => self.encoded(response),
         }
     }
 
     pub(crate) fn txn(&self, response: &TxnResponse) -> Result {
         let (heading, separator) = match self.format {
-            Format::Simple | Format::Columns => (if response.succeeded { b"SUCCESS\n" } else { b"FAILURE\n" }.to_vec(), "\n"),
-            Format::Fields => (self.fields(response).plain("Succeeded", response.succeeded).as_ref().to_vec(), ""),
+            Format::Simple | Format::Columns => {
+                (if response.succeeded { b"SUCCESS\n" } else { b"FAILURE\n" }.to_vec(), "\n")
+            }
+            Format::Fields => {
+                (self.fields(response).plain("Succeeded", response.succeeded).as_ref().to_vec(), "")
+            }
             _ => return self.encoded(response),
         };
         self.batch(|printer| {
@@ -68,7 +82,9 @@ impl Printer {
             response.responses.iter().filter_map(|op| op.response.as_ref()).try_for_each(|op| {
                 printer.print(separator)?;
                 match op {
-                    response_op::Response::ResponseRange(range) => printer.range(range, Selection::Pairs),
+                    response_op::Response::ResponseRange(range) => {
+                        printer.range(range, Selection::Pairs)
+                    }
                     response_op::Response::ResponsePut(put) => printer.put(put),
                     response_op::Response::ResponseDeleteRange(delete) => printer.delete(delete),
                     response_op::Response::ResponseTxn(txn) => printer.txn(txn),
@@ -84,8 +100,13 @@ impl Printer {
                 let events = json::array(events, |event| json::message("mvccpb.Event", event));
                 // clientv3 reports a rejected watch without a header or events.
                 let events = if response.header.is_none() { "null" } else { &events };
-                let state = format!(r#""CompactRevision":{compact_revision},"Canceled":{canceled},"Created":{created}"#);
-                self.json(format!(r#"{{"Header":{},"Events":{events},{state}}}"#, json::header(response)))
+                let state = format!(
+                    r#""CompactRevision":{compact_revision},"Canceled":{canceled},"Created":{created}"#
+                );
+                self.json(format!(
+                    r#"{{"Header":{},"Events":{events},{state}}}"#,
+                    json::header(response)
+                ))
             }
             Format::Fields => self.print(self.fields(response).each(events, |fields, event| {
                 fields
@@ -93,21 +114,38 @@ impl Printer {
                     .pairs("Prev", event.prev_kv.as_slice())
                     .pairs("", event.kv.as_slice())
             })),
-            Format::Protobuf => self.encoded(&WatchResponse { watch_id: 0, cancel_reason: String::new(), ..response.clone() }),
+            Format::Protobuf => self.encoded(&WatchResponse {
+                watch_id: 0,
+                cancel_reason: String::new(),
+                ..response.clone()
+            }),
             _ if events.is_empty() && self.dialect == Dialect::Quorate => {
                 self.print(format!("progress notify: {}\n", response.header().revision))
             }
             Format::Simple => {
-                let format =
-                    |event: &Event| self.pairs(&lines([event.r#type().as_str_name()]), event.prev_kv.iter().chain(&event.kv));
+                let format = |event: &Event| {
+                    self.pairs(
+                        &lines([event.r#type().as_str_name()]),
+                        event.prev_kv.iter().chain(&event.kv),
+                    )
+                };
                 self.print(events.iter().map(format).collect::<Vec<_>>().concat())
             }
             Format::Columns => {
-                let headings = with_headings.then(|| event_row(["REVISION", "EVENT", "KEY", "VALUE", "BEFORE"]));
+                let headings = with_headings
+                    .then(|| event_row(["REVISION", "EVENT", "KEY", "VALUE", "BEFORE"]));
                 let rows = events.iter().map(|event| {
-                    let [kv, previous] = [&event.kv, &event.prev_kv].map(|kv| kv.clone().unwrap_or_default());
-                    let [key, value, previous] = [kv.key, kv.value, previous.value].map(|bytes| cell(&bytes));
-                    event_row([&kv.mod_revision.to_string(), event.r#type().as_str_name(), &key, &value, &previous])
+                    let [kv, previous] =
+                        [&event.kv, &event.prev_kv].map(|kv| kv.clone().unwrap_or_default());
+                    let [key, value, previous] =
+                        [kv.key, kv.value, previous.value].map(|bytes| cell(&bytes));
+                    event_row([
+                        &kv.mod_revision.to_string(),
+                        event.r#type().as_str_name(),
+                        &key,
+                        &value,
+                        &previous,
+                    ])
                 });
                 self.print(lines(headings.into_iter().chain(rows)))
             }
@@ -140,7 +178,8 @@ fn write_summary(outcome: &str, response: &impl Response, previous: &[KeyValue])
 
 fn key_table(kvs: &[KeyValue]) -> String {
     let rows = kvs.iter().map(|kv| {
-        let [created, modified, version] = [kv.create_revision, kv.mod_revision, kv.version].map(|number| number.to_string());
+        let [created, modified, version] =
+            [kv.create_revision, kv.mod_revision, kv.version].map(|number| number.to_string());
         let lease = if kv.lease == 0 { String::new() } else { format!("{:x}", kv.lease) };
         [cell(&kv.key), cell(&kv.value), created, modified, version, lease]
     });

@@ -10,7 +10,8 @@ use bytes::Bytes;
 #[derive(Debug)]
 pub struct AccessRules {
     store: AuthStore,
-    /// The earliest auth revision at which each password can have been set. Lacks the passwords that it started with.
+    /// The earliest auth revision at which each password can have been set. Lacks the passwords
+    /// that it started with.
     password_revisions: BTreeMap<Bytes, u64>,
 }
 
@@ -20,17 +21,27 @@ impl AccessRules {
         AccessRules { store: store.clone(), password_revisions: BTreeMap::new() }
     }
 
-    /// The rules after any number of changes. It compares the states, because a snapshot skips the entries in between.
+    /// The rules after any number of changes. It compares the states, because a snapshot skips the
+    /// entries in between.
     pub fn updated(&self, store: &AuthStore) -> AccessRules {
         let password_revision = |(name, user): (&Bytes, &User)| {
-            let is_same = self.store.users.get(name).is_some_and(|previous| previous.password == user.password);
-            let revision = if is_same { *self.password_revisions.get(name)? } else { self.store.revision + 1 };
+            let is_same = self
+                .store
+                .users
+                .get(name)
+                .is_some_and(|previous| previous.password == user.password);
+            let revision =
+                if is_same { *self.password_revisions.get(name)? } else { self.store.revision + 1 };
             Some((name.clone(), revision))
         };
-        AccessRules { store: store.clone(), password_revisions: store.users.iter().filter_map(password_revision).collect() }
+        AccessRules {
+            store: store.clone(),
+            password_revisions: store.users.iter().filter_map(password_revision).collect(),
+        }
     }
 
-    /// Whether the user was deleted or got a new password after authenticating at this auth revision.
+    /// Whether the user was deleted or got a new password after authenticating at this auth
+    /// revision.
     pub fn is_login_revoked(&self, user: &Bytes, revision: u64) -> bool {
         if self.store.users.contains_key(user) {
             self.password_revisions.get(user).is_some_and(|changed| revision < *changed)
@@ -55,21 +66,32 @@ mod tests {
     use super::*;
 
     fn store(revision: u64, users: &[(&'static str, &'static str)]) -> AuthStore {
-        let user = |password: &'static str| User { password: PasswordHash(password.into()), ..User::default() };
+        let user = |password: &'static str| User {
+            password: PasswordHash(password.into()),
+            ..User::default()
+        };
         let users = users.iter().map(|&(name, password)| (name.into(), user(password))).collect();
         AuthStore { revision, users, ..AuthStore::default() }
     }
 
     #[test]
     fn only_a_deletion_or_a_new_password_revokes_a_login() {
-        let rules = AccessRules::new(&store(5, &[("same", "1"), ("changed", "1"), ("deleted", "1"), ("recreated", "")]))
-            .updated(&store(8, &[("same", "1"), ("changed", "2")]))
-            .updated(&store(9, &[("same", "1"), ("changed", "2"), ("recreated", "")]));
+        let rules = AccessRules::new(&store(
+            5,
+            &[("same", "1"), ("changed", "1"), ("deleted", "1"), ("recreated", "")],
+        ))
+        .updated(&store(8, &[("same", "1"), ("changed", "2")]))
+        .updated(&store(9, &[("same", "1"), ("changed", "2"), ("recreated", "")]));
 
-        let revoked =
-            |revision| ["same", "changed", "deleted", "recreated"].map(|user| rules.is_login_revoked(&user.into(), revision));
+        let revoked = |revision| {
+            ["same", "changed", "deleted", "recreated"]
+                .map(|user| rules.is_login_revoked(&user.into(), revision))
+        };
         assert_eq!(revoked(4), [false, true, true, true]);
-        assert!(!rules.is_login_revoked(&"changed".into(), 6), "the login may have followed the change in a replayed batch");
+        assert!(
+            !rules.is_login_revoked(&"changed".into(), 6),
+            "the login may have followed the change in a replayed batch"
+        );
         assert_eq!(revoked(8), [false, false, true, true]);
         assert_eq!(revoked(9), [false; 4]);
     }

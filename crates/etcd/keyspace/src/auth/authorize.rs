@@ -10,16 +10,20 @@
 //! | users and roles | `root`, except that users may read their own record and roles |
 //! | auth status | none |
 //!
-//! Older Go members skip some of these checks, and so does every member of their cluster ([`crate::release`]). Before 3.7, only
-//! the Go member that received a write transaction checks its reads. So the receiving server checks [`PermissionQuery::Write`]
-//! before it proposes such a command, which always makes every check.
+//! Older Go members skip some of these checks, and so does every member of their cluster
+//! ([`crate::release`]). Before 3.7, only the Go member that received a write transaction checks
+//! its reads. So the receiving server checks [`PermissionQuery::Write`] before it proposes such a
+//! command, which always makes every check.
 
 use super::reversed_range::{PermissionTree, TieBreak};
 use super::spans::{SpanEnd, cover};
 use super::{AuthError, AuthRequest, AuthStore, Caller, PermissionQuery, ROOT, User};
 use crate::leases::Leases;
 use crate::release::Fix;
-use crate::{Command, DeleteRangeRequest, GoRelease, Keyspace, KeyspaceError, Op, PutRequest, Query, TxnRequest, ValueStore};
+use crate::{
+    Command, DeleteRangeRequest, GoRelease, Keyspace, KeyspaceError, Op, PutRequest, Query,
+    TxnRequest, ValueStore,
+};
 use bytes::Bytes;
 
 /// The kind of access to a key or a range.
@@ -52,25 +56,40 @@ impl<V: ValueStore> Keyspace<V> {
             return Ok(());
         }
         let anonymous = Caller::default();
-        self.authorizer(release, caller.unwrap_or(&anonymous)).command(command).map_err(KeyspaceError::from)
+        self.authorizer(release, caller.unwrap_or(&anonymous))
+            .command(command)
+            .map_err(KeyspaceError::from)
     }
 
-    /// Checks that the user may run the query. `revision` is the token's auth revision, or `None` if the user was looked up by
-    /// name.
-    pub(crate) fn authorize_query(&self, user: &Bytes, revision: Option<u64>, query: &Query) -> Result<(), KeyspaceError> {
+    /// Checks that the user may run the query. `revision` is the token's auth revision, or `None`
+    /// if the user was looked up by name.
+    pub(crate) fn authorize_query(
+        &self,
+        user: &Bytes,
+        revision: Option<u64>,
+        query: &Query,
+    ) -> Result<(), KeyspaceError> {
         self.auth.store.authorize_query(&self.leases, user, revision, query)
     }
 
     /// Checks that the user may watch these keys.
-    pub fn authorize_watch(&self, user: &Bytes, revision: Option<u64>, key: &Bytes, range_end: &Bytes) -> Result<(), AuthError> {
+    pub fn authorize_watch(
+        &self,
+        user: &Bytes,
+        revision: Option<u64>,
+        key: &Bytes,
+        range_end: &Bytes,
+    ) -> Result<(), AuthError> {
         // An empty key means the smallest possible key.
         let key = if key.is_empty() { &Bytes::from_static(b"\0") } else { key };
-        let caller = Caller { user: user.clone(), revision: revision.unwrap_or(self.auth.store.revision) };
+        let caller =
+            Caller { user: user.clone(), revision: revision.unwrap_or(self.auth.store.revision) };
         self.authorizer(None, &caller).range(Access::Read, key, range_end)
     }
 
     fn authorizer<'a>(&'a self, release: Option<GoRelease>, caller: &'a Caller) -> Authorizer<'a> {
-        let tie_break = if self.is_at_least(release, 7) { TieBreak::EndKey } else { TieBreak::Insertion };
+        let tie_break =
+            if self.is_at_least(release, 7) { TieBreak::EndKey } else { TieBreak::Insertion };
         Authorizer { store: &self.auth.store, leases: &self.leases, caller, tie_break, release }
     }
 }
@@ -89,18 +108,26 @@ impl AuthStore {
         }
         let caller = Caller { user: user.clone(), revision: revision.unwrap_or(self.revision) };
         // A query changes nothing, so members need not agree on the tie-break.
-        let authorizer = Authorizer { store: self, leases, caller: &caller, tie_break: TieBreak::Insertion, release: None };
+        let authorizer = Authorizer {
+            store: self,
+            leases,
+            caller: &caller,
+            tie_break: TieBreak::Insertion,
+            release: None,
+        };
         match query {
             Query::Range(range) => authorizer.range(Access::Read, &range.key, &range.range_end)?,
             Query::Txn(txn) => authorizer.txn(txn)?,
             Query::CheckPermission(permission) => authorizer.permission(permission)?,
             _ => {}
         }
-        // As in etcd (doSerialize), only queries that return keys reject a stale token. `root` is exempt when reading a lease's
-        // keys.
+        // As in etcd (doSerialize), only queries that return keys reject a stale token. `root` is
+        // exempt when reading a lease's keys.
         let reads_keys = match query {
             Query::Range(_) | Query::Txn(_) => true,
-            Query::CheckPermission(PermissionQuery::ReadLease(_)) => authorizer.require_root().is_err(),
+            Query::CheckPermission(PermissionQuery::ReadLease(_)) => {
+                authorizer.require_root().is_err()
+            }
             _ => false,
         };
         if reads_keys && caller.revision != 0 && caller.revision != self.revision {
@@ -136,15 +163,22 @@ impl Authorizer<'_> {
             return Err(AuthError::OldRevision);
         }
         let user = self.user().ok_or(AuthError::PermissionDenied)?;
-        if user.is_root() || self.covers(user, access, key, range_end) { Ok(()) } else { Err(AuthError::PermissionDenied) }
+        if user.is_root() || self.covers(user, access, key, range_end) {
+            Ok(())
+        } else {
+            Err(AuthError::PermissionDenied)
+        }
     }
 
     fn covers(&self, user: &User, access: Access, key: &Bytes, range_end: &Bytes) -> bool {
         let roles = user.roles.iter().filter_map(|role| self.store.roles.get(role));
         let is_write = access == Access::Write;
         if !range_end.is_empty() && range_end[..] != *b"\0" && range_end <= key {
-            return PermissionTree::from_permissions(roles.flat_map(|role| role.permissions_for(is_write)), self.tie_break)
-                .covers(key, range_end);
+            return PermissionTree::from_permissions(
+                roles.flat_map(|role| role.permissions_for(is_write)),
+                self.tie_break,
+            )
+            .covers(key, range_end);
         }
         cover(roles.map(|role| role.spans(is_write)), key, range_end)
     }
@@ -153,7 +187,8 @@ impl Authorizer<'_> {
         self.store.users.get(&self.caller.user)
     }
 
-    /// etcd's IsAdminPermitted. Ignores the auth revision, because expired leases are revoked as `root`.
+    /// etcd's IsAdminPermitted. Ignores the auth revision, because expired leases are revoked as
+    /// `root`.
     fn require_root(&self) -> Result<(), AuthError> {
         if !self.store.is_enabled() {
             return Ok(());
@@ -195,13 +230,15 @@ impl Authorizer<'_> {
         })
     }
 
-    /// Requires write permission on all of a lease's keys. Succeeds if the lease is empty or unknown.
+    /// Requires write permission on all of a lease's keys. Succeeds if the lease is empty or
+    /// unknown.
     fn write_lease(&self, id: i64) -> Result<(), AuthError> {
         self.lease(Access::Write, id)
     }
 
     fn lease(&self, access: Access, id: i64) -> Result<(), AuthError> {
-        let is_exempt = || self.require_root().is_ok() && !Fix::RootOwnsLeases.is_missing_in(self.release);
+        let is_exempt =
+            || self.require_root().is_ok() && !Fix::RootOwnsLeases.is_missing_in(self.release);
         if id == 0 || is_exempt() || self.covers_all_keys(access) {
             return Ok(());
         }
@@ -225,12 +262,16 @@ impl Authorizer<'_> {
             AuthRequest::Authenticate { .. } => Ok(()),
             // As in etcd 3.7, a client can find out whether it has to authenticate.
             AuthRequest::Status => Ok(()),
-            AuthRequest::UserGet { name } => {
-                self.require_root().or_else(|error| if *name == self.caller.user { Ok(()) } else { Err(error) })
-            }
-            AuthRequest::RoleGet { name } => self
+            AuthRequest::UserGet { name } => self
                 .require_root()
-                .or_else(|error| if self.user().is_some_and(|user| user.has_role(name)) { Ok(()) } else { Err(error) }),
+                .or_else(|error| if *name == self.caller.user { Ok(()) } else { Err(error) }),
+            AuthRequest::RoleGet { name } => self.require_root().or_else(|error| {
+                if self.user().is_some_and(|user| user.has_role(name)) {
+                    Ok(())
+                } else {
+                    Err(error)
+                }
+            }),
             _ => self.require_root(),
         }
     }
@@ -250,15 +291,22 @@ impl Authorizer<'_> {
             PermissionQuery::Root => self.require_root(),
             PermissionQuery::ReadLease(id) => self.lease(Access::Read, *id),
             PermissionQuery::RenewLease(id) => self.lease(Access::Write, *id),
-            PermissionQuery::ReadLeases if self.require_root().is_ok() || self.covers_all_keys(Access::Read) => Ok(()),
-            PermissionQuery::ReadLeases => self.leases.ids().try_for_each(|id| self.lease(Access::Read, id)),
+            PermissionQuery::ReadLeases
+                if self.require_root().is_ok() || self.covers_all_keys(Access::Read) =>
+            {
+                Ok(())
+            }
+            PermissionQuery::ReadLeases => {
+                self.leases.ids().try_for_each(|id| self.lease(Access::Read, id))
+            }
             PermissionQuery::Write(command) => self.command(command),
         }
     }
 }
 
 impl Command {
-    /// Whether this command may escape a permission check once it is in the log of a mixed cluster, even without an alarm.
+    /// Whether this command may escape a permission check once it is in the log of a mixed cluster,
+    /// even without an alarm.
     pub fn authorization_may_diverge(&self) -> bool {
         let Command::Txn(txn) = self else { return false };
         txn.success.iter().chain(&txn.failure).any(|op| match op {

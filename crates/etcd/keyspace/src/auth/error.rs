@@ -78,7 +78,9 @@ impl fmt::Display for AuthError {
             AuthError::RoleNotFound => "etcdserver: role name not found",
             AuthError::RoleEmpty => "etcdserver: role name is empty",
             AuthError::Failed => "etcdserver: authentication failed, invalid user ID or password",
-            AuthError::NoPasswordUser => "auth: authentication failed, password was given for no password user",
+            AuthError::NoPasswordUser => {
+                "auth: authentication failed, password was given for no password user"
+            }
             AuthError::PermissionNotGiven => "etcdserver: permission not given",
             AuthError::PermissionDenied => "etcdserver: permission denied",
             AuthError::RoleNotGranted => "etcdserver: role is not granted to the user",

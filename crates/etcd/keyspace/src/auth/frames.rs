@@ -1,4 +1,5 @@
-//! Snapshot encoding of users and roles. See [`crate::snapshot`] for the layout. A default store produces no frames.
+//! Snapshot encoding of users and roles. See [`crate::snapshot`] for the layout. A default store
+//! produces no frames.
 
 use super::{AuthStore, PasswordHash, Permission, PermissionKind, Role, User};
 use crate::restore::Frame;
@@ -45,17 +46,27 @@ pub(crate) fn decode(store: &mut AuthStore, frame: &mut Frame) -> Result<(), Res
         }
         kind::ROLE => {
             let name = name(frame)?;
-            frame.check(store.roles.last_key_value().is_none_or(|(last, _)| *last < name), "roles sorted by name")?;
+            frame.check(
+                store.roles.last_key_value().is_none_or(|(last, _)| *last < name),
+                "roles sorted by name",
+            )?;
             let mut permissions = Vec::new();
             while !frame.is_empty() {
                 let kind = PermissionKind::from_number(frame.u32()?.cast_signed());
-                permissions.push(Permission { kind, key: read_owned(frame)?, range_end: read_owned(frame)? });
+                permissions.push(Permission {
+                    kind,
+                    key: read_owned(frame)?,
+                    range_end: read_owned(frame)?,
+                });
             }
             store.roles.insert(name, Role::new(permissions));
         }
         kind::USER => {
             let name = name(frame)?;
-            frame.check(store.users.last_key_value().is_none_or(|(last, _)| *last < name), "users sorted by name")?;
+            frame.check(
+                store.users.last_key_value().is_none_or(|(last, _)| *last < name),
+                "users sorted by name",
+            )?;
             let no_password = read_optional_bool(frame)?;
             let password = PasswordHash(read_owned(frame)?);
             let mut roles = Vec::new();

@@ -6,7 +6,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use consensus::Position;
 
-/// A change to the set of valid tokens. Every member sees the same events, so a token is valid cluster-wide.
+/// A change to the set of valid tokens. Every member sees the same events, so a token is valid
+/// cluster-wide.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LoginEvent {
     /// A user authenticated.
@@ -58,12 +59,14 @@ impl AuthStoreAndEvents {
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// Reports no logins of the entries that an earlier process has logged. Their tokens may have expired since.
+    /// Reports no logins of the entries that an earlier process has logged. Their tokens may have
+    /// expired since.
     pub fn ignore_logins_through(&mut self, position: Position) {
         self.auth.events.replayed = position;
     }
 
-    /// Takes the login events since the last call. The first call enables recording, so the caller must keep draining the queue.
+    /// Takes the login events since the last call. The first call enables recording, so the caller
+    /// must keep draining the queue.
     pub fn take_login_events(&mut self) -> Vec<LoginEvent> {
         self.auth.events.is_recording = true;
         core::mem::take(&mut self.auth.events.pending)

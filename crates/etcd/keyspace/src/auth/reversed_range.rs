@@ -1,10 +1,11 @@
 //! The permission check for a range whose end is before its start.
 //!
-//! Such a range is empty, but the check decides whether the rest of its transaction runs, so all members must agree. etcd
-//! searches for a permission that covers the start key in an interval tree that assumes start < end (pkg/adt/interval_tree.go),
-//! and skips subtrees for a reversed range. The result thus depends on the tree's shape, which this module reproduces: a
-//! red-black tree (Cormen, Introduction to Algorithms, chapter 13) ordered by start key, with insertion in order of role name and
-//! then permission.
+//! Such a range is empty, but the check decides whether the rest of its transaction runs, so all
+//! members must agree. etcd searches for a permission that covers the start key in an interval tree
+//! that assumes start < end (pkg/adt/interval_tree.go), and skips subtrees for a reversed range.
+//! The result thus depends on the tree's shape, which this module reproduces: a red-black tree
+//! (Cormen, Introduction to Algorithms, chapter 13) ordered by start key, with insertion in order
+//! of role name and then permission.
 
 use super::Permission;
 use super::spans::{SpanEnd, end};
@@ -40,11 +41,20 @@ struct Node {
 }
 
 impl PermissionTree {
-    pub(super) fn from_permissions<'a>(permissions: impl Iterator<Item = &'a Permission>, tie_break: TieBreak) -> PermissionTree {
-        let sentinel =
-            Node { start: SpanEnd::Unbounded, end: SpanEnd::Unbounded, parent: NIL, children: [NIL; 2], is_red: false };
+    pub(super) fn from_permissions<'a>(
+        permissions: impl Iterator<Item = &'a Permission>,
+        tie_break: TieBreak,
+    ) -> PermissionTree {
+        let sentinel = Node {
+            start: SpanEnd::Unbounded,
+            end: SpanEnd::Unbounded,
+            parent: NIL,
+            children: [NIL; 2],
+            is_red: false,
+        };
         let mut tree = PermissionTree { nodes: Vec::from([sentinel]), root: NIL };
-        permissions.for_each(|permission| tree.insert(bound(&permission.key), end(permission), tie_break));
+        permissions
+            .for_each(|permission| tree.insert(bound(&permission.key), end(permission), tie_break));
         tree
     }
 
@@ -63,7 +73,9 @@ impl PermissionTree {
         }
         // Both subtrees are skipped if this node starts at or after `range_end`.
         key < end
-            || start < range_end && (self.subtree_covers(*left, key, range_end) || self.subtree_covers(*right, key, range_end))
+            || start < range_end
+                && (self.subtree_covers(*left, key, range_end)
+                    || self.subtree_covers(*right, key, range_end))
     }
 
     fn insert(&mut self, start: SpanEnd, end: SpanEnd, tie_break: TieBreak) {
@@ -146,21 +158,31 @@ mod tests {
     use super::super::PermissionKind;
     use super::*;
 
-    fn covers(ranges: &[(&'static str, &'static str)], key: &'static str, range_end: &'static str) -> bool {
+    fn covers(
+        ranges: &[(&'static str, &'static str)],
+        key: &'static str,
+        range_end: &'static str,
+    ) -> bool {
         let permission = |&(key, range_end): &(&'static str, &'static str)| Permission {
             kind: PermissionKind::Read,
             key: key.into(),
             range_end: range_end.into(),
         };
         let permissions: Vec<Permission> = ranges.iter().map(permission).collect();
-        PermissionTree::from_permissions(permissions.iter(), TieBreak::Insertion).covers(&key.into(), &range_end.into())
+        PermissionTree::from_permissions(permissions.iter(), TieBreak::Insertion)
+            .covers(&key.into(), &range_end.into())
     }
 
     /// Expected results are from Go etcd 3.5.16.
     #[test]
     fn node_starting_after_range_end_hides_its_subtrees() {
         let three = [("a", "b"), ("c", "d"), ("e", "f")];
-        assert!(!covers(&three, "e", "b") && covers(&three, "e", "d") && covers(&three, "a", "a") && covers(&three, "c", "a"));
+        assert!(
+            !covers(&three, "e", "b")
+                && covers(&three, "e", "d")
+                && covers(&three, "a", "a")
+                && covers(&three, "c", "a")
+        );
         let two = [("a", "c"), ("d", "f")];
         assert!(!covers(&two, "d", "a") && covers(&two, "d", "b") && covers(&two, "b", "a"));
         assert!(!covers(&two, "c", "a") && !covers(&[], "b", "a"));
@@ -170,8 +192,13 @@ mod tests {
     fn tree_is_sorted_and_balanced() {
         for count in 0..200_u8 {
             let key = |n: u8| Bytes::copy_from_slice(&[n.wrapping_mul(37).max(1)]);
-            let permissions: Vec<Permission> =
-                (0..count).map(|n| Permission { kind: PermissionKind::Read, key: key(n), range_end: Bytes::new() }).collect();
+            let permissions: Vec<Permission> = (0..count)
+                .map(|n| Permission {
+                    kind: PermissionKind::Read,
+                    key: key(n),
+                    range_end: Bytes::new(),
+                })
+                .collect();
             let tree = PermissionTree::from_permissions(permissions.iter(), TieBreak::Insertion);
             let mut found = Vec::new();
             tree.check_subtree(tree.root, &mut found);

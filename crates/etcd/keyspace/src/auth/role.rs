@@ -40,7 +40,8 @@ pub struct Permission {
 }
 
 impl Permission {
-    /// Whether the permission covers any key. Older members also accepted invalid ones, which grant nothing.
+    /// Whether the permission covers any key. Older members also accepted invalid ones, which grant
+    /// nothing.
     pub(super) fn is_valid(&self) -> bool {
         let Permission { key, range_end, .. } = self;
         !key.is_empty() && (range_end.is_empty() || range_end[..] == *b"\0" || key < range_end)
@@ -60,9 +61,17 @@ impl Role {
     /// A role with these permissions, in this order.
     pub fn new(permissions: Vec<Permission>) -> Role {
         let spans = |permits: fn(PermissionKind) -> bool| {
-            KeySpans::from_permissions(permissions.iter().filter(|permission| permits(permission.kind) && permission.is_valid()))
+            KeySpans::from_permissions(
+                permissions
+                    .iter()
+                    .filter(|permission| permits(permission.kind) && permission.is_valid()),
+            )
         };
-        Role { reads: spans(PermissionKind::reads), writes: spans(PermissionKind::writes), permissions }
+        Role {
+            reads: spans(PermissionKind::reads),
+            writes: spans(PermissionKind::writes),
+            permissions,
+        }
     }
 
     /// The permissions, sorted by key.
@@ -81,13 +90,15 @@ impl Role {
         if is_write { &self.writes } else { &self.reads }
     }
 
-    /// Adds a permission. As in etcd, it replaces one with the same range only if that is the first with its start key. Otherwise
-    /// both are kept.
+    /// Adds a permission. As in etcd, it replaces one with the same range only if that is the first
+    /// with its start key. Otherwise both are kept.
     pub(super) fn grant(&mut self, permission: Permission) {
         let mut permissions = core::mem::take(&mut self.permissions);
         let first = permissions.partition_point(|other| other.key < permission.key);
         match permissions.get_mut(first) {
-            Some(existing) if existing.key == permission.key && existing.range_end == permission.range_end => {
+            Some(existing)
+                if existing.key == permission.key && existing.range_end == permission.range_end =>
+            {
                 existing.kind = permission.kind
             }
             _ => {

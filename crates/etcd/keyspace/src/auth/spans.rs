@@ -14,7 +14,11 @@ pub(super) enum SpanEnd {
 impl SpanEnd {
     /// Converts a non-empty `range_end`.
     pub(super) fn from_range_end(range_end: &Bytes) -> SpanEnd {
-        if range_end[..] == *b"\0" { SpanEnd::Unbounded } else { SpanEnd::Before(range_end.clone()) }
+        if range_end[..] == *b"\0" {
+            SpanEnd::Unbounded
+        } else {
+            SpanEnd::Before(range_end.clone())
+        }
     }
 
     fn is_after(&self, key: &[u8]) -> bool {
@@ -31,13 +35,18 @@ pub(super) struct KeySpans(Vec<(Bytes, SpanEnd)>);
 
 impl KeySpans {
     /// Merges the ranges of `permissions`.
-    pub(super) fn from_permissions<'a>(permissions: impl Iterator<Item = &'a Permission>) -> KeySpans {
-        let mut all: Vec<(Bytes, SpanEnd)> = permissions.map(|permission| (permission.key.clone(), end(permission))).collect();
+    pub(super) fn from_permissions<'a>(
+        permissions: impl Iterator<Item = &'a Permission>,
+    ) -> KeySpans {
+        let mut all: Vec<(Bytes, SpanEnd)> =
+            permissions.map(|permission| (permission.key.clone(), end(permission))).collect();
         all.sort_unstable();
         let mut spans: Vec<(Bytes, SpanEnd)> = Vec::new();
         for (start, end) in all {
             match spans.last_mut() {
-                Some((_, last)) if last.is_after(&start) || *last == SpanEnd::Before(start.clone()) => {
+                Some((_, last))
+                    if last.is_after(&start) || *last == SpanEnd::Before(start.clone()) =>
+                {
                     if end > *last {
                         *last = end;
                     }
@@ -69,12 +78,19 @@ pub(super) fn end(permission: &Permission) -> SpanEnd {
     }
 }
 
-/// Whether the union of `spans` covers a range, which must not be reversed. An empty `range_end` denotes a single key.
-pub(super) fn cover<'a>(spans: impl Iterator<Item = &'a KeySpans> + Clone, key: &Bytes, range_end: &Bytes) -> bool {
+/// Whether the union of `spans` covers a range, which must not be reversed. An empty `range_end`
+/// denotes a single key.
+pub(super) fn cover<'a>(
+    spans: impl Iterator<Item = &'a KeySpans> + Clone,
+    key: &Bytes,
+    range_end: &Bytes,
+) -> bool {
     let required_end = (!range_end.is_empty()).then(|| SpanEnd::from_range_end(range_end));
     let mut at = key.clone();
     loop {
-        let Some(reached) = spans.clone().filter_map(|spans| spans.end_at(&at)).max() else { return false };
+        let Some(reached) = spans.clone().filter_map(|spans| spans.end_at(&at)).max() else {
+            return false;
+        };
         match (&required_end, reached) {
             (None, _) => return true,
             (Some(required_end), reached) if reached >= required_end => return true,
@@ -100,18 +116,42 @@ mod tests {
 
     #[test]
     fn adjacent_ranges_are_merged() {
-        let all = spans(&[("c", "d"), ("a", "b"), ("b", "c"), ("b", "bb"), ("x", ""), ("y", "\0"), ("z", "")]);
+        let all = spans(&[
+            ("c", "d"),
+            ("a", "b"),
+            ("b", "c"),
+            ("b", "bb"),
+            ("x", ""),
+            ("y", "\0"),
+            ("z", ""),
+        ]);
         assert_eq!(all.0.len(), 3);
-        let covers = |key: &'static str, end: &'static str| cover([&all].into_iter(), &key.into(), &end.into());
-        assert!(covers("a", "d") && covers("b", "") && covers("x", "") && covers("x", "x\0") && covers("y", "\0"));
-        assert!(!covers("a", "e") && !covers("d", "") && !covers("x", "y") && !covers("x", "xx") && !covers("a", "\0"));
+        let covers = |key: &'static str, end: &'static str| {
+            cover([&all].into_iter(), &key.into(), &end.into())
+        };
+        assert!(
+            covers("a", "d")
+                && covers("b", "")
+                && covers("x", "")
+                && covers("x", "x\0")
+                && covers("y", "\0")
+        );
+        assert!(
+            !covers("a", "e")
+                && !covers("d", "")
+                && !covers("x", "y")
+                && !covers("x", "xx")
+                && !covers("a", "\0")
+        );
     }
 
     #[test]
     fn roles_jointly_cover_a_range() {
         let one = spans(&[("a", "c"), ("e", "g")]);
         let other = spans(&[("c", "e"), ("g", "\0")]);
-        let covers = |key: &'static str, end: &'static str| cover([&one, &other].into_iter(), &key.into(), &end.into());
+        let covers = |key: &'static str, end: &'static str| {
+            cover([&one, &other].into_iter(), &key.into(), &end.into())
+        };
         assert!(covers("a", "\0") && covers("b", "f"));
         assert!(!covers("Z", "b") && !covers("", "\0"));
     }

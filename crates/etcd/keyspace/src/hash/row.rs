@@ -4,7 +4,8 @@ use crate::varint::put_varint;
 use crate::{KeyChange, KeyValue, Revision};
 use alloc::vec::Vec;
 
-/// Appends a change as a row of etcd's `key` bucket: the row key, then the value. Returns the row key's length.
+/// Appends a change as a row of etcd's `key` bucket: the row key, then the value. Returns the row
+/// key's length.
 pub fn etcd_row(at: Revision, change: &KeyChange, out: &mut Vec<u8>) -> usize {
     let start = out.len();
     out.extend(at.main.to_be_bytes());
@@ -15,11 +16,14 @@ pub fn etcd_row(at: Revision, change: &KeyChange, out: &mut Vec<u8>) -> usize {
     }
     let length = out.len() - start;
     match change {
-        // Clients cannot write the empty key. It represents the valueless row that etcd's restore inserts to bump the revision
-        // (etcdutl: unsafeBumpBucketsRevision), which Go members retain.
+        // Clients cannot write the empty key. It represents the valueless row that etcd's restore
+        // inserts to bump the revision (etcdutl: unsafeBumpBucketsRevision), which Go members
+        // retain.
         KeyChange::Put(kv) if kv.key.is_empty() => {}
         KeyChange::Put(kv) => encode_key_value(kv, out),
-        KeyChange::Delete { key } => encode_key_value(&KeyValue { key: key.clone(), ..KeyValue::default() }, out),
+        KeyChange::Delete { key } => {
+            encode_key_value(&KeyValue { key: key.clone(), ..KeyValue::default() }, out)
+        }
     }
     length
 }
@@ -71,11 +75,19 @@ mod tests {
         assert_eq!(row, expected);
 
         row.clear();
-        assert_eq!(etcd_row(Revision::new(2, 0), &KeyChange::Delete { key: Bytes::from_static(b"k") }, &mut row), 18);
+        assert_eq!(
+            etcd_row(
+                Revision::new(2, 0),
+                &KeyChange::Delete { key: Bytes::from_static(b"k") },
+                &mut row
+            ),
+            18
+        );
         assert_eq!(row, b"\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\0t\x0a\x01k");
 
         row.clear();
-        let revision_bump = KeyValue { create_revision: 2, mod_revision: 2, version: 1, ..KeyValue::default() };
+        let revision_bump =
+            KeyValue { create_revision: 2, mod_revision: 2, version: 1, ..KeyValue::default() };
         assert_eq!(
             etcd_row(Revision::new(2, 0), &KeyChange::Put(revision_bump), &mut row),
             row.len(),

@@ -9,13 +9,14 @@ use crate::sizes::kvs_bytes;
 use crate::value_length::ValueLength;
 use crate::view::expect_put;
 use crate::{
-    DeferredResponse, KeyList, KeyRange, KeyValue, KeyspaceError, KeyspaceResponse, OpResult, Query, RangeRequest, RangeResult,
-    ReadValues, Revision, TxnResult,
+    DeferredResponse, KeyList, KeyRange, KeyValue, KeyspaceError, KeyspaceResponse, OpResult,
+    Query, RangeRequest, RangeResult, ReadValues, Revision, TxnResult,
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// Number of keys measured per batch. Their values are read in revision order, so each file page is read once per batch.
+/// Number of keys measured per batch. Their values are read in revision order, so each file page is
+/// read once per batch.
 const MEASURE_BATCH_SIZE: usize = 1 << 17;
 
 /// The position in a chunked range read. Any view that contains its revision can resume it.
@@ -44,7 +45,13 @@ enum RemainingKeys {
 impl RangeCursor {
     fn done() -> RangeCursor {
         let keys = RemainingKeys::Span { next: Bytes::new(), end: None };
-        RangeCursor { keys, upto: Revision::default(), remaining: 0, keys_only: false, is_prev_kvs: false }
+        RangeCursor {
+            keys,
+            upto: Revision::default(),
+            remaining: 0,
+            keys_only: false,
+            is_prev_kvs: false,
+        }
     }
 
     /// Whether this cursor reads the previous values of a delete.
@@ -68,16 +75,25 @@ impl RangeCursor {
 }
 
 impl<V: ReadValues> ReadView<V> {
-    /// Starts a range or read-only transaction. Returns a response with the first keys, about `bytes` in total, and one cursor
-    /// per range for the rest.
-    pub fn begin_chunked(&self, query: &Query, mut bytes: usize) -> Result<(KeyspaceResponse, Vec<RangeCursor>), KeyspaceError> {
+    /// Starts a range or read-only transaction. Returns a response with the first keys, about
+    /// `bytes` in total, and one cursor per range for the rest.
+    pub fn begin_chunked(
+        &self,
+        query: &Query,
+        mut bytes: usize,
+    ) -> Result<(KeyspaceResponse, Vec<RangeCursor>), KeyspaceError> {
         let mut cursors = Vec::new();
         let mut begin = |request: &RangeRequest| {
             self.view().check_outside_gaps(request)?;
             let at = self.view().revision_to_read(request.revision)?;
             let count = self.index.count(KeyRange::new(&request.key, &request.range_end), at);
             let (mut cursor, more) = self.open_cursor(request, Revision::end_of(at), count);
-            let response = RangeResult { revision: self.revision, kvs: self.next_chunk(&mut cursor, bytes)?, more, count };
+            let response = RangeResult {
+                revision: self.revision,
+                kvs: self.next_chunk(&mut cursor, bytes)?,
+                more,
+                count,
+            };
             bytes = bytes.saturating_sub(response.bytes());
             cursors.push(cursor);
             Ok::<_, KeyspaceError>(response)
@@ -86,7 +102,10 @@ impl<V: ReadValues> ReadView<V> {
             Query::Range(request) => KeyspaceResponse::Range(begin(request)?),
             Query::Txn(request) => {
                 let (succeeded, ranges) = self.view().ranges_to_read(request)?;
-                let responses = ranges.into_iter().map(|range| begin(range).map(OpResult::Range)).collect::<Result<_, _>>()?;
+                let responses = ranges
+                    .into_iter()
+                    .map(|range| begin(range).map(OpResult::Range))
+                    .collect::<Result<_, _>>()?;
                 KeyspaceResponse::Txn(TxnResult { revision: self.revision, succeeded, responses })
             }
             _ => return Err(KeyspaceError::Unsupported("a non-KV query on a read view".into())),
@@ -94,8 +113,8 @@ impl<V: ReadValues> ReadView<V> {
         Ok((response, cursors))
     }
 
-    /// Like [`Self::begin_chunked`], for a command's deferred response. Returns one cursor per list in
-    /// [`KeyspaceResponse::key_lists`].
+    /// Like [`Self::begin_chunked`], for a command's deferred response. Returns one cursor per list
+    /// in [`KeyspaceResponse::key_lists`].
     pub fn begin_deferred(
         &self,
         deferred: DeferredResponse,
@@ -103,7 +122,9 @@ impl<V: ReadValues> ReadView<V> {
     ) -> Result<(KeyspaceResponse, Vec<RangeCursor>), KeyspaceError> {
         let DeferredResponse { mut response, reads } = deferred;
         let begin = |(list, read): (KeyList<'_>, _)| {
-            let Some(DeferredRead { request, upto, count }) = read else { return Ok(RangeCursor::done()) };
+            let Some(DeferredRead { request, upto, count }) = read else {
+                return Ok(RangeCursor::done());
+            };
             self.check_readable(upto)?;
             let (mut cursor, more) = self.open_cursor(&request, upto, count);
             match list.more {
@@ -114,16 +135,29 @@ impl<V: ReadValues> ReadView<V> {
             bytes = bytes.saturating_sub(kvs_bytes(list.kvs.iter()));
             Ok(cursor)
         };
-        let cursors = response.key_lists().into_iter().zip(reads).map(begin).collect::<Result<_, KeyspaceError>>()?;
+        let cursors = response
+            .key_lists()
+            .into_iter()
+            .zip(reads)
+            .map(begin)
+            .collect::<Result<_, KeyspaceError>>()?;
         Ok((response, cursors))
     }
 
     /// Returns a cursor for a range of `count` keys, and whether the limit truncates it.
-    fn open_cursor(&self, request: &RangeRequest, upto: Revision, count: i64) -> (RangeCursor, bool) {
+    fn open_cursor(
+        &self,
+        request: &RangeRequest,
+        upto: Revision,
+        count: i64,
+    ) -> (RangeCursor, bool) {
         let (keys, matching) = if request.count_only || request.is_in_key_order() {
             let range = KeyRange::new(&request.key, &request.range_end);
             let end = if let KeyRange::Span(_, end) = range { end.cloned() } else { None };
-            (RemainingKeys::Span { next: request.key.clone(), end }, if request.count_only { 0 } else { count as usize })
+            (
+                RemainingKeys::Span { next: request.key.clone(), end },
+                if request.count_only { 0 } else { count as usize },
+            )
         } else if ListedKeys::suits(request, count as usize) {
             let (keys, matching) = ListedKeys::begin(&self.view(), request, upto);
             (RemainingKeys::Listed(keys), matching)
@@ -133,7 +167,10 @@ impl<V: ReadValues> ReadView<V> {
             (RemainingKeys::Merged(runs), matching)
         };
         let remaining = request.effective_limit().unwrap_or(usize::MAX).min(matching);
-        (RangeCursor { keys, upto, remaining, keys_only: request.keys_only, is_prev_kvs: false }, remaining < matching)
+        (
+            RangeCursor { keys, upto, remaining, keys_only: request.keys_only, is_prev_kvs: false },
+            remaining < matching,
+        )
     }
 
     /// Whether this view contains the cursor's revision.
@@ -148,7 +185,11 @@ impl<V: ReadValues> ReadView<V> {
     }
 
     /// Reads the next keys of a range, stopping once at least `bytes` have been read.
-    pub fn next_chunk(&self, cursor: &mut RangeCursor, bytes: usize) -> Result<Vec<KeyValue>, KeyspaceError> {
+    pub fn next_chunk(
+        &self,
+        cursor: &mut RangeCursor,
+        bytes: usize,
+    ) -> Result<Vec<KeyValue>, KeyspaceError> {
         let mut chunk = Vec::new();
         let mut size = 0;
         let mut read = self.values.reader();
@@ -168,9 +209,14 @@ impl<V: ReadValues> ReadView<V> {
         Ok(chunk)
     }
 
-    /// Passes the next batch of keys to `measure` in arbitrary order, each without its value but with the value's length in the
-    /// response. Repeat until the cursor is done. Values are read only if the index lacks their length.
-    pub fn measure(&self, cursor: &mut RangeCursor, measure: &mut dyn FnMut(KeyValue, usize)) -> Result<(), KeyspaceError> {
+    /// Passes the next batch of keys to `measure` in arbitrary order, each without its value but
+    /// with the value's length in the response. Repeat until the cursor is done. Values are read
+    /// only if the index lacks their length.
+    pub fn measure(
+        &self,
+        cursor: &mut RangeCursor,
+        measure: &mut dyn FnMut(KeyValue, usize),
+    ) -> Result<(), KeyspaceError> {
         let mut to_fetch = Vec::new();
         let mut read = self.values.reader();
         let keys_only = cursor.keys_only;
@@ -221,8 +267,9 @@ impl<V: ReadValues> ReadView<V> {
             RemainingKeys::Listed(keys) => &mut core::iter::from_fn(move || keys.next(&self.index)),
             RemainingKeys::Merged(runs) => &mut runs.resume(&self.index, upto, V::maybe_yield),
         };
-        let found =
-            histories.inspect(|_| V::maybe_yield()).filter_map(|(key, history)| Some((key, history, history.get_upto(upto)?)));
+        let found = histories
+            .inspect(|_| V::maybe_yield())
+            .filter_map(|(key, history)| Some((key, history, history.get_upto(upto)?)));
         for (key, history, key_rev) in found.take(cursor.remaining) {
             cursor.remaining -= 1;
             if !visit(key, history, key_rev) {
@@ -232,7 +279,12 @@ impl<V: ReadValues> ReadView<V> {
                 return Ok(());
             }
         }
-        assert!(cursor.remaining == 0, "{} keys counted at revision {} are missing", cursor.remaining, upto.main);
+        assert!(
+            cursor.remaining == 0,
+            "{} keys counted at revision {} are missing",
+            cursor.remaining,
+            upto.main
+        );
         Ok(())
     }
 }
@@ -273,7 +325,12 @@ mod tests {
         let mut index = Index::default();
         let mut rng = Rng::new(1);
         for number in 0..KEYS {
-            index.put(&key(number), Revision::new(2 + rng.below(100_000) as i64, number as i64), 0, 0);
+            index.put(
+                &key(number),
+                Revision::new(2 + rng.below(100_000) as i64, number as i64),
+                0,
+                0,
+            );
         }
         let view = ReadView {
             index,
@@ -298,7 +355,10 @@ mod tests {
                 }
                 STEPS.swap(0, Relaxed)
             });
-            assert!((27 * small..33 * small).contains(&(10 * large)), "{small} and {large} steps for {request:?}");
+            assert!(
+                (27 * small..33 * small).contains(&(10 * large)),
+                "{small} and {large} steps for {request:?}"
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The unread keys of a range that is sorted by value, or is sorted or filtered and returns few keys.
+//! The unread keys of a range that is sorted by value, or is sorted or filtered and returns few
+//! keys.
 
 use super::value_order::{RUN_BYTES, sorted_by_value};
 use crate::history::KeyHistory;
@@ -10,7 +11,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// Maximum number of keys that are listed instead of merged from runs. The list takes 8 MiB, plus 12 MiB during selection.
+/// Maximum number of keys that are listed instead of merged from runs. The list takes 8 MiB, plus
+/// 12 MiB during selection.
 const KEYS_MAX: usize = 1 << 18;
 
 /// The unread keys of a range, in response order.
@@ -22,13 +24,15 @@ pub(super) struct ListedKeys {
 }
 
 impl ListedKeys {
-    /// Whether a sorted or filtered range of `count` keys uses a list. Runs are slower to read, cannot sort by value, and their
-    /// size ignores the limit.
+    /// Whether a sorted or filtered range of `count` keys uses a list. Runs are slower to read,
+    /// cannot sort by value, and their size ignores the limit.
     pub(super) fn suits(request: &RangeRequest, count: usize) -> bool {
-        request.sort_target == SortTarget::Value || request.effective_limit().unwrap_or(count).min(count) <= KEYS_MAX
+        request.sort_target == SortTarget::Value
+            || request.effective_limit().unwrap_or(count).min(count) <= KEYS_MAX
     }
 
-    /// Lists the keys. Also returns the number of matching keys, which exceeds the limit if the result is truncated.
+    /// Lists the keys. Also returns the number of matching keys, which exceeds the limit if the
+    /// result is truncated.
     pub(super) fn begin<V: ReadValues>(
         view: &BorrowedKeyspaceView<'_, V>,
         request: &RangeRequest,
@@ -37,7 +41,12 @@ impl ListedKeys {
         let limit = request.effective_limit().unwrap_or(usize::MAX);
         if request.sort_target != SortTarget::Value {
             let found = sorted_batch(view.index, request, upto, limit, V::maybe_yield);
-            let keys = found.keys.iter().inspect(|_| V::maybe_yield()).map(|(_, (key, _))| key.clone()).collect();
+            let keys = found
+                .keys
+                .iter()
+                .inspect(|_| V::maybe_yield())
+                .map(|(_, (key, _))| key.clone())
+                .collect();
             return (ListedKeys { keys: Arc::new(keys), consumed: 0 }, found.matching);
         }
 
@@ -47,8 +56,18 @@ impl ListedKeys {
             let (_, (_, history)) = found[position];
             view.fetch(history.get_upto(upto).expect("key exists at this revision")).value
         };
-        let order = sorted_by_value(found.len(), &value, request.sort_order == SortOrder::Descend, RUN_BYTES, V::maybe_yield);
-        let keys = order.take(limit).map(|position| found[position]).map(|(_, (key, _))| key.clone()).collect();
+        let order = sorted_by_value(
+            found.len(),
+            &value,
+            request.sort_order == SortOrder::Descend,
+            RUN_BYTES,
+            V::maybe_yield,
+        );
+        let keys = order
+            .take(limit)
+            .map(|position| found[position])
+            .map(|(_, (key, _))| key.clone())
+            .collect();
         (ListedKeys { keys: Arc::new(keys), consumed: 0 }, found.len())
     }
 

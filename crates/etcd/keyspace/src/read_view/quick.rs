@@ -1,8 +1,10 @@
-//! Classifies reads by cost. Quick reads run on the connection's thread. Scans must visit an entire range first. Others, such as
-//! paginated reads, fall in between.
+//! Classifies reads by cost. Quick reads run on the connection's thread. Scans must visit an entire
+//! range first. Others, such as paginated reads, fall in between.
 
 use super::ReadView;
-use crate::{KeyChange, KeyRange, KeyValue, KeyspaceResult, Op, Query, RangeRequest, ReadValues, Revision};
+use crate::{
+    KeyChange, KeyRange, KeyValue, KeyspaceResult, Op, Query, RangeRequest, ReadValues, Revision,
+};
 use alloc::vec::Vec;
 use core::cell::Cell;
 
@@ -10,10 +12,12 @@ use core::cell::Cell;
 const QUICK_VALUES: usize = 64;
 const QUICK_KEYS: usize = 512;
 const QUICK_LEAVES: usize = 64;
-/// Bytes after which a quick read fetches no further values. A single key is therefore always quick.
+/// Bytes after which a quick read fetches no further values. A single key is therefore always
+/// quick.
 const QUICK_BYTES: u64 = 256 << 10;
 
-/// Fetches values up to [`QUICK_BYTES`]. After that it returns empty ones, and the result must be discarded.
+/// Fetches values up to [`QUICK_BYTES`]. After that it returns empty ones, and the result must be
+/// discarded.
 struct LimitedValues<'a, V> {
     values: &'a V,
     bytes: Cell<u64>,
@@ -21,14 +25,21 @@ struct LimitedValues<'a, V> {
 }
 
 impl Query {
-    /// Whether the query sorts, filters or compares a range, and so must visit all its keys before returning any.
+    /// Whether the query sorts, filters or compares a range, and so must visit all its keys before
+    /// returning any.
     pub fn is_scan(&self) -> bool {
-        let scans = |range: &RangeRequest| !range.range_end.is_empty() && !range.count_only && !range.is_in_key_order();
+        let scans = |range: &RangeRequest| {
+            !range.range_end.is_empty() && !range.count_only && !range.is_in_key_order()
+        };
         match self.inner() {
             Query::Range(request) => scans(request),
             Query::Txn(request) => {
                 request.compare.iter().any(|compare| !compare.range_end.is_empty())
-                    || request.success.iter().chain(&request.failure).any(|op| matches!(op, Op::Range(range) if scans(range)))
+                    || request
+                        .success
+                        .iter()
+                        .chain(&request.failure)
+                        .any(|op| matches!(op, Op::Range(range) if scans(range)))
             }
             _ => false,
         }
@@ -41,7 +52,11 @@ impl<V: ReadValues> ReadView<V> {
         if !self.visits_few_keys(query) {
             return None;
         }
-        let values = LimitedValues { values: &self.values, bytes: Cell::new(0), is_over_limit: Cell::new(false) };
+        let values = LimitedValues {
+            values: &self.values,
+            bytes: Cell::new(0),
+            is_over_limit: Cell::new(false),
+        };
         let result = self.read_from(&values, query);
         (!values.is_over_limit.get()).then_some(result)
     }
@@ -61,7 +76,9 @@ impl<V: ReadValues> ReadView<V> {
     }
 
     fn is_short_range(&self, request: &RangeRequest) -> bool {
-        let range @ KeyRange::Span(..) = KeyRange::new(&request.key, &request.range_end) else { return true };
+        let range @ KeyRange::Span(..) = KeyRange::new(&request.key, &request.range_end) else {
+            return true;
+        };
         let Ok(at) = self.view().revision_to_read(request.revision) else { return true };
         let Some(count) = self.index.count_within(range, at, QUICK_LEAVES) else { return false };
         let count = count as usize;
@@ -69,7 +86,12 @@ impl<V: ReadValues> ReadView<V> {
         let within_key_budget = || {
             // Deleted keys are also visited until they are compacted.
             let mut keys = self.index.range(range);
-            let found = keys.by_ref().take(QUICK_KEYS).filter(|(_, history)| history.get(at).is_some()).take(needed).count();
+            let found = keys
+                .by_ref()
+                .take(QUICK_KEYS)
+                .filter(|(_, history)| history.get(at).is_some())
+                .take(needed)
+                .count();
             found == needed || keys.next().is_none()
         };
         request.count_only || (count.min(needed) <= QUICK_VALUES && within_key_budget())

@@ -1,10 +1,12 @@
-//! Measures every stored revision below a prefix, in steps. Each step may use a newer view, so a long scan pins no old data.
+//! Measures every stored revision below a prefix, in steps. Each step may use a newer view, so a
+//! long scan pins no old data.
 
 use super::ReadView;
 use crate::{KeyChange, KeyRange, ReadValues, Revision};
 use bytes::Bytes;
 
-/// Bytes that the quota counts for a put and for a deletion, besides the key and value (`row::change_frame_bytes`).
+/// Bytes that the quota counts for a put and for a deletion, besides the key and value
+/// (`row::change_frame_bytes`).
 const PUT_OVERHEAD_BYTES: usize = 53;
 const DELETION_OVERHEAD_BYTES: usize = 25;
 /// Budget for reading a value: a fixed cost, and one unit for each block of bytes.
@@ -31,16 +33,27 @@ impl SpaceCursor {
 }
 
 impl<V: ReadValues> ReadView<V> {
-    /// Visits at most `budget` changes in key order, with their size and whether they hold the key's current value. Returns whether
-    /// more remain.
-    pub fn space_step(&self, cursor: &mut SpaceCursor, mut budget: usize, visit: &mut dyn FnMut(&[u8], u64, bool)) -> bool {
+    /// Visits at most `budget` changes in key order, with their size and whether they hold the
+    /// key's current value. Returns whether more remain.
+    pub fn space_step(
+        &self,
+        cursor: &mut SpaceCursor,
+        mut budget: usize,
+        visit: &mut dyn FnMut(&[u8], u64, bool),
+    ) -> bool {
         let (first_key, first_change) = cursor.next.clone();
         let mut read = self.values.reader();
-        for (key, history) in
-            self.index.range(KeyRange::Span(&first_key, None)).take_while(|(key, _)| key.starts_with(&cursor.prefix))
+        for (key, history) in self
+            .index
+            .range(KeyRange::Span(&first_key, None))
+            .take_while(|(key, _)| key.starts_with(&cursor.prefix))
         {
             let current = history.get(cursor.revision);
-            for change in history.changes_from(if *key == first_key { first_change } else { Revision::default() }) {
+            for change in history.changes_from(if *key == first_key {
+                first_change
+            } else {
+                Revision::default()
+            }) {
                 if budget == 0 {
                     cursor.next = (key.clone(), change.at);
                     return true;
@@ -62,7 +75,8 @@ impl<V: ReadValues> ReadView<V> {
                         if let Some(cached) = cached {
                             cached.set(kv.value.len());
                         }
-                        budget = budget.saturating_sub(READ_COST + kv.value.len() / READ_BLOCK_BYTES);
+                        budget =
+                            budget.saturating_sub(READ_COST + kv.value.len() / READ_BLOCK_BYTES);
                         PUT_OVERHEAD_BYTES + kv.value.len()
                     }
                 };

@@ -1,5 +1,5 @@
-//! Sorts a range by value without holding all values in memory, using a merge sort whose runs store only indexes into the key
-//! list.
+//! Sorts a range by value without holding all values in memory, using a merge sort whose runs store
+//! only indexes into the key list.
 
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
@@ -24,8 +24,13 @@ pub(super) fn sorted_by_value(
     run_bytes: usize,
     maybe_yield: fn(),
 ) -> impl Iterator<Item = usize> {
-    let sort_key =
-        move |value| if descending { ValueSortKey::Descending(Reverse(value)) } else { ValueSortKey::Ascending(value) };
+    let sort_key = move |value| {
+        if descending {
+            ValueSortKey::Descending(Reverse(value))
+        } else {
+            ValueSortKey::Ascending(value)
+        }
+    };
     let mut runs = Vec::new();
     let mut run = Vec::new();
     let mut bytes = 0;
@@ -49,7 +54,9 @@ pub(super) fn sorted_by_value(
             return only.next();
         }
         for run in to_refill.drain(..) {
-            heads.extend(runs[run].next().map(|index| Reverse((sort_key(value(index)), index, run))));
+            heads.extend(
+                runs[run].next().map(|index| Reverse((sort_key(value(index)), index, run))),
+            );
         }
         let Reverse((_, index, run)) = heads.pop()?;
         to_refill.push(run);
@@ -69,8 +76,14 @@ mod tests {
             let mut descending: Vec<usize> = (0..count).collect();
             ascending.sort_by_key(|&index| value(index));
             descending.sort_by_key(|&index| Reverse(value(index)));
-            assert_eq!(sorted_by_value(count, &value, false, run_bytes, || ()).collect::<Vec<_>>(), ascending);
-            assert_eq!(sorted_by_value(count, &value, true, run_bytes, || ()).collect::<Vec<_>>(), descending);
+            assert_eq!(
+                sorted_by_value(count, &value, false, run_bytes, || ()).collect::<Vec<_>>(),
+                ascending
+            );
+            assert_eq!(
+                sorted_by_value(count, &value, true, run_bytes, || ()).collect::<Vec<_>>(),
+                descending
+            );
         }
     }
 }

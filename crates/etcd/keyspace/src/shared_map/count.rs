@@ -1,7 +1,7 @@
 //! Counts the entries of a range without visiting each of them.
 //!
-//! Each subtree stores its live count and the revision since which that count is valid. Counting descends into a subtree only for
-//! an earlier revision, or if a range boundary falls inside it.
+//! Each subtree stores its live count and the revision since which that count is valid. Counting
+//! descends into a subtree only for an earlier revision, or if a range boundary falls inside it.
 
 use super::{Node, SharedMap, child_for};
 use core::ops::AddAssign;
@@ -41,11 +41,19 @@ impl<K: Ord, V: Counted> SharedMap<K, V> {
         self.0.as_ref().map_or(0, |root| root.sum().alive)
     }
 
-    /// The number of entries in `start..end` that were live at revision `at`. `None` if that requires visiting more than
-    /// `leaf_budget` leaves.
-    pub fn count(&self, start: &K, end: Option<&K>, at: i64, mut leaf_budget: usize) -> Option<i64> {
+    /// The number of entries in `start..end` that were live at revision `at`. `None` if that
+    /// requires visiting more than `leaf_budget` leaves.
+    pub fn count(
+        &self,
+        start: &K,
+        end: Option<&K>,
+        at: i64,
+        mut leaf_budget: usize,
+    ) -> Option<i64> {
         match &self.0 {
-            Some(root) if end.is_none_or(|end| start < end) => root.count(Some(start), end, at, &mut leaf_budget),
+            Some(root) if end.is_none_or(|end| start < end) => {
+                root.count(Some(start), end, at, &mut leaf_budget)
+            }
             _ => Some(0),
         }
     }
@@ -62,12 +70,19 @@ impl<K: Ord, V: Counted> Node<K, V> {
     }
 
     /// A bound is `None` if the range extends beyond this node on that side.
-    fn count(&self, start: Option<&K>, end: Option<&K>, at: i64, leaf_budget: &mut usize) -> Option<i64> {
+    fn count(
+        &self,
+        start: Option<&K>,
+        end: Option<&K>,
+        at: i64,
+        leaf_budget: &mut usize,
+    ) -> Option<i64> {
         match self {
             Node::Leaf(entries) => {
                 *leaf_budget = leaf_budget.checked_sub(1)?;
                 let position = |bound: &K| entries.partition_point(|(key, _)| key < bound);
-                let within = &entries[start.map_or(0, position)..end.map_or(entries.len(), position)];
+                let within =
+                    &entries[start.map_or(0, position)..end.map_or(entries.len(), position)];
                 Some(within.iter().filter(|(_, value)| value.is_live_at(at)).count() as i64)
             }
             Node::Branch(children) => {

@@ -4,7 +4,8 @@ use super::{Child, Counted, LiveCount, Node, SPLIT_THRESHOLD, SharedMap, child_f
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Mutable access to a leaf. Keys must stay sorted and below `next`. Only an entry for the search key may be added.
+/// Mutable access to a leaf. Keys must stay sorted and below `next`. Only an entry for the search
+/// key may be added.
 pub struct LeafMut<'a, K, V> {
     /// The leaf's entries.
     pub entries: &'a mut Vec<(K, V)>,
@@ -39,8 +40,13 @@ impl<K: Ord + Clone, V: Counted> SharedMap<K, V> {
     fn edit_with(&mut self, key: &K, change: &mut dyn FnMut(LeafMut<'_, K, V>)) {
         // Most rewritten etcd keys have few revisions, so start small.
         let root = self.0.get_or_insert_with(|| Arc::new(Node::Leaf(Vec::with_capacity(1))));
-        if let Some(right) = Arc::make_mut(root).edit(key, None, &mut LiveCount::default(), change) {
-            let left = Child { lower_bound: right.lower_bound.clone(), count: root.sum(), node: root.clone() };
+        if let Some(right) = Arc::make_mut(root).edit(key, None, &mut LiveCount::default(), change)
+        {
+            let left = Child {
+                lower_bound: right.lower_bound.clone(),
+                count: root.sum(),
+                node: root.clone(),
+            };
             *root = Arc::new(Node::Branch(Vec::from([left, right])));
         }
         while let Node::Branch(children) = &**root
@@ -67,7 +73,11 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
             Node::Leaf(entries) => {
                 // Fast path for appends, since revisions are inserted in order.
                 let is_last = next.is_none() && entries.last().is_none_or(|(last, _)| last < key);
-                let found = if is_last { Err(entries.len()) } else { entries.binary_search_by(|(other, _)| other.cmp(key)) };
+                let found = if is_last {
+                    Err(entries.len())
+                } else {
+                    entries.binary_search_by(|(other, _)| other.cmp(key))
+                };
                 let (Ok(at) | Err(at)) = found;
                 change(LeafMut { entries, at, has_key: found.is_ok(), next, count_delta });
                 at
@@ -75,7 +85,8 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
             Node::Branch(children) => {
                 let at = child_for(children, key);
                 let (before, after) = children.split_at_mut(at + 1);
-                let (child, next) = (&mut before[at], after.first().map(|child| &child.lower_bound).or(next));
+                let (child, next) =
+                    (&mut before[at], after.first().map(|child| &child.lower_bound).or(next));
                 let node = Arc::make_mut(&mut child.node);
                 let old_len = node.len();
                 if let Some(right) = node.edit(key, next, count_delta, change) {
@@ -91,8 +102,13 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
             }
         };
         // On an append, split at the end so that ascending inserts produce full nodes.
-        (self.len() >= SPLIT_THRESHOLD)
-            .then(|| self.split(if next.is_none() && position == SPLIT_THRESHOLD - 1 { position } else { SPLIT_THRESHOLD / 2 }))
+        (self.len() >= SPLIT_THRESHOLD).then(|| {
+            self.split(if next.is_none() && position == SPLIT_THRESHOLD - 1 {
+                position
+            } else {
+                SPLIT_THRESHOLD / 2
+            })
+        })
     }
 
     fn split(&mut self, at: usize) -> Child<K, V> {
@@ -122,7 +138,9 @@ fn merge<K: Ord + Clone, V: Counted>(children: &mut Vec<Child<K, V>>, at: usize)
         return;
     }
     let are_small = |&left: &usize| {
-        children.get(left + 1).is_some_and(|right| children[left].node.len() + right.node.len() <= SPLIT_THRESHOLD * 2 / 3)
+        children.get(left + 1).is_some_and(|right| {
+            children[left].node.len() + right.node.len() <= SPLIT_THRESHOLD * 2 / 3
+        })
     };
     let Some(left) = (at.saturating_sub(1)..=at).find(are_small) else { return };
     let Child { lower_bound, count, node } = children.remove(left + 1);

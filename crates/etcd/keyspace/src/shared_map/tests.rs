@@ -28,7 +28,13 @@ fn remove(map: &mut SharedMap<u64, CountedSince>, model: &mut Model, key: u64, l
     });
 }
 
-fn assert_matches_model(map: &SharedMap<u64, CountedSince>, model: &Model, key: u64, end: u64, at: i64) {
+fn assert_matches_model(
+    map: &SharedMap<u64, CountedSince>,
+    model: &Model,
+    key: u64,
+    end: u64,
+    at: i64,
+) {
     let copied = |(&key, &value): (&u64, &CountedSince)| (key, value);
     assert_eq!(map.get(&key).copied(), model.get_key_value(&key).map(copied));
     assert_eq!(map.first().copied(), model.first_key_value().map(copied));
@@ -36,7 +42,9 @@ fn assert_matches_model(map: &SharedMap<u64, CountedSince>, model: &Model, key: 
     assert!(map.iter_from(&key).copied().eq(model.range(key..).map(copied)));
     assert_eq!(map.live_count(), model.len() as i64);
     for end in [None, Some(&end)] {
-        let counted = model.range(key..).filter(|(key, value)| end.is_none_or(|end| *key < end) && value.is_live_at(at));
+        let counted = model
+            .range(key..)
+            .filter(|(key, value)| end.is_none_or(|end| *key < end) && value.is_live_at(at));
         assert_eq!(map.count(&key, end, at, usize::MAX), Some(counted.count() as i64));
     }
 }

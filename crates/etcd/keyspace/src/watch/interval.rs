@@ -1,5 +1,6 @@
-//! An interval tree that finds the ranges containing a key. It is an AVL tree augmented with each subtree's maximum range end, so
-//! that entire subtrees can be skipped (Cormen et al., Introduction to Algorithms, §14.3).
+//! An interval tree that finds the ranges containing a key. It is an AVL tree augmented with each
+//! subtree's maximum range end, so that entire subtrees can be skipped (Cormen et al., Introduction
+//! to Algorithms, §14.3).
 //!
 //! ```text
 //!              [d,m) …z              ordered by start, then end
@@ -151,7 +152,8 @@ impl IntervalTree {
         self.free.push(at);
         // Free the keys, which may be large.
         let node = self.node_mut(at);
-        (node.start, node.end, node.max_end) = (Bytes::new(), RangeEnd::Unbounded, RangeEnd::Unbounded);
+        (node.start, node.end, node.max_end) =
+            (Bytes::new(), RangeEnd::Unbounded, RangeEnd::Unbounded);
         if right == NONE {
             return left;
         }
@@ -278,7 +280,10 @@ mod tests {
             for (child, order) in [(node.left, Ordering::Less), (node.right, Ordering::Greater)] {
                 if child != NONE {
                     let child = self.node(child);
-                    assert_eq!(child.start.cmp(&node.start).then_with(|| child.end.cmp(&node.end)), order);
+                    assert_eq!(
+                        child.start.cmp(&node.start).then_with(|| child.end.cmp(&node.end)),
+                        order
+                    );
                     max_end = max_end.max(child.max_end.clone());
                 }
             }
@@ -299,7 +304,8 @@ mod tests {
             let mut naive: Vec<(Bytes, RangeEnd, u32)> = Vec::new();
             for watcher in 0..300 {
                 if rng.one_in(2, 5) && !naive.is_empty() {
-                    let (start, end, watcher) = naive.swap_remove(rng.below(naive.len() as u64) as usize);
+                    let (start, end, watcher) =
+                        naive.swap_remove(rng.below(naive.len() as u64) as usize);
                     intervals.remove(&start, &end, watcher);
                 } else {
                     let start = rng.below(20);
@@ -315,8 +321,11 @@ mod tests {
                 let mut found = Vec::new();
                 intervals.stab(&probe, &mut found);
                 found.sort_unstable();
-                let mut expected: Vec<_> =
-                    naive.iter().filter(|(start, end, _)| *start <= probe && end.is_after(&probe)).map(|&(.., id)| id).collect();
+                let mut expected: Vec<_> = naive
+                    .iter()
+                    .filter(|(start, end, _)| *start <= probe && end.is_after(&probe))
+                    .map(|&(.., id)| id)
+                    .collect();
                 expected.sort_unstable();
                 assert_eq!(found, expected);
             }
@@ -328,7 +337,11 @@ mod tests {
         let mut intervals = IntervalTree::default();
         for watcher in 0..10_000_u32 {
             let start = Bytes::copy_from_slice(&watcher.to_be_bytes());
-            intervals.insert(&start, &RangeEnd::Before(Bytes::copy_from_slice(&(watcher + 1).to_be_bytes())), watcher);
+            intervals.insert(
+                &start,
+                &RangeEnd::Before(Bytes::copy_from_slice(&(watcher + 1).to_be_bytes())),
+                watcher,
+            );
         }
         assert!(intervals.check(intervals.root) <= 19, "height exceeds 1.44 log2(n)");
         let mut found = Vec::new();

@@ -6,9 +6,10 @@
 //!                            from       through       whole revisions only
 //! ```
 //!
-//! A page in memory is available immediately ([`ValueStore::page`]). Otherwise a background thread loads it with its own reader.
-//! History is immutable, so a page cannot be stale, but a compaction may have removed parts of it before the read. The caller
-//! therefore checks the compaction revision *after* the page arrives: a page that starts at or after it is complete.
+//! A page in memory is available immediately ([`ValueStore::page`]). Otherwise a background thread
+//! loads it with its own reader. History is immutable, so a page cannot be stale, but a compaction
+//! may have removed parts of it before the read. The caller therefore checks the compaction
+//! revision *after* the page arrives: a page that starts at or after it is complete.
 
 use crate::{KeyChange, Revision, ValueStore};
 use alloc::vec::Vec;
@@ -21,7 +22,8 @@ pub struct PageRequest {
     pub from: i64,
     /// The last revision to read: the head at the time of the request.
     pub upto: i64,
-    /// Approximate maximum page size ([`KeyChange::bytes`]). The first revision is included even if it is larger.
+    /// Approximate maximum page size ([`KeyChange::bytes`]). The first revision is included even if
+    /// it is larger.
     pub budget: usize,
 }
 
@@ -30,18 +32,19 @@ pub struct PageRequest {
 pub struct Page {
     /// The first revision covered.
     pub from: i64,
-    /// The last revision covered, at least `from`. Covered revisions missing from `changes` were compacted.
+    /// The last revision covered, at least `from`. Covered revisions missing from `changes` were
+    /// compacted.
     pub through: i64,
     /// The changes in revision order.
     pub changes: Vec<(Revision, KeyChange)>,
 }
 
 impl Page {
-    /// Builds a page from ordered changes that start at or after `request.from`. Stops reading at the first revision that would
-    /// exceed the budget, or after `request.upto`.
+    /// Builds a page from ordered changes that start at or after `request.from`. Stops reading at
+    /// the first revision that would exceed the budget, or after `request.upto`.
     ///
-    /// The end of `changes` is treated as the end of history. A caller that has only part of the requested range must lower
-    /// `request.upto` accordingly.
+    /// The end of `changes` is treated as the end of history. A caller that has only part of the
+    /// requested range must lower `request.upto` accordingly.
     pub fn from_changes<E>(
         request: PageRequest,
         changes: impl Iterator<Item = Result<(Revision, KeyChange), E>>,
@@ -87,12 +90,16 @@ mod tests {
     use crate::MemoryValues;
     use bytes::Bytes;
 
-    /// Builds a store from `(revision, count)` pairs, with `count` deletions of a one-byte key per revision.
+    /// Builds a store from `(revision, count)` pairs, with `count` deletions of a one-byte key per
+    /// revision.
     fn values(revisions: &[(i64, i64)]) -> MemoryValues {
         let mut values = MemoryValues::default();
         for &(main, count) in revisions {
             for sub in 0..count {
-                values.put(Revision::new(main, sub), KeyChange::Delete { key: Bytes::from_static(b"k") });
+                values.put(
+                    Revision::new(main, sub),
+                    KeyChange::Delete { key: Bytes::from_static(b"k") },
+                );
             }
         }
         values
@@ -111,7 +118,11 @@ mod tests {
         assert_eq!(page(&values, 2, 8, 100), (8, [2, 3, 3, 3, 4, 7, 7, 8].into()));
         assert_eq!(page(&values, 2, 8, 4), (3, [2, 3, 3, 3].into()));
         assert_eq!(page(&values, 2, 8, 3), (2, [2].into()), "revision 3 does not fit entirely");
-        assert_eq!(page(&values, 4, 8, 2), (6, [4].into()), "compacted revisions 5 and 6 use no budget");
+        assert_eq!(
+            page(&values, 4, 8, 2),
+            (6, [4].into()),
+            "compacted revisions 5 and 6 use no budget"
+        );
         assert_eq!(page(&values, 5, 6, 2), (6, [].into()));
     }
 

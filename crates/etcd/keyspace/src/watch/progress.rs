@@ -14,8 +14,9 @@ use alloc::vec::Vec;
 use consensus::Instant;
 
 impl WatchDispatcher {
-    /// Handles a client's progress request. Responds only if the stream has watchers, all are synced, and the buffer is not full.
-    /// Otherwise the client may retry, as with etcd (watchableStore's progressAll).
+    /// Handles a client's progress request. Responds only if the stream has watchers, all are
+    /// synced, and the buffer is not full. Otherwise the client may retry, as with etcd
+    /// (watchableStore's progressAll).
     pub fn request_progress(&mut self, id: StreamId) {
         let Some(stream) = self.streams.get(&id) else { return };
         let starts_in_future = |slot: &u32| self.watchers[*slot].start_revision > self.head;
@@ -26,7 +27,14 @@ impl WatchDispatcher {
         {
             return;
         }
-        self.send(id, WatchResponse { watch_id: INVALID_WATCH_ID, revision: self.head, payload: WatchPayload::Progress });
+        self.send(
+            id,
+            WatchResponse {
+                watch_id: INVALID_WATCH_ID,
+                revision: self.head,
+                payload: WatchPayload::Progress,
+            },
+        );
     }
 
     /// Notifies the idle watchers of the streams that are due.
@@ -47,8 +55,16 @@ impl WatchDispatcher {
                     continue;
                 }
                 let idle = core::mem::replace(&mut watcher.idle, true);
-                if idle && watcher.state == SyncState::Synced && watcher.start_revision <= self.head && !full {
-                    let response = WatchResponse { watch_id: watcher.id, revision: self.head, payload: WatchPayload::Progress };
+                if idle
+                    && watcher.state == SyncState::Synced
+                    && watcher.start_revision <= self.head
+                    && !full
+                {
+                    let response = WatchResponse {
+                        watch_id: watcher.id,
+                        revision: self.head,
+                        payload: WatchPayload::Progress,
+                    };
                     self.send(id, response);
                 }
             }

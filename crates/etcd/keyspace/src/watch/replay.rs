@@ -1,8 +1,9 @@
 //! Replays history for unsynced watchers.
 //!
-//! Streams are served round-robin. Each reads one page from the lowest cursor among its watchers, and that page serves the
-//! watchers of any stream whose cursors fall within it. A stream with 10,000 unsynced watchers therefore gets no more disk
-//! bandwidth than a stream with one, and 10,000 watchers at the same position share one read.
+//! Streams are served round-robin. Each reads one page from the lowest cursor among its watchers,
+//! and that page serves the watchers of any stream whose cursors fall within it. A stream with
+//! 10,000 unsynced watchers therefore gets no more disk bandwidth than a stream with one, and
+//! 10,000 watchers at the same position share one read.
 
 use super::WatchDispatcher;
 use super::page::{Page, PageRequest};
@@ -14,13 +15,13 @@ use alloc::vec::Vec;
 
 /// Maximum number of in-memory pages replayed per loop iteration.
 const PAGES_PER_ITERATION: usize = 4;
-/// Maximum number of concurrently replaying watchers per stream. They share the stream's buffer, so more would only thrash
-/// between states.
+/// Maximum number of concurrently replaying watchers per stream. They share the stream's buffer, so
+/// more would only thrash between states.
 const REPLAYING_PER_STREAM: usize = 256;
 
 impl WatchDispatcher {
-    /// Replays a few in-memory pages. Returns a request if a page must be read from disk. No further page is requested until it
-    /// is passed to [`WatchDispatcher::on_page_read`].
+    /// Replays a few in-memory pages. Returns a request if a page must be read from disk. No
+    /// further page is requested until it is passed to [`WatchDispatcher::on_page_read`].
     pub fn replay<V: ValueStore>(&mut self, keyspace: &Keyspace<V>) -> Option<PageRequest> {
         for _ in 0..PAGES_PER_ITERATION {
             let request = self.next_page_request(keyspace)?;
@@ -38,7 +39,9 @@ impl WatchDispatcher {
     /// Delivers the requested page.
     pub fn on_page_read<V: ValueStore>(&mut self, keyspace: &Keyspace<V>, page: Page) {
         assert!(
-            self.pending_page.take().is_some_and(|request| request.from == page.from && page.through <= request.upto),
+            self.pending_page
+                .take()
+                .is_some_and(|request| request.from == page.from && page.through <= request.upto),
             "page does not match the pending request"
         );
         self.serve(keyspace, page);
@@ -68,7 +71,11 @@ impl WatchDispatcher {
             let lowest = stream.replaying.first().map(|&(cursor, _)| cursor);
             self.schedule_replay(id);
             if let Some(from) = lowest {
-                return Some(PageRequest { from, upto: self.head, budget: self.options.page_bytes });
+                return Some(PageRequest {
+                    from,
+                    upto: self.head,
+                    budget: self.options.page_bytes,
+                });
             }
         }
         None
@@ -94,14 +101,17 @@ impl WatchDispatcher {
         }
     }
 
-    /// Delivers a page to the watchers whose cursors fall within it. Those that reach the head become synced.
+    /// Delivers a page to the watchers whose cursors fall within it. Those that reach the head
+    /// become synced.
     fn serve<V: ValueStore>(&mut self, keyspace: &Keyspace<V>, page: Page) {
         let within = self.cursors.range((page.from, 0)..=(page.through, u32::MAX));
         let mut served: Vec<u32> = within.map(|&(_, slot)| slot).collect();
         served.retain(|&slot| {
             // A compaction during the read may have removed changes from the page.
             let Watcher { cursor, start_revision, .. } = self.watchers[slot];
-            if cursor < keyspace.compacted || start_revision < keyspace.index.gaps.first_watchable(start_revision) {
+            if cursor < keyspace.compacted
+                || start_revision < keyspace.index.gaps.first_watchable(start_revision)
+            {
                 self.cancel_as_compacted(slot, keyspace);
                 return false;
             }
@@ -127,9 +137,17 @@ impl WatchDispatcher {
 
     fn cancel_as_compacted<V: ValueStore>(&mut self, slot: u32, keyspace: &Keyspace<V>) {
         let Watcher { stream, id: watch_id, start_revision, .. } = self.watchers[slot];
-        let compact_revision = keyspace.index.gaps.first_watchable(start_revision.max(keyspace.compacted));
+        let compact_revision =
+            keyspace.index.gaps.first_watchable(start_revision.max(keyspace.compacted));
         self.remove_watcher(slot);
-        self.send(stream, WatchResponse { watch_id, revision: 0, payload: WatchPayload::Compacted { compact_revision } });
+        self.send(
+            stream,
+            WatchResponse {
+                watch_id,
+                revision: 0,
+                payload: WatchPayload::Compacted { compact_revision },
+            },
+        );
     }
 
     /// Indexes the watcher's cursor, so that pages covering it are delivered to the watcher.

@@ -51,7 +51,8 @@ pub enum WatchPayload {
     Rejected(WatchRejection),
     /// The watcher was canceled at the client's request.
     Canceled,
-    /// The watcher was canceled because its next revision was compacted. The header revision is 0, as in etcd.
+    /// The watcher was canceled because its next revision was compacted. The header revision is 0,
+    /// as in etcd.
     Compacted {
         /// The first revision that can be watched.
         compact_revision: i64,
@@ -65,7 +66,8 @@ pub enum WatchPayload {
         /// Whether the response may be split.
         fragment: bool,
     },
-    /// The watcher (or, for -1, every watcher on the stream) has received all events up to the header revision.
+    /// The watcher (or, for -1, every watcher on the stream) has received all events up to the
+    /// header revision.
     Progress,
 }
 
@@ -89,17 +91,24 @@ impl WatchRejection {
     pub fn reason(self) -> &'static str {
         match self {
             WatchRejection::EmptyRange => "mvcc: watcher range is empty",
-            WatchRejection::NegativeStart => "etcdserver: mvcc: required revision has been compacted",
+            WatchRejection::NegativeStart => {
+                "etcdserver: mvcc: required revision has been compacted"
+            }
             WatchRejection::DuplicateId => "mvcc: duplicate watch ID provided on the WatchStream",
-            // Go's format for gRPC errors, which clientv3 matches to decide whether to reauthenticate.
+            // Go's format for gRPC errors, which clientv3 matches to decide whether to
+            // reauthenticate.
             WatchRejection::Auth(AuthError::UserEmpty) => {
                 "rpc error: code = InvalidArgument desc = etcdserver: user name is empty"
             }
             WatchRejection::Auth(AuthError::OldRevision) => {
                 "rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old"
             }
-            WatchRejection::Auth(_) => "rpc error: code = PermissionDenied desc = etcdserver: permission denied",
-            WatchRejection::InvalidToken => "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token",
+            WatchRejection::Auth(_) => {
+                "rpc error: code = PermissionDenied desc = etcdserver: permission denied"
+            }
+            WatchRejection::InvalidToken => {
+                "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token"
+            }
         }
     }
 }
@@ -132,8 +141,8 @@ impl WatchEvent {
 }
 
 impl WatchResponse {
-    /// Approximate size in bytes. It never changes, so the amount that [`crate::WatchDispatcher`] charges equals the amount later
-    /// passed to [`crate::WatchDispatcher::release`].
+    /// Approximate size in bytes. It never changes, so the amount that [`crate::WatchDispatcher`]
+    /// charges equals the amount later passed to [`crate::WatchDispatcher::release`].
     pub fn weight(&self) -> usize {
         match &self.payload {
             WatchPayload::Events { events, prev_kv, .. } => {

@@ -46,7 +46,8 @@ impl Stream {
         }
     }
 
-    /// The next progress notification time, a whole number of intervals after the stream was opened.
+    /// The next progress notification time, a whole number of intervals after the stream was
+    /// opened.
     pub(super) fn tick_after(&self, now: Instant) -> Instant {
         let interval = self.interval.as_nanos().max(1);
         let intervals = now.since(self.opened_at).as_nanos() / interval + 1;

@@ -14,15 +14,18 @@ pub(super) enum WatchTarget {
 }
 
 impl WatchTarget {
-    /// Interprets a request's `key` and `range_end`. Returns `None` for an empty range. An empty key means the smallest key, with
-    /// or without a range (etcd's recvLoop), and an end of `"\0"` means unbounded.
+    /// Interprets a request's `key` and `range_end`. Returns `None` for an empty range. An empty
+    /// key means the smallest key, with or without a range (etcd's recvLoop), and an end of `"\0"`
+    /// means unbounded.
     pub(super) fn new(key: &[u8], range_end: &[u8]) -> Option<WatchTarget> {
         // Copy the keys, since slices would keep the entire request message alive.
         let key = Bytes::copy_from_slice(if key.is_empty() { b"\0" } else { key });
         match range_end {
             b"" => Some(WatchTarget::One(key)),
             b"\0" => Some(WatchTarget::Span(key, RangeEnd::Unbounded)),
-            end if &key[..] < end => Some(WatchTarget::Span(key, RangeEnd::Before(Bytes::copy_from_slice(end)))),
+            end if &key[..] < end => {
+                Some(WatchTarget::Span(key, RangeEnd::Before(Bytes::copy_from_slice(end))))
+            }
             _ => None,
         }
     }

@@ -21,9 +21,11 @@ pub(super) struct Watcher {
     pub(super) progress_notify: bool,
     /// Whether no events were sent since the stream's last progress tick.
     pub(super) idle: bool,
-    /// The requested start revision, or 0 for future changes only. No progress is reported before it.
+    /// The requested start revision, or 0 for future changes only. No progress is reported before
+    /// it.
     pub(super) start_revision: i64,
-    /// The first revision eligible for delivery. Earlier ones were delivered or not requested. May lag the head while synced.
+    /// The first revision eligible for delivery. Earlier ones were delivered or not requested. May
+    /// lag the head while synced.
     pub(super) cursor: i64,
     pub(super) state: SyncState,
     /// Events awaiting a flush.
@@ -104,7 +106,9 @@ impl WatcherSlots {
 
     /// The occupied slots, in order.
     pub(super) fn slots(&self) -> impl Iterator<Item = (u32, &Watcher)> {
-        (0..).zip(&self.slots).filter_map(|(slot, watcher)| watcher.as_ref().map(|watcher| (slot, watcher)))
+        (0..)
+            .zip(&self.slots)
+            .filter_map(|(slot, watcher)| watcher.as_ref().map(|watcher| (slot, watcher)))
     }
 }
 

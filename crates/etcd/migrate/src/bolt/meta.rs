@@ -1,5 +1,5 @@
-//! The two meta pages, which locate everything else in the file. Transactions alternate between them, so one is always valid
-//! after a crash. The newest valid one is used.
+//! The two meta pages, which locate everything else in the file. Transactions alternate between
+//! them, so one is always valid after a crash. The newest valid one is used.
 //!
 //! ```text
 //!   magic u32 │ version u32 │ page size u32 │ flags u32 │ root page u64 │ root sequence u64 │ freelist page u64 │ page count u64 │
@@ -15,7 +15,8 @@ const VERSION: u32 = 2;
 const CHECKSUM_OFFSET: usize = 56;
 const META_BYTES: usize = CHECKSUM_OFFSET + 8;
 
-/// Base-2 logarithms of the page sizes that bbolt tries to locate the second meta page (db.go: getPageSizeFromSecondMeta).
+/// Base-2 logarithms of the page sizes that bbolt tries to locate the second meta page (db.go:
+/// getPageSizeFromSecondMeta).
 const PAGE_SIZES_LOG2: std::ops::RangeInclusive<u32> = 10..=24;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,7 +51,9 @@ impl Meta {
             }
             let second = read(offset)?.and_then(|page| Meta::decode(&page[HEADER_BYTES..]));
             let second = second.filter(|second| u64::from(second.page_bytes) == offset);
-            if let Some(second) = second.filter(|second| newest.is_none_or(|first| first.transaction < second.transaction)) {
+            if let Some(second) = second
+                .filter(|second| newest.is_none_or(|first| first.transaction < second.transaction))
+            {
                 newest = Some(second);
             }
         }
@@ -59,7 +62,9 @@ impl Meta {
                 page: 0,
                 reason: "and page 1 have an invalid checksum or an unsupported version".to_owned(),
             },
-            magic if magic == MAGIC.swap_bytes() => BoltReadError::NotBolt("unsupported byte order"),
+            magic if magic == MAGIC.swap_bytes() => {
+                BoltReadError::NotBolt("unsupported byte order")
+            }
             _ => BoltReadError::NotBolt("invalid magic number"),
         })
     }
@@ -69,7 +74,8 @@ impl Meta {
             && u32_at(bytes, 4) == VERSION
             && u64_at(bytes, CHECKSUM_OFFSET) == fnv64a(&bytes[..CHECKSUM_OFFSET]);
         let page_bytes = u32_at(bytes, 8);
-        let is_valid_page_size = page_bytes.is_power_of_two() && PAGE_SIZES_LOG2.contains(&page_bytes.ilog2());
+        let is_valid_page_size =
+            page_bytes.is_power_of_two() && PAGE_SIZES_LOG2.contains(&page_bytes.ilog2());
         (is_intact && is_valid_page_size).then(|| Meta {
             page_bytes,
             root: u64_at(bytes, 16),
@@ -97,14 +103,17 @@ impl Meta {
 }
 
 fn fnv64a(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
+    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const META: Meta = Meta { page_bytes: 4096, root: 3, freelist: 2, page_count: 4, transaction: 6 };
+    const META: Meta =
+        Meta { page_bytes: 4096, root: 3, freelist: 2, page_count: 4, transaction: 6 };
 
     #[test]
     fn the_checksum_is_fnv_64a() {
@@ -122,6 +131,10 @@ mod tests {
         file[HEADER_BYTES + 20] ^= 1;
         assert_eq!(found(&file), None);
         file[4096 + HEADER_BYTES + 20] ^= 1;
-        assert_eq!(found(&file), Some(newer), "the second meta page is found even if the first is corrupt");
+        assert_eq!(
+            found(&file),
+            Some(newer),
+            "the second meta page is found even if the first is corrupt"
+        );
     }
 }

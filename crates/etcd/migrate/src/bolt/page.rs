@@ -47,7 +47,9 @@ impl Header {
         let flags = u16::from_le_bytes([bytes[8], bytes[9]]);
         Header {
             id: u64_at(bytes, 0),
-            kind: [Kind::Branch, Kind::Leaf, Kind::Meta, Kind::Freelist].into_iter().find(|kind| kind.flag() == flags),
+            kind: [Kind::Branch, Kind::Leaf, Kind::Meta, Kind::Freelist]
+                .into_iter()
+                .find(|kind| kind.flag() == flags),
             count: usize::from(u16::from_le_bytes([bytes[10], bytes[11]])),
             overflow: u32_at(bytes, 12),
         }

@@ -7,7 +7,8 @@ use super::rows::{Row, RowReader, Value};
 use super::source::ReadAt;
 use bytes::Bytes;
 
-/// Maximum size of the initial read of a page. Longer pages hold a few large rows, which are read on demand.
+/// Maximum size of the initial read of a page. Longer pages hold a few large rows, which are read
+/// on demand.
 const HEAD_BYTES: u64 = 64 << 10;
 
 /// Pages 0 and 1 are the meta pages.
@@ -105,7 +106,10 @@ impl<S: ReadAt> BoltFile<S> {
 
     pub(super) fn page(&self, id: u64) -> Result<Page, BoltReadError> {
         if !(FIRST_DATA_PAGE..self.meta.page_count).contains(&id) {
-            return Err(corrupt(id, format!("is out of range (page count {})", self.meta.page_count)));
+            return Err(corrupt(
+                id,
+                format!("is out of range (page count {})", self.meta.page_count),
+            ));
         }
         let page_bytes = u64::from(self.meta.page_bytes);
         let offset = id * page_bytes;
@@ -128,7 +132,12 @@ impl<S: ReadAt> BoltFile<S> {
     }
 
     /// Reads `length` bytes at offset `start` within the page.
-    pub(super) fn bytes(&self, page: &Page, start: u64, length: u64) -> Result<Bytes, BoltReadError> {
+    pub(super) fn bytes(
+        &self,
+        page: &Page,
+        start: u64,
+        length: u64,
+    ) -> Result<Bytes, BoltReadError> {
         let Some(end) = start.checked_add(length).filter(|&end| end <= page.length) else {
             return Err(corrupt(page.id, "has a row that extends past the end of the page"));
         };
@@ -142,7 +151,13 @@ impl<S: ReadAt> BoltFile<S> {
 }
 
 impl Page {
-    fn new(id: u64, header: &Header, head: Bytes, length: u64, offset: u64) -> Result<Page, BoltReadError> {
+    fn new(
+        id: u64,
+        header: &Header,
+        head: Bytes,
+        length: u64,
+        offset: u64,
+    ) -> Result<Page, BoltReadError> {
         let Some(kind @ (Kind::Branch | Kind::Leaf)) = header.kind else {
             return Err(corrupt(id, "is neither a leaf nor a branch"));
         };

@@ -1,8 +1,9 @@
 //! Iterates over the rows of a bucket in key order.
 //!
-//! The traversal makes the same checks as `bbolt check`: keys within a page ascend, and lie between the page's branch key in its
-//! parent and the next branch key. A page can therefore be visited twice only if a branch's first element points to itself or to
-//! an ancestor. The depth limit detects that case.
+//! The traversal makes the same checks as `bbolt check`: keys within a page ascend, and lie between
+//! the page's branch key in its parent and the next branch key. A page can therefore be visited
+//! twice only if a branch's first element points to itself or to an ancestor. The depth limit
+//! detects that case.
 
 use super::error::{BoltReadError, corrupt};
 use super::page::{BUCKET_FLAG, ELEMENT_BYTES, HEADER_BYTES, Kind, u32_at, u64_at};
@@ -10,7 +11,8 @@ use super::reader::{BoltFile, Bucket, Page, Root};
 use super::source::ReadAt;
 use bytes::Bytes;
 
-/// Maximum tree depth. A valid tree cannot reach it, because every branch has at least two children.
+/// Maximum tree depth. A valid tree cannot reach it, because every branch has at least two
+/// children.
 const MAX_DEPTH: usize = 64;
 
 const BUCKET_HEADER_BYTES: usize = 16;
@@ -61,7 +63,10 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
     }
 
     /// Returns the next row, or `None` at the end. The reader must not be used after an error.
-    #[expect(clippy::should_implement_trait, reason = "iteration is fallible, and callers stop at the first error with `?`")]
+    #[expect(
+        clippy::should_implement_trait,
+        reason = "iteration is fallible, and callers stop at the first error with `?`"
+    )]
     pub fn next(&mut self) -> Result<Option<Row>, BoltReadError> {
         self.begin()?;
         while let Some(level) = self.path.last_mut() {
@@ -96,7 +101,9 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
     fn begin(&mut self) -> Result<(), BoltReadError> {
         match self.begin.take() {
             Some(Root::Page(page)) => self.enter(page, None, None)?,
-            Some(Root::Inline { parent_page: within, leaf }) => self.push(Page::inline(within, leaf)?, None, None)?,
+            Some(Root::Inline { parent_page: within, leaf }) => {
+                self.push(Page::inline(within, leaf)?, None, None)?
+            }
             None => {}
         }
         Ok(())
@@ -108,7 +115,8 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
         let key_bytes = u32_at(&level.elements, element + 8);
         let value_bytes = u32_at(&level.elements, element + 12);
         let offset = level.data_offset(element, u32_at(&level.elements, element + 4))?;
-        let mut value = self.file.bytes(&level.page, offset, u64::from(key_bytes) + u64::from(value_bytes))?;
+        let mut value =
+            self.file.bytes(&level.page, offset, u64::from(key_bytes) + u64::from(value_bytes))?;
         let key = value.split_to(key_bytes as usize);
         let page = level.page.id;
         if key.is_empty() {
@@ -120,7 +128,11 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
             return Err(corrupt(page, "has keys out of order"));
         }
         self.last = Some(key.clone());
-        let value = if flags & BUCKET_FLAG == 0 { Value::Bytes(value) } else { Value::Bucket(bucket(page, value)?) };
+        let value = if flags & BUCKET_FLAG == 0 {
+            Value::Bytes(value)
+        } else {
+            Value::Bucket(bucket(page, value)?)
+        };
         Ok(Row { key, value })
     }
 
@@ -128,8 +140,11 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
         let level = self.path.last().expect("the path is not empty");
         let key = level.branch_key(self.file, element)?;
         let next = element + ELEMENT_BYTES;
-        let upper_bound =
-            if next < level.elements.len() { Some(level.branch_key(self.file, next)?) } else { level.upper_bound.clone() };
+        let upper_bound = if next < level.elements.len() {
+            Some(level.branch_key(self.file, next)?)
+        } else {
+            level.upper_bound.clone()
+        };
         let in_order = level.last.as_ref().is_none_or(|last| *last < key)
             && upper_bound.as_ref().is_none_or(|upper_bound| key < *upper_bound);
         if !in_order {
@@ -140,7 +155,12 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
         self.enter(page, Some(key), upper_bound)
     }
 
-    fn enter(&mut self, page: u64, lower_bound: Option<Bytes>, upper_bound: Option<Bytes>) -> Result<(), BoltReadError> {
+    fn enter(
+        &mut self,
+        page: u64,
+        lower_bound: Option<Bytes>,
+        upper_bound: Option<Bytes>,
+    ) -> Result<(), BoltReadError> {
         if self.path.len() == MAX_DEPTH {
             return Err(corrupt(page, "is part of a cycle"));
         }
@@ -148,11 +168,17 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
     }
 
     /// `lower_bound` is the page's branch key in its parent, or `None` for a bucket's root.
-    fn push(&mut self, page: Page, lower_bound: Option<Bytes>, upper_bound: Option<Bytes>) -> Result<(), BoltReadError> {
+    fn push(
+        &mut self,
+        page: Page,
+        lower_bound: Option<Bytes>,
+        upper_bound: Option<Bytes>,
+    ) -> Result<(), BoltReadError> {
         if page.count == 0 && (lower_bound.is_some() || page.kind == Kind::Branch) {
             return Err(corrupt(page.id, "is empty"));
         }
-        let elements = self.file.bytes(&page, HEADER_BYTES as u64, (page.count * ELEMENT_BYTES) as u64)?;
+        let elements =
+            self.file.bytes(&page, HEADER_BYTES as u64, (page.count * ELEMENT_BYTES) as u64)?;
         let level = PageCursor { page, elements, next: 0, last: None, upper_bound };
         if let Some(lower_bound) = lower_bound {
             let first = match level.page.kind {
@@ -178,12 +204,20 @@ impl PageCursor {
         Ok(data_offset)
     }
 
-    fn branch_key<S: ReadAt>(&self, file: &BoltFile<S>, element: usize) -> Result<Bytes, BoltReadError> {
+    fn branch_key<S: ReadAt>(
+        &self,
+        file: &BoltFile<S>,
+        element: usize,
+    ) -> Result<Bytes, BoltReadError> {
         let data_offset = self.data_offset(element, u32_at(&self.elements, element))?;
         file.bytes(&self.page, data_offset, u64::from(u32_at(&self.elements, element + 4)))
     }
 
-    fn leaf_key<S: ReadAt>(&self, file: &BoltFile<S>, element: usize) -> Result<Bytes, BoltReadError> {
+    fn leaf_key<S: ReadAt>(
+        &self,
+        file: &BoltFile<S>,
+        element: usize,
+    ) -> Result<Bytes, BoltReadError> {
         let data_offset = self.data_offset(element, u32_at(&self.elements, element + 4))?;
         file.bytes(&self.page, data_offset, u64::from(u32_at(&self.elements, element + 8)))
     }

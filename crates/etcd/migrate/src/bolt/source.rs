@@ -25,7 +25,8 @@ impl ReadAt for File {
 
 impl ReadAt for &[u8] {
     fn read_exact_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        let slice = usize::try_from(offset).ok().and_then(|start| self.get(start..)?.get(..buffer.len()));
+        let slice =
+            usize::try_from(offset).ok().and_then(|start| self.get(start..)?.get(..buffer.len()));
         buffer.copy_from_slice(slice.ok_or(io::ErrorKind::UnexpectedEof)?);
         Ok(())
     }

@@ -4,14 +4,16 @@
 //!   row ──▶ leaf ── full ──▶ branch ── full ──▶ buffered ── next branch full ──▶ parent branch …
 //! ```
 //!
-//! bbolt merges an underfull page with a sibling, and panics if there is none (node.go: rebalance). Every branch therefore needs
-//! at least two children, so the last full branch is buffered in case it has to give a child to its successor.
+//! bbolt merges an underfull page with a sibling, and panics if there is none (node.go: rebalance).
+//! Every branch therefore needs at least two children, so the last full branch is buffered in case
+//! it has to give a child to its successor.
 
 use super::page::{ELEMENT_BYTES, HEADER_BYTES, Kind};
 use super::writer::{PAGE_BYTES, PageWriter};
 use std::io::{self, Write};
 
-/// Minimum number of children of a full branch, regardless of key size, so that it can give one to its successor.
+/// Minimum number of children of a full branch, regardless of key size, so that it can give one to
+/// its successor.
 const MIN_CHILDREN: usize = 3;
 
 /// Collects the rows of one page.
@@ -43,13 +45,17 @@ impl PageBuilder {
         self.bytes() + ELEMENT_BYTES + bytes <= PAGE_BYTES
     }
 
-    /// Whether a leaf should end before a row of `bytes`. A leaf takes more pages until at most an eighth of it is padding.
+    /// Whether a leaf should end before a row of `bytes`. A leaf takes more pages until at most an
+    /// eighth of it is padding.
     ///
-    /// bbolt puts at least two rows into a leaf (node.go: splitTwo), so its padding is at most half a page per row.
+    /// bbolt puts at least two rows into a leaf (node.go: splitTwo), so its padding is at most half
+    /// a page per row.
     fn ends_before(&self, bytes: usize) -> bool {
         let padded = self.bytes().next_multiple_of(PAGE_BYTES);
         let padding = padded - self.bytes();
-        padding < ELEMENT_BYTES + bytes && padding <= padded / 8 && padding < self.items.len() * (PAGE_BYTES - HEADER_BYTES) / 2
+        padding < ELEMENT_BYTES + bytes
+            && padding <= padded / 8
+            && padding < self.items.len() * (PAGE_BYTES - HEADER_BYTES) / 2
     }
 
     fn first_key(&self) -> &[u8] {
@@ -76,14 +82,21 @@ impl PageBuilder {
     /// Encodes the page's header and elements.
     pub(super) fn encode_elements(&self, kind: Kind, id: u64) -> Vec<u8> {
         let count = u16::try_from(self.items.len()).expect("element count fits in u16");
-        let overflow = u32::try_from(self.bytes().div_ceil(PAGE_BYTES) - 1).expect("overflow count fits in u32");
+        let overflow = u32::try_from(self.bytes().div_ceil(PAGE_BYTES) - 1)
+            .expect("overflow count fits in u32");
         let mut page = kind.header(id, count, overflow).to_vec();
         let mut offset = HEADER_BYTES + ELEMENT_BYTES * self.items.len();
         for (number, item) in self.items.iter().enumerate() {
-            let le_u32 = |number: usize| u32::try_from(number).expect("row size fits in u32").to_le_bytes();
+            let le_u32 =
+                |number: usize| u32::try_from(number).expect("row size fits in u32").to_le_bytes();
             let relative = le_u32(offset - HEADER_BYTES - ELEMENT_BYTES * number);
             let element = if kind == Kind::Leaf {
-                [le_u32(item.tag as usize), relative, le_u32(item.key_bytes), le_u32(item.value_bytes)]
+                [
+                    le_u32(item.tag as usize),
+                    relative,
+                    le_u32(item.key_bytes),
+                    le_u32(item.value_bytes),
+                ]
             } else {
                 let [a, b, c, d, e, f, g, h] = item.tag.to_le_bytes();
                 [relative, le_u32(item.key_bytes), [a, b, c, d], [e, f, g, h]]
@@ -112,7 +125,13 @@ struct TreeLevel {
 }
 
 impl BucketBuilder {
-    pub(super) fn add<W: Write>(&mut self, pages: &mut PageWriter<W>, key: &[u8], value: &[u8], flags: u32) -> io::Result<()> {
+    pub(super) fn add<W: Write>(
+        &mut self,
+        pages: &mut PageWriter<W>,
+        key: &[u8],
+        value: &[u8],
+        flags: u32,
+    ) -> io::Result<()> {
         assert!(self.last_key[..] < *key, "keys must be added in ascending order");
         self.last_key.clear();
         self.last_key.extend_from_slice(key);
@@ -123,10 +142,12 @@ impl BucketBuilder {
         Ok(())
     }
 
-    /// Returns the encoded leaf if the bucket is small enough to be inlined (bucket.go: inlineable).
+    /// Returns the encoded leaf if the bucket is small enough to be inlined (bucket.go:
+    /// inlineable).
     pub(super) fn inline(&self) -> Option<Vec<u8>> {
         let is_inlineable = self.levels.is_empty() && self.leaf.bytes() <= PAGE_BYTES / 4;
-        is_inlineable.then(|| [&self.leaf.encode_elements(Kind::Leaf, 0), self.leaf.data()].concat())
+        is_inlineable
+            .then(|| [&self.leaf.encode_elements(Kind::Leaf, 0), self.leaf.data()].concat())
     }
 
     /// Writes the remaining pages and returns the root page ID.
@@ -140,7 +161,11 @@ impl BucketBuilder {
             let TreeLevel { full, mut current } = std::mem::take(&mut self.levels[depth]);
             let Some(mut full) = full else {
                 // No branch at this level was written, so this is the top level.
-                return if current.items.len() == 1 { Ok(current.items[0].tag) } else { pages.write(&current, Kind::Branch) };
+                return if current.items.len() == 1 {
+                    Ok(current.items[0].tag)
+                } else {
+                    pages.write(&current, Kind::Branch)
+                };
             };
             if current.items.len() == 1 {
                 let (key, page) = full.pop();
@@ -165,13 +190,24 @@ impl BucketBuilder {
         Ok(())
     }
 
-    fn flush_branch<W: Write>(&mut self, pages: &mut PageWriter<W>, branch: &PageBuilder, depth: usize) -> io::Result<()> {
+    fn flush_branch<W: Write>(
+        &mut self,
+        pages: &mut PageWriter<W>,
+        branch: &PageBuilder,
+        depth: usize,
+    ) -> io::Result<()> {
         let page = pages.write(branch, Kind::Branch)?;
         self.add_child(pages, branch.first_key(), page, depth + 1)
     }
 
     /// Adds a child page to the current branch at `depth`.
-    fn add_child<W: Write>(&mut self, pages: &mut PageWriter<W>, key: &[u8], page: u64, depth: usize) -> io::Result<()> {
+    fn add_child<W: Write>(
+        &mut self,
+        pages: &mut PageWriter<W>,
+        key: &[u8],
+        page: u64,
+        depth: usize,
+    ) -> io::Result<()> {
         if self.levels.len() == depth {
             self.levels.push(TreeLevel::default());
         }

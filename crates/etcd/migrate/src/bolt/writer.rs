@@ -1,7 +1,8 @@
 //! Writes a new bbolt file sequentially.
 //!
-//! The header pages (meta and freelist) depend on the rest of the file. If the output cannot seek, write the rows twice: to a
-//! sink to compute the [`FileLayout`], and then through [`Writer::with_layout`].
+//! The header pages (meta and freelist) depend on the rest of the file. If the output cannot seek,
+//! write the rows twice: to a sink to compute the [`FileLayout`], and then through
+//! [`Writer::with_layout`].
 
 use super::meta::Meta;
 use super::page::{BUCKET_FLAG, Kind};
@@ -19,7 +20,8 @@ const BUFFER_BYTES: usize = 256 << 10;
 
 /// Writes a file that Go's bbolt can open and update.
 ///
-/// The caller must add buckets in order of name, and their rows in order of key. Any other order is a bug and causes a panic.
+/// The caller must add buckets in order of name, and their rows in order of key. Any other order is
+/// a bug and causes a panic.
 pub struct Writer<W: Write> {
     pages: PageWriter<W>,
     root: BucketBuilder,
@@ -45,7 +47,8 @@ impl<W: Write> Writer<W> {
         Writer::with_header(out, &[0; PAGE_BYTES * FIRST_FREE_PAGE as usize])
     }
 
-    /// Starts a file with its final header pages. The caller must write the same rows that produced `layout`.
+    /// Starts a file with its final header pages. The caller must write the same rows that produced
+    /// `layout`.
     pub fn with_layout(out: W, layout: FileLayout) -> io::Result<Writer<W>> {
         Writer::with_header(out, &layout.header_pages())
     }
@@ -53,7 +56,11 @@ impl<W: Write> Writer<W> {
     fn with_header(out: W, header_pages: &[u8]) -> io::Result<Writer<W>> {
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, out);
         out.write_all(header_pages)?;
-        Ok(Writer { pages: PageWriter { out, next: FIRST_FREE_PAGE }, root: BucketBuilder::default(), bucket: None })
+        Ok(Writer {
+            pages: PageWriter { out, next: FIRST_FREE_PAGE },
+            root: BucketBuilder::default(),
+            bucket: None,
+        })
     }
 
     /// Starts the next bucket.
@@ -85,12 +92,16 @@ impl<W: Write> Writer<W> {
         self.end_bucket()?;
         let root = self.root.finish(&mut self.pages)?;
         let PageWriter { out, next: end } = self.pages;
-        Ok((out.into_inner().map_err(io::IntoInnerError::into_error)?, FileLayout { root, page_count: end }))
+        Ok((
+            out.into_inner().map_err(io::IntoInnerError::into_error)?,
+            FileLayout { root, page_count: end },
+        ))
     }
 }
 
 impl<W: Write + Seek> Writer<W> {
-    /// Writes the remaining pages and then the header pages, which make the file valid. Does not fsync.
+    /// Writes the remaining pages and then the header pages, which make the file valid. Does not
+    /// fsync.
     pub fn finish(self) -> io::Result<W> {
         let (mut out, layout) = self.end()?;
         out.seek(SeekFrom::Start(0))?;
@@ -107,9 +118,18 @@ impl FileLayout {
 
     fn header_pages(self) -> Vec<u8> {
         let FileLayout { root, page_count } = self;
-        let meta =
-            |transaction| Meta { page_bytes: PAGE_BYTES as u32, root, freelist: FREELIST_PAGE, page_count, transaction }.encode();
-        let mut pages = [&meta(0)[..], &meta(1), &Kind::Freelist.header(FREELIST_PAGE, 0, 0)].concat();
+        let meta = |transaction| {
+            Meta {
+                page_bytes: PAGE_BYTES as u32,
+                root,
+                freelist: FREELIST_PAGE,
+                page_count,
+                transaction,
+            }
+            .encode()
+        };
+        let mut pages =
+            [&meta(0)[..], &meta(1), &Kind::Freelist.header(FREELIST_PAGE, 0, 0)].concat();
         pages.resize(PAGE_BYTES * FIRST_FREE_PAGE as usize, 0);
         pages
     }

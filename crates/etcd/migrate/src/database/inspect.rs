@@ -1,4 +1,5 @@
-//! Computes the status and the KV hash of a database without modifying it. Only the keys are held in memory.
+//! Computes the status and the KV hash of a database without modifying it. Only the keys are held
+//! in memory.
 
 use super::{Buckets, Database, DatabaseError, io_error, storage_version};
 use crate::backend::GoFileError;
@@ -29,17 +30,27 @@ impl Database {
         self.with_buckets(|buckets| {
             let snapshot = snapshot_status(buckets.path)?;
             let (live, _) = buckets.live_revisions(i64::MAX)?;
-            Ok(DatabaseStatus { snapshot, keys: live.len(), storage_version: storage_version(&buckets.meta()?) })
+            Ok(DatabaseStatus {
+                snapshot,
+                keys: live.len(),
+                storage_version: storage_version(&buckets.meta()?),
+            })
         })
     }
 
-    /// Computes what a member's HashKV returns for a revision, or for the last one if `requested` is 0 (etcd: kvHasher).
+    /// Computes what a member's HashKV returns for a revision, or for the last one if `requested`
+    /// is 0 (etcd: kvHasher).
     pub fn hash(&self, requested: i64) -> Result<HashKv, DatabaseError> {
         self.with_buckets(|buckets| {
             let meta = buckets.meta()?;
-            let compaction = |name: &str| meta.get(name.as_bytes())?.first_chunk().copied().map(i64::from_be_bytes);
-            let compact_revision = compaction("finishedCompactRev").max(compaction("scheduledCompactRev")).unwrap_or(-1);
-            let (live, last) = buckets.live_revisions(if requested == 0 { i64::MAX } else { requested })?;
+            let compaction = |name: &str| {
+                meta.get(name.as_bytes())?.first_chunk().copied().map(i64::from_be_bytes)
+            };
+            let compact_revision = compaction("finishedCompactRev")
+                .max(compaction("scheduledCompactRev"))
+                .unwrap_or(-1);
+            let (live, last) =
+                buckets.live_revisions(if requested == 0 { i64::MAX } else { requested })?;
             let revision = last.max(compact_revision);
             let hash_revision = match requested {
                 0 => revision,
@@ -49,7 +60,8 @@ impl Database {
             };
             let mut hash = crc32c(KEY_BUCKET.as_bytes());
             buckets.changes(|at, change, row| {
-                let is_compacted_tombstone = at.main == compact_revision && matches!(change, Some(KeyChange::Delete { .. }));
+                let is_compacted_tombstone =
+                    at.main == compact_revision && matches!(change, Some(KeyChange::Delete { .. }));
                 let is_kept = at.main > compact_revision || live.is_empty() || live.contains(&at);
                 if at.main <= hash_revision && is_kept && !is_compacted_tombstone {
                     hash = row.into_iter().fold(hash, crc32c_append);
@@ -59,17 +71,23 @@ impl Database {
         })
     }
 
-    /// Reads the file as an etcd database. A Quorate data file is converted in a temporary directory.
-    fn with_buckets<T>(&self, read: impl FnOnce(&Buckets<'_>) -> Result<T, DatabaseError>) -> Result<T, DatabaseError> {
+    /// Reads the file as an etcd database. A Quorate data file is converted in a temporary
+    /// directory.
+    fn with_buckets<T>(
+        &self,
+        read: impl FnOnce(&Buckets<'_>) -> Result<T, DatabaseError>,
+    ) -> Result<T, DatabaseError> {
         if !self.is_quorate() {
             return read(&Buckets::open(&self.path)?);
         }
         let scratch = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
         let scratch = scratch.map_err(io_error("create a directory in", &std::env::temp_dir()))?;
-        let machine =
-            duplicate_data_file(&self.path, scratch.path())?.ok_or_else(|| DatabaseError::Incomplete(self.path.clone()))?;
+        let machine = duplicate_data_file(&self.path, scratch.path())?
+            .ok_or_else(|| DatabaseError::Incomplete(self.path.clone()))?;
         let converted = scratch.path().join("converted");
-        let writer = File::create(&converted).and_then(Writer::new).map_err(io_error("create", &converted))?;
+        let writer = File::create(&converted)
+            .and_then(Writer::new)
+            .map_err(io_error("create", &converted))?;
         let mut reader = machine.values().file().export_reader().map_err(ExportError::from)?;
         write_database(&mut reader, writer)?.finish().map_err(io_error("write", &converted))?;
         read(&Buckets::open(&converted)?)
@@ -77,7 +95,8 @@ impl Database {
 }
 
 impl Buckets<'_> {
-    /// Returns the latest change of each key that exists at `upto`, and the last revision of the file.
+    /// Returns the latest change of each key that exists at `upto`, and the last revision of the
+    /// file.
     fn live_revisions(&self, upto: i64) -> Result<(BTreeSet<Revision>, i64), DatabaseError> {
         let mut live = HashMap::new();
         let mut last = 1;
@@ -95,10 +114,13 @@ impl Buckets<'_> {
     }
 
     /// Visits each change, along with the key and value of its row.
-    fn changes(&self, mut visit: impl FnMut(Revision, Option<KeyChange>, [&[u8]; 2])) -> Result<(), DatabaseError> {
+    fn changes(
+        &self,
+        mut visit: impl FnMut(Revision, Option<KeyChange>, [&[u8]; 2]),
+    ) -> Result<(), DatabaseError> {
         self.scan(KEY_BUCKET.as_bytes(), |key, value| {
-            let (at, change) =
-                key_row(&key, value.clone()).map_err(|source| GoFileError::Row { path: self.path.to_owned(), source })?;
+            let (at, change) = key_row(&key, value.clone())
+                .map_err(|source| GoFileError::Row { path: self.path.to_owned(), source })?;
             visit(at, change, [&key, &value]);
             Ok(())
         })

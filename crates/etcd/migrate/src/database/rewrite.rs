@@ -1,12 +1,16 @@
-//! Replaces a Go member's database with a dense copy. The copy is synced and then renamed, so a crash leaves either file intact.
+//! Replaces a Go member's database with a dense copy. The copy is synced and then renamed, so a
+//! crash leaves either file intact.
 
-use super::{Buckets, Database, DatabaseError, META_BUCKET, Meta, STORAGE_VERSION, io_error, storage_version};
+use super::{
+    Buckets, Database, DatabaseError, META_BUCKET, Meta, STORAGE_VERSION, io_error, storage_version,
+};
 use crate::bolt::Writer;
 use etcd_wire::version::Version;
 use std::fs::{self, File};
 use std::os::unix::fs::{MetadataExt, fchown};
 
-/// The last version whose databases have no `storageVersion` row. That row is the only schema change up to 3.7.
+/// The last version whose databases have no `storageVersion` row. That row is the only schema
+/// change up to 3.7.
 const UNVERSIONED: Version = Version::V3_5;
 
 impl Database {
@@ -16,16 +20,22 @@ impl Database {
         buckets.rewrite(&buckets.meta()?)
     }
 
-    /// Sets the storage version, and returns whether it changed. `force` accepts versions whose schema is unknown.
+    /// Sets the storage version, and returns whether it changed. `force` accepts versions whose
+    /// schema is unknown.
     pub fn set_storage_version(self, target: Version, force: bool) -> Result<bool, DatabaseError> {
         let buckets = self.go_buckets()?;
         let mut meta = buckets.meta()?;
-        let current = storage_version(&meta).or(meta.contains_key(&b"term"[..]).then_some(UNVERSIONED));
+        let current =
+            storage_version(&meta).or(meta.contains_key(&b"term"[..]).then_some(UNVERSIONED));
         let current = current.ok_or(DatabaseError::NoStorageVersion)?;
         if current == target {
             return Ok(false);
         }
-        if !force && let Some(unknown) = [current, target].into_iter().find(|version| !matches!(version.release(), (3, 5..=7))) {
+        if !force
+            && let Some(unknown) = [current, target]
+                .into_iter()
+                .find(|version| !matches!(version.release(), (3, 5..=7)))
+        {
             return Err(DatabaseError::UnknownVersion(unknown));
         }
         meta.remove(STORAGE_VERSION);
@@ -36,7 +46,11 @@ impl Database {
     }
 
     fn go_buckets(&self) -> Result<Buckets<'_>, DatabaseError> {
-        if self.is_quorate() { Err(DatabaseError::QuorateFormat(self.path.clone())) } else { Buckets::open(&self.path) }
+        if self.is_quorate() {
+            Err(DatabaseError::QuorateFormat(self.path.clone()))
+        } else {
+            Buckets::open(&self.path)
+        }
     }
 }
 
@@ -47,7 +61,8 @@ impl Buckets<'_> {
         let directory = path.parent().expect("a file has a parent");
         let original = fs::metadata(&path).map_err(failed)?;
         // Go etcd deletes leftover files with this prefix at startup.
-        let copy = tempfile::Builder::new().prefix("db.tmp.").tempfile_in(directory).map_err(failed)?;
+        let copy =
+            tempfile::Builder::new().prefix("db.tmp.").tempfile_in(directory).map_err(failed)?;
         let file = copy.as_file();
         // No member may start on the copy before the rename is durable.
         file.lock().map_err(failed)?;

@@ -13,8 +13,8 @@ pub enum ImportError {
     #[error("a Go etcd member is running on {}; stop it first", .0.display())]
     Running(PathBuf),
     #[error(
-        "cannot import the Go etcd data in {} with a separate WAL directory: move the files from --wal-dir to \
-         {}/member/wal, and start once without that flag", .0.display(), .0.display()
+        "cannot import the Go etcd data in {} with a separate WAL directory: move the files from \
+         --wal-dir to {}/member/wal, and start once without that flag", .0.display(), .0.display()
     )]
     SeparateWalDir(PathBuf),
     #[error(transparent)]

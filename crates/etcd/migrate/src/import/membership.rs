@@ -1,7 +1,8 @@
 //! Reconstructs a Go etcd member's view of the membership at the applied index of its database.
 //!
-//! Up to 3.5, only the v2 store has the complete membership. It is persisted in the newest `*.snap` file, and later changes are
-//! in the WAL. Since 3.6 the database has it, and 3.7 runs without `*.snap` files.
+//! Up to 3.5, only the v2 store has the complete membership. It is persisted in the newest `*.snap`
+//! file, and later changes are in the WAL. Since 3.6 the database has it, and 3.7 runs without
+//! `*.snap` files.
 
 use super::wal::GoLogSummary;
 use super::{ImportError, V2Keys};
@@ -14,8 +15,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tracing::warn;
 
-/// Stores the membership as of `contents.applied` in `contents`. If `is_exact`, the database's member list is from the same index
-/// and must contain every member.
+/// Stores the membership as of `contents.applied` in `contents`. If `is_exact`, the database's
+/// member list is from the same index and must contain every member.
 pub(super) fn reconstruct(
     contents: &mut BackendStateWithoutKeys,
     dir: &Path,
@@ -26,10 +27,11 @@ pub(super) fn reconstruct(
     let incompatible = |detail: String| ImportError::Incompatible { dir: dir.to_owned(), detail };
     let to = contents.applied.index;
     let mut recorded = log.snapshots.iter().map(|snapshot| snapshot.index);
-    if let Some(received) = recorded.find(|&index| to < index && index <= log.hard_state.committed) {
+    if let Some(received) = recorded.find(|&index| to < index && index <= log.hard_state.committed)
+    {
         return Err(incompatible(format!(
-            "a snapshot at index {received} was received from a peer, but the database is still at index {to}; start Go etcd \
-             again, and stop it once it is healthy"
+            "a snapshot at index {received} was received from a peer, but the database is still at \
+             index {to}; start Go etcd again, and stop it once it is healthy"
         )));
     }
     if is_exact && contents.has_authoritative_members() {
@@ -39,29 +41,39 @@ pub(super) fn reconstruct(
     let Position { index: from, .. } = snapshot.position;
     if log.position(from).is_none() {
         return Err(incompatible(format!(
-            "cannot determine the membership: no snapshot reaches the start of the WAL, after entry {}",
+            "cannot determine the membership: no snapshot reaches the start of the WAL, after \
+             entry {}",
             log.base()
         )));
     }
     if snapshot.has_client_keys && v2_keys == V2Keys::Reject {
         return Err(incompatible(
-            "the v2 store has keys that clients wrote through the v2 API, which Quorate does not serve; copy them to the v3 API if \
-             they are needed, then start with --v2-deprecation=write-only-drop-data"
+            "the v2 store has keys that clients wrote through the v2 API, which Quorate does not \
+             serve; copy them to the v3 API if they are needed, then start with \
+             --v2-deprecation=write-only-drop-data"
                 .to_owned(),
         ));
     }
 
-    let mut machine = machine(&snapshot).map_err(|error| incompatible(format!("invalid membership: {error}")))?;
+    let mut machine =
+        machine(&snapshot).map_err(|error| incompatible(format!("invalid membership: {error}")))?;
     let mut rejected_additions = SmallSet::new();
     let mut last_skipped = None;
     if from < to {
         log.entries(from + 1..=to, |entry| {
-            let decoded = codec::decode(&entry)
-                .map_err(|error| incompatible(format!("cannot decode WAL entry {}: {error}", entry.position)))?;
+            let decoded = codec::decode(&entry).map_err(|error| {
+                incompatible(format!("cannot decode WAL entry {}: {error}", entry.position))
+            })?;
             match decoded.command {
-                Some(change @ (Command::Member(_) | Command::MemberAttributes { .. } | Command::ClusterVersion(_))) => {
+                Some(
+                    change @ (Command::Member(_)
+                    | Command::MemberAttributes { .. }
+                    | Command::ClusterVersion(_)),
+                ) => {
                     let added = match &change {
-                        Command::Member(MemberChange::Add(member) | MemberChange::AddLearner { member, .. }) => Some(member.id),
+                        Command::Member(
+                            MemberChange::Add(member) | MemberChange::AddLearner { member, .. },
+                        ) => Some(member.id),
                         _ => None,
                     };
                     if machine.apply(entry.position, change, &mut Vec::new()).is_err() {
@@ -78,17 +90,23 @@ pub(super) fn reconstruct(
         })?;
     }
     if snapshot.has_client_keys || last_skipped.is_some() {
-        warn!(last_skipped, "data written through the v2 API is not imported; it remains only in Go etcd's files");
+        warn!(
+            last_skipped,
+            "data written through the v2 API is not imported; it remains only in Go etcd's files"
+        );
     }
 
     let members: Vec<_> = machine.members().cloned().collect();
     let ids: SmallSet<u64> = members.iter().map(|member| member.id).collect();
     let db_ids: SmallSet<u64> = contents.members.keys().copied().collect();
-    // The database may keep former members, which are not in Raft's configuration (etcd 3.5.26 removes these "zombie members").
-    // But if this replay has rejected the addition of one, Go etcd may have accepted it.
+    // The database may keep former members, which are not in Raft's configuration (etcd 3.5.26
+    // removes these "zombie members"). But if this replay has rejected the addition of one, Go etcd
+    // may have accepted it.
     let former: SmallSet<u64> = db_ids.iter().copied().filter(|id| !ids.contains(id)).collect();
-    let is_explained = ids.iter().all(|id| db_ids.contains(id)) && !former.iter().any(|id| rejected_additions.contains(id));
-    let list = |ids: &SmallSet<u64>| ids.iter().map(|id| format!("{id:x}")).collect::<Vec<_>>().join(", ");
+    let is_explained = ids.iter().all(|id| db_ids.contains(id))
+        && !former.iter().any(|id| rejected_additions.contains(id));
+    let list =
+        |ids: &SmallSet<u64>| ids.iter().map(|id| format!("{id:x}")).collect::<Vec<_>>().join(", ");
     if is_exact && !is_explained {
         return Err(incompatible(format!(
             "membership mismatch: the WAL has {}, but the database has {}",
@@ -97,13 +115,18 @@ pub(super) fn reconstruct(
         )));
     }
     if is_exact && !former.is_empty() {
-        warn!(members = list(&former), "omitted former members that only Go etcd's database still lists");
+        warn!(
+            members = list(&former),
+            "omitted former members that only Go etcd's database still lists"
+        );
     }
 
     contents.members = members.into_iter().map(|member| (member.id, member)).collect();
     // After `etcdutl snapshot restore`, only the database has a version.
     contents.cluster_version = machine.status().cluster_version.or(contents.cluster_version.take());
-    if let Ok(keyspace::KeyspaceResponse::Members(response)) = machine.read(keyspace::Query::Members) {
+    if let Ok(keyspace::KeyspaceResponse::Members(response)) =
+        machine.read(keyspace::Query::Members)
+    {
         contents.removed.extend(response.removed);
     }
     // A restore can assign an id that the previous cluster had removed.
@@ -111,7 +134,8 @@ pub(super) fn reconstruct(
     Ok(())
 }
 
-/// Returns the membership in the newest `*.snap` file that the WAL records, or an empty membership if there is none.
+/// Returns the membership in the newest `*.snap` file that the WAL records, or an empty membership
+/// if there is none.
 fn snapshot_membership(dir: &Path, log: &GoLogSummary) -> Result<Membership, ImportError> {
     let io_error = |path: &Path| {
         let path = path.to_owned();
@@ -128,9 +152,14 @@ fn snapshot_membership(dir: &Path, log: &GoLogSummary) -> Result<Membership, Imp
     paths.sort_unstable_by(|a, b| b.cmp(a));
     for path in paths {
         let snapshot = membership(fs::read(&path).map_err(io_error(&path))?.into());
-        let snapshot = snapshot.map_err(|error| ImportError::Incompatible { dir: path.clone(), detail: error.to_string() })?;
+        let snapshot = snapshot.map_err(|error| ImportError::Incompatible {
+            dir: path.clone(),
+            detail: error.to_string(),
+        })?;
         // Ignore snapshot files orphaned by a crash (etcd: ValidSnapshotEntries).
-        if log.snapshots.contains(&snapshot.position) && snapshot.position.index <= log.hard_state.committed {
+        if log.snapshots.contains(&snapshot.position)
+            && snapshot.position.index <= log.hard_state.committed
+        {
             return Ok(snapshot);
         }
     }

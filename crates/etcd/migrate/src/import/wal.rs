@@ -1,7 +1,8 @@
 //! Reads the WAL of a Go etcd member across all its segments.
 //!
-//! The first pass builds a summary, and later passes read entries. Overwritten entries are skipped by comparing their term with
-//! the final term at that index: entries with the same index and term are identical (Raft §5.3).
+//! The first pass builds a summary, and later passes read entries. Overwritten entries are skipped
+//! by comparing their term with the final term at that index: entries with the same index and term
+//! are identical (Raft §5.3).
 
 use super::ImportError;
 use consensus::{Entry, HardState, NodeId, Position};
@@ -54,7 +55,10 @@ impl GoLogSummary {
             match record {
                 Record::Owner { member, cluster } => {
                     if owner.is_some_and(|owner| owner != (member, cluster)) {
-                        return Err(invalid("the segment belongs to a different member than the previous one".to_owned()));
+                        return Err(invalid(
+                            "the segment belongs to a different member than the previous one"
+                                .to_owned(),
+                        ));
                     }
                     owner = Some((member, cluster));
                 }
@@ -69,28 +73,37 @@ impl GoLogSummary {
                     }
                 }
                 Record::Entry(Entry { position, .. }) => {
-                    let follows = received.filter(|received| received.index + 1 == position.index && terms.last < received.index);
+                    let follows = received.filter(|received| {
+                        received.index + 1 == position.index && terms.last < received.index
+                    });
                     if let Some(received) = follows {
                         terms = GoLogTerms::after(received);
                     }
                     if !terms.append(position) {
-                        return Err(invalid(format!("entries are missing between index {} and entry {position}", terms.last)));
+                        return Err(invalid(format!(
+                            "entries are missing between index {} and entry {position}",
+                            terms.last
+                        )));
                     }
                 }
             }
             Ok(())
         })?;
-        if let Some(received) = received.filter(|received| (terms.last + 1..=hard_state.committed).contains(&received.index)) {
+        if let Some(received) = received
+            .filter(|received| (terms.last + 1..=hard_state.committed).contains(&received.index))
+        {
             terms = GoLogTerms::after(received);
         }
         let incomplete = |detail| ImportError::Wal { path: dir.to_owned(), detail };
-        let (member, cluster) =
-            owner.ok_or_else(|| incomplete("the metadata record with the member and cluster IDs is missing".to_owned()))?;
+        let (member, cluster) = owner.ok_or_else(|| {
+            incomplete("the metadata record with the member and cluster IDs is missing".to_owned())
+        })?;
         if terms.last < hard_state.committed {
             let last = terms.last;
             let committed = hard_state.committed;
             return Err(incomplete(format!(
-                "the last index is {last}, but the commit index is {committed}: synced entries were lost"
+                "the last index is {last}, but the commit index is {committed}: synced entries \
+                 were lost"
             )));
         }
         let last = terms.position(terms.last).expect("the last entry has a term");
@@ -133,7 +146,10 @@ impl GoLogSummary {
             }
             _ => Ok(()),
         })?;
-        assert!(next > *indexes.end(), "entry {next} disappeared after the first pass over the WAL");
+        assert!(
+            next > *indexes.end(),
+            "entry {next} disappeared after the first pass over the WAL"
+        );
         Ok(())
     }
 }
@@ -143,7 +159,8 @@ impl GoLogTerms {
         GoLogTerms { base, runs: Vec::new(), last: base.index, initialized: true }
     }
 
-    /// Appends an entry, first truncating the log at its index. Returns false if this would leave a gap.
+    /// Appends an entry, first truncating the log at its index. Returns false if this would leave a
+    /// gap.
     fn append(&mut self, position: Position) -> bool {
         if !self.initialized && position.index == 1 {
             *self = GoLogTerms::after(Position::ZERO);
@@ -208,11 +225,17 @@ fn for_each_record(
 ) -> Result<(), ImportError> {
     let mut reader = WalReader::default();
     for (number, path) in segments.iter().enumerate() {
-        let io_error = |source: io::Error| ImportError::Io { detail: "read", path: path.clone(), source };
+        let io_error =
+            |source: io::Error| ImportError::Io { detail: "read", path: path.clone(), source };
         let file = File::open(path).map_err(io_error)?;
         let length = file.metadata().map_err(io_error)?.len();
-        let mut segment = SegmentReader::new(BufReader::with_capacity(BUFFER_BYTES, file), length, number + 1 == segments.len());
-        let corrupt = |source: WalError| ImportError::Wal { path: path.clone(), detail: source.to_string() };
+        let mut segment = SegmentReader::new(
+            BufReader::with_capacity(BUFFER_BYTES, file),
+            length,
+            number + 1 == segments.len(),
+        );
+        let corrupt =
+            |source: WalError| ImportError::Wal { path: path.clone(), detail: source.to_string() };
         while let Some(record) = reader.next(&mut segment).map_err(corrupt)? {
             visit(path, record)?;
         }
@@ -232,7 +255,10 @@ mod tests {
             assert!(append(&mut terms, term, index));
         }
         assert!(append(&mut terms, 3, 4));
-        assert_eq!((terms.last, terms.term_at(3), terms.term_at(4), terms.term_at(5)), (4, Some(2), Some(3), None));
+        assert_eq!(
+            (terms.last, terms.term_at(3), terms.term_at(4), terms.term_at(5)),
+            (4, Some(2), Some(3), None)
+        );
         assert!(!append(&mut terms, 3, 6), "index 5 is missing");
         assert_eq!(terms.position(0), Some(Position::ZERO));
     }
@@ -241,6 +267,9 @@ mod tests {
     fn compacted_log_uses_first_entry_as_base() {
         let mut terms = GoLogTerms::default();
         assert!(terms.append(Position::new(5, 100)) && terms.append(Position::new(5, 101)));
-        assert_eq!((terms.base, terms.position(99), terms.last), (Position::new(5, 100), None, 101));
+        assert_eq!(
+            (terms.base, terms.position(99), terms.last),
+            (Position::new(5, 100), None, 101)
+        );
     }
 }

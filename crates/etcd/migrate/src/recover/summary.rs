@@ -16,7 +16,8 @@ pub struct StoppedMemberSummary {
     pub last: Position,
     /// The highest index known to be committed.
     pub committed: u64,
-    /// Whether every membership change in the log is known to be committed. If not, an older configuration may still be active.
+    /// Whether every membership change in the log is known to be committed. If not, an older
+    /// configuration may still be active.
     pub is_membership_committed: bool,
     /// Modification time of the WAL.
     pub wal_modified: Option<SystemTime>,
@@ -31,6 +32,8 @@ impl StoppedMemberSummary {
 
 /// Formats the names, IDs and peer URLs of members.
 pub fn describe(members: &[Member]) -> String {
-    let describe = |member: &Member| format!("{} ({:x}, {})", member.name, member.id, member.peer_urls.join(", "));
+    let describe = |member: &Member| {
+        format!("{} ({:x}, {})", member.name, member.id, member.peer_urls.join(", "))
+    };
     members.iter().map(describe).collect::<Vec<_>>().join(", ")
 }

@@ -24,18 +24,22 @@ pub enum RestoreError {
     #[error("snapshot {} is inconsistent: expected {expected}", .path.display())]
     InconsistentSnapshot { path: PathBuf, expected: String },
     /// A copy of a data file cannot be used.
-    #[error("cannot restore from {}: {}. Copy it again while the member is stopped, or use `snapshot save`", .0.display(), .1)]
+    #[error("cannot restore from {}: {}. Copy it again while the member is stopped, or use `snapshot \
+         save`", .0.display(), .1)]
     DataFile(PathBuf, Box<OpenError>),
     /// A snapshot file was given together with other inputs.
-    #[error("{} is a file; specify either a single snapshot file or only directories of stopped members", .0.display())]
+    #[error("{} is a file; specify either a single snapshot file or only directories of stopped \
+         members", .0.display())]
     MixedInputs(PathBuf),
     #[error("{} contains no Quorate member data; specify the member's --data-dir", .0.display())]
     NoMember(PathBuf),
-    #[error("{} belongs to cluster {:x}, but {} belongs to cluster {:x}; use copies from a single cluster", .0.path.display(), .0.identity.cluster(), .1.path.display(), .1.identity.cluster())]
+    #[error("{} belongs to cluster {:x}, but {} belongs to cluster {:x}; use copies from a single \
+         cluster", .0.path.display(), .0.identity.cluster(), .1.path.display(), .1.identity.cluster())]
     ClusterMismatch(Box<InputDirSummary>, Box<InputDirSummary>),
     /// The copies have the same cluster ID but diverged histories.
-    #[error("{} and {} have diverged histories, because the cluster was re-bootstrapped after data loss: the data directory ID \
-         of member {} is {} in the first and {} in the second; use copies from a single history", .0.display(), .1.display(), .2.member, .2.here, .2.there)]
+    #[error("{} and {} have diverged histories, because the cluster was re-bootstrapped after data \
+         loss: the data directory ID of member {} is {} in the first and {} in the second; use \
+         copies from a single history", .0.display(), .1.display(), .2.member, .2.here, .2.there)]
     DivergedHistories(PathBuf, PathBuf, DirIdMismatch),
     #[error("cannot replay the WAL of {}: {source}", .copy.display())]
     Replay { copy: PathBuf, r#source: ReplayError },
@@ -67,12 +71,13 @@ fn advice(error: &OpenError) -> &'static str {
         OpenError::InUse { .. } => "; stop the member before copying its data directory",
         OpenError::Foreign { .. } => "; specify data directories of Quorate members",
         OpenError::WalCopyMissing { .. } => {
-            ". Also specify the WAL directory that was copied at the same time, or pass --without-logs if it is lost"
+            ". Also specify the WAL directory that was copied at the same time, or pass \
+             --without-logs if it is lost"
         }
         OpenError::Disk(_) | OpenError::MissingMarker { .. } | OpenError::Version { .. } => "",
         _ => {
-            ". Check that the member was stopped during the copy. A corrupt copy can be omitted if copies from a majority \
-             of the members remain"
+            ". Check that the member was stopped during the copy. A corrupt copy can be omitted if \
+             copies from a majority of the members remain"
         }
     }
 }

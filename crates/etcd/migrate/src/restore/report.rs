@@ -52,11 +52,15 @@ pub struct RestoreReport {
 }
 
 impl RestoredFrom {
-    /// Whether the copies cover a majority, so that no acknowledged write can be missing. Always true for a single file.
+    /// Whether the copies cover a majority, so that no acknowledged write can be missing. Always
+    /// true for a single file.
     pub fn is_complete(&self) -> bool {
         let RestoredFrom::Copies { summaries: found, voters, .. } = self else { return true };
-        let members: SmallSet<NodeId> =
-            found.iter().filter(|found| !found.without_log).map(|found| found.identity.member()).collect();
+        let members: SmallSet<NodeId> = found
+            .iter()
+            .filter(|found| !found.without_log)
+            .map(|found| found.identity.member())
+            .collect();
         // Learners and removed members do not count toward the quorum.
         members.iter().filter(|member| voters.contains(member)).count() > voters.len() / 2
     }

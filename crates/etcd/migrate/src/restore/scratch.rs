@@ -1,11 +1,13 @@
-//! The staging directory in which a restore builds the member, so that the result appears atomically.
+//! The staging directory in which a restore builds the member, so that the result appears
+//! atomically.
 //!
 //! ```text
 //!   <data-dir>/.restoring/0, 1 …    working copies of the inputs
 //!   <data-dir>/.restoring/new       the member being built
 //! ```
 //!
-//! It is inside the data directory, which may be a mount point. A single rename moves the finished `member` directory into place.
+//! It is inside the data directory, which may be a mount point. A single rename moves the finished
+//! `member` directory into place.
 
 use super::RestoreError;
 use crate::staging::{self, Staging};
@@ -28,31 +30,43 @@ pub(super) struct RestoreStagingDir {
 }
 
 impl RestoreStagingDir {
-    /// Creates the staging directory. Fails if `data_dir` is not empty, ignoring leftovers of an interrupted restore.
+    /// Creates the staging directory. Fails if `data_dir` is not empty, ignoring leftovers of an
+    /// interrupted restore.
     pub(super) fn create_in(data_dir: &Path) -> Result<RestoreStagingDir, RestoreError> {
         let existed = !create(data_dir)?;
-        let lock = match FileLock::exclusive(File::open(data_dir).map_err(io_error("open", data_dir))?) {
-            Err(TryLockError::WouldBlock) => return Err(RestoreError::Busy(data_dir.to_owned())),
-            // Some file systems do not support locks.
-            lock => lock.ok(),
-        };
+        let lock =
+            match FileLock::exclusive(File::open(data_dir).map_err(io_error("open", data_dir))?) {
+                Err(TryLockError::WouldBlock) => {
+                    return Err(RestoreError::Busy(data_dir.to_owned()));
+                }
+                // Some file systems do not support locks.
+                lock => lock.ok(),
+            };
         match fs::read_dir(data_dir) {
             Ok(mut entries) => {
                 let conversions = [Staging::import(data_dir), Staging::export(data_dir)];
                 let is_ignored = |name: &str| {
-                    name == SCRATCH || name == "lost+found" || conversions.iter().any(|conversion| conversion.is_backup(name))
+                    name == SCRATCH
+                        || name == "lost+found"
+                        || conversions.iter().any(|conversion| conversion.is_backup(name))
                 };
-                if entries.any(|entry| entry.is_ok_and(|entry| !is_ignored(&entry.file_name().to_string_lossy()))) {
+                if entries.any(|entry| {
+                    entry.is_ok_and(|entry| !is_ignored(&entry.file_name().to_string_lossy()))
+                }) {
                     return Err(RestoreError::Exists(data_dir.to_owned()));
                 }
             }
-            Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Err(RestoreError::Exists(data_dir.to_owned())),
+            Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
+                return Err(RestoreError::Exists(data_dir.to_owned()));
+            }
             Err(error) => return Err(io_error("list", data_dir)(error)),
         }
         let scratch = RestoreStagingDir { data_dir: data_dir.to_owned(), existed, _lock: lock };
         let dir = scratch.path("");
         match fs::remove_dir_all(&dir) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error("remove", &dir)(error)),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                return Err(io_error("remove", &dir)(error));
+            }
             _ => {}
         }
         permissions::create_dir(&dir).map_err(io_error("create", &dir))?;
@@ -121,7 +135,8 @@ mod tests {
         assert!(matches!(RestoreStagingDir::create_in(&data_dir), Err(RestoreError::Busy(_))));
         first.finish().unwrap();
         assert!(matches!(RestoreStagingDir::create_in(&data_dir), Err(RestoreError::Exists(_))));
-        let entries: Vec<_> = fs::read_dir(&data_dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        let entries: Vec<_> =
+            fs::read_dir(&data_dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         assert_eq!(entries, [MEMBER]);
     }
 

@@ -36,19 +36,40 @@ fn errors_describe_the_corruption() {
     assert_eq!(read_error(&file()), "nothing");
     assert_eq!(read_error(b""), "is not a bbolt file: file too short");
     assert_eq!(read_error(&[7; 10_000]), "is not a bbolt file: invalid magic number");
-    assert_eq!(read_error(&file()[..PAGE_BYTES * 6]), "is truncated: found 24576 bytes, expected 28672");
+    assert_eq!(
+        read_error(&file()[..PAGE_BYTES * 6]),
+        "is truncated: found 24576 bytes, expected 28672"
+    );
     assert_eq!(patched_error(4, 0, &[9]), "is corrupt: page 4 has page ID 9 in its header");
     assert_eq!(patched_error(4, 8, &[16]), "is corrupt: page 4 is neither a leaf nor a branch");
-    assert_eq!(patched_error(4, 10, &[0, 1]), "is corrupt: page 4 is too short for its 256 elements");
+    assert_eq!(
+        patched_error(4, 10, &[0, 1]),
+        "is corrupt: page 4 is too short for its 256 elements"
+    );
     assert_eq!(patched_error(4, 10, &[0]), "is corrupt: page 4 is empty");
-    assert_eq!(patched_error(4, 12, &[200]), "is corrupt: page 4 spans 201 pages, past the end of the file");
-    assert_eq!(patched_error(4, 20, &[0, 0]), "is corrupt: page 4 has a row that overlaps the element headers");
-    assert_eq!(patched_error(4, 28, &[0, 200]), "is corrupt: page 4 has a row that extends past the end of the page");
-    assert_eq!(patched_error(4, 24, &[0]), "is corrupt: page 4 has a key below its parent's branch key");
+    assert_eq!(
+        patched_error(4, 12, &[200]),
+        "is corrupt: page 4 spans 201 pages, past the end of the file"
+    );
+    assert_eq!(
+        patched_error(4, 20, &[0, 0]),
+        "is corrupt: page 4 has a row that overlaps the element headers"
+    );
+    assert_eq!(
+        patched_error(4, 28, &[0, 200]),
+        "is corrupt: page 4 has a row that extends past the end of the page"
+    );
+    assert_eq!(
+        patched_error(4, 24, &[0]),
+        "is corrupt: page 4 has a key below its parent's branch key"
+    );
     assert_eq!(patched_error(3, 40, &[0]), "is corrupt: page 3 has a row with an empty key");
     // Corrupt the child page ID, and then the key, of the branch's second element.
     assert_eq!(patched_error(5, 40, &[99]), "is corrupt: page 99 is out of range (page count 7)");
-    assert_eq!(patched_error(5, 40, &[3]), "is corrupt: page 3 has a key below its parent's branch key");
+    assert_eq!(
+        patched_error(5, 40, &[3]),
+        "is corrupt: page 3 has a key below its parent's branch key"
+    );
     assert_eq!(patched_error(5, 49, b"a"), "is corrupt: page 5 has branch keys out of order");
     assert_eq!(patched_error(5, 24, &[5]), "is corrupt: page 5 is part of a cycle");
 }

@@ -8,10 +8,15 @@ use std::io::{self, Cursor, Write};
 pub(crate) type Buckets = BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, Vec<u8>>>;
 
 pub(crate) fn write(buckets: &Buckets) -> Vec<u8> {
-    let file = fill(Writer::new(Cursor::new(Vec::new())).unwrap(), buckets).finish().unwrap().into_inner();
+    let file =
+        fill(Writer::new(Cursor::new(Vec::new())).unwrap(), buckets).finish().unwrap().into_inner();
     let (_, layout) = fill(Writer::new(io::sink()).unwrap(), buckets).end().unwrap();
-    let (streamed, _) = fill(Writer::with_layout(Vec::new(), layout).unwrap(), buckets).end().unwrap();
-    assert!(streamed == file && layout.bytes() == file.len() as u64, "streamed output differs from seekable output");
+    let (streamed, _) =
+        fill(Writer::with_layout(Vec::new(), layout).unwrap(), buckets).end().unwrap();
+    assert!(
+        streamed == file && layout.bytes() == file.len() as u64,
+        "streamed output differs from seekable output"
+    );
     file
 }
 
@@ -43,7 +48,8 @@ fn read(file: &[u8]) -> Buckets {
     buckets
 }
 
-/// Returns a map whose keys are the reachable pages. A stand-in for `bbolt check`, which `go_compat` covers.
+/// Returns a map whose keys are the reachable pages. A stand-in for `bbolt check`, which
+/// `go_compat` covers.
 fn reachable_pages(file: &[u8]) -> BTreeMap<u64, u64> {
     let number = |offset: usize, bytes: usize| -> u64 {
         let mut number = [0; 8];
@@ -65,12 +71,20 @@ fn reachable_pages(file: &[u8]) -> BTreeMap<u64, u64> {
             1 => elements.map(|element| number(element + 8, 8)).collect(),
             2 => elements
                 .filter(|&element| number(element, 4) == 1)
-                .map(|element| number(element + number(element + 4, 4) as usize + number(element + 8, 4) as usize, 8))
+                .map(|element| {
+                    number(
+                        element + number(element + 4, 4) as usize + number(element + 8, 4) as usize,
+                        8,
+                    )
+                })
                 .filter(|&root| root != 0)
                 .collect(),
             kind => panic!("page {page} has unexpected kind {kind}"),
         };
-        assert!(kind == 2 || children.len() > 1, "branch {page} has a single child, which makes bbolt panic on rebalance");
+        assert!(
+            kind == 2 || children.len() > 1,
+            "branch {page} has a single child, which makes bbolt panic on rebalance"
+        );
         pending.extend(children);
     }
     found
@@ -89,7 +103,10 @@ fn numbered(count: u32, key: usize, value: usize) -> Buckets {
         name.resize(key.max(4), b'k');
         (name, vec![number as u8; value])
     };
-    Buckets::from([(b"key".to_vec(), (0..count).map(row).collect()), (b"meta".to_vec(), BTreeMap::new())])
+    Buckets::from([
+        (b"key".to_vec(), (0..count).map(row).collect()),
+        (b"meta".to_vec(), BTreeMap::new()),
+    ])
 }
 
 #[test]
@@ -113,7 +130,9 @@ fn large_values_use_overflow_pages() {
 fn file_is_no_larger_than_bbolts_at_any_value_size() {
     const ROWS: usize = 420;
     for value in (300..20_000).step_by(97).chain([33_000, 70_000]) {
-        let (_, layout) = fill(Writer::new(io::sink()).unwrap(), &numbered(ROWS as u32, 17, value)).end().unwrap();
+        let (_, layout) = fill(Writer::new(io::sink()).unwrap(), &numbered(ROWS as u32, 17, value))
+            .end()
+            .unwrap();
         // The header, the root bucket and the branches take at most nine pages.
         let leaf_pages = layout.bytes() as usize / PAGE_BYTES - 9;
 
@@ -121,8 +140,14 @@ fn file_is_no_larger_than_bbolts_at_any_value_size() {
         let row = 16 + 17 + value;
         let leaf_rows = ((PAGE_BYTES - 16) / row).max(2);
         let bbolt_pages = ROWS.div_ceil(leaf_rows) * (16 + leaf_rows * row).div_ceil(PAGE_BYTES);
-        assert!(leaf_pages <= bbolt_pages, "{value} bytes: {leaf_pages} pages, bbolt takes {bbolt_pages}");
-        assert!(leaf_pages * PAGE_BYTES <= ROWS * row * 115 / 100, "{value} bytes: {leaf_pages} pages");
+        assert!(
+            leaf_pages <= bbolt_pages,
+            "{value} bytes: {leaf_pages} pages, bbolt takes {bbolt_pages}"
+        );
+        assert!(
+            leaf_pages * PAGE_BYTES <= ROWS * row * 115 / 100,
+            "{value} bytes: {leaf_pages} pages"
+        );
     }
 }
 

@@ -1,5 +1,5 @@
-//! JSON Web Tokens (RFC 7519). A token carries the user name, and is signed with a key shared by all members (etcd: jwt.go,
-//! options.go).
+//! JSON Web Tokens (RFC 7519). A token carries the user name, and is signed with a key shared by
+//! all members (etcd: jwt.go, options.go).
 //!
 //! The `jsonwebtoken` crate lacks ES512 and rejects small RSA keys, both of which etcd accepts.
 
@@ -59,10 +59,19 @@ impl JwtKeys {
     }
 
     /// Issues a token for an authenticated user. The error text is etcd's.
-    pub(super) fn token(&self, user: &str, revision: u64, password_id: &str) -> Result<String, &'static str> {
+    pub(super) fn token(
+        &self,
+        user: &str,
+        revision: u64,
+        password_id: &str,
+    ) -> Result<String, &'static str> {
         let exp = (now() + self.ttl.as_secs_f64()) as u64;
         let header = Header { alg: self.method.clone(), typ: "JWT".to_owned() };
-        let mut token = format!("{}.{}", encode(&header), encode(&ClaimsToSign { exp, password_id, revision, username: user }));
+        let mut token = format!(
+            "{}.{}",
+            encode(&header),
+            encode(&ClaimsToSign { exp, password_id, revision, username: user })
+        );
         let signature = self.keys.sign(token.as_bytes())?;
         token.push('.');
         URL_SAFE_NO_PAD.encode_string(signature, &mut token);
@@ -74,7 +83,8 @@ impl JwtKeys {
         self.valid_claims(token).map(|claims| (claims.username.into(), claims.revision as u64))
     }
 
-    /// Identifies the password for which a valid token was issued. Go's tokens do not have that claim.
+    /// Identifies the password for which a valid token was issued. Go's tokens do not have that
+    /// claim.
     pub(super) fn password_id_of(&self, token: &str) -> Option<String> {
         self.valid_claims(token)?.password_id
     }
@@ -98,12 +108,18 @@ impl JwtKeys {
     }
 
     fn verify(&self, token: &str) -> Option<ParsedClaims> {
-        token::parse(token, &self.method, |message, signature| self.keys.verifies(message, signature))
+        token::parse(token, &self.method, |message, signature| {
+            self.keys.verifies(message, signature)
+        })
     }
 }
 
 impl Keys {
-    fn new(method: &str, public: Option<&[u8]>, private: Option<&[u8]>) -> Result<Keys, TokenOptionError> {
+    fn new(
+        method: &str,
+        public: Option<&[u8]>,
+        private: Option<&[u8]>,
+    ) -> Result<Keys, TokenOptionError> {
         let hash = match method.get(2..) {
             Some("256") => Some(Hash::Sha256),
             Some("384") => Some(Hash::Sha384),
@@ -112,7 +128,9 @@ impl Keys {
         };
         let scheme = match (method.get(..2), hash) {
             (Some("HS"), Some(hash)) => {
-                let secret = private.filter(|secret| !secret.is_empty()).ok_or(TokenOptionError::NoKey("priv-key"))?;
+                let secret = private
+                    .filter(|secret| !secret.is_empty())
+                    .ok_or(TokenOptionError::NoKey("priv-key"))?;
                 return Ok(Keys::Secret(hash, secret.to_vec()));
             }
             (Some("RS"), Some(hash)) => Scheme::Rsa(hash),
@@ -123,31 +141,46 @@ impl Keys {
         };
 
         let bad_private = || invalid_key("priv-key", method);
-        let private = private.map(|file| SigningKey::from_pem(scheme, file).ok_or_else(bad_private)).transpose()?;
-        let derived = private.as_ref().map(|key| key.verifying_key().map_err(|_| bad_private())).transpose()?;
-        let public =
-            public.map(|file| VerifyingKey::from_pem(scheme, file).ok_or_else(|| invalid_key("pub-key", method))).transpose()?;
+        let private = private
+            .map(|file| SigningKey::from_pem(scheme, file).ok_or_else(bad_private))
+            .transpose()?;
+        let derived = private
+            .as_ref()
+            .map(|key| key.verifying_key().map_err(|_| bad_private()))
+            .transpose()?;
+        let public = public
+            .map(|file| {
+                VerifyingKey::from_pem(scheme, file).ok_or_else(|| invalid_key("pub-key", method))
+            })
+            .transpose()?;
 
         if let (Some(derived), Some(configured)) = (&derived, &public)
             && !derived.is_same_key(configured)
         {
             return Err(TokenOptionError::KeyMismatch);
         }
-        Ok(Keys::Pair(private, derived.or(public).ok_or(TokenOptionError::NoKey("priv-key or pub-key"))?))
+        Ok(Keys::Pair(
+            private,
+            derived.or(public).ok_or(TokenOptionError::NoKey("priv-key or pub-key"))?,
+        ))
     }
 
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, &'static str> {
         let signature = match self {
             Keys::Secret(hash, secret) => hash.hmac(secret, message),
             Keys::Pair(Some(private), _) => private.sign(message),
-            Keys::Pair(None, _) => return Err("auth: token signing attempted with verify-only key"),
+            Keys::Pair(None, _) => {
+                return Err("auth: token signing attempted with verify-only key");
+            }
         };
         signature.map_err(|_| "quorate: the token could not be signed")
     }
 
     fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
         match self {
-            Keys::Secret(..) => self.sign(message).is_ok_and(|expected| secrets_match(&expected, signature)),
+            Keys::Secret(..) => {
+                self.sign(message).is_ok_and(|expected| secrets_match(&expected, signature))
+            }
             Keys::Pair(_, public) => public.verifies(message, signature),
         }
     }
@@ -168,7 +201,10 @@ fn now() -> f64 {
 /// Omits the keys.
 impl fmt::Debug for JwtKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("JwtKeys").field("method", &self.method).field("ttl", &self.ttl).finish_non_exhaustive()
+        f.debug_struct("JwtKeys")
+            .field("method", &self.method)
+            .field("ttl", &self.ttl)
+            .finish_non_exhaustive()
     }
 }
 

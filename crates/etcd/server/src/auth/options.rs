@@ -1,4 +1,5 @@
-//! Parses `--auth-token`: `simple`, or `jwt,sign-method=RS256,priv-key=app.rsa,pub-key=app.rsa.pub,ttl=10m`.
+//! Parses `--auth-token`: `simple`, or
+//! `jwt,sign-method=RS256,priv-key=app.rsa,pub-key=app.rsa.pub,ttl=10m`.
 
 use super::JwtKeys;
 use super::error::{JWT_OPTIONS, TokenOptionError};
@@ -19,11 +20,16 @@ pub enum TokenKind {
 }
 
 impl TokenKind {
-    /// Parses the option and reads its key files. `parse_duration` parses the duration syntax of etcd's flags.
-    pub fn read(option: &str, parse_duration: impl Fn(&str) -> Option<Duration>) -> Result<TokenKind, TokenOptionError> {
+    /// Parses the option and reads its key files. `parse_duration` parses the duration syntax of
+    /// etcd's flags.
+    pub fn read(
+        option: &str,
+        parse_duration: impl Fn(&str) -> Option<Duration>,
+    ) -> Result<TokenKind, TokenOptionError> {
         let mut parts = option.split(',');
         match parts.next() {
-            // In etcd an empty value means that no token is valid. An operator who sets it does not intend to use tokens.
+            // In etcd an empty value means that no token is valid. An operator who sets it does not
+            // intend to use tokens.
             Some("simple" | "") if !option.contains('=') => return Ok(TokenKind::Simple),
             Some("jwt") => {}
             _ => return Err(TokenOptionError::Kind(option.to_owned())),
@@ -40,22 +46,31 @@ impl TokenKind {
         }
 
         // An empty value counts as unset.
-        let [method, private, public, ttl] = values.map(|value| value.filter(|value| !value.is_empty()));
+        let [method, private, public, ttl] =
+            values.map(|value| value.filter(|value| !value.is_empty()));
 
         let ttl = match ttl {
-            Some(text) => parse_duration(text).ok_or_else(|| TokenOptionError::Ttl(text.to_owned()))?,
+            Some(text) => {
+                parse_duration(text).ok_or_else(|| TokenOptionError::Ttl(text.to_owned()))?
+            }
             None => DEFAULT_TTL,
         };
 
         let read = |option: &'static str, path: Option<&str>| {
-            let file = path
-                .map(|path| std::fs::read(path).map_err(|source| TokenOptionError::File { option, path: path.into(), source }));
+            let file = path.map(|path| {
+                std::fs::read(path).map_err(|source| TokenOptionError::File {
+                    option,
+                    path: path.into(),
+                    source,
+                })
+            });
             file.transpose()
         };
         let private = read("priv-key", private)?;
         let public = read("pub-key", public)?;
 
-        let keys = JwtKeys::new(method.unwrap_or_default(), public.as_deref(), private.as_deref(), ttl)?;
+        let keys =
+            JwtKeys::new(method.unwrap_or_default(), public.as_deref(), private.as_deref(), ttl)?;
         Ok(TokenKind::Jwt(Arc::new(keys)))
     }
 }

@@ -1,11 +1,13 @@
 //! Hashes and verifies passwords.
 //!
-//! bcrypt is slow by design (about 100 ms of CPU time, depending on `--bcrypt-cost`), so it runs on dedicated threads. Callers wait
-//! for them in order, and a cancelled caller leaves the queue at once. Concurrent jobs run at low priority. A lone job runs at normal
-//! priority, so that other processes cannot starve an application that must reauthenticate before a deadline.
+//! bcrypt is slow by design (about 100 ms of CPU time, depending on `--bcrypt-cost`), so it runs on
+//! dedicated threads. Callers wait for them in order, and a cancelled caller leaves the queue at
+//! once. Concurrent jobs run at low priority. A lone job runs at normal priority, so that other
+//! processes cannot starve an application that must reauthenticate before a deadline.
 //!
-//! After a restart, all clients authenticate at once while their leases run out. Many share a user, so a correct password is verified
-//! only once until the threads are idle again. Every wrong password costs a full check.
+//! After a restart, all clients authenticate at once while their leases run out. Many share a user,
+//! so a correct password is verified only once until the threads are idle again. Every wrong
+//! password costs a full check.
 
 use crate::priority::lower_thread_priority;
 use bytes::Bytes;
@@ -44,7 +46,8 @@ pub(crate) struct PasswordWorkers {
     verified: VerifiedPasswords,
 }
 
-/// For each hash that was matched since the threads were last idle, a salted digest of its password. Clones share them.
+/// For each hash that was matched since the threads were last idle, a salted digest of its
+/// password. Clones share them.
 #[derive(Clone, Default)]
 struct VerifiedPasswords(Arc<Mutex<HashMap<Bytes, Vec<u8>>>>);
 
@@ -62,13 +65,17 @@ impl PasswordWorkers {
         }
     }
 
-    pub(crate) async fn hash(&self, password: String) -> Result<PasswordHash, PasswordHashingError> {
+    pub(crate) async fn hash(
+        &self,
+        password: String,
+    ) -> Result<PasswordHash, PasswordHashingError> {
         if password.len() > PASSWORD_BYTES_MAX {
             return Err(PasswordHashingError::TooLong);
         }
         let cost = self.cost;
         self.run(move || {
-            let parts = bcrypt::hash_with_salt(password, cost, random_bytes()).expect("the cost was validated at startup");
+            let parts = bcrypt::hash_with_salt(password, cost, random_bytes())
+                .expect("the cost was validated at startup");
             // Use Go's `$2a$` prefix; the hash itself is the same.
             PasswordHash(parts.format_for_version(bcrypt::Version::TwoA).into())
         })
@@ -76,17 +83,23 @@ impl PasswordWorkers {
     }
 
     /// Verifies a password against a hash.
-    pub(crate) async fn matches(&self, password: &str, PasswordHash(hash): PasswordHash) -> Result<bool, PasswordHashingError> {
+    pub(crate) async fn matches(
+        &self,
+        password: &str,
+        PasswordHash(hash): PasswordHash,
+    ) -> Result<bool, PasswordHashingError> {
         let password = password.as_bytes()[..password.len().min(PASSWORD_BYTES_MAX)].to_vec();
         let mut digest = Sha256::new();
         digest.update(&hash);
         digest.update(&password);
         let digest = digest.finish().to_vec();
         let verified = self.verified.clone();
-        // A remembered password also waits its turn. Otherwise a guess could be cancelled as soon as it is not answered at once.
+        // A remembered password also waits its turn. Otherwise a guess could be cancelled as soon
+        // as it is not answered at once.
         self.run(move || {
             let matches = verified.contains(&hash, &digest)
-                || str::from_utf8(&hash).is_ok_and(|hash| bcrypt::verify(password, hash).unwrap_or(false));
+                || str::from_utf8(&hash)
+                    .is_ok_and(|hash| bcrypt::verify(password, hash).unwrap_or(false));
             if matches {
                 verified.digests().insert(hash, digest);
             }
@@ -95,7 +108,10 @@ impl PasswordWorkers {
         .await
     }
 
-    async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, PasswordHashingError> {
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, PasswordHashingError> {
         let permit = self.permits.clone().acquire_owned().await.expect("semaphore is never closed");
         let permits = self.permits.clone();
         let permits_max = self.threads * JOBS_PER_THREAD;
@@ -176,12 +192,22 @@ mod tests {
     async fn checks_wait_for_busy_threads() {
         let passwords = PasswordWorkers::new(4);
         let hash = passwords.hash("right".to_owned()).await.unwrap();
-        let busy = passwords.permits.acquire_many(passwords.permits.available_permits() as u32).await.unwrap();
-        let check = |number: usize| passwords.matches(if number.is_multiple_of(50) { "wrong" } else { "right" }, hash.clone());
+        let busy = passwords
+            .permits
+            .acquire_many(passwords.permits.available_permits() as u32)
+            .await
+            .unwrap();
+        let check = |number: usize| {
+            passwords
+                .matches(if number.is_multiple_of(50) { "wrong" } else { "right" }, hash.clone())
+        };
         let mut checks = Vec::from_iter((0..500).map(|number| Box::pin(check(number))));
         assert!(checks.iter_mut().all(|check| check.now_or_never().is_none()));
         drop(busy);
-        assert_eq!(join_all(checks).await, Vec::from_iter((0..500_usize).map(|number| Ok(!number.is_multiple_of(50)))));
+        assert_eq!(
+            join_all(checks).await,
+            Vec::from_iter((0..500_usize).map(|number| Ok(!number.is_multiple_of(50))))
+        );
     }
 
     #[tokio::test]
@@ -192,8 +218,16 @@ mod tests {
         let busy = passwords.permits.acquire().await.unwrap();
         assert_eq!(passwords.matches("right", hash.clone()).await, Ok(true));
         assert_eq!(passwords.verified.digests().len(), 1);
-        let all = passwords.permits.acquire_many(passwords.permits.available_permits() as u32).await.unwrap();
-        assert_eq!(passwords.matches("right", hash.clone()).now_or_never(), None, "the delay must not reveal a correct guess");
+        let all = passwords
+            .permits
+            .acquire_many(passwords.permits.available_permits() as u32)
+            .await
+            .unwrap();
+        assert_eq!(
+            passwords.matches("right", hash.clone()).now_or_never(),
+            None,
+            "the delay must not reveal a correct guess"
+        );
         drop(all);
         assert_eq!(passwords.matches("right", other).await, Ok(false));
         drop(busy);

@@ -1,6 +1,8 @@
-//! Simple tokens: a 16-letter random prefix plus the applied index of the issuing member (etcd: simple_token.go).
+//! Simple tokens: a 16-letter random prefix plus the applied index of the issuing member (etcd:
+//! simple_token.go).
 //!
-//! Every login goes through the Raft log, so all members know every token. Each member expires idle tokens by its local clock.
+//! Every login goes through the Raft log, so all members know every token. Each member expires idle
+//! tokens by its local clock.
 
 use super::TokenKind;
 use bytes::Bytes;
@@ -54,7 +56,8 @@ pub(crate) enum TokenLookup {
         name: Bytes,
         revision: Option<u64>,
     },
-    /// The token is unknown to this member. Another member may have issued it at applied index `issued_index`.
+    /// The token is unknown to this member. Another member may have issued it at applied index
+    /// `issued_index`.
     Unknown {
         issued_index: u64,
     },
@@ -103,9 +106,13 @@ impl Authenticator {
     pub(crate) fn apply(&self, store: &AuthStore, events: Vec<LoginEvent>) {
         for event in events {
             match event {
-                LoginEvent::TokenIssued { user, token } if !token.is_empty() => self.insert_token(&user, &token),
+                LoginEvent::TokenIssued { user, token } if !token.is_empty() => {
+                    self.insert_token(&user, &token)
+                }
                 LoginEvent::TokenIssued { .. } => {}
-                LoginEvent::TokensRevoked { user } => self.tokens().entries.retain(|_, login| login.user != user),
+                LoginEvent::TokensRevoked { user } => {
+                    self.tokens().entries.retain(|_, login| login.user != user)
+                }
                 LoginEvent::AllTokensRevoked => self.clear_tokens(),
             }
         }
@@ -122,8 +129,8 @@ impl Authenticator {
         });
     }
 
-    /// Invalidates all simple tokens. This is needed when the state is replaced, because the skipped logins and revocations are
-    /// unknown. Clients reauthenticate automatically.
+    /// Invalidates all simple tokens. This is needed when the state is replaced, because the
+    /// skipped logins and revocations are unknown. Clients reauthenticate automatically.
     pub(crate) fn clear_tokens(&self) {
         self.tokens().entries.clear();
     }
@@ -136,7 +143,8 @@ impl Authenticator {
             tokens.purge_threshold = tokens.entries.len() * 2;
         }
         // Copy the bytes, because slices would keep the whole log entry alive.
-        let login = SimpleTokenEntry { user: Bytes::copy_from_slice(user), expires_at: now + self.ttl };
+        let login =
+            SimpleTokenEntry { user: Bytes::copy_from_slice(user), expires_at: now + self.ttl };
         tokens.entries.insert(Bytes::copy_from_slice(token), login);
     }
 
@@ -144,9 +152,12 @@ impl Authenticator {
     pub(crate) fn lookup(&self, token: &str) -> TokenLookup {
         if let TokenKind::Jwt(keys) = &self.kind {
             let Some((name, revision)) = keys.user_of(token) else { return TokenLookup::Invalid };
-            // A member does not know when the passwords that it started with were set, so the token names its password.
+            // A member does not know when the passwords that it started with were set, so the token
+            // names its password.
             let has_old_password = revision < self.revision()
-                && keys.password_id_of(token).is_some_and(|issued_for| issued_for != self.password_id(&name));
+                && keys
+                    .password_id_of(token)
+                    .is_some_and(|issued_for| issued_for != self.password_id(&name));
             if has_old_password || self.is_login_revoked(&name, revision) {
                 return TokenLookup::Invalid;
             }
@@ -169,20 +180,27 @@ impl Authenticator {
         }
     }
 
-    /// Like [`Self::lookup`], for a long call. Once its token was valid, neither an expiry nor a change to another user affects it.
+    /// Like [`Self::lookup`], for a long call. Once its token was valid, neither an expiry nor a
+    /// change to another user affects it.
     pub(crate) fn lookup_retained(&self, token: &str, retained: &RetainedLogin) -> TokenLookup {
-        // Read before the lookup, so that a password change in between counts as later than the login.
+        // Read before the lookup, so that a password change in between counts as later than the
+        // login.
         let current = self.revision();
         let lookup = self.lookup(token);
         if let TokenLookup::User { name, revision } = &lookup
             && revision.is_none_or(|revision| revision >= current)
         {
-            retained.0.get_or_init(|| Caller { user: name.clone(), revision: revision.unwrap_or(current) });
+            retained.0.get_or_init(|| Caller {
+                user: name.clone(),
+                revision: revision.unwrap_or(current),
+            });
         }
 
         match retained.0.get() {
             None => lookup,
-            Some(login) if self.is_login_revoked(&login.user, login.revision) => TokenLookup::Invalid,
+            Some(login) if self.is_login_revoked(&login.user, login.revision) => {
+                TokenLookup::Invalid
+            }
             Some(login) => TokenLookup::User { name: login.user.clone(), revision: None },
         }
     }
@@ -191,10 +209,14 @@ impl Authenticator {
         revision < self.revision() && self.rules.borrow().is_login_revoked(user, revision)
     }
 
-    /// Identifies a user's current password. It gives no way to test a guess, which would need the salt in the password's hash.
+    /// Identifies a user's current password. It gives no way to test a guess, which would need the
+    /// salt in the password's hash.
     fn password_id(&self, user: &[u8]) -> String {
         let rules = self.rules.borrow().clone();
-        let digest = rules.password(user).and_then(|hash| Hash::Sha256.hmac(user, &hash.0).ok()).unwrap_or_default();
+        let digest = rules
+            .password(user)
+            .and_then(|hash| Hash::Sha256.hmac(user, &hash.0).ok())
+            .unwrap_or_default();
         digest.iter().take(8).map(|byte| format!("{byte:02x}")).collect()
     }
 
@@ -207,8 +229,14 @@ impl Authenticator {
         while prefix.len() < PREFIX_LEN {
             let random: [u8; 2 * PREFIX_LEN] = random_bytes();
             // Rejection sampling avoids modulo bias.
-            let unbiased = random.into_iter().filter(|&byte| usize::from(byte) < 256 / ALPHABET.len() * ALPHABET.len());
-            prefix.extend(unbiased.map(|byte| ALPHABET[usize::from(byte) % ALPHABET.len()]).take(PREFIX_LEN - prefix.len()));
+            let unbiased = random
+                .into_iter()
+                .filter(|&byte| usize::from(byte) < 256 / ALPHABET.len() * ALPHABET.len());
+            prefix.extend(
+                unbiased
+                    .map(|byte| ALPHABET[usize::from(byte) % ALPHABET.len()])
+                    .take(PREFIX_LEN - prefix.len()),
+            );
         }
         prefix.into()
     }
@@ -235,7 +263,10 @@ impl Authenticator {
 /// Omits the tokens.
 impl fmt::Debug for Authenticator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Authenticator").field("enabled", &self.enabled).field("revision", &self.revision).finish_non_exhaustive()
+        f.debug_struct("Authenticator")
+            .field("enabled", &self.enabled)
+            .field("revision", &self.revision)
+            .finish_non_exhaustive()
     }
 }
 
@@ -249,7 +280,10 @@ mod tests {
 
     fn log_in(authenticator: &Authenticator, user: &'static str) -> String {
         let token = authenticator.generate_prefix();
-        authenticator.apply(&AuthStore::default(), vec![LoginEvent::TokenIssued { user: user.into(), token: token.clone() }]);
+        authenticator.apply(
+            &AuthStore::default(),
+            vec![LoginEvent::TokenIssued { user: user.into(), token: token.clone() }],
+        );
         authenticator.issue_token(&token, user, 1, 7).unwrap()
     }
 
@@ -260,8 +294,12 @@ mod tests {
         let bob = log_in(&authenticator, "bob");
         assert_eq!(alice.len(), PREFIX_LEN + ".7".len());
         let user = |name: &'static str| TokenLookup::User { name: name.into(), revision: None };
-        assert_eq!((authenticator.lookup(&alice), authenticator.lookup(&bob)), (user("alice"), user("bob")));
-        authenticator.apply(&AuthStore::default(), vec![LoginEvent::TokensRevoked { user: "alice".into() }]);
+        assert_eq!(
+            (authenticator.lookup(&alice), authenticator.lookup(&bob)),
+            (user("alice"), user("bob"))
+        );
+        authenticator
+            .apply(&AuthStore::default(), vec![LoginEvent::TokensRevoked { user: "alice".into() }]);
         assert_eq!(
             (authenticator.lookup(&alice), authenticator.lookup(&bob)),
             (TokenLookup::Unknown { issued_index: 7 }, user("bob"))
@@ -269,7 +307,13 @@ mod tests {
         authenticator.apply(&AuthStore::default(), vec![LoginEvent::AllTokensRevoked]);
         assert_eq!(authenticator.lookup(&bob), TokenLookup::Unknown { issued_index: 7 });
         for malformed in ["", ".", ".7", "a", "a.b", "a.7.8"] {
-            assert!(matches!(authenticator.lookup(malformed), TokenLookup::Invalid | TokenLookup::Unknown { .. }), "{malformed}");
+            assert!(
+                matches!(
+                    authenticator.lookup(malformed),
+                    TokenLookup::Invalid | TokenLookup::Unknown { .. }
+                ),
+                "{malformed}"
+            );
         }
     }
 
@@ -287,17 +331,28 @@ mod tests {
     #[test]
     fn retained_login_outlasts_its_token_but_not_its_password() {
         let store = |revision, password: &'static str| {
-            let alice = keyspace::User { password: keyspace::PasswordHash(password.into()), ..Default::default() };
-            AuthStore { revision, users: [("alice".into(), alice)].into_iter().collect(), ..AuthStore::default() }
+            let alice = keyspace::User {
+                password: keyspace::PasswordHash(password.into()),
+                ..Default::default()
+            };
+            AuthStore {
+                revision,
+                users: [("alice".into(), alice)].into_iter().collect(),
+                ..AuthStore::default()
+            }
         };
-        let authenticator = Authenticator::new(TokenKind::Simple, Duration::from_secs(600), &store(1, "old"));
+        let authenticator =
+            Authenticator::new(TokenKind::Simple, Duration::from_secs(600), &store(1, "old"));
         let token = log_in(&authenticator, "alice");
         let retained = RetainedLogin::default();
         authenticator.lookup_retained(&token, &retained);
 
         authenticator.clear_tokens();
         authenticator.apply(&store(2, "old"), Vec::new());
-        assert_eq!(authenticator.lookup_retained(&token, &retained), TokenLookup::User { name: "alice".into(), revision: None });
+        assert_eq!(
+            authenticator.lookup_retained(&token, &retained),
+            TokenLookup::User { name: "alice".into(), revision: None }
+        );
 
         authenticator.apply(&store(3, "new"), Vec::new());
         assert_eq!(authenticator.lookup_retained(&token, &retained), TokenLookup::Invalid);
@@ -306,21 +361,36 @@ mod tests {
     #[test]
     fn restarted_member_rejects_a_jwt_of_an_earlier_password() {
         let start = |revision, password: &'static str| {
-            let alice = keyspace::User { password: keyspace::PasswordHash(password.into()), ..Default::default() };
-            let store = AuthStore { revision, users: [("alice".into(), alice)].into_iter().collect(), ..AuthStore::default() };
-            let keys = crate::auth::JwtKeys::new("HS256", None, Some(b"secret"), Duration::from_secs(600)).unwrap();
+            let alice = keyspace::User {
+                password: keyspace::PasswordHash(password.into()),
+                ..Default::default()
+            };
+            let store = AuthStore {
+                revision,
+                users: [("alice".into(), alice)].into_iter().collect(),
+                ..AuthStore::default()
+            };
+            let keys =
+                crate::auth::JwtKeys::new("HS256", None, Some(b"secret"), Duration::from_secs(600))
+                    .unwrap();
             Authenticator::new(TokenKind::Jwt(keys.into()), Duration::ZERO, &store)
         };
         let token = start(1, "old").issue_token(&Bytes::new(), "alice", 1, 7).unwrap();
 
-        assert_eq!(start(2, "old").lookup(&token), TokenLookup::User { name: "alice".into(), revision: Some(1) });
+        assert_eq!(
+            start(2, "old").lookup(&token),
+            TokenLookup::User { name: "alice".into(), revision: Some(1) }
+        );
         assert_eq!(start(2, "new").lookup(&token), TokenLookup::Invalid);
     }
 
     #[test]
     fn jwt_login_stores_no_empty_token() {
         let authenticator = authenticator(Duration::from_secs(60));
-        authenticator.apply(&AuthStore::default(), vec![LoginEvent::TokenIssued { user: "alice".into(), token: Bytes::new() }]);
+        authenticator.apply(
+            &AuthStore::default(),
+            vec![LoginEvent::TokenIssued { user: "alice".into(), token: Bytes::new() }],
+        );
         assert_eq!(authenticator.lookup(".7"), TokenLookup::Unknown { issued_index: 7 });
     }
 }

@@ -1,4 +1,5 @@
-//! Samples this member's state for [`replica::Availability`], and publishes the decision to the client ports and the peers.
+//! Samples this member's state for [`replica::Availability`], and publishes the decision to the
+//! client ports and the peers.
 
 use super::handles::MemberHandles;
 use crate::disk::SnapshotTransfers;
@@ -38,7 +39,8 @@ impl AvailabilityMonitor {
     }
 
     pub(crate) async fn run(self, clock: Clock) {
-        let mut availability = Availability::new(ImpairmentDetector::grace(self.transport.shared.election_timeout));
+        let mut availability =
+            Availability::new(ImpairmentDetector::grace(self.transport.shared.election_timeout));
         let mut detector = ImpairmentDetector::default();
         let mut conditions = self.transport.shared.condition.subscribe();
         let mut read: Option<JoinHandle<()>> = None;
@@ -54,9 +56,16 @@ impl AvailabilityMonitor {
             log_change(before, withdrawal);
             self.publish(impairment, withdrawal);
 
-            let interval =
-                if self.transport.shared.own_condition().is_impaired { IMPAIRED_SAMPLE_INTERVAL } else { SAMPLE_INTERVAL };
-            let _ = timeout(interval, conditions.wait_for(|own| own.is_suspended != symptoms.is_suspended)).await;
+            let interval = if self.transport.shared.own_condition().is_impaired {
+                IMPAIRED_SAMPLE_INTERVAL
+            } else {
+                SAMPLE_INTERVAL
+            };
+            let _ = timeout(
+                interval,
+                conditions.wait_for(|own| own.is_suspended != symptoms.is_suspended),
+            )
+            .await;
         }
     }
 
@@ -73,7 +82,9 @@ impl AvailabilityMonitor {
 
     fn peer_ability(&self) -> PeerAbility {
         let connected = self.transport.connected();
-        let is_able = |peer: &NodeId| connected.contains_key(peer) && self.transport.condition_of(*peer).can_serve();
+        let is_able = |peer: &NodeId| {
+            connected.contains_key(peer) && self.transport.condition_of(*peer).can_serve()
+        };
         let voters = self.status.voters();
         PeerAbility {
             voters: voters.len(),
@@ -92,9 +103,13 @@ impl AvailabilityMonitor {
     }
 }
 
-/// Repeats a linearizable read until it succeeds. Overload is not an impairment, so it counts as a success.
+/// Repeats a linearizable read until it succeeds. Overload is not an impairment, so it counts as a
+/// success.
 async fn complete_read(handle: ReplicaHandle) {
-    while !matches!(handle.wait_read_index().await, Ok(()) | Err(NoResponse::Rejected(Rejection::TooManyRequests))) {
+    while !matches!(
+        handle.wait_read_index().await,
+        Ok(()) | Err(NoResponse::Rejected(Rejection::TooManyRequests))
+    ) {
         sleep(IMPAIRED_SAMPLE_INTERVAL).await;
     }
 }

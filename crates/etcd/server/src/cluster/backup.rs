@@ -24,7 +24,8 @@ use tokio::runtime::Handle;
 pub(crate) const STATE_FILE: &str = "member/backup";
 const CHUNK_BYTES: usize = 256 << 10;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Timeout for the upload of one part of a base snapshot, because a mount may hang. It suffices for a link of 10 kB/s.
+/// Timeout for the upload of one part of a base snapshot, because a mount may hang. It suffices for
+/// a link of 10 kB/s.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(900);
 /// Maximum time that a barrier waits for a lagging member.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
@@ -52,7 +53,8 @@ pub(crate) struct BackupSource {
 /// The settings that distinguish a member from a copy of its data directory.
 pub(crate) struct Site {
     me: NodeId,
-    /// The configured peer URLs, unless they are the default. The stored ones of a copy are those of its original.
+    /// The configured peer URLs, unless they are the default. The stored ones of a copy are those
+    /// of its original.
     peer_urls: Option<Vec<String>>,
     /// The Kubernetes namespace. Short host names are the same in each.
     namespace: Option<String>,
@@ -62,7 +64,8 @@ impl Site {
     pub(crate) fn new(config: &Config, me: NodeId) -> Site {
         let configured = config.initial_advertise_peer_urls.iter().map(ToString::to_string);
         let peer_urls = (!config.has_default_peer_urls).then(|| configured.collect());
-        let namespace = own_pod::find().and_then(|pod| pod.to_string().split('.').nth(2).map(str::to_owned));
+        let namespace =
+            own_pod::find().and_then(|pod| pod.to_string().split('.').nth(2).map(str::to_owned));
         Site { me, peer_urls, namespace }
     }
 
@@ -72,7 +75,8 @@ impl Site {
     }
 
     fn addresses(&self, members: &[Member]) -> Vec<String> {
-        let suffix = self.namespace.as_ref().map(|namespace| format!(" {namespace}")).unwrap_or_default();
+        let suffix =
+            self.namespace.as_ref().map(|namespace| format!(" {namespace}")).unwrap_or_default();
         let urls = members.iter().flat_map(|member| match &self.peer_urls {
             Some(configured) if member.id == self.me.0 => configured,
             _ => &member.peer_urls,
@@ -93,13 +97,19 @@ impl BackupSource {
         match order {
             Ordering::Less => Ok(LogLookup::Compacted),
             Ordering::Equal if position == base => Ok(LogLookup::Start),
-            Ordering::Equal if position.index != base.index => Err("the WAL was compacted during a lookup".into()),
+            Ordering::Equal if position.index != base.index => {
+                Err("the WAL was compacted during a lookup".into())
+            }
             Ordering::Equal | Ordering::Greater => Ok(LogLookup::Absent),
         }
     }
 
     /// Waits without the runtime's timers, which panic once the runtime has stopped.
-    fn wait_for<T: Send + 'static>(&self, timeout: Duration, task: impl Future<Output = T> + Send + 'static) -> Option<T> {
+    fn wait_for<T: Send + 'static>(
+        &self,
+        timeout: Duration,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
         let (sender, receiver) = mpsc::channel();
         let task = self.runtime.spawn(async move {
             let output = task.await;
@@ -137,12 +147,17 @@ impl Source for BackupSource {
             return None;
         }
         let replica = self.replica.clone();
-        let membership = self.wait_for(MEMBERS_TIMEOUT, async move { replica.members().await })??;
+        let membership =
+            self.wait_for(MEMBERS_TIMEOUT, async move { replica.members().await })??;
         Some(self.site.addresses(&membership.members))
     }
 
     fn history(&self) -> History {
-        let history = self.transport.upgrade().map(|transport| transport.own_identity().history).unwrap_or_default();
+        let history = self
+            .transport
+            .upgrade()
+            .map(|transport| transport.own_identity().history)
+            .unwrap_or_default();
         History { lineage: self.lineage, ..history }
     }
 
@@ -158,13 +173,20 @@ impl Source for BackupSource {
             return Ok(LogLookup::Absent);
         }
         while entry.data.is_empty() {
-            let Some(previous) = self.entry(entry.position.index - 1)? else { return Ok(LogLookup::Start) };
+            let Some(previous) = self.entry(entry.position.index - 1)? else {
+                return Ok(LogLookup::Start);
+            };
             entry = previous;
         }
         Ok(LogLookup::Found(entry))
     }
 
-    fn read(&self, after: Position, last: Position, bytes: usize) -> Result<Vec<Entry>, ProductError> {
+    fn read(
+        &self,
+        after: Position,
+        last: Position,
+        bytes: usize,
+    ) -> Result<Vec<Entry>, ProductError> {
         self.log.read(after.index + 1, last.index, bytes).map_err(ProductError::from)
     }
 
@@ -174,26 +196,40 @@ impl Source for BackupSource {
         let position = stream.head().applied;
         let point = stream.head().revision.cast_unsigned();
         let open = Arc::new(Mutex::new(Ok((stream, Instant::now()))));
-        self.runtime.spawn(close_if_harmful(Arc::downgrade(&open), self.status.integrity().clone()));
-        let chunks = std::iter::from_fn(move || match &mut *open.lock().unwrap_or_else(PoisonError::into_inner) {
-            Ok((stream, read_at)) => {
-                *read_at = Instant::now();
-                stream.next_chunk(CHUNK_BYTES).map_err(ProductError::from).transpose()
+        self.runtime
+            .spawn(close_if_harmful(Arc::downgrade(&open), self.status.integrity().clone()));
+        let chunks = std::iter::from_fn(move || {
+            match &mut *open.lock().unwrap_or_else(PoisonError::into_inner) {
+                Ok((stream, read_at)) => {
+                    *read_at = Instant::now();
+                    stream.next_chunk(CHUNK_BYTES).map_err(ProductError::from).transpose()
+                }
+                Err(reason) => {
+                    Some(Err(format!("the snapshot was ended, because {reason}").into()))
+                }
             }
-            Err(reason) => Some(Err(format!("the snapshot was ended, because {reason}").into())),
         });
         Ok(BaseSnapshot { position, point, chunks: Box::new(chunks) })
     }
 
     fn hash(&self) -> Option<StateHash> {
         let hash = self.runtime.block_on(self.replica.hash_kv(0))?.ok()?;
-        Some(StateHash { point: hash.hash_revision.cast_unsigned(), compacted: hash.compact_revision, value: hash.hash.into() })
+        Some(StateHash {
+            point: hash.hash_revision.cast_unsigned(),
+            compacted: hash.compact_revision,
+            value: hash.hash.into(),
+        })
     }
 }
 
-/// While a snapshot is open, the data file cannot reuse its free pages. The uploading thread cannot close it if the archive hangs.
+/// While a snapshot is open, the data file cannot reuse its free pages. The uploading thread cannot
+/// close it if the archive hangs.
 async fn close_if_harmful(snapshot: Weak<OpenSnapshot>, integrity: Integrity) {
-    let limit = if integrity.status().has_reached(SpaceLevel::Scarce) { SpaceLevel::Low } else { SpaceLevel::Scarce };
+    let limit = if integrity.status().has_reached(SpaceLevel::Scarce) {
+        SpaceLevel::Low
+    } else {
+        SpaceLevel::Scarce
+    };
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let Some(snapshot) = snapshot.upgrade() else { return };
@@ -212,11 +248,19 @@ mod tests {
 
     #[test]
     fn configured_peer_urls_replace_only_the_stored_ones_of_this_member() {
-        let members = [1, 2].map(|id| Member { id, peer_urls: vec![format!("http://m{id}:2380")], ..Member::default() });
+        let members = [1, 2].map(|id| Member {
+            id,
+            peer_urls: vec![format!("http://m{id}:2380")],
+            ..Member::default()
+        });
         let original = Site { me: NodeId(1), peer_urls: None, namespace: None };
         assert_eq!(original.addresses(&members), ["http://m1:2380", "http://m2:2380"]);
 
-        let copy = Site { peer_urls: Some(vec!["http://copy:2380".to_owned()]), namespace: Some("test".to_owned()), ..original };
+        let copy = Site {
+            peer_urls: Some(vec!["http://copy:2380".to_owned()]),
+            namespace: Some("test".to_owned()),
+            ..original
+        };
         assert_eq!(copy.addresses(&members), ["http://copy:2380 test", "http://m2:2380 test"]);
     }
 }

@@ -1,7 +1,8 @@
-//! Auto-compaction: the leader compacts history older than a number of revisions or a period of time.
+//! Auto-compaction: the leader compacts history older than a number of revisions or a period of
+//! time.
 //!
-//! It works as in etcd (server/etcdserver/api/v3compactor). Every member samples the revision regularly, so a new leader knows
-//! the past revisions. Only the leader compacts.
+//! It works as in etcd (server/etcdserver/api/v3compactor). Every member samples the revision
+//! regularly, so a new leader knows the past revisions. Only the leader compacts.
 //!
 //! ```text
 //!   revision  every 5 minutes, compacts at the current revision minus the retention
@@ -50,16 +51,21 @@ impl Compactor {
     fn new(retention: Retention, now: Duration, revision: i64) -> Compactor {
         match retention {
             Retention::Revisions(retention) => Compactor::Revision { retention, last: 0 },
-            Retention::Period(period) => {
-                Compactor::Periodic { period, samples: VecDeque::from([revision]), last: now, interval: period }
-            }
+            Retention::Period(period) => Compactor::Periodic {
+                period,
+                samples: VecDeque::from([revision]),
+                last: now,
+                interval: period,
+            },
         }
     }
 
     fn sample_interval(&self) -> Duration {
         match self {
             Compactor::Revision { .. } => REVISION_INTERVAL,
-            Compactor::Periodic { period, .. } => (*period).min(PERIOD_INTERVAL_MAX) / SAMPLES_PER_INTERVAL,
+            Compactor::Periodic { period, .. } => {
+                (*period).min(PERIOD_INTERVAL_MAX) / SAMPLES_PER_INTERVAL
+            }
         }
     }
 
@@ -71,7 +77,9 @@ impl Compactor {
                 let target = revision.checked_sub_unsigned(*retention)?;
                 (target > 0 && target != *last).then_some(target)
             }
-            Compactor::Periodic { last, interval, .. } if now.saturating_sub(*last) < *interval => None,
+            Compactor::Periodic { last, interval, .. } if now.saturating_sub(*last) < *interval => {
+                None
+            }
             Compactor::Periodic { samples, .. } => samples.front().copied(),
         }
     }
@@ -92,8 +100,9 @@ impl Compactor {
             *interval = (*period).min(PERIOD_INTERVAL_MAX);
         }
         samples.push_back(revision);
-        let samples_max =
-            usize::try_from(period.as_nanos() / sample_interval.as_nanos().max(1)).unwrap_or(usize::MAX).saturating_add(1);
+        let samples_max = usize::try_from(period.as_nanos() / sample_interval.as_nanos().max(1))
+            .unwrap_or(usize::MAX)
+            .saturating_add(1);
         while samples.len() > samples_max {
             samples.pop_front();
         }
@@ -106,8 +115,11 @@ pub(crate) async fn run(handle: ReplicaHandle, shared_status: SharedStatus, rete
     let mut compactor = Compactor::new(retention, Duration::ZERO, shared_status.revision());
     loop {
         tokio::time::sleep(compactor.sample_interval()).await;
-        let target =
-            compactor.due_revision(start.elapsed(), shared_status.status().role == Role::Leader, shared_status.revision());
+        let target = compactor.due_revision(
+            start.elapsed(),
+            shared_status.status().role == Role::Leader,
+            shared_status.revision(),
+        );
         if let Some(target) = target
             && compact(&handle, target).await
         {
@@ -119,13 +131,24 @@ pub(crate) async fn run(handle: ReplicaHandle, shared_status: SharedStatus, rete
 
 /// Proposes a compaction. Returns false if it must be retried.
 async fn compact(handle: &ReplicaHandle, revision: i64) -> bool {
-    // Revisions that a restore has skipped read as compacted. They must not count toward the retention.
-    let read = RangeRequest { key: "\0".into(), revision, count_only: true, ..RangeRequest::default() };
-    if matches!(handle.request(Operation::LocalRead(Query::Range(read))).await, Ok(Err(KeyspaceError::Compacted))) {
+    // Revisions that a restore has skipped read as compacted. They must not count toward the
+    // retention.
+    let read =
+        RangeRequest { key: "\0".into(), revision, count_only: true, ..RangeRequest::default() };
+    if matches!(
+        handle.request(Operation::LocalRead(Query::Range(read))).await,
+        Ok(Err(KeyspaceError::Compacted))
+    ) {
         return true;
     }
 
-    match handle.request(Operation::Write(Command::Compact(CompactRequest { revision, ..CompactRequest::default() }))).await {
+    match handle
+        .request(Operation::Write(Command::Compact(CompactRequest {
+            revision,
+            ..CompactRequest::default()
+        })))
+        .await
+    {
         Ok(Ok(_)) => {
             info!(revision, "completed auto-compaction");
             true
@@ -151,8 +174,13 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
 
-    /// Simulates a store that gains one revision per minute. Returns the (minute, revision) of each compaction.
-    fn compactions(retention: Retention, minutes: u32, is_leader: impl Fn(u32) -> bool) -> Vec<(u32, i64)> {
+    /// Simulates a store that gains one revision per minute. Returns the (minute, revision) of each
+    /// compaction.
+    fn compactions(
+        retention: Retention,
+        minutes: u32,
+        is_leader: impl Fn(u32) -> bool,
+    ) -> Vec<(u32, i64)> {
         let revision = |now: Duration| 1 + (now.as_secs() / 60) as i64;
         let mut compactor = Compactor::new(retention, Duration::ZERO, 1);
         let mut now = Duration::ZERO;
@@ -172,22 +200,34 @@ mod tests {
 
     #[test]
     fn one_hour_retention_compacts_hourly_at_oldest_sample() {
-        assert_eq!(compactions(Retention::Period(60 * MINUTE), 190, |_| true), [(60, 1), (120, 55), (180, 115)]);
+        assert_eq!(
+            compactions(Retention::Period(60 * MINUTE), 190, |_| true),
+            [(60, 1), (120, 55), (180, 115)]
+        );
     }
 
     #[test]
     fn ten_minute_retention_compacts_every_ten_minutes() {
-        assert_eq!(compactions(Retention::Period(10 * MINUTE), 35, |_| true), [(10, 1), (20, 10), (30, 20)]);
+        assert_eq!(
+            compactions(Retention::Period(10 * MINUTE), 35, |_| true),
+            [(10, 1), (20, 10), (30, 20)]
+        );
     }
 
     #[test]
     fn two_hour_retention_waits_then_compacts_hourly() {
-        assert_eq!(compactions(Retention::Period(120 * MINUTE), 250, |_| true), [(120, 1), (180, 55), (240, 115)]);
+        assert_eq!(
+            compactions(Retention::Period(120 * MINUTE), 250, |_| true),
+            [(120, 1), (180, 55), (240, 115)]
+        );
     }
 
     #[test]
     fn revision_mode_compacts_every_five_minutes_unless_idle() {
-        assert_eq!(compactions(Retention::Revisions(10), 20, |_| true), [(10, 1), (15, 6), (20, 11)]);
+        assert_eq!(
+            compactions(Retention::Revisions(10), 20, |_| true),
+            [(10, 1), (15, 6), (20, 11)]
+        );
         let mut compactor = Compactor::new(Retention::Revisions(10), Duration::ZERO, 1);
         assert_eq!(compactor.due_revision(MINUTE, true, 100), Some(90));
         compactor.record_compaction(MINUTE, 90);
@@ -197,8 +237,14 @@ mod tests {
 
     #[test]
     fn new_leader_uses_samples_taken_as_follower() {
-        assert_eq!(compactions(Retention::Period(60 * MINUTE), 130, |minute| minute > 100), [(102, 37)]);
-        assert_eq!(compactions(Retention::Revisions(10), 20, |minute| minute > 10), [(15, 6), (20, 11)]);
+        assert_eq!(
+            compactions(Retention::Period(60 * MINUTE), 130, |minute| minute > 100),
+            [(102, 37)]
+        );
+        assert_eq!(
+            compactions(Retention::Revisions(10), 20, |minute| minute > 10),
+            [(15, 6), (20, 11)]
+        );
     }
 
     fn apply(keyspace: &mut Keyspace, command: Command) -> RequestOutcome {
@@ -209,11 +255,14 @@ mod tests {
     /// Runs one auto-compaction, and returns whether revision 2 is still readable.
     async fn keeps_first_write(keyspace: &mut Keyspace, target: i64) -> bool {
         let (requests_tx, mut requests) = tokio::sync::mpsc::unbounded_channel();
-        let compactor = async move { assert!(compact(&ReplicaHandle::new(requests_tx), target).await) };
+        let compactor =
+            async move { assert!(compact(&ReplicaHandle::new(requests_tx), target).await) };
         let replica = async {
             while let Some(request) = requests.recv().await {
                 let outcome = match request.operation {
-                    Operation::LocalRead(query) => RequestOutcome::Read(keyspace.applied(), keyspace.read(query)),
+                    Operation::LocalRead(query) => {
+                        RequestOutcome::Read(keyspace.applied(), keyspace.read(query))
+                    }
                     Operation::Write(command) => apply(keyspace, command),
                     other => panic!("unexpected operation: {other:?}"),
                 };
@@ -221,7 +270,13 @@ mod tests {
             }
         };
         tokio::join!(compactor, replica);
-        keyspace.read(Query::Range(RangeRequest { key: "key".into(), revision: 2, ..RangeRequest::default() })).is_ok()
+        keyspace
+            .read(Query::Range(RangeRequest {
+                key: "key".into(),
+                revision: 2,
+                ..RangeRequest::default()
+            }))
+            .is_ok()
     }
 
     #[tokio::test]

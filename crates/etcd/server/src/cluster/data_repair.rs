@@ -1,4 +1,5 @@
-//! Fetches the snapshot that replaces a corrupt data file ([`etcd_storage::AwaitedSnapshot`]), while the member runs as a witness.
+//! Fetches the snapshot that replaces a corrupt data file ([`etcd_storage::AwaitedSnapshot`]),
+//! while the member runs as a witness.
 
 use crate::disk::{RepairSnapshot, SnapshotTransfers};
 use crate::error::FatalError;
@@ -34,7 +35,8 @@ pub(crate) struct DataRepair {
 }
 
 impl DataRepair {
-    /// Starts the repair, which must precede serving peers. The task ends when the member must restart on a new data file, or stop.
+    /// Starts the repair, which must precede serving peers. The task ends when the member must
+    /// restart on a new data file, or stop.
     pub(crate) fn start(self) -> JoinHandle<FatalError> {
         self.status.set_startup(StartupState::Repairing);
         let received = self.snapshots.divert_to_repair();
@@ -42,7 +44,10 @@ impl DataRepair {
     }
 
     async fn run(self, received: UnboundedReceiver<RepairSnapshot>) -> FatalError {
-        warn!("waiting for a snapshot from a peer; until then, this member votes but neither leads nor serves clients");
+        warn!(
+            "waiting for a snapshot from a peer; until then, this member votes but neither leads \
+             nor serves clients"
+        );
         tokio::select! {
             error = self.install(received) => error,
             error = self.search() => error,
@@ -62,7 +67,9 @@ impl DataRepair {
             };
             match spawn_blocking(install).await {
                 Ok(Ok(true)) => return FatalError::DataFileReplaced,
-                Ok(Ok(false)) => info!(index, "discarded a snapshot that ends before the start of the WAL"),
+                Ok(Ok(false)) => {
+                    info!(index, "discarded a snapshot that ends before the start of the WAL")
+                }
                 Ok(Err(error)) => return error.into(),
                 Err(_) => return FatalError::Panicked,
             }
@@ -76,11 +83,15 @@ impl DataRepair {
         loop {
             sleep(SnapshotSearch::interval(shared.election_timeout)).await;
             let Some(failures) = self.request_from_peers().await else { continue };
-            let unsupported = failures.iter().filter(|(_, error)| matches!(error, SnapshotRequestError::Unsupported));
+            let unsupported = failures
+                .iter()
+                .filter(|(_, error)| matches!(error, SnapshotRequestError::Unsupported));
             let unsupported: Vec<NodeId> = unsupported.map(|(peer, _)| *peer).collect();
             match search.end_round(&self.voters(), &unsupported, self.status.status().leader) {
                 SearchAction::Wait => self.transport.solicit_snapshot(false, None),
-                SearchAction::Solicit { transfer_to } => self.transport.solicit_snapshot(true, transfer_to),
+                SearchAction::Solicit { transfer_to } => {
+                    self.transport.solicit_snapshot(true, transfer_to)
+                }
                 SearchAction::GiveUp => return FatalError::Unrepaired(self.describe(&failures)),
             }
             if warn_at <= Instant::now() {
@@ -93,14 +104,24 @@ impl DataRepair {
     /// Returns each connected peer's failure, or `None` if a snapshot is arriving.
     async fn request_from_peers(&self) -> Option<Vec<(NodeId, SnapshotRequestError)>> {
         let mut failures = Vec::new();
-        let sources = SnapshotSearch::sources(self.transport.connected().keys().copied(), self.status.status().leader);
+        let sources = SnapshotSearch::sources(
+            self.transport.connected().keys().copied(),
+            self.status.status().leader,
+        );
         for peer in sources {
             if self.snapshots.is_receiving() {
                 return None;
             }
             failures.push((
                 peer,
-                snapshot_request::send(&self.transport, peer, self.awaited.index_min(), &self.snapshots).await.err()?,
+                snapshot_request::send(
+                    &self.transport,
+                    peer,
+                    self.awaited.index_min(),
+                    &self.snapshots,
+                )
+                .await
+                .err()?,
             ));
         }
         Some(failures)
@@ -111,17 +132,26 @@ impl DataRepair {
         if !self.voters.is_empty() {
             return self.voters.clone();
         }
-        self.transport.peers().iter().map(|peer| peer.id).chain([self.transport.shared.identity.me]).collect()
+        self.transport
+            .peers()
+            .iter()
+            .map(|peer| peer.id)
+            .chain([self.transport.shared.identity.me])
+            .collect()
     }
 
     fn describe(&self, failures: &[(NodeId, SnapshotRequestError)]) -> String {
         let shared = &self.transport.shared;
-        let reasons: Vec<String> =
-            failures.iter().map(|(peer, error)| format!("{}: {error}", shared.known_members.short_name(*peer))).collect();
-        let reasons = if reasons.is_empty() { "none is connected".to_owned() } else { reasons.join("; ") };
+        let reasons: Vec<String> = failures
+            .iter()
+            .map(|(peer, error)| format!("{}: {error}", shared.known_members.short_name(*peer)))
+            .collect();
+        let reasons =
+            if reasons.is_empty() { "none is connected".to_owned() } else { reasons.join("; ") };
         format!(
-            "{}, and no peer sent a snapshot ({reasons}). All files are kept. After a temporary read error, restart this \
-             member. Otherwise the repair needs one intact member that runs this release; see docs/etcd/repair.md",
+            "{}, and no peer sent a snapshot ({reasons}). All files are kept. After a temporary \
+             read error, restart this member. Otherwise the repair needs one intact member that \
+             runs this release; see docs/etcd/repair.md",
             self.awaited.damage()
         )
     }

@@ -1,7 +1,7 @@
 //! Collects the facts for the verdict: this member's own and, on demand, those of its peers.
 //!
-//! Diagnosis must work while the replica, a disk or a peer hangs. Every wait therefore has a timeout, after which the last known
-//! values apply.
+//! Diagnosis must work while the replica, a disk or a peer hangs. Every wait therefore has a
+//! timeout, after which the last known values apply.
 
 use crate::config::Config;
 use crate::peer::link_report::PeerLinkReport;
@@ -13,8 +13,8 @@ use consensus::{NodeId, Role};
 use etcd_member::{StartupState, others_may_have_quorum};
 use futures_util::future::join_all;
 use health::{
-    Alarm, Certificate, ClusterFacts, Contact, DiskSpace, Forgotten, LinkFacts, Member, MemberFacts, Product, TICK_INTERVAL,
-    UnresolvedPeer,
+    Alarm, Certificate, ClusterFacts, Contact, DiskSpace, Forgotten, LinkFacts, Member,
+    MemberFacts, Product, TICK_INTERVAL, UnresolvedPeer,
 };
 use keyspace::{AlarmAction, AlarmKind, AlarmRequest, Command};
 use replica::SpaceLevel;
@@ -48,7 +48,8 @@ pub(crate) struct Diagnosis {
     transport: Arc<Transport>,
     usage: Arc<MemberUsage>,
     known: Mutex<LastKnown>,
-    /// The time of the last read of the file system. Locked during a read, so that a hung disk blocks only one thread.
+    /// The time of the last read of the file system. Locked during a read, so that a hung disk
+    /// blocks only one thread.
     files_read_at: Arc<tokio::sync::Mutex<Option<Instant>>>,
     requested: Notify,
     collected: watch::Sender<(Option<Instant>, Arc<ClusterFacts>)>,
@@ -92,7 +93,8 @@ impl Diagnosis {
         diagnosis
     }
 
-    /// Collects the facts of all members. Concurrent callers share one collection, which a frozen peer delays by a second.
+    /// Collects the facts of all members. Concurrent callers share one collection, which a frozen
+    /// peer delays by a second.
     pub(crate) async fn cluster_facts(&self) -> Arc<ClusterFacts> {
         let mut collected = self.collected.subscribe();
         self.requested.notify_one();
@@ -104,13 +106,16 @@ impl Diagnosis {
     /// Whether the other members may acknowledge writes without this one.
     pub(crate) async fn others_may_have_quorum(&self) -> bool {
         let Some(list) = self.handle.members().await else { return true };
-        let is_voter = |id: NodeId| list.members.iter().any(|member| member.id == id.0 && !member.is_learner);
+        let is_voter =
+            |id: NodeId| list.members.iter().any(|member| member.id == id.0 && !member.is_learner);
         let reports = self.transport.link_reports();
-        let links: Vec<_> = reports.iter().filter(|peer| is_voter(peer.id)).map(|peer| peer.link).collect();
+        let links: Vec<_> =
+            reports.iter().filter(|peer| is_voter(peer.id)).map(|peer| peer.link).collect();
         others_may_have_quorum(&links, is_voter(self.transport.shared.identity.me))
     }
 
-    /// Like [`Self::cluster_facts`], but a caller that polls gets the previous result without waiting.
+    /// Like [`Self::cluster_facts`], but a caller that polls gets the previous result without
+    /// waiting.
     pub(crate) async fn recent_facts(&self) -> Arc<ClusterFacts> {
         let (collected_at, facts) = self.collected.borrow().clone();
         let age = collected_at.map_or(Duration::MAX, |at| at.elapsed());
@@ -135,13 +140,15 @@ impl Diagnosis {
     }
 
     pub(crate) async fn local_facts(self: &Arc<Self>) -> MemberFacts {
-        let (_, _, unresolved_peers) = tokio::join!(self.read_replica(), self.read_files(), self.unresolved_peers());
+        let (_, _, unresolved_peers) =
+            tokio::join!(self.read_replica(), self.read_files(), self.unresolved_peers());
         let status = self.status.status();
         let storage = self.status.integrity().status();
         let recorders = &self.transport.shared.metrics.recorders;
         let links = self.links(&status);
 
-        // The keyspace is an empty placeholder while the data file is being repaired, so omit the facts that come from it.
+        // The keyspace is an empty placeholder while the data file is being repaired, so omit the
+        // facts that come from it.
         let has_data = self.status.startup() != StartupState::Repairing;
         let known = self.known();
         let machine = if has_data { known.machine.as_ref() } else { None };
@@ -157,7 +164,10 @@ impl Diagnosis {
             links,
             unresolved_peers,
             alarms: alarms
-                .map(|alarm| Alarm { alarm: alarm_name(alarm.alarm).to_owned(), member: NodeId(alarm.member).to_string() })
+                .map(|alarm| Alarm {
+                    alarm: alarm_name(alarm.alarm).to_owned(),
+                    member: NodeId(alarm.member).to_string(),
+                })
                 .collect(),
             size_bytes: machine.map(|machine| machine.db_size),
             quota_bytes: self.config.quota_backend_bytes,
@@ -175,10 +185,10 @@ impl Diagnosis {
             stalled_watchers: recorders.clients.stalled_watchers(),
             is_repairing: storage.repairing || !has_data,
             // Facts are public, so they omit the directory.
-            forgotten: self
-                .status
-                .has_forgotten()
-                .then(|| Forgotten { accept_command: "quorate recover DATA_DIR --yes".to_owned(), ..Forgotten::default() }),
+            forgotten: self.status.has_forgotten().then(|| Forgotten {
+                accept_command: "quorate recover DATA_DIR --yes".to_owned(),
+                ..Forgotten::default()
+            }),
             recent_repairs: storage.repairs.iter().filter(|repair| repair.finished).count() as u64,
             is_scrub_failing: storage.scrub.error.is_some(),
             backup: storage.backup,
@@ -188,7 +198,8 @@ impl Diagnosis {
         }
     }
 
-    /// Whether this member's writes complete. If the last one has timed out, waits for a log entry that changes nothing.
+    /// Whether this member's writes complete. If the last one has timed out, waits for a log entry
+    /// that changes nothing.
     pub(crate) async fn completes_writes(&self) -> bool {
         let has_timed_out = || self.status.status().write_timed_out_at.is_some();
         if !has_timed_out() {
@@ -196,7 +207,8 @@ impl Diagnosis {
         }
 
         let request = AlarmRequest { action: AlarmAction::Get, member: 0, alarm: AlarmKind::None };
-        self.handle.request(Operation::Write(Command::Alarm(request))).await.is_ok() || !has_timed_out()
+        self.handle.request(Operation::Write(Command::Alarm(request))).await.is_ok()
+            || !has_timed_out()
     }
 
     /// Keeps [`MemberFacts::has_stalled_writes`] current after the clients have left.
@@ -218,7 +230,11 @@ impl Diagnosis {
             for peer in self.transport.link_reports() {
                 self.silence(&peer);
             }
-            let has_applied = self.known().machine.as_ref().is_none_or(|machine| machine.applied != status.applied);
+            let has_applied = self
+                .known()
+                .machine
+                .as_ref()
+                .is_none_or(|machine| machine.applied != status.applied);
             if has_applied && self.status.is_serving() {
                 self.read_replica().await;
             }
@@ -231,15 +247,29 @@ impl Diagnosis {
             self.requested.notified().await;
             self.read_replica().await;
             let listed = self.known().members.clone();
-            let mut members = join_all(listed.iter().map(|member| self.collect(member, None))).await;
-            // A member may have frozen just now. Only the others' silence timers can confirm that, and they have run meanwhile.
+            let mut members =
+                join_all(listed.iter().map(|member| self.collect(member, None))).await;
+            // A member may have frozen just now. Only the others' silence timers can confirm that,
+            // and they have run meanwhile.
             if members.iter().any(|member| member.contact == Contact::TimedOut) {
-                let failures = members.into_iter().map(|member| (member.contact != Contact::Responded).then_some(member));
-                members = join_all(listed.iter().zip(failures).map(|(member, failure)| self.collect(member, failure))).await;
+                let failures = members
+                    .into_iter()
+                    .map(|member| (member.contact != Contact::Responded).then_some(member));
+                members = join_all(
+                    listed
+                        .iter()
+                        .zip(failures)
+                        .map(|(member, failure)| self.collect(member, failure)),
+                )
+                .await;
             }
             let is_partial = !listed.iter().any(|member| member.id == self.me().0);
             if is_partial {
-                members.push(Member { name: self.config.name.clone(), is_voter: true, ..self.report().await });
+                members.push(Member {
+                    name: self.config.name.clone(),
+                    is_voter: true,
+                    ..self.report().await
+                });
             }
             let facts = ClusterFacts { is_partial, ..ClusterFacts::new(Product::Etcd, members) };
             self.collected.send_replace((Some(Instant::now()), Arc::new(facts)));
@@ -248,7 +278,11 @@ impl Diagnosis {
     }
 
     /// Requests a member's facts, unless that has already ended in `failure`.
-    async fn collect(self: &Arc<Self>, member: &keyspace::Member, failure: Option<Member>) -> Member {
+    async fn collect(
+        self: &Arc<Self>,
+        member: &keyspace::Member,
+        failure: Option<Member>,
+    ) -> Member {
         let id = NodeId(member.id);
         let report = match (failure, self.transport.peer(id)) {
             (Some(failure), _) => failure,
@@ -256,7 +290,12 @@ impl Diagnosis {
             (None, Some(peer)) => facts::fetch(&self.transport.shared, &peer).await,
             (None, None) => Member::default(),
         };
-        Member { id: id.to_string(), name: member.name.clone(), is_voter: !member.is_learner, ..report }
+        Member {
+            id: id.to_string(),
+            name: member.name.clone(),
+            is_voter: !member.is_learner,
+            ..report
+        }
     }
 
     async fn read_replica(&self) {
@@ -278,7 +317,9 @@ impl Diagnosis {
                 return;
             }
             let task = spawn_blocking(move || {
-                let disk = DiskSpace::of(diagnosis.config.wal_dir.iter().chain([&diagnosis.config.data_dir]));
+                let disk = DiskSpace::of(
+                    diagnosis.config.wal_dir.iter().chain([&diagnosis.config.data_dir]),
+                );
                 let certificates = diagnosis.transport.shared.metrics.certificates.current();
                 let mut known = diagnosis.known();
                 known.disk = disk;
@@ -293,7 +334,8 @@ impl Diagnosis {
     async fn unresolved_peers(&self) -> Vec<UnresolvedPeer> {
         let mut hosts = Vec::new();
         for peer in self.transport.link_reports().iter().filter(|peer| peer.uptime.is_none()) {
-            hosts.extend(self.transport.hosts(peer.id).into_iter().map(|(host, _)| (peer.id, host)));
+            hosts
+                .extend(self.transport.hosts(peer.id).into_iter().map(|(host, _)| (peer.id, host)));
         }
         unresolved_peers(hosts, |peer| peer.to_string()).await
     }
@@ -307,19 +349,32 @@ impl Diagnosis {
             } else {
                 SILENCE_MAX
             };
-            let is_up = peer.uptime.is_some_and(|uptime| self.silence(peer).min(uptime) < silence_max);
+            let is_up =
+                peer.uptime.is_some_and(|uptime| self.silence(peer).min(uptime) < silence_max);
             // A new leader starts every peer at zero.
-            let acknowledged = last_indexes.get(&peer.id).copied().filter(|index| is_leader && *index > 0);
+            let acknowledged =
+                last_indexes.get(&peer.id).copied().filter(|index| is_leader && *index > 0);
             LinkFacts {
                 acknowledged,
-                tls_failure: if is_up { None } else { self.transport.shared.metrics.recorders.tls.reason(peer.id.0) },
-                ..self.transport.shared.metrics.recorders.link(peer.id.0).facts(peer.id.to_string(), is_up)
+                tls_failure: if is_up {
+                    None
+                } else {
+                    self.transport.shared.metrics.recorders.tls.reason(peer.id.0)
+                },
+                ..self
+                    .transport
+                    .shared
+                    .metrics
+                    .recorders
+                    .link(peer.id.0)
+                    .facts(peer.id.to_string(), is_up)
             }
         };
         self.transport.link_reports().iter().map(link).collect()
     }
 
-    /// A lower bound for the time since a peer last sent data. Comparing byte counts spares the streams a clock read.
+    /// A lower bound for the time since a peer last sent data. Comparing byte counts spares the
+    /// streams a clock read.
     fn silence(&self, peer: &PeerLinkReport) -> Duration {
         let mut known = self.known();
         let current = (peer.received_bytes, Instant::now());

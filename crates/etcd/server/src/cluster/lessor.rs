@@ -1,4 +1,5 @@
-//! Routes lease renewals and time-to-live queries to the leader, the only member that can serve them.
+//! Routes lease renewals and time-to-live queries to the leader, the only member that can serve
+//! them.
 //!
 //! ```text
 //!   client ──▶ LeaseService ──▶ LeaseQueryForwarder ──▶ on the leader:  linearizable read ──▶ the keyspace's lease timers
@@ -6,10 +7,12 @@
 //!   peer ────▶ peer_port/lease ────▶ LeaseQueryForwarder::query_local
 //! ```
 //!
-//! These requests bypass the log, except for one entry when a checkpointed lease is renewed; see [`Renewal::Renewed`].
+//! These requests bypass the log, except for one entry when a checkpointed lease is renewed; see
+//! [`Renewal::Renewed`].
 //!
-//! Concurrent renewals share one POST and one linearizable read ([`batcher`]), which a follower runs in parallel ([`remote`]). A
-//! renewal that its batch does not settle, for any reason, is repeated separately. All retries and waits are on that path.
+//! Concurrent renewals share one POST and one linearizable read ([`batcher`]), which a follower
+//! runs in parallel ([`remote`]). A renewal that its batch does not settle, for any reason, is
+//! repeated separately. All retries and waits are on that path.
 
 mod batcher;
 mod remote;
@@ -21,7 +24,9 @@ use crate::shared::status::SharedStatus;
 use batcher::RenewalBatcher;
 use consensus::{NodeId, Position};
 use etcd_member::RenewedBatch;
-use keyspace::{Command, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint, Query, Renewal};
+use keyspace::{
+    Command, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint, Query, Renewal,
+};
 use remote::RemoteRenewer;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,10 +36,11 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// Delay between retries, as in etcd.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// Retry delay for an expired lease. Revocation can take seconds, and the retries must not hold up other requests.
+/// Retry delay for an expired lease. Revocation can take seconds, and the retries must not hold up
+/// other requests.
 const EXPIRED_RETRY_DELAY: Duration = Duration::from_millis(250);
-/// Maximum number of in-flight requests to the leader, each on its own connection. Thousands of clients may renew through one
-/// member over a high-latency link.
+/// Maximum number of in-flight requests to the leader, each on its own connection. Thousands of
+/// clients may renew through one member over a high-latency link.
 const FORWARDED_MAX: usize = 64;
 
 /// Sends lease queries to the leader.
@@ -119,13 +125,21 @@ impl LeaseQueryForwarder {
         self.query_until(Instant::now() + self.timeout, query).await
     }
 
-    async fn query_until(&self, deadline: Instant, query: LeaseQuery) -> Result<LeaderReply, LeaseQueryError> {
+    async fn query_until(
+        &self,
+        deadline: Instant,
+        query: LeaseQuery,
+    ) -> Result<LeaderReply, LeaseQueryError> {
         let mut leadership = self.shared_status.leadership();
         loop {
-            let Ok(current) = timeout_at(deadline, leadership.wait_for(|current| current.leader.is_some())).await else {
+            let Ok(current) =
+                timeout_at(deadline, leadership.wait_for(|current| current.leader.is_some())).await
+            else {
                 return Err(LeaseQueryError::NoLeader);
             };
-            let Ok(Some(leader)) = current.map(|current| current.leader) else { return Err(LeaseQueryError::Stopped) };
+            let Ok(Some(leader)) = current.map(|current| current.leader) else {
+                return Err(LeaseQueryError::Stopped);
+            };
             let result = tokio::select! {
                 result = timeout_at(deadline, self.query_member(leader, query)) => result.map_err(|_| LeaseQueryError::TimedOut)?,
                 () = self.shared_status.leader_changed(leader) => continue,
@@ -134,7 +148,9 @@ impl LeaseQueryForwarder {
                 // As in etcd, a late renewal gets its response only after the lease is revoked.
                 Ok(LeaderReply::Expired) => sleep(EXPIRED_RETRY_DELAY).await,
                 Ok(reply) => return Ok(reply),
-                Err(LocalLeaseQueryError::NoResponse(NoResponse::Stopped)) => return Err(LeaseQueryError::Stopped),
+                Err(LocalLeaseQueryError::NoResponse(NoResponse::Stopped)) => {
+                    return Err(LeaseQueryError::Stopped);
+                }
                 Err(_) => sleep(RETRY_DELAY).await,
             }
             if Instant::now() >= deadline {
@@ -144,7 +160,10 @@ impl LeaseQueryForwarder {
     }
 
     /// Serves the query locally. Fails unless this member is the leader.
-    pub(crate) async fn query_local(&self, query: LeaseQuery) -> Result<LeaderReply, LocalLeaseQueryError> {
+    pub(crate) async fn query_local(
+        &self,
+        query: LeaseQuery,
+    ) -> Result<LeaderReply, LocalLeaseQueryError> {
         match query {
             LeaseQuery::Renew { id } => self.renew(id).await,
             LeaseQuery::TimeToLive { id, keys } => self.time_to_live(id, keys).await,
@@ -163,15 +182,20 @@ impl LeaseQueryForwarder {
             ConfirmedBy::Follower => Operation::LocalRead(query),
         };
         match self.read(operation).await? {
-            (position, Ok(KeyspaceResponse::LeaseRenewals(renewals))) => Ok(RenewedBatch::new(position, renewals)),
+            (position, Ok(KeyspaceResponse::LeaseRenewals(renewals))) => {
+                Ok(RenewedBatch::new(position, renewals))
+            }
             _ => Err(LocalLeaseQueryError::NotLeader),
         }
     }
 
-    /// Makes one attempt to renew a lease as part of a batch. A lone renewal bypasses the batcher's task.
+    /// Makes one attempt to renew a lease as part of a batch. A lone renewal bypasses the batcher's
+    /// task.
     async fn renew_in_batch(&self, id: i64) -> Option<i64> {
         let batcher = self.batcher.as_ref()?;
-        if self.shared_status.term_and_role().term == self.term_without_batches.load(Ordering::Relaxed) {
+        if self.shared_status.term_and_role().term
+            == self.term_without_batches.load(Ordering::Relaxed)
+        {
             return None;
         }
 
@@ -191,7 +215,11 @@ impl LeaseQueryForwarder {
         let leader = current.leader?;
         let attempt = async {
             if leader == self.local_id() {
-                return self.renew_batch_local(ids, ConfirmedBy::Leader).await.ok().map(|batch| batch.ttls);
+                return self
+                    .renew_batch_local(ids, ConfirmedBy::Leader)
+                    .await
+                    .ok()
+                    .map(|batch| batch.ttls);
             }
             let result = self.remote.renew(leader, &ids).await;
             if result == Err(BatchError::Unsupported) {
@@ -205,14 +233,20 @@ impl LeaseQueryForwarder {
         }
     }
 
-    async fn query_member(&self, leader: NodeId, query: LeaseQuery) -> Result<LeaderReply, LocalLeaseQueryError> {
+    async fn query_member(
+        &self,
+        leader: NodeId,
+        query: LeaseQuery,
+    ) -> Result<LeaderReply, LocalLeaseQueryError> {
         if leader == self.local_id() {
             return self.query_local(query).await;
         }
         let peer = self.transport.peer(leader).ok_or(LocalLeaseQueryError::NotLeader)?;
         let _permit = self.forward_permits.acquire().await.expect("the semaphore is never closed");
         for url in peer.urls.all() {
-            if let Some(reply) = lease::query_leader(&self.transport.shared, leader, &url, query).await {
+            if let Some(reply) =
+                lease::query_leader(&self.transport.shared, leader, &url, query).await
+            {
                 return Ok(reply);
             }
         }
@@ -220,7 +254,8 @@ impl LeaseQueryForwarder {
     }
 
     async fn renew(&self, id: i64) -> Result<LeaderReply, LocalLeaseQueryError> {
-        let (position, renewal) = match self.read(Operation::Read(Query::LeaseRenew { id })).await? {
+        let (position, renewal) = match self.read(Operation::Read(Query::LeaseRenew { id })).await?
+        {
             (_, Err(KeyspaceError::LeaseNotFound)) => return Ok(LeaderReply::NoLease),
             (position, Ok(KeyspaceResponse::LeaseRenewal(renewal))) => (position, renewal),
             _ => return Err(LocalLeaseQueryError::NotLeader),
@@ -228,12 +263,22 @@ impl LeaseQueryForwarder {
         match renewal {
             Renewal::Renewed { ttl, checkpointed: false } => Ok(LeaderReply::Renewed(ttl)),
             Renewal::Renewed { ttl, checkpointed: true } => {
-                let clear = Command::LeaseCheckpoint(vec![LeaseCheckpoint { id, remaining_ttl: 0 }]);
-                // If the entry was applied in another term, the new leader may already have started its timer without this
-                // renewal.
-                match self.handle.outcome(Operation::Write(clear)).await.map_err(LocalLeaseQueryError::NoResponse)? {
-                    RequestOutcome::Applied(applied, _) if applied.epoch == position.epoch => Ok(LeaderReply::Renewed(ttl)),
-                    RequestOutcome::Rejected(rejection) => Err(LocalLeaseQueryError::NoResponse(NoResponse::Rejected(rejection))),
+                let clear =
+                    Command::LeaseCheckpoint(vec![LeaseCheckpoint { id, remaining_ttl: 0 }]);
+                // If the entry was applied in another term, the new leader may already have started
+                // its timer without this renewal.
+                match self
+                    .handle
+                    .outcome(Operation::Write(clear))
+                    .await
+                    .map_err(LocalLeaseQueryError::NoResponse)?
+                {
+                    RequestOutcome::Applied(applied, _) if applied.epoch == position.epoch => {
+                        Ok(LeaderReply::Renewed(ttl))
+                    }
+                    RequestOutcome::Rejected(rejection) => {
+                        Err(LocalLeaseQueryError::NoResponse(NoResponse::Rejected(rejection)))
+                    }
                     _ => Err(LocalLeaseQueryError::NotLeader),
                 }
             }
@@ -245,19 +290,28 @@ impl LeaseQueryForwarder {
     async fn time_to_live(&self, id: i64, keys: bool) -> Result<LeaderReply, LocalLeaseQueryError> {
         match self.read(Operation::Read(Query::Lease { id, keys })).await?.1 {
             Ok(KeyspaceResponse::Lease { lease: None, .. }) => Ok(LeaderReply::NoLease),
-            Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) if lease.expires_in.is_some() => Ok(LeaderReply::Lease(lease)),
+            Ok(KeyspaceResponse::Lease { lease: Some(lease), .. })
+                if lease.expires_in.is_some() =>
+            {
+                Ok(LeaderReply::Lease(lease))
+            }
             _ => Err(LocalLeaseQueryError::NotLeader),
         }
     }
 
     /// Reads the local state machine, unless another member leads.
-    async fn read(&self, operation: Operation) -> Result<(Position, KeyspaceResult), LocalLeaseQueryError> {
+    async fn read(
+        &self,
+        operation: Operation,
+    ) -> Result<(Position, KeyspaceResult), LocalLeaseQueryError> {
         if self.shared_status.term_and_role().leader != Some(self.local_id()) {
             return Err(LocalLeaseQueryError::NotLeader);
         }
         match self.handle.outcome(operation).await.map_err(LocalLeaseQueryError::NoResponse)? {
             RequestOutcome::Read(position, response) => Ok((position, response)),
-            RequestOutcome::Rejected(rejection) => Err(LocalLeaseQueryError::NoResponse(NoResponse::Rejected(rejection))),
+            RequestOutcome::Rejected(rejection) => {
+                Err(LocalLeaseQueryError::NoResponse(NoResponse::Rejected(rejection)))
+            }
             _ => Err(LocalLeaseQueryError::NotLeader),
         }
     }

@@ -1,4 +1,5 @@
-//! Serves the requests of `quorate pod`. They come from this process, so they need no authentication.
+//! Serves the requests of `quorate pod`. They come from this process, so they need no
+//! authentication.
 
 use super::membership::{MembershipChangeHandle, MembershipRejection};
 use crate::auth::PasswordWorkers;
@@ -8,7 +9,9 @@ use bytes::Bytes;
 use consensus::{NodeId, Role};
 use etcd_member::StartupState;
 use etcd_wire::url::{Address, Url, UrlError};
-use keyspace::{AuthError, AuthRequest, Command, KeyspaceError, KeyspaceResponse, Member, Query, ROOT};
+use keyspace::{
+    AuthError, AuthRequest, Command, KeyspaceError, KeyspaceResponse, Member, Query, ROOT,
+};
 use reconciler::{Change, ServerState};
 use runtime::management::{ManagedServer, confirm_timeout};
 use std::sync::Arc;
@@ -18,7 +21,13 @@ use tracing::warn;
 /// Runs until the member stops. Returns at once if the member is not managed.
 pub(crate) async fn run(config: Arc<Config>, membership: MembershipChangeHandle) {
     if let Some(settings) = config.managed.clone() {
-        let member = ManagedMember { config, membership, members: Vec::new(), version: 0, root_password: settings.root_password };
+        let member = ManagedMember {
+            config,
+            membership,
+            members: Vec::new(),
+            version: 0,
+            root_password: settings.root_password,
+        };
         settings.management.serve(member).await;
     }
 }
@@ -26,7 +35,8 @@ pub(crate) async fn run(config: Arc<Config>, membership: MembershipChangeHandle)
 struct ManagedMember {
     config: Arc<Config>,
     membership: MembershipChangeHandle,
-    /// The latest membership that was read. An overloaded replica rejects reads, which must not make the pod unready.
+    /// The latest membership that was read. An overloaded replica rejects reads, which must not
+    /// make the pod unready.
     members: Vec<Member>,
     /// The number of additions and removals that led to it.
     version: u64,
@@ -57,7 +67,8 @@ impl ManagedServer for ManagedMember {
     type Error = ChangeError;
 
     async fn observe(&mut self, confirm: bool) -> Option<ServerState> {
-        let MembershipChangeHandle { handle, shared_status, transport, .. } = self.membership.clone();
+        let MembershipChangeHandle { handle, shared_status, transport, .. } =
+            self.membership.clone();
         // The protocol loop publishes its last index only after a request.
         let last_index = *shared_status.poll_last_indexes().get(&transport.shared.identity.me)?;
         if matches!(shared_status.startup(), StartupState::Replaying | StartupState::Repairing) {
@@ -68,10 +79,14 @@ impl ManagedServer for ManagedMember {
             self.enable_authentication().await;
         }
 
-        // The read confirms leadership only if the term and the role are the same before and after it.
+        // The read confirms leadership only if the term and the role are the same before and after
+        // it.
         let before = shared_status.term_and_role();
         let confirmed = if confirm && before.role == Role::Leader {
-            timeout(confirm_timeout(self.config.election_timeout), handle.linearizable_members()).await.ok().flatten()
+            timeout(confirm_timeout(self.config.election_timeout), handle.linearizable_members())
+                .await
+                .ok()
+                .flatten()
         } else {
             None
         };
@@ -101,7 +116,9 @@ impl ManagedServer for ManagedMember {
             cluster: transport.shared.identity.cluster,
             version: self.version,
             position: (status.committed.epoch, last_index.max(status.committed.index)),
-            is_serving: shared_status.is_serving() && status.leader.is_some() && self.root_password.is_none(),
+            is_serving: shared_status.is_serving()
+                && status.leader.is_some()
+                && self.root_password.is_none(),
             is_leader: status.role == Role::Leader,
             is_confirmed,
         })
@@ -115,16 +132,20 @@ impl ManagedServer for ManagedMember {
             }
             Change::Remove { id } => self.membership.remove(id, None).await.map(drop),
             // The successor removes this member.
-            Change::Leave { successor } => {
-                self.membership.handle.transfer(Some(NodeId(successor))).await.map_err(MembershipRejection::NoResponse)
-            }
+            Change::Leave { successor } => self
+                .membership
+                .handle
+                .transfer(Some(NodeId(successor)))
+                .await
+                .map_err(MembershipRejection::NoResponse),
         };
         changed.map_err(ChangeError::Rejected)
     }
 }
 
 impl ManagedMember {
-    /// Several members may do this at once, or be interrupted, so the result of each step but the last is ignored.
+    /// Several members may do this at once, or be interrupted, so the result of each step but the
+    /// last is ignored.
     async fn enable_authentication(&mut self) {
         let Some(password) = self.root_password.clone() else { return };
         let handle = &self.membership.handle;
@@ -137,7 +158,10 @@ impl ManagedMember {
                 if let Ok(KeyspaceResponse::Credentials(stored)) = credentials
                     && let Ok(false) = passwords.matches(&password, stored.password).await
                 {
-                    warn!("root has another password than the configured one, and keeps it; change it with `user passwd root`");
+                    warn!(
+                        "root has another password than the configured one, and keeps it; change \
+                         it with `user passwd root`"
+                    );
                 }
                 self.root_password = None;
                 return;
@@ -147,16 +171,26 @@ impl ManagedMember {
 
         let Ok(hash) = passwords.hash(password).await else { return };
         let submit = |request| handle.request(Operation::Write(Command::Auth(request)));
-        let _ = submit(AuthRequest::UserAdd { name: root(), password: Some(hash.clone()), no_password: false }).await;
+        let _ = submit(AuthRequest::UserAdd {
+            name: root(),
+            password: Some(hash.clone()),
+            no_password: false,
+        })
+        .await;
         // A client may have created the user, with another password.
-        if !matches!(submit(AuthRequest::UserChangePassword { name: root(), password: Some(hash) }).await, Ok(Ok(_))) {
+        if !matches!(
+            submit(AuthRequest::UserChangePassword { name: root(), password: Some(hash) }).await,
+            Ok(Ok(_))
+        ) {
             return;
         }
 
         let _ = submit(AuthRequest::RoleAdd { name: root() }).await;
         let _ = submit(AuthRequest::UserGrantRole { user: root(), role: root() }).await;
         match submit(AuthRequest::Enable).await {
-            Ok(Ok(_)) => warn!("authentication was disabled: enabled it, and gave root the configured password"),
+            Ok(Ok(_)) => warn!(
+                "authentication was disabled: enabled it, and gave root the configured password"
+            ),
             failure => warn!(?failure, "failed to enable authentication; retrying"),
         }
     }
@@ -171,10 +205,12 @@ fn describe_rejection(rejection: &MembershipRejection) -> String {
 
 /// The URL of `host`, with the scheme and the port of the first of `urls`.
 pub(crate) fn peer_url(urls: &[Url], host: &str) -> Result<Url, PeerUrlError> {
-    let Some((url, Address::Tcp { port, .. })) = urls.first().map(|url| (url, url.address())) else {
+    let Some((url, Address::Tcp { port, .. })) = urls.first().map(|url| (url, url.address()))
+    else {
         return Err(PeerUrlError::NotTcp);
     };
-    Url::parse(&format!("{}://{host}:{port}", if url.is_secure() { "https" } else { "http" })).map_err(PeerUrlError::Invalid)
+    Url::parse(&format!("{}://{host}:{port}", if url.is_secure() { "https" } else { "http" }))
+        .map_err(PeerUrlError::Invalid)
 }
 
 fn host(url: &str) -> Option<String> {

@@ -1,4 +1,5 @@
-//! Promotes a member that was added as a voter once it has caught up, and reports an overdue promotion.
+//! Promotes a member that was added as a voter once it has caught up, and reports an overdue
+//! promotion.
 
 use super::membership::MembershipChangeHandle;
 use crate::decision_log::DecisionLogger;
@@ -15,7 +16,10 @@ use tracing::{info, warn};
 const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs on every member until it stops.
-pub(crate) async fn run_auto_promotion(membership: MembershipChangeHandle, journal: DecisionLogger) {
+pub(crate) async fn run_auto_promotion(
+    membership: MembershipChangeHandle,
+    journal: DecisionLogger,
+) {
     let clock = Clock::new();
     let shared = &membership.transport.shared;
     let mut promotion = AutoPromotion::new(shared.election_timeout);
@@ -29,31 +33,44 @@ pub(crate) async fn run_auto_promotion(membership: MembershipChangeHandle, journ
         if let Some(pending) = pending {
             execute(&membership, pending).await;
         }
-        let overdue = pending.filter(|pending| pending.is_overdue).map(|pending| describe_overdue(pending.member));
+        let overdue = pending
+            .filter(|pending| pending.is_overdue)
+            .map(|pending| describe_overdue(pending.member));
         shared.metrics.promotion_overdue(overdue.is_some());
         if membership.shared_status.overdue_promotion() != overdue {
             membership.shared_status.set_overdue_promotion(overdue.clone());
             if let (Some(warning), Some(pending)) = (overdue, pending) {
-                journal.warn(Event::PromotionOverdue { peer: NodeId(pending.member.id).to_string() }, warning);
+                journal.warn(
+                    Event::PromotionOverdue { peer: NodeId(pending.member.id).to_string() },
+                    warning,
+                );
             }
         }
     }
 }
 
-async fn execute(membership: &MembershipChangeHandle, PendingPromotion { member, action, .. }: PendingPromotion<'_>) {
+async fn execute(
+    membership: &MembershipChangeHandle,
+    PendingPromotion { member, action, .. }: PendingPromotion<'_>,
+) {
     match action {
         PromotionAction::Wait => {}
         PromotionAction::DeferToLeader => {
             let leader = membership.shared_status.status().leader;
             let peers = membership.transport.link_reports();
-            if let Some(leader) = peers.into_iter().find(|peer| peer.is_go && leader == Some(peer.id)) {
+            if let Some(leader) =
+                peers.into_iter().find(|peer| peer.is_go && leader == Some(peer.id))
+            {
                 let _ = membership.forward_promote(leader.id, member.id, None).await;
                 sleep(REQUEST_INTERVAL).await;
             }
         }
-        PromotionAction::Promote => match membership.promote_local(member.id, |_| true, None).await {
+        PromotionAction::Promote => match membership.promote_local(member.id, |_| true, None).await
+        {
             Ok(_) => info!(member = member.name, "promoted a caught-up learner to voter"),
-            Err(reason) => warn!(member = member.name, ?reason, "failed to promote a caught-up learner"),
+            Err(reason) => {
+                warn!(member = member.name, ?reason, "failed to promote a caught-up learner")
+            }
         },
     }
 }
@@ -65,7 +82,8 @@ fn describe_overdue(member: &Member) -> String {
         "Check its process, network and disk, or promote it with `member promote`"
     };
     format!(
-        "promotion overdue: member {:x} was added as a voter, but has not caught up and does not vote yet. {advice}",
+        "promotion overdue: member {:x} was added as a voter, but has not caught up and does not \
+         vote yet. {advice}",
         member.id
     )
 }

@@ -1,4 +1,5 @@
-//! Keeps this member's NOSPACE alarm and its suspension in line with its quota and its disk ([`etcd_member::SpaceView`]).
+//! Keeps this member's NOSPACE alarm and its suspension in line with its quota and its disk
+//! ([`etcd_member::SpaceView`]).
 //!
 //! Nothing here waits for the replica or a peer, because a full disk may block either.
 
@@ -29,11 +30,14 @@ const REQUEST_PAUSE: Duration = Duration::from_millis(200);
 const DISK_CLEAR_DELAY: Duration = Duration::from_secs(5);
 /// Time after a full disk in which this member's alarm is attributed to it.
 const DISK_ALARM_MEMORY: Duration = Duration::from_secs(60);
-/// Time for which a voter that is not connected is expected back. Writes that need it would wait about as long.
+/// Time for which a voter that is not connected is expected back. Writes that need it would wait
+/// about as long.
 const ABSENCE_GRACE: Duration = Duration::from_secs(7);
-/// Time from the alarm until the log is trimmed. Followers have caught up by then, and need no snapshot.
+/// Time from the alarm until the log is trimmed. Followers have caught up by then, and need no
+/// snapshot.
 const TRIM_DELAY: Duration = Duration::from_secs(2);
-/// Time for which discarding the data file must be advisable. The leader has flushed its compaction and trimmed its log by then.
+/// Time for which discarding the data file must be advisable. The leader has flushed its compaction
+/// and trimmed its log by then.
 const DISCARD_DELAY: Duration = Duration::from_secs(5);
 
 pub(crate) struct SpaceController {
@@ -57,7 +61,8 @@ pub(crate) struct SpaceController {
 
 #[derive(Default)]
 struct AlarmState {
-    /// When the alarm was last known to be due to the disk. A request to raise it may take effect long after that.
+    /// When the alarm was last known to be due to the disk. A request to raise it may take effect
+    /// long after that.
     for_disk_at: Option<Instant>,
     has_served: bool,
     unneeded_since: Option<Instant>,
@@ -67,7 +72,8 @@ struct AlarmState {
 /// The leader clears the alarms of members that can no longer do so.
 #[derive(Default)]
 struct AbandonedAlarms {
-    /// The peers whose disks were full when they were last connected. They may have been removed since.
+    /// The peers whose disks were full when they were last connected. They may have been removed
+    /// since.
     full_peers: SmallSet<NodeId>,
     request: PacedRequest,
 }
@@ -77,7 +83,11 @@ struct AbandonedAlarms {
 struct PacedRequest(Option<JoinHandle<()>>);
 
 impl SpaceController {
-    pub(crate) fn new(member: &MemberHandles, space: SpaceMonitor, quota_clear_delay: Duration) -> SpaceController {
+    pub(crate) fn new(
+        member: &MemberHandles,
+        space: SpaceMonitor,
+        quota_clear_delay: Duration,
+    ) -> SpaceController {
         SpaceController {
             handle: member.replica.clone(),
             status: member.status.clone(),
@@ -101,14 +111,18 @@ impl SpaceController {
         loop {
             let space = *levels.borrow_and_update();
             let data_bytes = Some(self.quota.used());
-            let own = StorageCondition { space, data_bytes, ..self.transport.shared.own_condition() };
+            let own =
+                StorageCondition { space, data_bytes, ..self.transport.shared.own_condition() };
             let other_voters = self.other_voters();
             let view = self.view(own, &other_voters);
 
-            // A compaction takes several flushes, so the delay starts again while the leader's data shrinks.
+            // A compaction takes several flushes, so the delay starts again while the leader's data
+            // shrinks.
             let leader_bytes = view.leader.and_then(|leader| leader.data_bytes).unwrap_or(0);
             let running = discard_since.filter(|&(_, bytes)| leader_bytes >= bytes - bytes / 16);
-            discard_since = view.should_discard_data().then(|| running.unwrap_or_else(|| (Instant::now(), leader_bytes)));
+            discard_since = view
+                .should_discard_data()
+                .then(|| running.unwrap_or_else(|| (Instant::now(), leader_bytes)));
             if discard_since.is_some_and(|(since, _)| since.elapsed() >= DISCARD_DELAY) {
                 return;
             }
@@ -117,7 +131,8 @@ impl SpaceController {
             let is_suspended = self.update_suspension(action);
             self.update_alarm(&view);
             self.clear_abandoned_alarms(&view);
-            // The trim must precede the announcement of the smaller size, on which a suspended peer resumes.
+            // The trim must precede the announcement of the smaller size, on which a suspended peer
+            // resumes.
             self.update_trim(&view);
             self.transport.shared.update_condition(|condition| {
                 *condition = StorageCondition { space, data_bytes, is_suspended, ..*condition };
@@ -126,17 +141,20 @@ impl SpaceController {
             if is_suspended != own.is_suspended {
                 if is_suspended {
                     warn!(
-                        "the disk is full, and the other members have room: taking no entries and no clients until space is freed"
+                        "the disk is full, and the other members have room: taking no entries and \
+                         no clients until space is freed"
                     );
                 } else {
                     info!("taking entries again");
                 }
             }
 
-            let is_urgent = space >= SpaceLevel::Low && !is_suspended && !self.quota.alarms().is_capped;
+            let is_urgent =
+                space >= SpaceLevel::Low && !is_suspended && !self.quota.alarms().is_capped;
             tokio::select! {
                 _ = timeout(if is_urgent { URGENT_CHECK_INTERVAL } else { CHECK_INTERVAL }, levels.changed()) => {}
-                // An alarm that a client raises from then on must not look like one from before the start.
+                // An alarm that a client raises from then on must not look like one from before the
+                // start.
                 () = self.status.serving(), if !self.alarm.has_served => {}
             }
         }
@@ -146,7 +164,8 @@ impl SpaceController {
         let others = self.status.voters().into_iter().filter(|&voter| voter != self.me());
         let others: Vec<_> = others.map(|voter| self.condition_if_connected(voter)).collect();
         let count = others.iter().flatten().count();
-        self.connected = (count, if count < self.connected.0 { Instant::now() } else { self.connected.1 });
+        self.connected =
+            (count, if count < self.connected.0 { Instant::now() } else { self.connected.1 });
         others
     }
 
@@ -154,7 +173,11 @@ impl SpaceController {
         self.transport.connected().contains_key(&peer).then(|| self.transport.condition_of(peer))
     }
 
-    fn view<'a>(&self, own: StorageCondition, other_voters: &'a [Option<StorageCondition>]) -> SpaceView<'a> {
+    fn view<'a>(
+        &self,
+        own: StorageCondition,
+        other_voters: &'a [Option<StorageCondition>],
+    ) -> SpaceView<'a> {
         SpaceView {
             own,
             spare_bytes: self.space.spare_bytes(),
@@ -163,7 +186,11 @@ impl SpaceController {
             is_voter: self.status.voters().contains(&self.me()),
             other_voters,
             is_absence_recent: self.connected.1.elapsed() < ABSENCE_GRACE,
-            leader: self.status.term_and_role().leader.and_then(|leader| self.condition_if_connected(leader)),
+            leader: self
+                .status
+                .term_and_role()
+                .leader
+                .and_then(|leader| self.condition_if_connected(leader)),
         }
     }
 
@@ -189,7 +216,8 @@ impl SpaceController {
         let is_starting = !self.alarm.has_served;
         self.alarm.has_served |= is_serving;
 
-        // A member that is behind would raise the alarm just when a restarted peer restores the quorum.
+        // A member that is behind would raise the alarm just when a restarted peer restores the
+        // quorum.
         let is_disk_full = action == SpaceAction::RaiseAlarm && is_serving && !view.own.is_impaired;
         self.quota.set_disk_full(is_disk_full);
 
@@ -198,13 +226,16 @@ impl SpaceController {
         let handle = self.handle.clone();
         self.quota.set_raised(alarms.is_raised || alarms.is_corrupt);
 
-        let was_for_disk = self.alarm.for_disk_at.is_some_and(|at| at.elapsed() < DISK_ALARM_MEMORY);
-        let is_for_disk = is_disk_full || alarms.is_raised && (was_for_disk || is_starting && !self.quota.has_limit());
+        let was_for_disk =
+            self.alarm.for_disk_at.is_some_and(|at| at.elapsed() < DISK_ALARM_MEMORY);
+        let is_for_disk = is_disk_full
+            || alarms.is_raised && (was_for_disk || is_starting && !self.quota.has_limit());
         self.alarm.for_disk_at = is_for_disk.then(Instant::now).or(self.alarm.for_disk_at);
 
         let is_suspended = action == SpaceAction::Suspend;
         let needed = if is_suspended {
-            // This member would not learn the result, so it leaves that to any leader that knows of suspensions.
+            // This member would not learn the result, so it leaves that to any leader that knows of
+            // suspensions.
             let is_alone = view.leader.is_some_and(|leader| leader.data_bytes.is_none());
             (alarms.is_raised && is_alone).then_some(AlarmAction::Deactivate)
         } else {
@@ -226,14 +257,17 @@ impl SpaceController {
         };
 
         match needed {
-            // As in etcd, any change to this alarm also lifts the restrictions of CORRUPT (keyspace's `Alarms::apply`). Only an
-            // operator may do that.
+            // As in etcd, any change to this alarm also lifts the restrictions of CORRUPT
+            // (keyspace's `Alarms::apply`). Only an operator may do that.
             _ if alarms.is_corrupt => {}
             Some(AlarmAction::Activate) => {
                 let quota = self.quota.clone();
                 self.alarm.request.start(async move { quota::raise(&handle, &quota, me).await });
             }
-            Some(action) if self.alarm.unneeded_since.get_or_insert_with(Instant::now).elapsed() >= delay => {
+            Some(action)
+                if self.alarm.unneeded_since.get_or_insert_with(Instant::now).elapsed()
+                    >= delay =>
+            {
                 self.alarm.request.start(async move {
                     info!("space is available again; clearing the NOSPACE alarm");
                     quota::update_alarm(&handle, me, action).await;
@@ -250,17 +284,25 @@ impl SpaceController {
         self.abandoned.full_peers.extend(connected.keys().copied().filter(is_full));
 
         let is_leader = self.status.term_and_role().role == Role::Leader;
-        if !is_leader || !self.quota.alarms().is_capped || !view.quorum_has_room() || self.quota.needed_action(true).is_none() {
+        if !is_leader
+            || !self.quota.alarms().is_capped
+            || !view.quorum_has_room()
+            || self.quota.needed_action(true).is_none()
+        {
             return;
         }
 
-        // Without a quota, the alarm of a voter that this process has never seen can only be due to its disk.
+        // Without a quota, the alarm of a voter that this process has never seen can only be due to
+        // its disk.
         let mut owners: Vec<NodeId> = Vec::new();
         if !self.quota.has_limit() {
             owners.extend(self.status.voters());
         }
         owners.extend(self.abandoned.full_peers.iter().copied());
-        owners.retain(|&peer| peer != self.me() && self.condition_if_connected(peer).is_none_or(|peer| peer.is_suspended));
+        owners.retain(|&peer| {
+            peer != self.me()
+                && self.condition_if_connected(peer).is_none_or(|peer| peer.is_suspended)
+        });
 
         let handle = self.handle.clone();
         self.abandoned.request.start(async move {
@@ -274,14 +316,21 @@ impl SpaceController {
         });
     }
 
-    /// Trims the log once when the alarm has stopped the writes, or when a suspended peer should get a snapshot instead.
+    /// Trims the log once when the alarm has stopped the writes, or when a suspended peer should
+    /// get a snapshot instead.
     fn update_trim(&mut self, view: &SpaceView<'_>) {
         let own = view.own;
         let may_trim = view.may_trim_log();
         self.status.set_trims_log(may_trim && own.space >= SpaceLevel::Scarce);
-        let mut peers = self.transport.connected().into_iter().map(|(peer, _)| self.transport.condition_of(peer));
+        let mut peers = self
+            .transport
+            .connected()
+            .into_iter()
+            .map(|(peer, _)| self.transport.condition_of(peer));
         let relieves_peer = peers.any(|peer| peer.is_suspended && own.can_relieve(peer));
-        if !relieves_peer && (own.space < SpaceLevel::Low || !may_trim || !self.quota.alarms().is_capped) {
+        if !relieves_peer
+            && (own.space < SpaceLevel::Low || !may_trim || !self.quota.alarms().is_capped)
+        {
             self.trim = None;
             return;
         }

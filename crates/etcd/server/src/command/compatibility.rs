@@ -11,10 +11,13 @@ pub fn flag_table() -> String {
             .expect("writing to a String cannot fail");
         for flag in flags {
             let versions = match flag.versions() {
-                Some((first, last)) => (first..=last).map(|minor| format!("3.{minor}")).collect::<Vec<_>>().join(", "),
+                Some((first, last)) => {
+                    (first..=last).map(|minor| format!("3.{minor}")).collect::<Vec<_>>().join(", ")
+                }
                 None => "–".to_owned(),
             };
-            let default = if flag.default.is_empty() { String::new() } else { format!("`{}`", flag.default) };
+            let default =
+                if flag.default.is_empty() { String::new() } else { format!("`{}`", flag.default) };
             let support = match flag.support {
                 FlagSupport::Supported if flag.versions().is_none() => {
                     format!("Quorate only: {}", flag.help.trim_end_matches('.'))

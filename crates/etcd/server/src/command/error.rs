@@ -83,7 +83,9 @@ impl fmt::Display for ConfigError {
         match self {
             ConfigError::NotAFlag { argument } => write!(f, "'{argument}' is not a valid flag"),
             ConfigError::UnknownFlag { name, nearest } => {
-                let suggestion = nearest.map(|nearest| format!("; did you mean --{nearest}?")).unwrap_or_default();
+                let suggestion = nearest
+                    .map(|nearest| format!("; did you mean --{nearest}?"))
+                    .unwrap_or_default();
                 write!(f, "flag provided but not defined: -{name}{suggestion}")
             }
             ConfigError::MissingValue { flag } => write!(f, "flag needs an argument: -{flag}"),
@@ -96,10 +98,18 @@ impl fmt::Display for ConfigError {
                 write!(f, "invalid value {value:?} for {setting}: expected {}", expected.0)
             }
             ConfigError::Unsupported { flag, source, reason } => {
-                write!(f, "{} is not supported and cannot be safely ignored: {reason}", source.name_of(flag_of(flag)))
+                write!(
+                    f,
+                    "{} is not supported and cannot be safely ignored: {reason}",
+                    source.name_of(flag_of(flag))
+                )
             }
-            ConfigError::File { path, reason } => write!(f, "cannot use the configuration file {path}: {reason}"),
-            ConfigError::UnresolvedHost(message) | ConfigError::Invalid(message) => f.write_str(message),
+            ConfigError::File { path, reason } => {
+                write!(f, "cannot use the configuration file {path}: {reason}")
+            }
+            ConfigError::UnresolvedHost(message) | ConfigError::Invalid(message) => {
+                f.write_str(message)
+            }
         }
     }
 }

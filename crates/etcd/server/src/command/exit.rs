@@ -1,7 +1,8 @@
 //! The last log line and the exit code of a member that failed.
 //!
-//! Bitnami's start script deletes the data directory and adds the member again if it finds a line of level `fatal`. That level is
-//! therefore reserved for a directory without usable data. Go etcd also uses it for a port in use or a full disk.
+//! Bitnami's start script deletes the data directory and adds the member again if it finds a line
+//! of level `fatal`. That level is therefore reserved for a directory without usable data. Go etcd
+//! also uses it for a port in use or a full disk.
 
 use crate::{FatalError, StartError, StartOrFatalError};
 use cli::{exit_code, logging};
@@ -17,7 +18,9 @@ pub(super) fn report(failure: &StartOrFatalError) -> ExitCode {
             warn!("stopped: {error}; data-dir used by this member must be removed");
             return ExitCode::SUCCESS;
         }
-        StartOrFatalError::Start(error) if error.is_permanent() => ("cannot start", exit_code::fatal(1)),
+        StartOrFatalError::Start(error) if error.is_permanent() => {
+            ("cannot start", exit_code::fatal(1))
+        }
         StartOrFatalError::Start(_) => ("cannot start", ExitCode::FAILURE),
         StartOrFatalError::Stop(_) => ("stopped", ExitCode::FAILURE),
     };
@@ -33,7 +36,9 @@ fn lacks_usable_data(failure: &StartOrFatalError) -> bool {
     use StartOrFatalError::Start;
     match failure {
         Start(StartError::Joining(_) | StartError::AlreadyBootstrapped { .. }) => true,
-        Start(StartError::Open(error)) => matches!(error, OpenError::WalRepair(WalRepairError::VoteLost { .. })),
+        Start(StartError::Open(error)) => {
+            matches!(error, OpenError::WalRepair(WalRepairError::VoteLost { .. }))
+        }
         _ => false,
     }
 }

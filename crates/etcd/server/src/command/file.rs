@@ -1,6 +1,8 @@
-//! Parses etcd's YAML configuration file. Keys match the flag names, except in the TLS, socket and discovery sections.
+//! Parses etcd's YAML configuration file. Keys match the flag names, except in the TLS, socket and
+//! discovery sections.
 //!
-//! Each part of a file that has no effect causes a warning, or an error if it looks like a security setting.
+//! Each part of a file that has no effect causes a warning, or an error if it looks like a security
+//! setting.
 
 mod yaml;
 
@@ -13,7 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use yaml::{Mapping, Node};
 
-/// Access restrictions that etcd also reads under the names of its Go fields, each with the documented setting.
+/// Access restrictions that etcd also reads under the names of its Go fields, each with the
+/// documented setting.
 const GO_TLS_FIELDS: [(&str, &str); 4] = [
     ("tlsinfo.allowedcn", "allowed-cn"),
     ("tlsinfo.allowedhostname", "allowed-hostname"),
@@ -34,13 +37,15 @@ pub(super) fn read(path: &str, warnings: &mut Vec<String>) -> Result<Values, Con
     let text = String::from_utf8_lossy(&bytes);
     let (documents, error) = yaml::parse(&text);
     let syntax_error = |reason: &str| match no_break_space_line(&text) {
-        Some(line) => {
-            file_error(format!("{reason}; line {line} has a no-break space (U+00A0), which YAML does not treat as a space"))
-        }
+        Some(line) => file_error(format!(
+            "{reason}; line {line} has a no-break space (U+00A0), which YAML does not treat as a \
+             space"
+        )),
         None => file_error(reason.to_owned()),
     };
 
-    let mut reader = YamlConfigReader { path, values: Values::new(), keys: BTreeSet::new(), warnings };
+    let mut reader =
+        YamlConfigReader { path, values: Values::new(), keys: BTreeSet::new(), warnings };
     match (documents.first(), &error) {
         (Some(Node::Mapping(entries)), _) => reader.mapping("", entries)?,
         (_, Some(error)) => return Err(syntax_error(error)),
@@ -49,17 +54,21 @@ pub(super) fn read(path: &str, warnings: &mut Vec<String>) -> Result<Values, Con
     }
 
     if error.is_some() || !documents.iter().skip(1).all(is_empty) {
-        let is_key = |key: &&str| key.chars().all(|character| character.is_ascii_alphanumeric() || character == '-');
-        let mut keys = text.lines().filter_map(|line| Some(line.split_once(':')?.0.trim())).filter(is_key);
-        if let Some(key) = keys.find(|key| is_security_setting(key) && !reader.keys.contains(*key)) {
+        let is_key = |key: &&str| {
+            key.chars().all(|character| character.is_ascii_alphanumeric() || character == '-')
+        };
+        let mut keys =
+            text.lines().filter_map(|line| Some(line.split_once(':')?.0.trim())).filter(is_key);
+        if let Some(key) = keys.find(|key| is_security_setting(key) && !reader.keys.contains(*key))
+        {
             return Err(file_error(format!(
-                "the security setting {key} follows the first YAML document, and would have no effect; check for `---` and for an \
-                 indented first key"
+                "the security setting {key} follows the first YAML document, and would have no \
+                 effect; check for `---` and for an indented first key"
             )));
         }
         reader.warnings.push(format!(
-            "all settings after the first YAML document of {path} have no effect, as in etcd; check for `---` and for an indented \
-             first key"
+            "all settings after the first YAML document of {path} have no effect, as in etcd; \
+             check for `---` and for an indented first key"
         ));
     }
     Ok(reader.values)
@@ -67,9 +76,11 @@ pub(super) fn read(path: &str, warnings: &mut Vec<String>) -> Result<Values, Con
 
 /// Returns the number of the first line that has a no-break space outside a comment.
 fn no_break_space_line(text: &str) -> Option<usize> {
-    let index = text
-        .lines()
-        .position(|line| line.chars().take_while(|&character| character != '#').any(|character| character == '\u{a0}'))?;
+    let index = text.lines().position(|line| {
+        line.chars()
+            .take_while(|&character| character != '#')
+            .any(|character| character == '\u{a0}')
+    })?;
     Some(index + 1)
 }
 
@@ -86,7 +97,9 @@ impl YamlConfigReader<'_> {
         for (key, node) in entries {
             let name = format!("{section}{key}");
             if is_implied_by_ca_file(&name, node, entries) {
-                self.warnings.push(format!("unknown key {name:?} has no effect, and trusted-ca-file already implies it"));
+                self.warnings.push(format!(
+                    "unknown key {name:?} has no effect, and trusted-ca-file already implies it"
+                ));
             } else {
                 self.entry(&name, node)?;
             }
@@ -115,14 +128,21 @@ impl YamlConfigReader<'_> {
 
     fn unknown_key(&mut self, key: &str, node: &Node) -> Result<(), ConfigError> {
         let lowercase = key.to_lowercase();
-        if let Some((_, setting)) = GO_TLS_FIELDS.iter().find(|(field, _)| lowercase.ends_with(field) && !is_empty(node)) {
-            return Err(self.error(format!("{key} is not supported, and ignoring it would weaken TLS; use {setting}")));
+        if let Some((_, setting)) =
+            GO_TLS_FIELDS.iter().find(|(field, _)| lowercase.ends_with(field) && !is_empty(node))
+        {
+            return Err(self.error(format!(
+                "{key} is not supported, and ignoring it would weaken TLS; use {setting}"
+            )));
         }
         let message = no_effect_message(key, suggest(&lowercase));
         if is_security_setting(key) && !is_unset(node) && lowercase != CLIENT_SKIP_SAN_KEY {
-            return Err(self.error(format!("correct or remove the unknown key {key:?}: it {message}")));
+            return Err(
+                self.error(format!("correct or remove the unknown key {key:?}: it {message}"))
+            );
         }
-        self.warnings.push(format!("unknown key {key:?} in the configuration file {} {message}", self.path));
+        self.warnings
+            .push(format!("unknown key {key:?} in the configuration file {} {message}", self.path));
         Ok(())
     }
 
@@ -134,8 +154,10 @@ impl YamlConfigReader<'_> {
         let text = match node {
             // A common name may contain a comma.
             Node::Sequence(items) if flag.name.ends_with("allowed-cn") => {
-                let names = items.iter().map(|item| item.text().map(str::to_owned)).collect::<Option<_>>();
-                let names = names.ok_or_else(|| self.error("allowed-cn must be a list of names".to_owned()))?;
+                let names =
+                    items.iter().map(|item| item.text().map(str::to_owned)).collect::<Option<_>>();
+                let names = names
+                    .ok_or_else(|| self.error("allowed-cn must be a list of names".to_owned()))?;
                 self.values.insert(flag.name, (ParsedFlagValue::List(names), Source::File));
                 return Ok(());
             }
@@ -150,7 +172,9 @@ impl YamlConfigReader<'_> {
             value: match &text {
                 Some(_) if flag.is_secret() => "(hidden)".to_owned(),
                 Some(text) => text.clone(),
-                None => if matches!(node, Node::Mapping(_)) { "a mapping" } else { "a list" }.to_owned(),
+                None => {
+                    if matches!(node, Node::Mapping(_)) { "a mapping" } else { "a list" }.to_owned()
+                }
             },
             source: Source::File,
             expected,
@@ -161,17 +185,27 @@ impl YamlConfigReader<'_> {
                 return Err(invalid_value(ExpectedValue("valid UTF-8".to_owned())));
             }
             // YAML 1.1 booleans, which etcd's parser accepts.
-            (Some(text), FlagKind::Bool) if is_one_of(text, &["yes", "on", "y"]) => Ok(ParsedFlagValue::Bool(true)),
-            (Some(text), FlagKind::Bool) if is_one_of(text, &["no", "off", "n"]) => Ok(ParsedFlagValue::Bool(false)),
+            (Some(text), FlagKind::Bool) if is_one_of(text, &["yes", "on", "y"]) => {
+                Ok(ParsedFlagValue::Bool(true))
+            }
+            (Some(text), FlagKind::Bool) if is_one_of(text, &["no", "off", "n"]) => {
+                Ok(ParsedFlagValue::Bool(false))
+            }
             // YAML 1.1 tools rewrite `off` as `false`.
-            (Some(text), _) if flag.name == "proxy" && is_one_of(text, &["false", "no"]) => return Ok(()),
+            (Some(text), _) if flag.name == "proxy" && is_one_of(text, &["false", "no"]) => {
+                return Ok(());
+            }
             // etcd accepts only nanoseconds here. The flag syntax is unambiguous, so accept it too.
             (Some(text), FlagKind::Duration) => match text.parse() {
                 Ok(nanoseconds) => Ok(ParsedFlagValue::Duration(nanoseconds)),
                 Err(_) => ParsedFlagValue::parse(flag.kind, text),
             },
             // An empty value keeps etcd's default.
-            (Some(text), FlagKind::Urls | FlagKind::List | FlagKind::OneOf(_)) if text.is_empty() => return Ok(()),
+            (Some(text), FlagKind::Urls | FlagKind::List | FlagKind::OneOf(_))
+                if text.is_empty() =>
+            {
+                return Ok(());
+            }
             (Some(text), kind) => ParsedFlagValue::parse(kind, text),
         };
 
@@ -180,32 +214,45 @@ impl YamlConfigReader<'_> {
     }
 }
 
-/// Whether an unknown key that installation guides write requests only what `trusted-ca-file` in the same section does.
+/// Whether an unknown key that installation guides write requests only what `trusted-ca-file` in
+/// the same section does.
 fn is_implied_by_ca_file(key: &str, node: &Node, section: &Mapping) -> bool {
-    let ca_file = section.iter().find(|(key, _)| key == "trusted-ca-file").and_then(|(_, node)| node.text());
+    let ca_file =
+        section.iter().find(|(key, _)| key == "trusted-ca-file").and_then(|(_, node)| node.text());
     match key {
         _ if ca_file.is_none_or(str::is_empty) => false,
         "peer-transport-security.peer-client-cert-auth" => true,
-        "peer-transport-security.ca-file" | "client-transport-security.ca-file" => node.text() == ca_file,
+        "peer-transport-security.ca-file" | "client-transport-security.ca-file" => {
+            node.text() == ca_file
+        }
         _ => false,
     }
 }
 
 /// Whether the key has no effect here, or none in the newest etcd.
 fn tolerates_invalid_value(flag: &Flag) -> bool {
-    matches!(flag.support, FlagSupport::Ignored(_)) && flag.name != "discovery" || flag.name.starts_with("experimental-")
+    matches!(flag.support, FlagSupport::Ignored(_)) && flag.name != "discovery"
+        || flag.name.starts_with("experimental-")
 }
 
-/// Finds the intended key for a misspelling, a flag or variable name, or a key in the wrong section.
+/// Finds the intended key for a misspelling, a flag or variable name, or a key in the wrong
+/// section.
 fn suggest(key: &str) -> Option<&'static str> {
     let key = key.trim_start_matches("etcd_").trim_start_matches('-').replace('_', "-");
     let keys = || flags::all().filter_map(|flag| flag.key);
     let (section, name) = key.rsplit_once('.').unwrap_or(("", &key));
     let by_flag = |name: &str| flags::find(name).and_then(|flag| flag.key);
-    let longer = || keys().find(|known| !section.is_empty() && known.starts_with(section) && known.ends_with(name));
+    let longer = || {
+        keys().find(|known| {
+            !section.is_empty() && known.starts_with(section) && known.ends_with(name)
+        })
+    };
     let sections = keys().filter_map(|known| Some(known.rsplit_once('.')?.0));
     let similar_flag = || by_flag(nearest(name, flags::all().map(|flag| flag.name))?);
-    by_flag(name).or_else(longer).or_else(|| nearest(&key, keys().chain(sections))).or_else(similar_flag)
+    by_flag(name)
+        .or_else(longer)
+        .or_else(|| nearest(&key, keys().chain(sections)))
+        .or_else(similar_flag)
 }
 
 fn is_empty(node: &Node) -> bool {
@@ -216,7 +263,10 @@ fn is_empty(node: &Node) -> bool {
 fn is_unset(node: &Node) -> bool {
     match node {
         Node::Mapping(entries) => entries.iter().all(|(_, node)| is_unset(node)),
-        _ => is_empty(node) || node.text().is_some_and(|text| is_one_of(text, &["false", "no", "off", "0"])),
+        _ => {
+            is_empty(node)
+                || node.text().is_some_and(|text| is_one_of(text, &["false", "no", "off", "0"]))
+        }
     }
 }
 

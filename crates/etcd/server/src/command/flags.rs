@@ -1,8 +1,8 @@
-//! The table of all etcd 3.5, 3.6, 3.7 and Quorate-only flags. It drives parsing of the command line, environment and
-//! configuration file, and generates the help text and docs/reference/.
+//! The table of all etcd 3.5, 3.6, 3.7 and Quorate-only flags. It drives parsing of the command
+//! line, environment and configuration file, and generates the help text and docs/reference/.
 //!
-//! Each flag has a [`FlagSupport`] level. An unsupported flag causes a warning or an error only if its value differs from etcd's
-//! default.
+//! Each flag has a [`FlagSupport`] level. An unsupported flag causes a warning or an error only if
+//! its value differs from etcd's default.
 
 mod basics;
 mod cluster;
@@ -22,7 +22,8 @@ pub(super) struct Flag {
     /// etcd's default, as text.
     pub default: &'static str,
     pub support: FlagSupport,
-    /// The YAML key, with a dot between section and name. `None` if the flag cannot be set in the file.
+    /// The YAML key, with a dot between section and name. `None` if the flag cannot be set in the
+    /// file.
     pub key: Option<&'static str>,
     versions: EtcdVersions,
     pub help: &'static str,
@@ -35,11 +36,13 @@ pub(super) enum FlagSupport {
     Supported,
     /// Not supported, but safe to ignore. The member logs the reason once as a warning.
     Ignored(&'static str),
-    /// Not supported, and ignoring it could endanger data or access control. Startup fails with the reason.
+    /// Not supported, and ignoring it could endanger data or access control. Startup fails with the
+    /// reason.
     Rejected(&'static str),
 }
 
-/// The first and the last minor version of etcd 3 that have a flag, or `None` if only Quorate has it.
+/// The first and the last minor version of etcd 3 that have a flag, or `None` if only Quorate has
+/// it.
 pub(super) type EtcdVersions = Option<(u8, u8)>;
 
 impl Flag {
@@ -55,7 +58,9 @@ impl Flag {
 
     pub(super) fn versions(&self) -> EtcdVersions {
         // etcd 3.7 removed all experimental flags.
-        self.versions.map(|(first, last)| (first, if self.name.starts_with("experimental-") { last.min(6) } else { last }))
+        self.versions.map(|(first, last)| {
+            (first, if self.name.starts_with("experimental-") { last.min(6) } else { last })
+        })
     }
 
     pub(super) fn default_value(&self) -> ParsedFlagValue {
@@ -105,8 +110,21 @@ impl Flag {
     }
 }
 
-const fn flag(name: &'static str, kind: FlagKind, default: &'static str, help: &'static str) -> Flag {
-    Flag { name, kind, default, support: FlagSupport::Supported, key: Some(name), versions: Some((5, 7)), help }
+const fn flag(
+    name: &'static str,
+    kind: FlagKind,
+    default: &'static str,
+    help: &'static str,
+) -> Flag {
+    Flag {
+        name,
+        kind,
+        default,
+        support: FlagSupport::Supported,
+        key: Some(name),
+        versions: Some((5, 7)),
+        help,
+    }
 }
 
 /// The table's sections, each with its heading.
@@ -126,8 +144,12 @@ pub(super) fn all() -> impl Iterator<Item = &'static Flag> {
 
 /// The security flags that protect something, as opposed to those that only relax a default.
 pub(super) fn protections() -> impl Iterator<Item = &'static Flag> {
-    let relaxes = |name: &str| matches!(name, "cors" | "anonymous-cluster-info") || name.ends_with("san-verification");
-    security::FLAGS.iter().filter(move |flag| matches!(flag.support, FlagSupport::Supported) && !relaxes(flag.name))
+    let relaxes = |name: &str| {
+        matches!(name, "cors" | "anonymous-cluster-info") || name.ends_with("san-verification")
+    };
+    security::FLAGS
+        .iter()
+        .filter(move |flag| matches!(flag.support, FlagSupport::Supported) && !relaxes(flag.name))
 }
 
 pub(super) fn find(name: &str) -> Option<&'static Flag> {
@@ -141,14 +163,18 @@ mod tests {
 
     /// Returns the columns of the captured rows of one kind.
     fn captured(kind: &str) -> impl Iterator<Item = Vec<&'static str>> {
-        let rows = include_str!("flags/captured.txt").lines().map(|line| line.splitn(4, ' ').collect::<Vec<_>>());
+        let rows = include_str!("flags/captured.txt")
+            .lines()
+            .map(|line| line.splitn(4, ' ').collect::<Vec<_>>());
         rows.filter(move |row| row[0] == kind)
     }
 
     #[test]
     fn table_has_the_flags_of_each_etcd_version() {
         let theirs: BTreeSet<_> = captured("flag").map(|row| (row[1], row[2].to_owned())).collect();
-        let ours = all().filter_map(|flag| flag.versions().map(|(first, last)| (flag.name, format!("3.{first}-3.{last}"))));
+        let ours = all().filter_map(|flag| {
+            flag.versions().map(|(first, last)| (flag.name, format!("3.{first}-3.{last}")))
+        });
         let ours: BTreeSet<_> = ours.collect();
         assert!(ours == theirs, "{:?}", ours.symmetric_difference(&theirs).collect::<Vec<_>>());
     }
@@ -157,15 +183,23 @@ mod tests {
     fn defaults_match_etcds_help() {
         let differs = |row: &Vec<&str>| {
             let flag = find(row[1]).unwrap();
-            row.get(3).is_some_and(|default| ParsedFlagValue::parse(flag.kind, default) != Ok(flag.default_value()))
+            row.get(3).is_some_and(|default| {
+                ParsedFlagValue::parse(flag.kind, default) != Ok(flag.default_value())
+            })
         };
-        // etcd allows every origin. etcd 3.6 lowered the snapshot count, because it keeps the log in memory.
-        assert_eq!(captured("flag").filter(differs).map(|row| row[1]).collect::<Vec<_>>(), ["cors", "snapshot-count"]);
+        // etcd allows every origin. etcd 3.6 lowered the snapshot count, because it keeps the log
+        // in memory.
+        assert_eq!(
+            captured("flag").filter(differs).map(|row| row[1]).collect::<Vec<_>>(),
+            ["cors", "snapshot-count"]
+        );
     }
 
     #[test]
     fn table_has_every_yaml_key_of_etcd() {
-        let missing = captured("key").map(|row| row[1]).filter(|key| all().all(|flag| flag.key != Some(*key)));
+        let missing = captured("key")
+            .map(|row| row[1])
+            .filter(|key| all().all(|flag| flag.key != Some(*key)));
         let without_effect = [
             "client-transport-security.skip-client-san-verification",
             "discovery-config.client.max-recv-bytes",
@@ -206,7 +240,14 @@ mod tests {
 
     #[test]
     fn access_control_flags_are_never_ignored() {
-        for name in ["cert-file", "client-cert-auth", "client-crl-file", "peer-trusted-ca-file", "host-whitelist", "auth-token"] {
+        for name in [
+            "cert-file",
+            "client-cert-auth",
+            "client-crl-file",
+            "peer-trusted-ca-file",
+            "host-whitelist",
+            "auth-token",
+        ] {
             let flag = find(name).expect("the flag is in the table");
             assert!(!matches!(flag.support, FlagSupport::Ignored(_)), "--{name}");
         }

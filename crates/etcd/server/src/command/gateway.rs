@@ -65,7 +65,11 @@ pub(super) fn run(arguments: &[String]) -> ExitCode {
         }
     };
 
-    let log = logging::Settings { level: "info".to_owned(), format: LogFormat::Json, outputs: vec!["stderr".to_owned()] };
+    let log = logging::Settings {
+        level: "info".to_owned(),
+        format: LogFormat::Json,
+        outputs: vec!["stderr".to_owned()],
+    };
     let result = logging::start(&log).and_then(|()| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let result = runtime.block_on(async {
@@ -94,21 +98,34 @@ async fn serve(options: Options) -> anyhow::Result<()> {
     let endpoints = endpoints(&options).await?;
     let address = &options.listen_addr;
     let any_host = if address.starts_with(':') { "0.0.0.0" } else { "" };
-    let listeners =
-        listen(&format!("{any_host}{address}")).await.with_context(|| format!("cannot listen on --listen-addr={address}"))?;
+    let listeners = listen(&format!("{any_host}{address}"))
+        .await
+        .with_context(|| format!("cannot listen on --listen-addr={address}"))?;
     let bound: Vec<SocketAddr> = listeners.iter().flat_map(TcpListener::local_addr).collect();
     let is_own = |target: SocketAddr| bound.iter().any(|bound| reaches(target, *bound));
     for Record { host, port, .. } in &endpoints {
-        match Resolver::system().lookup(host, *port).await.map(|targets| targets.into_iter().any(is_own)) {
+        match Resolver::system()
+            .lookup(host, *port)
+            .await
+            .map(|targets| targets.into_iter().any(is_own))
+        {
             Ok(true) => {
-                bail!("SRV or endpoint ({host}:{port}) should not resolve to the gateway listen addr ({address})");
+                bail!(
+                    "SRV or endpoint ({host}:{port}) should not resolve to the gateway listen addr \
+                     ({address})"
+                );
             }
             Ok(false) => {}
-            Err(error) => warn!(%error, "failed to resolve endpoint host {host}; retrying when clients connect"),
+            Err(error) => {
+                warn!(%error, "failed to resolve endpoint host {host}; retrying when clients connect")
+            }
         }
     }
     let _ = raise_open_files_max();
-    info!(endpoints = endpoints.iter().map(proxy::address).collect::<Vec<_>>().join(","), "ready to proxy client requests");
+    info!(
+        endpoints = endpoints.iter().map(proxy::address).collect::<Vec<_>>().join(","),
+        "ready to proxy client requests"
+    );
     systemd::notify_ready();
     Proxy::new(endpoints, options.retry_delay).serve(listeners).await;
     Ok(())
@@ -119,7 +136,10 @@ async fn listen(host_port: &str) -> io::Result<Vec<TcpListener>> {
     const BACKLOG: u32 = 4096;
     let (host, port) = split_host_port(host_port)?;
     let addresses = local_addresses(Resolver::system().lookup(host, port).await?);
-    addresses.into_iter().map(|address| cli::socket::bind(address, false)?.listen(BACKLOG)).collect()
+    addresses
+        .into_iter()
+        .map(|address| cli::socket::bind(address, false)?.listen(BACKLOG))
+        .collect()
 }
 
 /// Whether a connection to `target` arrives at the listener on `bound`.
@@ -127,19 +147,28 @@ fn reaches(target: SocketAddr, bound: SocketAddr) -> bool {
     // Only a local address can be bound.
     let is_local = || UdpSocket::bind((target.ip(), 0)).is_ok();
     let is_loopback = target.ip().is_unspecified() && bound.ip().is_loopback();
-    target.port() == bound.port() && (target.ip() == bound.ip() || is_loopback || bound.ip().is_unspecified() && is_local())
+    target.port() == bound.port()
+        && (target.ip() == bound.ip() || is_loopback || bound.ip().is_unspecified() && is_local())
 }
 
 /// Returns the acceptable SRV records, or else `--endpoints`.
 async fn endpoints(options: &Options) -> anyhow::Result<Vec<Record>> {
-    let Options { discovery_srv: domain, discovery_srv_name: suffix, trusted_ca_file: ca_file, .. } = options;
+    let Options {
+        discovery_srv: domain, discovery_srv_name: suffix, trusted_ca_file: ca_file, ..
+    } = options;
     if !ca_file.is_empty() && (domain.is_empty() || options.insecure_discovery) {
-        warn!("--trusted-ca-file has no effect: it applies only to --discovery-srv without --insecure-discovery");
+        warn!(
+            "--trusted-ca-file has no effect: it applies only to --discovery-srv without \
+             --insecure-discovery"
+        );
     }
 
     if domain.is_empty() {
         if !suffix.is_empty() || options.insecure_discovery {
-            warn!("--discovery-srv-name and --insecure-discovery have no effect without --discovery-srv");
+            warn!(
+                "--discovery-srv-name and --insecure-discovery have no effect without \
+                 --discovery-srv"
+            );
         }
         return Ok(options.endpoints.clone());
     }
@@ -149,15 +178,18 @@ async fn endpoints(options: &Options) -> anyhow::Result<Vec<Record>> {
         return Ok(records);
     }
 
-    let tls =
-        (!ca_file.is_empty()).then(|| Connector::new(Settings { ca_file: Some(ca_file.into()), ..Settings::default() }, None));
+    let tls = (!ca_file.is_empty()).then(|| {
+        Connector::new(Settings { ca_file: Some(ca_file.into()), ..Settings::default() }, None)
+    });
     let tls = tls.transpose().map_err(|error| anyhow!("--trusted-ca-file: {error}"))?;
 
     let mut accepted = Vec::new();
     for record in records {
         match validate(&record, domain, tls.as_ref()).await {
             Ok(()) => accepted.push(record),
-            Err(error) => warn!(endpoint = record.url(), %error, "failed to validate discovered endpoint"),
+            Err(error) => {
+                warn!(endpoint = record.url(), %error, "failed to validate discovered endpoint")
+            }
         }
     }
 
@@ -168,10 +200,13 @@ async fn endpoints(options: &Options) -> anyhow::Result<Vec<Record>> {
     Ok(accepted)
 }
 
-/// Requires a TLS record. With a CA, also requires a certificate for the domain or for the record's host.
+/// Requires a TLS record. With a CA, also requires a certificate for the domain or for the record's
+/// host.
 async fn validate(record: &Record, domain: &str, tls: Option<&Connector>) -> std::io::Result<()> {
     if !record.is_secure {
-        return Err(std::io::Error::other("the endpoint is insecure; set --insecure-discovery to accept it"));
+        return Err(std::io::Error::other(
+            "the endpoint is insecure; set --insecure-discovery to accept it",
+        ));
     }
     if let Some(tls) = tls
         && tls.connect(connect(record).await?, &record.host).await.is_err()
@@ -182,7 +217,11 @@ async fn validate(record: &Record, domain: &str, tls: Option<&Connector>) -> std
 }
 
 fn parse_endpoint(text: &str) -> Result<Record, &'static str> {
-    let authority = text.split_once("://").map_or(text, |(_, authority)| authority).trim().trim_end_matches('/');
+    let authority = text
+        .split_once("://")
+        .map_or(text, |(_, authority)| authority)
+        .trim()
+        .trim_end_matches('/');
     match Url::parse(&format!("http://{authority}")).as_ref().map(Url::address) {
         Ok(Address::Tcp { host, port }) if !host.is_empty() => {
             Ok(Record { host: host.clone(), port: *port, priority: 0, weight: 0, is_secure: false })

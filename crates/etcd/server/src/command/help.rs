@@ -28,15 +28,14 @@ pub(super) fn text() -> String {
     for (heading, flags) in SECTIONS {
         write!(text, "\n{heading}:\n").expect("writing to a String cannot fail");
         for flag in flags {
-            write!(text, "  --{}{}\n    {}\n", flag.name, default(flag), flag.help).expect("writing to a String cannot fail");
+            write!(text, "  --{}{}\n    {}\n", flag.name, default(flag), flag.help)
+                .expect("writing to a String cannot fail");
             match flag.support {
                 FlagSupport::Supported => {}
-                FlagSupport::Ignored(reason) => {
-                    writeln!(text, "    Not supported: {reason}.").expect("writing to a String cannot fail")
-                }
-                FlagSupport::Rejected(reason) => {
-                    writeln!(text, "    Rejected: {reason}.").expect("writing to a String cannot fail")
-                }
+                FlagSupport::Ignored(reason) => writeln!(text, "    Not supported: {reason}.")
+                    .expect("writing to a String cannot fail"),
+                FlagSupport::Rejected(reason) => writeln!(text, "    Rejected: {reason}.")
+                    .expect("writing to a String cannot fail"),
             }
         }
     }
@@ -45,7 +44,9 @@ pub(super) fn text() -> String {
 
 fn default(flag: &Flag) -> String {
     match flag.kind {
-        FlagKind::Bool | FlagKind::Number(_) | FlagKind::Signed | FlagKind::Duration => format!(" {}", flag.default),
+        FlagKind::Bool | FlagKind::Number(_) | FlagKind::Signed | FlagKind::Duration => {
+            format!(" {}", flag.default)
+        }
         _ => format!(" '{}'", flag.default),
     }
 }

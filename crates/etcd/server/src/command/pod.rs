@@ -1,4 +1,5 @@
-//! The configuration and the start of a member under `quorate pod`, which chooses the member's identity.
+//! The configuration and the start of a member under `quorate pod`, which chooses the member's
+//! identity.
 
 use super::error::ConfigError;
 use super::sources::{self, CommandLine};
@@ -31,7 +32,9 @@ const RESERVED_FLAGS: [&str; 13] = [
 /// Reads etcd's flags and variables, and starts logging. Prints any error.
 pub fn load(arguments: &[String], name: &str, host: &str) -> Result<Config, ExitCode> {
     let invalid = |message| report_error(&ConfigError::Invalid(message));
-    let read = |arguments: &[String]| match sources::read(arguments, environment()).map_err(|error| report_error(&error))? {
+    let read = |arguments: &[String]| match sources::read(arguments, environment())
+        .map_err(|error| report_error(&error))?
+    {
         CommandLine::Member(values) => Ok(values),
         CommandLine::Help | CommandLine::Version => {
             print!("{}", help::text());
@@ -39,21 +42,27 @@ pub fn load(arguments: &[String], name: &str, host: &str) -> Result<Config, Exit
         }
     };
     let values = read(arguments)?;
-    if let Some(flag) =
-        RESERVED_FLAGS.into_iter().find(|&flag| values.is_set(flag) || flag == "config-file" && values.is_from_file())
+    if let Some(flag) = RESERVED_FLAGS
+        .into_iter()
+        .find(|&flag| values.is_set(flag) || flag == "config-file" && values.is_from_file())
     {
         return Err(invalid(format!(
-            "--{flag} is not supported by `quorate pod`, which manages the member's identity and keeps its data on one volume; \
-             remove the flag or its ETCD_ variable"
+            "--{flag} is not supported by `quorate pod`, which manages the member's identity and \
+             keeps its data on one volume; remove the flag or its ETCD_ variable"
         )));
     }
-    let url = peer_url(&values.urls("listen-peer-urls"), host).map_err(|error| invalid(error.to_string()))?;
-    let identity =
-        [format!("--name={name}"), format!("--initial-advertise-peer-urls={url}"), format!("--initial-cluster={name}={url}")];
+    let url = peer_url(&values.urls("listen-peer-urls"), host)
+        .map_err(|error| invalid(error.to_string()))?;
+    let identity = [
+        format!("--name={name}"),
+        format!("--initial-advertise-peer-urls={url}"),
+        format!("--initial-cluster={name}={url}"),
+    ];
     super::load(read(&[&identity, arguments].concat())?).map_err(|error| report_error(&error))
 }
 
-/// Sets the initial cluster. Only [`Start::Bootstrap`] can create a cluster, whatever the data directory contains.
+/// Sets the initial cluster. Only [`Start::Bootstrap`] can create a cluster, whatever the data
+/// directory contains.
 pub fn configure(config: &mut Config, start: &Start) -> Result<(), PeerUrlError> {
     config.initial_cluster_state = ClusterState::Existing;
     match start {
@@ -85,7 +94,9 @@ pub fn serve(config: Config, rejoin: impl FnOnce(Rejoin) -> ExitCode) -> ExitCod
     super::serve(config, |failure| {
         let reason = match failure {
             StartOrFatalError::Stop(FatalError::Removed) => Rejoin::Removed,
-            StartOrFatalError::Start(StartError::Joining(_) | StartError::AlreadyBootstrapped { .. }) => Rejoin::NeverStarted,
+            StartOrFatalError::Start(
+                StartError::Joining(_) | StartError::AlreadyBootstrapped { .. },
+            ) => Rejoin::NeverStarted,
             _ => return exit::report(failure),
         };
         tracing::warn!("this pod will request to join as a new member: {failure}");

@@ -1,4 +1,5 @@
-//! The sources of a member's configuration (flags, `ETCD_*` variables or a file), and their precedence.
+//! The sources of a member's configuration (flags, `ETCD_*` variables or a file), and their
+//! precedence.
 //!
 //! ```text
 //!   --config-file or ETCD_CONFIG_FILE ──▶ the file alone; flags and variables are ignored
@@ -46,8 +47,9 @@ pub(super) fn read(
         return Ok(CommandLine::Version);
     }
 
-    let mut environment: BTreeMap<String, String> =
-        environment.filter(|(name, value)| name.starts_with("ETCD_") && !value.is_empty()).collect();
+    let mut environment: BTreeMap<String, String> = environment
+        .filter(|(name, value)| name.starts_with("ETCD_") && !value.is_empty())
+        .collect();
     let path = match flag_values.text("config-file") {
         "" => environment.remove("ETCD_CONFIG_FILE").unwrap_or_default(),
         path => path.to_owned(),
@@ -56,23 +58,28 @@ pub(super) fn read(
     if path.is_empty() {
         let file = flag_values.text("config").to_owned();
         flag_values.read_environment(environment)?;
-        // Go ignores `--config=FILE`, so reject it only if the file was evidently meant to describe the member.
-        let is_described =
-            ["name", "data-dir", "initial-cluster", "listen-client-urls"].iter().any(|name| flag_values.is_set(name));
+        // Go ignores `--config=FILE`, so reject it only if the file was evidently meant to describe
+        // the member.
+        let is_described = ["name", "data-dir", "initial-cluster", "listen-client-urls"]
+            .iter()
+            .any(|name| flag_values.is_set(name));
         if !is_described {
             check_obsolete_value("config", &file)?;
         }
     } else {
-        // This Quorate-only flag is passed deliberately for a single start, so it applies even with a configuration file.
+        // This Quorate-only flag is passed deliberately for a single start, so it applies even with
+        // a configuration file.
         let rebootstrap = flag_values.values.remove_entry("found-anew");
-        let has_other_settings = flag_values.values.keys().any(|name| *name != "config-file") || !environment.is_empty();
+        let has_other_settings =
+            flag_values.values.keys().any(|name| *name != "config-file") || !environment.is_empty();
         let ignored = std::mem::take(&mut flag_values);
         flag_values.values = file::read(&path, &mut flag_values.warnings)?;
         flag_values.values.extend(rebootstrap);
         if has_other_settings {
-            flag_values
-                .warnings
-                .push(format!("flags and ETCD_* variables are ignored, because the configuration file {path} is used"));
+            flag_values.warnings.push(format!(
+                "flags and ETCD_* variables are ignored, because the configuration file {path} \
+                     is used"
+            ));
         }
         flag_values.check_ignored_protections(&ignored, &environment, &path)?;
         flag_values.warn_of_ignored_extensions(&ignored, &environment);
@@ -82,10 +89,16 @@ pub(super) fn read(
     Ok(CommandLine::Member(flag_values))
 }
 
-/// Rejects an obsolete flag whose value shows that a current one was meant. Ignoring it could bootstrap a default cluster.
+/// Rejects an obsolete flag whose value shows that a current one was meant. Ignoring it could
+/// bootstrap a default cluster.
 fn check_obsolete_value(name: &str, value: &str) -> Result<(), ConfigError> {
     let advice = match name {
-        _ if ["", "true", "false", "0", "1"].iter().any(|plain| value.eq_ignore_ascii_case(plain)) => return Ok(()),
+        _ if ["", "true", "false", "0", "1"]
+            .iter()
+            .any(|plain| value.eq_ignore_ascii_case(plain)) =>
+        {
+            return Ok(());
+        }
         "config" => "did you mean --config-file?",
         "force" => "did you mean --force-new-cluster?",
         "snapshot" => "did you mean --snapshot-count, or `quorate snapshot restore`?",
@@ -95,7 +108,8 @@ fn check_obsolete_value(name: &str, value: &str) -> Result<(), ConfigError> {
 }
 
 impl FlagValues {
-    /// Parses Go's flag syntax: `-name value`, `--name=value`, `--bool`. Returns whether help was requested.
+    /// Parses Go's flag syntax: `-name value`, `--name=value`, `--bool`. Returns whether help was
+    /// requested.
     fn read_arguments(&mut self, arguments: &[String]) -> Result<bool, ConfigError> {
         let mut rest = arguments.iter().peekable();
         while let Some(argument) = rest.next() {
@@ -106,7 +120,10 @@ impl FlagValues {
                 };
             }
 
-            let Some(name) = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-')).filter(|name| !name.is_empty())
+            let Some(name) = argument
+                .strip_prefix("--")
+                .or_else(|| argument.strip_prefix('-'))
+                .filter(|name| !name.is_empty())
             else {
                 return Err(ConfigError::NotAFlag { argument: argument.clone() });
             };
@@ -125,11 +142,13 @@ impl FlagValues {
 
             let value = match inline {
                 Some(value) => value,
-                // As in Go, only a boolean flag may omit its value, and setting it to false requires `=`.
+                // As in Go, only a boolean flag may omit its value, and setting it to false
+                // requires `=`.
                 None if flag.kind == FlagKind::Bool => "true",
                 None if flag.kind == FlagKind::OptionalText => {
                     // Go refuses to start with any such word.
-                    let word = rest.next_if(|next| !next.starts_with('-')).map_or("true", String::as_str);
+                    let word =
+                        rest.next_if(|next| !next.starts_with('-')).map_or("true", String::as_str);
                     check_obsolete_value(flag.name, word)?;
                     word
                 }
@@ -140,22 +159,36 @@ impl FlagValues {
         Ok(false)
     }
 
-    fn read_environment(&mut self, mut environment: BTreeMap<String, String>) -> Result<(), ConfigError> {
+    fn read_environment(
+        &mut self,
+        mut environment: BTreeMap<String, String>,
+    ) -> Result<(), ConfigError> {
         // Container images set this variable to their etcd version. It does not mean `--version`.
         environment.remove("ETCD_VERSION");
         for flag in flags::all() {
             let Some(value) = environment.remove(&flag.env_var()) else { continue };
             if self.is_set(flag.name) {
-                self.warnings.push(format!("{} is ignored, because --{} is set", flag.env_var(), flag.name));
+                self.warnings.push(format!(
+                    "{} is ignored, because --{} is set",
+                    flag.env_var(),
+                    flag.name
+                ));
             } else {
                 self.set(flag, &value, Source::Environment)?;
             }
         }
-        // Only warn: Kubernetes injects variables such as ETCD_SERVICE_HOST if a service is named etcd.
+        // Only warn: Kubernetes injects variables such as ETCD_SERVICE_HOST if a service is named
+        // etcd.
         for name in environment.keys() {
-            let suggestion =
-                nearest(name, flags::all().map(|flag| flag.env_var()).collect::<Vec<_>>().iter().map(String::as_str))
-                    .map_or_else(String::new, |candidate| format!("; did you mean {candidate}?"));
+            let suggestion = nearest(
+                name,
+                flags::all()
+                    .map(|flag| flag.env_var())
+                    .collect::<Vec<_>>()
+                    .iter()
+                    .map(String::as_str),
+            )
+            .map_or_else(String::new, |candidate| format!("; did you mean {candidate}?"));
             self.warnings.push(format!("unrecognized environment variable {name}{suggestion}"));
         }
         Ok(())
@@ -169,7 +202,9 @@ impl FlagValues {
         path: &str,
     ) -> Result<(), ConfigError> {
         for flag in flags::protections().filter(|flag| !self.is_changed(flag.name)) {
-            let variable = environment.get(&flag.env_var()).map(|text| ParsedFlagValue::parse(flag.kind, text));
+            let variable = environment
+                .get(&flag.env_var())
+                .map(|text| ParsedFlagValue::parse(flag.kind, text));
             let source = match variable {
                 _ if arguments.is_changed(flag.name) => Source::Flag,
                 Some(value) if value != Ok(flag.default_value()) => Source::Environment,
@@ -178,16 +213,20 @@ impl FlagValues {
             let name = source.name_of(flag);
             let key = Source::File.name_of(flag);
             return Err(ConfigError::Invalid(format!(
-                "the security setting {name} has no effect, because the configuration file {path} is used; set {key} in the file, \
-                 or remove {name}"
+                "the security setting {name} has no effect, because the configuration file {path} \
+                 is used; set {key} in the file, or remove {name}"
             )));
         }
         Ok(())
     }
 
-    /// Names each Quorate-only setting that the configuration file overrides. Nobody knows these from etcd, and a backup that
-    /// is not running may go unnoticed until it is needed.
-    fn warn_of_ignored_extensions(&mut self, arguments: &FlagValues, environment: &BTreeMap<String, String>) {
+    /// Names each Quorate-only setting that the configuration file overrides. Nobody knows these
+    /// from etcd, and a backup that is not running may go unnoticed until it is needed.
+    fn warn_of_ignored_extensions(
+        &mut self,
+        arguments: &FlagValues,
+        environment: &BTreeMap<String, String>,
+    ) {
         for flag in flags::all().filter(|flag| flag.versions().is_none()) {
             let Some(key) = flag.key else { continue };
             let name = if arguments.is_set(flag.name) {
@@ -208,24 +247,28 @@ impl FlagValues {
     }
 
     fn set(&mut self, flag: &'static Flag, text: &str, source: Source) -> Result<(), ConfigError> {
-        let is_unspecified = text.is_empty() && ["log-level", "log-format", "auto-compaction-mode"].contains(&flag.name);
+        let is_unspecified = text.is_empty()
+            && ["log-level", "log-format", "auto-compaction-mode"].contains(&flag.name);
         let text = if is_unspecified { flag.default } else { text };
-        let value = ParsedFlagValue::parse(flag.kind, text).map_err(|expected| ConfigError::InvalidValue {
-            flag: flag.name,
-            value: text.to_owned(),
-            source,
-            expected,
+        let value = ParsedFlagValue::parse(flag.kind, text).map_err(|expected| {
+            ConfigError::InvalidValue { flag: flag.name, value: text.to_owned(), source, expected }
         })?;
 
         // The last value wins, with the exceptions that etcd's flag types make.
         let value = match (self.value(flag.name), value) {
-            (ParsedFlagValue::List(earlier), ParsedFlagValue::List(later)) if flag.name == "feature-gates" => {
+            (ParsedFlagValue::List(earlier), ParsedFlagValue::List(later))
+                if flag.name == "feature-gates" =>
+            {
                 ParsedFlagValue::List([earlier, later].concat())
             }
-            (ParsedFlagValue::Urls(earlier), _) if text.is_empty() || earlier.iter().any(|url| url.as_str() == text) => {
+            (ParsedFlagValue::Urls(earlier), _)
+                if text.is_empty() || earlier.iter().any(|url| url.as_str() == text) =>
+            {
                 ParsedFlagValue::Urls(earlier)
             }
-            (ParsedFlagValue::List(earlier), _) if flag.name == "cors" && earlier.iter().any(|origin| origin == text) => {
+            (ParsedFlagValue::List(earlier), _)
+                if flag.name == "cors" && earlier.iter().any(|origin| origin == text) =>
+            {
                 ParsedFlagValue::List(earlier)
             }
             (_, later) => later,
@@ -235,7 +278,8 @@ impl FlagValues {
         Ok(())
     }
 
-    /// Rejects unsupported flags that are unsafe to ignore, and warns about the other unsupported ones.
+    /// Rejects unsupported flags that are unsafe to ignore, and warns about the other unsupported
+    /// ones.
     fn check_support(&mut self) -> Result<(), ConfigError> {
         for (name, (value, source)) in &self.values {
             let flag = flags::find(name).expect("the flag is in the table");
@@ -245,9 +289,15 @@ impl FlagValues {
             match flag.support {
                 FlagSupport::Supported => {}
                 FlagSupport::Rejected(reason) => {
-                    return Err(ConfigError::Unsupported { flag: flag.name, source: *source, reason });
+                    return Err(ConfigError::Unsupported {
+                        flag: flag.name,
+                        source: *source,
+                        reason,
+                    });
                 }
-                FlagSupport::Ignored(reason) => self.warnings.push(format!("{} has no effect: {reason}", source.name_of(flag))),
+                FlagSupport::Ignored(reason) => {
+                    self.warnings.push(format!("{} has no effect: {reason}", source.name_of(flag)))
+                }
             }
         }
         Ok(())
@@ -306,7 +356,9 @@ impl FlagValues {
     /// Negative durations are clamped to zero.
     pub(super) fn duration(&self, name: &str) -> Duration {
         match self.value(name) {
-            ParsedFlagValue::Duration(nanoseconds) => Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0)),
+            ParsedFlagValue::Duration(nanoseconds) => {
+                Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(0))
+            }
             other => unreachable!("--{name}: expected a duration, got {other:?}"),
         }
     }

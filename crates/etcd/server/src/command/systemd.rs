@@ -1,4 +1,5 @@
-//! systemd readiness notification (sd_notify(3)). Units with `Type=notify`, such as Debian's etcd unit, wait for it.
+//! systemd readiness notification (sd_notify(3)). Units with `Type=notify`, such as Debian's etcd
+//! unit, wait for it.
 
 use std::io;
 #[cfg(target_os = "linux")]
@@ -35,7 +36,10 @@ mod tests {
         let abstract_name = SocketAddr::from_abstract_name(&name).expect("valid abstract name");
         for (listener, address) in [
             (UnixDatagram::bind(&path).expect("bind path socket"), path.display().to_string()),
-            (UnixDatagram::bind_addr(&abstract_name).expect("bind abstract socket"), format!("@{name}")),
+            (
+                UnixDatagram::bind_addr(&abstract_name).expect("bind abstract socket"),
+                format!("@{name}"),
+            ),
         ] {
             send(&address, b"READY=1").expect("send notification");
             let mut message = [0; 16];

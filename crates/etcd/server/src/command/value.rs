@@ -1,6 +1,7 @@
 //! Parses flag values as Go's flag package and etcd's flag types do.
 //!
-//! No library accepts exactly Go's syntax. For durations, `jiff` also accepts `5 s` and `1 hour`, but not `0` or `1.5h30m`.
+//! No library accepts exactly Go's syntax. For durations, `jiff` also accepts `5 s` and `1 hour`,
+//! but not `0` or `1.5h30m`.
 
 use etcd_wire::url::Url;
 
@@ -28,29 +29,38 @@ impl ParsedFlagValue {
     pub(super) fn parse(kind: FlagKind, text: &str) -> Result<ParsedFlagValue, ExpectedValue> {
         match kind {
             FlagKind::Text | FlagKind::OptionalText => Ok(ParsedFlagValue::Text(text.to_owned())),
-            FlagKind::Bool => parse_bool(text).map(ParsedFlagValue::Bool).ok_or_else(|| expected("true or false")),
+            FlagKind::Bool => {
+                parse_bool(text).map(ParsedFlagValue::Bool).ok_or_else(|| expected("true or false"))
+            }
             FlagKind::Number(max) => match parse_uint(text) {
                 Some(number) if number <= max => Ok(ParsedFlagValue::Number(number)),
                 _ if max == u64::MAX => Err(expected("a non-negative integer")),
                 _ => Err(ExpectedValue(format!("an integer from 0 to {max}"))),
             },
             FlagKind::Signed => {
-                let (negative, digits) =
-                    text.strip_prefix('-').map_or((false, text.strip_prefix('+').unwrap_or(text)), |rest| (true, rest));
+                let (negative, digits) = text
+                    .strip_prefix('-')
+                    .map_or((false, text.strip_prefix('+').unwrap_or(text)), |rest| (true, rest));
                 let number = parse_uint(digits).and_then(|number| i64::try_from(number).ok());
-                number.map(|n| ParsedFlagValue::Signed(if negative { -n } else { n })).ok_or_else(|| expected("an integer"))
+                number
+                    .map(|n| ParsedFlagValue::Signed(if negative { -n } else { n }))
+                    .ok_or_else(|| expected("an integer"))
             }
             FlagKind::Duration => parse_duration(text)
                 .map(ParsedFlagValue::Duration)
                 .ok_or_else(|| expected("a duration such as 100ms, 5s or 1h30m")),
             FlagKind::Urls => urls(text).map(ParsedFlagValue::Urls),
             FlagKind::List if text.is_empty() => Ok(ParsedFlagValue::List(Vec::new())),
-            FlagKind::List => Ok(ParsedFlagValue::List(text.split(',').map(|item| item.trim().to_owned()).collect())),
+            FlagKind::List => Ok(ParsedFlagValue::List(
+                text.split(',').map(|item| item.trim().to_owned()).collect(),
+            )),
             // Go also accepts uppercase log levels.
-            FlagKind::OneOf(choices) => match choices.iter().find(|item| item.eq_ignore_ascii_case(text)) {
-                Some(item) => Ok(ParsedFlagValue::Text((*item).to_owned())),
-                None => Err(ExpectedValue(choices.join(" or "))),
-            },
+            FlagKind::OneOf(choices) => {
+                match choices.iter().find(|item| item.eq_ignore_ascii_case(text)) {
+                    Some(item) => Ok(ParsedFlagValue::Text((*item).to_owned())),
+                    None => Err(ExpectedValue(choices.join(" or "))),
+                }
+            }
         }
     }
 }
@@ -60,8 +70,8 @@ pub(super) fn urls(text: &str) -> Result<Vec<Url>, ExpectedValue> {
     if text.is_empty() {
         return Ok(Vec::new());
     }
-    let mut urls =
-        Url::parse_list(text).map_err(|error| ExpectedValue(format!("URLs such as http://127.0.0.1:2379 ({error})")))?;
+    let mut urls = Url::parse_list(text)
+        .map_err(|error| ExpectedValue(format!("URLs such as http://127.0.0.1:2379 ({error})")))?;
     urls.dedup();
     Ok(urls)
 }
@@ -86,7 +96,11 @@ fn parse_uint(text: &str) -> Option<u64> {
         _ => (lower.as_str(), 10),
     };
     // `from_str_radix` would accept a sign.
-    digits.chars().all(|c| c.is_ascii_hexdigit()).then(|| u64::from_str_radix(digits, radix).ok()).flatten()
+    digits
+        .chars()
+        .all(|c| c.is_ascii_hexdigit())
+        .then(|| u64::from_str_radix(digits, radix).ok())
+        .flatten()
 }
 
 /// Matches Go's `time.ParseDuration`. Returns nanoseconds.
@@ -159,9 +173,14 @@ mod tests {
 
     #[test]
     fn integer_parsing_matches_go() {
-        for (text, number) in
-            [("0", Some(0)), ("0x10", Some(16)), ("010", Some(8)), ("1_000", Some(1000)), ("-1", None), ("+1", None)]
-        {
+        for (text, number) in [
+            ("0", Some(0)),
+            ("0x10", Some(16)),
+            ("010", Some(8)),
+            ("1_000", Some(1000)),
+            ("-1", None),
+            ("+1", None),
+        ] {
             assert_eq!(parse_uint(text), number, "{text}");
         }
         assert!(ParsedFlagValue::parse(FlagKind::Number(31), "32").is_err());

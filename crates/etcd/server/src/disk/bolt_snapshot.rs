@@ -1,8 +1,9 @@
-//! Exports a snapshot for clients and Go members: a bbolt file in etcd's format, built from a point-in-time view of the data
-//! file.
+//! Exports a snapshot for clients and Go members: a bbolt file in etcd's format, built from a
+//! point-in-time view of the data file.
 //!
-//! The file size and header pages depend on the rest of the file, so the data is read twice: once to compute the layout, and once
-//! to stream it. A temporary copy on disk would delay WAL syncs. Each export runs on a dedicated low-priority thread.
+//! The file size and header pages depend on the rest of the file, so the data is read twice: once
+//! to compute the layout, and once to stream it. A temporary copy on disk would delay WAL syncs.
+//! Each export runs on a dedicated low-priority thread.
 
 use crate::priority::lower_thread_priority;
 use bytes::Bytes;
@@ -17,7 +18,8 @@ use std::time::Duration;
 use tls::crypto::Sha256;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-/// Timeout for the receiver to read the next chunk. While an export is open, the data file grows with every flush.
+/// Timeout for the receiver to read the next chunk. While an export is open, the data file grows
+/// with every flush.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A request to the export thread for the next chunk.
@@ -35,7 +37,8 @@ pub(crate) struct BoltSnapshotReader {
     requests: mpsc::Sender<ChunkRequest>,
 }
 
-/// The export thread's end of a [`BoltSnapshotReader`]. A write blocks until the reader requests a chunk.
+/// The export thread's end of a [`BoltSnapshotReader`]. A write blocks until the reader requests a
+/// chunk.
 struct ChunkWriter {
     /// `None` once the reader has been dropped or has timed out.
     requests: Option<mpsc::Receiver<ChunkRequest>>,
@@ -61,9 +64,17 @@ pub(super) async fn export(
 
         let (requests, request_rx) = mpsc::channel();
         let cluster = cluster(view.head());
-        if result_tx.send(Ok(BoltSnapshotReader { cluster, remaining: layout.bytes(), buffered: Bytes::new(), requests })).is_ok()
+        if result_tx
+            .send(Ok(BoltSnapshotReader {
+                cluster,
+                remaining: layout.bytes(),
+                buffered: Bytes::new(),
+                requests,
+            }))
+            .is_ok()
         {
-            let mut writer = ChunkWriter { requests: Some(request_rx), idle_timeout, checksum: Sha256::new() };
+            let mut writer =
+                ChunkWriter { requests: Some(request_rx), idle_timeout, checksum: Sha256::new() };
             let checksum = send(view, layout, &mut writer);
             let _ = writer.send_chunk(checksum);
         }
@@ -80,16 +91,24 @@ fn measure(file: &DataFile) -> Result<(DataFileExportReader, FileLayout), Export
 }
 
 /// Sends the file, and returns its checksum.
-fn send(mut view: DataFileExportReader, layout: FileLayout, writer: &mut ChunkWriter) -> Result<Bytes, ExportError> {
+fn send(
+    mut view: DataFileExportReader,
+    layout: FileLayout,
+    writer: &mut ChunkWriter,
+) -> Result<Bytes, ExportError> {
     view.rewind()?;
-    let (writer, written) = write_database(&mut view, Writer::with_layout(writer, layout)?)?.end()?;
+    let (writer, written) =
+        write_database(&mut view, Writer::with_layout(writer, layout)?)?.end()?;
     assert_eq!(written, layout, "two passes over the same view produced different layouts");
     Ok(Bytes::copy_from_slice(&writer.checksum.clone().finish()))
 }
 
 impl ChunkWriter {
     fn send_chunk(&mut self, chunk: Result<Bytes, ExportError>) -> io::Result<()> {
-        let request = self.requests.as_ref().and_then(|requests| requests.recv_timeout(self.idle_timeout).ok());
+        let request = self
+            .requests
+            .as_ref()
+            .and_then(|requests| requests.recv_timeout(self.idle_timeout).ok());
         if request.is_none_or(|request| request.send(chunk).is_err()) {
             self.requests = None;
             return Err(io::ErrorKind::BrokenPipe.into());
@@ -129,8 +148,8 @@ impl BoltSnapshotReader {
         Ok(chunk)
     }
 
-    /// Like [`Self::next_chunk`], for a Go member. Go expects no checksum, but this still waits for it, because only the checksum
-    /// proves that the export completed.
+    /// Like [`Self::next_chunk`], for a Go member. Go expects no checksum, but this still waits for
+    /// it, because only the checksum proves that the export completed.
     pub(crate) async fn next_chunk_for_go(&mut self, bytes: usize) -> Result<Bytes, ExportError> {
         let chunk = self.next_chunk(bytes).await?;
         if chunk.is_empty() {
@@ -168,18 +187,35 @@ mod tests {
     const KEYS: u64 = 100;
 
     fn machine(dir: &Path) -> Machine {
-        let opened = open_keyspace(Disk::real(dir), LogOptions::default(), DataFileCacheSizes::default());
+        let opened =
+            open_keyspace(Disk::real(dir), LogOptions::default(), DataFileCacheSizes::default());
         let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
-        blank.create_keyspace(identity, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap().machine
+        blank
+            .create_keyspace(
+                identity,
+                HardState::default(),
+                Vec::new(),
+                DataFileCacheSizes::default(),
+            )
+            .unwrap()
+            .machine
     }
 
     /// Overwrites all keys (2 MB) and compacts the older revisions.
     fn rewrite(machine: &mut Machine, round: u8) -> DataFile {
-        let put = |key: u64| PutRequest { key: key.to_string().into(), value: vec![round; 20_000].into(), ..Default::default() };
+        let put = |key: u64| PutRequest {
+            key: key.to_string().into(),
+            value: vec![round; 20_000].into(),
+            ..Default::default()
+        };
         let compact = CompactRequest { revision: i64::from(round) * KEYS as i64, physical: false };
-        for command in (0..KEYS).map(|key| Command::Put(put(key))).chain([Command::Compact(compact)]) {
-            machine.apply(Position::new(1, machine.applied().index + 1), command, &mut Vec::new()).unwrap();
+        for command in
+            (0..KEYS).map(|key| Command::Put(put(key))).chain([Command::Compact(compact)])
+        {
+            machine
+                .apply(Position::new(1, machine.applied().index + 1), command, &mut Vec::new())
+                .unwrap();
         }
         while machine.sweep(1_000) {}
         let flush = machine.flush();
@@ -190,7 +226,9 @@ mod tests {
     }
 
     async fn start_export(file: DataFile, idle_timeout: Duration) -> BoltSnapshotReader {
-        export(file, Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap(), idle_timeout).await.unwrap()
+        export(file, Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap(), idle_timeout)
+            .await
+            .unwrap()
     }
 
     #[tokio::test]
@@ -199,7 +237,11 @@ mod tests {
         let mut machine = machine(dir.path());
         let file = rewrite(&mut machine, 1);
         let expected = Writer::new(io::Cursor::new(Vec::new())).unwrap();
-        let expected = write_database(&mut file.export_reader().unwrap(), expected).unwrap().finish().unwrap().into_inner();
+        let expected = write_database(&mut file.export_reader().unwrap(), expected)
+            .unwrap()
+            .finish()
+            .unwrap()
+            .into_inner();
 
         let mut snapshot = start_export(file, IDLE_TIMEOUT).await;
         let mut sent = Vec::new();

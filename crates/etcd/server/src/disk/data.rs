@@ -21,7 +21,8 @@ use tokio::sync::mpsc::UnboundedSender;
 
 /// A command for the data thread. Commands run in order.
 pub(crate) enum DataCommand {
-    /// Write the state machine's changes to the data file. `timer` includes the wait for earlier commands, which can hang too.
+    /// Write the state machine's changes to the data file. `timer` includes the wait for earlier
+    /// commands, which can hang too.
     Flush { file: DataFileId, data: DataFile, flush: FlushBatch, timer: PendingSync },
     /// Return the data file's free space to the file system.
     ReleaseSpace(DataFile),
@@ -31,8 +32,8 @@ pub(crate) enum DataCommand {
     Journal(JournalEntry),
 }
 
-/// Starts the data thread. It holds the data directory lock for as long as it may write, which on a hung disk can be long after
-/// the log thread has exited.
+/// Starts the data thread. It holds the data directory lock for as long as it may write, which on a
+/// hung disk can be long after the log thread has exited.
 pub(crate) fn start(
     name: &str,
     journal: Journal,
@@ -44,11 +45,14 @@ pub(crate) fn start(
     DiskThread::start(format!("{name}-data"), failure_reporter(events.clone()), move |commands| {
         let _lock = lock;
         let mut journal = JournalWriter::new(journal);
-        if let Err(error) = run(&mut journal, SpaceRelease::new(space), commands, &events, &metrics) {
+        if let Err(error) = run(&mut journal, SpaceRelease::new(space), commands, &events, &metrics)
+        {
             failure_reporter(events)(Some(error));
             journal.drain_after_failure(commands, |command| match command {
                 DataCommand::Journal(record) => Some(record),
-                DataCommand::Flush { .. } | DataCommand::ReleaseSpace(_) | DataCommand::Membership(..) => None,
+                DataCommand::Flush { .. }
+                | DataCommand::ReleaseSpace(_)
+                | DataCommand::Membership(..) => None,
             });
         }
         Ok::<(), FatalError>(())
@@ -64,13 +68,17 @@ fn run(
 ) -> Result<(), FatalError> {
     let mut pending = VecDeque::new();
     loop {
-        match pending.pop_front().map_or_else(|| journal.next_before(commands, release.deadline()), Ok) {
+        match pending
+            .pop_front()
+            .map_or_else(|| journal.next_before(commands, release.deadline()), Ok)
+        {
             Ok(DataCommand::Flush { file, data, flush, timer }) => {
                 let started_at = Instant::now();
                 let durable = data.write(&flush)?;
                 drop(timer);
                 metrics.backend_committed(started_at.elapsed());
-                // Drop the changes before notifying the replica, which would have to copy them if they were still shared.
+                // Drop the changes before notifying the replica, which would have to copy them if
+                // they were still shared.
                 drop(flush.changes);
                 // The replica may have stopped.
                 let _ = events.send(DiskThreadsEvent::Data(DataEvent::Flushed(file, durable)));

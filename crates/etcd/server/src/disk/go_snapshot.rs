@@ -5,8 +5,8 @@
 //!   data file ── row by row, as a bbolt file ──▶ Go follower
 //! ```
 //!
-//! The message that precedes the file carries the membership. Up to etcd 3.5, it takes precedence over the membership in the
-//! file.
+//! The message that precedes the file carries the membership. Up to etcd 3.5, it takes precedence
+//! over the membership in the file.
 
 use super::snapshot::{SnapshotChunk, SnapshotWriteError};
 use consensus::{NodeId, Snapshot};
@@ -40,7 +40,8 @@ impl ReadAt for ReceivedFile {
     }
 }
 
-/// Receives a Go leader's snapshot and converts it to a data file. Returns `None` if the transfer was interrupted.
+/// Receives a Go leader's snapshot and converts it to a data file. Returns `None` if the transfer
+/// was interrupted.
 pub(super) fn write(
     dir: &DataFileDir,
     from: NodeId,
@@ -70,7 +71,10 @@ fn convert(
     let mut file = GoFile::read(Path::new("the received database file"), file)?;
     let contents = &mut file.contents;
     if contents.applied.index != snapshot.position.index {
-        return Err(SnapshotWriteError::WrongGoPosition { declared: snapshot.position, actual: contents.applied });
+        return Err(SnapshotWriteError::WrongGoPosition {
+            declared: snapshot.position,
+            actual: contents.applied,
+        });
     }
 
     let Membership { members, removed, cluster_version, .. } = cluster;
@@ -87,7 +91,8 @@ fn convert(
     let mut chunks = file.chunks(&mut failure)?;
     let result = dir.receive(&format!("from-{from}"), &mut chunks);
     drop(chunks);
-    // A read failure truncates the stream and makes `receive` fail, so report that failure as the cause.
+    // A read failure truncates the stream and makes `receive` fail, so report that failure as the
+    // cause.
     result.map_err(|error| match failure {
         Some(cause) => SnapshotWriteError::GoFile(cause),
         None => SnapshotWriteError::Receive(error),

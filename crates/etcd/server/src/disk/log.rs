@@ -21,11 +21,13 @@ pub(crate) enum LogCommand {
     Compact { upto: u64, covered: DurablePosition },
     /// Replace the data file and the WAL with a peer's snapshot.
     Install { snapshot: Snapshot, sealed: Box<SealedData> },
-    /// Ignore `Compact` from now on: the WAL may have the last copy of a corrupt part of the data file.
+    /// Ignore `Compact` from now on: the WAL may have the last copy of a corrupt part of the data
+    /// file.
     KeepEntries,
     /// Keep the entries after the index that this returns, up to [`BACKUP_BYTES_MAX`].
     KeepForBackup(Box<dyn Fn() -> Option<u64> + Send>),
-    /// Keep this up to date with the position before the WAL's first entry. A reader of the WAL knows only its index.
+    /// Keep this up to date with the position before the WAL's first entry. A reader of the WAL
+    /// knows only its index.
     PublishBase(Arc<Mutex<Position>>),
     /// Run a step of the scrub that needs the log.
     Scrub(Box<dyn FnOnce(&mut Log) + Send>),
@@ -87,8 +89,14 @@ impl Retention {
         }
         let Some((requested, covered)) = self.requested else { return Ok(()) };
         // The last archived entry proves that the archive is this cluster's.
-        let needed = self.backup_needs.as_ref().and_then(|needs| needs()).map(|index| index.saturating_sub(1));
-        let upto = needed.map_or(requested, |needed| requested.min(needed.max(log.index_for_size(BACKUP_BYTES_MAX))));
+        let needed = self
+            .backup_needs
+            .as_ref()
+            .and_then(|needs| needs())
+            .map(|index| index.saturating_sub(1));
+        let upto = needed.map_or(requested, |needed| {
+            requested.min(needed.max(log.index_for_size(BACKUP_BYTES_MAX)))
+        });
         if upto == requested {
             self.requested = None;
         }
@@ -152,7 +160,9 @@ impl LogWriter for LogWorker {
             LogCommand::Install { snapshot, sealed } => {
                 let machine = Box::new(sealed.install(&mut self.log)?);
                 self.publish_base();
-                let _ = self.events.send(DiskThreadsEvent::Data(DataEvent::Installed { snapshot, machine }));
+                let _ = self
+                    .events
+                    .send(DiskThreadsEvent::Data(DataEvent::Installed { snapshot, machine }));
                 self.finish_repair()
             }
             LogCommand::Scrub(step) => {
@@ -198,7 +208,10 @@ impl LogWorker {
 }
 
 fn payload_bytes(batch: &[Persist]) -> u64 {
-    let entries = batch.iter().filter_map(|persist| persist.append.as_ref()).flat_map(|append| &append.entries);
+    let entries = batch
+        .iter()
+        .filter_map(|persist| persist.append.as_ref())
+        .flat_map(|append| &append.entries);
     entries.map(|entry| entry.data.len() as u64).sum()
 }
 
@@ -218,7 +231,11 @@ mod tests {
 
     fn persist(index: u64) -> LogCommand {
         let position = |index| if index == 0 { Position::ZERO } else { Position::new(1, index) };
-        let entry = Entry { position: position(index), kind: EntryKind::Command, data: Bytes::from(vec![7; 600]) };
+        let entry = Entry {
+            position: position(index),
+            kind: EntryKind::Command,
+            data: Bytes::from(vec![7; 600]),
+        };
         let append = Some(Append { after: position(index - 1), entries: vec![entry] });
         let hard_state = Some(HardState { epoch: 1, committed: index, ..HardState::default() });
         LogCommand::Persist(vec![Persist { ticket: Ticket(index), hard_state, append }])
@@ -228,11 +245,22 @@ mod tests {
     fn write_waits_for_at_most_one_segment_removal() {
         let dir = tempfile::tempdir().unwrap();
         // One entry per segment.
-        let small = LogOptions { segment_bytes: 1 << 10, preallocate_bytes: 1 << 10, ..LogOptions::default() };
+        let small = LogOptions {
+            segment_bytes: 1 << 10,
+            preallocate_bytes: 1 << 10,
+            ..LogOptions::default()
+        };
         let opened = open_keyspace(Disk::real(dir.path()), small, DataFileCacheSizes::default());
         let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
-        let store = blank.create_keyspace(identity, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
+        let store = blank
+            .create_keyspace(
+                identity,
+                HardState::default(),
+                Vec::new(),
+                DataFileCacheSizes::default(),
+            )
+            .unwrap();
         let segments = || std::fs::read_dir(dir.path().join("log")).unwrap().count();
 
         let (events, mut event_rx) = unbounded_channel();
@@ -277,8 +305,8 @@ mod tests {
         write_log(&mut writer, &command_rx).unwrap();
         assert!(segments() <= 12, "{} segments are left", segments());
         drop(writer);
-        let tickets =
-            std::iter::from_fn(|| event_rx.try_recv().ok()).filter(|event| matches!(event, DiskThreadsEvent::Persisted(_)));
+        let tickets = std::iter::from_fn(|| event_rx.try_recv().ok())
+            .filter(|event| matches!(event, DiskThreadsEvent::Persisted(_)));
         assert_eq!(tickets.count() as u64, ENTRIES + 10);
     }
 }

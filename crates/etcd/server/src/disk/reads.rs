@@ -1,6 +1,8 @@
-//! The read thread. Fetches log entries for lagging followers and for replay at startup, and history pages for lagging watchers.
+//! The read thread. Fetches log entries for lagging followers and for replay at startup, and
+//! history pages for lagging watchers.
 //!
-//! Every read is bounded in bytes. This thread never writes or syncs, so reads do not queue behind writes to a slow disk.
+//! Every read is bounded in bytes. This thread never writes or syncs, so reads do not queue behind
+//! writes to a slow disk.
 
 use super::{DataEvent, DiskThreadsEvent, failure_reporter};
 use crate::error::FatalError;
@@ -40,10 +42,13 @@ pub(crate) fn start(
 
 fn execute(log: &LogReader, command: ReadCommand) -> Result<DiskThreadsEvent, FatalError> {
     Ok(match command {
-        ReadCommand::Fetch(Fetch { reader, first, last, budget }) => {
-            DiskThreadsEvent::Fetched { reader, entries: log.read(first, last, budget).map_err(read_failure)? }
+        ReadCommand::Fetch(Fetch { reader, first, last, budget }) => DiskThreadsEvent::Fetched {
+            reader,
+            entries: log.read(first, last, budget).map_err(read_failure)?,
+        },
+        ReadCommand::Page { file, reader, request } => {
+            DiskThreadsEvent::Data(DataEvent::Page(file, reader.read(request)?))
         }
-        ReadCommand::Page { file, reader, request } => DiskThreadsEvent::Data(DataEvent::Page(file, reader.read(request)?)),
     })
 }
 

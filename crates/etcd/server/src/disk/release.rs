@@ -1,4 +1,5 @@
-//! Schedules the data thread's scans for free space in the data file, and rate-limits returning that space to the file system.
+//! Schedules the data thread's scans for free space in the data file, and rate-limits returning
+//! that space to the file system.
 
 use crate::error::FatalError;
 use etcd_storage::DataFile;
@@ -9,16 +10,18 @@ use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 
-/// Delay between the last flush that removed data and the scan. The scan is postponed while a reader still pins the space.
+/// Delay between the last flush that removed data and the scan. The scan is postponed while a
+/// reader still pins the space.
 const SCAN_DELAY: Duration = Duration::from_secs(3);
 /// Maximum time that a scan may delay a flush. Clients are not blocked.
 const FLUSH_DELAY_MAX: Duration = Duration::from_secs(1);
-/// Maximum size of one hole. WAL syncs block while the file system frees blocks, so holes are small and each is followed by a
-/// pause.
+/// Maximum size of one hole. WAL syncs block while the file system frees blocks, so holes are small
+/// and each is followed by a pause.
 const HOLE_BYTES: u64 = 1 << 20;
 /// Pause after a full-size hole, scaled down for smaller ones.
 const HOLE_PAUSE: Duration = Duration::from_millis(25);
-/// Minimum ratio of the pause to the time spent punching the hole. Lengthens the pause on a slow disk.
+/// Minimum ratio of the pause to the time spent punching the hole. Lengthens the pause on a slow
+/// disk.
 const PAUSE_TO_WORK_RATIO: u32 = 9;
 
 /// Pending space reclamation for the most recently flushed data file.
@@ -57,7 +60,8 @@ impl SpaceRelease {
         self.scan_at = Some(Instant::now() + SCAN_DELAY);
     }
 
-    /// Scans for free space or punches one hole. Commands that arrive meanwhile are queued in `waiting`.
+    /// Scans for free space or punches one hole. Commands that arrive meanwhile are queued in
+    /// `waiting`.
     pub(super) fn step<Command>(
         &mut self,
         commands: &Receiver<Command>,
@@ -83,7 +87,8 @@ impl SpaceRelease {
 
     /// Only space that the file system gets back clears the alarm of a full disk.
     fn is_worth_a_scan(&self, data: &DataFile) -> bool {
-        data.has_space_to_release() || data.has_removed_data() && self.space.level() >= SpaceLevel::Low
+        data.has_space_to_release()
+            || data.has_removed_data() && self.space.level() >= SpaceLevel::Low
     }
 
     fn punch(&mut self, data: &DataFile) {
@@ -91,19 +96,31 @@ impl SpaceRelease {
         self.punch_at = None;
         match data.punch_hole(HOLE_BYTES) {
             Ok(0) => {
-                info!(bytes = std::mem::take(&mut self.punched_bytes), "returned free space in the data file to the file system")
+                info!(
+                    bytes = std::mem::take(&mut self.punched_bytes),
+                    "returned free space in the data file to the file system"
+                )
             }
             Ok(bytes) => {
                 self.punched_bytes += bytes;
-                let pause = HOLE_PAUSE.mul_f64(bytes as f64 / HOLE_BYTES as f64).max(started.elapsed() * PAUSE_TO_WORK_RATIO);
+                let pause = HOLE_PAUSE
+                    .mul_f64(bytes as f64 / HOLE_BYTES as f64)
+                    .max(started.elapsed() * PAUSE_TO_WORK_RATIO);
                 self.punch_at = Some(Instant::now() + pause);
             }
-            Err(error) => warn!(%error, "cannot punch holes in the data file; its free space stays allocated and will be reused"),
+            Err(error) => {
+                warn!(%error, "cannot punch holes in the data file; its free space stays allocated and will \
+                     be reused")
+            }
         }
     }
 }
 
-fn scan<Command>(data: &DataFile, commands: &Receiver<Command>, waiting: &mut VecDeque<Command>) -> Result<(), FatalError> {
+fn scan<Command>(
+    data: &DataFile,
+    commands: &Receiver<Command>,
+    waiting: &mut VecDeque<Command>,
+) -> Result<(), FatalError> {
     let mut waiting_since = None;
     Ok(data.find_free_space(&mut || {
         match commands.try_recv() {

@@ -14,7 +14,8 @@ use storage::scrub::{Mirror, ScrubError, Scrubber, and_then_scrub};
 use storage::{Disk, Log};
 use tracing::error;
 
-/// The snapshot that a sole member saves in its data directory if its files would not survive a restart.
+/// The snapshot that a sole member saves in its data directory if its files would not survive a
+/// restart.
 const RESCUED: &str = "rescued.db";
 const RESCUED_TEMP: &str = "rescued.db.part";
 
@@ -33,7 +34,11 @@ pub(crate) struct MemberFiles {
 }
 
 impl MemberFiles {
-    pub(crate) fn scrub(&mut self, scrubber: &mut Scrubber<'_>, is_sole_member: bool) -> Result<(), ScrubError> {
+    pub(crate) fn scrub(
+        &mut self,
+        scrubber: &mut Scrubber<'_>,
+        is_sole_member: bool,
+    ) -> Result<(), ScrubError> {
         for mirror in &self.mirrors {
             if let Some(damage) = mirror.scrub(scrubber, &[])? {
                 self.integrity.record_rewrite(&self.root, &damage)?;
@@ -42,7 +47,8 @@ impl MemberFiles {
         if let Some(damage) = self.on_log_thread(Log::scrub_summary)?? {
             self.integrity.record_rewrite(&self.root, &damage)?;
         }
-        // Startup has read the whole WAL, so a member that restarts often gains more from the data file.
+        // Startup has read the whole WAL, so a member that restarts often gains more from the data
+        // file.
         let result = and_then_scrub(self.scrub_data_file(scrubber), || self.scrub_log(scrubber));
         if let Err(ScrubError::Damaged(damage)) = &result {
             self.mirrors.iter().try_for_each(Mirror::check_in_place)?;
@@ -50,13 +56,19 @@ impl MemberFiles {
                 let _ = self.log.send(LogCommand::KeepEntries);
                 self.is_only_copy = true;
                 let advice = match self.rescue() {
-                    Ok(path) => format!("Stop it gracefully, and restore the snapshot saved in {}", path.display()),
+                    Ok(path) => format!(
+                        "Stop it gracefully, and restore the snapshot saved in {}",
+                        path.display()
+                    ),
                     Err(error) => format!(
-                        "It could not save a snapshot ({error}). Run `quorate snapshot save` before it stops, and restore that snapshot. If \
-                         that fails, stop it and run `quorate salvage`"
+                        "It could not save a snapshot ({error}). Run `quorate snapshot save` \
+                         before it stops, and restore that snapshot. If that fails, stop it and \
+                         run `quorate salvage`"
                     ),
                 };
-                return Err(ScrubError::Incomplete(format!("{damage}. This process may have the only copy. {advice}")));
+                return Err(ScrubError::Incomplete(format!(
+                    "{damage}. This process may have the only copy. {advice}"
+                )));
             }
         }
         result
@@ -66,22 +78,29 @@ impl MemberFiles {
     fn rescue(&self) -> Result<PathBuf, ExportError> {
         let [path, temp] = [RESCUED, RESCUED_TEMP].map(|name| self.data_dir.join(name));
         let _ = fs::remove_file(&temp);
-        write_snapshot_file(&self.snapshots.file(), &temp).inspect_err(|_| drop(fs::remove_file(&temp)))?;
+        write_snapshot_file(&self.snapshots.file(), &temp)
+            .inspect_err(|_| drop(fs::remove_file(&temp)))?;
 
         fs::rename(&temp, &path)?;
         File::open(&self.data_dir)?.sync_all()?;
         Ok(path)
     }
 
-    /// Whether the files suffice to repair the damage without a peer. A restart discards what is still intact in memory.
-    fn survives_restart(&self, damage: &Damage, scrubber: &mut Scrubber<'_>) -> Result<bool, ScrubError> {
+    /// Whether the files suffice to repair the damage without a peer. A restart discards what is
+    /// still intact in memory.
+    fn survives_restart(
+        &self,
+        damage: &Damage,
+        scrubber: &mut Scrubber<'_>,
+    ) -> Result<bool, ScrubError> {
         if self.mirrors.iter().all(|mirror| mirror.disk().open(&damage.file).is_err()) {
             return Ok(false);
         }
         if damage.component != Component::DataFile {
             return Ok(true);
         }
-        Ok(self.on_log_thread(|log| log.base() == Position::ZERO)? && self.scrub_log(scrubber).is_ok())
+        Ok(self.on_log_thread(|log| log.base() == Position::ZERO)?
+            && self.scrub_log(scrubber).is_ok())
     }
 
     fn scrub_log(&self, scrubber: &mut Scrubber<'_>) -> Result<(), ScrubError> {
@@ -93,7 +112,8 @@ impl MemberFiles {
         if self.snapshots.is_repairing() {
             return Ok(());
         }
-        let rewritten = self.snapshots.file().scrub(scrubber, random_u64(), &|| self.snapshots.file())?;
+        let rewritten =
+            self.snapshots.file().scrub(scrubber, random_u64(), &|| self.snapshots.file())?;
         match rewritten {
             Some(damage) => self.integrity.record_rewrite(&self.root, &damage),
             None => Ok(()),
@@ -107,13 +127,15 @@ impl MemberFiles {
     }
 }
 
-/// The scrub ends after a graceful shutdown has flushed the data file, and the process waits for it through [`MemberFiles::log`].
+/// The scrub ends after a graceful shutdown has flushed the data file, and the process waits for it
+/// through [`MemberFiles::log`].
 impl Drop for MemberFiles {
     fn drop(&mut self) {
         if self.is_only_copy
             && let Err(error) = self.rescue()
         {
-            error!(%error, "cannot update {RESCUED}, which may lack the last writes; run `quorate salvage` for those");
+            error!(%error, "cannot update {RESCUED}, which may lack the last writes; run `quorate salvage` \
+                 for those");
         }
     }
 }

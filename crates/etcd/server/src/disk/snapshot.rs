@@ -20,10 +20,12 @@ pub(crate) struct IncomingSnapshot {
     pub(crate) outdated: watch::Receiver<bool>,
 }
 
-/// The permit to receive a snapshot. No other snapshot is accepted until the protocol has finished with this one.
+/// The permit to receive a snapshot. No other snapshot is accepted until the protocol has finished
+/// with this one.
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshotPermit(
-    #[expect(dead_code, reason = "held only to be released on drop")] pub(crate) OwnedSemaphorePermit,
+    #[expect(dead_code, reason = "held only to be released on drop")]
+    pub(crate)  OwnedSemaphorePermit,
 );
 
 #[derive(Debug)]

@@ -2,7 +2,9 @@
 
 use super::bolt_snapshot::{self, BoltSnapshotReader};
 use super::go_snapshot;
-use super::snapshot::{IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot, SnapshotChunk, SnapshotFormat};
+use super::snapshot::{
+    IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot, SnapshotChunk, SnapshotFormat,
+};
 use super::snapshot::{SnapshotReadError, SnapshotWriteError};
 use consensus::{Configuration, NodeId, Snapshot, StateMachine};
 use etcd_member::TransferBackoff;
@@ -32,14 +34,16 @@ pub(crate) struct SnapshotTransfers {
     file: Mutex<DataFile>,
     /// The snapshot that is fully received but not yet installed.
     received: Arc<Mutex<Option<ReceivedSnapshot>>>,
-    /// Limits incoming snapshots, in transfer or awaiting the protocol, to one. Each needs disk space and the memory of a state
-    /// machine.
+    /// Limits incoming snapshots, in transfer or awaiting the protocol, to one. Each needs disk
+    /// space and the memory of a state machine.
     receiving: Arc<Semaphore>,
-    /// The term of the incoming snapshot's sender, and a channel to signal that a newer leader is waiting.
+    /// The term of the incoming snapshot's sender, and a channel to signal that a newer leader is
+    /// waiting.
     sender: Mutex<(u64, watch::Sender<bool>)>,
     /// Serializes the size computation of snapshots in etcd's format.
     exporting: Arc<Semaphore>,
-    /// Set while the data file is a placeholder. Received snapshots then go to the repair instead of the protocol.
+    /// Set while the data file is a placeholder. Received snapshots then go to the repair instead
+    /// of the protocol.
     repair: OnceLock<mpsc::UnboundedSender<RepairSnapshot>>,
     backoff: Arc<Mutex<TransferBackoff>>,
     clock: Clock,
@@ -79,7 +83,10 @@ impl SnapshotTransfers {
     }
 
     /// Passes the received snapshot to the repair. Returns the permit if there is no repair.
-    pub(crate) fn offer_for_repair(&self, permit: IncomingSnapshotPermit) -> Option<IncomingSnapshotPermit> {
+    pub(crate) fn offer_for_repair(
+        &self,
+        permit: IncomingSnapshotPermit,
+    ) -> Option<IncomingSnapshotPermit> {
         let Some(repair) = self.repair.get() else { return Some(permit) };
         let _ = repair.send((self.take_received()?.1, permit));
         None
@@ -107,8 +114,8 @@ impl SnapshotTransfers {
         self.file.lock().expect("lock poisoned").clone()
     }
 
-    /// Acquires the permit to receive a snapshot from the leader of `term`. A deposed leader's transfer is aborted if it has
-    /// stalled, but not if it is still progressing or is complete.
+    /// Acquires the permit to receive a snapshot from the leader of `term`. A deposed leader's
+    /// transfer is aborted if it has stalled, but not if it is still progressing or is complete.
     async fn permit(&self, term: u64) -> Result<OwnedSemaphorePermit, SnapshotWriteError> {
         if let Ok(permit) = self.receiving.clone().try_acquire_owned() {
             return Ok(permit);
@@ -120,13 +127,14 @@ impl SnapshotTransfers {
             }
             previous.1.send_replace(true);
         }
-        let permit =
-            timeout(ABORT_TIMEOUT, self.receiving.clone().acquire_owned()).await.map_err(|_| SnapshotWriteError::Busy)?;
+        let permit = timeout(ABORT_TIMEOUT, self.receiving.clone().acquire_owned())
+            .await
+            .map_err(|_| SnapshotWriteError::Busy)?;
         Ok(permit.expect("semaphore is never closed"))
     }
 
-    /// Starts receiving a snapshot from the leader of `term`. Fails if another one is in progress. If the sender is a Go member,
-    /// `go_membership` is the membership that it declared.
+    /// Starts receiving a snapshot from the leader of `term`. Fails if another one is in progress.
+    /// If the sender is a Go member, `go_membership` is the membership that it declared.
     pub(crate) async fn begin(
         &self,
         from: NodeId,
@@ -165,7 +173,8 @@ impl SnapshotTransfers {
                     return Err(error);
                 }
 
-                // A snapshot that is still here was never announced to the protocol: its request ended early and released the permit.
+                // A snapshot that is still here was never announced to the protocol: its request
+                // ended early and released the permit.
                 let previous = received.lock().expect("lock poisoned").replace((snapshot, sealed));
                 if let Some((_, previous)) = previous {
                     let _ = previous.discard();
@@ -221,23 +230,30 @@ fn check(snapshot: &Snapshot, machine: &Machine) -> Result<(), SnapshotWriteErro
 }
 
 fn configuration<'a>(members: impl Iterator<Item = &'a Member>) -> Configuration {
-    let (learners, voters): (Vec<&Member>, Vec<&Member>) = members.partition(|member| member.is_learner);
+    let (learners, voters): (Vec<&Member>, Vec<&Member>) =
+        members.partition(|member| member.is_learner);
     let ids = |members: Vec<&Member>| members.into_iter().map(|member| NodeId(member.id)).collect();
     Configuration { voters: ids(voters), learners: ids(learners), hierarchy: None }
 }
 
 impl SnapshotTransfers {
-    /// Returns whether a snapshot taken now would include `member`. A newly added member is not in the data file yet.
+    /// Returns whether a snapshot taken now would include `member`. A newly added member is not in
+    /// the data file yet.
     pub(crate) async fn includes_member(&self, member: NodeId) -> bool {
         let file = self.file();
-        let known = move || file.stream().is_ok_and(|stream| stream.head().members.iter().any(|known| known.id == member.0));
+        let known = move || {
+            file.stream()
+                .is_ok_and(|stream| stream.head().members.iter().any(|known| known.id == member.0))
+        };
         spawn_blocking(known).await.unwrap_or(false)
     }
 
     /// Returns the index of a snapshot taken now.
     pub(crate) async fn applied_index(&self) -> Result<u64, SnapshotReadError> {
         let file = self.file();
-        let read = move || file.stream().map(|stream| stream.head().applied.index).map_err(SnapshotReadError::Data);
+        let read = move || {
+            file.stream().map(|stream| stream.head().applied.index).map_err(SnapshotReadError::Data)
+        };
         spawn_blocking(read).await?
     }
 
@@ -248,16 +264,22 @@ impl SnapshotTransfers {
     }
 }
 
-/// Streams a snapshot of the data file's current state. The data that it references stays pinned until the transfer ends.
+/// Streams a snapshot of the data file's current state. The data that it references stays pinned
+/// until the transfer ends.
 fn open(file: &DataFile) -> Result<OutgoingSnapshot, SnapshotReadError> {
     let mut stream = file.stream()?;
     let head = stream.head();
     if head.members.is_empty() {
         return Err(SnapshotReadError::Empty);
     }
-    let snapshot = Snapshot { position: head.applied, configuration: configuration(head.members.iter()) };
+    let snapshot =
+        Snapshot { position: head.applied, configuration: configuration(head.members.iter()) };
     let (chunk_tx, chunks) = mpsc::channel(BUFFERED_CHUNKS_MAX);
-    let outgoing = OutgoingSnapshot { snapshot, format: SnapshotFormat::Quorate { bytes: stream.content_bytes() }, chunks };
+    let outgoing = OutgoingSnapshot {
+        snapshot,
+        format: SnapshotFormat::Quorate { bytes: stream.content_bytes() },
+        chunks,
+    };
     let read = move || {
         while let Some(chunk) = stream.next_chunk(CHUNK_BYTES).transpose() {
             storage::pace(CHUNK_BYTES);
@@ -280,11 +302,15 @@ impl SnapshotTransfers {
         if cluster.members.is_empty() {
             return Err(SnapshotReadError::Empty);
         }
-        let snapshot = Snapshot { position: cluster.position, configuration: configuration(cluster.members.values()) };
+        let snapshot = Snapshot {
+            position: cluster.position,
+            configuration: configuration(cluster.members.values()),
+        };
         let (chunk_tx, chunks) = mpsc::channel(BUFFERED_CHUNKS_MAX);
         spawn(async move {
             loop {
-                let chunk = file.next_chunk_for_go(CHUNK_BYTES).await.map_err(SnapshotReadError::Export);
+                let chunk =
+                    file.next_chunk_for_go(CHUNK_BYTES).await.map_err(SnapshotReadError::Export);
                 let failed = chunk.is_err();
                 let ended = chunk.as_ref().is_ok_and(bytes::Bytes::is_empty);
                 if ended || chunk_tx.send(chunk).await.is_err() || failed {
@@ -297,7 +323,8 @@ impl SnapshotTransfers {
 
     /// Exports the data file's current state as a bbolt snapshot.
     pub(crate) async fn export(&self) -> Result<BoltSnapshotReader, ExportError> {
-        let permit = self.exporting.clone().acquire_owned().await.expect("semaphore is never closed");
+        let permit =
+            self.exporting.clone().acquire_owned().await.expect("semaphore is never closed");
         bolt_snapshot::export(self.file(), permit, bolt_snapshot::IDLE_TIMEOUT).await
     }
 }
@@ -313,19 +340,32 @@ mod tests {
 
     /// Creates the snapshot transfers of a new member.
     fn transfers(dir: &Path) -> SnapshotTransfers {
-        let opened = open_keyspace(Disk::real(dir), LogOptions::default(), DataFileCacheSizes::default());
-        let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected an empty data directory") };
+        let opened =
+            open_keyspace(Disk::real(dir), LogOptions::default(), DataFileCacheSizes::default());
+        let Ok(OpenOutcome::Blank(blank)) = opened else {
+            panic!("expected an empty data directory")
+        };
         let identity = Identity::of(1, NodeId(2));
-        let store = blank.create_keyspace(identity, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap();
+        let store = blank
+            .create_keyspace(
+                identity,
+                HardState::default(),
+                Vec::new(),
+                DataFileCacheSizes::default(),
+            )
+            .unwrap();
         SnapshotTransfers::new(store.data_file_dir, store.machine.values().file().clone())
     }
 
     /// Receives a complete snapshot of an empty keyspace.
-    async fn receive_empty(transfers: &SnapshotTransfers) -> Result<IncomingSnapshotPermit, SnapshotWriteError> {
+    async fn receive_empty(
+        transfers: &SnapshotTransfers,
+    ) -> Result<IncomingSnapshotPermit, SnapshotWriteError> {
         let empty = Snapshot { position: Position::ZERO, configuration: Configuration::default() };
         let mut machine = Keyspace::<MemoryValues>::new();
         let mut cursor = machine.begin_snapshot();
-        let IncomingSnapshot { chunks, sealed, .. } = transfers.begin(NodeId(7), 1, empty, None).await?;
+        let IncomingSnapshot { chunks, sealed, .. } =
+            transfers.begin(NodeId(7), 1, empty, None).await?;
         while let Some(chunk) = machine.snapshot_chunk(&mut cursor, 100) {
             chunks.send(SnapshotChunk::Content(chunk)).await.unwrap();
         }
@@ -340,7 +380,10 @@ mod tests {
         let transfers = transfers(dir.path());
 
         let permit = receive_empty(&transfers).await.unwrap();
-        assert_eq!(receive_empty(&transfers).await.unwrap_err().to_string(), "another snapshot is being received");
+        assert_eq!(
+            receive_empty(&transfers).await.unwrap_err().to_string(),
+            "another snapshot is being received"
+        );
         assert!(transfers.take_received().is_some());
         drop(permit);
         // This snapshot is never announced to the protocol. It must not block the next one.

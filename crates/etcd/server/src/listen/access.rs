@@ -1,7 +1,8 @@
 //! Checks the permissions of a long call again after each change of users or roles.
 //!
-//! The replica publishes such a change before any later write (`etcd_member::SharedState`). So a call that checks between reading a value
-//! and sending it never sends one that was written after its access was revoked.
+//! The replica publishes such a change before any later write (`etcd_member::SharedState`). So a
+//! call that checks between reading a value and sending it never sends one that was written after
+//! its access was revoked.
 
 use super::caller::CallerContext;
 use super::context::{keyspace_error_status, known_error};
@@ -13,7 +14,8 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tonic::Status;
 
-/// The access of one call. It outlasts the call's token, but not the user's password or permissions.
+/// The access of one call. It outlasts the call's token, but not the user's password or
+/// permissions.
 pub(crate) struct OngoingAccess {
     ctx: CallerContext,
     rules: watch::Receiver<Arc<AccessRules>>,
@@ -38,8 +40,10 @@ impl OngoingAccess {
 
     /// Yields an item after the rules have changed.
     pub(super) fn changes(&self) -> BoxStream<'static, ()> {
-        stream::unfold(self.rules.clone(), async |mut rules: watch::Receiver<_>| rules.changed().await.ok().map(|()| ((), rules)))
-            .boxed()
+        stream::unfold(self.rules.clone(), async |mut rules: watch::Receiver<_>| {
+            rules.changed().await.ok().map(|()| ((), rules))
+        })
+        .boxed()
     }
 
     /// Checks that the caller may run `query` now.
@@ -60,7 +64,11 @@ impl OngoingAccess {
     }
 
     /// Runs `work`, but fails as soon as the caller may no longer run `query`.
-    pub(super) async fn while_permitted<T>(&mut self, query: &Query, work: impl Future<Output = T>) -> Result<T, Status> {
+    pub(super) async fn while_permitted<T>(
+        &mut self,
+        query: &Query,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Status> {
         let mut work = pin!(work);
         loop {
             tokio::select! {

@@ -7,16 +7,21 @@
 //!
 //! Credentials are ignored while auth is disabled.
 //!
-//! Rare branches are boxed: a future is as large as its largest branch, and every call pays to move and store it.
+//! Rare branches are boxed: a future is as large as its largest branch, and every call pays to move
+//! and store it.
 
-use super::context::{ClientServiceContext, keyspace_error_status, known_error, replica_error_status};
+use super::context::{
+    ClientServiceContext, keyspace_error_status, known_error, replica_error_status,
+};
 use super::limits::retry::overloaded;
 use super::reads::unchecked;
 use crate::auth::{RetainedLogin, TokenLookup};
 use crate::budget::Reservation;
 use crate::net::acceptor::ClientCertificateUser;
 use crate::request_log::audit::Origin;
-use crate::shared::handle::{NoResponse, Operation, REQUEST_OVERHEAD_BYTES, ResultSender, machine_response};
+use crate::shared::handle::{
+    NoResponse, Operation, REQUEST_OVERHEAD_BYTES, ResultSender, machine_response,
+};
 use crate::shared::views::ViewSender;
 use bytes::Bytes;
 use etcd_wire::error::KnownError;
@@ -88,16 +93,30 @@ impl Deref for CallerContext {
 }
 
 impl CallerContext {
-    /// For a handler of a generated service trait, which receives the audit origin and the connection's context as
-    /// extensions of its request.
-    pub(super) fn for_request<T>(ctx: &Arc<ClientServiceContext>, request: &Request<T>) -> CallerContext {
-        CallerContext::new(request.extensions().get().unwrap_or(ctx), request, request.extensions().get())
+    /// For a handler of a generated service trait, which receives the audit origin and the
+    /// connection's context as extensions of its request.
+    pub(super) fn for_request<T>(
+        ctx: &Arc<ClientServiceContext>,
+        request: &Request<T>,
+    ) -> CallerContext {
+        CallerContext::new(
+            request.extensions().get().unwrap_or(ctx),
+            request,
+            request.extensions().get(),
+        )
     }
 
-    pub(super) fn new<T>(ctx: &Arc<ClientServiceContext>, request: &Request<T>, origin: Option<&Arc<Origin>>) -> CallerContext {
+    pub(super) fn new<T>(
+        ctx: &Arc<ClientServiceContext>,
+        request: &Request<T>,
+        origin: Option<&Arc<Origin>>,
+    ) -> CallerContext {
         let token = token(request.metadata()).and_then(|token| token.to_str().ok());
         let token = token.map(|token| token.strip_prefix("Bearer ").unwrap_or(token).to_owned());
-        let name = request.extensions().get::<ClientCertificateUser>().map(|ClientCertificateUser(name)| name.clone());
+        let name = request
+            .extensions()
+            .get::<ClientCertificateUser>()
+            .map(|ClientCertificateUser(name)| name.clone());
         CallerContext {
             ctx: ctx.clone(),
             credentials: Credentials { token, name, login: None },
@@ -110,7 +129,8 @@ impl CallerContext {
     pub(super) fn for_long_call(&self) -> CallerContext {
         let mut ctx = self.clone();
         if let Some(token) = &ctx.credentials.token {
-            self.authenticator.lookup_retained(token, ctx.credentials.login.get_or_insert_default());
+            self.authenticator
+                .lookup_retained(token, ctx.credentials.login.get_or_insert_default());
         }
         ctx
     }
@@ -118,7 +138,9 @@ impl CallerContext {
     /// For cleaning up after the call. Acts as the same user, even if the token expires meanwhile.
     pub(super) fn for_cleanup(&self) -> CallerContext {
         let credentials = match self.identify_locally() {
-            Ok(Some(caller)) if !caller.is_anonymous() => Credentials { name: Some(caller.user), ..Credentials::default() },
+            Ok(Some(caller)) if !caller.is_anonymous() => {
+                Credentials { name: Some(caller.user), ..Credentials::default() }
+            }
             _ => self.credentials.clone(),
         };
         CallerContext { credentials, ..self.clone() }
@@ -144,13 +166,15 @@ impl CallerContext {
             && after >= self.status.status().applied.index
         {
             // The token may have been issued by a member that is further ahead. Catch up first.
-            let caught_up = Box::pin(self.retry_on_leader_change(|| self.handle.wait_read_index())).await;
+            let caught_up =
+                Box::pin(self.retry_on_leader_change(|| self.handle.wait_read_index())).await;
             caught_up.map_err(|reason| replica_error_status(reason, true))?;
         }
         self.identify_locally().map_err(|_| known_error(KnownError::InvalidAuthToken))
     }
 
-    /// Like [`Self::identify`], but uses only local state. The error is the result of the token lookup.
+    /// Like [`Self::identify`], but uses only local state. The error is the result of the token
+    /// lookup.
     pub(super) fn identify_locally(&self) -> Result<Option<CallerIdentity>, TokenLookup> {
         if !self.authenticator.is_enabled() {
             return Ok(None);
@@ -161,7 +185,9 @@ impl CallerContext {
                 None => self.authenticator.lookup(token),
             };
             return match lookup {
-                TokenLookup::User { name, revision } => Ok(Some(CallerIdentity { user: name, revision })),
+                TokenLookup::User { name, revision } => {
+                    Ok(Some(CallerIdentity { user: name, revision }))
+                }
                 unknown => Err(unknown),
             };
         }
@@ -176,9 +202,18 @@ impl CallerContext {
         self.write(command, None).await
     }
 
-    /// Like [`Self::submit`]. A command that may read key ranges needs `view`: see [`super::reads::deferred`].
-    pub(super) async fn write(&self, command: Command, view: Option<ViewSender>) -> Result<KeyspaceResponse, Status> {
-        let command = if self.authenticator.is_enabled() { Box::pin(self.authorize_command(command)).await? } else { command };
+    /// Like [`Self::submit`]. A command that may read key ranges needs `view`: see
+    /// [`super::reads::deferred`].
+    pub(super) async fn write(
+        &self,
+        command: Command,
+        view: Option<ViewSender>,
+    ) -> Result<KeyspaceResponse, Status> {
+        let command = if self.authenticator.is_enabled() {
+            Box::pin(self.authorize_command(command)).await?
+        } else {
+            command
+        };
         let bytes = REQUEST_OVERHEAD_BYTES + command.bytes();
         let operation = match view {
             Some(view) => Operation::DeferrableWrite(command, view),
@@ -186,15 +221,21 @@ impl CallerContext {
         };
         let timer = self.time_write(&operation);
 
-        let admitted =
-            match self.budgets.writes.try_reserve(bytes).and_then(|write| Some((write, self.budgets.queue.try_reserve(1)?))) {
-                Some(admitted) => Ok(admitted),
-                None => Box::pin(self.wait_to_write(bytes)).await,
-            };
+        let admitted = match self
+            .budgets
+            .writes
+            .try_reserve(bytes)
+            .and_then(|write| Some((write, self.budgets.queue.try_reserve(1)?)))
+        {
+            Some(admitted) => Ok(admitted),
+            None => Box::pin(self.wait_to_write(bytes)).await,
+        };
         let outcome = match admitted {
-            Ok((_write, slot)) => {
-                self.handle.send(operation, Some(slot), self.origin(), self.result_tx.clone()).await.and_then(machine_response)
-            }
+            Ok((_write, slot)) => self
+                .handle
+                .send(operation, Some(slot), self.origin(), self.result_tx.clone())
+                .await
+                .and_then(machine_response),
             Err(reason) => Err(reason),
         };
 
@@ -209,7 +250,9 @@ impl CallerContext {
 
     /// Waits behind the connection's earlier writes, for at most the request timeout.
     async fn wait_to_write(&self, bytes: usize) -> Result<(Reservation, Reservation), NoResponse> {
-        let admitted = async { (self.budgets.writes.reserve(bytes).await, self.budgets.queue.reserve(1).await) };
+        let admitted = async {
+            (self.budgets.writes.reserve(bytes).await, self.budgets.queue.reserve(1).await)
+        };
         timeout(self.config.request_timeout(), admitted).await.map_err(|_| {
             self.metrics.proposal_failed();
             NoResponse::Rejected(Rejection::NeverSent)
@@ -217,7 +260,11 @@ impl CallerContext {
     }
 
     /// Runs a serializable or linearizable query as the caller.
-    pub(super) async fn read(&self, query: Query, serializable: bool) -> Result<KeyspaceResponse, Status> {
+    pub(super) async fn read(
+        &self,
+        query: Query,
+        serializable: bool,
+    ) -> Result<KeyspaceResponse, Status> {
         let query = self.query_with_identity(query).await?;
         let has_identity = matches!(query, Query::AsUser { .. });
         let response = unchecked::read(self, query, serializable).await?;
@@ -227,10 +274,18 @@ impl CallerContext {
         Ok(response)
     }
 
-    /// Runs a key query on the current thread against local state. Returns `None` if it is too expensive.
-    pub(super) async fn try_read_inline(&self, query: &Query) -> Result<Option<KeyspaceResponse>, Status> {
+    /// Runs a key query on the current thread against local state. Returns `None` if it is too
+    /// expensive.
+    pub(super) async fn try_read_inline(
+        &self,
+        query: &Query,
+    ) -> Result<Option<KeyspaceResponse>, Status> {
         if let Some(CallerIdentity { user, revision }) = self.identify().await? {
-            return unchecked::try_read_inline(self, &Query::AsUser { user, revision, query: Box::new(query.clone()) }).await;
+            return unchecked::try_read_inline(
+                self,
+                &Query::AsUser { user, revision, query: Box::new(query.clone()) },
+            )
+            .await;
         }
         let response = unchecked::try_read_inline(self, query).await?;
         self.reject_if_auth_enabled().await?;
@@ -240,23 +295,29 @@ impl CallerContext {
     /// Attaches the caller's identity to a query if auth is enabled.
     pub(super) async fn query_with_identity(&self, query: Query) -> Result<Query, Status> {
         Ok(match self.identify().await? {
-            Some(CallerIdentity { user, revision }) => Query::AsUser { user, revision, query: Box::new(query) },
+            Some(CallerIdentity { user, revision }) => {
+                Query::AsUser { user, revision, query: Box::new(query) }
+            }
             None => query,
         })
     }
 
-    /// Rejects the result of a query that carried no identity if auth has been enabled in the meantime: the query may have read
-    /// state that requires permissions. A client with a token retries automatically.
+    /// Rejects the result of a query that carried no identity if auth has been enabled in the
+    /// meantime: the query may have read state that requires permissions. A client with a token
+    /// retries automatically.
     pub(super) async fn reject_if_auth_enabled(&self) -> Result<(), Status> {
         match self.identify().await? {
             None => Ok(()),
-            Some(caller) => {
-                Err(known_error(if caller.is_anonymous() { KnownError::UserEmpty } else { KnownError::AuthOldRevision }))
-            }
+            Some(caller) => Err(known_error(if caller.is_anonymous() {
+                KnownError::UserEmpty
+            } else {
+                KnownError::AuthOldRevision
+            })),
         }
     }
 
-    /// Attaches the caller's identity to a command. If members might disagree about its permissions, checks them locally first.
+    /// Attaches the caller's identity to a command. If members might disagree about its
+    /// permissions, checks them locally first.
     async fn authorize_command(&self, command: Command) -> Result<Command, Status> {
         if self.authenticator.has_alarm() || command.authorization_may_diverge() {
             self.require(PermissionQuery::Write(Box::new(command.clone()))).await?;
@@ -270,10 +331,13 @@ impl CallerContext {
         })
     }
 
-    /// Checks that the caller may read the member list, the status or the alarms. `--anonymous-cluster-info` ignores the token
-    /// entirely, because clients that need the flag also send expired ones.
+    /// Checks that the caller may read the member list, the status or the alarms.
+    /// `--anonymous-cluster-info` ignores the token entirely, because clients that need the flag
+    /// also send expired ones.
     pub(super) async fn require_cluster_info(&self, method: &str) -> Result<(), Status> {
-        if self.config.anonymous_cluster_info || !self.identify().await?.is_some_and(|caller| caller.is_anonymous()) {
+        if self.config.anonymous_cluster_info
+            || !self.identify().await?.is_some_and(|caller| caller.is_anonymous())
+        {
             return Ok(());
         }
         let mut warning_at = self.anonymous_warning_at.lock().expect("lock is not poisoned");
@@ -281,8 +345,9 @@ impl CallerContext {
             *warning_at = Some(Instant::now());
             warn!(
                 method,
-                "rejected an unauthenticated request for cluster information; if the client cannot authenticate first, like Patroni \
-                 up to 4.1.0, start every member with --anonymous-cluster-info"
+                "rejected an unauthenticated request for cluster information; if the client cannot \
+                 authenticate first, like Patroni up to 4.1.0, start every member with \
+                 --anonymous-cluster-info"
             );
         }
         Err(known_error(KnownError::UserEmpty))
@@ -293,20 +358,22 @@ impl CallerContext {
         match self.identify().await? {
             None => Ok(()),
             Some(caller) if permission == PermissionQuery::Authenticated => {
-                if caller.is_anonymous() {
-                    Err(known_error(KnownError::UserEmpty))
-                } else {
-                    Ok(())
-                }
+                if caller.is_anonymous() { Err(known_error(KnownError::UserEmpty)) } else { Ok(()) }
             }
             Some(CallerIdentity { user, revision }) => {
-                let query = Query::AsUser { user, revision, query: Box::new(Query::CheckPermission(permission)) };
+                let query = Query::AsUser {
+                    user,
+                    revision,
+                    query: Box::new(Query::CheckPermission(permission)),
+                };
                 let denial = match unchecked::read_on_replica(self, query.clone(), true).await {
                     Ok(_) => return Ok(()),
                     Err(denial) => denial,
                 };
-                // Another member may have acknowledged a grant that is not yet applied locally. Catch up and check again.
-                match Box::pin(self.retry_on_leader_change(|| self.handle.wait_read_index())).await {
+                // Another member may have acknowledged a grant that is not yet applied locally.
+                // Catch up and check again.
+                match Box::pin(self.retry_on_leader_change(|| self.handle.wait_read_index())).await
+                {
                     Ok(()) => unchecked::read_on_replica(self, query, true).await.map(drop),
                     Err(NoResponse::Rejected(Rejection::TooManyRequests)) => Err(overloaded()),
                     Err(_) => Err(denial),

@@ -39,7 +39,8 @@ pub(super) const HAS_LEADER: &str = "hasleader";
 
 /// The client port's view of the member. Clones share all state.
 ///
-/// It has no method that runs a command or a query, because those need the identity of a [`super::caller::CallerContext`].
+/// It has no method that runs a command or a query, because those need the identity of a
+/// [`super::caller::CallerContext`].
 #[derive(Clone)]
 pub(crate) struct ClientServiceContext {
     pub(super) config: Arc<Config>,
@@ -108,14 +109,17 @@ impl ClientServiceContext {
         }
     }
 
-    /// A connection's copy. Every call clones its `Arc`, so threads do not contend for one reference count either.
+    /// A connection's copy. Every call clones its `Arc`, so threads do not contend for one
+    /// reference count either.
     pub(super) fn for_connection(&self, budgets: Arc<Budgets>) -> ClientServiceContext {
         ClientServiceContext { budgets, ..self.clone() }
     }
 
-    /// Checks that `bytes` more fit in the storage quota. If not, raises the NOSPACE alarm (etcd: quotaAlarmer).
+    /// Checks that `bytes` more fit in the storage quota. If not, raises the NOSPACE alarm (etcd:
+    /// quotaAlarmer).
     ///
-    /// Another member's alarm applies too, once a quorum confirms it. Rejected writes would otherwise fill that member's log.
+    /// Another member's alarm applies too, once a quorum confirms it. Rejected writes would
+    /// otherwise fill that member's log.
     pub(super) async fn check_quota(&self, bytes: u64) -> Result<(), Status> {
         let is_capped = || bytes > 0 && self.quota.alarms().is_capped;
         if !self.quota.allows(bytes) {
@@ -127,20 +131,27 @@ impl ClientServiceContext {
     }
 
     /// Checks that this member may serve a unary request (etcd's unary interceptor).
-    pub(super) fn admit(&self, metadata: &MetadataMap, requirement: VoterRequirement) -> Result<(), Status> {
-        if self.check_admission(metadata, requirement, "unary")? && self.status.term_and_role().leader.is_none() {
+    pub(super) fn admit(
+        &self,
+        metadata: &MetadataMap,
+        requirement: VoterRequirement,
+    ) -> Result<(), Status> {
+        if self.check_admission(metadata, requirement, "unary")?
+            && self.status.term_and_role().leader.is_none()
+        {
             return Err(known_error(KnownError::NoLeader));
         }
         Ok(())
     }
 
-    /// Checks that this member may serve a stream (etcd's stream interceptor). Returns whether the client requires a leader, in
-    /// which case the stream ends after a prolonged leader loss.
+    /// Checks that this member may serve a stream (etcd's stream interceptor). Returns whether the
+    /// client requires a leader, in which case the stream ends after a prolonged leader loss.
     ///
-    /// etcd rejects such a stream whenever there is no leader. Its followers take a second to detect a dead leader, and by then
-    /// that leader's clients have reopened their streams elsewhere. Our followers detect it immediately, just as those clients
-    /// reconnect. A client cancels a watch permanently on a "no leader" error, so new streams get the same grace period as open
-    /// ones.
+    /// etcd rejects such a stream whenever there is no leader. Its followers take a second to
+    /// detect a dead leader, and by then that leader's clients have reopened their streams
+    /// elsewhere. Our followers detect it immediately, just as those clients reconnect. A client
+    /// cancels a watch permanently on a "no leader" error, so new streams get the same grace period
+    /// as open ones.
     pub(super) fn admit_stream(&self, metadata: &MetadataMap) -> Result<bool, Status> {
         let needs_leader = self.check_admission(metadata, VoterRequirement::Voter, "stream")?;
         if needs_leader && is_leaderless_too_long(self) {
@@ -149,24 +160,47 @@ impl ClientServiceContext {
         Ok(needs_leader)
     }
 
-    /// Like [`Self::admit`], but an election is tolerated as for a stream. Clients authenticate before they reopen a watch, and cancel the watch
-    /// if that fails with "no leader".
+    /// Like [`Self::admit`], but an election is tolerated as for a stream. Clients authenticate
+    /// before they reopen a watch, and cancel the watch if that fails with "no leader".
     pub(super) fn admit_authentication(&self, metadata: &MetadataMap) -> Result<(), Status> {
         let needs_leader = self.check_admission(metadata, VoterRequirement::Voter, "unary")?;
-        if needs_leader && is_leaderless_too_long(self) { Err(known_error(KnownError::NoLeader)) } else { Ok(()) }
+        if needs_leader && is_leaderless_too_long(self) {
+            Err(known_error(KnownError::NoLeader))
+        } else {
+            Ok(())
+        }
     }
 
     /// Checks that this member may serve a finite response stream: a snapshot or a chunked range.
-    pub(super) fn admit_finite_stream(&self, metadata: &MetadataMap, requirement: VoterRequirement) -> Result<(), Status> {
+    pub(super) fn admit_finite_stream(
+        &self,
+        metadata: &MetadataMap,
+        requirement: VoterRequirement,
+    ) -> Result<(), Status> {
         let needs_leader = self.check_admission(metadata, requirement, "stream")?;
-        if needs_leader && is_leaderless_too_long(self) { Err(known_error(KnownError::NoLeader)) } else { Ok(()) }
+        if needs_leader && is_leaderless_too_long(self) {
+            Err(known_error(KnownError::NoLeader))
+        } else {
+            Ok(())
+        }
     }
 
-    /// Rejects a voter-only request on a learner, and records metrics. Returns whether the request requires a leader.
-    fn check_admission(&self, metadata: &MetadataMap, requirement: VoterRequirement, kind: &'static str) -> Result<bool, Status> {
-        let api_version = metadata.get(API_VERSION).map_or(Ok("unknown"), |value| str::from_utf8(value.as_bytes()));
-        let api_version = api_version.map_err(|_| known_error(KnownError::InvalidClientApiVersion))?;
-        if requirement == VoterRequirement::Voter && matches!(self.status.term_and_role().role, Role::Learner { .. }) {
+    /// Rejects a voter-only request on a learner, and records metrics. Returns whether the request
+    /// requires a leader.
+    fn check_admission(
+        &self,
+        metadata: &MetadataMap,
+        requirement: VoterRequirement,
+        kind: &'static str,
+    ) -> Result<bool, Status> {
+        let api_version = metadata
+            .get(API_VERSION)
+            .map_or(Ok("unknown"), |value| str::from_utf8(value.as_bytes()));
+        let api_version =
+            api_version.map_err(|_| known_error(KnownError::InvalidClientApiVersion))?;
+        if requirement == VoterRequirement::Voter
+            && matches!(self.status.term_and_role().role, Role::Learner { .. })
+        {
             return Err(learner_rejection(api_version));
         }
         self.metrics.client_request(kind, api_version);
@@ -174,10 +208,14 @@ impl ClientServiceContext {
     }
 
     /// Opens a watch stream.
-    pub(super) async fn open_watch(&self) -> Result<(StreamId, UnboundedReceiver<MessageToWatchStream>), Status> {
+    pub(super) async fn open_watch(
+        &self,
+    ) -> Result<(StreamId, UnboundedReceiver<MessageToWatchStream>), Status> {
         /// Approximate memory of a stream until the replica registers it.
         const BYTES: usize = 4 << 10;
-        let permit = wait_for_capacity(|| ready(self.handle.permit(BYTES).map_err(|reason| replica_error_status(reason, true))));
+        let permit = wait_for_capacity(|| {
+            ready(self.handle.permit(BYTES).map_err(|reason| replica_error_status(reason, true)))
+        });
         Ok(self.watches.open(permit.await?))
     }
 
@@ -190,7 +228,8 @@ impl ClientServiceContext {
         let mut backoff = Backoff::default();
         loop {
             match step().await {
-                Err(NoResponse::Rejected(Rejection::LeaderChanged | Rejection::ConnectionLost)) if Instant::now() < deadline => {}
+                Err(NoResponse::Rejected(Rejection::LeaderChanged | Rejection::ConnectionLost))
+                    if Instant::now() < deadline => {}
                 outcome => return outcome,
             }
             backoff.wait().await;
@@ -208,18 +247,22 @@ impl ClientServiceContext {
 
     /// Starts measuring an operation if it goes through the log.
     pub(super) fn time_write(&self, operation: &Operation) -> Option<RequestTimer<'_>> {
-        let (Operation::Write(command) | Operation::DeferrableWrite(command, _)) = operation else { return None };
+        let (Operation::Write(command) | Operation::DeferrableWrite(command, _)) = operation else {
+            return None;
+        };
         Some(self.metrics.time_request(RequestType::of(command)?))
     }
 
-    /// Waits until a quorum-confirmed read index is applied, which makes subsequent local reads linearizable.
+    /// Waits until a quorum-confirmed read index is applied, which makes subsequent local reads
+    /// linearizable.
     pub(super) async fn wait_read_index(&self) -> Result<(), Status> {
         self.handle.wait_read_index().await.map_err(|reason| replica_error_status(reason, true))
     }
 }
 
-/// etcd 3.6 changed the code of this error, and a Go client tries its next endpoint only after the code of its own version. Clients
-/// that report no version, such as Patroni, fail over after Unavailable.
+/// etcd 3.6 changed the code of this error, and a Go client tries its next endpoint only after the
+/// code of its own version. Clients that report no version, such as Patroni, fail over after
+/// Unavailable.
 fn learner_rejection(api_version: &str) -> Status {
     let error = KnownError::NotSupportedForLearner;
     let version = api_version.split('.').map_while(|number| number.parse::<u32>().ok());
@@ -237,7 +280,8 @@ pub(super) fn replica_error_status(reason: NoResponse, read: bool) -> Status {
             Rejection::LeaderChanged => KnownError::TimeoutDueToLeaderFail,
             Rejection::ConnectionLost => KnownError::TimeoutDueToConnectionLost,
             Rejection::TimedOut => KnownError::Timeout,
-            // Go etcd waits for a leader until the call's deadline, after which clients retry. Return the same error.
+            // Go etcd waits for a leader until the call's deadline, after which clients retry.
+            // Return the same error.
             Rejection::NeverSent => return Status::deadline_exceeded("context deadline exceeded"),
             Rejection::NotLeader => KnownError::NotLeader,
             Rejection::BadTransferee => KnownError::BadLeaderTransferee,
@@ -263,5 +307,7 @@ pub(super) fn unexpected_response(response: &KeyspaceResponse) -> Status {
 /// Whether the member has been without a leader for too long to serve streams that require one.
 fn is_leaderless_too_long(ctx: &ClientServiceContext) -> bool {
     let leaderless = ctx.status.leadership().borrow().leaderless_since;
-    leaderless.is_some_and(|since| etcd_member::closes_require_leader_streams(since.elapsed(), ctx.config.election_timeout))
+    leaderless.is_some_and(|since| {
+        etcd_member::closes_require_leader_streams(since.elapsed(), ctx.config.election_timeout)
+    })
 }

@@ -1,4 +1,5 @@
-//! Remembers recent successful Lock and Campaign calls, for [`etcd_member::CandidateKey::on_enqueued`].
+//! Remembers recent successful Lock and Campaign calls, for
+//! [`etcd_member::CandidateKey::on_enqueued`].
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -6,7 +7,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 /// Maximum number of remembered keys.
 const SLOTS: usize = 1024;
 
-/// Create revisions by the hash of their key. A collision is harmless, because no two calls create their keys in one revision.
+/// Create revisions by the hash of their key. A collision is harmless, because no two calls create
+/// their keys in one revision.
 pub(super) struct GrantedLocks {
     hasher: BuildHasherDefault<DefaultHasher>,
     slots: [AtomicI64; SLOTS],
@@ -14,7 +16,10 @@ pub(super) struct GrantedLocks {
 
 impl GrantedLocks {
     pub(super) fn new() -> GrantedLocks {
-        GrantedLocks { hasher: BuildHasherDefault::new(), slots: [const { AtomicI64::new(0) }; SLOTS] }
+        GrantedLocks {
+            hasher: BuildHasherDefault::new(),
+            slots: [const { AtomicI64::new(0) }; SLOTS],
+        }
     }
 
     pub(super) fn insert(&self, key: &[u8], created: i64) {

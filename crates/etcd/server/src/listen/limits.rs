@@ -1,7 +1,8 @@
-//! Shares the member's memory and queues among client connections, each resource by the rule of [`FairShare`].
+//! Shares the member's memory and queues among client connections, each resource by the rule of
+//! [`FairShare`].
 //!
-//! A call takes the [`Budgets`] in the order of their fields, so waiting for one never keeps a later one from being released.
-//! [`retry`] describes the errors.
+//! A call takes the [`Budgets`] in the order of their fields, so waiting for one never keeps a
+//! later one from being released. [`retry`] describes the errors.
 
 pub(super) mod frozen;
 pub(super) mod retry;
@@ -17,7 +18,8 @@ use replica::FairShare;
 use retry::overloaded;
 use tonic::Status;
 
-/// Maximum of [`Budgets::calls`]. It admits a fleet with 100,000 watch streams and a million watchers.
+/// Maximum of [`Budgets::calls`]. It admits a fleet with 100,000 watch streams and a million
+/// watchers.
 const CALLS_BYTES_MAX: usize = 2 << 30;
 /// Maximum of [`Budgets::requests`].
 const REQUESTS_BYTES_MAX: usize = 256 << 20;
@@ -26,13 +28,15 @@ const WRITES_BYTES: usize = 8 << 20;
 const QUEUE_SLOTS: usize = 512;
 const DEFERRABLE_SLOTS: usize = 512;
 
-/// Extra limit for the buffers and messages of open calls and, above them, for logins and keep-alive streams: other calls must not cost a client its leases.
+/// Extra limit for the buffers and messages of open calls and, above them, for logins and
+/// keep-alive streams: other calls must not cost a client its leases.
 const BUFFER_HEADROOM_BYTES: usize = 16 << 20;
 const SESSION_HEADROOM_BYTES: usize = 32 << 20;
 
 /// Approximate memory of an open call.
 pub(crate) const CALL_BYTES: usize = 4 << 10;
-/// Memory charged for a long-lived call. An idle gRPC stream takes about 6 KiB, a gateway stream 9 KiB, and a waiting `Lock` 12 KiB.
+/// Memory charged for a long-lived call. An idle gRPC stream takes about 6 KiB, a gateway stream 9
+/// KiB, and a waiting `Lock` 12 KiB.
 const STREAM_BYTES: usize = 12 << 10;
 /// Maximum size of a message that counts as part of its call, and never waits for memory.
 pub(crate) const SMALL_MESSAGE_BYTES: usize = 16 << 10;
@@ -40,15 +44,19 @@ pub(crate) const SMALL_MESSAGE_BYTES: usize = 16 << 10;
 /// One connection's accounts.
 #[derive(Debug)]
 pub(crate) struct Budgets {
-    /// Bytes of open calls, watchers and connection buffers. Waiting takes this memory too, so a new call is rejected instead.
+    /// Bytes of open calls, watchers and connection buffers. Waiting takes this memory too, so a
+    /// new call is rejected instead.
     pub(crate) calls: Budget,
     /// Bytes of large requests, from their first chunk to the end of their call.
     pub(crate) requests: Budget,
-    /// Slots for commands whose response may be deferred. Each pins a view until a worker starts the response.
+    /// Slots for commands whose response may be deferred. Each pins a view until a worker starts
+    /// the response.
     pub(crate) deferrable: Budget,
-    /// Bytes of writes that await their response. They are ahead of another connection's write in the log.
+    /// Bytes of writes that await their response. They are ahead of another connection's write in
+    /// the log.
     pub(crate) writes: Budget,
-    /// Slots for writes that the replica has not taken yet. They do not cover replication, so distance costs no throughput.
+    /// Slots for writes that the replica has not taken yet. They do not cover replication, so
+    /// distance costs no throughput.
     pub(crate) queue: Budget,
     /// Slots for jobs of the two pools of workers.
     pub(crate) readers: Budget,
@@ -70,8 +78,9 @@ impl Budgets {
     pub(crate) fn new(config: &Config) -> Budgets {
         // Allows for the message's overhead, and for JSON.
         let request_bytes_max = 2 * config.max_request_bytes.clamp(1 << 20, i32::MAX as usize);
-        let memory =
-            |divisor, bytes_max, step_max| Budget::new(FairShare::bytes(config.memory_limit.share(divisor, bytes_max), step_max));
+        let memory = |divisor, bytes_max, step_max| {
+            Budget::new(FairShare::bytes(config.memory_limit.share(divisor, bytes_max), step_max))
+        };
         let slots = |limit| Budget::new(FairShare::slots(limit));
         Budgets {
             calls: memory(2, CALLS_BYTES_MAX, request_bytes_max),
@@ -119,14 +128,20 @@ impl Budgets {
     }
 
     fn reserve_for_call(&self, bytes: usize, headroom: usize) -> Result<Reservation, Status> {
-        if self.calls.admits_with_headroom(bytes, headroom) { Ok(self.calls.charge(bytes)) } else { Err(overloaded()) }
+        if self.calls.admits_with_headroom(bytes, headroom) {
+            Ok(self.calls.charge(bytes))
+        } else {
+            Err(overloaded())
+        }
     }
 
     /// The reservation for buffers that a client can fill without asking.
     pub(crate) fn buffers(&self) -> MemoryReservation {
         let mut reservation = self.calls.charge(0);
         let bytes_max = self.request_bytes_max();
-        Box::new(move |bytes| bytes <= bytes_max && reservation.try_resize(bytes, BUFFER_HEADROOM_BYTES))
+        Box::new(move |bytes| {
+            bytes <= bytes_max && reservation.try_resize(bytes, BUFFER_HEADROOM_BYTES)
+        })
     }
 
     /// The request memory that one connection can get.
@@ -137,7 +152,11 @@ impl Budgets {
     /// Charges a large buffer until it has been sent.
     pub(crate) fn text(&self, text: impl Into<Bytes>) -> Bytes {
         let text = text.into();
-        if text.len() <= SMALL_MESSAGE_BYTES { text } else { self.responses.charge(text.len()).attach_to(text) }
+        if text.len() <= SMALL_MESSAGE_BYTES {
+            text
+        } else {
+            self.responses.charge(text.len()).attach_to(text)
+        }
     }
 
     /// Whether a subscription may send a message of `bytes` now.
@@ -154,7 +173,9 @@ pub(super) fn response_too_large() -> Status {
 /// Checks the size of a request message. The error matches Go's gRPC.
 pub(super) fn check_message_size(bytes: usize, limit: usize) -> Result<(), Status> {
     if bytes > limit {
-        return Err(Status::resource_exhausted(format!("grpc: received message larger than max ({bytes} vs. {limit})")));
+        return Err(Status::resource_exhausted(format!(
+            "grpc: received message larger than max ({bytes} vs. {limit})"
+        )));
     }
     Ok(())
 }

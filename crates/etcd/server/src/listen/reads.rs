@@ -1,7 +1,8 @@
-//! Serves key reads from the published view. The replica thread is involved only for a read index, or while the view is
-//! withdrawn.
+//! Serves key reads from the published view. The replica thread is involved only for a read index,
+//! or while the view is withdrawn.
 //!
-//! Cheap reads run inline on the connection's thread. All others go to a worker, so they never delay the cheap ones.
+//! Cheap reads run inline on the connection's thread. All others go to a worker, so they never
+//! delay the cheap ones.
 
 pub(super) mod deferred;
 mod encoding;
@@ -20,7 +21,8 @@ use std::time::Instant;
 use tonic::Status;
 
 impl ClientServiceContext {
-    /// Runs `read` on a worker, with a view and `query`. It first waits behind the connection's earlier jobs.
+    /// Runs `read` on a worker, with a view and `query`. It first waits behind the connection's
+    /// earlier jobs.
     pub(super) async fn read_on_worker<T: Send + 'static>(
         &self,
         query: Query,
@@ -35,12 +37,14 @@ impl ClientServiceContext {
         let view = self.view().await?.into_owned();
 
         // The job keeps the slot even if its call is canceled.
-        let (dequeued, result, _slot) = pool.run(move || (Instant::now(), read(view, &query), slot)).await;
+        let (dequeued, result, _slot) =
+            pool.run(move || (Instant::now(), read(view, &query), slot)).await;
         progress::with(|progress| progress.dequeued = progress.dequeued.or(Some(dequeued)));
         result
     }
 
-    /// Returns a view of the local keyspace that is at least as recent as any response this member has sent.
+    /// Returns a view of the local keyspace that is at least as recent as any response this member
+    /// has sent.
     pub(super) async fn view(&self) -> Result<BorrowedView, Status> {
         loop {
             if let Some(view) = self.views.get() {
@@ -52,8 +56,12 @@ impl ClientServiceContext {
     }
 }
 
-/// Discards the result if reading the data file failed, so that bad data never reaches a client. The replica stops the member in
-/// its next iteration.
+/// Discards the result if reading the data file failed, so that bad data never reaches a client.
+/// The replica stops the member in its next iteration.
 pub(super) fn check_read<T>(view: &ReadView, read: Result<T, KeyspaceError>) -> Result<T, Status> {
-    if view.is_intact() { read.map_err(keyspace_error_status) } else { Err(known_error(KnownError::Stopped)) }
+    if view.is_intact() {
+        read.map_err(keyspace_error_status)
+    } else {
+        Err(known_error(KnownError::Stopped))
+    }
 }

@@ -1,6 +1,7 @@
 //! etcd's gRPC services, and the dispatcher through which every transport calls them.
 //!
-//! A transport looks up a [`Method`], and passes protobuf messages to [`Services::unary`] or [`Services::streaming`].
+//! A transport looks up a [`Method`], and passes protobuf messages to [`Services::unary`] or
+//! [`Services::streaming`].
 
 mod auth;
 pub(super) mod call_metrics;
@@ -33,7 +34,9 @@ use election::ElectionService;
 use etcd_wire::grpc::OutgoingMessage;
 use etcd_wire::grpc::server::CallHandler;
 use etcd_wire::pb::NOT_IMPLEMENTED;
-use etcd_wire::pb::etcdserverpb::{auth_server, cluster_server, kv_server, lease_server, maintenance_server};
+use etcd_wire::pb::etcdserverpb::{
+    auth_server, cluster_server, kv_server, lease_server, maintenance_server,
+};
 use etcd_wire::pb::health::health_server;
 use etcd_wire::pb::v3electionpb::election_server;
 use etcd_wire::pb::v3lockpb::lock_server;
@@ -57,7 +60,8 @@ use tonic::{Code, Request, Status};
 use watch::WatchService;
 
 const KV: &str = "etcdserverpb.KV";
-/// Maximum size of a message that is not counted, so that keep-alives work when the memory is exhausted.
+/// Maximum size of a message that is not counted, so that keep-alives work when the memory is
+/// exhausted.
 const UNCOUNTED_BYTES: usize = 1 << 10;
 /// Approximate memory of a decoded list item, such as an operation of a transaction.
 const ITEM_BYTES: usize = 256;
@@ -75,7 +79,8 @@ pub(crate) struct Services {
     election: Arc<ElectionService>,
     health: Arc<HealthService>,
     pub(super) methods: MethodTable,
-    /// Limits concurrent JSON gateway calls to `--max-concurrent-streams`, because in etcd they share one connection.
+    /// Limits concurrent JSON gateway calls to `--max-concurrent-streams`, because in etcd they
+    /// share one connection.
     pub(super) gateway_calls: Arc<Semaphore>,
 }
 
@@ -99,8 +104,9 @@ impl Services {
         }
     }
 
-    /// Runs a unary call with its connection's context. The transport holds the reservations for the call and for a large message, and
-    /// records the metrics, because they also cover receiving the request.
+    /// Runs a unary call with its connection's context. The transport holds the reservations for
+    /// the call and for a large message, and records the metrics, because they also cover receiving
+    /// the request.
     pub(super) async fn unary(
         &self,
         ctx: &Arc<ClientServiceContext>,
@@ -112,8 +118,14 @@ impl Services {
         observer.begin(request.metadata(), request.get_ref(), admitted.is_ok());
         let _reservation = admitted?;
         let origin = observer.origin();
-        let reply =
-            observer.track(pin!(wait_for_capacity(|| self.dispatch_unary(ctx, method, &request, origin.as_ref())))).await?;
+        let reply = observer
+            .track(pin!(wait_for_capacity(|| self.dispatch_unary(
+                ctx,
+                method,
+                &request,
+                origin.as_ref()
+            ))))
+            .await?;
         observer.record(None);
         Ok(reply)
     }
@@ -125,9 +137,12 @@ impl Services {
         request: &Request<Bytes>,
         origin: Option<&Arc<Origin>>,
     ) -> Result<Reply, Status> {
-        // The response to a write cannot be put off, so a connection with too much unread data waits beforehand.
+        // The response to a write cannot be put off, so a connection with too much unread data
+        // waits beforehand.
         let responses = &ctx.budgets.responses;
-        if !responses.admits_with_headroom(1, responses.limit() / 2) && method.call_kind() != CallKind::Session {
+        if !responses.admits_with_headroom(1, responses.limit() / 2)
+            && method.call_kind() != CallKind::Session
+        {
             drop(responses.reserve(1).await);
         }
 
@@ -142,13 +157,17 @@ impl Services {
                 let CallHandler::Unary(handler) = self.handler(method)? else {
                     unreachable!("{} is listed as unary", method.path)
                 };
-                let mut request =
-                    Request::from_parts(request.metadata().clone(), request.extensions().clone(), request.get_ref().clone());
+                let mut request = Request::from_parts(
+                    request.metadata().clone(),
+                    request.extensions().clone(),
+                    request.get_ref().clone(),
+                );
                 request.extensions_mut().insert(ctx.clone());
                 if let Some(origin) = origin {
                     request.extensions_mut().insert(origin.clone());
                 }
-                let response = handler(request).await.map_err(|status| name_if_unsupported(status, method))?;
+                let response =
+                    handler(request).await.map_err(|status| name_if_unsupported(status, method))?;
                 Ok(Reply::Complete(response.get_ref().framed(), None))
             }
         }
@@ -172,17 +191,20 @@ impl Services {
         });
 
         let mut request = match stream_observer.clone() {
-            Some(observer) => {
-                request.map(|messages| messages.inspect_ok(move |message| observer.observe_stream_request(message)).boxed())
-            }
+            Some(observer) => request.map(|messages| {
+                messages.inspect_ok(move |message| observer.observe_stream_request(message)).boxed()
+            }),
             None => request,
         };
         request.extensions_mut().insert(client.address);
         let subscriber = if method.is_subscription() { stream_observer } else { None };
 
-        let mut call = CallMetricsGuard::begin(method.metrics.clone(), self.ctx.config.extensive_metrics);
-        let (messages, reservations) =
-            self.open_stream(method, request, ctx, observer.as_deref_mut()).await.inspect_err(|status| {
+        let mut call =
+            CallMetricsGuard::begin(method.metrics.clone(), self.ctx.config.extensive_metrics);
+        let (messages, reservations) = self
+            .open_stream(method, request, ctx, observer.as_deref_mut())
+            .await
+            .inspect_err(|status| {
                 call.finish(status.code());
                 if let Some(observer) = &mut observer {
                     observer.finish(Err(status));
@@ -223,9 +245,11 @@ impl Services {
                     None => message,
                 })
             };
-            request = request.map(|messages| messages.map(move |message| message.and_then(&admit)).boxed());
+            request = request
+                .map(|messages| messages.map(move |message| message.and_then(&admit)).boxed());
         } else {
-            // The single request message is charged until the call ends, because handlers keep copies of its fields.
+            // The single request message is charged until the call ends, because handlers keep
+            // copies of its fields.
             let message = request.get_mut().next().await.ok_or_else(missing_message)??;
             let admitted = admit_message(&ctx.budgets, method, &message, usize::MAX);
             if let Some(observer) = &mut observer {
@@ -262,14 +286,23 @@ impl Services {
     }
 }
 
-/// Checks a request message's size, and reserves the memory to decode it. The transport counts its bytes beyond `bytes_max`.
-fn admit_message(budgets: &Budgets, method: &Method, message: &[u8], bytes_max: usize) -> Result<Option<Reservation>, Status> {
+/// Checks a request message's size, and reserves the memory to decode it. The transport counts its
+/// bytes beyond `bytes_max`.
+fn admit_message(
+    budgets: &Budgets,
+    method: &Method,
+    message: &[u8],
+    bytes_max: usize,
+) -> Result<Option<Reservation>, Status> {
     check_message_size(message.len(), method.message_bytes_max)?;
     if message.len() <= UNCOUNTED_BYTES {
         return Ok(None);
     }
-    let items = method.descriptor.map_or(0, |descriptor| count_list_items(descriptor.input, message));
-    budgets.decoded(items.saturating_mul(ITEM_BYTES).saturating_add(message.len().min(bytes_max))).map(Some)
+    let items =
+        method.descriptor.map_or(0, |descriptor| count_list_items(descriptor.input, message));
+    budgets
+        .decoded(items.saturating_mul(ITEM_BYTES).saturating_add(message.len().min(bytes_max)))
+        .map(Some)
 }
 
 /// The error for a request that ends without a message.

@@ -19,7 +19,8 @@ use std::time::{Duration, Instant};
 use tonic::Status;
 use tracing::warn;
 
-/// Maximum number of unapplied proposals whose proposer is remembered. A lost proposal stays until it is the oldest.
+/// Maximum number of unapplied proposals whose proposer is remembered. A lost proposal stays until
+/// it is the oldest.
 const PROPOSERS_MAX: usize = 1 << 18;
 /// Minimum interval between warnings about skipped requests.
 const SKIP_WARNING_INTERVAL: Duration = Duration::from_secs(1);
@@ -82,7 +83,8 @@ impl CommandObserver {
         }
     }
 
-    /// Reports a request that a Go member may have acknowledged, but that has no effect on this member.
+    /// Reports a request that a Go member may have acknowledged, but that has no effect on this
+    /// member.
     fn warn_of_skipped(&mut self, index: u64, request: &str) {
         self.skipped += 1;
         if self.skip_warned_at.is_none_or(|at| at.elapsed() >= SKIP_WARNING_INTERVAL) {
@@ -91,8 +93,8 @@ impl CommandObserver {
                 request,
                 index,
                 total = self.skipped,
-                "skipped an unsupported request from a Go member; data written through the v2 API is lost with the last Go member, so \
-                 move its clients to the v3 API"
+                "skipped an unsupported request from a Go member; data written through the v2 API \
+                 is lost with the last Go member, so move its clients to the v3 API"
             );
         }
     }
@@ -115,7 +117,13 @@ impl ApplyObserver<Machine> for CommandObserver {
         self.proposers.insert(id, proposer);
     }
 
-    fn on_begin(&mut self, machine: &Machine, entry: &Entry, id: Option<RequestId>, command: &Command) {
+    fn on_begin(
+        &mut self,
+        machine: &Machine,
+        entry: &Entry,
+        id: Option<RequestId>,
+        command: &Command,
+    ) {
         if let Command::Unsupported(request) = command.inner() {
             self.warn_of_skipped(entry.position.index, request);
         }
@@ -123,15 +131,22 @@ impl ApplyObserver<Machine> for CommandObserver {
         self.timed = RequestType::of(command).map(|op| (op, Instant::now(), entry.data.clone()));
         let proposer = id.and_then(|id| self.proposers.remove(&id));
         let is_new = entry.position.index > self.replayed_index;
-        self.logged = (proposer.is_some() || is_new && admin::is_administrative(command)).then(|| {
-            let mut lease_keys = Vec::new();
-            if let Command::LeaseRevoke { id } = *command.inner()
-                && let Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) = machine.read(Query::Lease { id, keys: true })
-            {
-                lease_keys = lease.keys;
-            }
-            Box::new(LoggedCommand { command: command.clone(), index: entry.position.index, proposer, lease_keys })
-        });
+        self.logged =
+            (proposer.is_some() || is_new && admin::is_administrative(command)).then(|| {
+                let mut lease_keys = Vec::new();
+                if let Command::LeaseRevoke { id } = *command.inner()
+                    && let Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) =
+                        machine.read(Query::Lease { id, keys: true })
+                {
+                    lease_keys = lease.keys;
+                }
+                Box::new(LoggedCommand {
+                    command: command.clone(),
+                    index: entry.position.index,
+                    proposer,
+                    lease_keys,
+                })
+            });
     }
 
     fn on_end(&mut self, result: &KeyspaceResult) {
@@ -143,7 +158,11 @@ impl ApplyObserver<Machine> for CommandObserver {
         if let Some((op, started, encoded)) = self.timed.take() {
             let took = started.elapsed();
             // As in etcd, a compacted revision is not a failure.
-            self.metrics.record_apply_duration(op, took, matches!(result, Ok(_) | Err(KeyspaceError::Compacted)));
+            self.metrics.record_apply_duration(
+                op,
+                took,
+                matches!(result, Ok(_) | Err(KeyspaceError::Compacted)),
+            );
             if let Some(suppressed) = log.apply.admit(took) {
                 let kind = MessageType::by_name("etcdserverpb.InternalRaftRequest");
                 warn!(
@@ -177,11 +196,14 @@ impl LoggedCommand {
     fn audit(&self, audit: &AuditLog, proposer: &Proposer, result: &KeyspaceResult) {
         let command = self.command.inner();
         let origin = if let Proposer::Client(origin) = proposer { Some(&**origin) } else { None };
-        let error = result.as_ref().err().map(|error| Status::from(ClientError::from(error.clone())));
+        let error =
+            result.as_ref().err().map(|error| Status::from(ClientError::from(error.clone())));
         let mut outcome = Outcome::of(error.as_ref());
 
         let mut changes = match (proposer, command, result) {
-            (Proposer::LeaseTimer, Command::LeaseRevoke { id }, _) => vec![Change::new("lease_expire").lease(*id)],
+            (Proposer::LeaseTimer, Command::LeaseRevoke { id }, _) => {
+                vec![Change::new("lease_expire").lease(*id)]
+            }
             (_, _, Ok(response)) => changes::executed(command, response),
             (_, _, Err(_)) => changes::requested(command),
         };
@@ -209,8 +231,18 @@ impl LoggedCommand {
         audit.record(&event, changes);
 
         if let (Command::LeaseRevoke { id }, Ok(_)) = (command, result) {
-            let cause = if matches!(proposer, Proposer::LeaseTimer) { "lease_expire" } else { "lease_revoke" };
-            let delete = |key| Change::new("delete").text("key", key).field("deleted", 1).lease(*id).field("cause", cause);
+            let cause = if matches!(proposer, Proposer::LeaseTimer) {
+                "lease_expire"
+            } else {
+                "lease_revoke"
+            };
+            let delete = |key| {
+                Change::new("delete")
+                    .text("key", key)
+                    .field("deleted", 1)
+                    .lease(*id)
+                    .field("cause", cause)
+            };
             audit.record(&event, self.lease_keys.iter().map(delete));
         }
     }

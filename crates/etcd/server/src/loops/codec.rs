@@ -18,14 +18,23 @@ pub(crate) struct EtcdCodec {
     ids: RequestIdGenerator,
     /// Whether a peer needs [`codec::encode_legacy`].
     has_legacy_peer: Arc<AtomicBool>,
-    /// The release of the Go members, with which this member [stamps](codec::stamp) the entries that it appends as leader.
+    /// The release of the Go members, with which this member [stamps](codec::stamp) the entries
+    /// that it appends as leader.
     pub(super) go_release: Option<GoRelease>,
 }
 
 impl EtcdCodec {
     /// `since_epoch` is the member's start time relative to the Unix epoch.
-    pub(crate) fn new(me: NodeId, since_epoch: Duration, has_legacy_peer: Arc<AtomicBool>) -> EtcdCodec {
-        EtcdCodec { ids: RequestIdGenerator::new(me, since_epoch), has_legacy_peer, go_release: None }
+    pub(crate) fn new(
+        me: NodeId,
+        since_epoch: Duration,
+        has_legacy_peer: Arc<AtomicBool>,
+    ) -> EtcdCodec {
+        EtcdCodec {
+            ids: RequestIdGenerator::new(me, since_epoch),
+            has_legacy_peer,
+            go_release: None,
+        }
     }
 }
 
@@ -43,12 +52,18 @@ impl replica::Codec for EtcdCodec {
     fn is_repeatable(&self, request: &Command) -> bool {
         matches!(
             request.inner(),
-            Command::Auth(AuthRequest::Authenticate { .. }) | Command::MemberAttributes { .. } | Command::SkipRevisions { .. }
+            Command::Auth(AuthRequest::Authenticate { .. })
+                | Command::MemberAttributes { .. }
+                | Command::SkipRevisions { .. }
         )
     }
 
     fn encode_request(&self, id: RequestId, request: &Command) -> Bytes {
-        let encode = if self.has_legacy_peer.load(Ordering::Relaxed) { codec::encode_legacy } else { codec::encode };
+        let encode = if self.has_legacy_peer.load(Ordering::Relaxed) {
+            codec::encode_legacy
+        } else {
+            codec::encode
+        };
         // The cast is lossless: `Self::id` generates 64-bit ids, as etcd does.
         encode(id.0 as u64, request)
     }
@@ -57,19 +72,29 @@ impl replica::Codec for EtcdCodec {
         codec::kind(request)
     }
 
-    fn decode_request(&self, kind: EntryKind, data: &Bytes) -> Result<(RequestId, Command), Undecodable> {
-        let decoded = codec::decode_data(kind, data).map_err(|error| Undecodable(error.to_string()))?;
+    fn decode_request(
+        &self,
+        kind: EntryKind,
+        data: &Bytes,
+    ) -> Result<(RequestId, Command), Undecodable> {
+        let decoded =
+            codec::decode_data(kind, data).map_err(|error| Undecodable(error.to_string()))?;
         match decoded {
             // The Go member would acknowledge a write that this member does not store.
-            codec::DecodedEntry { command: Some(command), .. } if matches!(command.inner(), Command::Unsupported(_)) => {
+            codec::DecodedEntry { command: Some(command), .. }
+                if matches!(command.inner(), Command::Unsupported(_)) =>
+            {
                 Err(Undecodable("unsupported request".to_owned()))
             }
-            // A Go 3.6 member may propose a request that changes nothing, such as a downgrade validation. It is appended
-            // unchanged ([`Self::encode`]) and skipped on apply.
-            codec::DecodedEntry { id: Some(id), command } => {
-                Ok((RequestId(id.into()), command.unwrap_or_else(|| Command::Unsupported("no-op request".to_owned()))))
+            // A Go 3.6 member may propose a request that changes nothing, such as a downgrade
+            // validation. It is appended unchanged ([`Self::encode`]) and skipped on apply.
+            codec::DecodedEntry { id: Some(id), command } => Ok((
+                RequestId(id.into()),
+                command.unwrap_or_else(|| Command::Unsupported("no-op request".to_owned())),
+            )),
+            codec::DecodedEntry { id: None, .. } => {
+                Err(Undecodable("request has no id".to_owned()))
             }
-            codec::DecodedEntry { id: None, .. } => Err(Undecodable("request has no id".to_owned())),
         }
     }
 

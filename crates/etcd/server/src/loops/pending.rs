@@ -41,11 +41,21 @@ pub(crate) enum RequestKindForMetrics {
 
 impl PendingRequests {
     pub(crate) fn new(metrics: Arc<Metrics>) -> PendingRequests {
-        PendingRequests { requests: HashMap::new(), ready: Vec::new(), last_token: 0, tracked: TrackedWrites::default(), metrics }
+        PendingRequests {
+            requests: HashMap::new(),
+            ready: Vec::new(),
+            last_token: 0,
+            tracked: TrackedWrites::default(),
+            metrics,
+        }
     }
 
     /// Registers a pending request and returns a unique token for it.
-    pub(crate) fn add(&mut self, response_tx: oneshot::Sender<RequestOutcome>, kind: RequestKindForMetrics) -> RequestToken {
+    pub(crate) fn add(
+        &mut self,
+        response_tx: oneshot::Sender<RequestOutcome>,
+        kind: RequestKindForMetrics,
+    ) -> RequestToken {
         self.last_token += 1;
         let token = RequestToken(self.last_token);
         self.requests.insert(token, PendingRequest { response_tx, kind, view: None });
@@ -64,25 +74,38 @@ impl PendingRequests {
 
     /// Sends the read view for a deferred response, at most once.
     pub(crate) fn send_view(&mut self, token: RequestToken, view: ReadView) {
-        if let Some(sender) = self.requests.get_mut(&token).and_then(|request| request.view.take()) {
+        if let Some(sender) = self.requests.get_mut(&token).and_then(|request| request.view.take())
+        {
             let _ = sender.send(Arc::new(view));
         }
     }
 
     /// Queues the response until [`PendingRequests::release`].
     pub(crate) fn reply(&mut self, token: RequestToken, outcome: RequestOutcome) {
-        let Some(PendingRequest { response_tx: reply, kind, .. }) = self.requests.remove(&token) else { return };
-        if matches!(outcome, RequestOutcome::Rejected(Rejection::NeverSent | Rejection::TooManyRequests)) {
+        let Some(PendingRequest { response_tx: reply, kind, .. }) = self.requests.remove(&token)
+        else {
+            return;
+        };
+        if matches!(
+            outcome,
+            RequestOutcome::Rejected(Rejection::NeverSent | Rejection::TooManyRequests)
+        ) {
             self.tracked.remove(token);
         }
         match (&outcome, kind) {
-            (RequestOutcome::Rejected(_), RequestKindForMetrics::Log) => self.metrics.proposal_failed(),
+            (RequestOutcome::Rejected(_), RequestKindForMetrics::Log) => {
+                self.metrics.proposal_failed()
+            }
             (RequestOutcome::Rejected(rejection), RequestKindForMetrics::Quorum) => {
-                self.metrics.read_failed(matches!(rejection, Rejection::TimedOut | Rejection::ConnectionLost));
+                self.metrics.read_failed(matches!(
+                    rejection,
+                    Rejection::TimedOut | Rejection::ConnectionLost
+                ));
             }
-            (RequestOutcome::Read(_, Ok(KeyspaceResponse::HashKv(_))), RequestKindForMetrics::Checksum(started)) => {
-                self.metrics.hashed(started.elapsed())
-            }
+            (
+                RequestOutcome::Read(_, Ok(KeyspaceResponse::HashKv(_))),
+                RequestKindForMetrics::Checksum(started),
+            ) => self.metrics.hashed(started.elapsed()),
             _ => {}
         }
         self.ready.push((reply, outcome));

@@ -1,5 +1,5 @@
-//! The I/O of the protocol's [event loop](replica::event_loop): the log, peer connections and the journal. It never waits for the
-//! [replica](super::replica).
+//! The I/O of the protocol's [event loop](replica::event_loop): the log, peer connections and the
+//! journal. It never waits for the [replica](super::replica).
 
 use super::messages::{MessageFromProtocol, MessageFromReplica};
 use super::types::{Protocol, ProtocolRunner};
@@ -19,7 +19,10 @@ use etcd_member::PeerKind;
 use journal::{Event, millis};
 use logfile::Stage;
 use raft::{CampaignReason, Decision};
-use replica::{Diagnostic, InputBatch, NetworkOp, PriorityView, ProtocolIo, ProtocolReport, StorageOp, event_loop};
+use replica::{
+    Diagnostic, InputBatch, NetworkOp, PriorityView, ProtocolIo, ProtocolReport, StorageOp,
+    event_loop,
+};
 use runtime::clock::{Clock, ClockJumpDetector, wall};
 use runtime::contacts::{ContactAction, ContactTracker};
 use runtime::peers_file::PeersFile;
@@ -37,7 +40,8 @@ use tracing::{error, info, warn};
 /// Delay before retrying a failed snapshot transfer.
 const SNAPSHOT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-pub(crate) type ProtocolInputs = ProtocolInputQueues<PeerEvent, DiskThreadsEvent, MessageFromReplica>;
+pub(crate) type ProtocolInputs =
+    ProtocolInputQueues<PeerEvent, DiskThreadsEvent, MessageFromReplica>;
 
 pub(crate) struct ProtocolOutputs {
     pub(crate) me: NodeId,
@@ -53,7 +57,8 @@ pub(crate) struct ProtocolOutputs {
     pub(crate) journal: DecisionLogger,
 }
 
-/// Connects the [`replica::ProtocolLoop`] of Raft to the disk threads, the peers and the replica loop.
+/// Connects the [`replica::ProtocolLoop`] of Raft to the disk threads, the peers and the replica
+/// loop.
 pub(crate) struct EtcdProtocolIo {
     protocol: replica::ProtocolLoop<Protocol>,
     clock: Clock,
@@ -75,11 +80,18 @@ pub(crate) struct EtcdProtocolIo {
 }
 
 impl EtcdProtocolIo {
-    pub(crate) fn new(protocol: ProtocolRunner, peers_file: PeersFile, clock: Clock, outputs: ProtocolOutputs) -> EtcdProtocolIo {
+    pub(crate) fn new(
+        protocol: ProtocolRunner,
+        peers_file: PeersFile,
+        clock: Clock,
+        outputs: ProtocolOutputs,
+    ) -> EtcdProtocolIo {
         EtcdProtocolIo {
             protocol: replica::ProtocolLoop::new(protocol, clock.now()),
             clock,
-            contacts: ContactTracker::new(outputs.transport.shared.election_timeout / 2, |id| id.to_string()),
+            contacts: ContactTracker::new(outputs.transport.shared.election_timeout / 2, |id| {
+                id.to_string()
+            }),
             is_repairing: outputs.transport.shared.own_condition().is_repairing,
             outputs,
             peers_file,
@@ -123,16 +135,24 @@ impl EtcdProtocolIo {
         let raft = self.protocol.consensus();
         if self.is_repairing && !raft.is_witness() && raft.lost_entries().is_none() {
             self.is_repairing = false;
-            self.outputs.transport.shared.update_condition(|condition| condition.is_repairing = false);
+            self.outputs
+                .transport
+                .shared
+                .update_condition(|condition| condition.is_repairing = false);
         }
     }
 
     fn update_timeline(&mut self) {
         let raft = self.protocol.consensus();
-        let stages = [(Stage::Appended, raft.last().index), (Stage::Committed, raft.commit_index())];
+        let stages =
+            [(Stage::Appended, raft.last().index), (Stage::Committed, raft.commit_index())];
         for ((stage, index), recorded) in stages.into_iter().zip(&mut self.timeline_indexes) {
             if std::mem::replace(recorded, index) != index {
-                self.outputs.metrics.request_log.timeline.record(stage, index, std::time::Instant::now());
+                self.outputs.metrics.request_log.timeline.record(
+                    stage,
+                    index,
+                    std::time::Instant::now(),
+                );
             }
         }
     }
@@ -141,10 +161,12 @@ impl EtcdProtocolIo {
         let transport = self.outputs.transport.clone();
         let source = self.outputs.snapshots.clone();
         let events = self.outputs.peers.clone();
-        // After an unnoticed panic the outcome would never be reported, and the log would be retained for this peer forever.
+        // After an unnoticed panic the outcome would never be reported, and the log would be
+        // retained for this peer forever.
         let panic_watch = transport.shared.panic_watch.clone();
         spawn(panic_watch.task(async move {
-            let delivered = !transport.condition_of(to).is_suspended && snapshot::send(transport, to, message, source).await;
+            let delivered = !transport.condition_of(to).is_suspended
+                && snapshot::send(transport, to, message, source).await;
             if !delivered {
                 // Back off: the protocol retries immediately and would most likely fail again.
                 sleep(SNAPSHOT_RETRY_DELAY).await;
@@ -156,10 +178,14 @@ impl EtcdProtocolIo {
     fn install(&mut self, snapshot: &Snapshot) -> Result<(), FatalError> {
         match self.outputs.snapshots.take_received() {
             Some((received, sealed)) if received == *snapshot => {
-                self.send_to_log(LogCommand::Install { snapshot: received, sealed: Box::new(sealed) });
+                self.send_to_log(LogCommand::Install {
+                    snapshot: received,
+                    sealed: Box::new(sealed),
+                });
                 Ok(())
             }
-            // The protocol installs a snapshot immediately or never, and no other snapshot is accepted in between.
+            // The protocol installs a snapshot immediately or never, and no other snapshot is
+            // accepted in between.
             _ => Err(FatalError::Log(format!(
                 "cannot install the snapshot at entry {}: it is no longer available",
                 snapshot.position
@@ -180,7 +206,9 @@ impl EtcdProtocolIo {
 
         match (std::mem::replace(&mut self.leader, leader), leader) {
             (None, Some(new)) => info!("raft.node: {me} elected leader {new} at term {term}"),
-            (Some(old), Some(new)) if old != new => info!("raft.node: {me} changed leader from {old} to {new} at term {term}"),
+            (Some(old), Some(new)) if old != new => {
+                info!("raft.node: {me} changed leader from {old} to {new} at term {term}")
+            }
             (Some(old), None) => info!("raft.node: {me} lost leader {old} at term {term}"),
             _ => {}
         }
@@ -191,7 +219,8 @@ impl EtcdProtocolIo {
         if matches!(decision, Decision::ContradictsCommitted { .. }) {
             self.divergence = Some(decision.to_string());
         }
-        if let Decision::Campaigned { why: CampaignReason::Silence { leader, .. }, .. } = *decision {
+        if let Decision::Campaigned { why: CampaignReason::Silence { leader, .. }, .. } = *decision
+        {
             self.contacts.on_leader_silent(self.protocol.now(), leader);
         }
     }
@@ -238,8 +267,13 @@ impl EtcdProtocolIo {
             let followers = raft.progress().filter(|(id, _)| learners.contains(id));
             self.outputs.status.set_learners(followers.map(|(id, progress)| LearnerProgress {
                 id,
-                // A learner that is repairing its data file acknowledges entries, but must not be promoted.
-                matched: if self.outputs.transport.condition_of(id).is_fit() { progress.matched() } else { 0 },
+                // A learner that is repairing its data file acknowledges entries, but must not be
+                // promoted.
+                matched: if self.outputs.transport.condition_of(id).is_fit() {
+                    progress.matched()
+                } else {
+                    0
+                },
                 last,
             }));
         }
@@ -268,8 +302,12 @@ impl ProtocolIo for EtcdProtocolIo {
 
     fn on_disk(&mut self, event: DiskThreadsEvent) -> Result<(), FatalError> {
         match event {
-            DiskThreadsEvent::Persisted(ticket) => self.protocol.handle(Input::Persisted { ticket }),
-            DiskThreadsEvent::Fetched { reader, entries } => self.protocol.handle(Input::Fetched { reader, entries }),
+            DiskThreadsEvent::Persisted(ticket) => {
+                self.protocol.handle(Input::Persisted { ticket })
+            }
+            DiskThreadsEvent::Fetched { reader, entries } => {
+                self.protocol.handle(Input::Fetched { reader, entries })
+            }
             // Routed through this loop to order it after the reports of earlier iterations.
             DiskThreadsEvent::Data(event) => self.send_to_replica(MessageFromProtocol::Data(event)),
             DiskThreadsEvent::Failed(error) => return Err(error),
@@ -292,38 +330,55 @@ impl ProtocolIo for EtcdProtocolIo {
                 }
             }
             PeerEvent::Connected { peer, incarnation, extensions } => {
-                self.protocol.consensus_mut().set_accepts_bound_proposals(peer, extensions.bound_proposals);
+                self.protocol
+                    .consensus_mut()
+                    .set_accepts_bound_proposals(peer, extensions.bound_proposals);
                 self.protocol.consensus_mut().set_accepts_bound_reads(peer, extensions.bound_reads);
                 self.protocol.consensus_mut().set_sends_reports(peer, extensions.reports);
 
                 info!("peer-id" = %peer, "peer became active");
                 self.outputs.metrics.peer_connected(me, peer);
-                let kind = if incarnation == 0 { PeerKind::Go(extensions.go_release) } else { PeerKind::Quorate };
+                let kind = if incarnation == 0 {
+                    PeerKind::Go(extensions.go_release)
+                } else {
+                    PeerKind::Quorate
+                };
                 self.send_to_replica(MessageFromProtocol::Connected { peer, kind });
                 self.protocol.handle(Input::Connected { peer, link: LinkKind::Peer, incarnation });
             }
             PeerEvent::Disconnected { peer, cause } => {
-                // Polls would become failing POSTs, and the peer may return as another implementation.
+                // Polls would become failing POSTs, and the peer may return as another
+                // implementation.
                 self.protocol.consensus_mut().set_accepts_bound_reads(peer, false);
 
                 info!("peer-id" = %peer, ?cause, "peer became inactive");
                 self.outputs.metrics.peer_disconnected(me, peer);
                 if cause == LinkLoss::Refused {
                     let event = Event::PeerDown { peer: peer.to_string() };
-                    self.outputs.journal.record_throttled(event, &format!("cannot connect to peer {peer}: connection refused"));
+                    self.outputs.journal.record_throttled(
+                        event,
+                        &format!("cannot connect to peer {peer}: connection refused"),
+                    );
                 }
                 self.protocol.handle(Input::Disconnected { peer, link: LinkKind::Peer, cause });
             }
             PeerEvent::HighLatency { peer, round_trip } => {
                 let round_trip_ms = millis(round_trip);
                 let timeout = millis(self.outputs.transport.shared.election_timeout);
-                let text =
-                    format!("round-trip time to {peer} is {round_trip_ms} ms, too high for the election timeout of {timeout} ms");
-                let event = Event::PeerSlow { peer: peer.to_string(), round_trip_ms, timeout_ms: timeout };
+                let text = format!(
+                    "round-trip time to {peer} is {round_trip_ms} ms, too high for the election \
+                     timeout of {timeout} ms"
+                );
+                let event =
+                    Event::PeerSlow { peer: peer.to_string(), round_trip_ms, timeout_ms: timeout };
                 self.outputs.journal.record_throttled(event, &text);
             }
-            PeerEvent::Priority { peer, announcement } => self.protocol.on_peer_priority(peer, announcement),
-            PeerEvent::Fitness { peer, is_fit } => self.protocol.consensus_mut().set_leader_eligible(peer, is_fit),
+            PeerEvent::Priority { peer, announcement } => {
+                self.protocol.on_peer_priority(peer, announcement)
+            }
+            PeerEvent::Fitness { peer, is_fit } => {
+                self.protocol.consensus_mut().set_leader_eligible(peer, is_fit)
+            }
             PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(probe, outcome),
             PeerEvent::SnapshotSent { to, delivered } => {
                 self.outputs.metrics.snapshot_sent(to, delivered);
@@ -332,8 +387,13 @@ impl ProtocolIo for EtcdProtocolIo {
             PeerEvent::SolicitSnapshot { enabled, transfer_to } => {
                 self.protocol.consensus_mut().solicit_snapshot(enabled);
                 if let Some(to) = transfer_to {
-                    let text = format!("requests a leadership transfer to {to}, because only a new leader sends it a snapshot");
-                    self.outputs.journal.record(Event::TransferRequested { to: to.to_string() }, text);
+                    let text = format!(
+                        "requests a leadership transfer to {to}, because only a new leader sends \
+                         it a snapshot"
+                    );
+                    self.outputs
+                        .journal
+                        .record(Event::TransferRequested { to: to.to_string() }, text);
                     self.protocol.handle(Input::TransferLeadership { to: Some(to) });
                 }
             }
@@ -345,15 +405,27 @@ impl ProtocolIo for EtcdProtocolIo {
     }
 
     fn on_replica(&mut self, message: MessageFromReplica) {
-        if let MessageFromReplica::Command(replica::ProtocolCommand::Forward { requests, .. }) = &message {
-            requests.iter().for_each(|request| self.forwarded_calls.insert(&request.encoded, &request.call));
-            self.outputs.metrics.request_log.timeline.record(Stage::Forwarded, 0, std::time::Instant::now());
+        if let MessageFromReplica::Command(replica::ProtocolCommand::Forward { requests, .. }) =
+            &message
+        {
+            requests
+                .iter()
+                .for_each(|request| self.forwarded_calls.insert(&request.encoded, &request.call));
+            self.outputs.metrics.request_log.timeline.record(
+                Stage::Forwarded,
+                0,
+                std::time::Instant::now(),
+            );
         }
         match message {
             MessageFromReplica::Command(command) => self.protocol.on_command(command),
             MessageFromReplica::Flushed(flushed) => self.flushed = flushed,
-            MessageFromReplica::Members { cluster, removed, index } => self.update_membership(&cluster, removed, index),
-            MessageFromReplica::DataFileLags(data_file_lags) => self.protocol.set_storage_lag(data_file_lags),
+            MessageFromReplica::Members { cluster, removed, index } => {
+                self.update_membership(&cluster, removed, index)
+            }
+            MessageFromReplica::DataFileLags(data_file_lags) => {
+                self.protocol.set_storage_lag(data_file_lags)
+            }
         }
     }
 
@@ -361,13 +433,16 @@ impl ProtocolIo for EtcdProtocolIo {
         self.protocol.poll_priority(priority_view);
     }
 
-    /// Publishes before the reports to the replica, so that a client never sees a status older than its response.
+    /// Publishes before the reports to the replica, so that a client never sees a status older than
+    /// its response.
     fn before_effects(&mut self) -> Result<(), FatalError> {
         self.protocol.consensus_mut().set_disk_low(self.outputs.status.trims_log());
         self.publish_learner_progress();
         let raft = self.protocol.consensus();
         let own = (self.outputs.me, raft.last().index);
-        self.outputs.status.refresh_last_indexes(|| raft.progress().map(|(id, progress)| (id, progress.matched())).chain([own]));
+        self.outputs.status.refresh_last_indexes(|| {
+            raft.progress().map(|(id, progress)| (id, progress.matched())).chain([own])
+        });
         if self.peers_file.store(raft.peer_memory()) {
             self.outputs.status.set_forgotten(raft.peer_memory().has_forgotten);
         }
@@ -402,12 +477,16 @@ impl ProtocolIo for EtcdProtocolIo {
 
     fn network(&mut self, op: NetworkOp<raft::Message>) -> Result<(), FatalError> {
         match op {
-            NetworkOp::Send { to, message } => self.outputs.transport.send(to, self.forwarded_calls.attach_to(message)),
+            NetworkOp::Send { to, message } => {
+                self.outputs.transport.send(to, self.forwarded_calls.attach_to(message))
+            }
             NetworkOp::SendSnapshot { to, message } => self.send_snapshot(to, message),
             // The transport maintains Raft's connections automatically.
             NetworkOp::Connect { .. } | NetworkOp::Disconnect { .. } => {}
             NetworkOp::ProbeHost(probe) => self.outputs.transport.probe_host(probe),
-            NetworkOp::AnnouncePriority(announcement) => self.outputs.transport.announce_priority(announcement),
+            NetworkOp::AnnouncePriority(announcement) => {
+                self.outputs.transport.announce_priority(announcement)
+            }
         }
         Ok(())
     }
@@ -417,8 +496,13 @@ impl ProtocolIo for EtcdProtocolIo {
             Diagnostic::Role { epoch, role } => self.log_role_change(epoch, role),
             Diagnostic::Decision(decision) => self.record_decision(&decision),
             Diagnostic::Notice(notice) => {
-                let record = if notice.is_warning() { DecisionLogger::warn } else { DecisionLogger::record };
-                record(&self.outputs.journal, self.contacts.on_notice(self.protocol.now(), notice), notice.to_string());
+                let record =
+                    if notice.is_warning() { DecisionLogger::warn } else { DecisionLogger::record };
+                record(
+                    &self.outputs.journal,
+                    self.contacts.on_notice(self.protocol.now(), notice),
+                    notice.to_string(),
+                );
             }
         }
     }

@@ -1,16 +1,19 @@
 //! Holds the next read index request while the previous one is in flight, if many reads share each.
 //!
-//! While the request is held, further reads join it without waking either loop (`etcd_member::SharedReadIndex`). That saves CPU
-//! time only at a high rate of reads, so the delay grows with the number of reads in the previous request.
+//! While the request is held, further reads join it without waking either loop
+//! (`etcd_member::SharedReadIndex`). That saves CPU time only at a high rate of reads, so the delay
+//! grows with the number of reads in the previous request.
 
 use crate::shared::handle::{Operation, ReplicaRequest};
 use consensus::Instant;
 use std::time::Duration;
 
-/// Delay for each read that shared the previous request. Above 5,000 reads per second, the delay grows to its maximum.
+/// Delay for each read that shared the previous request. Above 5,000 reads per second, the delay
+/// grows to its maximum.
 const DELAY_PER_READER: Duration = Duration::from_micros(200);
 const DELAY_MAX: Duration = Duration::from_millis(3);
-/// Number of requests in flight at which the delay is the maximum, so that an outage does not fill the protocol's queue.
+/// Number of requests in flight at which the delay is the maximum, so that an outage does not fill
+/// the protocol's queue.
 const BACKLOG_MIN: usize = 32;
 
 /// A request that several reads can share.
@@ -46,7 +49,8 @@ impl<Request: SharedRequest> ReadBatching<Request> {
     pub(crate) fn release(&mut self, now: Instant, in_flight: usize, requests: &mut Vec<Request>) {
         if !self.held.is_empty() && (in_flight == 0 || self.deadline() <= now) {
             let readers: u32 = self.held.iter().map(SharedRequest::readers).sum();
-            let delay = if in_flight < BACKLOG_MIN { DELAY_PER_READER * readers } else { DELAY_MAX };
+            let delay =
+                if in_flight < BACKLOG_MIN { DELAY_PER_READER * readers } else { DELAY_MAX };
             self.hold_until = now + delay.min(DELAY_MAX);
             requests.append(&mut self.held);
         }
@@ -77,7 +81,10 @@ mod tests {
                 assert_eq!((&started[..], batching.deadline()), (&[readers][..], start + delay));
 
                 batching.release(now, in_flight, &mut started);
-                assert_eq!((&started[..], batching.deadline()), (&[readers, 2][..], Instant::NEVER));
+                assert_eq!(
+                    (&started[..], batching.deadline()),
+                    (&[readers, 2][..], Instant::NEVER)
+                );
             }
         }
     }

@@ -1,5 +1,6 @@
-//! The I/O of the replica's [iteration](etcd_member::iteration): the state machine and the client requests that wait for it. A
-//! multi-threaded member runs it on a different thread from the [protocol](super::protocol).
+//! The I/O of the replica's [iteration](etcd_member::iteration): the state machine and the client
+//! requests that wait for it. A multi-threaded member runs it on a different thread from the
+//! [protocol](super::protocol).
 
 use super::apply_observer::CommandObserver;
 use super::messages::{MessageFromProtocol, MessageFromReplica};
@@ -23,10 +24,13 @@ use crate::shared::workers::Workers;
 use consensus::{Instant, NodeId, Position, Role, Snapshot, StateMachine, WallTime};
 use etcd_member::iteration::{self, InputSource, ReplicaIo, SharedState};
 use etcd_member::{
-    ClusterKind, DequeuedWrite, Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds, Publisher, Startup, WriteQueue,
+    ClusterKind, DequeuedWrite, Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds,
+    Publisher, Startup, WriteQueue,
 };
 use etcd_storage::{DataValues, Machine, MembershipFile};
-use keyspace::{AuthRequest, Command, KeyspaceResponse, MembersResult, PermissionQuery, Query, ValueStore};
+use keyspace::{
+    AuthRequest, Command, KeyspaceResponse, MembersResult, PermissionQuery, Query, ValueStore,
+};
 use logfile::Stage;
 use replica::{ProtocolCommand, ProtocolReport, Rejection, RequestToken};
 use runtime::clock::{Clock, wall};
@@ -44,7 +48,8 @@ use storage::{Disk, DurablePosition};
 use tokio::sync::mpsc;
 use tracing::{error, info};
 
-/// Wake-up interval of an idle replica, so that it picks up data file errors and size changes from other threads.
+/// Wake-up interval of an idle replica, so that it picks up data file errors and size changes from
+/// other threads.
 const IDLE_WAKEUP_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) struct ReplicaInputs {
@@ -129,8 +134,13 @@ impl ReplicaLoop {
 
         let pending = PendingRequests::new(outputs.metrics.clone());
         let replayed_index = replica.status().committed.index;
-        let observer =
-            CommandObserver::new(outputs.me, outputs.metrics.clone(), audit.clone(), pending.tracked.clone(), replayed_index);
+        let observer = CommandObserver::new(
+            outputs.me,
+            outputs.metrics.clone(),
+            audit.clone(),
+            pending.tracked.clone(),
+            replayed_index,
+        );
         replica.set_apply_observer(Box::new(observer));
 
         let mut replica_loop = ReplicaLoop {
@@ -163,7 +173,8 @@ impl ReplicaLoop {
     fn on_peer_kinds_changed(&mut self) {
         let kind = self.peer_kinds.cluster_kind();
         self.outputs.status.set_cluster_kind(kind);
-        let has_checkpoints = self.outputs.lease_checkpoints.unwrap_or(kind == ClusterKind::OnlyQuorate);
+        let has_checkpoints =
+            self.outputs.lease_checkpoints.unwrap_or(kind == ClusterKind::OnlyQuorate);
         self.replica.machine_mut().set_lease_checkpoints(has_checkpoints);
         self.replica.codec_mut().go_release = self.peer_kinds.go_release();
     }
@@ -183,16 +194,28 @@ impl ReplicaLoop {
                 idle_wakeup = self.now + IDLE_WAKEUP_INTERVAL;
                 self.outputs.metrics.request_log.report_suppressed();
                 // Snapshot transfers read the file directly.
-                if let Some(damage) = self.replica.machine().values().file().poll_error().and_then(|error| error.damage()) {
+                if let Some(damage) = self
+                    .replica
+                    .machine()
+                    .values()
+                    .file()
+                    .poll_error()
+                    .and_then(|error| error.damage())
+                {
                     self.outputs.status.integrity().report(damage);
                 }
             }
 
-            let deadline =
-                self.replica.deadline().min(self.housekeeping.deadline()).min(self.read_batching.deadline()).min(idle_wakeup);
+            let deadline = self
+                .replica
+                .deadline()
+                .min(self.housekeeping.deadline())
+                .min(self.read_batching.deadline())
+                .min(idle_wakeup);
             let deadline = deadline.min(self.writes.deadline(self.write_capacity()));
             if deadline == Instant::ZERO {
-                // More work is due now, but first let this thread's other tasks consume responses and deliver peer messages.
+                // More work is due now, but first let this thread's other tasks consume responses
+                // and deliver peer messages.
                 tokio::task::yield_now().await;
             }
             timer.set(deadline);
@@ -202,7 +225,11 @@ impl ReplicaLoop {
                 let requests = poll_batch(&mut inputs.requests, cx, &mut batch.requests);
                 let watches = self.streams.poll(cx);
                 batch.timeout = timer.has_fired(cx);
-                if protocol || requests || watches || batch.timeout { Poll::Ready(()) } else { Poll::Pending }
+                if protocol || requests || watches || batch.timeout {
+                    Poll::Ready(())
+                } else {
+                    Poll::Pending
+                }
             })
             .await;
 
@@ -221,7 +248,10 @@ impl ReplicaLoop {
     }
 
     fn release_space(&self) {
-        let _ = self.outputs.data.send(DataCommand::ReleaseSpace(self.replica.machine().values().file().clone()));
+        let _ = self
+            .outputs
+            .data
+            .send(DataCommand::ReleaseSpace(self.replica.machine().values().file().clone()));
     }
 
     fn run_iteration(&mut self, batch: &mut ReplicaInputBatch) -> Result<(), FatalError> {
@@ -242,12 +272,16 @@ impl ReplicaLoop {
         let Some(recorder) = &mut self.outputs.backup else { return };
         let status = self.replica.status();
         let revision = self.replica.machine().revision();
-        let is_up_to_date = status.leader.is_some() && status.applied.epoch == status.epoch && self.outputs.status.is_serving();
+        let is_up_to_date = status.leader.is_some()
+            && status.applied.epoch == status.epoch
+            && self.outputs.status.is_serving();
         recorder.record(is_up_to_date.then_some((status.applied, revision.cast_unsigned())));
     }
 
     fn on_batch_requests(&mut self, requests: &mut Vec<ReplicaRequest>) {
-        self.read_batching.hold(requests.extract_if(.., |request| matches!(request.operation, Operation::ReadIndex(_))));
+        self.read_batching.hold(
+            requests.extract_if(.., |request| matches!(request.operation, Operation::ReadIndex(_))),
+        );
         self.read_batching.release(self.now, self.replica.unconfirmed_read_batches(), requests);
         self.queue_writes(requests);
         self.on_requests(requests);
@@ -277,7 +311,8 @@ impl ReplicaLoop {
             pending: &mut self.pending,
             step_budget: &mut self.step_budget,
         };
-        let result = self.housekeeping.run_iteration(self.clock.now(), busy, &mut self.replica, &mut driver);
+        let result =
+            self.housekeeping.run_iteration(self.clock.now(), busy, &mut self.replica, &mut driver);
         if result.is_err() {
             self.check_data_file_error()?;
         }
@@ -285,7 +320,11 @@ impl ReplicaLoop {
         self.outputs.metrics.request_log.poll_compaction(|| !self.replica.machine_mut().sweep(0));
         let watches = self.housekeeping.watches();
         self.streams.end_iteration(watches.unsynced() > 0);
-        self.outputs.metrics.watches.set_counts(watches.streams(), watches.watchers(), watches.unsynced());
+        self.outputs.metrics.watches.set_counts(
+            watches.streams(),
+            watches.watchers(),
+            watches.unsynced(),
+        );
         self.publish_usage();
         Ok(())
     }
@@ -323,9 +362,14 @@ impl ReplicaLoop {
         match event {
             DataEvent::Flushed(file, durable) => {
                 let machine = self.replica.machine_mut();
-                if let Some(snapshot) = self.housekeeping.on_flushed(file, durable.position(), durable, machine) {
-                    self.send_to_protocol(MessageFromReplica::Flushed(self.housekeeping.latest_proof()));
-                    // With large values, the entries kept for slow followers can take more space than the data.
+                if let Some(snapshot) =
+                    self.housekeeping.on_flushed(file, durable.position(), durable, machine)
+                {
+                    self.send_to_protocol(MessageFromReplica::Flushed(
+                        self.housekeeping.latest_proof(),
+                    ));
+                    // With large values, the entries kept for slow followers can take more space
+                    // than the data.
                     let previous = self.reported_durable.replace(snapshot.clone());
                     if let Some(previous) = previous
                         && self.outputs.status.trims_log()
@@ -334,14 +378,22 @@ impl ReplicaLoop {
                     }
                     self.handle(Event::Durable(snapshot));
                 } else if self.replica.machine().was_downgraded() {
-                    // A new Go member would exit at the entry that set the higher version. The transport takes a snapshot's
-                    // membership from the data file, so this one may be newer than the position.
-                    let snapshot = Snapshot { position: durable.position(), ..self.replica.snapshot_metadata() };
-                    self.send_to_protocol(MessageFromReplica::Command(ProtocolCommand::RequireSnapshot(snapshot)));
+                    // A new Go member would exit at the entry that set the higher version. The
+                    // transport takes a snapshot's membership from the data file, so this one may
+                    // be newer than the position.
+                    let snapshot = Snapshot {
+                        position: durable.position(),
+                        ..self.replica.snapshot_metadata()
+                    };
+                    self.send_to_protocol(MessageFromReplica::Command(
+                        ProtocolCommand::RequireSnapshot(snapshot),
+                    ));
                 }
             }
             DataEvent::Page(file, page) => self.housekeeping.on_page(file, page),
-            DataEvent::Hashed(file, job, hash) => self.housekeeping.on_hashed(file, *job, hash, self.replica.machine_mut()),
+            DataEvent::Hashed(file, job, hash) => {
+                self.housekeeping.on_hashed(file, *job, hash, self.replica.machine_mut())
+            }
             DataEvent::Installed { snapshot, mut machine } => {
                 // The state machine being replaced may have produced responses in this iteration.
                 self.check_data_file_error()?;
@@ -363,25 +415,29 @@ impl ReplicaLoop {
 
     /// Replaces the new writes in `requests` with the oldest writes that fit.
     fn queue_writes(&mut self, requests: &mut Vec<ReplicaRequest>) {
-        let is_write =
-            |request: &mut ReplicaRequest| matches!(request.operation, Operation::Write(_) | Operation::DeferrableWrite(..));
+        let is_write = |request: &mut ReplicaRequest| {
+            matches!(request.operation, Operation::Write(_) | Operation::DeferrableWrite(..))
+        };
         for write in requests.extract_if(.., is_write) {
             let push = match write.operation {
-                Operation::Write(Command::LeaseCheckpoint(_) | Command::Auth(AuthRequest::Authenticate { .. })) => {
-                    WriteQueue::push_urgent
-                }
+                Operation::Write(
+                    Command::LeaseCheckpoint(_) | Command::Auth(AuthRequest::Authenticate { .. }),
+                ) => WriteQueue::push_urgent,
                 _ => WriteQueue::push,
             };
             push(&mut self.writes, self.now, write.permit.amount(), write);
         }
 
         let mut capacity = self.write_capacity();
-        while let Some(write) = self.writes.pop(self.now, &mut capacity, |write| write.call.has_ended()) {
+        while let Some(write) =
+            self.writes.pop(self.now, &mut capacity, |write| write.call.has_ended())
+        {
             match write {
                 DequeuedWrite::Admitted(write) => requests.push(write),
                 DequeuedWrite::Expired(write) => {
                     let token = self.pending.add(write.response_tx, RequestKindForMetrics::Log);
-                    self.pending.reply(token, replica::RequestResult::Rejected(Rejection::NeverSent));
+                    self.pending
+                        .reply(token, replica::RequestResult::Rejected(Rejection::NeverSent));
                 }
             }
         }
@@ -396,7 +452,9 @@ impl ReplicaLoop {
     fn on_requests(&mut self, requests: &mut Vec<ReplicaRequest>) {
         let mut writes = Vec::new();
         let mut reads = Vec::new();
-        for ReplicaRequest { operation, response_tx, slot, permit, origin, call, result_tx } in requests.drain(..) {
+        for ReplicaRequest { operation, response_tx, slot, permit, origin, call, result_tx } in
+            requests.drain(..)
+        {
             drop((slot, permit));
             let register = |kind| {
                 let token = self.pending.add(response_tx, kind);
@@ -408,19 +466,28 @@ impl ReplicaLoop {
             };
 
             match operation {
-                Operation::Write(command) => writes.push((register(RequestKindForMetrics::Log), command, call)),
+                Operation::Write(command) => {
+                    writes.push((register(RequestKindForMetrics::Log), command, call))
+                }
                 Operation::DeferrableWrite(command, view) => {
                     let token = register(RequestKindForMetrics::Log);
                     self.pending.await_view(token, view);
                     writes.push((token, command, call));
                 }
                 // The keep-alive does not fail with this read.
-                Operation::Read(query @ Query::LeaseTtls(_)) => reads.push((register(RequestKindForMetrics::Member), query)),
-                Operation::Read(query) => reads.push((register(RequestKindForMetrics::Quorum), query)),
-                Operation::ReadIndex(request) => reads.push((register(RequestKindForMetrics::Quorum), request.start())),
-                Operation::Barrier => {
-                    reads.push((register(RequestKindForMetrics::Member), Query::CheckPermission(PermissionQuery::Authenticated)))
+                Operation::Read(query @ Query::LeaseTtls(_)) => {
+                    reads.push((register(RequestKindForMetrics::Member), query))
                 }
+                Operation::Read(query) => {
+                    reads.push((register(RequestKindForMetrics::Quorum), query))
+                }
+                Operation::ReadIndex(request) => {
+                    reads.push((register(RequestKindForMetrics::Quorum), request.start()))
+                }
+                Operation::Barrier => reads.push((
+                    register(RequestKindForMetrics::Member),
+                    Query::CheckPermission(PermissionQuery::Authenticated),
+                )),
                 Operation::LocalRead(query) => {
                     let token = register(RequestKindForMetrics::Member);
                     self.handle(Event::LocalQuery(token, query));
@@ -429,7 +496,10 @@ impl ReplicaLoop {
                     let token = register(RequestKindForMetrics::Log);
                     if let Some(to) = to {
                         let event = journal::Event::TransferRequested { to: to.to_string() };
-                        self.outputs.journal.record(event, format!("received a request to transfer leadership to {to}"));
+                        self.outputs.journal.record(
+                            event,
+                            format!("received a request to transfer leadership to {to}"),
+                        );
                     }
                     self.handle(Event::TransferLeadership { token, to });
                 }
@@ -438,7 +508,9 @@ impl ReplicaLoop {
                     let token = register(RequestKindForMetrics::Member);
                     self.housekeeping.wait_durable(self.replica.machine().applied().index, token);
                 }
-                Operation::WaitForSweep => self.housekeeping.sweep_all(register(RequestKindForMetrics::Member)),
+                Operation::WaitForSweep => {
+                    self.housekeeping.sweep_all(register(RequestKindForMetrics::Member))
+                }
                 Operation::Defragment => {
                     self.housekeeping.sweep_all(register(RequestKindForMetrics::Member));
                     self.release_space();
@@ -450,9 +522,13 @@ impl ReplicaLoop {
                     self.release_space();
                 }
                 Operation::Checksum(target) => {
-                    let token = register(RequestKindForMetrics::Checksum(std::time::Instant::now()));
+                    let token =
+                        register(RequestKindForMetrics::Checksum(std::time::Instant::now()));
                     if !self.housekeeping.checksum(target, token) {
-                        self.pending.reply(token, replica::RequestResult::Rejected(Rejection::TooManyRequests));
+                        self.pending.reply(
+                            token,
+                            replica::RequestResult::Rejected(Rejection::TooManyRequests),
+                        );
                     }
                 }
             }
@@ -476,9 +552,13 @@ impl ReplicaLoop {
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             match effect {
-                Effect::Command(command) => self.send_to_protocol(MessageFromReplica::Command(command)),
+                Effect::Command(command) => {
+                    self.send_to_protocol(MessageFromReplica::Command(command))
+                }
                 Effect::Respond { token, result: response } => self.pending.reply(token, response),
-                Effect::Notify { .. } | Effect::SessionMessage(_) => unreachable!("the keyspace emits neither"),
+                Effect::Notify { .. } | Effect::SessionMessage(_) => {
+                    unreachable!("the keyspace emits neither")
+                }
                 Effect::Reconfigured(_) => self.publish_membership(),
                 // A Raft member always serves.
                 Effect::Serving(_) => {}
@@ -489,12 +569,14 @@ impl ReplicaLoop {
         Ok(())
     }
 
-    /// Sends the read views for this iteration's deferred responses. Called before a sweep and before the state machine is
-    /// replaced.
+    /// Sends the read views for this iteration's deferred responses. Called before a sweep and
+    /// before the state machine is replaced.
     fn send_views(&mut self) {
         for effect in &self.effects {
-            if let Effect::Respond { token, result: replica::RequestResult::Applied(_, Ok(KeyspaceResponse::Deferred(_))) } =
-                effect
+            if let Effect::Respond {
+                token,
+                result: replica::RequestResult::Applied(_, Ok(KeyspaceResponse::Deferred(_))),
+            } = effect
             {
                 self.pending.send_view(*token, self.replica.machine().unswept_view());
             }
@@ -504,23 +586,36 @@ impl ReplicaLoop {
     /// Sends the current membership to the transport.
     fn publish_membership(&mut self) {
         let machine = self.replica.machine();
-        let Ok(KeyspaceResponse::Members(MembersResult { members, removed })) = machine.read(Query::Members) else { return };
+        let Ok(KeyspaceResponse::Members(MembersResult { members, removed })) =
+            machine.read(Query::Members)
+        else {
+            return;
+        };
         if members.is_empty() {
             // Nothing has been applied yet, so the startup membership still holds.
             return;
         }
 
         let me = self.outputs.me;
-        self.outputs.status.set_voters(members.iter().filter(|member| !member.is_learner).map(|member| NodeId(member.id)));
+        self.outputs.status.set_voters(
+            members.iter().filter(|member| !member.is_learner).map(|member| NodeId(member.id)),
+        );
         self.outputs.metrics.set_known_peers(me, &members, &removed);
 
-        // Talos empties the directory as soon as the member confirms its own removal, and rejoins only if no file reappears.
+        // Talos empties the directory as soon as the member confirms its own removal, and rejoins
+        // only if no file reappears.
         if !removed.contains(&me.0) {
-            let copy = MembershipFile { position: machine.applied(), members: members.clone(), removed: removed.clone() };
-            let _ = self.outputs.data.send(DataCommand::Membership(self.outputs.root.clone(), copy));
+            let copy = MembershipFile {
+                position: machine.applied(),
+                members: members.clone(),
+                removed: removed.clone(),
+            };
+            let _ =
+                self.outputs.data.send(DataCommand::Membership(self.outputs.root.clone(), copy));
         }
 
-        let others: Vec<NodeId> = members.iter().map(|member| NodeId(member.id)).filter(|&member| member != me).collect();
+        let others: Vec<NodeId> =
+            members.iter().map(|member| NodeId(member.id)).filter(|&member| member != me).collect();
         let removed: Vec<NodeId> = removed.into_iter().map(NodeId).collect();
         self.send_to_protocol(MessageFromReplica::Members {
             cluster: StoredMemberList::of(members),
@@ -544,11 +639,13 @@ impl ReplicaLoop {
 
         let mut status = self.replica.status();
         status.pending += self.writes.pending();
-        // Clients see the role in the applied membership. The protocol learns of a promotion only after startup has released the
-        // delayed requests, and counts a joining member as a follower until the entry that adds it.
+        // Clients see the role in the applied membership. The protocol learns of a promotion only
+        // after startup has released the delayed requests, and counts a joining member as a
+        // follower until the entry that adds it.
         if let Role::Follower { leader } | Role::Learner { leader } = status.role {
             let is_voter = self.replica.configuration().voters.contains(&self.outputs.me);
-            status.role = if is_voter { Role::Follower { leader } } else { Role::Learner { leader } };
+            status.role =
+                if is_voter { Role::Follower { leader } } else { Role::Learner { leader } };
         }
 
         if self.outputs.status.update(status, revision) {
@@ -557,7 +654,8 @@ impl ReplicaLoop {
     }
 
     fn send_to_protocol(&self, message: MessageFromReplica) {
-        let is_deferrable = matches!(message, MessageFromReplica::Command(ProtocolCommand::Applied(_)));
+        let is_deferrable =
+            matches!(message, MessageFromReplica::Command(ProtocolCommand::Applied(_)));
         self.outputs.protocol.send(message, is_deferrable);
     }
 }
@@ -590,9 +688,14 @@ impl ReplicaIo for Iteration<'_> {
     fn handle_inputs(&mut self, source: InputSource) -> Result<(), FatalError> {
         let Iteration { replica_loop, batch, .. } = self;
         match source {
-            InputSource::Protocol => batch.protocol.drain(..).try_for_each(|message| replica_loop.on_protocol(message))?,
+            InputSource::Protocol => batch
+                .protocol
+                .drain(..)
+                .try_for_each(|message| replica_loop.on_protocol(message))?,
             InputSource::Clients => replica_loop.on_batch_requests(&mut batch.requests),
-            InputSource::Timer if batch.timeout && replica_loop.replica.deadline() <= replica_loop.now => {
+            InputSource::Timer
+                if batch.timeout && replica_loop.replica.deadline() <= replica_loop.now =>
+            {
                 replica_loop.handle(Event::Timeout);
             }
             InputSource::Timer => {}
@@ -624,7 +727,11 @@ impl ReplicaIo for Iteration<'_> {
         let applied = replica.status().applied;
         if applied != self.applied {
             self.is_busy = true;
-            outputs.metrics.request_log.timeline.record(Stage::Applied, applied.index, std::time::Instant::now());
+            outputs.metrics.request_log.timeline.record(
+                Stage::Applied,
+                applied.index,
+                std::time::Instant::now(),
+            );
             outputs.metrics.applied(clock.now().since(*now));
         }
         self.replica_loop.execute_effects()
@@ -655,23 +762,38 @@ impl HousekeepingExecutor<DataValues> for HousekeepingDriver<'_> {
             HousekeepingEffect::Notify(stream, response) => self.streams.notify(stream, response),
             HousekeepingEffect::Respond(token, response) => self.pending.reply(token, response),
             HousekeepingEffect::Read(file, request) => {
-                let _ = self.outputs.reads.send(ReadCommand::Page { file, reader: machine.values().history_reader(), request });
+                let _ = self.outputs.reads.send(ReadCommand::Page {
+                    file,
+                    reader: machine.values().history_reader(),
+                    request,
+                });
             }
             HousekeepingEffect::Hash(file, mut job) => {
                 let view = machine.read_view();
                 let events = self.outputs.disk.clone();
                 let hashed = self.outputs.workers.background.run(move || {
                     let hash = job.run(&view);
-                    let _ = events.send(DiskThreadsEvent::Data(DataEvent::Hashed(file, Box::new(job), hash)));
+                    let _ = events.send(DiskThreadsEvent::Data(DataEvent::Hashed(
+                        file,
+                        Box::new(job),
+                        hash,
+                    )));
                 });
                 spawn(self.outputs.panic_watch.task(hashed));
             }
             HousekeepingEffect::AwaitSync(position) => {
-                self.outputs.protocol.send(MessageFromReplica::Command(ProtocolCommand::AwaitSync(position)), false);
+                self.outputs
+                    .protocol
+                    .send(MessageFromReplica::Command(ProtocolCommand::AwaitSync(position)), false);
             }
             HousekeepingEffect::Flush(file, flush) => {
                 let timer = self.outputs.metrics.recorders.data_sync.start();
-                let _ = self.outputs.data.send(DataCommand::Flush { file, data: machine.values().file().clone(), flush, timer });
+                let _ = self.outputs.data.send(DataCommand::Flush {
+                    file,
+                    data: machine.values().file().clone(),
+                    flush,
+                    timer,
+                });
             }
         }
     }

@@ -1,6 +1,8 @@
-//! Reports the results of transactions even if their calls have ended, for callers that must then undo them.
+//! Reports the results of transactions even if their calls have ended, for callers that must then
+//! undo them.
 //!
-//! The replica forgets a write at the request timeout, but its entry can still commit much later, when the quorum returns.
+//! The replica forgets a write at the request timeout, but its entry can still commit much later,
+//! when the quorum returns.
 
 use crate::shared::handle::ResultSender;
 use keyspace::{KeyspaceResponse, KeyspaceResult};
@@ -50,7 +52,10 @@ impl TrackedWrites {
 
     pub(super) fn on_applied(&self, id: RequestId, result: &KeyspaceResult) {
         let mut state = self.state();
-        let Some(sender) = state.tokens.get(&id).copied().and_then(|token| state.remove(token)) else { return };
+        let Some(sender) = state.tokens.get(&id).copied().and_then(|token| state.remove(token))
+        else {
+            return;
+        };
         let response = match result {
             Ok(KeyspaceResponse::Deferred(deferred)) => deferred.partial(),
             Ok(response) => response,

@@ -49,12 +49,17 @@ impl Streams {
     /// Receives queued commands. Returns true if they need an iteration.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> bool {
         poll_batch(&mut self.receivers.commands, cx, &mut self.received)
-            || self.has_unsynced_watchers && poll_batch(&mut self.receivers.consumed, cx, &mut self.consumed)
+            || self.has_unsynced_watchers
+                && poll_batch(&mut self.receivers.consumed, cx, &mut self.consumed)
     }
 
     /// Forwards the received commands to housekeeping.
     pub(crate) fn forward_commands<Proof: Copy>(&mut self, housekeeping: &mut Housekeeping<Proof>) {
-        for (stream, bytes) in self.consumed.drain(..).chain(std::iter::from_fn(|| self.receivers.consumed.try_recv().ok())) {
+        for (stream, bytes) in self
+            .consumed
+            .drain(..)
+            .chain(std::iter::from_fn(|| self.receivers.consumed.try_recv().ok()))
+        {
             housekeeping.on_stream_consumed(stream, bytes);
         }
 
@@ -127,7 +132,9 @@ impl OpenStream {
         let responses = std::mem::take(&mut self.notifications);
         let events = count_events(&responses);
         // If the stream is gone, its close request is on the way.
-        if !responses.is_empty() && self.sender.send(MessageToWatchStream::Notifications(responses)).is_ok() {
+        if !responses.is_empty()
+            && self.sender.send(MessageToWatchStream::Notifications(responses)).is_ok()
+        {
             metrics.watches.pending(events);
         }
     }

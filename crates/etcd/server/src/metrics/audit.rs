@@ -15,10 +15,19 @@ impl Collector for AuditCollector {
         let counts = self.0.counts();
         for (name, help, count) in [
             ("quorate_audit_records_written", "Audit records written", counts.written),
-            ("quorate_audit_records_dropped", "Audit records dropped because the queue was full", counts.dropped),
+            (
+                "quorate_audit_records_dropped",
+                "Audit records dropped because the queue was full",
+                counts.dropped,
+            ),
             ("quorate_audit_records_failed", "Audit records lost to write errors", counts.failed),
         ] {
-            ConstCounter::new(count).encode(encoder.encode_descriptor(name, help, None, MetricType::Counter)?)?;
+            ConstCounter::new(count).encode(encoder.encode_descriptor(
+                name,
+                help,
+                None,
+                MetricType::Counter,
+            )?)?;
         }
         Ok(())
     }

@@ -20,12 +20,16 @@ impl CertificateExpiry {
 
     /// Rereads the certificates and CAs of both ports, which blocks.
     pub(crate) fn current(&self) -> Vec<Certificate> {
-        self.monitors().flat_map(|(port, monitor)| Certificate::of_port(port, monitor.current())).collect()
+        self.monitors()
+            .flat_map(|(port, monitor)| Certificate::of_port(port, monitor.current()))
+            .collect()
     }
 
     /// The files that the last reload could not use.
     pub(crate) fn reload_failures(&self) -> Vec<ReloadFailure> {
-        self.monitors().flat_map(|(port, monitor)| ReloadFailure::of_port(port, monitor.unusable_files())).collect()
+        self.monitors()
+            .flat_map(|(port, monitor)| ReloadFailure::of_port(port, monitor.unusable_files()))
+            .collect()
     }
 
     fn monitors(&self) -> impl Iterator<Item = (&'static str, &ExpiryMonitor)> {
@@ -39,7 +43,12 @@ impl Collector for CertificateExpiry {
         for (port, monitor) in self.monitors() {
             let name = format!("quorate_{port}_certificate_expiry_timestamp_seconds");
             let help = "When the member's own certificate chain expires";
-            ConstGauge::new(monitor.expires_at()).encode(encoder.encode_descriptor(&name, help, None, MetricType::Gauge)?)?;
+            ConstGauge::new(monitor.expires_at()).encode(encoder.encode_descriptor(
+                &name,
+                help,
+                None,
+                MetricType::Gauge,
+            )?)?;
         }
         Ok(())
     }

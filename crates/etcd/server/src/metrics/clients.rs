@@ -13,7 +13,8 @@ const KINDS: [&str; 2] = ["unary", "stream"];
 /// Commonly reported API versions. clientv3 sends its version; other clients send none.
 const COMMON_VERSIONS: [&str; 5] = ["unknown", "3.4", "3.5", "3.6", "3.7"];
 
-/// Approximate limit on the number of counters for other versions. Further versions count as unknown.
+/// Approximate limit on the number of counters for other versions. Further versions count as
+/// unknown.
 const OTHER_COUNTERS_MAX: usize = 64;
 
 pub(super) struct ClientRequestCounters {
@@ -27,7 +28,11 @@ pub(super) struct ClientRequestCounters {
 impl ClientRequestCounters {
     pub(super) fn new(r: &mut Registry) -> ClientRequestCounters {
         ClientRequestCounters {
-            requests: metric(r, "etcd_server_client_requests", "Client requests by kind and client version"),
+            requests: metric(
+                r,
+                "etcd_server_client_requests",
+                "Client requests by kind and client version",
+            ),
             common: Default::default(),
             other_counters: AtomicUsize::new(0),
         }
@@ -39,13 +44,16 @@ impl ClientRequestCounters {
         Some(&self.common[kind][version])
     }
 
-    /// Returns whether the version has a counter or may get one. The value is client-controlled, and each counter permanently
-    /// uses 4 KiB.
+    /// Returns whether the version has a counter or may get one. The value is client-controlled,
+    /// and each counter permanently uses 4 KiB.
     fn admits(&self, labels: &ClientRequestLabels) -> bool {
         let version = labels.client_api_version.as_str();
-        let is_version = version.len() <= 5 && version.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+        let is_version =
+            version.len() <= 5 && version.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
         let is_known = COMMON_VERSIONS.contains(&version) || self.requests.get(labels).is_some();
-        is_known || (is_version && self.other_counters.fetch_add(1, Ordering::Relaxed) < OTHER_COUNTERS_MAX)
+        is_known
+            || (is_version
+                && self.other_counters.fetch_add(1, Ordering::Relaxed) < OTHER_COUNTERS_MAX)
     }
 }
 
@@ -56,7 +64,8 @@ impl Metrics {
             counter.inc();
             return;
         }
-        let mut labels = ClientRequestLabels { r#type: kind, client_api_version: client_api_version.to_owned() };
+        let mut labels =
+            ClientRequestLabels { r#type: kind, client_api_version: client_api_version.to_owned() };
         if !self.clients.admits(&labels) {
             labels.client_api_version = "unknown".to_owned();
         }
@@ -95,13 +104,19 @@ mod tests {
     #[test]
     fn version_label_cardinality_is_bounded() {
         let metrics = Metrics::new(consensus::NodeId(1));
-        for version in (0..1000).map(|number| number.to_string()).chain(["0", "3.5", "<b>"].map(str::to_owned)) {
+        for version in
+            (0..1000).map(|number| number.to_string()).chain(["0", "3.5", "<b>"].map(str::to_owned))
+        {
             metrics.client_request("unary", &version);
         }
         let count = |version: &str| {
-            let labels = ClientRequestLabels { r#type: "unary", client_api_version: version.to_owned() };
+            let labels =
+                ClientRequestLabels { r#type: "unary", client_api_version: version.to_owned() };
             metrics.clients.requests.get(&labels).map(|counter| counter.get())
         };
-        assert_eq!(["0", "63", "64", "3.5", "unknown"].map(count), [Some(2), Some(1), None, Some(1), Some(937)]);
+        assert_eq!(
+            ["0", "63", "64", "3.5", "unknown"].map(count),
+            [Some(2), Some(1), None, Some(1), Some(937)]
+        );
     }
 }

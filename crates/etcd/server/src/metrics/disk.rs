@@ -15,12 +15,20 @@ pub(super) struct DiskMetrics {
 
 impl DiskMetrics {
     pub(super) fn new(r: &mut Registry) -> DiskMetrics {
-        let mut seconds = |name, help| histogram(r, name, help, exponential_buckets(0.001, 2.0, 14));
+        let mut seconds =
+            |name, help| histogram(r, name, help, exponential_buckets(0.001, 2.0, 14));
         DiskMetrics {
             write_seconds: seconds("etcd_disk_wal_write_duration_seconds", "Latency of WAL writes"),
             sync_seconds: seconds("etcd_disk_wal_fsync_duration_seconds", "Latency of WAL fsyncs"),
-            backend_seconds: seconds("etcd_disk_backend_commit_duration_seconds", "Latency of data file commits"),
-            log_bytes: metric(r, "etcd_disk_wal_write_bytes_total", "Bytes of entries written to the WAL"),
+            backend_seconds: seconds(
+                "etcd_disk_backend_commit_duration_seconds",
+                "Latency of data file commits",
+            ),
+            log_bytes: metric(
+                r,
+                "etcd_disk_wal_write_bytes_total",
+                "Bytes of entries written to the WAL",
+            ),
         }
     }
 }

@@ -19,34 +19,69 @@ pub(super) struct DurationMetrics {
 impl DurationMetrics {
     pub(super) fn new(r: &mut Registry) -> DurationMetrics {
         DurationMetrics {
-            requests: CachedFamily::new(metric(r, "etcd_server_request_duration_seconds", "Latency of requests, by type")),
-            applies: CachedFamily::new(metric(r, "etcd_server_apply_duration_seconds", "Time to apply a log entry, by type")),
-            ranges: CachedFamily::new(metric(r, "etcd_server_range_duration_seconds", "Time to read a range from local state")),
+            requests: CachedFamily::new(metric(
+                r,
+                "etcd_server_request_duration_seconds",
+                "Latency of requests, by type",
+            )),
+            applies: CachedFamily::new(metric(
+                r,
+                "etcd_server_apply_duration_seconds",
+                "Time to apply a log entry, by type",
+            )),
+            ranges: CachedFamily::new(metric(
+                r,
+                "etcd_server_range_duration_seconds",
+                "Time to read a range from local state",
+            )),
         }
     }
 }
 
 impl Metrics {
     pub(crate) fn record_apply_duration(&self, op: RequestType, elapsed: Duration, success: bool) {
-        self.durations.applies.get(op, success, ApplyLabels { op, success, version: "v3" }).observe(elapsed);
+        self.durations
+            .applies
+            .get(op, success, ApplyLabels { op, success, version: "v3" })
+            .observe(elapsed);
     }
 
-    /// A range is measured from the start of its call, which saves a clock read. A write may follow a long wait for a lock.
+    /// A range is measured from the start of its call, which saves a clock read. A write may follow
+    /// a long wait for a lock.
     pub(crate) fn time_request(&self, request_type: RequestType) -> RequestTimer<'_> {
-        let received = if request_type == RequestType::Range { progress::with(|progress| progress.received) } else { None };
+        let received = if request_type == RequestType::Range {
+            progress::with(|progress| progress.received)
+        } else {
+            None
+        };
         let started = received.unwrap_or_else(Instant::now);
         RequestTimer { metrics: &self.durations, request_type, started, success: false }
     }
 
     /// The totals of `etcd_server_request_duration_seconds`.
     pub(crate) fn request_totals(&self) -> health::RequestTotals {
-        let shards = self.durations.requests.cache.iter().flatten().filter_map(OnceLock::get).flat_map(CoarseHistogram::totals);
-        let (requests, seconds) = shards.fold((0, 0.0), |sum, shard| (sum.0 + shard.0, sum.1 + shard.1));
-        health::RequestTotals { requests, timed: requests, latency: Duration::from_secs_f64(seconds) }
+        let shards = self
+            .durations
+            .requests
+            .cache
+            .iter()
+            .flatten()
+            .filter_map(OnceLock::get)
+            .flat_map(CoarseHistogram::totals);
+        let (requests, seconds) =
+            shards.fold((0, 0.0), |sum, shard| (sum.0 + shard.0, sum.1 + shard.1));
+        health::RequestTotals {
+            requests,
+            timed: requests,
+            latency: Duration::from_secs_f64(seconds),
+        }
     }
 
     pub(crate) fn record_range_duration(&self, elapsed: Duration, success: bool) {
-        self.durations.ranges.get(RequestType::Range, success, RangeLabels { success }).observe(elapsed);
+        self.durations
+            .ranges
+            .get(RequestType::Range, success, RangeLabels { success })
+            .observe(elapsed);
     }
 }
 
@@ -84,7 +119,8 @@ impl<L: Clone + Eq + Hash, H: Clone> CachedFamily<L, H> {
     }
 
     fn get(&self, request_type: RequestType, success: bool, labels: L) -> &H {
-        self.cache[request_type as usize][usize::from(success)].get_or_init(|| self.family.get_or_create(&labels).clone())
+        self.cache[request_type as usize][usize::from(success)]
+            .get_or_init(|| self.family.get_or_create(&labels).clone())
     }
 }
 

@@ -23,8 +23,16 @@ impl LeaseMetrics {
         LeaseMetrics {
             granted: metric(r, "etcd_debugging_lease_granted", "Leases granted"),
             revoked: metric(r, "etcd_debugging_lease_revoked", "Leases revoked"),
-            renewed: metric(r, "etcd_debugging_lease_renewed", "Lease renewals served by this member as leader"),
-            expired: metric(r, "etcd_debugging_server_lease_expired", "Expired leases revoked by this member as leader"),
+            renewed: metric(
+                r,
+                "etcd_debugging_lease_renewed",
+                "Lease renewals served by this member as leader",
+            ),
+            expired: metric(
+                r,
+                "etcd_debugging_server_lease_expired",
+                "Expired leases revoked by this member as leader",
+            ),
             ttls: metric(r, "etcd_debugging_lease_ttl_total", "TTLs of granted leases, in seconds"),
         }
     }
@@ -52,7 +60,12 @@ impl EncodeMetric for TtlHistogram {
         let counts = *self.0.lock().expect("lock poisoned");
         let bounds = (0..TTL_BUCKETS).map(|power| f64::from(1 << power)).chain([f64::INFINITY]);
         let buckets: Vec<(f64, u64)> = bounds.zip(counts.ttls).collect();
-        encoder.encode_histogram::<NoLabelSet>(counts.ttl_seconds as f64, counts.granted, &buckets, None)
+        encoder.encode_histogram::<NoLabelSet>(
+            counts.ttl_seconds as f64,
+            counts.granted,
+            &buckets,
+            None,
+        )
     }
 
     fn metric_type(&self) -> MetricType {
@@ -69,8 +82,14 @@ mod tests {
     fn lease_metrics_use_etcd_names() {
         let mut registry = Registry::default();
         let metrics = LeaseMetrics::new(&mut registry);
-        let mut counts =
-            LeaseCounts { granted: 3, revoked: 2, renewed: 9, expired: 1, ttl_seconds: 70, ..LeaseCounts::default() };
+        let mut counts = LeaseCounts {
+            granted: 3,
+            revoked: 2,
+            renewed: 9,
+            expired: 1,
+            ttl_seconds: 70,
+            ..LeaseCounts::default()
+        };
         counts.ttls[2] = 2;
         counts.ttls[6] = 1;
         metrics.set(counts);

@@ -20,10 +20,19 @@ impl MaintenanceMetrics {
     pub(super) fn new(r: &mut Registry) -> MaintenanceMetrics {
         let buckets = exponential_buckets(0.1, 2.0, 13);
         MaintenanceMetrics {
-            alarms: metric(r, "etcd_debugging_server_alarms", "Whether an alarm is active, by member and type"),
+            alarms: metric(
+                r,
+                "etcd_debugging_server_alarms",
+                "Whether an alarm is active, by member and type",
+            ),
             previous_alarms: Mutex::default(),
             defrags: metric(r, "etcd_disk_defrag_inflight", "Defragment calls in flight"),
-            defrag_seconds: histogram(r, "etcd_disk_backend_defrag_duration_seconds", "Latency of Defragment calls", buckets),
+            defrag_seconds: histogram(
+                r,
+                "etcd_disk_backend_defrag_duration_seconds",
+                "Latency of Defragment calls",
+                buckets,
+            ),
         }
     }
 }

@@ -27,11 +27,27 @@ pub(super) struct MvccMetrics {
 impl MvccMetrics {
     pub(super) fn new(r: &mut Registry) -> MvccMetrics {
         MvccMetrics {
-            revision: metric(r, "etcd_debugging_mvcc_current_revision", "The current revision of the store"),
-            auth_revision: metric(r, "etcd_debugging_auth_revision", "The current revision of the auth store"),
-            compacted: metric(r, "etcd_debugging_mvcc_compact_revision", "The revision of the last compaction"),
+            revision: metric(
+                r,
+                "etcd_debugging_mvcc_current_revision",
+                "The current revision of the store",
+            ),
+            auth_revision: metric(
+                r,
+                "etcd_debugging_auth_revision",
+                "The current revision of the auth store",
+            ),
+            compacted: metric(
+                r,
+                "etcd_debugging_mvcc_compact_revision",
+                "The revision of the last compaction",
+            ),
             keys: metric(r, "etcd_debugging_mvcc_keys_total", "Current number of keys"),
-            db_size: metric(r, "etcd_mvcc_db_total_size_in_bytes", "Size of all stored revisions, in bytes"),
+            db_size: metric(
+                r,
+                "etcd_mvcc_db_total_size_in_bytes",
+                "Size of all stored revisions, in bytes",
+            ),
             db_size_in_use: metric(
                 r,
                 "etcd_mvcc_db_total_size_in_use_in_bytes",
@@ -75,7 +91,12 @@ impl Metrics {
     pub(crate) fn set_operation_counts(&self, counts: OperationCounts) {
         let MvccMetrics { ranges, puts, deletes, txns, reads, .. } = &self.mvcc;
         let total_ranges = counts.ranges + reads.get();
-        for (counter, count) in [(ranges, total_ranges), (puts, counts.puts), (deletes, counts.deletes), (txns, counts.txns)] {
+        for (counter, count) in [
+            (ranges, total_ranges),
+            (puts, counts.puts),
+            (deletes, counts.deletes),
+            (txns, counts.txns),
+        ] {
             counter.inner().store(count, Ordering::Relaxed);
         }
     }

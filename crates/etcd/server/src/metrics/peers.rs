@@ -28,23 +28,46 @@ pub(super) struct PeerMetrics {
 impl PeerMetrics {
     pub(super) fn new(r: &mut Registry) -> PeerMetrics {
         PeerMetrics {
-            known: metric(r, "etcd_network_known_peers", "1 for each current member, 0 for each removed one"),
+            known: metric(
+                r,
+                "etcd_network_known_peers",
+                "1 for each current member, 0 for each removed one",
+            ),
             active: metric(r, "etcd_network_active_peers", "Active peer connections"),
             disconnected: metric(r, "etcd_network_disconnected_peers", "Peer disconnections"),
             sent: metric(r, "etcd_network_peer_sent_bytes", "Bytes sent to peers"),
             received: metric(r, "etcd_network_peer_received_bytes", "Bytes received from peers"),
-            send_failures: metric(r, "etcd_network_peer_sent_failures", "Messages that could not be sent"),
-            receive_failures: metric(r, "etcd_network_peer_received_failures", "Received messages that could not be decoded"),
+            send_failures: metric(
+                r,
+                "etcd_network_peer_sent_failures",
+                "Messages that could not be sent",
+            ),
+            receive_failures: metric(
+                r,
+                "etcd_network_peer_received_failures",
+                "Received messages that could not be decoded",
+            ),
             heartbeat_send_failures: metric(
                 r,
                 "etcd_server_heartbeat_send_failures",
                 "Heartbeats dropped because the send queue was full",
             ),
-            snapshots_sent: metric(r, "etcd_network_snapshot_send_success", "Successful snapshot sends"),
-            snapshot_failures: metric(r, "etcd_network_snapshot_send_failures", "Failed snapshot sends"),
-            round_trips: histograms(r, "etcd_network_peer_round_trip_time_seconds", "Round-trip time to peers", || {
-                Histogram::new(exponential_buckets(0.0001, 2.0, 16))
-            }),
+            snapshots_sent: metric(
+                r,
+                "etcd_network_snapshot_send_success",
+                "Successful snapshot sends",
+            ),
+            snapshot_failures: metric(
+                r,
+                "etcd_network_snapshot_send_failures",
+                "Failed snapshot sends",
+            ),
+            round_trips: histograms(
+                r,
+                "etcd_network_peer_round_trip_time_seconds",
+                "Round-trip time to peers",
+                || Histogram::new(exponential_buckets(0.0001, 2.0, 16)),
+            ),
         }
     }
 }
@@ -56,7 +79,9 @@ impl Metrics {
     }
 
     pub(crate) fn set_known_peers(&self, me: NodeId, members: &[Member], removed: &[u64]) {
-        for (id, value) in members.iter().map(|member| (member.id, 1)).chain(removed.iter().map(|&id| (id, 0))) {
+        for (id, value) in
+            members.iter().map(|member| (member.id, 1)).chain(removed.iter().map(|&id| (id, 0)))
+        {
             self.peers.known.get_or_create(&PeerPairLabels::of(me, NodeId(id))).set(value);
         }
     }
@@ -92,7 +117,8 @@ impl Metrics {
     }
 
     pub(crate) fn snapshot_sent(&self, to: NodeId, delivered: bool) {
-        let counts = if delivered { &self.peers.snapshots_sent } else { &self.peers.snapshot_failures };
+        let counts =
+            if delivered { &self.peers.snapshots_sent } else { &self.peers.snapshot_failures };
         counts.get_or_create(&PeerLabel::new(to)).inc();
     }
 
@@ -134,7 +160,9 @@ impl DirectionMarker for FromLabelMarker {
     const LABEL: &'static str = "From";
 }
 
-impl<D: DirectionMarker + Clone + PartialEq + Eq + std::hash::Hash + fmt::Debug> EncodeLabelSet for PeerLabel<D> {
+impl<D: DirectionMarker + Clone + PartialEq + Eq + std::hash::Hash + fmt::Debug> EncodeLabelSet
+    for PeerLabel<D>
+{
     fn encode(&self, encoder: &mut LabelSetEncoder<'_>) -> fmt::Result {
         [(D::LABEL, self.peer.to_string())].encode(encoder)
     }

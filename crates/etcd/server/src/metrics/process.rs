@@ -17,9 +17,24 @@ impl Collector for ProcessCollector {
         if let Some(usage) = ProcessUsage::read() {
             let cpu = ConstCounter::new(usage.cpu_seconds);
             let help = "Total user and system CPU time, in seconds";
-            cpu.encode(encoder.encode_descriptor("process_cpu_seconds", help, None, MetricType::Counter)?)?;
-            gauge(&mut encoder, "process_resident_memory_bytes", "Resident memory size, in bytes", usage.resident_bytes)?;
-            gauge(&mut encoder, "process_virtual_memory_bytes", "Virtual memory size, in bytes", usage.virtual_bytes)?;
+            cpu.encode(encoder.encode_descriptor(
+                "process_cpu_seconds",
+                help,
+                None,
+                MetricType::Counter,
+            )?)?;
+            gauge(
+                &mut encoder,
+                "process_resident_memory_bytes",
+                "Resident memory size, in bytes",
+                usage.resident_bytes,
+            )?;
+            gauge(
+                &mut encoder,
+                "process_virtual_memory_bytes",
+                "Virtual memory size, in bytes",
+                usage.virtual_bytes,
+            )?;
             if let Some(started) = usage.started {
                 gauge(
                     &mut encoder,
@@ -35,13 +50,28 @@ impl Collector for ProcessCollector {
             gauge(&mut encoder, "os_fd_used", "Open file descriptors", open as f64)?;
         }
         if let Some(max) = open_files_max() {
-            gauge(&mut encoder, "process_max_fds", "Maximum number of open file descriptors", max as f64)?;
-            gauge(&mut encoder, "os_fd_limit", "Maximum number of open file descriptors", max as f64)?;
+            gauge(
+                &mut encoder,
+                "process_max_fds",
+                "Maximum number of open file descriptors",
+                max as f64,
+            )?;
+            gauge(
+                &mut encoder,
+                "os_fd_limit",
+                "Maximum number of open file descriptors",
+                max as f64,
+            )?;
         }
         Ok(())
     }
 }
 
-fn gauge(encoder: &mut DescriptorEncoder<'_>, name: &str, help: &str, value: f64) -> Result<(), fmt::Error> {
+fn gauge(
+    encoder: &mut DescriptorEncoder<'_>,
+    name: &str,
+    help: &str,
+    value: f64,
+) -> Result<(), fmt::Error> {
     ConstGauge::new(value).encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
 }

@@ -1,4 +1,5 @@
-//! The quota metric. It is exported only if a quota is set, because etcd's alert rules divide by it.
+//! The quota metric. It is exported only if a quota is set, because etcd's alert rules divide by
+//! it.
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -16,6 +17,11 @@ impl Collector for QuotaBytes {
         let Some(&bytes) = self.0.get() else { return Ok(()) };
         let help = "Storage quota in bytes, at which writes are rejected";
         let gauge = ConstGauge::new(bytes);
-        gauge.encode(encoder.encode_descriptor("etcd_server_quota_backend_bytes", help, None, MetricType::Gauge)?)
+        gauge.encode(encoder.encode_descriptor(
+            "etcd_server_quota_backend_bytes",
+            help,
+            None,
+            MetricType::Gauge,
+        )?)
     }
 }

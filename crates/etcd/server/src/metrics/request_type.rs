@@ -63,7 +63,9 @@ impl RequestType {
             Command::Auth(AuthRequest::Status) => RequestType::AuthStatus,
             Command::Auth(AuthRequest::UserAdd { .. }) => RequestType::AuthUserAdd,
             Command::Auth(AuthRequest::UserDelete { .. }) => RequestType::AuthUserDelete,
-            Command::Auth(AuthRequest::UserChangePassword { .. }) => RequestType::AuthUserChangePassword,
+            Command::Auth(AuthRequest::UserChangePassword { .. }) => {
+                RequestType::AuthUserChangePassword
+            }
             Command::Auth(AuthRequest::UserGrantRole { .. }) => RequestType::AuthUserGrantRole,
             Command::Auth(AuthRequest::UserRevokeRole { .. }) => RequestType::AuthUserRevokeRole,
             Command::Auth(AuthRequest::UserGet { .. }) => RequestType::AuthUserGet,
@@ -72,8 +74,12 @@ impl RequestType {
             Command::Auth(AuthRequest::RoleDelete { .. }) => RequestType::AuthRoleDelete,
             Command::Auth(AuthRequest::RoleGet { .. }) => RequestType::AuthRoleGet,
             Command::Auth(AuthRequest::RoleList) => RequestType::AuthRoleList,
-            Command::Auth(AuthRequest::RoleGrantPermission { .. }) => RequestType::AuthRoleGrantPermission,
-            Command::Auth(AuthRequest::RoleRevokePermission { .. }) => RequestType::AuthRoleRevokePermission,
+            Command::Auth(AuthRequest::RoleGrantPermission { .. }) => {
+                RequestType::AuthRoleGrantPermission
+            }
+            Command::Auth(AuthRequest::RoleRevokePermission { .. }) => {
+                RequestType::AuthRoleRevokePermission
+            }
             Command::Member(_)
             | Command::SkipRevisions { .. }
             | Command::AsUser(..)

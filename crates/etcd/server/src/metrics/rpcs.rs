@@ -47,9 +47,19 @@ impl RpcMetrics {
             handled: metric(r, "grpc_server_handled", "RPCs completed, by status code"),
             received: metric(r, "grpc_server_msg_received", "Messages received in RPCs"),
             sent: metric(r, "grpc_server_msg_sent", "Messages sent in RPCs"),
-            seconds: histograms(r, "grpc_server_handling_seconds", "Latency of RPCs", || Histogram::new(LATENCY_BUCKETS)),
-            received_bytes: metric(r, "etcd_network_client_grpc_received_bytes", "Bytes received from gRPC clients"),
-            sent_bytes: metric(r, "etcd_network_client_grpc_sent_bytes", "Bytes sent to gRPC clients"),
+            seconds: histograms(r, "grpc_server_handling_seconds", "Latency of RPCs", || {
+                Histogram::new(LATENCY_BUCKETS)
+            }),
+            received_bytes: metric(
+                r,
+                "etcd_network_client_grpc_received_bytes",
+                "Bytes received from gRPC clients",
+            ),
+            sent_bytes: metric(
+                r,
+                "etcd_network_client_grpc_sent_bytes",
+                "Bytes sent to gRPC clients",
+            ),
         }
     }
 }
@@ -64,8 +74,8 @@ pub(crate) struct RpcCounters {
 }
 
 impl Metrics {
-    /// Returns an RPC's counters and exports them at zero: dashboards subtract handled from started RPCs, and `rate()` needs a
-    /// sample before the first failure.
+    /// Returns an RPC's counters and exports them at zero: dashboards subtract handled from started
+    /// RPCs, and `rate()` needs a sample before the first failure.
     pub(crate) fn rpc(&self, labels: RpcMethodLabels) -> RpcCounters {
         let RpcMetrics { started, handled, received, sent, .. } = &self.rpcs;
         for code in FAILURE_CODES {

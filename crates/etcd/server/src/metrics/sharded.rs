@@ -1,4 +1,5 @@
-//! A counter for contended updates. Each thread writes to a separate cache line, and a scrape sums the shards.
+//! A counter for contended updates. Each thread writes to a separate cache line, and a scrape sums
+//! the shards.
 
 use prometheus_client::metrics::counter::{Atomic, Counter};
 use std::sync::OnceLock;
@@ -40,7 +41,9 @@ impl Atomic<u64> for Shards {
     }
 
     fn get(&self) -> u64 {
-        self.0.get().map_or(0, |shards| shards.iter().map(|shard| shard.0.load(Ordering::Relaxed)).sum())
+        self.0
+            .get()
+            .map_or(0, |shards| shards.iter().map(|shard| shard.0.load(Ordering::Relaxed)).sum())
     }
 }
 

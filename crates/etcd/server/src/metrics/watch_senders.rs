@@ -14,7 +14,8 @@ pub(crate) struct WatchSenders(Mutex<Vec<Weak<WatchSender>>>);
 #[derive(Debug)]
 pub(crate) struct WatchSender {
     client: SocketAddr,
-    /// Zero while the transport has taken all responses. Otherwise, one more than the number of ticks for which it has not.
+    /// Zero while the transport has taken all responses. Otherwise, one more than the number of
+    /// ticks for which it has not.
     unsent_ticks: AtomicU32,
 }
 
@@ -31,8 +32,14 @@ impl WatchSenders {
         let mut stalled = BTreeSet::new();
         self.0.lock().expect("lock poisoned").retain(|sender| {
             let Some(sender) = sender.upgrade() else { return false };
-            let ticks = sender.unsent_ticks.fetch_update(Relaxed, Relaxed, |ticks| (ticks > 0).then(|| ticks.saturating_add(1)));
-            stalled.extend(ticks.is_ok_and(|ticks| TICK_INTERVAL * ticks >= WATCHER_STALL_MIN).then_some(sender.client));
+            let ticks = sender.unsent_ticks.fetch_update(Relaxed, Relaxed, |ticks| {
+                (ticks > 0).then(|| ticks.saturating_add(1))
+            });
+            stalled.extend(
+                ticks
+                    .is_ok_and(|ticks| TICK_INTERVAL * ticks >= WATCHER_STALL_MIN)
+                    .then_some(sender.client),
+            );
             true
         });
         stalled
@@ -53,7 +60,8 @@ mod tests {
     #[test]
     fn only_a_stream_without_progress_is_stalled() {
         let senders = WatchSenders::default();
-        let [_idle, busy, stuck] = [1, 2, 3].map(|port| senders.register(([127, 0, 0, 1], port).into()));
+        let [_idle, busy, stuck] =
+            [1, 2, 3].map(|port| senders.register(([127, 0, 0, 1], port).into()));
         stuck.set_sending(true);
         let tick = || {
             busy.set_sending(true);

@@ -37,7 +37,9 @@ pub(crate) enum WatchSendKind {
 
 impl WatchMetrics {
     pub(crate) fn new(registry: &mut Registry) -> WatchMetrics {
-        let mut seconds = |name, help| metric(registry, &format!("etcd_debugging_server_watch_send_loop_{name}_seconds"), help);
+        let mut seconds = |name, help| {
+            metric(registry, &format!("etcd_debugging_server_watch_send_loop_{name}_seconds"), help)
+        };
         let metrics = WatchMetrics {
             senders: WatchSenders::default(),
             streams: Gauge::default(),
@@ -46,16 +48,34 @@ impl WatchMetrics {
             events: Counter::default(),
             pending: Gauge::default(),
             events_seconds: seconds("watch_stream_duration", "Time to send a response with events"),
-            per_event_seconds: seconds("watch_stream_duration_per_event", "Time to send a response, divided by its events"),
-            control_seconds: seconds("control_stream_duration", "Time to send a create or cancel response"),
+            per_event_seconds: seconds(
+                "watch_stream_duration_per_event",
+                "Time to send a response, divided by its events",
+            ),
+            control_seconds: seconds(
+                "control_stream_duration",
+                "Time to send a create or cancel response",
+            ),
             progress_seconds: seconds("progress_duration", "Time to send a progress notification"),
         };
         let name = |name: &str| format!("etcd_debugging_mvcc_{name}");
-        registry.register(name("watch_stream_total"), "Open watch streams", metrics.streams.clone());
+        registry.register(
+            name("watch_stream_total"),
+            "Open watch streams",
+            metrics.streams.clone(),
+        );
         registry.register(name("watcher_total"), "Watchers", metrics.watchers.clone());
-        registry.register(name("slow_watcher_total"), "Unsynced slow watchers", metrics.slow_watchers.clone());
+        registry.register(
+            name("slow_watcher_total"),
+            "Unsynced slow watchers",
+            metrics.slow_watchers.clone(),
+        );
         registry.register(name("events"), "Events sent to watchers", metrics.events.clone());
-        registry.register(name("pending_events_total"), "Events waiting to be sent", metrics.pending.clone());
+        registry.register(
+            name("pending_events_total"),
+            "Events waiting to be sent",
+            metrics.pending.clone(),
+        );
         metrics
     }
 
@@ -65,11 +85,13 @@ impl WatchMetrics {
         self.slow_watchers.set(slow_watchers as u64);
     }
 
-    /// Records the time to encode a response and to add it to a batch. A full batch also waits for flow control.
+    /// Records the time to encode a response and to add it to a batch. A full batch also waits for
+    /// flow control.
     pub(crate) fn record_send(&self, kind: WatchSendKind, elapsed: Duration) {
         match kind {
             WatchSendKind::Events { responses, events } => {
-                let share = |count: usize| elapsed / u32::try_from(count.max(1)).unwrap_or(u32::MAX);
+                let share =
+                    |count: usize| elapsed / u32::try_from(count.max(1)).unwrap_or(u32::MAX);
                 self.events_seconds.observe_many(share(responses), responses as u64);
                 self.per_event_seconds.observe_many(share(events), responses as u64);
             }

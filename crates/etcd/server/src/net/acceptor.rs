@@ -8,19 +8,24 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use tls::{Acceptor, CertificateParams, Connector, HandshakeThread, Settings, Socket, Stream, ensure_self_signed};
+use tls::{
+    Acceptor, CertificateParams, Connector, HandshakeThread, Settings, Socket, Stream,
+    ensure_self_signed,
+};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::{debug, warn};
 
 /// The first byte of a TLS handshake (RFC 8446 §5.1). No plaintext request starts with it.
 const TLS_HANDSHAKE_BYTE: u8 = 0x16;
-/// Minimum interval between log lines about rejected connections. Identical lines use [`LOG_REPEAT_INTERVAL`].
+/// Minimum interval between log lines about rejected connections. Identical lines use
+/// [`LOG_REPEAT_INTERVAL`].
 const LOG_INTERVAL: Duration = Duration::from_millis(100);
 const LOG_REPEAT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The user named by a connection's client certificate, stored in the extensions of each request. A token takes precedence over
-/// it. As in etcd, it is not used for requests through the JSON gateway.
+/// The user named by a connection's client certificate, stored in the extensions of each request. A
+/// token takes precedence over it. As in etcd, it is not used for requests through the JSON
+/// gateway.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ClientCertificateUser(pub(crate) Bytes);
 
@@ -62,42 +67,69 @@ pub(crate) struct TlsAcceptorsAndConnector {
 impl TlsAcceptorsAndConnector {
     /// Loads all certificates, generating self-signed ones where auto TLS is enabled.
     pub(crate) fn open(config: &Config) -> Result<TlsAcceptorsAndConnector, StartError> {
-        let clients = [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_metrics_urls];
-        let auto_tls = |name: &str, urls: &[&Vec<Url>], validity: Option<Duration>, configured: &Settings| {
-            if configured.identity.is_some() {
-                return Ok(configured.clone());
-            }
-            let Some(validity) = validity else { return Ok(configured.clone()) };
-            let hosts: Vec<String> = urls.iter().copied().flatten().filter_map(host).collect();
-            let dir = config.data_dir.join("fixtures").join(name);
-            let auto_tls = ensure_self_signed(&dir, CertificateParams { common_name: "", hosts: &hosts, validity })?;
-            // No CA signs these certificates, so this member accepts any server certificate when it dials a peer.
-            Ok::<_, StartError>(Settings { identity: Some(auto_tls), insecure_skip_verify: true, ..configured.clone() })
-        };
+        let clients = [
+            &config.listen_client_urls,
+            &config.listen_client_http_urls,
+            &config.listen_metrics_urls,
+        ];
+        let auto_tls =
+            |name: &str, urls: &[&Vec<Url>], validity: Option<Duration>, configured: &Settings| {
+                if configured.identity.is_some() {
+                    return Ok(configured.clone());
+                }
+                let Some(validity) = validity else { return Ok(configured.clone()) };
+                let hosts: Vec<String> = urls.iter().copied().flatten().filter_map(host).collect();
+                let dir = config.data_dir.join("fixtures").join(name);
+                let auto_tls = ensure_self_signed(
+                    &dir,
+                    CertificateParams { common_name: "", hosts: &hosts, validity },
+                )?;
+                // No CA signs these certificates, so this member accepts any server certificate
+                // when it dials a peer.
+                Ok::<_, StartError>(Settings {
+                    identity: Some(auto_tls),
+                    insecure_skip_verify: true,
+                    ..configured.clone()
+                })
+            };
         let clients = auto_tls("client", &clients, config.client_auto_tls, &config.client_tls)?;
-        let peers = auto_tls("peer", &[&config.listen_peer_urls], config.peer_auto_tls, &config.peer_tls)?;
+        let peers =
+            auto_tls("peer", &[&config.listen_peer_urls], config.peer_auto_tls, &config.peer_tls)?;
 
-        // Use separate handshake threads, so that thousands of reconnecting clients cannot delay peer connections.
+        // Use separate handshake threads, so that thousands of reconnecting clients cannot delay
+        // peer connections.
         let thread = |settings: &Settings, kind: &str| {
-            let thread = settings.identity.is_some().then(|| HandshakeThread::start(&format!("{} {kind}", config.name)));
+            let thread = settings
+                .identity
+                .is_some()
+                .then(|| HandshakeThread::start(&format!("{} {kind}", config.name)));
             thread.transpose().map_err(StartError::Thread)
         };
         let clients_thread = thread(&clients, "tls")?;
         let peers_thread = thread(&peers, "peer tls")?;
 
-        let acceptor = |settings: &Settings, thread: &Option<HandshakeThread>, protocols: &'static [&'static str]| {
+        let acceptor = |settings: &Settings,
+                        thread: &Option<HandshakeThread>,
+                        protocols: &'static [&'static str]| {
             let Some(thread) = thread.clone() else { return Ok(None) };
-            Acceptor::new(Settings { application_protocols: protocols, ..settings.clone() }, thread).map(Some)
+            Acceptor::new(Settings { application_protocols: protocols, ..settings.clone() }, thread)
+                .map(Some)
         };
-        let port_acceptor =
-            |acceptor, rejection_message| PortAcceptor { acceptor, rejection_message, last_logged: Arc::default() };
+        let port_acceptor = |acceptor, rejection_message| PortAcceptor {
+            acceptor,
+            rejection_message,
+            last_logged: Arc::default(),
+        };
 
         Ok(TlsAcceptorsAndConnector {
             clients: port_acceptor(
                 acceptor(&clients, &clients_thread, &["h2", "http/1.1"])?,
                 "rejected connection on client endpoint",
             ),
-            peers: port_acceptor(acceptor(&peers, &peers_thread, &["http/1.1"])?, "rejected connection on peer endpoint"),
+            peers: port_acceptor(
+                acceptor(&peers, &peers_thread, &["http/1.1"])?,
+                "rejected connection on peer endpoint",
+            ),
             connector: Connector::new(peers, peers_thread.or(clients_thread))?,
         })
     }
@@ -113,8 +145,8 @@ impl PortAcceptor {
         self.acceptor.is_some()
     }
 
-    /// Accepts a connection that uses one of this port's schemes. `wrap` converts the socket into the underlying transport
-    /// stream.
+    /// Accepts a connection that uses one of this port's schemes. `wrap` converts the socket into
+    /// the underlying transport stream.
     pub(crate) async fn accept<S: Socket + 'static>(
         &self,
         (socket, from): (TcpStream, SocketAddr),
@@ -136,23 +168,37 @@ impl PortAcceptor {
         let secure = first[0] == TLS_HANDSHAKE_BYTE;
         match &self.acceptor {
             _ if !secure && schemes.plain => Some((Stream::plain(wrap(socket)), None)),
-            Some(acceptor) if secure && schemes.secure => match acceptor.accept(socket, from.ip(), wrap).await {
-                Ok((stream, caller)) => Some((stream, caller.common_name.map(|name| ClientCertificateUser(name.into())))),
-                Err(error) if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) => {
-                    self.log_rejection(
+            Some(acceptor) if secure && schemes.secure => {
+                match acceptor.accept(socket, from.ip(), wrap).await {
+                    Ok((stream, caller)) => Some((
+                        stream,
+                        caller.common_name.map(|name| ClientCertificateUser(name.into())),
+                    )),
+                    Err(error)
+                        if matches!(
+                            error.kind(),
+                            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset
+                        ) =>
+                    {
+                        self.log_rejection(
                         from,
-                        "the client disconnected during the TLS handshake; it may not trust this member's certificate",
+                        "the client disconnected during the TLS handshake; it may not trust this \
+                         member's certificate",
                     );
-                    None
+                        None
+                    }
+                    Err(error) => {
+                        self.log_rejection(from, &error.to_string());
+                        None
+                    }
                 }
-                Err(error) => {
-                    self.log_rejection(from, &error.to_string());
-                    None
-                }
-            },
+            }
             _ => {
-                let reason =
-                    if secure { "received a TLS handshake on an http:// port" } else { "received plaintext on an https:// port" };
+                let reason = if secure {
+                    "received a TLS handshake on an http:// port"
+                } else {
+                    "received plaintext on an https:// port"
+                };
                 self.log_rejection(from, reason);
                 // Drain the socket: closing it with unread data causes an error at the other end.
                 let _ = socket.try_read(&mut [0; 4096]);

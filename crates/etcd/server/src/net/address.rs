@@ -43,19 +43,26 @@ impl Drop for UnixSocketListener {
 }
 
 impl Listener {
-    /// The bound address; `None` for a Unix socket. A wildcard is `0.0.0.0`, to which a client can connect without IPv6.
+    /// The bound address; `None` for a Unix socket. A wildcard is `0.0.0.0`, to which a client can
+    /// connect without IPv6.
     pub(crate) fn local_address(&self) -> Option<SocketAddr> {
         match self {
-            Listener::Tcp(listener) => listener.local_addr().ok().map(|address| match address.ip().is_unspecified() {
-                true => (Ipv4Addr::UNSPECIFIED, address.port()).into(),
-                false => address,
-            }),
+            Listener::Tcp(listener) => {
+                listener.local_addr().ok().map(|address| match address.ip().is_unspecified() {
+                    true => (Ipv4Addr::UNSPECIFIED, address.port()).into(),
+                    false => address,
+                })
+            }
             Listener::Unix(_) => None,
         }
     }
 
     /// Refuses connections until `resumed` completes.
-    pub(crate) async fn pause(self, reuse_port: bool, resumed: impl Future<Output = ()>) -> Listener {
+    pub(crate) async fn pause(
+        self,
+        reuse_port: bool,
+        resumed: impl Future<Output = ()>,
+    ) -> Listener {
         match self {
             Listener::Tcp(listener) => {
                 let address = listener.local_addr().expect("a listener is bound");
@@ -63,7 +70,9 @@ impl Listener {
                 let reservation = withdrawal::reserve_port(address, reuse_port);
                 resumed.await;
                 drop(reservation);
-                Listener::Tcp(withdrawal::reopen(|| std::future::ready(bind(address, reuse_port))).await)
+                Listener::Tcp(
+                    withdrawal::reopen(|| std::future::ready(bind(address, reuse_port))).await,
+                )
             }
             Listener::Unix(listener) => {
                 let path = listener.path.clone();
@@ -94,7 +103,9 @@ impl Listener {
 /// Connects to the first of the URL's addresses that accepts. The caller applies a timeout.
 pub(crate) async fn connect(url: &Url) -> Result<TcpStream> {
     match url.address() {
-        Address::Tcp { host, port } => Resolver::system().connect_any(&[(host, *port)], peer_socket::connect).await,
+        Address::Tcp { host, port } => {
+            Resolver::system().connect_any(&[(host, *port)], peer_socket::connect).await
+        }
         // A missing socket file means that the listening process has exited.
         Address::Unix(path) => connect_unix(path).await.map_err(|error| match error.kind() {
             ErrorKind::NotFound => ErrorKind::ConnectionRefused.into(),
@@ -104,12 +115,21 @@ pub(crate) async fn connect(url: &Url) -> Result<TcpStream> {
 }
 
 /// Listens on a URL's local addresses. An error names the URL.
-pub(crate) async fn listen(url: &Url, reuse_port: bool) -> std::result::Result<Vec<Listener>, StartError> {
+pub(crate) async fn listen(
+    url: &Url,
+    reuse_port: bool,
+) -> std::result::Result<Vec<Listener>, StartError> {
     let listeners = async {
         let addresses = match url.address() {
-            Address::Tcp { host, port } if host.is_empty() => vec![SocketAddr::from(([0; 4], *port))],
-            Address::Tcp { host, port } => local_addresses(Resolver::system().lookup(host, *port).await?),
-            Address::Unix(path) => return Ok(vec![Listener::Unix(bind_unix(Path::new(path)).await?)]),
+            Address::Tcp { host, port } if host.is_empty() => {
+                vec![SocketAddr::from(([0; 4], *port))]
+            }
+            Address::Tcp { host, port } => {
+                local_addresses(Resolver::system().lookup(host, *port).await?)
+            }
+            Address::Unix(path) => {
+                return Ok(vec![Listener::Unix(bind_unix(Path::new(path)).await?)]);
+            }
         };
         addresses.into_iter().map(|address| bind(address, reuse_port).map(Listener::Tcp)).collect()
     };
@@ -118,7 +138,9 @@ pub(crate) async fn listen(url: &Url, reuse_port: bool) -> std::result::Result<V
 
 /// Binds a Unix socket. Replaces a stale socket file, as etcd does, but not one that is in use.
 async fn bind_unix(path: &Path) -> Result<UnixSocketListener> {
-    let is_stale = UnixStream::connect(path).await.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
+    let is_stale = UnixStream::connect(path)
+        .await
+        .is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
     if is_stale && symlink_metadata(path)?.file_type().is_socket() {
         remove_file(path)?;
     }
@@ -148,7 +170,10 @@ mod tests {
     #[tokio::test]
     async fn port_is_shared_only_with_reuse_port() {
         let first = bind(([127, 0, 0, 1], 0).into(), true).unwrap();
-        assert_eq!([false, true].map(|reuse_port| bind(first.local_addr().unwrap(), reuse_port).is_ok()), [false, true]);
+        assert_eq!(
+            [false, true].map(|reuse_port| bind(first.local_addr().unwrap(), reuse_port).is_ok()),
+            [false, true]
+        );
     }
 
     #[tokio::test]
@@ -169,7 +194,8 @@ mod tests {
         assert!(matches!(listen(&url, false).await, Err(StartError::Listen { .. })));
 
         let mut client = UnixStream::connect(&path).await.unwrap();
-        // The first connection came from the second listener, which checked whether the socket is in use.
+        // The first connection came from the second listener, which checked whether the socket is
+        // in use.
         let _ = listeners[0].accept().await.unwrap();
         let (mut socket, _) = listeners[0].accept().await.unwrap();
         client.write_all(b"question").await.unwrap();

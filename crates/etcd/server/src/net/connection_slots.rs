@@ -1,8 +1,10 @@
-//! Limits the number of connections, which compete for file descriptors with WAL segments and peer links.
+//! Limits the number of connections, which compete for file descriptors with WAL segments and peer
+//! links.
 //!
-//! When clients use all [descriptors outside the reserve](ClientDescriptors), new connections get one of a few spare slots. Those
-//! serve monitoring requests, and return an error that sends other clients to another member. (etcd reserves 150, does not count
-//! connections to its peer port, and lets excess connections wait silently.)
+//! When clients use all [descriptors outside the reserve](ClientDescriptors), new connections get
+//! one of a few spare slots. Those serve monitoring requests, and return an error that sends other
+//! clients to another member. (etcd reserves 150, does not count connections to its peer port, and
+//! lets excess connections wait silently.)
 
 use runtime::descriptors::ClientDescriptors;
 use runtime::open_files::raise_open_files_max;
@@ -12,13 +14,14 @@ use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::warn;
 
-/// Bounds of the number of peer connections. A member of a large cluster has a few dozen, and a leader also has one per in-flight
-/// lease query.
+/// Bounds of the number of peer connections. A member of a large cluster has a few dozen, and a
+/// leader also has one per in-flight lease query.
 const PEERS_MIN: u64 = 16;
 const PEERS_MAX: u64 = 384;
 /// Under a low descriptor limit, peers get the limit divided by this value.
 const PEER_FD_DIVISOR: u64 = 8;
-/// Spare slots are held only briefly. Rejected clients keep retrying, and monitors wait in the same queue.
+/// Spare slots are held only briefly. Rejected clients keep retrying, and monitors wait in the same
+/// queue.
 const SPARE_SLOTS: usize = 32;
 /// Minimum interval between warnings that a limit is reached.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -54,9 +57,16 @@ impl ClientSlots {
             return ClientSlot { spare: None };
         }
         if self.warnings.admit() {
-            warn!("rejecting new connections from clients, except for monitoring: {}", self.descriptors);
+            warn!(
+                "rejecting new connections from clients, except for monitoring: {}",
+                self.descriptors
+            );
         }
-        ClientSlot { spare: Some(self.spare.clone().acquire_owned().await.expect("semaphore is never closed")) }
+        ClientSlot {
+            spare: Some(
+                self.spare.clone().acquire_owned().await.expect("semaphore is never closed"),
+            ),
+        }
     }
 }
 
@@ -69,15 +79,19 @@ impl ClientSlot {
 
 impl PeerSlots {
     pub(crate) fn new() -> PeerSlots {
-        PeerSlots { free: Arc::new(Semaphore::new(peers_max() as usize)), warnings: WarningLimit::default() }
+        PeerSlots {
+            free: Arc::new(Semaphore::new(peers_max() as usize)),
+            warnings: WarningLimit::default(),
+        }
     }
 
     /// Waits for a slot. Peer connections are either short-lived or needed, so none is rejected.
     pub(crate) async fn acquire(&self) -> OwnedSemaphorePermit {
         if self.free.available_permits() == 0 && self.warnings.admit() {
             warn!(
-                "{} connections from peers are open, the maximum; queueing new ones. Below {PEERS_MAX}, raise the limit on open \
-                 files (ulimit -n, or LimitNOFILE in the systemd unit)",
+                "{} connections from peers are open, the maximum; queueing new ones. Below \
+                 {PEERS_MAX}, raise the limit on open files (ulimit -n, or LimitNOFILE in the \
+                 systemd unit)",
                 peers_max()
             );
         }

@@ -1,16 +1,20 @@
-//! Read buffers for peer streams. Entries reference these blocks until they are written to the WAL and sent to other peers.
+//! Read buffers for peer streams. Entries reference these blocks until they are written to the WAL
+//! and sent to other peers.
 //!
-//! An entry pins its whole block, but queue and cache limits count only the entry. Blocks are therefore filled without gaps, and
-//! sharing is limited by credit: each entry byte earns two bytes, and sharing a block costs its size. Without credit, entries are
-//! copied out, as happens to a rare proposal among many heartbeats.
+//! An entry pins its whole block, but queue and cache limits count only the entry. Blocks are
+//! therefore filled without gaps, and sharing is limited by credit: each entry byte earns two
+//! bytes, and sharing a block costs its size. Without credit, entries are copied out, as happens to
+//! a rare proposal among many heartbeats.
 //!
-//! A block is 64 KiB; a large entry gets its own allocation. Entries of 4 KiB or more reach the WAL and the peers by reference
-//! (`consensus::GatherBuffer`). The write path copies data in these other cases:
+//! A block is 64 KiB; a large entry gets its own allocation. Entries of 4 KiB or more reach the WAL
+//! and the peers by reference (`consensus::GatherBuffer`). The write path copies data in these
+//! other cases:
 //!
-//! - A client's request is collected from its HTTP/2 frames and re-encoded as an entry, so that all members decode it
-//!   identically.
+//! - A client's request is collected from its HTTP/2 frames and re-encoded as an entry, so that all
+//!   members decode it identically.
 //! - Entries below 4 KiB are packed into one write.
-//! - A frame that spans reads or HTTP chunks is reassembled. Its entries are copied again, unless one fills nearly all of it.
+//! - A frame that spans reads or HTTP chunks is reassembled. Its entries are copied again, unless
+//!   one fills nearly all of it.
 //! - Values below 32 KiB are copied when they are applied, so that they do not pin a block.
 
 use bytes::{Bytes, BytesMut};
@@ -34,7 +38,8 @@ pub(super) struct Blocks {
 }
 
 impl Blocks {
-    /// Reserves space for a read after `unread`, which must be shorter than a block. Reuses the block if no entry pins it.
+    /// Reserves space for a read after `unread`, which must be shorter than a block. Reuses the
+    /// block if no entry pins it.
     pub(super) fn reserve(&mut self) {
         if !self.unread.try_reclaim(BLOCK_BYTES - self.unread.len())
             && self.unread.capacity() - self.unread.len() < SPARE_BYTES_MIN
@@ -48,8 +53,12 @@ impl Blocks {
     /// Copies entries out of their block unless there is credit to pin it.
     pub(super) fn limit_sharing(&mut self, message: &mut Message) {
         match &mut message.body {
-            Body::Append { entries, .. } => entries.iter_mut().for_each(|entry| self.share_or_copy(&mut entry.data)),
-            Body::Propose { proposals } => proposals.iter_mut().for_each(|(_, data)| self.share_or_copy(data)),
+            Body::Append { entries, .. } => {
+                entries.iter_mut().for_each(|entry| self.share_or_copy(&mut entry.data))
+            }
+            Body::Propose { proposals } => {
+                proposals.iter_mut().for_each(|(_, data)| self.share_or_copy(data))
+            }
             _ => {}
         }
     }
@@ -87,7 +96,11 @@ mod tests {
                 }
             }
             pinned.dedup_by_key(|(block_end, _)| *block_end);
-            assert!((1..=2 * 300_000).contains(&(pinned.len() * BLOCK_BYTES)), "{other_reads}: {} blocks", pinned.len());
+            assert!(
+                (1..=2 * 300_000).contains(&(pinned.len() * BLOCK_BYTES)),
+                "{other_reads}: {} blocks",
+                pinned.len()
+            );
         }
     }
 }

@@ -10,9 +10,13 @@ use hyper::header::HeaderMap;
 use identity::CallerRejection;
 use std::net::SocketAddr;
 
-/// Rejects a caller from this cluster that is not the member it claims to be. A missing or unknown member id is checked
-/// elsewhere. Go members are accepted unverified.
-pub(crate) async fn admit(transport: &Transport, headers: &HeaderMap, from: SocketAddr) -> Result<(), PeerIdentityError> {
+/// Rejects a caller from this cluster that is not the member it claims to be. A missing or unknown
+/// member id is checked elsewhere. Go members are accepted unverified.
+pub(crate) async fn admit(
+    transport: &Transport,
+    headers: &HeaderMap,
+    from: SocketAddr,
+) -> Result<(), PeerIdentityError> {
     let shared = &transport.shared;
     if is_misdirected(&shared.identity, headers) {
         return Err(PeerIdentityError::Misdirected);
@@ -23,10 +27,12 @@ pub(crate) async fn admit(transport: &Transport, headers: &HeaderMap, from: Sock
         return Ok(());
     }
     let is_possible_peer = |id: &NodeId| *id != shared.identity.me && !transport.is_removed(*id);
-    let Some(id) = header(SERVER_FROM).and_then(parse_id).filter(is_possible_peer) else { return Ok(()) };
+    let Some(id) = header(SERVER_FROM).and_then(parse_id).filter(is_possible_peer) else {
+        return Ok(());
+    };
 
-    // Check the claim before adopting the caller's URLs, whose log index means nothing in another history. If the member has
-    // moved, either side may have its former URLs.
+    // Check the claim before adopting the caller's URLs, whose log index means nothing in another
+    // history. If the member has moved, either side may have its former URLs.
     let known = transport.peer(id);
     let mut urls = known.as_ref().map(|peer| peer.urls.all()).unwrap_or_default();
     urls.extend(advertised_urls(headers).into_iter().flat_map(|advertised| advertised.urls));
@@ -37,16 +43,23 @@ pub(crate) async fn admit(transport: &Transport, headers: &HeaderMap, from: Sock
     }
     let dir_ids = verified?.map(|claim| claim.sender.history.dir_ids).unwrap_or_default();
 
-    // A sole member cannot lag. As an old copy, it has written entries of its own, which may have the positions of the caller's.
+    // A sole member cannot lag. As an old copy, it has written entries of its own, which may have
+    // the positions of the caller's.
     let me = shared.identity.me;
     let is_alone = shared.known_members.member_count() == 1 && shared.known_members.is_member(me);
-    if is_alone && known.is_none() && dir_ids.get(me).is_some() && !shared.own_condition().is_repairing {
+    if is_alone
+        && known.is_none()
+        && dir_ids.get(me).is_some()
+        && !shared.own_condition().is_repairing
+    {
         shared.unlisted_callers.send_modify(|callers| {
             if !callers.contains(&Some(id)) {
                 *callers = [callers[1], Some(id)];
             }
         });
-        return Err(PeerIdentityError::Inconclusive(format!("this member is alone, and has not added member {id}")));
+        return Err(PeerIdentityError::Inconclusive(format!(
+            "this member is alone, and has not added member {id}"
+        )));
     }
 
     let Some(peer) = transport.resolve_peer(id, headers) else { return Ok(()) };
@@ -54,11 +67,23 @@ pub(crate) async fn admit(transport: &Transport, headers: &HeaderMap, from: Sock
     let evidence = match peer.link.admit(process, shared.identity.is_outside_pod(headers, &hosts)) {
         Ok(()) => return shared.known_members.merge(id, &dir_ids).await,
         Err(CallerRejection::Undecided) => {
-            return Err(PeerIdentityError::Inconclusive(format!("the previous process of member {id} is still connected")));
+            return Err(PeerIdentityError::Inconclusive(format!(
+                "the previous process of member {id} is still connected"
+            )));
         }
-        Err(CallerRejection::Duplicate(other)) => format!("the member is also running as process {other:x}"),
-        Err(CallerRejection::OutsidePod) => "it does not run in the pod that the member's address names".to_owned(),
+        Err(CallerRejection::Duplicate(other)) => {
+            format!("the member is also running as process {other:x}")
+        }
+        Err(CallerRejection::OutsidePod) => {
+            "it does not run in the pod that the member's address names".to_owned()
+        }
     };
     let listen_urls = header(LISTEN_URLS).unwrap_or_default();
-    Err(shared.reject_copy(id, &format!("{evidence}. It is process {process:x} from {}, listening on {listen_urls}", from.ip())))
+    Err(shared.reject_copy(
+        id,
+        &format!(
+            "{evidence}. It is process {process:x} from {}, listening on {listen_urls}",
+            from.ip()
+        ),
+    ))
 }

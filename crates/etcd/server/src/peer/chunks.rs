@@ -34,7 +34,8 @@ impl Buf for Chunks {
     }
 
     fn advance(&mut self, mut count: usize) {
-        self.remaining = self.remaining.checked_sub(count).expect("advanced past the end of the buffer");
+        self.remaining =
+            self.remaining.checked_sub(count).expect("advanced past the end of the buffer");
         while let Some(first) = self.chunks.front_mut() {
             if count < first.len() {
                 return first.advance(count);

@@ -1,5 +1,5 @@
-//! Exchanges each member's [`StorageCondition`] in a header of peer requests. A change triggers a [probe](super::probe), which
-//! delivers it.
+//! Exchanges each member's [`StorageCondition`] in a header of peer requests. A change triggers a
+//! [probe](super::probe), which delivers it.
 
 use super::inbox::PeerEvent;
 use super::{Peer, Transport, TransportState};
@@ -17,9 +17,14 @@ impl Transport {
     }
 
     pub(super) fn receive_condition(&self, peer: &Peer, headers: &HeaderMap) {
-        let condition = headers.get(STORAGE_CONDITION).map(|text| StorageCondition::parse(text.as_bytes())).unwrap_or_default();
+        let condition = headers
+            .get(STORAGE_CONDITION)
+            .map(|text| StorageCondition::parse(text.as_bytes()))
+            .unwrap_or_default();
         if peer.condition.send_replace(condition).can_lead() != condition.can_lead() {
-            let _ = self.events.send(PeerEvent::Fitness { peer: peer.id, is_fit: condition.can_lead() });
+            let _ = self
+                .events
+                .send(PeerEvent::Fitness { peer: peer.id, is_fit: condition.can_lead() });
         }
     }
 }
@@ -29,7 +34,8 @@ impl TransportState {
         *self.condition.borrow()
     }
 
-    /// Changes this member's condition. The size of the data is not urgent, and waits for the next periodic probe.
+    /// Changes this member's condition. The size of the data is not urgent, and waits for the next
+    /// periodic probe.
     pub(crate) fn update_condition(&self, edit: impl FnOnce(&mut StorageCondition)) {
         self.condition.send_if_modified(|condition| {
             let before = *condition;
@@ -39,6 +45,9 @@ impl TransportState {
     }
 
     pub(super) fn add_condition_header(&self, headers: &mut HeaderMap) {
-        headers.insert(STORAGE_CONDITION, self.own_condition().to_string().parse().expect("a condition is ASCII"));
+        headers.insert(
+            STORAGE_CONDITION,
+            self.own_condition().to_string().parse().expect("a condition is ASCII"),
+        );
     }
 }

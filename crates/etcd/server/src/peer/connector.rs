@@ -23,11 +23,15 @@ pub(crate) struct PeerConnector {
 impl PeerConnector {
     /// See [`HttpConnector::new`].
     pub(crate) fn new(tls: Connector, dial_timeout: Duration) -> PeerConnector {
-        PeerConnector { inner: HttpConnector::new(tls, dial_timeout).with_source_address(source_address()), dial_timeout }
+        PeerConnector {
+            inner: HttpConnector::new(tls, dial_timeout).with_source_address(source_address()),
+            dial_timeout,
+        }
     }
 }
 
-/// Returns the partition switch for `host:port`, if any. `quorate dev` identifies members by socket address.
+/// Returns the partition switch for `host:port`, if any. `quorate dev` identifies members by socket
+/// address.
 fn partition_switch_for(authority: &str) -> Option<CutSwitch> {
     authority.parse().ok().and_then(switch)
 }
@@ -40,7 +44,8 @@ pub(crate) fn partitionable(authority: &str, stream: Stream) -> Stream {
     }
 }
 
-type Connecting = Pin<Box<dyn Future<Output = Result<TokioIo<Stream>, Box<dyn Error + Send + Sync>>> + Send>>;
+type Connecting =
+    Pin<Box<dyn Future<Output = Result<TokioIo<Stream>, Box<dyn Error + Send + Sync>>> + Send>>;
 
 impl Service<Uri> for PeerConnector {
     type Response = TokioIo<Stream>;
@@ -57,7 +62,9 @@ impl Service<Uri> for PeerConnector {
         let Some(switch) = switch else { return connecting };
         let dial_timeout = self.dial_timeout;
         Box::pin(async move {
-            timeout(dial_timeout, switch.healed()).await.map_err(|_| std::io::Error::from(ErrorKind::TimedOut))?;
+            timeout(dial_timeout, switch.healed())
+                .await
+                .map_err(|_| std::io::Error::from(ErrorKind::TimedOut))?;
             let stream = connecting.await?.into_inner();
             Ok(TokioIo::new(Stream::plain(switch.wrap(stream))))
         })

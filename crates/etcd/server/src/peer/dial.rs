@@ -75,8 +75,8 @@ impl DialError {
 }
 
 impl DialError {
-    /// Returns whether either side rejected the other's certificate or the peer does not use TLS. Both need operator action. A
-    /// server may report the rejection only after the handshake.
+    /// Returns whether either side rejected the other's certificate or the peer does not use TLS.
+    /// Both need operator action. A server may report the rejection only after the handshake.
     fn is_tls_failure(&self) -> bool {
         matches!(self, DialError::Tls(error) | DialError::Http(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::PermissionDenied))
     }
@@ -90,8 +90,12 @@ pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind
     for attempt in (0..).take_while(|_| !peer.is_removed.load(Ordering::Relaxed)) {
         let Some(url) = peer.urls.nth(attempt) else { return };
         let url = &url;
-        let next_dial =
-            Instant::now() + if rejections < REJECTIONS_BEFORE_BACKOFF { REDIAL_INTERVAL } else { REJECTED_REDIAL_INTERVAL };
+        let next_dial = Instant::now()
+            + if rejections < REJECTIONS_BEFORE_BACKOFF {
+                REDIAL_INTERVAL
+            } else {
+                REJECTED_REDIAL_INTERVAL
+            };
 
         match read_once(&shared, &peer, kind, url).await {
             Ok(()) => {
@@ -99,16 +103,22 @@ pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind
                 rejections = 0;
             }
             Err(error) => {
-                rejections = if matches!(error, DialError::Rejected(_)) { rejections + 1 } else { 0 };
+                rejections =
+                    if matches!(error, DialError::Rejected(_)) { rejections + 1 } else { 0 };
                 if let DialError::Rejected(PeerIdentityError::Duplicate(reason)) = &error
-                    && shared.rejected_peers.record(shared.identity.me, RejectionKind::Duplicate, reason)
+                    && shared.rejected_peers.record(
+                        shared.identity.me,
+                        RejectionKind::Duplicate,
+                        reason,
+                    )
                 {
                     warn!("the cluster rejects this process: {reason}");
                 }
                 if error.is_mismatch() {
                     shared.log_dial_mismatch(peer.id, url, &error.to_string());
                 }
-                if matches!(&error, DialError::Connect(error) if error.kind() == ErrorKind::ConnectionRefused) {
+                if matches!(&error, DialError::Connect(error) if error.kind() == ErrorKind::ConnectionRefused)
+                {
                     peer.link.dial_refused();
                 }
                 if matches!(error, DialError::Removed) {
@@ -118,11 +128,13 @@ pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind
                 // Log only when the error changes, so that a long outage does not flood the log.
                 let is_tls_failure = error.is_tls_failure();
                 // A peer that rejects a certificate may also just close the connection.
-                let is_inconclusive = matches!(error, DialError::Tls(_) | DialError::Http(_)) && !is_tls_failure;
+                let is_inconclusive =
+                    matches!(error, DialError::Tls(_) | DialError::Http(_)) && !is_tls_failure;
                 let error = error.to_string();
                 if kind == StreamType::Message && !is_inconclusive {
                     let reason = (is_tls_failure && url.is_secure()).then(|| error.clone());
-                    // A peer with several URLs may be unreachable at one, and reject TLS at another.
+                    // A peer with several URLs may be unreachable at one, and reject TLS at
+                    // another.
                     if reason.is_some() || attempt >= tls_failed_at + peer.urls.all().len() {
                         tls_failed_at = attempt;
                         shared.metrics.recorders.tls.record(peer.id.0, reason);
@@ -144,7 +156,12 @@ pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind
 }
 
 /// Opens the stream and reads it to its end.
-async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, url: &Url) -> Result<(), DialError> {
+async fn read_once(
+    shared: &TransportState,
+    peer: &Arc<Peer>,
+    kind: StreamType,
+    url: &Url,
+) -> Result<(), DialError> {
     let socket = timeout(shared.dial_timeout, connect(url))
         .await
         .map_err(|_| DialError::TimedOut(shared.dial_timeout))?
@@ -172,7 +189,8 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
 fn headers(shared: &TransportState, peer: &Peer, url: &Url) -> HeaderMap {
     let mut headers = HeaderMap::new();
     shared.add_request_headers(&mut headers);
-    headers.insert(RAFT_TO, peer.id.to_string().parse().expect("hex digits are a valid header value"));
+    headers
+        .insert(RAFT_TO, peer.id.to_string().parse().expect("hex digits are a valid header value"));
     if let Ok(host) = authority(url).parse() {
         headers.insert(hyper::header::HOST, host);
     }
@@ -180,9 +198,14 @@ fn headers(shared: &TransportState, peer: &Peer, url: &Url) -> HeaderMap {
 }
 
 /// Checks that the peer accepted the stream.
-async fn check_response(shared: &TransportState, peer: &Peer, response: StreamResponse) -> Result<StreamResponse, DialError> {
-    // The stream protocol differed before 3.0, so check the version before the status (etcd's streamReader.dial). Skip the check
-    // for an error response without a version, such as from a member that is still starting.
+async fn check_response(
+    shared: &TransportState,
+    peer: &Peer,
+    response: StreamResponse,
+) -> Result<StreamResponse, DialError> {
+    // The stream protocol differed before 3.0, so check the version before the status (etcd's
+    // streamReader.dial). Skip the check for an error response without a version, such as from a
+    // member that is still starting.
     let version = response.headers().get(SERVER_VERSION).and_then(|value| value.to_str().ok());
     if version.is_some() || response.status().is_success() {
         let version = version.unwrap_or("2.0.0");
@@ -199,7 +222,8 @@ async fn check_response(shared: &TransportState, peer: &Peer, response: StreamRe
         StatusCode::OK => Ok(response),
         StatusCode::GONE => Err(DialError::Removed),
         status => {
-            let text = timeout(STREAM_IDLE_TIMEOUT, response.into_body().text()).await.unwrap_or_default();
+            let text =
+                timeout(STREAM_IDLE_TIMEOUT, response.into_body().text()).await.unwrap_or_default();
             Err(if status == DUPLICATE_STATUS {
                 PeerIdentityError::Duplicate(text).into()
             } else {
@@ -210,10 +234,16 @@ async fn check_response(shared: &TransportState, peer: &Peer, response: StreamRe
 }
 
 /// Reads frames until the stream ends.
-async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, response: StreamResponse) {
+async fn read(
+    shared: &TransportState,
+    peer: &Arc<Peer>,
+    kind: StreamType,
+    response: StreamResponse,
+) {
     let stream = peer.link.open_stream(response.headers());
     peer.outbox(StreamType::Message).expect_probe();
-    // Bitnami's start script waits for this message, as proof that the cluster still accepts this member.
+    // Bitnami's start script waits for this message, as proof that the cluster still accepts this
+    // member.
     info!(remote_peer_id = %peer.id, stream = ?kind, "established TCP streaming connection with remote peer");
 
     let received = shared.metrics.peer_received(peer.id);
@@ -250,7 +280,9 @@ async fn read(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, respo
             stream.on_received();
         }
 
-        match deliver(shared, &stream, release, &mut decoder, data, &mut body.blocks, &mut rejected).await {
+        match deliver(shared, &stream, release, &mut decoder, data, &mut body.blocks, &mut rejected)
+            .await
+        {
             Ok(true) => {}
             Ok(false) => break StreamEnd::Abandoned,
             Err(error) => {
@@ -273,8 +305,14 @@ struct RejectedMessageLog {
 }
 
 impl RejectedMessageLog {
-    /// Logs only when the error changes, because the leader keeps resending the entry. Returns whether to campaign.
-    fn record(&mut self, shared: &TransportState, envelope: &Envelope, entry: &InapplicableEntry) -> bool {
+    /// Logs only when the error changes, because the leader keeps resending the entry. Returns
+    /// whether to campaign.
+    fn record(
+        &mut self,
+        shared: &TransportState,
+        envelope: &Envelope,
+        entry: &InapplicableEntry,
+    ) -> bool {
         let InapplicableEntry { index, commit, reason } = entry;
         shared.metrics.peer_receive_failed(envelope.from);
         if self.last_error != reason.0 {
@@ -284,7 +322,8 @@ impl RejectedMessageLog {
 
         let should_campaign = self.appends.on_rejected(envelope.message.term, *index, *commit);
         if should_campaign {
-            warn!(peer = %envelope.from, index, "trying to replace the leader, which cannot commit an entry that this member rejects");
+            warn!(peer = %envelope.from, index, "trying to replace the leader, which cannot commit an entry that this member \
+                 rejects");
         }
         should_campaign
     }
@@ -303,7 +342,9 @@ async fn deliver(
     while let Some(received) = decoder.decode(&mut input)? {
         match received {
             ReceivedMessage::LinkHeartbeat => {}
-            ReceivedMessage::Ignored { kind } => debug!(kind, "ignored a message of a type that members do not send"),
+            ReceivedMessage::Ignored { kind } => {
+                debug!(kind, "ignored a message of a type that members do not send")
+            }
             ReceivedMessage::Message(mut envelope) => {
                 if !shared.accepts(&envelope) {
                     continue;
@@ -313,7 +354,8 @@ async fn deliver(
                     if !rejected.record(shared, &envelope, &entry) {
                         continue;
                     }
-                    // Campaign as in a leadership transfer, because the heartbeats make every member reject a pre-vote.
+                    // Campaign as in a leadership transfer, because the heartbeats make every
+                    // member reject a pre-vote.
                     envelope.message.body = Body::TimeoutNow;
                 }
 

@@ -20,7 +20,8 @@ const DISCONNECTED_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Returns the peer's `contact`, `version` and `facts`.
 pub(crate) async fn fetch(shared: &TransportState, peer: &Peer) -> Member {
-    let mut attempts: FuturesUnordered<_> = peer.urls.all().into_iter().map(|url| fetch_from(shared, peer, url)).collect();
+    let mut attempts: FuturesUnordered<_> =
+        peer.urls.all().into_iter().map(|url| fetch_from(shared, peer, url)).collect();
     let first_response = async {
         while let Some(response) = attempts.next().await {
             if let Some(member) = response {
@@ -29,8 +30,11 @@ pub(crate) async fn fetch(shared: &TransportState, peer: &Peer) -> Member {
         }
         Member { contact: Contact::Failed, ..Member::default() }
     };
-    let timeout = shared.client.scaled(if peer.link.is_up() { TIMEOUT } else { DISCONNECTED_TIMEOUT });
-    tokio::time::timeout(timeout, first_response).await.unwrap_or(Member { contact: Contact::TimedOut, ..Member::default() })
+    let timeout =
+        shared.client.scaled(if peer.link.is_up() { TIMEOUT } else { DISCONNECTED_TIMEOUT });
+    tokio::time::timeout(timeout, first_response)
+        .await
+        .unwrap_or(Member { contact: Contact::TimedOut, ..Member::default() })
 }
 
 async fn fetch_from(shared: &TransportState, peer: &Peer, url: Url) -> Option<Member> {
@@ -40,10 +44,14 @@ async fn fetch_from(shared: &TransportState, peer: &Peer, url: Url) -> Option<Me
     match head.status() {
         StatusCode::OK => {
             // Another process may have taken over the address.
-            let member = serde_json::from_slice::<Member>(&body).ok().filter(|member| member.id == peer.id.to_string())?;
+            let member = serde_json::from_slice::<Member>(&body)
+                .ok()
+                .filter(|member| member.id == peer.id.to_string())?;
             shared.verify_history(peer.id, head.headers()).await.ok().map(|()| member)
         }
-        StatusCode::NOT_FOUND => Some(Member { version: go_version(shared, &url).await, ..Member::default() }),
+        StatusCode::NOT_FOUND => {
+            Some(Member { version: go_version(shared, &url).await, ..Member::default() })
+        }
         _ => None,
     }
 }

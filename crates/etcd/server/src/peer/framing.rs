@@ -59,7 +59,10 @@ impl Decoder {
         }
     }
 
-    pub(crate) fn decode(&mut self, input: &mut Bytes) -> Result<Option<ReceivedMessage>, Malformed> {
+    pub(crate) fn decode(
+        &mut self,
+        input: &mut Bytes,
+    ) -> Result<Option<ReceivedMessage>, Malformed> {
         match self {
             Decoder::MsgApp(decoder) => decoder.decode(input),
             Decoder::Message(decoder) => decoder.decode(input),

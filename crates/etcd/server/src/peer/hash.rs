@@ -49,34 +49,48 @@ pub(crate) async fn fetch(
     Err(last_error)
 }
 
-async fn fetch_from(shared: &TransportState, member: NodeId, url: &Url, revision: i64) -> Result<HashKv, PeerHashError> {
+async fn fetch_from(
+    shared: &TransportState,
+    member: NodeId,
+    url: &Url,
+    revision: i64,
+) -> Result<HashKv, PeerHashError> {
     let query = full(json::to_string(&PeerHashKvRequest { revision }).into());
     // Go etcd uses a GET with a body.
     let mut request = request(Method::GET, url, HASH_KV, query)?;
-    // Omit the member id. It would trigger a probe of this member's address, which is not yet served during the initial
-    // corruption check.
+    // Omit the member id. It would trigger a probe of this member's address, which is not yet
+    // served during the initial corruption check.
     shared.identity.add_cluster_id(request.headers_mut());
     shared.identity.add_pod(request.headers_mut());
     shared.known_members.add_header(request.headers_mut());
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
 
     let (head, body) = read_response(shared.client.send(request).await?).await?;
-    shared.verify_history(member, head.headers()).await.map_err(|error| PeerHashError::Rejected(error.to_string()))?;
+    shared
+        .verify_history(member, head.headers())
+        .await
+        .map_err(|error| PeerHashError::Rejected(error.to_string()))?;
 
     let text = String::from_utf8_lossy(&body);
     let contains = |error: KeyspaceError| text.contains(error_text(&error));
     match head.status() {
         StatusCode::OK => {}
-        StatusCode::BAD_REQUEST if contains(KeyspaceError::Compacted) => return Err(PeerHashError::Compacted),
-        StatusCode::BAD_REQUEST if contains(KeyspaceError::FutureRevision) => return Err(PeerHashError::FutureRevision),
-        StatusCode::PRECONDITION_FAILED if text.contains(Rejection::ClusterIdMismatch.body().trim_end()) => {
+        StatusCode::BAD_REQUEST if contains(KeyspaceError::Compacted) => {
+            return Err(PeerHashError::Compacted);
+        }
+        StatusCode::BAD_REQUEST if contains(KeyspaceError::FutureRevision) => {
+            return Err(PeerHashError::FutureRevision);
+        }
+        StatusCode::PRECONDITION_FAILED
+            if text.contains(Rejection::ClusterIdMismatch.body().trim_end()) =>
+        {
             return Err(PeerHashError::OtherCluster);
         }
         status => return Err(PeerHashError::Rejected(describe_response(status, &body))),
     }
 
-    let response: PeerHashKvResponse =
-        json::from_slice("a HashKV response", &body).map_err(|malformed| PeerHashError::Rejected(malformed.to_string()))?;
+    let response: PeerHashKvResponse = json::from_slice("a HashKV response", &body)
+        .map_err(|malformed| PeerHashError::Rejected(malformed.to_string()))?;
     Ok(HashKv {
         revision: response.header.revision,
         hash: response.hash,
@@ -93,7 +107,11 @@ pub(crate) fn requested_revision(body: &Bytes) -> Option<i64> {
 /// Encodes the response as Go's json.Marshal does.
 pub(crate) fn encode_response(hash: &HashKv) -> String {
     let HashKv { revision, hash, compact_revision, .. } = *hash;
-    json::to_string(&PeerHashKvResponse { header: HashKvHeader { revision }, hash, compact_revision })
+    json::to_string(&PeerHashKvResponse {
+        header: HashKvHeader { revision },
+        hash,
+        compact_revision,
+    })
 }
 
 /// Returns the error text that Go members match on.

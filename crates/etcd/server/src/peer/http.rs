@@ -50,13 +50,18 @@ impl HttpClient {
         HttpClient { client, tls, dial_timeout }
     }
 
-    /// Lengthens a timeout that suits the default timers by the factor by which the dial timeout exceeds its default.
+    /// Lengthens a timeout that suits the default timers by the factor by which the dial timeout
+    /// exceeds its default.
     pub(crate) fn scaled(&self, timeout: Duration) -> Duration {
         timeout.mul_f64(self.dial_timeout.div_duration_f64(DEFAULT_DIAL_TIMEOUT).max(1.0))
     }
 
     /// Wraps a socket connected to `url`, performing the TLS handshake if the scheme requires it.
-    pub(crate) async fn wrap_socket(&self, url: &Url, socket: TcpStream) -> std::io::Result<Stream> {
+    pub(crate) async fn wrap_socket(
+        &self,
+        url: &Url,
+        socket: TcpStream,
+    ) -> std::io::Result<Stream> {
         self.handshake(url, socket).await.map(|stream| partitionable(&authority(url), stream))
     }
 
@@ -72,19 +77,32 @@ impl HttpClient {
     }
 
     /// Sends a request and waits for the response headers.
-    pub(crate) async fn send(&self, request: Request<RequestBody>) -> Result<Response<Incoming>, HttpError> {
+    pub(crate) async fn send(
+        &self,
+        request: Request<RequestBody>,
+    ) -> Result<Response<Incoming>, HttpError> {
         self.client.request(request).await.map_err(|error| HttpError::Failed(with_causes(&error)))
     }
 
     /// Sends a GET request and reads the full response.
-    pub(crate) async fn get(&self, url: &Url, path: &str, timeout: Duration) -> Result<(Response<()>, Bytes), HttpError> {
+    pub(crate) async fn get(
+        &self,
+        url: &Url,
+        path: &str,
+        timeout: Duration,
+    ) -> Result<(Response<()>, Bytes), HttpError> {
         let request = request(Method::GET, url, path, empty())?;
         let response = async { read_response(self.send(request).await?).await };
         tokio::time::timeout(timeout, response).await.map_err(|_| HttpError::TimedOut(timeout))?
     }
 }
 
-pub(crate) fn request(method: Method, url: &Url, path: &str, body: RequestBody) -> Result<Request<RequestBody>, HttpError> {
+pub(crate) fn request(
+    method: Method,
+    url: &Url,
+    path: &str,
+    body: RequestBody,
+) -> Result<Request<RequestBody>, HttpError> {
     Request::builder()
         .method(method)
         .uri(format!("{}://{}{path}", url.scheme(), authority(url)))
@@ -93,7 +111,9 @@ pub(crate) fn request(method: Method, url: &Url, path: &str, body: RequestBody) 
 }
 
 /// Reads the full response, up to the default size limit.
-pub(crate) async fn read_response(response: Response<Incoming>) -> Result<(Response<()>, Bytes), HttpError> {
+pub(crate) async fn read_response(
+    response: Response<Incoming>,
+) -> Result<(Response<()>, Bytes), HttpError> {
     read_response_limited(RESPONSE_BYTES_MAX, response).await
 }
 
@@ -103,7 +123,10 @@ pub(crate) async fn read_response_limited(
     response: Response<Incoming>,
 ) -> Result<(Response<()>, Bytes), HttpError> {
     let (head, body) = response.into_parts();
-    let body = Limited::new(body, bytes_max).collect().await.map_err(|error| HttpError::Failed(error.to_string()))?;
+    let body = Limited::new(body, bytes_max)
+        .collect()
+        .await
+        .map_err(|error| HttpError::Failed(error.to_string()))?;
     Ok((Response::from_parts(head, ()), body.to_bytes()))
 }
 

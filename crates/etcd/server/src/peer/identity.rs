@@ -2,7 +2,8 @@
 
 use consensus::{DirIds, NodeId};
 use etcd_wire::peer::http::{
-    CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, Rejection, SERVER_FROM, SERVER_VERSION, check, parse_id,
+    CLUSTER_ID, MIN_CLUSTER_VERSION, PEER_URLS, Rejection, SERVER_FROM, SERVER_VERSION, check,
+    parse_id,
 };
 use etcd_wire::url::{Address, Url};
 use etcd_wire::version::{MIN_CLUSTER, SERVER, Version};
@@ -12,7 +13,8 @@ use keyspace::GoRelease;
 use runtime::own_pod;
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
-/// Quorate extension: a value that changes with every process start. Go members do not send it and ignore it.
+/// Quorate extension: a value that changes with every process start. Go members do not send it and
+/// ignore it.
 const INCARNATION: &str = "x-quorate-incarnation";
 /// Announces that the sender accepts proposals that are bound to a term.
 const BOUND_PROPOSALS: &str = "x-quorate-bound-proposals";
@@ -23,11 +25,12 @@ const REPORTS: &str = "x-quorate-reports";
 /// Identifies release 0.3.0. No other release sends it.
 const LOCK_CLAIMS: &str = "x-quorate-lock-claims";
 
-/// Quorate extension: the process's peer listen URLs. They differ from `X-PeerURLs` if it runs on a copy of a member's data
-/// directory.
+/// Quorate extension: the process's peer listen URLs. They differ from `X-PeerURLs` if it runs on a
+/// copy of a member's data directory.
 pub(crate) const LISTEN_URLS: &str = "x-quorate-listens";
 
-/// Quorate extension: the log index as of which `X-PeerURLs` is valid. The URLs with the higher index win.
+/// Quorate extension: the log index as of which `X-PeerURLs` is valid. The URLs with the higher
+/// index win.
 const URLS_AS_OF: &str = "x-quorate-urls-as-of";
 
 /// Quorate extension: the sender's [`PodName`], or `none`.
@@ -65,7 +68,14 @@ impl Identity {
         listen_urls: &[Url],
     ) -> Identity {
         let peer_urls = Arc::new(RwLock::new(PeerUrlsAtIndex { urls: peer_urls.to_vec(), as_of }));
-        Identity { me, cluster, incarnation, peer_urls, listen_urls: join_urls(listen_urls), pod: own_pod::find() }
+        Identity {
+            me,
+            cluster,
+            incarnation,
+            peer_urls,
+            listen_urls: join_urls(listen_urls),
+            pod: own_pod::find(),
+        }
     }
 
     /// Updates the advertised URLs as of log index `as_of`.
@@ -101,7 +111,8 @@ impl Identity {
     }
 
     pub(super) fn add_pod(&self, headers: &mut HeaderMap) {
-        headers.insert(POD, self.pod.as_ref().map_or(HeaderValue::from_static("none"), header_value));
+        headers
+            .insert(POD, self.pod.as_ref().map_or(HeaderValue::from_static("none"), header_value));
     }
 
     pub(super) fn with_dir_ids(&self, dir_ids: DirIds) -> identity::Identity {
@@ -109,12 +120,16 @@ impl Identity {
         identity::Identity { member: self.me, history, pod: self.pod.clone() }
     }
 
-    /// Whether the sender of a request says that it has no pod name, although the member at `hosts` is a pod.
+    /// Whether the sender of a request says that it has no pod name, although the member at `hosts`
+    /// is a pod.
     pub(super) fn is_outside_pod(&self, headers: &HeaderMap, hosts: &[&str]) -> bool {
-        headers.contains_key(POD) && pod(headers).is_none() && self.pod.as_ref().is_some_and(|own| own.has_member(hosts))
+        headers.contains_key(POD)
+            && pod(headers).is_none()
+            && self.pod.as_ref().is_some_and(|own| own.has_member(hosts))
     }
 
-    /// Adds the headers of a `/raft*` response. Those to streams and probes also carry the version, member id and incarnation.
+    /// Adds the headers of a `/raft*` response. Those to streams and probes also carry the version,
+    /// member id and incarnation.
     pub(crate) fn add_response_headers(&self, headers: &mut HeaderMap, stream: bool) {
         self.add_cluster_id(headers);
         if stream {
@@ -144,13 +159,22 @@ impl Identity {
     }
 }
 
-/// Reads the claim in a request or response that should be `peer`'s. The handlers check the id of a request's recipient.
+/// Reads the claim in a request or response that should be `peer`'s. The handlers check the id of a
+/// request's recipient.
 pub(super) fn claim(peer: NodeId, headers: &HeaderMap, dir_ids: DirIds) -> Claim {
     let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-    let history = History { cluster: header(CLUSTER_ID).and_then(parse_id).map(|id| id.0), dir_ids, ..History::default() };
+    let history = History {
+        cluster: header(CLUSTER_ID).and_then(parse_id).map(|id| id.0),
+        dir_ids,
+        ..History::default()
+    };
     let member = header(RESPONDER).and_then(parse_id).unwrap_or(peer);
-    let recipient_host = header(HOST.as_str()).and_then(|authority| authority.split(':').next()).map(str::to_owned);
-    Claim { recipient_host, ..Claim::new(identity::Identity { member, history, pod: pod(headers) }) }
+    let recipient_host =
+        header(HOST.as_str()).and_then(|authority| authority.split(':').next()).map(str::to_owned);
+    Claim {
+        recipient_host,
+        ..Claim::new(identity::Identity { member, history, pod: pod(headers) })
+    }
 }
 
 fn pod(headers: &HeaderMap) -> Option<PodName> {
@@ -167,17 +191,23 @@ pub(super) fn hosts(urls: &[Url]) -> impl Iterator<Item = &str> {
 /// Whether a request is for another pod, which had this one's address.
 pub(super) fn is_misdirected(own: &Identity, headers: &HeaderMap) -> bool {
     let claim = claim(own.me, headers, DirIds::default());
-    own.with_dir_ids(DirIds::default()).verify(&claim, own.me, &[]) == Err(identity::Stranger::Misdirected)
+    own.with_dir_ids(DirIds::default()).verify(&claim, own.me, &[])
+        == Err(identity::Stranger::Misdirected)
 }
 
 /// Returns the sender's incarnation, or 0 if it sent none.
 pub(crate) fn incarnation(headers: &HeaderMap) -> u64 {
-    headers.get(INCARNATION).and_then(|value| u64::from_str_radix(value.to_str().ok()?, 16).ok()).unwrap_or(0)
+    headers
+        .get(INCARNATION)
+        .and_then(|value| u64::from_str_radix(value.to_str().ok()?, 16).ok())
+        .unwrap_or(0)
 }
 
-/// Whether a stream's request or response is from a Quorate release older than 0.4.0. Bound reads came with 0.3.0.
+/// Whether a stream's request or response is from a Quorate release older than 0.4.0. Bound reads
+/// came with 0.3.0.
 pub(super) fn is_outdated(headers: &HeaderMap) -> bool {
-    incarnation(headers) != 0 && (headers.contains_key(LOCK_CLAIMS) || !headers.contains_key(BOUND_READS))
+    incarnation(headers) != 0
+        && (headers.contains_key(LOCK_CLAIMS) || !headers.contains_key(BOUND_READS))
 }
 
 /// Returns the sender's release, if it runs a supported Go etcd.
@@ -212,8 +242,12 @@ impl RaftExtensions {
 /// Returns the sender's advertised URLs. Go members send no index.
 pub(crate) fn advertised_urls(headers: &HeaderMap) -> Option<PeerUrlsAtIndex> {
     let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let urls: Vec<Url> = header(PEER_URLS)?.split(',').map(Url::parse).collect::<Result<_, _>>().ok()?;
-    Some(PeerUrlsAtIndex { urls, as_of: header(URLS_AS_OF).and_then(|index| index.parse().ok()).unwrap_or(0) })
+    let urls: Vec<Url> =
+        header(PEER_URLS)?.split(',').map(Url::parse).collect::<Result<_, _>>().ok()?;
+    Some(PeerUrlsAtIndex {
+        urls,
+        as_of: header(URLS_AS_OF).and_then(|index| index.parse().ok()).unwrap_or(0),
+    })
 }
 
 fn join_urls(urls: &[Url]) -> String {
@@ -253,7 +287,8 @@ mod tests {
 
     #[test]
     fn check_accepts_only_compatible_members_of_same_cluster() {
-        let ours = Identity::new(NodeId(0x8211_f1d0_f64f_3269), 0xef37_ad9d_c622_a7c4, 7, (&[], 0), &[]);
+        let ours =
+            Identity::new(NodeId(0x8211_f1d0_f64f_3269), 0xef37_ad9d_c622_a7c4, 7, (&[], 0), &[]);
         let mut headers = HeaderMap::new();
         ours.add_request_headers(&mut headers);
         assert_eq!(headers[SERVER_FROM], "8211f1d0f64f3269");

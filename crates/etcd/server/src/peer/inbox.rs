@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-/// Maximum queued message bytes per peer. At the limit the reader stops, and TCP applies backpressure to the sender.
+/// Maximum queued message bytes per peer. At the limit the reader stops, and TCP applies
+/// backpressure to the sender.
 const UNREAD_BYTES_MAX: usize = 16 << 20;
 
 /// An event from the transport to the protocol.
@@ -84,11 +85,13 @@ impl PerPeerInboxSender {
     /// Reserves `bytes` of inbox space, waiting if necessary.
     pub(crate) async fn space(&self, bytes: usize) -> InboxSpace {
         let bytes = u32::try_from(bytes.min(UNREAD_BYTES_MAX)).expect("limit fits in u32");
-        let permit = self.space.clone().acquire_many_owned(bytes).await.expect("semaphore is never closed");
+        let permit =
+            self.space.clone().acquire_many_owned(bytes).await.expect("semaphore is never closed");
         InboxSpace { _permit: permit }
     }
 
-    /// Queues an event. Send errors are ignored, since a connection cannot act on the protocol loop having exited.
+    /// Queues an event. Send errors are ignored, since a connection cannot act on the protocol loop
+    /// having exited.
     pub(crate) fn send(&self, event: PeerEvent) {
         let _ = self.events.send(event);
     }

@@ -1,8 +1,8 @@
 //! Tracks which members descend from the same cluster bootstrap as this member.
 //!
-//! Every peer request and response carries the data directory ids that its sender knows ([`consensus::DirIds`]). New ids are
-//! persisted before any message from that peer is accepted. Go members and earlier releases send no ids and are accepted without
-//! this check.
+//! Every peer request and response carries the data directory ids that its sender knows
+//! ([`consensus::DirIds`]). New ids are persisted before any message from that peer is accepted. Go
+//! members and earlier releases send no ids and are accepted without this check.
 
 use super::rejected::{RejectedPeers, RejectionKind};
 use crate::disk::LogCommand;
@@ -33,7 +33,8 @@ pub(crate) struct DirIdRegistry {
 /// The status used to reject a duplicate of a member.
 pub(crate) const DUPLICATE_STATUS: StatusCode = StatusCode::CONFLICT;
 
-/// A failed peer identity check, with a message for the operator. No data may be exchanged with the peer.
+/// A failed peer identity check, with a message for the operator. No data may be exchanged with the
+/// peer.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub(crate) enum PeerIdentityError {
     /// The peer descends from a different bootstrap.
@@ -70,7 +71,11 @@ impl DirIdRegistry {
         rejected_peers: RejectedPeers,
     ) -> DirIdRegistry {
         // A member that lost its member list must still detect another history.
-        let names = if names.is_empty() { known.iter().map(|(id, _)| (id, format!("member {id}"))).collect() } else { names };
+        let names = if names.is_empty() {
+            known.iter().map(|(id, _)| (id, format!("member {id}"))).collect()
+        } else {
+            names
+        };
         DirIdRegistry {
             names: RwLock::new(names),
             known: Mutex::new(known),
@@ -81,8 +86,8 @@ impl DirIdRegistry {
         }
     }
 
-    /// Starts persisting new ids through the log thread. Until then this member only queries its peers, so no ids need to be
-    /// recorded.
+    /// Starts persisting new ids through the log thread. Until then this member only queries its
+    /// peers, so no ids need to be recorded.
     pub(crate) fn set_writer(&self, writer: Sender<LogCommand>) {
         // There is only one writer, so repeated calls can be ignored.
         let _ = self.writer.set(writer);
@@ -127,7 +132,8 @@ impl DirIdRegistry {
 
     /// Adds the known data directory ids to `headers`.
     pub(crate) fn add_header(&self, headers: &mut HeaderMap) {
-        let dir_ids = HeaderValue::from_str(&self.known().to_string()).expect("digits and punctuation are a valid header value");
+        let dir_ids = HeaderValue::from_str(&self.known().to_string())
+            .expect("digits and punctuation are a valid header value");
         headers.insert(DIR_IDS, dir_ids);
     }
 
@@ -137,14 +143,19 @@ impl DirIdRegistry {
         let theirs = header.to_str().ok().and_then(DirIds::parse);
         let theirs = theirs.ok_or_else(|| {
             PeerIdentityError::Inconclusive(format!(
-                "invalid {DIR_IDS} header {header:?}: expected a list of hexadecimal member-id=directory-id pairs"
+                "invalid {DIR_IDS} header {header:?}: expected a list of hexadecimal \
+                 member-id=directory-id pairs"
             ))
         })?;
         Ok(theirs.filtered(|member| self.is_member(member)))
     }
 
     /// Adds the ids of a verified peer. Returns once any new ids are durable.
-    pub(super) async fn merge(&self, peer: NodeId, theirs: &DirIds) -> Result<(), PeerIdentityError> {
+    pub(super) async fn merge(
+        &self,
+        peer: NodeId,
+        theirs: &DirIds,
+    ) -> Result<(), PeerIdentityError> {
         if theirs.iter().next().is_none() {
             return Ok(());
         }
@@ -157,9 +168,15 @@ impl DirIdRegistry {
         let (merged, has_new) = self.merged_with(theirs, peer)?;
         if has_new && let Some(writer) = self.writer.get() {
             let (done, persisted) = oneshot::channel();
-            let _ = writer.send(LogCommand::StoreDirIds { file: file.clone(), dir_ids: merged.clone(), done });
+            let _ = writer.send(LogCommand::StoreDirIds {
+                file: file.clone(),
+                dir_ids: merged.clone(),
+                done,
+            });
             // A disk failure stops the member.
-            persisted.await.map_err(|_| PeerIdentityError::Inconclusive("this member is stopping".to_owned()))?;
+            persisted.await.map_err(|_| {
+                PeerIdentityError::Inconclusive("this member is stopping".to_owned())
+            })?;
             *self.known() = merged;
             self.changed.send_replace(());
         }
@@ -167,7 +184,11 @@ impl DirIdRegistry {
     }
 
     /// Returns the union of both sets of ids, and whether it contains new ones.
-    fn merged_with(&self, theirs: &DirIds, peer: NodeId) -> Result<(DirIds, bool), PeerIdentityError> {
+    fn merged_with(
+        &self,
+        theirs: &DirIds,
+        peer: NodeId,
+    ) -> Result<(DirIds, bool), PeerIdentityError> {
         let known = self.known();
         match known.merge(theirs) {
             Ok(merged) => {
@@ -181,10 +202,17 @@ impl DirIdRegistry {
         }
     }
 
-    pub(super) fn reject(&self, peer: NodeId, theirs: &DirIds, mismatch: DirIdMismatch) -> PeerIdentityError {
+    pub(super) fn reject(
+        &self,
+        peer: NodeId,
+        theirs: &DirIds,
+        mismatch: DirIdMismatch,
+    ) -> PeerIdentityError {
         // If several ids differ, prefer the peer's own, so that the report is stable.
-        let own = self.known().get(peer).zip(theirs.get(peer)).filter(|(local, remote)| local != remote);
-        let mismatch = own.map_or(mismatch, |(here, there)| DirIdMismatch { member: peer, here, there });
+        let own =
+            self.known().get(peer).zip(theirs.get(peer)).filter(|(local, remote)| local != remote);
+        let mismatch =
+            own.map_or(mismatch, |(here, there)| DirIdMismatch { member: peer, here, there });
 
         let DirIdMismatch { member, here: local, there: remote } = mismatch;
         let name = self.name(peer);
@@ -194,12 +222,13 @@ impl DirIdRegistry {
             format!("the data directory id of {}", self.name(member))
         };
         let reason = format!(
-            "{name} has a different history of this cluster, which was re-bootstrapped after disks were lost: {subject} is \
-             {local} according to this member and {remote} according to the peer. The two members reject each other's \
-             messages, and local data is unchanged. Decide which history to keep. To rejoin a member from the other one, \
-             move its data directory aside and start it with an empty one; `quorate restore` creates a separate cluster from \
-             a data directory. If this member has a leader and `quorate status` shows {name} as healthy, stop only the host \
-             of the other history that uses {name}'s id"
+            "{name} has a different history of this cluster, which was re-bootstrapped after disks \
+             were lost: {subject} is {local} according to this member and {remote} according to \
+             the peer. The two members reject each other's messages, and local data is unchanged. \
+             Decide which history to keep. To rejoin a member from the other one, move its data \
+             directory aside and start it with an empty one; `quorate restore` creates a separate \
+             cluster from a data directory. If this member has a leader and `quorate status` shows \
+             {name} as healthy, stop only the host of the other history that uses {name}'s id"
         );
         if self.rejected_peers.record(peer, RejectionKind::OtherHistory, &reason) {
             warn!(peer = %peer, "{reason}");

@@ -1,8 +1,9 @@
 //! Detects from a peer's connections whether its process is running.
 //!
-//! A link is up while any stream between the two members is open. When a stream ends with FIN or RST, all of the peer's addresses
-//! are probed immediately. If every connection is refused, or closed at once by a proxy, the process is dead and the link is
-//! reported as *refused*. A follower thus detects a leader crash a thousand times sooner than by timeout.
+//! A link is up while any stream between the two members is open. When a stream ends with FIN or
+//! RST, all of the peer's addresses are probed immediately. If every connection is refused, or
+//! closed at once by a proxy, the process is dead and the link is reported as *refused*. A follower
+//! thus detects a leader crash a thousand times sooner than by timeout.
 //!
 //! ```text
 //!              a stream opens                      a stream ends
@@ -40,8 +41,9 @@ use tokio::sync::futures::Notified;
 use tokio::time::timeout;
 use tracing::warn;
 
-/// Delay before re-probing a peer that still accepts connections. An exiting process may close its listener after its other
-/// sockets. One repetition is enough: each probe stays open for a while, and a refused dial starts another.
+/// Delay before re-probing a peer that still accepts connections. An exiting process may close its
+/// listener after its other sockets. One repetition is enough: each probe stays open for a while,
+/// and a refused dial starts another.
 const REPROBE_DELAY: Duration = Duration::from_millis(20);
 
 /// The link to one peer.
@@ -114,14 +116,20 @@ impl Link {
     }
 
     /// Decides whether a request from the process `incarnation` counts as the peer's.
-    pub(super) fn admit(&self, incarnation: u64, is_outside_pod: bool) -> Result<(), CallerRejection> {
+    pub(super) fn admit(
+        &self,
+        incarnation: u64,
+        is_outside_pod: bool,
+    ) -> Result<(), CallerRejection> {
         self.state().incumbent.admit(self.clock.now(), incarnation, is_outside_pod)
     }
 
     /// Registers a new stream to or from the peer's process that sent `headers`.
     pub(crate) fn open_stream(self: &Arc<Link>, headers: &HeaderMap) -> OpenStream {
         let process = incarnation(headers);
-        if is_outdated(headers) && self.outdated_incarnation.swap(process, Ordering::Relaxed) != process {
+        if is_outdated(headers)
+            && self.outdated_incarnation.swap(process, Ordering::Relaxed) != process
+        {
             warn!(peer = %self.peer, "{}", outdated_peer::WARNING);
         }
         self.open(process, RaftExtensions::announced_in(headers))
@@ -129,10 +137,11 @@ impl Link {
 
     fn open(self: &Arc<Link>, incarnation: u64, extensions: RaftExtensions) -> OpenStream {
         let mut state = self.state();
-        // The peer's process was replaced, possibly by the other implementation. The old one is dead even if its streams still
-        // look open.
+        // The peer's process was replaced, possibly by the other implementation. The old one is
+        // dead even if its streams still look open.
         let is_replaced = incarnation != state.link.incarnation();
-        // A redial can overtake the probe after the last stream has ended. Messages may have been lost with that stream.
+        // A redial can overtake the probe after the last stream has ended. Messages may have been
+        // lost with that stream.
         if state.link.is_up() && (is_replaced || state.open_streams == 0) {
             self.report_down(&mut state, LinkLoss::Lost);
         }
@@ -146,7 +155,11 @@ impl Link {
             state.up_since = Some(Instant::now());
             self.inbox.send(PeerEvent::Connected { peer: self.peer, incarnation, extensions });
         }
-        OpenStream { link: self.clone(), generation: state.link.generation(), end: StreamEnd::Closed }
+        OpenStream {
+            link: self.clone(),
+            generation: state.link.generation(),
+            end: StreamEnd::Closed,
+        }
     }
 
     /// Delivers a message that the peer's process `incarnation` sent by POST.
@@ -162,7 +175,11 @@ impl Link {
 
     /// Reports that a snapshot from the peer has been fully received.
     pub(crate) fn snapshot_arrived(&self, envelope: Envelope, permit: IncomingSnapshotPermit) {
-        self.inbox.send(PeerEvent::SnapshotArrived { from: envelope.from, message: envelope.message, permit });
+        self.inbox.send(PeerEvent::SnapshotArrived {
+            from: envelope.from,
+            message: envelope.message,
+            permit,
+        });
     }
 
     /// Reports a round-trip time that is too high for the election timeout.
@@ -174,7 +191,8 @@ impl Link {
         self.peer
     }
 
-    /// Returns the peer's incarnation, which is 0 for a Go member and before the first stream opens.
+    /// Returns the peer's incarnation, which is 0 for a Go member and before the first stream
+    /// opens.
     pub(crate) fn incarnation(&self) -> u64 {
         self.state().link.incarnation()
     }
@@ -183,11 +201,15 @@ impl Link {
         self.state().address = address.map(|address| (incarnation(headers), address));
     }
 
-    /// The address for the failure detector's probes. `None` for a Go member, which would log each probe as a failed TLS handshake,
-    /// and for a process that was never dialed, which may have moved.
+    /// The address for the failure detector's probes. `None` for a Go member, which would log each
+    /// probe as a failed TLS handshake, and for a process that was never dialed, which may have
+    /// moved.
     pub(crate) fn probe_address(&self) -> Option<SocketAddr> {
         let state = self.state();
-        state.address.filter(|&(process, _)| process != 0 && process == state.link.incarnation()).map(|(_, address)| address)
+        state
+            .address
+            .filter(|&(process, _)| process != 0 && process == state.link.incarnation())
+            .map(|(_, address)| address)
     }
 
     /// Completes when the link next goes down, which invalidates its streams.
@@ -218,7 +240,8 @@ impl Link {
         self.disconnect_process(0);
     }
 
-    /// Disconnects, unless the link leads to another process than `incarnation`, which is 0 if unknown.
+    /// Disconnects, unless the link leads to another process than `incarnation`, which is 0 if
+    /// unknown.
     pub(crate) fn disconnect_process(&self, incarnation: u64) {
         let mut state = self.state();
         if state.link.is_up() && state.link.may_lead_to(incarnation) {
@@ -265,7 +288,8 @@ impl Link {
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
-            let refused = all_addresses_refuse(&self.urls.current_and_previous(), self.dial_timeout).await;
+            let refused =
+                all_addresses_refuse(&self.urls.current_and_previous(), self.dial_timeout).await;
 
             let mut state = self.state();
             if !state.suspected {
@@ -289,7 +313,8 @@ impl Link {
         }
     }
 
-    /// Reports the link as down. `Refused` is reported even if the link was already reported as lost.
+    /// Reports the link as down. `Refused` is reported even if the link was already reported as
+    /// lost.
     fn report_down(&self, state: &mut State, cause: LinkLoss) {
         if state.link.is_up() || cause == LinkLoss::Refused {
             self.inbox.send(PeerEvent::Disconnected { peer: self.peer, cause });
@@ -306,11 +331,13 @@ impl Link {
 }
 
 impl OpenStream {
-    /// Delivers a message to the protocol. Returns false if the link was lost meanwhile, which invalidates the stream.
+    /// Delivers a message to the protocol. Returns false if the link was lost meanwhile, which
+    /// invalidates the stream.
     pub(crate) async fn deliver(&self, envelope: Envelope) -> bool {
         let Envelope { from, message, .. } = envelope;
         let reservation = self.link.inbox.space(estimated_size(&message)).await;
-        // Check and enqueue under one lock, so that no message from this generation follows `Disconnected`.
+        // Check and enqueue under one lock, so that no message from this generation follows
+        // `Disconnected`.
         let state = self.link.state();
         let valid = state.link.accepts(self.generation);
         if valid {
@@ -348,8 +375,8 @@ impl Drop for OpenStream {
     }
 }
 
-/// Returns whether every address of the peer refuses a new connection. Timeouts, unreachable networks and DNS failures are
-/// inconclusive, and so is an earlier answer of DNS.
+/// Returns whether every address of the peer refuses a new connection. Timeouts, unreachable
+/// networks and DNS failures are inconclusive, and so is an earlier answer of DNS.
 async fn all_addresses_refuse(urls: &[Url], dial_timeout: Duration) -> bool {
     for url in urls {
         if timeout(dial_timeout, url_refuses(url)).await != Ok(true) {
@@ -378,7 +405,16 @@ mod tests {
         let (events, received) = unbounded_channel();
         let urls = vec![Url::parse(&format!("http://127.0.0.1:{port}")).unwrap()];
         let urls = Arc::new(UrlPicker::new(PeerUrlsAtIndex { urls, as_of: 0 }));
-        (Link::new(PEER, urls, Duration::from_secs(1), PerPeerInboxSender::new(events), PanicWatch::default()), received)
+        (
+            Link::new(
+                PEER,
+                urls,
+                Duration::from_secs(1),
+                PerPeerInboxSender::new(events),
+                PanicWatch::default(),
+            ),
+            received,
+        )
     }
 
     async fn listener() -> (TcpListener, u16) {
@@ -420,7 +456,10 @@ mod tests {
         link.open(1, RaftExtensions::default()).end(StreamEnd::Closed);
         let redialed = link.open(1, RaftExtensions::default());
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
-        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { cause: LinkLoss::Lost, .. })));
+        assert!(matches!(
+            events.try_recv(),
+            Ok(PeerEvent::Disconnected { cause: LinkLoss::Lost, .. })
+        ));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
         assert!(!redialed.is_stale());
     }
@@ -456,7 +495,10 @@ mod tests {
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 1, .. })));
         assert!(events.try_recv().is_err(), "the link must stay up");
         assert!(!remaining.is_stale());
-        assert!(listener.into_std().unwrap().incoming().map_while(Result::ok).count() <= 2, "too many probes");
+        assert!(
+            listener.into_std().unwrap().incoming().map_while(Result::ok).count() <= 2,
+            "too many probes"
+        );
     }
 
     #[tokio::test]
@@ -466,10 +508,16 @@ mod tests {
         let old = link.open(1, RaftExtensions::default());
         let loss = link.next_loss();
         let new = link.open(2, RaftExtensions::default());
-        assert!(futures_util::FutureExt::now_or_never(loss).is_some(), "readers of the old streams must wake up");
+        assert!(
+            futures_util::FutureExt::now_or_never(loss).is_some(),
+            "readers of the old streams must wake up"
+        );
         assert!(old.is_stale() && !new.is_stale());
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 1, .. })));
-        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { cause: LinkLoss::Lost, .. })));
+        assert!(matches!(
+            events.try_recv(),
+            Ok(PeerEvent::Disconnected { cause: LinkLoss::Lost, .. })
+        ));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 2, .. })));
         drop(old);
         assert!(events.try_recv().is_err(), "closing a stale stream must emit no event");
@@ -498,9 +546,15 @@ mod tests {
         let stream = link.open(1, RaftExtensions::default());
         link.disconnect();
         let message = raft::Message { term: 1, body: raft::Body::Appended { upto: 7 } };
-        assert!(stream.is_stale() && !stream.deliver(Envelope { from: PEER, to: NodeId(1), message }).await);
+        assert!(
+            stream.is_stale()
+                && !stream.deliver(Envelope { from: PEER, to: NodeId(1), message }).await
+        );
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
-        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { cause: LinkLoss::Lost, .. })));
+        assert!(matches!(
+            events.try_recv(),
+            Ok(PeerEvent::Disconnected { cause: LinkLoss::Lost, .. })
+        ));
         link.disconnect();
         assert!(events.try_recv().is_err());
     }
@@ -509,7 +563,9 @@ mod tests {
     async fn rejection_disconnects_only_the_rejected_process() {
         let (_listener, port) = listener().await;
         let (link, _events) = link_to(port).await;
-        for (linked, rejected, is_closed) in [(1, 1, true), (1, 0, true), (1, 2, false), (0, 2, false)] {
+        for (linked, rejected, is_closed) in
+            [(1, 1, true), (1, 0, true), (1, 2, false), (0, 2, false)]
+        {
             let stream = link.open(linked, RaftExtensions::default());
             link.disconnect_process(rejected);
             assert_eq!(stream.is_stale(), is_closed, "linked to {linked}, rejected {rejected}");
@@ -538,7 +594,11 @@ mod tests {
         let (listener, port) = listener().await;
         let (link, mut events) = link_to(port).await;
         let body = || raft::Body::Heartbeat { commit: 0, context: bytes::Bytes::new() };
-        let envelope = || Envelope { from: PEER, to: NodeId(1), message: raft::Message { term: 1, body: body() } };
+        let envelope = || Envelope {
+            from: PEER,
+            to: NodeId(1),
+            message: raft::Message { term: 1, body: body() },
+        };
         let stream = link.open(1, RaftExtensions::default());
         // Fill the inbox, so that the posted message has to wait.
         let full = link.inbox.space(usize::MAX).await;

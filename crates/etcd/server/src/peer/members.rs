@@ -1,10 +1,12 @@
 //! The transport's peer table. It changes at run time in two ways:
 //!
 //! - A log entry adds, updates or removes a member ([`Transport::set_membership`]).
-//! - A lagging member is contacted by peers that it does not know yet, or knows at outdated URLs. Each request carries the
-//!   sender's URLs (`X-PeerURLs`, as in etcd) and the log index as of which they are valid ([`Transport::resolve_peer`]).
+//! - A lagging member is contacted by peers that it does not know yet, or knows at outdated URLs.
+//!   Each request carries the sender's URLs (`X-PeerURLs`, as in etcd) and the log index as of
+//!   which they are valid ([`Transport::resolve_peer`]).
 //!
-//! The URLs with the higher index take precedence, so those from an old copy of a data directory are ignored.
+//! The URLs with the higher index take precedence, so those from an old copy of a data directory
+//! are ignored.
 
 use super::identity::{PeerUrlsAtIndex, advertised_urls};
 use super::member_list::StoredMemberList;
@@ -46,11 +48,20 @@ impl Transport {
 
     /// Returns the link uptime of each connected peer.
     pub(crate) fn connected(&self) -> SmallMap<NodeId, Duration> {
-        self.table().peers.iter().filter_map(|(&id, peer)| Some((id, peer.link.uptime()?))).collect()
+        self.table()
+            .peers
+            .iter()
+            .filter_map(|(&id, peer)| Some((id, peer.link.uptime()?)))
+            .collect()
     }
 
     /// Applies the membership as of log index `as_of`.
-    pub(crate) fn set_membership(&self, cluster: &StoredMemberList, removed: impl IntoIterator<Item = NodeId>, as_of: u64) {
+    pub(crate) fn set_membership(
+        &self,
+        cluster: &StoredMemberList,
+        removed: impl IntoIterator<Item = NodeId>,
+        as_of: u64,
+    ) {
         let me = self.shared.identity.me;
         self.shared.known_members.set_names(cluster.names());
         self.shared.identity.set_peer_urls(&cluster.urls_of(me), as_of);
@@ -72,8 +83,8 @@ impl Transport {
         }
     }
 
-    /// Returns the peer that sent a request, first adding it or updating its URLs if its headers are newer than the local
-    /// membership.
+    /// Returns the peer that sent a request, first adding it or updating its URLs if its headers
+    /// are newer than the local membership.
     pub(super) fn resolve_peer(&self, id: NodeId, headers: &HeaderMap) -> Option<Arc<Peer>> {
         let peer = self.peer(id);
         if id == self.shared.identity.me {
@@ -82,7 +93,8 @@ impl Transport {
         let Some(advertised) = advertised_urls(headers) else { return peer };
         let newer = match &peer {
             Some(peer) => {
-                advertised.urls != peer.urls.all() && advertised.as_of > self.shared.identity.urls_as_of().max(peer.urls.as_of())
+                advertised.urls != peer.urls.all()
+                    && advertised.as_of > self.shared.identity.urls_as_of().max(peer.urls.as_of())
             }
             None => true,
         };
@@ -91,7 +103,10 @@ impl Transport {
         }
         let mut table = self.table_mut();
         let PeerTable { peers, removed } = &mut *table;
-        if removed.contains(&id) || (peer.is_none() && peers.len() >= self.shared.known_members.member_count() + UNLISTED_MAX) {
+        if removed.contains(&id)
+            || (peer.is_none()
+                && peers.len() >= self.shared.known_members.member_count() + UNLISTED_MAX)
+        {
             return None;
         }
         let urls = advertised.urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");

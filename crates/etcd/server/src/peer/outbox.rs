@@ -1,12 +1,14 @@
 //! The send queue for a stream that a peer dialed.
 //!
-//! A leader announces a commit with an empty append, and the follower responds by repeating its last acknowledgement. Neither
-//! always justifies a write and a wake-up. Raft tolerates lost and delayed messages (§5.1), so the queue drops an empty append
-//! that is immediately followed by another append. A repeated acknowledgement is held until the next message, at the latest the
+//! A leader announces a commit with an empty append, and the follower responds by repeating its
+//! last acknowledgement. Neither always justifies a write and a wake-up. Raft tolerates lost and
+//! delayed messages (§5.1), so the queue drops an empty append that is immediately followed by
+//! another append. A repeated acknowledgement is held until the next message, at the latest the
 //! next heartbeat response.
 //!
-//! Nothing repeats a forwarded write, so it is not sent on a stream that the peer [may have abandoned](StreamSilence). That stream
-//! is ended instead, and the write waits until the peer has dialed again.
+//! Nothing repeats a forwarded write, so it is not sent on a stream that the peer [may have
+//! abandoned](StreamSilence). That stream is ended instead, and the write waits until the peer has
+//! dialed again.
 
 use super::outgoing::OutgoingMessage;
 use bytes::Bytes;
@@ -21,11 +23,13 @@ use std::task::{Context, Poll, Waker};
 
 /// Maximum number of queued messages, as in etcd.
 const MESSAGES_MAX: usize = 4096;
-/// Soft limit on queued bytes, above Raft's in-flight limit per follower and above all writes that a follower admits. Below it, a
-/// message of any size is accepted: one rejected for its size would be retried forever and block replication.
+/// Soft limit on queued bytes, above Raft's in-flight limit per follower and above all writes that
+/// a follower admits. Below it, a message of any size is accepted: one rejected for its size would
+/// be retried forever and block replication.
 const BYTES_MAX: usize = 96 << 20;
 
-/// The queue of one stream. Only one connection drains it at a time: a newer one takes over from the older.
+/// The queue of one stream. Only one connection drains it at a time: a newer one takes over from
+/// the older.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     state: Mutex<State>,
@@ -67,7 +71,8 @@ pub(crate) struct QueueReader {
 }
 
 impl Outbox {
-    /// Attaches a new connection and discards the messages queued for the previous one, except forwarded writes.
+    /// Attaches a new connection and discards the messages queued for the previous one, except
+    /// forwarded writes.
     pub(crate) fn attach(self: &Arc<Outbox>) -> QueueReader {
         let mut state = self.state();
         state.generation += 1;
@@ -105,8 +110,11 @@ impl Outbox {
             state.bytes -= state.queue.pop_back().map_or(0, |last| estimated_size(&last.message));
         }
         let is_repeated = match message.body {
-            // Never delay `upto: 0`: it is itself a heartbeat response, which informs a deposed leader of the current term.
-            Body::Appended { upto: upto @ 1.. } => state.acknowledged.replace((message.term, upto)) == Some((message.term, upto)),
+            // Never delay `upto: 0`: it is itself a heartbeat response, which informs a deposed
+            // leader of the current term.
+            Body::Appended { upto: upto @ 1.. } => {
+                state.acknowledged.replace((message.term, upto)) == Some((message.term, upto))
+            }
             _ => false,
         };
         state.bytes += estimated_size(message);
@@ -117,8 +125,8 @@ impl Outbox {
         PushResult::Queued
     }
 
-    /// Called when a stream from the peer reopens. A leader then probes and waits for the response, so the next acknowledgement
-    /// must not be delayed even if it is a repeat.
+    /// Called when a stream from the peer reopens. A leader then probes and waits for the response,
+    /// so the next acknowledgement must not be delayed even if it is a repeat.
     pub(crate) fn expect_probe(&self) {
         let mut state = self.state();
         state.acknowledged = None;
@@ -140,7 +148,8 @@ impl Outbox {
 }
 
 impl State {
-    /// Ends a connection that the peer may have abandoned. Returns whether a forwarded write must wait for the next one.
+    /// Ends a connection that the peer may have abandoned. Returns whether a forwarded write must
+    /// wait for the next one.
     fn await_redial_if_suspect(&mut self, now: Instant) -> bool {
         if self.silence.is_some_and(|silence| silence.may_be_abandoned(now)) {
             self.redial_deadline = Some(now + STREAM_IDLE_TIMEOUT);
@@ -153,14 +162,19 @@ impl State {
 
     /// Keeps only the forwarded writes, for the next connection.
     fn discard_queue(&mut self) {
-        self.held = take(&mut self.queue).into_iter().filter(OutgoingMessage::has_calls).chain(take(&mut self.held)).collect();
+        self.held = take(&mut self.queue)
+            .into_iter()
+            .filter(OutgoingMessage::has_calls)
+            .chain(take(&mut self.held))
+            .collect();
         self.bytes = self.held.iter().map(|outgoing| estimated_size(&outgoing.message)).sum();
         self.acknowledged = None;
     }
 }
 
 impl QueueReader {
-    /// Polls for the next message. Returns `None` once another connection has attached, or is awaited.
+    /// Polls for the next message. Returns `None` once another connection has attached, or is
+    /// awaited.
     pub(crate) fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Message>> {
         let mut state = self.outbox.state();
         if state.generation != self.generation {
@@ -194,8 +208,14 @@ impl Drop for QueueReader {
 /// Returns whether `older` is an empty append that `newer` makes redundant.
 fn supersedes(newer: &Message, older: &Message) -> bool {
     match (&newer.body, &older.body) {
-        (Body::Append { previous, commit, .. }, Body::Append { previous: old_previous, commit: old_commit, entries }) => {
-            entries.is_empty() && newer.term == older.term && previous == old_previous && commit >= old_commit
+        (
+            Body::Append { previous, commit, .. },
+            Body::Append { previous: old_previous, commit: old_commit, entries },
+        ) => {
+            entries.is_empty()
+                && newer.term == older.term
+                && previous == old_previous
+                && commit >= old_commit
         }
         _ => false,
     }
@@ -250,9 +270,16 @@ mod tests {
     #[test]
     fn empty_append_is_dropped_only_if_superseded() {
         let append = |term, after, count, commit| {
-            let entry = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::new() };
+            let entry = |index| Entry {
+                position: Position::new(1, index),
+                kind: EntryKind::Command,
+                data: Bytes::new(),
+            };
             let entries = (after + 1..=after + count).map(entry).collect();
-            Message { term, body: Body::Append { previous: Position::new(1, after), entries, commit } }
+            Message {
+                term,
+                body: Body::Append { previous: Position::new(1, after), entries, commit },
+            }
         };
         for (older, newer, dropped) in [
             (append(1, 5, 0, 5), append(1, 5, 2, 5), 1),
@@ -267,7 +294,8 @@ mod tests {
             outbox.push(older.clone());
             outbox.push(newer.clone());
             let state = outbox.state();
-            let queue: Vec<_> = state.queue.iter().map(|outgoing| outgoing.message.clone()).collect();
+            let queue: Vec<_> =
+                state.queue.iter().map(|outgoing| outgoing.message.clone()).collect();
             assert_eq!(queue, &[older, newer][dropped..]);
             assert_eq!(state.bytes, queue.iter().map(estimated_size).sum::<usize>());
         }
@@ -287,23 +315,41 @@ mod tests {
         assert_eq!(written(&first, 1, Body::Appended { upto: 5 }), 0);
         assert_eq!(written(&first, 1, Body::HeartbeatAck { context: Bytes::new() }), 2);
         assert_eq!(written(&first, 1, Body::Appended { upto: 6 }), 1);
-        assert_eq!(written(&first, 2, Body::Appended { upto: 6 }), 1, "not a repeat for a new leader");
+        assert_eq!(
+            written(&first, 2, Body::Appended { upto: 6 }),
+            1,
+            "not a repeat for a new leader"
+        );
         let second = outbox.attach();
         assert_eq!(next(&second), Poll::Pending);
-        assert_eq!(written(&second, 2, Body::Appended { upto: 6 }), 1, "the previous ack may have been lost with the connection");
+        assert_eq!(
+            written(&second, 2, Body::Appended { upto: 6 }),
+            1,
+            "the previous ack may have been lost with the connection"
+        );
         outbox.expect_probe();
         assert_eq!(next(&second), Poll::Pending);
-        assert_eq!(written(&second, 2, Body::Appended { upto: 6 }), 1, "a probe response must not be delayed");
+        assert_eq!(
+            written(&second, 2, Body::Appended { upto: 6 }),
+            1,
+            "a probe response must not be delayed"
+        );
         for _ in 0..2 {
-            assert_eq!(written(&second, 3, Body::Appended { upto: 0 }), 1, "a response to a deposed leader must not be delayed");
+            assert_eq!(
+                written(&second, 3, Body::Appended { upto: 0 }),
+                1,
+                "a response to a deposed leader must not be delayed"
+            );
         }
     }
 
     #[test]
     fn queued_write_is_dropped_when_its_call_ends() {
-        let [first, second, awaited] = ["a", "b", "c"].map(|write| (Bytes::from(write), CallGuard::begin()));
+        let [first, second, awaited] =
+            ["a", "b", "c"].map(|write| (Bytes::from(write), CallGuard::begin()));
         let propose = |writes: &[&Bytes]| {
-            let proposals = writes.iter().map(|&write| (EntryKind::Command, write.clone())).collect();
+            let proposals =
+                writes.iter().map(|&write| (EntryKind::Command, write.clone())).collect();
             Message { term: 1, body: Body::Propose { proposals } }
         };
         let mut calls = ForwardedCalls::default();
@@ -316,7 +362,10 @@ mod tests {
         outbox.push_at(|| Instant::ZERO, calls.attach_to(propose(&[&first.0])));
         outbox.push_at(|| Instant::ZERO, calls.attach_to(propose(&[&second.0, &awaited.0])));
         drop((first, second));
-        assert_eq!(reader.poll_next(&mut Context::from_waker(Waker::noop())), Poll::Ready(Some(propose(&[&awaited.0]))));
+        assert_eq!(
+            reader.poll_next(&mut Context::from_waker(Waker::noop())),
+            Poll::Ready(Some(propose(&[&awaited.0])))
+        );
         assert_eq!(outbox.state().bytes, 0);
     }
 
@@ -326,7 +375,10 @@ mod tests {
             let data = Bytes::from("a");
             let mut calls = ForwardedCalls::default();
             calls.insert(&data, &replica::CallHandle::default());
-            calls.attach_to(Message { term, body: Body::Propose { proposals: vec![(EntryKind::Command, data)] } })
+            calls.attach_to(Message {
+                term,
+                body: Body::Propose { proposals: vec![(EntryKind::Command, data)] },
+            })
         };
         let outbox = Arc::new(Outbox::default());
         let old = outbox.attach();
@@ -337,9 +389,15 @@ mod tests {
 
         drop(old);
         outbox.push_at(|| now, write(3));
-        assert!(matches!(outbox.push_at(|| now + STREAM_IDLE_TIMEOUT, write(4)), PushResult::Detached(_)));
+        assert!(matches!(
+            outbox.push_at(|| now + STREAM_IDLE_TIMEOUT, write(4)),
+            PushResult::Detached(_)
+        ));
         let new = outbox.attach();
-        assert_eq!([next(&new), next(&new), next(&new)], [Poll::Ready(Some(1)), Poll::Ready(Some(3)), Poll::Pending]);
+        assert_eq!(
+            [next(&new), next(&new), next(&new)],
+            [Poll::Ready(Some(1)), Poll::Ready(Some(3)), Poll::Pending]
+        );
     }
 
     #[test]

@@ -9,11 +9,13 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub(crate) struct OutgoingMessage {
     pub(super) message: Message,
-    /// The call of each write that the message forwards. Empty for writes that are returned to their member.
+    /// The call of each write that the message forwards. Empty for writes that are returned to
+    /// their member.
     calls: Vec<CallHandle>,
 }
 
-/// The calls of the writes that Raft forwards in one iteration. Raft does not copy a write, so its address identifies it.
+/// The calls of the writes that Raft forwards in one iteration. Raft does not copy a write, so its
+/// address identifies it.
 #[derive(Default)]
 pub(crate) struct ForwardedCalls {
     /// Keeps each buffer, so that its address is not reused.
@@ -26,7 +28,8 @@ impl OutgoingMessage {
         !self.calls.is_empty()
     }
 
-    /// Removes the writes of ended calls. Returns `None` if no write remains: a Go leader panics on an empty proposal.
+    /// Removes the writes of ended calls. Returns `None` if no write remains: a Go leader panics on
+    /// an empty proposal.
     pub(super) fn without_abandoned(mut self) -> Option<Message> {
         if let Body::Propose { proposals } = &mut self.message.body {
             let mut calls = self.calls.iter();
@@ -52,7 +55,9 @@ impl ForwardedCalls {
 
     pub(crate) fn attach_to(&mut self, message: Message) -> OutgoingMessage {
         let Body::Propose { proposals } = &message.body else { return message.into() };
-        let calls = proposals.iter().map(|(_, write)| self.by_address.remove(&write.as_ptr().addr()).map(|(_, call)| call));
+        let calls = proposals
+            .iter()
+            .map(|(_, write)| self.by_address.remove(&write.as_ptr().addr()).map(|(_, call)| call));
         OutgoingMessage { calls: calls.collect::<Option<_>>().unwrap_or_default(), message }
     }
 

@@ -26,9 +26,11 @@ use tracing::debug;
 /// Maximum number of concurrent POSTs. This and the queue capacity match etcd.
 const WORKERS: usize = 4;
 const QUEUE_CAPACITY: usize = 64;
-/// Maximum number of queued messages for reads. Overlapping rounds can outpace the workers, and must leave room for appends.
+/// Maximum number of queued messages for reads. Overlapping rounds can outpace the workers, and
+/// must leave room for appends.
 const READ_MESSAGES_MAX: usize = 2 * WORKERS;
-/// Soft limit on queued bytes. Below it, a message of any size is accepted, as in [`super::outbox`].
+/// Soft limit on queued bytes. Below it, a message of any size is accepted, as in
+/// [`super::outbox`].
 const BYTES_MAX: usize = 16 << 20;
 /// Timeout for one POST.
 const POST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,7 +47,11 @@ pub(crate) struct HttpPostQueue {
 }
 
 impl HttpPostQueue {
-    pub(crate) fn start(shared: &Arc<TransportState>, peer: NodeId, urls: &Arc<UrlPicker>) -> HttpPostQueue {
+    pub(crate) fn start(
+        shared: &Arc<TransportState>,
+        peer: NodeId,
+        urls: &Arc<UrlPicker>,
+    ) -> HttpPostQueue {
         let (queue, messages) = mpsc::channel(QUEUE_CAPACITY);
         let messages = Arc::new(Mutex::new(messages));
         let queued_bytes = Arc::new(AtomicUsize::new(0));
@@ -58,7 +64,11 @@ impl HttpPostQueue {
                 queued_bytes.clone(),
             )));
         }
-        HttpPostQueue { queue, read_permits: Arc::new(Semaphore::new(READ_MESSAGES_MAX)), queued_bytes }
+        HttpPostQueue {
+            queue,
+            read_permits: Arc::new(Semaphore::new(READ_MESSAGES_MAX)),
+            queued_bytes,
+        }
     }
 
     /// Queues a message. Returns false if the queue is full.
@@ -101,7 +111,9 @@ async fn run_worker(
         let Some(outgoing) = outgoing else { return };
         queued_bytes.fetch_sub(super::outbox::estimated_size(&outgoing.message), Ordering::Relaxed);
         let Some((picked, url)) = urls.pick() else { return };
-        if let Err(error) = post(&shared, &url, request_body(shared.identity.me, peer, outgoing)).await {
+        if let Err(error) =
+            post(&shared, &url, request_body(shared.identity.me, peer, outgoing)).await
+        {
             urls.mark_failed(picked);
             shared.metrics.peer_send_failed(peer, false);
             debug!(%peer, %url, %error, "could not post a message");
@@ -121,7 +133,9 @@ fn request_body(from: NodeId, to: NodeId, outgoing: OutgoingMessage) -> RequestB
 
     // Connecting can take seconds, so check the calls only when the body is sent.
     let frame = async move {
-        let message = outgoing.without_abandoned().ok_or_else(|| io::Error::other("all forwarded writes were canceled"))?;
+        let message = outgoing
+            .without_abandoned()
+            .ok_or_else(|| io::Error::other("all forwarded writes were canceled"))?;
         Ok(Frame::data(encode(message)))
     };
     RequestBody::new(StreamBody::new(stream::once(frame)))
@@ -133,7 +147,9 @@ async fn post(shared: &TransportState, url: &Url, body: RequestBody) -> Result<(
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF));
     let response = async { read_response(shared.client.send(request).await?).await };
     let timeout = shared.client.scaled(POST_TIMEOUT);
-    let (head, body) = tokio::time::timeout(timeout, response).await.map_err(|_| HttpError::TimedOut(timeout))??;
+    let (head, body) = tokio::time::timeout(timeout, response)
+        .await
+        .map_err(|_| HttpError::TimedOut(timeout))??;
     match head.status() {
         StatusCode::NO_CONTENT => {
             tracing::trace!("posted a message");
@@ -167,8 +183,11 @@ mod tests {
     #[test]
     fn read_rounds_leave_room_for_other_messages() {
         let (queue, mut messages) = mpsc::channel(QUEUE_CAPACITY);
-        let posts =
-            HttpPostQueue { queue, read_permits: Arc::new(Semaphore::new(READ_MESSAGES_MAX)), queued_bytes: Arc::default() };
+        let posts = HttpPostQueue {
+            queue,
+            read_permits: Arc::new(Semaphore::new(READ_MESSAGES_MAX)),
+            queued_bytes: Arc::default(),
+        };
         let push = |body| posts.push(raft::Message { term: 1, body }.into());
         let push_round = || push(Body::Heartbeat { commit: 0, context: "round".into() });
 

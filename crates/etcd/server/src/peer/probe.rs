@@ -1,7 +1,7 @@
 //! Measures the round-trip time to peers with a probe every few seconds (etcd: rafthttp's prober).
 //!
-//! Like every peer request, a probe exchanges the known data directory ids. A member that learns a new id probes immediately, so
-//! ids spread quickly after a bootstrap.
+//! Like every peer request, a probe exchanges the known data directory ids. A member that learns a
+//! new id probes immediately, so ids spread quickly after a bootstrap.
 
 use super::TransportState;
 use super::http::{HttpError, empty, read_response, request};
@@ -16,7 +16,8 @@ use tokio::time::{Instant, timeout};
 
 /// Interval between probes of a peer, as in etcd.
 const INTERVAL: Duration = Duration::from_secs(4);
-/// Number of consecutive slow probes before high latency is reported. A single one may just mean that a process was busy.
+/// Number of consecutive slow probes before high latency is reported. A single one may just mean
+/// that a process was busy.
 const SLOW_PROBES_THRESHOLD: u32 = 3;
 const RECHECK_INTERVAL: Duration = Duration::from_millis(300);
 
@@ -34,13 +35,22 @@ pub(super) async fn probe_loop(shared: Arc<TransportState>, link: Arc<Link>, url
     loop {
         for url in &urls.all() {
             let started = Instant::now();
-            if let Ok(Ok(())) = timeout(shared.client.scaled(INTERVAL), probe(&shared, &link, url)).await {
+            if let Ok(Ok(())) =
+                timeout(shared.client.scaled(INTERVAL), probe(&shared, &link, url)).await
+            {
                 let rtt = started.elapsed();
                 shared.metrics.round_trip(link.peer(), rtt);
-                late_probes = if rtt > health::round_trip_limit(shared.election_timeout) { late_probes + 1 } else { 0 };
+                late_probes = if rtt > health::round_trip_limit(shared.election_timeout) {
+                    late_probes + 1
+                } else {
+                    0
+                };
                 // Elections need a round-trip time of at most half the election timeout.
-                (slow_probes, min_rtt) =
-                    if rtt * 2 > shared.election_timeout { (slow_probes + 1, min_rtt.min(rtt)) } else { (0, Duration::MAX) };
+                (slow_probes, min_rtt) = if rtt * 2 > shared.election_timeout {
+                    (slow_probes + 1, min_rtt.min(rtt))
+                } else {
+                    (0, Duration::MAX)
+                };
                 break;
             }
         }
@@ -49,7 +59,9 @@ pub(super) async fn probe_loop(shared: Arc<TransportState>, link: Arc<Link>, url
             link.report_high_latency(min_rtt);
         }
 
-        let needs_recheck = [slow_probes, late_probes].iter().any(|count| (1..SLOW_PROBES_THRESHOLD).contains(count));
+        let needs_recheck = [slow_probes, late_probes]
+            .iter()
+            .any(|count| (1..SLOW_PROBES_THRESHOLD).contains(count));
         let pause = if needs_recheck { RECHECK_INTERVAL } else { INTERVAL };
         tokio::select! {
             _ = timeout(pause, dir_id_updates.changed()) => {}
@@ -63,5 +75,8 @@ async fn probe(shared: &TransportState, link: &Link, url: &Url) -> Result<(), Ht
     let mut request = request(Method::GET, url, PROBING, empty())?;
     shared.add_request_headers(request.headers_mut());
     let (head, _) = read_response(shared.client.send(request).await?).await?;
-    shared.verify_link(link, head.headers()).await.map_err(|error| HttpError::Failed(error.to_string()))
+    shared
+        .verify_link(link, head.headers())
+        .await
+        .map_err(|error| HttpError::Failed(error.to_string()))
 }

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-/// Maximum number of entries, needed because callers choose their ids. At the limit the table is cleared; active callers are soon
-/// recorded again.
+/// Maximum number of entries, needed because callers choose their ids. At the limit the table is
+/// cleared; active callers are soon recorded again.
 const ENTRIES_MAX: usize = 1024;
 
-/// Time for which an inactive rejected peer is still reported, and the minimum interval between warnings.
+/// Time for which an inactive rejected peer is still reported, and the minimum interval between
+/// warnings.
 const RETENTION: Duration = Duration::from_secs(60);
 
 /// The rejected peers and the reasons, as text for status reports. Clones share the list.
@@ -38,8 +39,9 @@ struct Rejection {
 }
 
 impl RejectedPeers {
-    /// Records the rejection of a peer that claims to be `member`. Returns whether to log a warning: once per reason for a
-    /// different history, likewise but at most once a minute for a duplicate, and every minute for a mismatch.
+    /// Records the rejection of a peer that claims to be `member`. Returns whether to log a
+    /// warning: once per reason for a different history, likewise but at most once a minute for a
+    /// duplicate, and every minute for a mismatch.
     pub(crate) fn record(&self, member: NodeId, kind: RejectionKind, reason: &str) -> bool {
         let now = Instant::now();
         let mut entries = self.entries();
@@ -47,7 +49,10 @@ impl RejectedPeers {
             if entries.len() >= ENTRIES_MAX {
                 entries.clear();
             }
-            entries.insert((member, kind), Rejection { reason: reason.to_owned(), last_seen: now, last_warned: now });
+            entries.insert(
+                (member, kind),
+                Rejection { reason: reason.to_owned(), last_seen: now, last_warned: now },
+            );
             return true;
         };
         entry.last_seen = now;
@@ -63,8 +68,13 @@ impl RejectedPeers {
         should_warn
     }
 
-    /// Records whether another cluster responded at the address of `member`. If that is new, returns all such members.
-    pub(super) fn set_other_cluster(&self, member: NodeId, is_other: bool) -> Option<BTreeSet<NodeId>> {
+    /// Records whether another cluster responded at the address of `member`. If that is new,
+    /// returns all such members.
+    pub(super) fn set_other_cluster(
+        &self,
+        member: NodeId,
+        is_other: bool,
+    ) -> Option<BTreeSet<NodeId>> {
         let mut members = self.other_cluster.lock().expect("lock poisoned");
         if !is_other {
             members.remove(&member);
@@ -81,7 +91,9 @@ impl RejectedPeers {
     pub(crate) fn other_history_count(&self) -> usize {
         self.entries()
             .iter()
-            .filter(|((_, kind), entry)| *kind == RejectionKind::OtherHistory && entry.last_seen.elapsed() < RETENTION)
+            .filter(|((_, kind), entry)| {
+                *kind == RejectionKind::OtherHistory && entry.last_seen.elapsed() < RETENTION
+            })
             .count()
     }
 
@@ -115,9 +127,15 @@ mod tests {
         assert!(!rejected_peers.record(peer, RejectionKind::OtherHistory, "disk 3"));
         assert!(rejected_peers.record(peer, RejectionKind::OtherHistory, "disk 4"));
         assert!(rejected_peers.record(peer, RejectionKind::Mismatch, "cluster 5"));
-        assert!(!rejected_peers.record(peer, RejectionKind::Mismatch, "cluster 6"), "within the same minute");
+        assert!(
+            !rejected_peers.record(peer, RejectionKind::Mismatch, "cluster 6"),
+            "within the same minute"
+        );
         assert_eq!(rejected_peers.all().len(), 3);
         rejected_peers.clear_history_mismatch(peer);
-        assert_eq!(rejected_peers.all(), [(peer, "process 1".to_owned()), (peer, "cluster 5".to_owned())]);
+        assert_eq!(
+            rejected_peers.all(),
+            [(peer, "process 1".to_owned()), (peer, "cluster 5".to_owned())]
+        );
     }
 }

@@ -10,7 +10,9 @@
 use super::http::{self, HttpError, describe_response, read_response};
 use super::{Peer, Transport};
 use crate::disk::SnapshotTransfers;
-use crate::disk::snapshot::{IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot, SnapshotChunk, SnapshotFormat};
+use crate::disk::snapshot::{
+    IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot, SnapshotChunk, SnapshotFormat,
+};
 use crate::disk::snapshot::{SnapshotReadError, SnapshotWriteError};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{NodeId, Snapshot};
@@ -32,7 +34,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{info, warn};
 
 const MAGIC: &[u8; 8] = b"QUORSNAP";
-/// Maximum size of the message that precedes a snapshot, as in etcd 3.6.14. From a Go member, it contains the whole v2 store.
+/// Maximum size of the message that precedes a snapshot, as in etcd 3.6.14. From a Go member, it
+/// contains the whole v2 store.
 const MESSAGE_BYTES_MAX: u64 = 64 << 20;
 /// Maximum preallocation based on an untrusted length.
 const PREALLOCATE_BYTES_MAX: usize = 64 << 10;
@@ -42,8 +45,8 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 const OUTDATED_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval at which the data file is polled for a newly added member.
 const MEMBERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Timeout for the receiver to persist a fully sent snapshot. It is long because a slow disk reports no progress; a dead receiver
-/// is detected through the connection.
+/// Timeout for the receiver to persist a fully sent snapshot. It is long because a slow disk
+/// reports no progress; a dead receiver is detected through the connection.
 const PERSIST_TIMEOUT: Duration = Duration::from_secs(300);
 /// Sentinel progress value: the whole body has been sent.
 const ALL_SENT: u64 = u64::MAX;
@@ -75,9 +78,9 @@ impl SnapshotRejection {
             | SnapshotRejection::Malformed(_)
             | SnapshotRejection::Corrupt
             | SnapshotRejection::Truncated => StatusCode::BAD_REQUEST,
-            SnapshotRejection::Rejected | SnapshotRejection::Outdated | SnapshotRejection::Disk(_) => {
-                StatusCode::INTERNAL_SERVER_ERROR
-            }
+            SnapshotRejection::Rejected
+            | SnapshotRejection::Outdated
+            | SnapshotRejection::Disk(_) => StatusCode::INTERNAL_SERVER_ERROR,
         }
     }
 }
@@ -101,7 +104,12 @@ pub(super) enum SendError {
 }
 
 /// Sends the latest snapshot to `to`. Returns true if the peer received all of it.
-pub(crate) async fn send(transport: Arc<Transport>, to: NodeId, message: Message, source: Arc<SnapshotTransfers>) -> bool {
+pub(crate) async fn send(
+    transport: Arc<Transport>,
+    to: NodeId,
+    message: Message,
+    source: Arc<SnapshotTransfers>,
+) -> bool {
     let Some(peer) = transport.peer(to) else { return false };
     match try_send(&transport, &peer, message.term, &source).await {
         Ok(snapshot) => {
@@ -121,8 +129,8 @@ pub(super) async fn try_send(
     term: u64,
     source: &SnapshotTransfers,
 ) -> Result<Snapshot, SendError> {
-    // Wait until the data file lists the peer. Otherwise the peer would reject the snapshot, after a transfer that may take
-    // minutes.
+    // Wait until the data file lists the peer. Otherwise the peer would reject the snapshot, after
+    // a transfer that may take minutes.
     let started = Instant::now();
     while !source.includes_member(peer.id).await {
         if started.elapsed() >= STALL_TIMEOUT {
@@ -157,8 +165,10 @@ pub(super) async fn try_send(
         let mut next = Some(Ok(head.freeze()));
         while let Some(chunk) = next {
             counter.fetch_add(1, Ordering::Relaxed);
-            // Pass only the text, because the HTTP client appends an error's sources to its message.
-            let chunk = chunk.map_err(|error: SnapshotReadError| std::io::Error::other(error.to_string()));
+            // Pass only the text, because the HTTP client appends an error's sources to its
+            // message.
+            let chunk =
+                chunk.map_err(|error: SnapshotReadError| std::io::Error::other(error.to_string()));
             if body_tx.send(chunk).await.is_err() {
                 return;
             }
@@ -177,7 +187,9 @@ pub(super) async fn try_send(
         peer.urls.mark_failed(picked);
         SendError::Request { url: url.to_string(), error }
     };
-    let mut request = http::request(Method::POST, &url, SNAPSHOT, ChannelBody(body_rx).boxed_unsync()).map_err(fail_url)?;
+    let mut request =
+        http::request(Method::POST, &url, SNAPSHOT, ChannelBody(body_rx).boxed_unsync())
+            .map_err(fail_url)?;
     transport.shared.add_request_headers(request.headers_mut());
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(OCTET_STREAM));
 
@@ -202,7 +214,10 @@ impl hyper::body::Body for ChannelBody {
     type Data = Bytes;
     type Error = std::io::Error;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, std::io::Error>>> {
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, std::io::Error>>> {
         self.0.poll_recv(cx).map(|chunk| chunk.map(|chunk| chunk.map(Frame::data)))
     }
 }
@@ -214,14 +229,22 @@ pub(crate) async fn receive(
     receiver: &SnapshotTransfers,
 ) -> Result<(), SnapshotRejection> {
     let stall_timeout = transport.shared.client.scaled(STALL_TIMEOUT);
-    let mut body =
-        BodyReader { body: request.into_body(), stall_timeout, unread: BytesMut::new(), outdated: watch::channel(false).1 };
+    let mut body = BodyReader {
+        body: request.into_body(),
+        stall_timeout,
+        unread: BytesMut::new(),
+        outdated: watch::channel(false).1,
+    };
     let message = body.message().await?;
     let malformed = |error: etcd_wire::Malformed| SnapshotRejection::Malformed(error.to_string());
-    let ReceivedMessage::Message(envelope) = message::decode(NodeId(0), &message).map_err(malformed)? else {
+    let ReceivedMessage::Message(envelope) =
+        message::decode(NodeId(0), &message).map_err(malformed)?
+    else {
         return Err(SnapshotRejection::NoSnapshot);
     };
-    let Body::InstallSnapshot { snapshot } = &envelope.message.body else { return Err(SnapshotRejection::NoSnapshot) };
+    let Body::InstallSnapshot { snapshot } = &envelope.message.body else {
+        return Err(SnapshotRejection::NoSnapshot);
+    };
 
     let peer = transport.peer(envelope.from).ok_or(SnapshotRejection::Rejected)?;
     if !transport.shared.accepts(&envelope) {
@@ -232,16 +255,29 @@ pub(crate) async fn receive(
     }
 
     let first = body.read_exact(MAGIC.len()).await?;
-    // Quorate's format starts with the magic. Otherwise these bytes already belong to a Go member's database file.
+    // Quorate's format starts with the magic. Otherwise these bytes already belong to a Go member's
+    // database file.
     let is_quorate = first == MAGIC.as_slice();
-    let cluster = if is_quorate { None } else { Some(v2_store::membership_in_message(&message).map_err(malformed)?) };
+    let cluster = if is_quorate {
+        None
+    } else {
+        Some(v2_store::membership_in_message(&message).map_err(malformed)?)
+    };
     if cluster.as_ref().is_some_and(|cluster| cluster.has_client_keys) {
-        warn!(from = %envelope.from, "a snapshot has keys of the v2 API, which this member does not store; they are lost with the last Go member");
+        warn!(from = %envelope.from, "a snapshot has keys of the v2 API, which this member does not store; they are lost \
+             with the last Go member");
     }
 
     let not_stored = |error: SnapshotWriteError| SnapshotRejection::Disk(error.to_string());
-    let incoming = receiver.begin(envelope.from, envelope.message.term, snapshot.clone(), cluster).await.map_err(not_stored)?;
-    let sealed = if is_quorate { body.forward_quorate(incoming).await? } else { body.forward_go(first, incoming).await? };
+    let incoming = receiver
+        .begin(envelope.from, envelope.message.term, snapshot.clone(), cluster)
+        .await
+        .map_err(not_stored)?;
+    let sealed = if is_quorate {
+        body.forward_quorate(incoming).await?
+    } else {
+        body.forward_go(first, incoming).await?
+    };
     let permit = match sealed.await {
         Ok(Ok(permit)) => permit,
         Ok(Err(error)) => return Err(not_stored(error)),
@@ -271,20 +307,27 @@ impl BodyReader {
     async fn message(&mut self) -> Result<Bytes, SnapshotRejection> {
         let length = self.read_exact(8).await?.get_u64();
         if length > MESSAGE_BYTES_MAX {
-            return Err(SnapshotRejection::Malformed(format!("{length} bytes exceeds the limit of {MESSAGE_BYTES_MAX}")));
+            return Err(SnapshotRejection::Malformed(format!(
+                "{length} bytes exceeds the limit of {MESSAGE_BYTES_MAX}"
+            )));
         }
         self.read_exact(usize::try_from(length).unwrap_or(usize::MAX)).await
     }
 
     /// Forwards the rest of a snapshot in Quorate's format and verifies its checksum.
-    async fn forward_quorate(&mut self, incoming: IncomingSnapshot) -> Result<StoreResultReceiver, SnapshotRejection> {
+    async fn forward_quorate(
+        &mut self,
+        incoming: IncomingSnapshot,
+    ) -> Result<StoreResultReceiver, SnapshotRejection> {
         let IncomingSnapshot { chunks, sealed, outdated } = incoming;
         self.outdated = outdated;
         let mut remaining = self.read_exact(8).await?.get_u64();
         let mut crc = 0;
         while remaining > 0 {
-            let chunk =
-                self.read_up_to(usize::try_from(remaining).unwrap_or(usize::MAX)).await?.ok_or(SnapshotRejection::Truncated)?;
+            let chunk = self
+                .read_up_to(usize::try_from(remaining).unwrap_or(usize::MAX))
+                .await?
+                .ok_or(SnapshotRejection::Truncated)?;
             remaining -= chunk.len() as u64;
             crc = crc32c::crc32c_append(crc, &chunk);
             // The receiver is dropped only on a disk failure, which `sealed` reports.
@@ -300,7 +343,11 @@ impl BodyReader {
     }
 
     /// Forwards the rest of a Go member's snapshot, which extends to the end of the body.
-    async fn forward_go(&mut self, first: Bytes, incoming: IncomingSnapshot) -> Result<StoreResultReceiver, SnapshotRejection> {
+    async fn forward_go(
+        &mut self,
+        first: Bytes,
+        incoming: IncomingSnapshot,
+    ) -> Result<StoreResultReceiver, SnapshotRejection> {
         let IncomingSnapshot { chunks, sealed, outdated } = incoming;
         self.outdated = outdated;
         let mut next = Some(first);
@@ -322,7 +369,9 @@ impl BodyReader {
                 () = outdated_timeout(&mut self.outdated) => return Err(SnapshotRejection::Outdated),
             };
             match frame {
-                Ok(Some(Ok(frame))) => self.unread.extend_from_slice(&frame.into_data().unwrap_or_default()),
+                Ok(Some(Ok(frame))) => {
+                    self.unread.extend_from_slice(&frame.into_data().unwrap_or_default())
+                }
                 Ok(None) => return Ok(None),
                 Ok(Some(Err(_))) | Err(_) => return Err(SnapshotRejection::Truncated),
             }
@@ -334,7 +383,8 @@ impl BodyReader {
     async fn read_exact(&mut self, count: usize) -> Result<Bytes, SnapshotRejection> {
         let mut buffer = BytesMut::with_capacity(count.min(PREALLOCATE_BYTES_MAX));
         while buffer.len() < count {
-            let chunk = self.read_up_to(count - buffer.len()).await?.ok_or(SnapshotRejection::Truncated)?;
+            let chunk =
+                self.read_up_to(count - buffer.len()).await?.ok_or(SnapshotRejection::Truncated)?;
             buffer.extend_from_slice(&chunk);
         }
         Ok(buffer.freeze())
@@ -349,9 +399,13 @@ async fn outdated_timeout(outdated: &mut watch::Receiver<bool>) {
     tokio::time::sleep(OUTDATED_STALL_TIMEOUT).await;
 }
 
-/// Completes when `progress` stalls, and returns the timeout that expired: `stall_timeout` during the transfer, `persist_timeout`
-/// after it.
-async fn stalled(progress: &AtomicU64, stall_timeout: Duration, persist_timeout: Duration) -> Duration {
+/// Completes when `progress` stalls, and returns the timeout that expired: `stall_timeout` during
+/// the transfer, `persist_timeout` after it.
+async fn stalled(
+    progress: &AtomicU64,
+    stall_timeout: Duration,
+    persist_timeout: Duration,
+) -> Duration {
     let mut previous = progress.load(Ordering::Relaxed);
     loop {
         let limit = if previous == ALL_SENT { persist_timeout } else { stall_timeout };
@@ -371,16 +425,26 @@ mod tests {
     #[tokio::test]
     async fn short_timeout_applies_only_while_newer_leader_waits() {
         let (outdated_tx, mut outdated) = watch::channel(false);
-        assert!(tokio::time::timeout(OUTDATED_STALL_TIMEOUT * 2, outdated_timeout(&mut outdated)).await.is_err());
+        assert!(
+            tokio::time::timeout(OUTDATED_STALL_TIMEOUT * 2, outdated_timeout(&mut outdated))
+                .await
+                .is_err()
+        );
         outdated_tx.send(true).unwrap();
-        assert!(tokio::time::timeout(OUTDATED_STALL_TIMEOUT * 9, outdated_timeout(&mut outdated)).await.is_ok());
+        assert!(
+            tokio::time::timeout(OUTDATED_STALL_TIMEOUT * 9, outdated_timeout(&mut outdated))
+                .await
+                .is_ok()
+        );
     }
 
     #[tokio::test]
     async fn persist_timeout_applies_once_all_is_sent() {
         let stall_timeout = Duration::from_millis(1);
         let persist_timeout = Duration::from_millis(2);
-        let waited = async |progress| stalled(&AtomicU64::new(progress), stall_timeout, persist_timeout).await;
+        let waited = async |progress| {
+            stalled(&AtomicU64::new(progress), stall_timeout, persist_timeout).await
+        };
         assert_eq!(waited(7).await, stall_timeout);
         assert_eq!(waited(ALL_SENT).await, persist_timeout);
     }

@@ -1,7 +1,8 @@
 //! Requests a snapshot from any peer, to replace a corrupt data file.
 //!
-//! The response carries no data. The peer sends an ordinary snapshot ([`super::snapshot`]) to the member's peer URL, and responds
-//! once that transfer has ended. The keyspace thus goes only where a leader would send it, with the same TLS checks.
+//! The response carries no data. The peer sends an ordinary snapshot ([`super::snapshot`]) to the
+//! member's peer URL, and responds once that transfer has ended. The keyspace thus goes only where
+//! a leader would send it, with the same TLS checks.
 
 use super::http::{self, describe_response, read_response};
 use super::{Transport, snapshot};
@@ -15,8 +16,8 @@ use tracing::info;
 
 /// Timeout for the peer to start sending.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
-/// The term of a requested snapshot. The sender need not be the leader, and Raft discards a snapshot without a term if the
-/// requester has been repaired in the meantime.
+/// The term of a requested snapshot. The sender need not be the leader, and Raft discards a
+/// snapshot without a term if the requester has been repaired in the meantime.
 const NO_TERM: u64 = 0;
 
 /// The reason that a peer sent no snapshot.
@@ -63,7 +64,8 @@ pub(crate) async fn send(
     }
 }
 
-/// Completes if no transfer starts, or after one has failed. The receiver aborts a stalled transfer.
+/// Completes if no transfer starts, or after one has failed. The receiver aborts a stalled
+/// transfer.
 async fn no_transfer(snapshots: &SnapshotTransfers, start_timeout: Duration) {
     loop {
         tokio::time::sleep(start_timeout).await;
@@ -84,21 +86,34 @@ pub(crate) async fn serve(
     let (Some(from), Some(index_min)) = (header(SERVER_FROM).and_then(parse_id), index_min) else {
         return Err((
             StatusCode::BAD_REQUEST,
-            format!("expected a member id in {SERVER_FROM} and a log index in {SNAPSHOT_INDEX_MIN}"),
+            format!(
+                "expected a member id in {SERVER_FROM} and a log index in {SNAPSHOT_INDEX_MIN}"
+            ),
         ));
     };
 
-    let peer = transport.peer(from).filter(|peer| transport.shared.known_members.is_member(from) && peer.link.is_up());
-    let peer = peer.ok_or_else(|| (StatusCode::PRECONDITION_FAILED, format!("{from} is not a connected member")))?;
+    let peer = transport
+        .peer(from)
+        .filter(|peer| transport.shared.known_members.is_member(from) && peer.link.is_up());
+    let peer = peer.ok_or_else(|| {
+        (StatusCode::PRECONDITION_FAILED, format!("{from} is not a connected member"))
+    })?;
     let unavailable = |reason| (StatusCode::SERVICE_UNAVAILABLE, reason);
-    let _permit = peer.snapshot_request.try_lock().map_err(|_| unavailable("a snapshot is already being sent".to_owned()))?;
+    let _permit = peer
+        .snapshot_request
+        .try_lock()
+        .map_err(|_| unavailable("a snapshot is already being sent".to_owned()))?;
 
     let index = source.applied_index().await.map_err(|error| unavailable(error.to_string()))?;
     if index < index_min {
-        return Err(unavailable(format!("its data file is at index {index}, but index {index_min} is required")));
+        return Err(unavailable(format!(
+            "its data file is at index {index}, but index {index_min} is required"
+        )));
     }
 
-    let sent = snapshot::try_send(transport, &peer, NO_TERM, source).await.map_err(|error| unavailable(error.to_string()))?;
+    let sent = snapshot::try_send(transport, &peer, NO_TERM, source)
+        .await
+        .map_err(|error| unavailable(error.to_string()))?;
     info!(to = %from, index = sent.position.index, "sent a snapshot to repair a peer's data file");
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! The response body of a stream that a peer dialed. It carries framed messages to the peer for the lifetime of the connection.
+//! The response body of a stream that a peer dialed. It carries framed messages to the peer for the
+//! lifetime of the connection.
 
 use super::chunks::Chunks;
 use super::framing::Encoder;
@@ -18,7 +19,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep};
 
-/// Interval between link heartbeats, regardless of other traffic: a third of the reader's idle timeout.
+/// Interval between link heartbeats, regardless of other traffic: a third of the reader's idle
+/// timeout.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5_000 / 3);
 /// Approximate size of one socket write.
 const BATCH_BYTES: usize = 256 << 10;
@@ -50,7 +52,16 @@ impl StreamBody {
         let stream = peer.link.open_stream(headers);
         let heartbeat = Box::pin(sleep(HEARTBEAT_INTERVAL));
         let sent = shared.metrics.peer_sent(peer.id);
-        StreamBody { shared, peer, queue, encoder: Encoder::new(kind), stream, heartbeat, timed_out, sent }
+        StreamBody {
+            shared,
+            peer,
+            queue,
+            encoder: Encoder::new(kind),
+            stream,
+            heartbeat,
+            timed_out,
+            sent,
+        }
     }
 }
 
@@ -58,7 +69,10 @@ impl Body for StreamBody {
     type Data = Chunks;
     type Error = Infallible;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Chunks>, Infallible>>> {
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Chunks>, Infallible>>> {
         let this = &mut *self;
         if this.stream.is_stale() {
             return Poll::Ready(None);
@@ -69,7 +83,8 @@ impl Body for StreamBody {
             match this.queue.poll_next(cx) {
                 Poll::Ready(Some(message)) => {
                     batch.owned_mut().reserve(MESSAGE_BYTES_RESERVED);
-                    let envelope = Envelope { from: this.shared.identity.me, to: this.peer.id, message };
+                    let envelope =
+                        Envelope { from: this.shared.identity.me, to: this.peer.id, message };
                     this.encoder.encode(&envelope, &mut batch);
                 }
                 Poll::Ready(None) if batch.written() > 0 => break,

@@ -1,6 +1,8 @@
-//! A minimal HTTP/1.1 client for dialed streams: one request, and a response whose body is read into [`Blocks`].
+//! A minimal HTTP/1.1 client for dialed streams: one request, and a response whose body is read
+//! into [`Blocks`].
 //!
-//! hyper cannot read into a caller's buffer, and allocates a new one for each read while entries still reference the old one.
+//! hyper cannot read into a caller's buffer, and allocates a new one for each read while entries
+//! still reference the old one.
 
 use super::blocks::Blocks;
 use bytes::buf::Limit;
@@ -29,12 +31,17 @@ pub(super) struct StreamReader<S> {
     remaining: usize,
     /// The bytes expected before the next chunk size, or `None` if no chunk follows.
     separator: Option<&'static [u8]>,
-    /// Framing bytes beyond the allowance. They fill blocks pinned by a partial append without counting towards its size limit.
+    /// Framing bytes beyond the allowance. They fill blocks pinned by a partial append without
+    /// counting towards its size limit.
     excess_framing: usize,
 }
 
 /// Sends a GET and reads the head of its response.
-pub(super) async fn get<S>(mut socket: S, path: &str, headers: &HeaderMap) -> Result<Response<StreamReader<S>>>
+pub(super) async fn get<S>(
+    mut socket: S,
+    path: &str,
+    headers: &HeaderMap,
+) -> Result<Response<StreamReader<S>>>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -46,7 +53,13 @@ where
     socket.write_all(&request).await?;
     socket.flush().await?;
 
-    let mut body = StreamReader { socket, blocks: Blocks::default(), remaining: 0, separator: None, excess_framing: 0 };
+    let mut body = StreamReader {
+        socket,
+        blocks: Blocks::default(),
+        remaining: 0,
+        separator: None,
+        excess_framing: 0,
+    };
     let head = loop {
         match body.take_head()? {
             Some(head) if head.status().is_informational() => {}
@@ -57,11 +70,17 @@ where
 
     // RFC 9112 §6.3: the body is chunked, has a length, or extends until the connection closes.
     match (head.headers().get(TRANSFER_ENCODING), head.headers().get(CONTENT_LENGTH)) {
-        (Some(coding), _) if coding.as_bytes().eq_ignore_ascii_case(b"chunked") => body.separator = Some(b""),
-        (Some(coding), _) => return Err(malformed(format!("transfer encoding {coding:?} instead of chunked"))),
+        (Some(coding), _) if coding.as_bytes().eq_ignore_ascii_case(b"chunked") => {
+            body.separator = Some(b"")
+        }
+        (Some(coding), _) => {
+            return Err(malformed(format!("transfer encoding {coding:?} instead of chunked")));
+        }
         (None, Some(length)) => {
             let number = length.to_str().ok().and_then(|length| length.parse().ok());
-            body.remaining = number.ok_or_else(|| malformed(format!("invalid content length {length:?}: not a number")))?;
+            body.remaining = number.ok_or_else(|| {
+                malformed(format!("invalid content length {length:?}: not a number"))
+            })?;
         }
         (None, None) => body.remaining = usize::MAX,
     }
@@ -69,10 +88,15 @@ where
 }
 
 impl<S: AsyncRead + Unpin> StreamReader<S> {
-    /// Reads more of the body and returns the byte count. The end of the body is reported as `UnexpectedEof`.
+    /// Reads more of the body and returns the byte count. The end of the body is reported as
+    /// `UnexpectedEof`.
     ///
-    /// If a large part of the `unfinished` frame is missing, the bytes are read directly into it. Otherwise they are returned.
-    pub(super) async fn read(&mut self, unfinished: Option<Limit<&mut Vec<u8>>>) -> Result<(usize, Bytes)> {
+    /// If a large part of the `unfinished` frame is missing, the bytes are read directly into it.
+    /// Otherwise they are returned.
+    pub(super) async fn read(
+        &mut self,
+        unfinished: Option<Limit<&mut Vec<u8>>>,
+    ) -> Result<(usize, Bytes)> {
         while self.remaining == 0 {
             if !self.take_chunk_size()? {
                 self.fill().await?;
@@ -80,8 +104,11 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
         }
 
         if self.blocks.unread.is_empty() {
-            if let Some(frame) = unfinished.filter(|frame| frame.remaining_mut().min(self.remaining) >= DIRECT_BYTES_MIN) {
-                let count = check_eof(self.socket.read_buf(&mut frame.limit(self.remaining)).await?)?;
+            if let Some(frame) = unfinished
+                .filter(|frame| frame.remaining_mut().min(self.remaining) >= DIRECT_BYTES_MIN)
+            {
+                let count =
+                    check_eof(self.socket.read_buf(&mut frame.limit(self.remaining)).await?)?;
                 self.remaining -= count;
                 return Ok((count, Bytes::new()));
             }
@@ -108,12 +135,15 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
     fn take_head(&mut self) -> Result<Option<Response<()>>> {
         let mut fields = [httparse::EMPTY_HEADER; HEADERS_MAX];
         let mut parsed = httparse::Response::new(&mut fields);
-        let Status::Complete(length) = parsed.parse(&self.blocks.unread).map_err(malformed)? else { return Ok(None) };
+        let Status::Complete(length) = parsed.parse(&self.blocks.unread).map_err(malformed)? else {
+            return Ok(None);
+        };
         let mut head = Response::new(());
         *head.status_mut() = StatusCode::from_u16(parsed.code.unwrap_or(0)).map_err(malformed)?;
         for field in parsed.headers {
             let name = HeaderName::try_from(field.name).map_err(malformed)?;
-            head.headers_mut().append(name, HeaderValue::from_bytes(field.value).map_err(malformed)?);
+            head.headers_mut()
+                .append(name, HeaderValue::from_bytes(field.value).map_err(malformed)?);
         }
         self.blocks.unread.advance(length);
         Ok(Some(head))
@@ -122,19 +152,27 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
     /// Parses a chunk-size line (RFC 9112 §7.1). Returns false if more input is needed.
     fn take_chunk_size(&mut self) -> Result<bool> {
         let separator = self.separator.ok_or_else(eof_error)?;
-        let Some((before, line)) = self.blocks.unread.split_at_checked(separator.len()) else { return Ok(false) };
+        let Some((before, line)) = self.blocks.unread.split_at_checked(separator.len()) else {
+            return Ok(false);
+        };
         if before != separator {
             return Err(malformed("a chunk exceeds its declared size"));
         }
 
-        let Status::Complete((length, size)) = httparse::parse_chunk_size(line).map_err(malformed)? else { return Ok(false) };
+        let Status::Complete((length, size)) =
+            httparse::parse_chunk_size(line).map_err(malformed)?
+        else {
+            return Ok(false);
+        };
         self.blocks.unread.advance(separator.len() + length);
         self.remaining = size.try_into().map_err(malformed)?;
 
-        self.excess_framing =
-            (self.excess_framing + separator.len() + length).saturating_sub(self.remaining.saturating_mul(FRAMING_PER_BYTE));
+        self.excess_framing = (self.excess_framing + separator.len() + length)
+            .saturating_sub(self.remaining.saturating_mul(FRAMING_PER_BYTE));
         if self.excess_framing > HEAD_BYTES_MAX {
-            return Err(malformed(format!("more than {FRAMING_PER_BYTE} bytes of framing per byte of chunk data")));
+            return Err(malformed(format!(
+                "more than {FRAMING_PER_BYTE} bytes of framing per byte of chunk data"
+            )));
         }
 
         self.separator = (size > 0).then_some(b"\r\n");
@@ -143,7 +181,9 @@ impl<S: AsyncRead + Unpin> StreamReader<S> {
 
     async fn fill(&mut self) -> Result<()> {
         if self.blocks.unread.len() > HEAD_BYTES_MAX {
-            return Err(malformed(format!("the response head or a chunk header has more than {HEAD_BYTES_MAX} bytes")));
+            return Err(malformed(format!(
+                "the response head or a chunk header has more than {HEAD_BYTES_MAX} bytes"
+            )));
         }
         self.blocks.reserve();
         check_eof(self.socket.read_buf(&mut self.blocks.unread).await?).map(drop)
@@ -177,7 +217,10 @@ mod tests {
     const CHUNKED: &str = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
 
     /// A response whose bytes arrive at most `step` at a time.
-    async fn response(bytes: Vec<u8>, step: usize) -> Result<Response<StreamReader<impl AsyncRead + Unpin>>> {
+    async fn response(
+        bytes: Vec<u8>,
+        step: usize,
+    ) -> Result<Response<StreamReader<impl AsyncRead + Unpin>>> {
         let (client, mut server) = duplex(step);
         tokio::spawn(async move { server.write_all(&bytes).await });
         get(join(client, sink()), "/", &HeaderMap::new()).await
@@ -206,7 +249,11 @@ mod tests {
             "HTTP/1.0 200 OK\r\n\r\nabc",
         ] {
             for step in 1..text.len() {
-                assert_eq!(response(text.into(), step).await.unwrap().into_body().text().await, "abc", "{text}, {step}");
+                assert_eq!(
+                    response(text.into(), step).await.unwrap().into_body().text().await,
+                    "abc",
+                    "{text}, {step}"
+                );
             }
         }
     }
@@ -216,7 +263,10 @@ mod tests {
         let long = "x".repeat(100_000);
         for (text, expected) in [
             ("SSH-2.0\r\n", "invalid HTTP version"),
-            (&format!("{CHUNKED}{}", format!("1;{}\r\na\r\n", &long[..1000]).repeat(40)), "bytes of framing"),
+            (
+                &format!("{CHUNKED}{}", format!("1;{}\r\na\r\n", &long[..1000]).repeat(40)),
+                "bytes of framing",
+            ),
             (&format!("{CHUNKED}{}", "1\r\na\r\n".repeat(40_000)), "has closed"),
             ("HTTP/1.1 200", "has closed"),
             ("HTTP/1.1 200 OK\r\ncontent-length: -1\r\n\r\n", "not a number"),
@@ -234,10 +284,16 @@ mod tests {
     #[tokio::test]
     async fn corrupt_response_parses_the_same_for_any_read_size() {
         let valid = format!("{CHUNKED}2\r\nab\r\nA\r\n0123456789\r\n0\r\n\r\n").into_bytes();
-        for (offset, byte) in (0..valid.len()).flat_map(|offset| (0..=u8::MAX).map(move |byte| (offset, byte))) {
+        for (offset, byte) in
+            (0..valid.len()).flat_map(|offset| (0..=u8::MAX).map(move |byte| (offset, byte)))
+        {
             let mut corrupt = valid.clone();
             corrupt[offset] = byte;
-            assert_eq!(outcome(&corrupt, 3).await.0, outcome(&corrupt, 1000).await.0, "{offset}, {byte}");
+            assert_eq!(
+                outcome(&corrupt, 3).await.0,
+                outcome(&corrupt, 1000).await.0,
+                "{offset}, {byte}"
+            );
         }
     }
 
@@ -250,7 +306,11 @@ mod tests {
         let mut sent = Vec::new();
         for (index, &length) in (1..).zip(lengths) {
             let data = (0..length).map(|offset| (offset % 251) as u8).collect();
-            let entries = vec![Entry { position: Position::new(1, index + 1), kind: EntryKind::Command, data }];
+            let entries = vec![Entry {
+                position: Position::new(1, index + 1),
+                kind: EntryKind::Command,
+                data,
+            }];
             sent.extend(entries.clone());
             let body = Body::Append { previous: Position::new(1, index), entries, commit: 0 };
             encoder.encode(&Envelope { from, to, message: Message { term: 1, body } }, &mut out);
@@ -266,10 +326,18 @@ mod tests {
         while let Ok((count, mut data)) = body.read(decoder.spare_frame_capacity()).await {
             uncopied += count - data.len();
             let read = data.as_ptr_range();
-            while let Some(ReceivedMessage::Message(Envelope { mut message, .. })) = decoder.decode(&mut data).unwrap() {
+            while let Some(ReceivedMessage::Message(Envelope { mut message, .. })) =
+                decoder.decode(&mut data).unwrap()
+            {
                 body.blocks.limit_sharing(&mut message);
-                let Body::Append { entries, .. } = message.body else { panic!("only appends were sent") };
-                uncopied += if read.contains(&entries[0].data.as_ptr()) { entries[0].data.len() } else { 0 };
+                let Body::Append { entries, .. } = message.body else {
+                    panic!("only appends were sent")
+                };
+                uncopied += if read.contains(&entries[0].data.as_ptr()) {
+                    entries[0].data.len()
+                } else {
+                    0
+                };
                 received.extend(entries);
             }
         }
@@ -289,7 +357,12 @@ mod tests {
     async fn entries_stay_intact_across_chunks_reads_and_blocks() {
         for chunk_bytes in [7, 2048, 100_000, usize::MAX] {
             for step in [100, 40_000, 1 << 20] {
-                uncopied(&[300_000, 0, 1, 70_000, 200_000, 30_000, 30_000, 30_000, 5], chunk_bytes, step).await;
+                uncopied(
+                    &[300_000, 0, 1, 70_000, 200_000, 30_000, 30_000, 30_000, 5],
+                    chunk_bytes,
+                    step,
+                )
+                .await;
             }
         }
     }

@@ -5,8 +5,8 @@ use etcd_wire::url::Url;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{RwLock, RwLockReadGuard};
 
-/// Picks one of a peer's URLs and uses it until it fails (etcd's urlPicker). After a member update, the peer's process stays at
-/// its old URLs until the operator restarts it.
+/// Picks one of a peer's URLs and uses it until it fails (etcd's urlPicker). After a member update,
+/// the peer's process stays at its old URLs until the operator restarts it.
 #[derive(Debug)]
 pub(crate) struct UrlPicker {
     state: RwLock<CurrentAndPreviousUrls>,
@@ -28,7 +28,10 @@ pub(super) struct UrlAttempt<'a> {
 
 impl UrlPicker {
     pub(super) fn new(current: PeerUrlsAtIndex) -> UrlPicker {
-        UrlPicker { state: RwLock::new(CurrentAndPreviousUrls { current, previous: Vec::new() }), picked: AtomicUsize::new(0) }
+        UrlPicker {
+            state: RwLock::new(CurrentAndPreviousUrls { current, previous: Vec::new() }),
+            picked: AtomicUsize::new(0),
+        }
     }
 
     pub(crate) fn all(&self) -> Vec<Url> {
@@ -78,7 +81,12 @@ impl UrlPicker {
 
     /// Reports that the URL at this index failed. The first report moves all users to the next URL.
     pub(crate) fn mark_failed(&self, failed: usize) {
-        let _ = self.picked.compare_exchange(failed, failed.wrapping_add(1), Ordering::Relaxed, Ordering::Relaxed);
+        let _ = self.picked.compare_exchange(
+            failed,
+            failed.wrapping_add(1),
+            Ordering::Relaxed,
+            Ordering::Relaxed,
+        );
     }
 
     fn state(&self) -> RwLockReadGuard<'_, CurrentAndPreviousUrls> {
@@ -116,7 +124,10 @@ mod tests {
 
     #[test]
     fn stale_url_update_is_ignored() {
-        let at = |port: u16, as_of| PeerUrlsAtIndex { urls: vec![Url::parse(&format!("http://a:{port}")).unwrap()], as_of };
+        let at = |port: u16, as_of| PeerUrlsAtIndex {
+            urls: vec![Url::parse(&format!("http://a:{port}")).unwrap()],
+            as_of,
+        };
         let urls = UrlPicker::new(at(1, 10));
         urls.update(at(2, 9));
         assert_eq!(urls.all(), at(1, 10).urls);

@@ -1,4 +1,5 @@
-//! Rejects peer messages with entries that this member could not apply, and stamps the entries from Go members.
+//! Rejects peer messages with entries that this member could not apply, and stamps the entries from
+//! Go members.
 
 use bytes::Bytes;
 use consensus::{Entry, EntryKind};
@@ -15,16 +16,21 @@ pub(crate) struct InapplicableEntry {
     pub(crate) reason: Undecodable,
 }
 
-/// Checks that a message's entries can be applied. Once committed, an undecodable entry would stop this member permanently, so
-/// the message is dropped before it reaches the log.
+/// Checks that a message's entries can be applied. Once committed, an undecodable entry would stop
+/// this member permanently, so the message is dropped before it reaches the log.
 pub(crate) fn check(message: &Message) -> Result<(), InapplicableEntry> {
     let Body::Append { entries, commit, .. } = &message.body else { return Ok(()) };
     entries.iter().try_for_each(|entry| {
-        decode_entry(entry).map(drop).map_err(|reason| InapplicableEntry { index: entry.position.index, commit: *commit, reason })
+        decode_entry(entry).map(drop).map_err(|reason| InapplicableEntry {
+            index: entry.position.index,
+            commit: *commit,
+            reason,
+        })
     })
 }
 
-/// [Stamps](codec::stamp) the entries and proposals in a message, if its sender runs this release of Go etcd.
+/// [Stamps](codec::stamp) the entries and proposals in a message, if its sender runs this release
+/// of Go etcd.
 pub(crate) fn stamp(message: &mut Message, sender: Option<GoRelease>) {
     let Some(release) = sender else { return };
     let stamp = |kind, data: &mut Bytes| {
@@ -33,8 +39,12 @@ pub(crate) fn stamp(message: &mut Message, sender: Option<GoRelease>) {
         }
     };
     match &mut message.body {
-        Body::Append { entries, .. } => entries.iter_mut().for_each(|entry| stamp(entry.kind, &mut entry.data)),
-        Body::Propose { proposals } => proposals.iter_mut().for_each(|(kind, data)| stamp(*kind, data)),
+        Body::Append { entries, .. } => {
+            entries.iter_mut().for_each(|entry| stamp(entry.kind, &mut entry.data))
+        }
+        Body::Propose { proposals } => {
+            proposals.iter_mut().for_each(|(kind, data)| stamp(*kind, data))
+        }
         _ => {}
     }
 }

@@ -13,7 +13,8 @@ use tokio::time::{Sleep, sleep};
 /// Maximum time that a write may block, as in etcd.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A socket whose writes fail after blocking for five seconds, to disconnect a peer that has stopped reading.
+/// A socket whose writes fail after blocking for five seconds, to disconnect a peer that has
+/// stopped reading.
 #[derive(Debug)]
 pub(crate) struct WatchdogStream {
     socket: TcpStream,
@@ -21,7 +22,8 @@ pub(crate) struct WatchdogStream {
     timed_out: WriteTimedOutFlag,
 }
 
-/// Whether the connection timed out. The flag is shared with the code that reports why the connection ended.
+/// Whether the connection timed out. The flag is shared with the code that reports why the
+/// connection ended.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WriteTimedOutFlag(Arc<AtomicBool>);
 
@@ -40,7 +42,11 @@ impl WatchdogStream {
         self.timed_out.clone()
     }
 
-    fn check_timeout<T>(&mut self, cx: &mut Context<'_>, written: Poll<Result<T>>) -> Poll<Result<T>> {
+    fn check_timeout<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        written: Poll<Result<T>>,
+    ) -> Poll<Result<T>> {
         if written.is_ready() {
             self.write_timer = None;
             return written;
@@ -58,18 +64,30 @@ impl WatchdogStream {
 }
 
 impl AsyncRead for WatchdogStream {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<Result<()>> {
         Pin::new(&mut self.socket).poll_read(cx, buffer)
     }
 }
 
 impl AsyncWrite for WatchdogStream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write(cx, bytes);
         self.check_timeout(cx, written)
     }
 
-    fn poll_write_vectored(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[IoSlice<'_>]) -> Poll<Result<usize>> {
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[IoSlice<'_>],
+    ) -> Poll<Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write_vectored(cx, bytes);
         self.check_timeout(cx, written)
     }

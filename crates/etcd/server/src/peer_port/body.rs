@@ -7,8 +7,8 @@ use hyper::body::{Body, Incoming};
 use replica::FairShare;
 use std::time::Duration;
 
-/// Maximum size of a posted message. Raft appends are limited to 1 MiB unless a single entry is larger, and the client request
-/// limit is far below this value.
+/// Maximum size of a posted message. Raft appends are limited to 1 MiB unless a single entry is
+/// larger, and the client request limit is far below this value.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// Maximum total size of partially received bodies.
 const BUFFERED_BYTES_MAX: usize = 128 << 20;
@@ -21,7 +21,8 @@ pub(super) fn budget() -> Budget {
     Budget::new(FairShare::bytes(2 * BUFFERED_BYTES_MAX, 0))
 }
 
-/// Reads the whole body. Returns `None` if it is too large, is truncated, stalls or exceeds the budget.
+/// Reads the whole body. Returns `None` if it is too large, is truncated, stalls or exceeds the
+/// budget.
 pub(super) async fn read_all(mut body: Incoming, budget: &Budget) -> Option<Bytes> {
     if body.size_hint().lower() > MESSAGE_BYTES_MAX as u64 {
         return None;
@@ -30,7 +31,9 @@ pub(super) async fn read_all(mut body: Incoming, budget: &Budget) -> Option<Byte
     let mut buffer = BytesMut::new();
     while let Some(frame) = tokio::time::timeout(READ_TIMEOUT, body.frame()).await.ok()? {
         let data = frame.ok()?.into_data().unwrap_or_default();
-        if buffer.len() + data.len() > MESSAGE_BYTES_MAX || !reservation.try_resize(buffer.len() + data.len(), 0) {
+        if buffer.len() + data.len() > MESSAGE_BYTES_MAX
+            || !reservation.try_resize(buffer.len() + data.len(), 0)
+        {
             return None;
         }
         buffer.extend_from_slice(&data);

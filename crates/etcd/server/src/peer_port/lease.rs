@@ -1,7 +1,9 @@
 //! Serves the lease queries that followers forward to the leader.
 
 use crate::cluster::lessor::{LeaseQueryForwarder, LocalLeaseQueryError};
-use crate::peer::lease::{ConfirmedBy, LeaderReply, LeaseQuery, UNCONFIRMED, decode_batch, encode_reply};
+use crate::peer::lease::{
+    ConfirmedBy, LeaderReply, LeaseQuery, UNCONFIRMED, decode_batch, encode_reply,
+};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
@@ -22,8 +24,16 @@ const TIMED_OUT: (StatusCode, &str) =
 /// Handles `/leases`.
 pub(super) async fn renew(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
     let pb::LeaseKeepAliveRequest { id } = Message::decode(body).map_err(|_| UNREADABLE)?;
-    match with_timeout(lessor, lessor.query_local(LeaseQuery::Renew { id }), StatusCode::BAD_REQUEST).await? {
-        LeaderReply::Renewed(ttl) => Ok(pb::LeaseKeepAliveResponse { header: None, id, ttl }.encode_to_vec().into()),
+    match with_timeout(
+        lessor,
+        lessor.query_local(LeaseQuery::Renew { id }),
+        StatusCode::BAD_REQUEST,
+    )
+    .await?
+    {
+        LeaderReply::Renewed(ttl) => {
+            Ok(pb::LeaseKeepAliveResponse { header: None, id, ttl }.encode_to_vec().into())
+        }
         // Go members retry on this status. Waiting for the revocation would block other queries.
         LeaderReply::Expired => Err(TIMED_OUT),
         _ => Err(NOT_FOUND),
@@ -31,25 +41,43 @@ pub(super) async fn renew(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseRep
 }
 
 /// Handles `/leases/batch`.
-pub(super) async fn renew_batch(headers: &HeaderMap, body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
+pub(super) async fn renew_batch(
+    headers: &HeaderMap,
+    body: Bytes,
+    lessor: &LeaseQueryForwarder,
+) -> LeaseReply {
     let ids = decode_batch(&body).ok_or(UNREADABLE)?;
-    let confirmed_by = if headers.contains_key(UNCONFIRMED) { ConfirmedBy::Follower } else { ConfirmedBy::Leader };
-    let batch = with_timeout(lessor, lessor.renew_batch_local(ids, confirmed_by), StatusCode::BAD_REQUEST).await?;
+    let confirmed_by =
+        if headers.contains_key(UNCONFIRMED) { ConfirmedBy::Follower } else { ConfirmedBy::Leader };
+    let batch =
+        with_timeout(lessor, lessor.renew_batch_local(ids, confirmed_by), StatusCode::BAD_REQUEST)
+            .await?;
     Ok(encode_reply(&batch, confirmed_by).into())
 }
 
 /// Handles `/leases/internal`.
 pub(super) async fn time_to_live(body: Bytes, lessor: &LeaseQueryForwarder) -> LeaseReply {
     let request = LeaseInternalRequest::decode(body).map_err(|_| UNREADABLE)?;
-    let pb::LeaseTimeToLiveRequest { id, keys } = request.lease_time_to_live_request.ok_or(UNREADABLE)?;
-    let LeaderReply::Lease(lease) =
-        with_timeout(lessor, lessor.query_local(LeaseQuery::TimeToLive { id, keys }), StatusCode::INTERNAL_SERVER_ERROR).await?
+    let pb::LeaseTimeToLiveRequest { id, keys } =
+        request.lease_time_to_live_request.ok_or(UNREADABLE)?;
+    let LeaderReply::Lease(lease) = with_timeout(
+        lessor,
+        lessor.query_local(LeaseQuery::TimeToLive { id, keys }),
+        StatusCode::INTERNAL_SERVER_ERROR,
+    )
+    .await?
     else {
         return Err(NOT_FOUND);
     };
     let TimeToLiveResult { granted_ttl, expires_in: left, keys, .. } = lease;
     let header = Some(pb::ResponseHeader::default());
-    let response = pb::LeaseTimeToLiveResponse { header, id, ttl: left.unwrap_or_default(), granted_ttl, keys };
+    let response = pb::LeaseTimeToLiveResponse {
+        header,
+        id,
+        ttl: left.unwrap_or_default(),
+        granted_ttl,
+        keys,
+    };
     Ok(LeaseInternalResponse { lease_time_to_live_response: Some(response) }.encode_to_vec().into())
 }
 

@@ -1,4 +1,5 @@
-//! The lines that every member logs when it applies an administrative command. Texts and field names are etcd's.
+//! The lines that every member logs when it applies an administrative command. Texts and field
+//! names are etcd's.
 
 use super::changes::upper_case;
 use consensus::NodeId;
@@ -11,7 +12,10 @@ const TEXT_BYTES_MAX: usize = 256;
 /// Whether [`log_applied`] may log the command.
 pub(crate) fn is_administrative(command: &Command) -> bool {
     use Command::{Alarm, Auth, ClusterVersion, Compact, Downgrade, Member};
-    matches!(command.inner(), Auth(_) | Member(_) | Alarm(_) | Compact(_) | ClusterVersion(_) | Downgrade(_))
+    matches!(
+        command.inner(),
+        Auth(_) | Member(_) | Alarm(_) | Compact(_) | ClusterVersion(_) | Downgrade(_)
+    )
 }
 
 /// Logs a successful command.
@@ -29,7 +33,9 @@ pub(crate) fn log_applied(me: NodeId, command: &Command, response: &KeyspaceResp
             }
         }
         (Command::Compact(request), _) => info!(revision = request.revision, "compact tree index"),
-        (Command::ClusterVersion(to), _) => info!(local_member_id = %me, to, "updated cluster version"),
+        (Command::ClusterVersion(to), _) => {
+            info!(local_member_id = %me, to, "updated cluster version")
+        }
         (Command::Downgrade(state), _) => {
             info!(enabled = state.enabled, target_version = state.version, "updated downgrade info")
         }
@@ -57,8 +63,12 @@ fn log_member(me: NodeId, change: &MemberChange) {
             let urls = peer_urls.join(",");
             info!(local_member_id = %me, updated_remote_peer_id = %id, updated_remote_peer_urls = urls, "updated member");
         }
-        MemberChange::Promote { .. } => info!(local_member_id = %me, promoted_member_id = %id, "promote member"),
-        MemberChange::Remove { .. } => info!(local_member_id = %me, removed_remote_peer_id = %id, "removed member"),
+        MemberChange::Promote { .. } => {
+            info!(local_member_id = %me, promoted_member_id = %id, "promote member")
+        }
+        MemberChange::Remove { .. } => {
+            info!(local_member_id = %me, removed_remote_peer_id = %id, "removed member")
+        }
     }
 }
 
@@ -68,12 +78,18 @@ fn log_auth(request: &AuthRequest) {
         AuthRequest::Disable => info!("disabled authentication"),
         AuthRequest::UserAdd { name, .. } => info!(user_name = text(name), "added a user"),
         AuthRequest::UserDelete { name } => info!(user_name = text(name), "deleted a user"),
-        AuthRequest::UserChangePassword { name, .. } => info!(user_name = text(name), "changed a password of a user"),
+        AuthRequest::UserChangePassword { name, .. } => {
+            info!(user_name = text(name), "changed a password of a user")
+        }
         AuthRequest::UserGrantRole { user, role } => {
             info!(user_name = text(user), added_role_name = text(role), "granted a role to a user");
         }
         AuthRequest::UserRevokeRole { user, role } => {
-            info!(user_name = text(user), revoked_role_name = text(role), "revoked a role from a user");
+            info!(
+                user_name = text(user),
+                revoked_role_name = text(role),
+                "revoked a role from a user"
+            );
         }
         AuthRequest::RoleAdd { name } => info!(role_name = text(name), "created a role"),
         AuthRequest::RoleDelete { name } => info!(role_name = text(name), "deleted a role"),
@@ -86,7 +102,12 @@ fn log_auth(request: &AuthRequest) {
             "granted/updated a permission to a user"
         ),
         AuthRequest::RoleRevokePermission { name, key, range_end } => {
-            info!(role_name = text(name), key = text(key), range_end = text(range_end), "revoked a permission on range");
+            info!(
+                role_name = text(name),
+                key = text(key),
+                range_end = text(range_end),
+                "revoked a permission on range"
+            );
         }
         _ => {}
     }

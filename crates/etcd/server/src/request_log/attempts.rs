@@ -1,22 +1,29 @@
-//! Describes a call from its request message, for the audit log: the call was rejected, timed out, or needs no log entry.
+//! Describes a call from its request message, for the audit log: the call was rejected, timed out,
+//! or needs no log entry.
 
 use super::changes::{Change, requested};
 use bytes::Bytes;
 use etcd_wire::pb::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
 use etcd_wire::version::UPGRADE_ACTION;
 use keyspace::{
-    AlarmAction, AlarmKind, AlarmRequest, AuthRequest, Command, DowngradeState, LeaseGrantRequest, Member, MemberChange,
+    AlarmAction, AlarmKind, AlarmRequest, AuthRequest, Command, DowngradeState, LeaseGrantRequest,
+    Member, MemberChange,
 };
 
-/// The actions that a call requests. Empty for a read. A malformed message is treated as an empty one.
+/// The actions that a call requests. Empty for a read. A malformed message is treated as an empty
+/// one.
 pub(crate) fn attempted(method: &str, message: &Bytes) -> Vec<Change> {
-    let of_leader =
-        |operation, leader: Option<election::LeaderKey>| Change::new(operation).text("key", leader.unwrap_or_default().key);
+    let of_leader = |operation, leader: Option<election::LeaderKey>| {
+        Change::new(operation).text("key", leader.unwrap_or_default().key)
+    };
     vec![match method {
         "Snapshot" => Change::new("snapshot"),
         "Defragment" => Change::new("defragment"),
-        "MoveLeader" => Change::new("move_leader").member(decode::<pb::MoveLeaderRequest>(message).target_id),
-        "Authenticate" => Change::new("authenticate").text("target_user", decode::<pb::AuthenticateRequest>(message).name),
+        "MoveLeader" => {
+            Change::new("move_leader").member(decode::<pb::MoveLeaderRequest>(message).target_id)
+        }
+        "Authenticate" => Change::new("authenticate")
+            .text("target_user", decode::<pb::AuthenticateRequest>(message).name),
         "Lock" => {
             let lock::LockRequest { name, lease } = decode(message);
             Change::new("lock").text("key", name).lease(lease)
@@ -34,7 +41,11 @@ pub(crate) fn attempted(method: &str, message: &Bytes) -> Vec<Change> {
 
 /// Describes a call that requests no action.
 pub(crate) fn read(method: &str, message: &Bytes) -> Change {
-    let range = if matches!(method, "Range" | "RangeStream") { decode(message) } else { pb::RangeRequest::default() };
+    let range = if matches!(method, "Range" | "RangeStream") {
+        decode(message)
+    } else {
+        pb::RangeRequest::default()
+    };
     Change::new("read").range(&range.key, &range.range_end)
 }
 
@@ -52,17 +63,28 @@ fn command(method: &str, message: &Bytes) -> Option<Command> {
         "LeaseRevoke" => Command::LeaseRevoke { id: decode::<pb::LeaseRevokeRequest>(message).id },
         "MemberAdd" => {
             let pb::MemberAddRequest { peer_ur_ls: peer_urls, is_learner } = decode(message);
-            Command::Member(MemberChange::Add(Member { peer_urls, is_learner, ..Member::default() }))
+            Command::Member(MemberChange::Add(Member {
+                peer_urls,
+                is_learner,
+                ..Member::default()
+            }))
         }
         "MemberUpdate" => {
             let pb::MemberUpdateRequest { id, peer_ur_ls: peer_urls } = decode(message);
             Command::Member(MemberChange::Update { id, peer_urls, is_learner: false })
         }
-        "MemberRemove" => Command::Member(MemberChange::Remove { id: decode::<pb::MemberRemoveRequest>(message).id }),
-        "MemberPromote" => Command::Member(MemberChange::Promote { id: decode::<pb::MemberPromoteRequest>(message).id }),
+        "MemberRemove" => Command::Member(MemberChange::Remove {
+            id: decode::<pb::MemberRemoveRequest>(message).id,
+        }),
+        "MemberPromote" => Command::Member(MemberChange::Promote {
+            id: decode::<pb::MemberPromoteRequest>(message).id,
+        }),
         "Alarm" => {
             let pb::AlarmRequest { action, member_id: member, alarm } = decode(message);
-            let action = variant([AlarmAction::Get, AlarmAction::Activate, AlarmAction::Deactivate], action)?;
+            let action = variant(
+                [AlarmAction::Get, AlarmAction::Activate, AlarmAction::Deactivate],
+                action,
+            )?;
             let alarm = variant([AlarmKind::None, AlarmKind::NoSpace, AlarmKind::Corrupt], alarm)?;
             Command::Alarm(AlarmRequest { action, member, alarm })
         }
@@ -88,7 +110,9 @@ fn auth_request(method: &str, message: &Bytes) -> Option<AuthRequest> {
             password: None,
             no_password: false,
         },
-        "UserDelete" => AuthRequest::UserDelete { name: decode::<pb::AuthUserDeleteRequest>(message).name.into() },
+        "UserDelete" => AuthRequest::UserDelete {
+            name: decode::<pb::AuthUserDeleteRequest>(message).name.into(),
+        },
         "UserChangePassword" => AuthRequest::UserChangePassword {
             name: decode::<pb::AuthUserChangePasswordRequest>(message).name.into(),
             password: None,
@@ -101,8 +125,12 @@ fn auth_request(method: &str, message: &Bytes) -> Option<AuthRequest> {
             let pb::AuthUserRevokeRoleRequest { name, role } = decode(message);
             AuthRequest::UserRevokeRole { user: name.into(), role: role.into() }
         }
-        "RoleAdd" => AuthRequest::RoleAdd { name: decode::<pb::AuthRoleAddRequest>(message).name.into() },
-        "RoleDelete" => AuthRequest::RoleDelete { name: decode::<pb::AuthRoleDeleteRequest>(message).role.into() },
+        "RoleAdd" => {
+            AuthRequest::RoleAdd { name: decode::<pb::AuthRoleAddRequest>(message).name.into() }
+        }
+        "RoleDelete" => AuthRequest::RoleDelete {
+            name: decode::<pb::AuthRoleDeleteRequest>(message).role.into(),
+        },
         "RoleGrantPermission" => {
             let pb::AuthRoleGrantPermissionRequest { name, perm } = decode(message);
             AuthRequest::RoleGrantPermission { name: name.into(), permission: perm.map(Into::into) }
@@ -132,6 +160,9 @@ mod tests {
     fn cluster_version_upgrade_is_an_action() {
         let request = pb::DowngradeRequest { action: UPGRADE_ACTION, version: "3.6".to_owned() };
         let changes = attempted("Downgrade", &Bytes::from(request.encode_to_vec()));
-        assert_eq!(changes.iter().map(|change| change.operation).collect::<Vec<_>>(), ["cluster_version"]);
+        assert_eq!(
+            changes.iter().map(|change| change.operation).collect::<Vec<_>>(),
+            ["cluster_version"]
+        );
     }
 }

@@ -1,12 +1,15 @@
-//! The audit log: one line of JSON per change that this member proposed, or that its client attempted.
+//! The audit log: one line of JSON per change that this member proposed, or that its client
+//! attempted.
 //!
-//! A change is recorded when its entry is applied, even if the client has gone by then. The client's identity follows the request:
+//! A change is recorded when its entry is applied, even if the client has gone by then. The
+//! client's identity follows the request:
 //!
 //! ```text
 //!   call ──▶ Origin ──▶ by request token ──▶ by request id ──▶ applied entry
 //! ```
 //!
-//! Entries of other members, and those replayed at startup, have no known request id and are not recorded.
+//! Entries of other members, and those replayed at startup, have no known request id and are not
+//! recorded.
 
 use super::changes::Change;
 use bytes::Bytes;
@@ -77,7 +80,12 @@ struct Record {
 impl AuditLog {
     pub(crate) fn open(output: &AuditOutput, member: &str) -> std::io::Result<Arc<AuditLog>> {
         let writer = RwLock::new(Some(AuditWriter::start(output)?));
-        let log = AuditLog { member: member.to_owned(), writer, next_request: AtomicU64::new(1), batch: Mutex::default() };
+        let log = AuditLog {
+            member: member.to_owned(),
+            writer,
+            next_request: AtomicU64::new(1),
+            batch: Mutex::default(),
+        };
         log.record_lifecycle("start");
         Ok(Arc::new(log))
     }
@@ -89,12 +97,18 @@ impl AuditLog {
         drop(writer);
     }
 
-    pub(crate) fn origin(&self, method: &'static str, remote: SocketAddr, user: Option<Bytes>) -> Arc<Origin> {
+    pub(crate) fn origin(
+        &self,
+        method: &'static str,
+        remote: SocketAddr,
+        user: Option<Bytes>,
+    ) -> Arc<Origin> {
         let request = self.next_request.fetch_add(1, Ordering::Relaxed);
         Arc::new(Origin { request, method, remote, user, is_recorded: AtomicBool::new(false) })
     }
 
-    /// The origins of the writes that the replica is about to propose. Only the replica's thread uses them.
+    /// The origins of the writes that the replica is about to propose. Only the replica's thread
+    /// uses them.
     pub(crate) fn batch(&self) -> MutexGuard<'_, HashMap<RequestToken, Arc<Origin>>> {
         self.batch.lock().expect("lock is not poisoned")
     }
@@ -115,16 +129,30 @@ impl AuditLog {
         let time = jiff::Timestamp::now();
         let shared = Arc::new(shared);
         if let Some(writer) = &*self.writer.read().expect("lock is not poisoned") {
-            changes.into_iter().for_each(|change| writer.record(Record { time, change, shared: shared.clone() }));
+            changes
+                .into_iter()
+                .for_each(|change| writer.record(Record { time, change, shared: shared.clone() }));
         }
     }
 
     pub(crate) fn counts(&self) -> AuditCounts {
-        self.writer.read().expect("lock is not poisoned").as_ref().map(AuditWriter::counts).unwrap_or_default()
+        self.writer
+            .read()
+            .expect("lock is not poisoned")
+            .as_ref()
+            .map(AuditWriter::counts)
+            .unwrap_or_default()
     }
 
     fn record_lifecycle(&self, operation: &'static str) {
-        let event = AuditEvent { origin: None, user: None, outcome: Outcome::Success, error: None, index: None, revision: None };
+        let event = AuditEvent {
+            origin: None,
+            user: None,
+            outcome: Outcome::Success,
+            error: None,
+            index: None,
+            revision: None,
+        };
         self.record(&event, [Change::new(operation)]);
     }
 }
@@ -143,7 +171,9 @@ impl Outcome {
         let Some(error) = error else { return Outcome::Success };
         match KnownError::from_text(error.message()) {
             Some(PermissionDenied | UserEmpty | AuthFailed | InvalidAuthToken) => Outcome::Denied,
-            Some(Stopped | Timeout | TimeoutDueToLeaderFail | TimeoutDueToConnectionLost) => Outcome::Unknown,
+            Some(Stopped | Timeout | TimeoutDueToLeaderFail | TimeoutDueToConnectionLost) => {
+                Outcome::Unknown
+            }
             _ if error.code() == Code::Cancelled => Outcome::Unknown,
             _ => Outcome::Failure,
         }
@@ -173,7 +203,8 @@ impl AuditRecord for Record {
 
     fn format(&self, line: &mut String) {
         let start = line.len();
-        let _ = write!(line, r#"{{"time":"{:.6}","operation":"{}""#, self.time, self.change.operation);
+        let _ =
+            write!(line, r#"{{"time":"{:.6}","operation":"{}""#, self.time, self.change.operation);
         for (name, value) in self.fields() {
             let _ = write!(line, r#","{name}":{value}"#);
         }

@@ -3,18 +3,20 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use etcd_wire::transcode::redact_url;
 use keyspace::{
-    AlarmAction, AuthRequest, Command, DeleteRangeRequest, KeyspaceResponse, MemberChange, Op, OpResult, PutRequest, TxnRequest,
-    TxnResult,
+    AlarmAction, AuthRequest, Command, DeleteRangeRequest, KeyspaceResponse, MemberChange, Op,
+    OpResult, PutRequest, TxnRequest, TxnResult,
 };
 use serde_json::Value;
 use std::borrow::Cow;
 
 /// Maximum number of bytes recorded of a key or a name.
 const TEXT_BYTES_MAX: usize = 4096;
-/// Maximum number of records for a transaction that changed nothing. Its client may be unauthenticated.
+/// Maximum number of records for a transaction that changed nothing. Its client may be
+/// unauthenticated.
 const ATTEMPTS_MAX: usize = 256;
 
-/// An operation and its object. It holds copies, because a slice of a request would keep its values alive.
+/// An operation and its object. It holds copies, because a slice of a request would keep its values
+/// alive.
 pub(crate) struct Change {
     pub(super) operation: &'static str,
     pub(super) fields: Vec<(Cow<'static, str>, Value)>,
@@ -30,17 +32,26 @@ pub(crate) fn requested(command: &Command) -> Vec<Change> {
             add_requested(txn, &mut changes);
             return changes;
         }
-        Command::Compact(request) => Change::new("compact").field("compact_revision", request.revision),
-        Command::LeaseGrant(request) => Change::new("lease_grant").lease(request.id).field("ttl", request.ttl),
+        Command::Compact(request) => {
+            Change::new("compact").field("compact_revision", request.revision)
+        }
+        Command::LeaseGrant(request) => {
+            Change::new("lease_grant").lease(request.id).field("ttl", request.ttl)
+        }
         Command::LeaseRevoke { id } => Change::new("lease_revoke").lease(*id),
         Command::Alarm(request) if request.action != AlarmAction::Get => {
-            let operation = if request.action == AlarmAction::Activate { "alarm_raise" } else { "alarm_disarm" };
+            let operation = if request.action == AlarmAction::Activate {
+                "alarm_raise"
+            } else {
+                "alarm_disarm"
+            };
             Change::new(operation).member(request.member).field("alarm", upper_case(request.alarm))
         }
         Command::Member(change) => member(change),
         Command::ClusterVersion(version) => Change::new("cluster_version").text("version", version),
         Command::Downgrade(state) => {
-            Change::new(if state.enabled { "downgrade_enable" } else { "downgrade_cancel" }).text("version", &state.version)
+            Change::new(if state.enabled { "downgrade_enable" } else { "downgrade_cancel" })
+                .text("version", &state.version)
         }
         Command::Auth(request) => return Vec::from_iter(auth(request)),
         Command::Alarm(_)
@@ -126,10 +137,14 @@ fn delete(request: &DeleteRangeRequest) -> Change {
 
 fn member(change: &MemberChange) -> Change {
     let described = match change {
-        MemberChange::Add(member) | MemberChange::AddLearner { member, .. } => Change::new("member_add")
-            .text("peer_urls", join_urls(&member.peer_urls))
-            .field("learner", member.is_learner && !member.becomes_voter),
-        MemberChange::Update { peer_urls, .. } => Change::new("member_update").text("peer_urls", join_urls(peer_urls)),
+        MemberChange::Add(member) | MemberChange::AddLearner { member, .. } => {
+            Change::new("member_add")
+                .text("peer_urls", join_urls(&member.peer_urls))
+                .field("learner", member.is_learner && !member.becomes_voter)
+        }
+        MemberChange::Update { peer_urls, .. } => {
+            Change::new("member_update").text("peer_urls", join_urls(peer_urls))
+        }
         MemberChange::Promote { .. } => Change::new("member_promote"),
         MemberChange::Remove { .. } => Change::new("member_remove"),
     };
@@ -145,14 +160,22 @@ fn auth(request: &AuthRequest) -> Option<Change> {
         AuthRequest::UserAdd { name, .. } => of_user("user_add", name),
         AuthRequest::UserDelete { name } => of_user("user_delete", name),
         AuthRequest::UserChangePassword { name, .. } => of_user("user_change_password", name),
-        AuthRequest::UserGrantRole { user, role } => of_user("user_grant_role", user).text("role", role),
-        AuthRequest::UserRevokeRole { user, role } => of_user("user_revoke_role", user).text("role", role),
+        AuthRequest::UserGrantRole { user, role } => {
+            of_user("user_grant_role", user).text("role", role)
+        }
+        AuthRequest::UserRevokeRole { user, role } => {
+            of_user("user_revoke_role", user).text("role", role)
+        }
         AuthRequest::RoleAdd { name } => of_role("role_add", name),
         AuthRequest::RoleDelete { name } => of_role("role_delete", name),
-        AuthRequest::RoleGrantPermission { name, permission: None } => of_role("role_grant_permission", name),
-        AuthRequest::RoleGrantPermission { name, permission: Some(permission) } => of_role("role_grant_permission", name)
-            .range(&permission.key, &permission.range_end)
-            .field("permission", upper_case(permission.kind)),
+        AuthRequest::RoleGrantPermission { name, permission: None } => {
+            of_role("role_grant_permission", name)
+        }
+        AuthRequest::RoleGrantPermission { name, permission: Some(permission) } => {
+            of_role("role_grant_permission", name)
+                .range(&permission.key, &permission.range_end)
+                .field("permission", upper_case(permission.kind))
+        }
         AuthRequest::RoleRevokePermission { name, key, range_end } => {
             of_role("role_revoke_permission", name).range(key, range_end)
         }
@@ -176,22 +199,32 @@ impl Change {
     }
 
     /// Adds a field, unless it is `None`.
-    pub(crate) fn field(mut self, name: impl Into<Cow<'static, str>>, value: impl Into<Value>) -> Change {
+    pub(crate) fn field(
+        mut self,
+        name: impl Into<Cow<'static, str>>,
+        value: impl Into<Value>,
+    ) -> Change {
         self.fields.extend(Some((name.into(), value.into())).filter(|(_, value)| !value.is_null()));
         self
     }
 
-    /// Adds a key or a name, unless it is empty. If it is not UTF-8, `NAME_base64` has the exact bytes. If it is truncated,
-    /// `NAME_bytes` has the full length.
+    /// Adds a key or a name, unless it is empty. If it is not UTF-8, `NAME_base64` has the exact
+    /// bytes. If it is truncated, `NAME_bytes` has the full length.
     pub(crate) fn text(mut self, name: &'static str, bytes: impl AsRef<[u8]>) -> Change {
         let bytes = bytes.as_ref();
         let shown = &bytes[..bytes.len().min(TEXT_BYTES_MAX)];
         self = match String::from_utf8_lossy(shown) {
             Cow::Borrowed("") => self,
             Cow::Borrowed(text) => self.field(name, text),
-            Cow::Owned(lossy) => self.field(name, lossy).field(format!("{name}_base64"), BASE64_STANDARD.encode(shown)),
+            Cow::Owned(lossy) => self
+                .field(name, lossy)
+                .field(format!("{name}_base64"), BASE64_STANDARD.encode(shown)),
         };
-        if shown.len() < bytes.len() { self.field(format!("{name}_bytes"), bytes.len()) } else { self }
+        if shown.len() < bytes.len() {
+            self.field(format!("{name}_bytes"), bytes.len())
+        } else {
+            self
+        }
     }
 
     pub(crate) fn lease(self, id: i64) -> Change {

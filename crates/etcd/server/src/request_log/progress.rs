@@ -1,7 +1,8 @@
 //! What a call has waited for so far.
 //!
-//! A call's [`Progress`] is in a thread-local while its handler is polled. Unlike a task-local, it stays with the call if the
-//! handler is canceled. No allocation is needed, and the layers in between need no parameter.
+//! A call's [`Progress`] is in a thread-local while its handler is polled. Unlike a task-local, it
+//! stays with the call if the handler is canceled. No allocation is needed, and the layers in
+//! between need no parameter.
 
 use logfile::{Phases, Timeline};
 use std::cell::RefCell;
@@ -33,7 +34,10 @@ pub(crate) fn with<T>(access: impl FnOnce(&mut Progress) -> T) -> Option<T> {
 }
 
 /// Makes `progress` current while `handler` is polled.
-pub(crate) fn track<F: Future>(progress: &mut Option<Progress>, mut handler: Pin<&mut F>) -> impl Future<Output = F::Output> {
+pub(crate) fn track<F: Future>(
+    progress: &mut Option<Progress>,
+    mut handler: Pin<&mut F>,
+) -> impl Future<Output = F::Output> {
     poll_fn(move |cx| {
         CURRENT.with_borrow_mut(|current| std::mem::swap(current, progress));
         let poll = handler.as_mut().poll(cx);
@@ -54,7 +58,14 @@ pub(crate) fn end_read_index() {
 impl Progress {
     pub(crate) fn start() -> Progress {
         let received = Instant::now();
-        Progress { received, confirmed: Some(received), dequeued: None, submitted: None, index: None, count: 0 }
+        Progress {
+            received,
+            confirmed: Some(received),
+            dequeued: None,
+            submitted: None,
+            index: None,
+            count: 0,
+        }
     }
 
     /// The time spent waiting for a read index by a call whose handler ended at `handled`.
@@ -65,7 +76,8 @@ impl Progress {
     /// Divides the time until `handled` into phases.
     pub(crate) fn phases(&self, timeline: &Timeline, handled: Instant) -> Phases {
         let confirmed = self.received + self.read_index_wait(handled);
-        let started = self.submitted.or(self.dequeued).map_or(confirmed, |started| started.max(confirmed));
+        let started =
+            self.submitted.or(self.dequeued).map_or(confirmed, |started| started.max(confirmed));
         let mut phases = match self.submitted {
             Some(submitted) => timeline.phases(submitted, self.index, handled),
             None => Phases { apply: handled - started, ..Phases::default() },

@@ -9,7 +9,9 @@ use crate::cluster::space::SpaceController;
 use crate::config::Config;
 use crate::decision_log::DecisionLogger;
 use crate::disk::scrub::MemberFiles;
-use crate::disk::{self, DataCommand, DiskThreadsEvent, LogCommand, ReadCommand, SnapshotTransfers};
+use crate::disk::{
+    self, DataCommand, DiskThreadsEvent, LogCommand, ReadCommand, SnapshotTransfers,
+};
 use crate::error::{FatalError, StartError};
 use crate::listen::{ClientServiceContext, Listeners};
 use crate::loops::messages::{MessageFromProtocol, MessageFromReplica};
@@ -46,7 +48,8 @@ use storage::scrub::Mirror;
 use storage::{Disk, Lock, Log};
 use tokio::sync::{mpsc, oneshot};
 
-/// Go etcd's commit interval. A copy of an idle member's `member/snap/db` is as recent as with Go etcd.
+/// Go etcd's commit interval. A copy of an idle member's `member/snap/db` is as recent as with Go
+/// etcd.
 const IDLE_FLUSH_DELAY: Duration = Duration::from_millis(100);
 
 /// The parts of a member, before they are connected to each other.
@@ -107,9 +110,28 @@ fn start(
     listeners: Listeners,
     rke2: Option<Rke2Dir>,
 ) -> io::Result<RunningMemberParts> {
-    let UnconnectedMemberParts { disk, mut protocol, replica, cluster, clock, status, shared, audit } = parts;
-    let StorageWithoutKeyspace { log, snapshots, journal, lock, root, restore, awaited_snapshot, member_list, mirrors, space } =
-        disk;
+    let UnconnectedMemberParts {
+        disk,
+        mut protocol,
+        replica,
+        cluster,
+        clock,
+        status,
+        shared,
+        audit,
+    } = parts;
+    let StorageWithoutKeyspace {
+        log,
+        snapshots,
+        journal,
+        lock,
+        root,
+        restore,
+        awaited_snapshot,
+        member_list,
+        mirrors,
+        space,
+    } = disk;
     let me = shared.identity.me;
     let cluster_id = shared.identity.cluster;
     let metrics = &shared.metrics;
@@ -120,9 +142,24 @@ fn start(
     let log_reader = log.reader();
     let backup = config.backup.clone().map(Backup::new);
     let reads = disk::reads::start(&config.name, log.reader(), disk_events.clone())?;
-    let data = disk::data::start(&config.name, journal, lock.clone(), disk_events.clone(), metrics.clone(), space.clone())?;
-    let log = disk::log::start(&config.name, log, root.clone(), lock.clone(), disk_events.clone(), metrics.clone())?;
-    let (peers_file, peers_thread) = PeersFile::open(&root, protocol.consensus_mut(), lock.clone())?;
+    let data = disk::data::start(
+        &config.name,
+        journal,
+        lock.clone(),
+        disk_events.clone(),
+        metrics.clone(),
+        space.clone(),
+    )?;
+    let log = disk::log::start(
+        &config.name,
+        log,
+        root.clone(),
+        lock.clone(),
+        disk_events.clone(),
+        metrics.clone(),
+    )?;
+    let (peers_file, peers_thread) =
+        PeersFile::open(&root, protocol.consensus_mut(), lock.clone())?;
     status.set_forgotten(protocol.consensus().peer_memory().has_forgotten);
     let threads = vec![log.handle, data.handle, reads.handle, peers_thread];
     let log = log.commands;
@@ -133,31 +170,75 @@ fn start(
     shared.known_members.set_writer(log.clone());
     let transport = Transport::start(shared, cluster.others(me), &peer_events);
     if let Some(MembershipFile { position, members, removed }) = member_list {
-        transport.set_membership(&StoredMemberList::of(members), removed.into_iter().map(NodeId), position.index);
+        transport.set_membership(
+            &StoredMemberList::of(members),
+            removed.into_iter().map(NodeId),
+            position.index,
+        );
     }
     let data_repair = awaited_snapshot.map(|awaited| {
         let transport = transport.clone();
         let snapshots = snapshots.clone();
         let status = status.clone();
-        DataRepair { awaited, voters: cluster.configuration().voters, transport, snapshots, status, lock }.start()
+        DataRepair {
+            awaited,
+            voters: cluster.configuration().voters,
+            transport,
+            snapshots,
+            status,
+            lock,
+        }
+        .start()
     });
 
-    let (member, clients) =
-        MemberHandles::start(config, replica.machine(), cluster.members(), status, transport, snapshots, audit)?;
+    let (member, clients) = MemberHandles::start(
+        config,
+        replica.machine(),
+        cluster.members(),
+        status,
+        transport,
+        snapshots,
+        audit,
+    )?;
     let client_addresses = listeners.client_addresses();
     listeners.open(PeerPortState::new(&member), ClientServiceContext::new(config.clone(), &member));
 
-    let journal = DecisionLogger::new(me, member.status.clone(), member.transport.clone(), data.clone());
+    let journal =
+        DecisionLogger::new(me, member.status.clone(), member.transport.clone(), data.clone());
     journal.record_start(cluster_id, config.election_timeout);
-    let wiring = Wiring { config, me, clock, member, journal, root, space, log, data, reads, disk_events, backup };
+    let wiring = Wiring {
+        config,
+        me,
+        clock,
+        member,
+        journal,
+        root,
+        space,
+        log,
+        data,
+        reads,
+        disk_events,
+        backup,
+    };
     let (space_guard, space_controller) = wiring.start_space_monitor()?;
     let scrub = wiring.start_scrub(mirrors)?;
     let backup = wiring.start_backup(log_reader)?;
 
     let (to_protocol, from_replica) = replica_queue::channel();
     let (to_replica, from_protocol) = mpsc::unbounded_channel();
-    let protocol = EtcdProtocolIo::new(protocol, peers_file, clock, wiring.protocol_outputs(to_replica, peer_events));
-    let (replica, replica_stopped) = wiring.start_replica(replica, data_repair.is_some(), clients, to_protocol, from_protocol)?;
+    let protocol = EtcdProtocolIo::new(
+        protocol,
+        peers_file,
+        clock,
+        wiring.protocol_outputs(to_replica, peer_events),
+    );
+    let (replica, replica_stopped) = wiring.start_replica(
+        replica,
+        data_repair.is_some(),
+        clients,
+        to_protocol,
+        from_protocol,
+    )?;
 
     let Wiring { member, journal, root, .. } = wiring;
     spawn(member.transport.shared.panic_watch.task(AvailabilityMonitor::new(&member).run(clock)));
@@ -192,7 +273,10 @@ impl Wiring<'_> {
     fn start_space_monitor(&self) -> io::Result<(SpaceMonitorGuard, SpaceController)> {
         let member = &self.member;
         let journal = self.journal.clone();
-        let guard = self.space.start(member.status.integrity().space_reporter(), move |event, text| journal.warn(event, text))?;
+        let guard =
+            self.space.start(member.status.integrity().space_reporter(), move |event, text| {
+                journal.warn(event, text)
+            })?;
         Ok((guard, SpaceController::new(member, self.space.clone(), self.config.alarm_clear_delay)))
     }
 
@@ -244,8 +328,14 @@ impl Wiring<'_> {
             started_with_data: member.status.revision() > 1,
             runtime: tokio::runtime::Handle::current(),
         };
-        let data = [self.config.data_dir.clone()].into_iter().chain(self.config.wal_dir.clone()).collect();
-        backup.start(source, MemberDirs { state_file: self.config.data_dir.join(backup::STATE_FILE), data }).map(Some)
+        let data =
+            [self.config.data_dir.clone()].into_iter().chain(self.config.wal_dir.clone()).collect();
+        backup
+            .start(
+                source,
+                MemberDirs { state_file: self.config.data_dir.join(backup::STATE_FILE), data },
+            )
+            .map(Some)
     }
 
     fn protocol_outputs(
@@ -279,7 +369,9 @@ impl Wiring<'_> {
         let Wiring { config, me, clock, .. } = *self;
         let settings = WatchServerSettings {
             progress_interval: config.watch_progress_notify_interval,
-            buffer_bytes_total: config.memory_limit.share(16, WatchServerSettings::default().buffer_bytes_total),
+            buffer_bytes_total: config
+                .memory_limit
+                .share(16, WatchServerSettings::default().buffer_bytes_total),
             ..WatchServerSettings::default()
         };
         let dispatcher = WatchDispatcher::new(replica.machine().revision(), settings, random_u64());
@@ -289,30 +381,52 @@ impl Wiring<'_> {
             jitter_seed: Some(random_u64()),
             idle_flush_delay: Some(IDLE_FLUSH_DELAY),
             throttle_sweep_bytes: config.memory_limit.share(64, defaults.throttle_sweep_bytes),
-            reject_writes_bytes: config.memory_limit.share(16, defaults.reject_writes_bytes).max(2 * defaults.flush_bytes),
+            reject_writes_bytes: config
+                .memory_limit
+                .share(16, defaults.reject_writes_bytes)
+                .max(2 * defaults.flush_bytes),
             ..defaults
         };
 
-        let startup = if is_repairing { Startup::repairing(me) } else { Startup::new(me, replica.status().committed.index) };
+        let startup = if is_repairing {
+            Startup::repairing(me)
+        } else {
+            Startup::new(me, replica.status().committed.index)
+        };
         let publisher = Publisher::default();
         let housekeeping = Housekeeping::new(dispatcher, replica.machine().applied(), options);
         let streams = Streams::new(clients.watches, self.member.metrics.clone());
         let outputs = self.replica_outputs(to_protocol);
         let audit = self.member.audit.clone();
-        let task = ReplicaLoop::new(replica, housekeeping, startup, publisher, clock, streams, outputs, audit);
+        let task = ReplicaLoop::new(
+            replica,
+            housekeeping,
+            startup,
+            publisher,
+            clock,
+            streams,
+            outputs,
+            audit,
+        );
         let inputs = ReplicaInputs { protocol: from_protocol, requests: clients.requests };
 
         let (stopped_tx, stopped) = oneshot::channel();
         let task = async move { drop(stopped_tx.send(task.run(inputs).await)) };
         let handle = if loops_have_own_threads(config.threads) {
-            SpawnedLoopHandle::on_thread(format!("{}-replica", config.name), Box::new(|| Box::pin(task)))?
+            SpawnedLoopHandle::on_thread(
+                format!("{}-replica", config.name),
+                Box::new(|| Box::pin(task)),
+            )?
         } else {
             SpawnedLoopHandle::from_task(&spawn(task))
         };
         Ok((handle, stopped))
     }
 
-    fn replica_outputs(&self, protocol: replica_queue::Sender<MessageFromReplica>) -> ReplicaOutputs {
+    fn replica_outputs(
+        &self,
+        protocol: replica_queue::Sender<MessageFromReplica>,
+    ) -> ReplicaOutputs {
         let member = &self.member;
         ReplicaOutputs {
             me: self.me,

@@ -37,7 +37,8 @@ pub(super) async fn initialize(
     config: &Arc<Config>,
     audit: &mut Option<Arc<AuditLog>>,
 ) -> Result<RunningMemberParts, StartError> {
-    // Bind the ports first: if two members are configured with the same ports, the conflict shows before either touches its data.
+    // Bind the ports first: if two members are configured with the same ports, the conflict shows
+    // before either touches its data.
     let panic_watch = PanicWatch::default();
     let listeners = Listeners::bind(config, &panic_watch).await?;
 
@@ -61,29 +62,44 @@ pub(super) async fn initialize(
             let (store, cluster) = join(blank, config, &client).await?;
             (store, Some(cluster))
         }
-        OpenOutcome::Blank(blank) => (bootstrap_member(blank, config, &client, listeners.start_gate()).await?, None),
+        OpenOutcome::Blank(blank) => {
+            (bootstrap_member(blank, config, &client, listeners.start_gate()).await?, None)
+        }
     };
     recovery_flags::record(config, &disk)?;
     copied::mark_original(config);
     let has_diverged = diverged::check_marker(&disk)?;
 
     // An empty keyspace does not know the current peers yet.
-    let member_list = if store.machine.members().len() == 0 { MembershipFile::read(&disk) } else { None };
+    let member_list =
+        if store.machine.members().len() == 0 { MembershipFile::read(&disk) } else { None };
     let configuration = assemble::recover(&store, member_list.as_ref())?;
     let cluster = joined.unwrap_or_else(|| configuration.clone());
-    let OpenedMemberDir { identity, recovered, log, machine, awaited_snapshot, data_file_dir: dir, journal, lock } = store;
+    let OpenedMemberDir {
+        identity,
+        recovered,
+        log,
+        machine,
+        awaited_snapshot,
+        data_file_dir: dir,
+        journal,
+        lock,
+    } = store;
 
     let clock = Clock::new();
     let me = identity.member();
-    let request_log = RequestLog::new(config.warning_request_duration, config.warning_apply_duration);
-    let metrics = Arc::new(Metrics::new(me).with_request_log(request_log).with_audit_counters(audit.clone()));
+    let request_log =
+        RequestLog::new(config.warning_request_duration, config.warning_apply_duration);
+    let metrics =
+        Arc::new(Metrics::new(me).with_request_log(request_log).with_audit_counters(audit.clone()));
     metrics.set_feature_gates(&config.reported_feature_gates);
     if let Some(bytes) = config.quota_backend_bytes {
         metrics.quota(bytes);
     }
 
     let rejected_peers = RejectedPeers::default();
-    let (file, dir_ids) = DirIdsFile::open(&disk, me, DirId::new(random_u64()).expect("random value is nonzero"))?;
+    let (file, dir_ids) =
+        DirIdsFile::open(&disk, me, DirId::new(random_u64()).expect("random value is nonzero"))?;
     let shared = Arc::new(TransportState {
         identity: Identity::new(
             me,
@@ -92,7 +108,8 @@ pub(super) async fn initialize(
             (&cluster.urls_of(me), machine.applied().index),
             &config.listen_peer_urls,
         ),
-        has_data: recovered.terms.last().is_some_and(|&(_, term)| term > FIRST_TERM) || recovered.base.epoch > FIRST_TERM,
+        has_data: recovered.terms.last().is_some_and(|&(_, term)| term > FIRST_TERM)
+            || recovered.base.epoch > FIRST_TERM,
         has_legacy_peer: Arc::default(),
         known_members: DirIdRegistry::new(cluster.names(), file, dir_ids, rejected_peers.clone()),
         rejected_peers,
@@ -100,7 +117,9 @@ pub(super) async fn initialize(
         election_timeout: config.election_timeout,
         client,
         metrics: metrics.clone(),
-        priority: watch::Sender::new(replica::PriorityAnnouncement::not_ready(config.leader_priority)),
+        priority: watch::Sender::new(replica::PriorityAnnouncement::not_ready(
+            config.leader_priority,
+        )),
         condition: watch::Sender::new(StorageCondition {
             is_repairing: awaited_snapshot.is_some() || recovered.lost.is_some(),
             ..StorageCondition::default()
@@ -114,8 +133,10 @@ pub(super) async fn initialize(
     // As in etcd, skip the check on a newly bootstrapped member, which has no data yet.
     if config.initial_corrupt_check && !has_diverged && machine.revision() > 1 {
         let members: Vec<_> = machine.members().cloned().collect();
-        let checked = corruption::check_at_start(&machine, &members, &shared, config.request_timeout()).await;
-        // A read error also causes a hash mismatch. The replica reports it before serving, which starts a repair.
+        let checked =
+            corruption::check_at_start(&machine, &members, &shared, config.request_timeout()).await;
+        // A read error also causes a hash mismatch. The replica reports it before serving, which
+        // starts a repair.
         if machine.values().is_intact() {
             checked?;
         }
@@ -136,7 +157,8 @@ pub(super) async fn initialize(
         space,
     };
 
-    let (mut protocol, replica) = assemble::member(config, &recovered, machine, &configuration, codec, random_u64(), clock);
+    let (mut protocol, replica) =
+        assemble::member(config, &recovered, machine, &configuration, codec, random_u64(), clock);
     // A discarded data file needs a snapshot even if the log is complete.
     if disk.awaited_snapshot.is_some() {
         protocol.consensus_mut().become_witness();
@@ -148,6 +170,15 @@ pub(super) async fn initialize(
         status.set_diverged();
     }
 
-    let parts = UnconnectedMemberParts { disk, protocol, replica, cluster, clock, status, shared, audit: audit.clone() };
+    let parts = UnconnectedMemberParts {
+        disk,
+        protocol,
+        replica,
+        cluster,
+        clock,
+        status,
+        shared,
+        audit: audit.clone(),
+    };
     connect(config, parts, listeners)
 }

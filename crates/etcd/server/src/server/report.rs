@@ -19,7 +19,10 @@ fn report(me: NodeId, shared: &SharedStatus) -> String {
     let status = shared.status();
     let leader = status.leader.map_or_else(|| "none".to_owned(), |leader| leader.to_string());
     let readiness = shared.startup().not_ready_reason().unwrap_or("serving clients");
-    let mut text = format!("member {me}: {}, term {}, leader {leader}; {readiness}\n", status.role, status.epoch);
+    let mut text = format!(
+        "member {me}: {}, term {}, leader {leader}; {readiness}\n",
+        status.role, status.epoch
+    );
     text += &format!(
         "log: committed {}, applied {}; revision {}; pending requests: {}\n",
         status.committed.index,
@@ -31,7 +34,11 @@ fn report(me: NodeId, shared: &SharedStatus) -> String {
     text += "recent decisions:\n";
     let decisions = shared.decisions();
     for decision in &decisions[decisions.len().saturating_sub(DECISIONS_MAX)..] {
-        text += &format!("  {} {}\n", format_timestamp(Duration::from_millis(decision.wall_ms)), decision.text);
+        text += &format!(
+            "  {} {}\n",
+            format_timestamp(Duration::from_millis(decision.wall_ms)),
+            decision.text
+        );
     }
     text
 }

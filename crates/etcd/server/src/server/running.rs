@@ -123,7 +123,12 @@ impl RunningMemberParts {
             full_interval: config.corrupt_check_time,
             timeout: config.request_timeout(),
         };
-        spawn(panic_watch.task(corruption::monitor(handle.clone(), status.clone(), shared.clone(), schedule)));
+        spawn(panic_watch.task(corruption::monitor(
+            handle.clone(),
+            status.clone(),
+            shared.clone(),
+            schedule,
+        )));
 
         let config = Arc::new(config.with_bound_ports(&client_addresses));
         let announcing = spawn(panic_watch.task(announce(
@@ -190,14 +195,21 @@ impl RunningMemberParts {
         }
 
         // RKE2 may stop a removed member before it exits by itself.
-        if transport.is_removed(me) || matches!(stopped, Err(FatalError::Removed | FatalError::Superseded(_))) {
+        if transport.is_removed(me)
+            || matches!(stopped, Err(FatalError::Removed | FatalError::Superseded(_)))
+        {
             write_tombstone(&config);
         }
 
-        if let Err(reason @ (FatalError::DataFileReplaced | FatalError::DataFileDiscarded)) = &stopped {
+        if let Err(reason @ (FatalError::DataFileReplaced | FatalError::DataFileDiscarded)) =
+            &stopped
+        {
             journal.record(journal::Event::StopRequested, format!("restarts: {reason}"));
         } else if let Err(error) = &stopped {
-            journal.record(journal::Event::Failed { error: error.to_string() }, format!("stopped on a fatal error: {error}"));
+            journal.record(
+                journal::Event::Failed { error: error.to_string() },
+                format!("stopped on a fatal error: {error}"),
+            );
         }
 
         if let Err(FatalError::Damaged(damage)) = &stopped
@@ -227,7 +239,8 @@ async fn announce(
     status.serving().await;
 
     for url in &config.listen_client_urls {
-        let security = if url.is_secure() { "securely" } else { "insecurely; this is strongly discouraged!" };
+        let security =
+            if url.is_secure() { "securely" } else { "insecurely; this is strongly discouraged!" };
         info!(address = url.as_str(), "ready to serve client requests");
         info!(address = url.as_str(), "serving client traffic {security}");
     }

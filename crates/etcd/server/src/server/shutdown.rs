@@ -18,7 +18,9 @@ pub(super) async fn shut_down_gracefully(
         match step {
             ShutdownStep::TransferLeadership => match handle.transfer(None).await {
                 Ok(()) => info!("transferred leadership"),
-                Err(NoResponse::Rejected(Rejection::BadTransferee)) => info!("skipped leadership transfer: no eligible member"),
+                Err(NoResponse::Rejected(Rejection::BadTransferee)) => {
+                    info!("skipped leadership transfer: no eligible member")
+                }
                 Err(error) => info!(?error, "leadership transfer failed"),
             },
             ShutdownStep::DrainClients => {

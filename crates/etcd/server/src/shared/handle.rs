@@ -1,7 +1,8 @@
 //! Sends client requests to the replica and returns its responses.
 //!
-//! Client threads can fill the queue faster than the replica drains it. A request therefore counts against the queue limit until
-//! it is dequeued, even if its client has disconnected. After that, the replica's limits apply.
+//! Client threads can fill the queue faster than the replica drains it. A request therefore counts
+//! against the queue limit until it is dequeued, even if its client has disconnected. After that,
+//! the replica's limits apply.
 
 use super::views::ViewSender;
 use crate::budget::{Budget, Reservation};
@@ -11,7 +12,10 @@ use consensus::{NodeId, StateMachine};
 use etcd_member::{ChecksumScope, ReadIndexRequest, SharedReadIndex};
 use futures_util::FutureExt;
 use futures_util::future::Shared;
-use keyspace::{Command, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, MembersResult, Query, TxnResult};
+use keyspace::{
+    Command, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, MembersResult,
+    Query, TxnResult,
+};
 use replica::{CallGuard, CallHandle, FairShare, Rejection};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
@@ -25,7 +29,8 @@ pub(crate) const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
 /// A response, with the log position at which it was produced.
 pub(crate) type RequestOutcome = replica::RequestResult<KeyspaceResult>;
 
-/// Receives the result of a transaction whenever this member applies it, even after its call has ended. Large reads are left out.
+/// Receives the result of a transaction whenever this member applies it, even after its call has
+/// ended. Large reads are left out.
 pub(crate) type ResultSender = mpsc::UnboundedSender<TxnResult>;
 
 /// A request and its response channel.
@@ -68,7 +73,8 @@ pub(crate) enum Operation {
     WaitForSweep,
     /// Like `WaitForSweep`, and then returns free space to the file system in the background.
     Defragment,
-    /// Compacts the log up to the last flush, and returns free space to the file system. Has no response.
+    /// Compacts the log up to the last flush, and returns free space to the file system. Has no
+    /// response.
     TrimLog,
     /// Computes a checksum. May be slow, but blocks no other request.
     Checksum(ChecksumScope),
@@ -103,15 +109,19 @@ impl ReplicaHandle {
 
     /// Reserves queue space for work that waits for the replica thread. Fails if the queue is full.
     pub(crate) fn permit(&self, bytes: usize) -> Result<Reservation, NoResponse> {
-        self.queued.try_reserve(REQUEST_OVERHEAD_BYTES + bytes).ok_or(NoResponse::Rejected(Rejection::TooManyRequests))
+        self.queued
+            .try_reserve(REQUEST_OVERHEAD_BYTES + bytes)
+            .ok_or(NoResponse::Rejected(Rejection::TooManyRequests))
     }
 
-    /// Sends a request and waits for the state machine's response. The replica enforces the timeout.
+    /// Sends a request and waits for the state machine's response. The replica enforces the
+    /// timeout.
     pub(crate) async fn request(&self, operation: Operation) -> Result<KeyspaceResult, NoResponse> {
         machine_response(self.outcome(operation).await?)
     }
 
-    /// Like [`Self::request`]. The audit log attributes a write to `origin`, or to this member if there is none.
+    /// Like [`Self::request`]. The audit log attributes a write to `origin`, or to this member if
+    /// there is none.
     pub(crate) async fn request_for(
         &self,
         operation: Operation,
@@ -120,8 +130,8 @@ impl ReplicaHandle {
         machine_response(self.send(operation, None, origin, None).await?)
     }
 
-    /// Waits for a read index, after which local reads are at least as recent as this call (Raft thesis §6.4). Calls made before
-    /// the replica's next iteration share one request.
+    /// Waits for a read index, after which local reads are at least as recent as this call (Raft
+    /// thesis §6.4). Calls made before the replica's next iteration share one request.
     pub(crate) async fn wait_read_index(&self) -> Result<(), NoResponse> {
         let outcome = self
             .read_index
@@ -167,7 +177,8 @@ impl ReplicaHandle {
         drop(self.send_unbudgeted(Operation::TrimLog));
     }
 
-    /// Queues an operation even if the queue is full. If the replica has stopped, the response channel closes.
+    /// Queues an operation even if the queue is full. If the replica has stopped, the response
+    /// channel closes.
     fn send_unbudgeted(&self, operation: Operation) -> oneshot::Receiver<RequestOutcome> {
         let (response_tx, response_rx) = oneshot::channel();
         let _ = self.requests.send(ReplicaRequest {
@@ -204,7 +215,8 @@ impl ReplicaHandle {
         }
     }
 
-    /// Returns the locally applied current and removed members, or `None` if the member is stopping.
+    /// Returns the locally applied current and removed members, or `None` if the member is
+    /// stopping.
     pub(crate) async fn members(&self) -> Option<MembersResult> {
         self.request_members(Operation::LocalRead(Query::Members)).await
     }
@@ -244,8 +256,12 @@ impl ReplicaHandle {
         let guard = CallGuard::begin();
         let call = guard.handle();
         let permit = match &operation {
-            Operation::Write(command) | Operation::DeferrableWrite(command, _) => self.permit(command.bytes())?,
-            Operation::Read(query) | Operation::LocalRead(query) => self.permit(<Keyspace>::query_bytes(query))?,
+            Operation::Write(command) | Operation::DeferrableWrite(command, _) => {
+                self.permit(command.bytes())?
+            }
+            Operation::Read(query) | Operation::LocalRead(query) => {
+                self.permit(<Keyspace>::query_bytes(query))?
+            }
             Operation::Announced
             | Operation::ReadIndex(_)
             | Operation::Barrier
@@ -262,11 +278,21 @@ impl ReplicaHandle {
         if is_read {
             progress::begin_read_index();
         } else if matches!(operation, Operation::Write(_) | Operation::DeferrableWrite(..)) {
-            progress::with(|progress| (progress.submitted, progress.index) = (Some(Instant::now()), None));
+            progress::with(|progress| {
+                (progress.submitted, progress.index) = (Some(Instant::now()), None)
+            });
         }
 
         self.requests
-            .send(ReplicaRequest { operation, response_tx, slot, permit, origin: origin.cloned(), call, result_tx })
+            .send(ReplicaRequest {
+                operation,
+                response_tx,
+                slot,
+                permit,
+                origin: origin.cloned(),
+                call,
+                result_tx,
+            })
             .map_err(|_| NoResponse::Stopped)?;
         let outcome = response_rx.await.map_err(|_| NoResponse::Stopped)?;
 
@@ -310,13 +336,17 @@ mod tests {
             read
         };
         let early = [begin(), begin()];
-        let ReplicaRequest { operation: Operation::ReadIndex(request), response_tx, .. } = queue.try_recv().unwrap() else {
+        let ReplicaRequest { operation: Operation::ReadIndex(request), response_tx, .. } =
+            queue.try_recv().unwrap()
+        else {
             panic!()
         };
         assert!(queue.is_empty());
         request.start();
         let mut late = begin();
-        response_tx.send(RequestOutcome::Read(consensus::Position::ZERO, Ok(KeyspaceResponse::Done))).unwrap();
+        response_tx
+            .send(RequestOutcome::Read(consensus::Position::ZERO, Ok(KeyspaceResponse::Done)))
+            .unwrap();
         assert_eq!(early.map(FutureExt::now_or_never), [Some(Ok(())); 2]);
         assert_eq!(late.as_mut().now_or_never(), None);
         drop(queue);
@@ -328,7 +358,12 @@ mod tests {
         let (requests, mut queue) = mpsc::unbounded_channel();
         let handle = ReplicaHandle::new(requests);
         let request = PutRequest { value: vec![0; 1 << 20].into(), ..PutRequest::default() };
-        let put_and_cancel = || handle.outcome(Operation::Write(Command::Put(request.clone()))).now_or_never().map(Result::err);
+        let put_and_cancel = || {
+            handle
+                .outcome(Operation::Write(Command::Put(request.clone())))
+                .now_or_never()
+                .map(Result::err)
+        };
         let queued = (0..1000).take_while(|_| put_and_cancel().is_none()).count();
         assert_eq!(queued, (QUEUED_BYTES_MAX >> 20) - 1);
         assert_eq!(put_and_cancel(), Some(Some(NoResponse::Rejected(Rejection::TooManyRequests))));

@@ -1,10 +1,11 @@
 //! The space quota, and the state of the NOSPACE alarm.
 //!
-//! As in etcd, the member that receives a write rejects it before proposing it and raises the NOSPACE alarm through the log,
-//! after which all members reject writes. Unlike in etcd, usage is the size of the retained history rather than of a file that
-//! never shrinks. Compaction alone therefore frees space, and the member clears its alarm once space has been free for a while.
-//! That delay lets an operator who follows etcd's guide disarm the alarm manually and see it clear. A full disk raises the same
-//! alarm (`cluster::space`).
+//! As in etcd, the member that receives a write rejects it before proposing it and raises the
+//! NOSPACE alarm through the log, after which all members reject writes. Unlike in etcd, usage is
+//! the size of the retained history rather than of a file that never shrinks. Compaction alone
+//! therefore frees space, and the member clears its alarm once space has been free for a while.
+//! That delay lets an operator who follows etcd's guide disarm the alarm manually and see it clear.
+//! A full disk raises the same alarm (`cluster::space`).
 
 use super::handle::{Operation, ReplicaHandle};
 use consensus::NodeId;
@@ -17,7 +18,8 @@ use tracing::warn;
 pub(crate) const LEASE_BYTES: u64 = 64;
 /// Quota overhead per key (etcd: kvOverhead).
 const KEY_OVERHEAD_BYTES: u64 = 256;
-/// The alarm clears once free space exceeds the quota divided by this value, so that it does not flap with every put.
+/// The alarm clears once free space exceeds the quota divided by this value, so that it does not
+/// flap with every put.
 const HYSTERESIS_DIVISOR: u64 = 10;
 
 /// The space quota and the current usage.
@@ -53,7 +55,9 @@ impl Quota {
     /// Records the usage and the alarms of member `me`.
     pub(crate) fn observe(&self, machine: &Machine, me: NodeId) {
         self.set_used(machine.bytes());
-        let is_raised = machine.alarms().any(|alarm| *alarm == Alarm { alarm: AlarmKind::NoSpace, member: me.0 });
+        let is_raised = machine
+            .alarms()
+            .any(|alarm| *alarm == Alarm { alarm: AlarmKind::NoSpace, member: me.0 });
         let is_corrupt = machine.alarms().any(|alarm| alarm.alarm == AlarmKind::Corrupt);
         for (flag, value) in self.applied.iter().zip([machine.is_capped(), is_raised, is_corrupt]) {
             flag.store(value, Ordering::Relaxed);
@@ -65,7 +69,8 @@ impl Quota {
     }
 
     pub(crate) fn alarms(&self) -> AppliedAlarms {
-        let [is_capped, is_raised, is_corrupt] = self.applied.each_ref().map(|flag| flag.load(Ordering::Relaxed));
+        let [is_capped, is_raised, is_corrupt] =
+            self.applied.each_ref().map(|flag| flag.load(Ordering::Relaxed));
         AppliedAlarms { is_capped, is_raised, is_corrupt }
     }
 
@@ -87,14 +92,21 @@ impl Quota {
 
     /// Returns whether `bytes` more fit within the quota and the disk. Zero bytes always fit.
     pub(crate) fn allows(&self, bytes: u64) -> bool {
-        bytes == 0 || !self.is_disk_full() && self.limit.is_none_or(|limit| self.used().saturating_add(bytes) < limit)
+        bytes == 0
+            || !self.is_disk_full()
+                && self.limit.is_none_or(|limit| self.used().saturating_add(bytes) < limit)
     }
 
     /// Returns the change, if any, that this member's alarm needs.
     pub(crate) fn needed_action(&self, raised: bool) -> Option<AlarmAction> {
-        let is_over = |limit| self.used() >= if raised { limit - limit / HYSTERESIS_DIVISOR } else { limit };
+        let is_over =
+            |limit| self.used() >= if raised { limit - limit / HYSTERESIS_DIVISOR } else { limit };
         let is_needed = self.is_disk_full() || self.limit.is_some_and(is_over);
-        (is_needed != raised).then_some(if is_needed { AlarmAction::Activate } else { AlarmAction::Deactivate })
+        (is_needed != raised).then_some(if is_needed {
+            AlarmAction::Activate
+        } else {
+            AlarmAction::Deactivate
+        })
     }
 
     pub(crate) fn used(&self) -> u64 {
@@ -120,12 +132,16 @@ pub(crate) fn txn_cost(txn: &TxnRequest) -> u64 {
     branch(&txn.success).max(branch(&txn.failure))
 }
 
-/// Raises the alarm of member `me` unless it is already raised, so that further rejected writes add no log entries.
+/// Raises the alarm of member `me` unless it is already raised, so that further rejected writes add
+/// no log entries.
 pub(crate) async fn raise(handle: &ReplicaHandle, quota: &Quota, me: NodeId) {
     if quota.raised.swap(true, Ordering::Relaxed) {
         return;
     }
-    warn!("{}; raising the NOSPACE alarm", if quota.is_disk_full() { "the disk is full" } else { "space quota exceeded" });
+    warn!(
+        "{}; raising the NOSPACE alarm",
+        if quota.is_disk_full() { "the disk is full" } else { "space quota exceeded" }
+    );
     update_alarm(handle, me, AlarmAction::Activate).await;
 }
 
@@ -151,7 +167,11 @@ mod tests {
             (1000, Some(AlarmAction::Activate), None),
         ] {
             quota.set_used(used);
-            assert_eq!((quota.needed_action(false), quota.needed_action(true)), (if_cleared, if_raised), "{used} of 1000");
+            assert_eq!(
+                (quota.needed_action(false), quota.needed_action(true)),
+                (if_cleared, if_raised),
+                "{used} of 1000"
+            );
         }
         let tiny = Quota::new(Some(5));
         tiny.set_used(4);
@@ -167,17 +187,32 @@ mod tests {
         let quota = Quota::new(None);
         quota.set_used(u64::MAX);
         assert!(quota.allows(u64::MAX));
-        assert_eq!((quota.needed_action(true), quota.needed_action(false)), (Some(AlarmAction::Deactivate), None));
+        assert_eq!(
+            (quota.needed_action(true), quota.needed_action(false)),
+            (Some(AlarmAction::Deactivate), None)
+        );
         quota.set_disk_full(true);
         assert!(quota.allows(0) && !quota.allows(1));
-        assert_eq!((quota.needed_action(true), quota.needed_action(false)), (None, Some(AlarmAction::Activate)));
+        assert_eq!(
+            (quota.needed_action(true), quota.needed_action(false)),
+            (None, Some(AlarmAction::Activate))
+        );
     }
 
     #[test]
     fn txn_cost_is_the_max_of_its_branches() {
-        let put = |value: &'static str| Op::Put(PutRequest { key: "k".into(), value: value.into(), ..PutRequest::default() });
-        let txn = TxnRequest { success: vec![put("1"), put("2")], failure: vec![put("123")], ..TxnRequest::default() };
+        let put = |value: &'static str| {
+            Op::Put(PutRequest { key: "k".into(), value: value.into(), ..PutRequest::default() })
+        };
+        let txn = TxnRequest {
+            success: vec![put("1"), put("2")],
+            failure: vec![put("123")],
+            ..TxnRequest::default()
+        };
         assert_eq!(txn_cost(&txn), 2 * 258);
-        assert_eq!(txn_cost(&TxnRequest { success: vec![Op::Txn(txn)], ..TxnRequest::default() }), 2 * 258);
+        assert_eq!(
+            txn_cost(&TxnRequest { success: vec![Op::Txn(txn)], ..TxnRequest::default() }),
+            2 * 258
+        );
     }
 }

@@ -60,8 +60,14 @@ impl Leadership {
     /// `leaderless_since` is the previous value of that field.
     fn of(status: &Status, leaderless_since: Option<Instant>) -> Leadership {
         let has_applied_in_term = status.leader.is_some() && status.applied.epoch == status.epoch;
-        let leaderless_since = status.leader.is_none().then(|| leaderless_since.unwrap_or_else(Instant::now));
-        Leadership { term: status.epoch, leader: status.leader, has_applied_in_term, leaderless_since }
+        let leaderless_since =
+            status.leader.is_none().then(|| leaderless_since.unwrap_or_else(Instant::now));
+        Leadership {
+            term: status.epoch,
+            leader: status.leader,
+            has_applied_in_term,
+            leaderless_since,
+        }
     }
 }
 
@@ -131,7 +137,9 @@ impl SharedStatus {
         let changed = inner.status.leader != status.leader;
         if changed || inner.status.epoch != status.epoch {
             let leader = status.leader.map(|leader| leader.to_string());
-            inner.leader_history.record(wall_ms(), leader.as_deref().map(|leader| (leader, status.epoch)));
+            inner
+                .leader_history
+                .record(wall_ms(), leader.as_deref().map(|leader| (leader, status.epoch)));
         }
         if TermAndRole::of(&inner.status) != TermAndRole::of(&status) {
             self.term_and_role.store(Arc::new(TermAndRole::of(&status)));
@@ -164,9 +172,15 @@ impl SharedStatus {
         self.inner().phase
     }
 
-    pub(crate) fn set_availability(&self, impairment: Option<Impairment>, withdrawal: Option<Impairment>) {
+    pub(crate) fn set_availability(
+        &self,
+        impairment: Option<Impairment>,
+        withdrawal: Option<Impairment>,
+    ) {
         let mut inner = self.inner();
-        let has_changed = self.withdrawal.send_if_modified(|current| std::mem::replace(current, withdrawal) != withdrawal);
+        let has_changed = self
+            .withdrawal
+            .send_if_modified(|current| std::mem::replace(current, withdrawal) != withdrawal);
         if std::mem::replace(&mut inner.impairment, impairment) != impairment || has_changed {
             self.publish_startup(&inner);
         }
@@ -186,7 +200,9 @@ impl SharedStatus {
         let state = match (inner.phase, *self.withdrawal.borrow()) {
             (StartupState::Repairing, _) => StartupState::Repairing,
             _ if inner.has_diverged => StartupState::Diverged,
-            _ if inner.impairment == Some(Impairment::DiskFull) => StartupState::Suspended(Impairment::DiskFull),
+            _ if inner.impairment == Some(Impairment::DiskFull) => {
+                StartupState::Suspended(Impairment::DiskFull)
+            }
             (StartupState::Serving, Some(impairment)) => StartupState::Suspended(impairment),
             (phase, _) => phase,
         };
@@ -284,14 +300,18 @@ impl SharedStatus {
         self.inner().leader_history.all()
     }
 
-    /// Returns each member's last known log index and requests a refresh. The values date from just after the previous call.
+    /// Returns each member's last known log index and requests a refresh. The values date from just
+    /// after the previous call.
     pub(crate) fn poll_last_indexes(&self) -> SmallMap<NodeId, u64> {
         self.last_indexes_requested.store(true, Ordering::Relaxed);
         self.inner().last_indexes.clone()
     }
 
     /// Records each member's last log index, if a refresh was requested.
-    pub(crate) fn refresh_last_indexes<I: Iterator<Item = (NodeId, u64)>>(&self, last_indexes: impl FnOnce() -> I) {
+    pub(crate) fn refresh_last_indexes<I: Iterator<Item = (NodeId, u64)>>(
+        &self,
+        last_indexes: impl FnOnce() -> I,
+    ) {
         if self.last_indexes_requested.load(Ordering::Relaxed) {
             self.last_indexes_requested.store(false, Ordering::Relaxed);
             self.inner().last_indexes = last_indexes().collect();

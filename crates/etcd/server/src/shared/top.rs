@@ -34,7 +34,13 @@ impl MemberUsage {
 
     /// Responds to an administrator's query with JSON.
     pub(crate) fn respond(self: &Arc<Self>, query: Query) -> String {
-        let (response, scan) = self.usage.respond(self.time(Instant::now()), &query, self.version(), &<[u8]>::len, true);
+        let (response, scan) = self.usage.respond(
+            self.time(Instant::now()),
+            &query,
+            self.version(),
+            &<[u8]>::len,
+            true,
+        );
         self.start(scan, query.prefix.into());
         response
     }
@@ -56,7 +62,11 @@ impl MemberUsage {
     }
 
     async fn scan(self: Arc<Self>, mut scan: SpaceScan, prefix: Bytes) {
-        let Some(mut cursor) = self.view().await.map(|view| SpaceCursor::new(prefix, view.revision())) else { return };
+        let Some(mut cursor) =
+            self.view().await.map(|view| SpaceCursor::new(prefix, view.revision()))
+        else {
+            return;
+        };
         while let Some(view) = self.view().await.filter(|view| view.is_intact()) {
             let step = move || {
                 let rest = scan.step(|add| {
@@ -85,7 +95,8 @@ impl MemberUsage {
         }
     }
 
-    /// Returns `None` once the member has stopped. The request also makes the replica publish a withdrawn view.
+    /// Returns `None` once the member has stopped. The request also makes the replica publish a
+    /// withdrawn view.
     async fn view(&self) -> Option<Arc<ReadView>> {
         loop {
             self.handle.machine_status().await?;

@@ -1,11 +1,14 @@
-//! The read view that the replica thread publishes to readers. See `etcd_member::Publisher` for the publication rules.
+//! The read view that the replica thread publishes to readers. See `etcd_member::Publisher` for the
+//! publication rules.
 //!
-//! TLS, HTTP/2 and protobuf run on the connection's thread (`runtime::threads`). Writes reach the replica through one queue.
-//! Reads, including checksums and large ranges on other threads, use this view, which is published through `arc-swap`. It holds
-//! copy-on-write clones of the index and the recent values, and a redb read transaction.
+//! TLS, HTTP/2 and protobuf run on the connection's thread (`runtime::threads`). Writes reach the
+//! replica through one queue. Reads, including checksums and large ranges on other threads, use
+//! this view, which is published through `arc-swap`. It holds copy-on-write clones of the index and
+//! the recent values, and a redb read transaction.
 //!
-//! Over gRPC, a serializable read of a key in memory shares no lock or counter with other threads (`metrics::sharded`), except
-//! with simple tokens, `--metrics=extensive` or clients older than 3.4. Readers of the same key share its reference counts.
+//! Over gRPC, a serializable read of a key in memory shares no lock or counter with other threads
+//! (`metrics::sharded`), except with simple tokens, `--metrics=extensive` or clients older than
+//! 3.4. Readers of the same key share its reference counts.
 
 use arc_swap::{ArcSwapOption, Guard};
 use etcd_storage::FrozenValues;
@@ -47,13 +50,16 @@ impl PublishedView {
 
     /// Returns whether another thread has requested the view since the last call.
     pub(crate) fn take_requested(&self) -> bool {
-        self.is_requested.load(Ordering::Relaxed) && self.is_requested.swap(false, Ordering::Relaxed)
+        self.is_requested.load(Ordering::Relaxed)
+            && self.is_requested.swap(false, Ordering::Relaxed)
     }
 
     /// Returns `None` while the view is withdrawn.
     pub(crate) fn get(&self) -> Option<BorrowedView> {
         let view = self.view.load();
-        if (view.is_none() || !IS_PUBLISHER_THREAD.get()) && !self.is_requested.load(Ordering::Relaxed) {
+        if (view.is_none() || !IS_PUBLISHER_THREAD.get())
+            && !self.is_requested.load(Ordering::Relaxed)
+        {
             self.is_requested.store(true, Ordering::Relaxed);
         }
         view.is_some().then(|| BorrowedView(view))

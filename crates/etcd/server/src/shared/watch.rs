@@ -6,8 +6,8 @@
 //!         ╰────────────────────── consumed ◀──────────────────────────────────────────╯
 //! ```
 //!
-//! A slow client never blocks the member. Unread events are queued up to the stream's limit. Beyond that, the watcher keeps only
-//! a cursor and replays the history when the client resumes reading.
+//! A slow client never blocks the member. Unread events are queued up to the stream's limit. Beyond
+//! that, the watcher keeps only a cursor and replays the history when the client resumes reading.
 
 use crate::budget::Reservation;
 use etcd_member::WatchStreamRequest;
@@ -69,7 +69,10 @@ impl WatchHandle {
     }
 
     /// Opens a stream.
-    pub(crate) fn open(&self, permit: Reservation) -> (StreamId, mpsc::UnboundedReceiver<MessageToWatchStream>) {
+    pub(crate) fn open(
+        &self,
+        permit: Reservation,
+    ) -> (StreamId, mpsc::UnboundedReceiver<MessageToWatchStream>) {
         let stream = StreamId(self.last_stream_id.fetch_add(1, Ordering::Relaxed) + 1);
         let (sender, receiver) = mpsc::unbounded_channel();
         self.send(WatchCommand::Open { stream, sender, _permit: permit });

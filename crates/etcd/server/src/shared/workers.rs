@@ -1,4 +1,5 @@
-//! Worker threads for jobs that would block a serving thread too long: large reads, large responses and checksums.
+//! Worker threads for jobs that would block a serving thread too long: large reads, large responses
+//! and checksums.
 
 use crate::priority::lower_thread_priority;
 use std::io;
@@ -17,7 +18,8 @@ type Job = Box<dyn FnOnce() + Send>;
 pub(crate) struct Workers {
     /// For slower reads, such as pages of a range.
     pub(crate) readers: WorkerThreadPool,
-    /// For reads that sort, filter or compare a whole range. Separate, so that paginated reads do not queue behind them.
+    /// For reads that sort, filter or compare a whole range. Separate, so that paginated reads do
+    /// not queue behind them.
     pub(crate) scanners: WorkerThreadPool,
     /// Low-priority threads for checksums and the remainder of large ranges.
     pub(crate) background: WorkerThreadPool,
@@ -30,7 +32,10 @@ impl Workers {
         let threads = pool_threads();
         let pool = |kind: &str, on_start: fn()| {
             let mut builder = Builder::new_current_thread();
-            builder.thread_name(format!("{name}-{kind}")).max_blocking_threads(threads).on_thread_start(on_start);
+            builder
+                .thread_name(format!("{name}-{kind}"))
+                .max_blocking_threads(threads)
+                .on_thread_start(on_start);
             builder.build().map(|runtime| WorkerThreadPool(Some(runtime)))
         };
         Ok(Workers {
@@ -43,7 +48,10 @@ impl Workers {
 
 impl WorkerThreadPool {
     /// Runs `work` on one of the pool's threads.
-    pub(crate) fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> impl Future<Output = T> + 'static {
+    pub(crate) fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> impl Future<Output = T> + 'static {
         run_on(self.0.as_ref().expect("runtime is present until drop").handle().clone(), work)
     }
 }
@@ -60,9 +68,12 @@ pub(crate) fn pool_threads() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from).max(THREADS_MIN)
 }
 
-/// Runs the closure inline, or on a blocking thread if `is_large`. The current thread serves other clients and may be the
-/// replica's.
-pub(crate) async fn offload_if<T: Send + 'static>(is_large: bool, offload_if: impl FnOnce() -> T + Send + 'static) -> T {
+/// Runs the closure inline, or on a blocking thread if `is_large`. The current thread serves other
+/// clients and may be the replica's.
+pub(crate) async fn offload_if<T: Send + 'static>(
+    is_large: bool,
+    offload_if: impl FnOnce() -> T + Send + 'static,
+) -> T {
     if is_large { run_on(Handle::current(), offload_if).await } else { offload_if() }
 }
 

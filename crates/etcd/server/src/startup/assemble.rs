@@ -16,13 +16,17 @@ use storage::RecoveredLogMetadata;
 
 /// Batch size for reading the start of the log.
 const READ_BYTES: usize = 1 << 20;
-/// Maximum number of keys in a range that the state machine reads inline for a command. Larger ranges are deferred entirely to a
-/// worker.
+/// Maximum number of keys in a range that the state machine reads inline for a command. Larger
+/// ranges are deferred entirely to a worker.
 const UNDEFERRED_KEYS_MAX: usize = 16;
 
 /// Recovers the membership.
-pub(crate) fn recover(store: &OpenedMemberDir, copy: Option<&MembershipFile>) -> Result<StoredMemberList, FatalError> {
-    let mut members: SmallMap<u64, Member> = store.machine.members().map(|member| (member.id, member.clone())).collect();
+pub(crate) fn recover(
+    store: &OpenedMemberDir,
+    copy: Option<&MembershipFile>,
+) -> Result<StoredMemberList, FatalError> {
+    let mut members: SmallMap<u64, Member> =
+        store.machine.members().map(|member| (member.id, member.clone())).collect();
     if store.awaited_snapshot.is_some() {
         // A witness counts no votes, so its membership need not match a position in the log.
         return Ok(StoredMemberList::of(copy.into_iter().flat_map(|copy| copy.members.clone())));
@@ -33,8 +37,8 @@ pub(crate) fn recover(store: &OpenedMemberDir, copy: Option<&MembershipFile>) ->
     Ok(StoredMemberList::of(members.into_values()))
 }
 
-/// Reads the initial members from the log. Until something is applied, the log is uncompacted and starts with one entry per
-/// initial member.
+/// Reads the initial members from the log. Until something is applied, the log is uncompacted and
+/// starts with one entry per initial member.
 fn initial_members(store: &OpenedMemberDir) -> Result<SmallMap<u64, Member>, FatalError> {
     let mut members = SmallMap::new();
     let reader = store.log.reader();
@@ -50,7 +54,9 @@ fn initial_members(store: &OpenedMemberDir) -> Result<SmallMap<u64, Member>, Fat
             if entry.kind != EntryKind::Configuration {
                 return Ok(members);
             }
-            let decode_error = |error| FatalError::Log(format!("cannot decode log entry {}: {error}", entry.position));
+            let decode_error = |error| {
+                FatalError::Log(format!("cannot decode log entry {}: {error}", entry.position))
+            };
             let (_, change) = ConfChange::decode(&entry.data).map_err(decode_error)?;
             if let Some(MemberChange::Add(member)) = change {
                 members.insert(member.id, member);
@@ -61,8 +67,8 @@ fn initial_members(store: &OpenedMemberDir) -> Result<SmallMap<u64, Member>, Fat
     Ok(members)
 }
 
-/// Returns the minimum lease TTL in seconds. All members must agree, so it is rounded as in etcd: 1.5 election timeouts in whole
-/// heartbeats, then in whole seconds.
+/// Returns the minimum lease TTL in seconds. All members must agree, so it is rounded as in etcd:
+/// 1.5 election timeouts in whole heartbeats, then in whole seconds.
 fn min_lease_ttl(heartbeat: Duration, election: Duration) -> i64 {
     let ticks = election.as_millis() / heartbeat.as_millis().max(1);
     let min_millis = ticks * 3 / 2 * heartbeat.as_millis();
@@ -83,12 +89,17 @@ pub(crate) fn member(
     let configuration = cluster.configuration();
 
     machine.set_min_lease_ttl(min_lease_ttl(config.heartbeat_interval, config.election_timeout));
-    machine.set_lease_settings(LeaseFailoverSettings { extension: config.election_timeout, ..LeaseFailoverSettings::default() });
+    machine.set_lease_settings(LeaseFailoverSettings {
+        extension: config.election_timeout,
+        ..LeaseFailoverSettings::default()
+    });
     machine.set_learners_max(config.max_learners);
-    if config.max_learners > 1 && !keyspace::has_configurable_learner_limit(machine.status().cluster_version.as_deref()) {
+    if config.max_learners > 1
+        && !keyspace::has_configurable_learner_limit(machine.status().cluster_version.as_deref())
+    {
         tracing::warn!(
-            "--max-learners has no effect below cluster version 3.6; do not add a second learner through a Go member, or the \
-             memberships diverge"
+            "--max-learners has no effect below cluster version 3.6; do not add a second learner \
+             through a Go member, or the memberships diverge"
         );
     }
     machine.defer_reads_above(UNDEFERRED_KEYS_MAX);
@@ -138,9 +149,10 @@ pub(crate) fn member(
     let mut raft = Protocol::new(settings, recovered, seed, clock.now());
     if let Some(bound) = log.lost {
         tracing::warn!(
-            "the WAL lost entries after index {}; this member recovers them from the leader. Until then it does not campaign, and \
-             votes only for a member that provably has them. If no leader is elected although all members run, stop them and run \
-             `quorate recover` on an intact member, or `quorate salvage` if there is none",
+            "the WAL lost entries after index {}; this member recovers them from the leader. Until \
+             then it does not campaign, and votes only for a member that provably has them. If no \
+             leader is elected although all members run, stop them and run `quorate recover` on an \
+             intact member, or `quorate salvage` if there is none",
             log.last
         );
         raft.recover_lost_entries(bound);
@@ -160,7 +172,9 @@ mod tests {
 
     #[test]
     fn min_lease_ttl_matches_go_etcd() {
-        let min_ttl = |heartbeat, election| min_lease_ttl(Duration::from_millis(heartbeat), Duration::from_millis(election));
+        let min_ttl = |heartbeat, election| {
+            min_lease_ttl(Duration::from_millis(heartbeat), Duration::from_millis(election))
+        };
         assert_eq!((min_ttl(100, 1000), min_ttl(1000, 5000), min_ttl(500, 2500)), (2, 7, 4));
     }
 }

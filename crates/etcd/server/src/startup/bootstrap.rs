@@ -1,8 +1,9 @@
 //! Bootstraps a new cluster at a member's first start.
 //!
-//! An empty data directory may mean a lost disk (DESIGN: identity). The member therefore first queries whether its peers know its
-//! id, until a quorum has responded. A restarted peer gives a definitive response only after it has caught up with a leader.
-//! Known gap: a peer on its own first start also reports that it does not know the id.
+//! An empty data directory may mean a lost disk (DESIGN: identity). The member therefore first
+//! queries whether its peers know its id, until a quorum has responded. A restarted peer gives a
+//! definitive response only after it has caught up with a leader. Known gap: a peer on its own
+//! first start also reports that it does not know the id.
 
 use crate::cluster::backup::Site;
 use crate::config::Config;
@@ -28,13 +29,15 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 
-/// Time for which one round of queries waits for a silent peer, at the default timers. Its query continues in the next round.
+/// Time for which one round of queries waits for a silent peer, at the default timers. Its query
+/// continues in the next round.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a query, in member list timeouts. It only ends a connection that is dead.
 const QUERY_TIMEOUT_FACTOR: u32 = 4;
 /// Delay before querying unresponsive peers again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// Minimum time to wait for a connection from an unlisted peer. Peers dial a missing member every 100 ms.
+/// Minimum time to wait for a connection from an unlisted peer. Peers dial a missing member every
+/// 100 ms.
 const DIAL_WAIT_MIN: Duration = Duration::from_millis(300);
 
 /// Bootstraps a member in an empty data directory.
@@ -54,9 +57,10 @@ pub(crate) async fn bootstrap_member(
 
     ensure_not_bootstrapped(config, identity, client).await?;
     if config.initial_cluster.len() == 1 && !config.rebootstrap {
-        // The first member of a cluster that later grew still lists only itself in --initial-cluster, as with kubeadm. After
-        // losing its data it has no peer to query and would bootstrap a second cluster with the same id. Its former peers keep
-        // dialing it, so wait for them.
+        // The first member of a cluster that later grew still lists only itself in
+        // --initial-cluster, as with kubeadm. After losing its data it has no peer to query and
+        // would bootstrap a second cluster with the same id. Its former peers keep dialing it, so
+        // wait for them.
         tokio::time::sleep(DIAL_WAIT_MIN.max(3 * config.heartbeat_interval)).await;
         if let Some(peer) = gate.early_caller() {
             return Err(already_bootstrapped(config, me, peer));
@@ -66,16 +70,29 @@ pub(crate) async fn bootstrap_member(
     ensure_not_archived(config, identity).await?;
 
     info!(%identity, members = bootstrap.entries.len(), "bootstrapping a cluster");
-    let created = blank.create_keyspace(identity, bootstrap.hard_state, bootstrap.entries, config.cache_sizes());
+    let created = blank.create_keyspace(
+        identity,
+        bootstrap.hard_state,
+        bootstrap.entries,
+        config.cache_sizes(),
+    );
     Ok(created.map_err(FatalError::from)?)
 }
 
-/// Completes if this member bootstrapped alone while its former peers were down, and at least two of them (a possible quorum)
-/// have returned. A recovered member has removed its peers and is not affected.
-pub(crate) async fn duplicate_cluster(config: &Config, handle: &ReplicaHandle, rejected: &RejectedPeers) {
+/// Completes if this member bootstrapped alone while its former peers were down, and at least two
+/// of them (a possible quorum) have returned. A recovered member has removed its peers and is not
+/// affected.
+pub(crate) async fn duplicate_cluster(
+    config: &Config,
+    handle: &ReplicaHandle,
+    rejected: &RejectedPeers,
+) {
     while config.initial_cluster.len() == 1 && !config.rebootstrap {
         if rejected.other_history_count() >= 2
-            && handle.members().await.is_some_and(|list| list.members.len() == 1 && list.removed.is_empty())
+            && handle
+                .members()
+                .await
+                .is_some_and(|list| list.members.len() == 1 && list.removed.is_empty())
         {
             return;
         }
@@ -84,16 +101,23 @@ pub(crate) async fn duplicate_cluster(config: &Config, handle: &ReplicaHandle, r
     std::future::pending().await
 }
 
-/// Fails if a peer has seen this member run. An empty data directory may mean that the member lost its data, including its votes,
-/// so it must not reuse its id (etcd: "member … has already been bootstrapped").
+/// Fails if a peer has seen this member run. An empty data directory may mean that the member lost
+/// its data, including its votes, so it must not reuse its id (etcd: "member … has already been
+/// bootstrapped").
 ///
-/// Retries until a quorum, including this member, has responded. Otherwise, with the other members unreachable, it could be
-/// accepted by peers that are equally new. (A new cluster needs a quorum anyway.)
+/// Retries until a quorum, including this member, has responded. Otherwise, with the other members
+/// unreachable, it could be accepted by peers that are equally new. (A new cluster needs a quorum
+/// anyway.)
 ///
-/// Also waits while a peer has data but no quorum, because re-bootstrapping would fork the cluster's history. Only an operator
-/// may abandon that data, and only if the peer can distinguish the two histories. A peer that never learned this member's data
-/// directory id would mistake the new log for a continuation of the old one.
-async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpClient) -> Result<(), StartError> {
+/// Also waits while a peer has data but no quorum, because re-bootstrapping would fork the
+/// cluster's history. Only an operator may abandon that data, and only if the peer can distinguish
+/// the two histories. A peer that never learned this member's data directory id would mistake the
+/// new log for a continuation of the old one.
+async fn ensure_not_bootstrapped(
+    config: &Config,
+    me: Identity,
+    client: &HttpClient,
+) -> Result<(), StartError> {
     let peers = config.initial_cluster.iter().filter(|member| member.name != config.name);
     let mut pending: Vec<_> = peers.map(|member| (member, PeerQuery::default())).collect();
     let responses_needed = config.initial_cluster.len() / 2;
@@ -108,7 +132,9 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
             let own_urls = config.initial_advertise_peer_urls.clone();
             // A peer with data must be able to say so within the first round.
             let path = if query.verdict == PeerVerdict::Undecided { MEMBERS_WAIT } else { MEMBERS };
-            query.task = Some(tokio::spawn(async move { query_peer(&client, &urls, path, me, &own_urls, timeout).await }));
+            query.task = Some(tokio::spawn(async move {
+                query_peer(&client, &urls, path, me, &own_urls, timeout).await
+            }));
         }
 
         let deadline = Instant::now() + client.scaled(ROUND_TIMEOUT);
@@ -122,11 +148,13 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
                     responses += 1;
                     continue;
                 }
-                PeerVerdict::Added { peer, id, ran: true } => return Err(already_bootstrapped(config, id, &peer)),
+                PeerVerdict::Added { peer, id, ran: true } => {
+                    return Err(already_bootstrapped(config, id, &peer));
+                }
                 PeerVerdict::Added { peer, .. } => {
                     return Err(StartError::Joining(format!(
-                        "the value is \"new\", but this member was added to the running cluster at {peer}; start it with \
-                         --initial-cluster-state=existing"
+                        "the value is \"new\", but this member was added to the running cluster at \
+                         {peer}; start it with --initial-cluster-state=existing"
                     )));
                 }
                 PeerVerdict::Known(peer) => {
@@ -146,8 +174,8 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
         if is_quorum_empty && (config.rebootstrap || with_data.is_empty()) {
             if !with_data.is_empty() {
                 warn!(
-                    "--found-anew: bootstrapping an EMPTY cluster with a new history, without the data of {}; remove the \
-                     flag now",
+                    "--found-anew: bootstrapping an EMPTY cluster with a new history, without the \
+                     data of {}; remove the flag now",
                     with_data.join(", ")
                 );
             }
@@ -165,20 +193,28 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
     }
 }
 
-/// Fails if the continuous backup shows that this member has run before, even if all of its peers are down or empty.
+/// Fails if the continuous backup shows that this member has run before, even if all of its peers
+/// are down or empty.
 async fn ensure_not_archived(config: &Config, me: Identity) -> Result<(), StartError> {
     if config.rebootstrap {
         return Ok(());
     }
     let Some(backup) = &config.backup else { return Ok(()) };
-    let Some(owner) = archive::find_owner(&backup.location, archive::Product::Etcd).await else { return Ok(()) };
+    let Some(owner) = archive::find_owner(&backup.location, archive::Product::Etcd).await else {
+        return Ok(());
+    };
 
-    // An initial member that starts late finds an archive too, but one that does not know its directory. A sole one cannot be late.
+    // An initial member that starts late finds an archive too, but one that does not know its
+    // directory. A sole one cannot be late.
     let is_sole = config.initial_cluster.len() == 1;
-    let is_known = owner.history.cluster == Some(me.cluster()) && (is_sole || owner.history.dir_ids.get(me.member()).is_some());
+    let is_known = owner.history.cluster == Some(me.cluster())
+        && (is_sole || owner.history.dir_ids.get(me.member()).is_some());
     // A restored cluster may have another id.
     if is_known || is_sole && owner.has_address(&Site::new(config, me.member()).own_addresses()) {
-        return Err(StartError::Archived { dir: config.data_dir.display().to_string(), archive: backup.location.to_string() });
+        return Err(StartError::Archived {
+            dir: config.data_dir.display().to_string(),
+            archive: backup.location.to_string(),
+        });
     }
     Ok(())
 }
@@ -208,17 +244,20 @@ fn log_waiting(waiting: &[&str], with_data: &[&str], is_quorum_empty: bool) {
     // Only a quorum of empty members proves that data is lost.
     let advice = if is_quorum_empty {
         format!(
-            "A majority of the members are empty. If their disks are lost, run `quorate recover` on the most up-to-date of {names}; \
-             or, to abandon that data, start the empty members with --found-anew"
+            "A majority of the members are empty. If their disks are lost, run `quorate recover` \
+             on the most up-to-date of {names}; or, to abandon that data, start the empty members \
+             with --found-anew"
         )
     } else {
-        "Startup continues automatically once that cluster has a leader: start its other members".to_owned()
+        "Startup continues automatically once that cluster has a leader: start its other members"
+            .to_owned()
     };
 
     warn!(
         waiting_for = names,
-        "this member's data directory is empty, but {names} returned with data from this cluster and without a leader; refusing to \
-         re-bootstrap, which would fork the cluster's history. {advice}"
+        "this member's data directory is empty, but {names} returned with data from this cluster \
+         and without a leader; refusing to re-bootstrap, which would fork the cluster's history. \
+         {advice}"
     );
 }
 
@@ -289,32 +328,53 @@ async fn query_peer(
     fallback
 }
 
-/// Interprets a `/members` response. The peer has seen `me` run if it knows its data directory id or lists its client URLs, which
-/// a member publishes once it is serving.
-fn interpret_response(url: &Url, headers: &HeaderMap, body: &[u8], me: Identity, own_urls: &[Url]) -> PeerVerdict {
-    let knows_dir_id = known_members::parse_dir_ids(headers).is_some_and(|dir_ids| dir_ids.get(me.member()).is_some());
+/// Interprets a `/members` response. The peer has seen `me` run if it knows its data directory id
+/// or lists its client URLs, which a member publishes once it is serving.
+fn interpret_response(
+    url: &Url,
+    headers: &HeaderMap,
+    body: &[u8],
+    me: Identity,
+    own_urls: &[Url],
+) -> PeerVerdict {
+    let knows_dir_id = known_members::parse_dir_ids(headers)
+        .is_some_and(|dir_ids| dir_ids.get(me.member()).is_some());
     let cluster = headers.get(CLUSTER_ID).and_then(|id| id.to_str().ok());
     // Do not wait for another cluster's data at a misconfigured address.
     if headers.contains_key(HAS_DATA) && cluster == Some(format!("{:x}", me.cluster()).as_str()) {
         let has_leader = body.starts_with(KnownError::Timeout.text().as_bytes());
-        return if has_leader { PeerVerdict::Undecided } else { PeerVerdict::HasData { knows_me: knows_dir_id } };
+        return if has_leader {
+            PeerVerdict::Undecided
+        } else {
+            PeerVerdict::HasData { knows_me: knows_dir_id }
+        };
     }
 
     if body == STARTING.as_bytes() {
         return PeerVerdict::Undecided;
     }
 
-    let Ok(members) = json::from_slice::<Vec<Member>>("members", body) else { return PeerVerdict::Inconclusive };
+    let Ok(members) = json::from_slice::<Vec<Member>>("members", body) else {
+        return PeerVerdict::Inconclusive;
+    };
     let is_running = members.iter().any(|member| !member.client_urls.is_empty());
     let has_own_urls = |member: &&Member| {
-        !own_urls.is_empty() && own_urls.iter().all(|url| member.peer_urls.iter().any(|known| known == url.as_str()))
+        !own_urls.is_empty()
+            && own_urls.iter().all(|url| member.peer_urls.iter().any(|known| known == url.as_str()))
     };
     // Check this first: a member that was replaced is still remembered under its old id.
-    if let Some(member) = members.iter().find(has_own_urls).filter(|member| is_running && member.id != me.member().0) {
-        return PeerVerdict::Added { peer: url.clone(), id: NodeId(member.id), ran: !member.client_urls.is_empty() };
+    if let Some(member) =
+        members.iter().find(has_own_urls).filter(|member| is_running && member.id != me.member().0)
+    {
+        return PeerVerdict::Added {
+            peer: url.clone(),
+            id: NodeId(member.id),
+            ran: !member.client_urls.is_empty(),
+        };
     }
 
-    let announced = members.iter().any(|member| member.id == me.member().0 && !member.client_urls.is_empty());
+    let announced =
+        members.iter().any(|member| member.id == me.member().0 && !member.client_urls.is_empty());
     if knows_dir_id || announced { PeerVerdict::Known(url.clone()) } else { PeerVerdict::Unknown }
 }
 
@@ -327,10 +387,22 @@ mod tests {
     fn only_data_of_this_cluster_blocks_bootstrap() {
         let me = Identity::of(0xc1, NodeId(1));
         let verdict = |cluster: &'static str, dir_ids: &'static str| {
-            let headers = [("x-etcd-cluster-id", cluster), ("x-quorate-births", dir_ids), ("x-quorate-has-data", "true")];
-            let headers = headers.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
+            let headers = [
+                ("x-etcd-cluster-id", cluster),
+                ("x-quorate-births", dir_ids),
+                ("x-quorate-has-data", "true"),
+            ];
+            let headers = headers.map(|(name, value)| {
+                (HeaderName::from_static(name), HeaderValue::from_static(value))
+            });
             let url = Url::parse("http://127.0.0.1:2380").unwrap();
-            interpret_response(&url, &HeaderMap::from_iter(headers), b"etcdserver: no leader\n", me, &[])
+            interpret_response(
+                &url,
+                &HeaderMap::from_iter(headers),
+                b"etcdserver: no leader\n",
+                me,
+                &[],
+            )
         };
         assert_eq!(verdict("c1", "1=a,2=b"), PeerVerdict::HasData { knows_me: true });
         assert_eq!(verdict("c1", "2=b"), PeerVerdict::HasData { knows_me: false });
@@ -340,10 +412,17 @@ mod tests {
     #[test]
     fn peer_whose_read_times_out_has_not_lost_its_quorum() {
         let headers = [("x-etcd-cluster-id", "c1"), ("x-quorate-has-data", "true")];
-        let headers = headers.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
+        let headers = headers
+            .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
         let url = Url::parse("http://127.0.0.1:2380").unwrap();
         let me = Identity::of(0xc1, NodeId(1));
-        let verdict = interpret_response(&url, &HeaderMap::from_iter(headers), b"etcdserver: request timed out\n", me, &[]);
+        let verdict = interpret_response(
+            &url,
+            &HeaderMap::from_iter(headers),
+            b"etcdserver: request timed out\n",
+            me,
+            &[],
+        );
         assert_eq!(verdict, PeerVerdict::Undecided);
     }
 
@@ -352,21 +431,29 @@ mod tests {
         let (respond, response) = tokio::sync::oneshot::channel();
         let task = Some(tokio::spawn(async { response.await.unwrap() }));
         let mut query = PeerQuery { task, verdict: PeerVerdict::HasData { knows_me: true } };
-        assert_eq!(query.latest_verdict(Instant::now()).await, PeerVerdict::HasData { knows_me: true });
+        assert_eq!(
+            query.latest_verdict(Instant::now()).await,
+            PeerVerdict::HasData { knows_me: true }
+        );
 
         respond.send(PeerVerdict::Unknown).unwrap();
-        assert_eq!(query.latest_verdict(Instant::now() + Duration::from_secs(60)).await, PeerVerdict::Unknown);
+        assert_eq!(
+            query.latest_verdict(Instant::now() + Duration::from_secs(60)).await,
+            PeerVerdict::Unknown
+        );
     }
 
     #[test]
     fn replacement_for_known_member_must_join() {
         let me = Identity::of(0xc1, NodeId(1));
         let headers = [("x-etcd-cluster-id", "c1"), ("x-quorate-births", "1=a,2=b")];
-        let headers = headers.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
+        let headers = headers
+            .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
         let url = |port| Url::parse(&format!("http://127.0.0.1:{port}")).unwrap();
         let members = br#"[{"id":2,"peerURLs":["http://127.0.0.1:2"],"name":"m2","clientURLs":["http://127.0.0.1:3"]},
             {"id":7,"peerURLs":["http://127.0.0.1:1"],"name":""}]"#;
-        let verdict = interpret_response(&url(2), &HeaderMap::from_iter(headers), members, me, &[url(1)]);
+        let verdict =
+            interpret_response(&url(2), &HeaderMap::from_iter(headers), members, me, &[url(1)]);
         assert_eq!(verdict, PeerVerdict::Added { peer: url(2), id: NodeId(7), ran: false });
     }
 }

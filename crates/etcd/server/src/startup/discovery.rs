@@ -12,12 +12,15 @@ use tracing::info;
 /// Returns `config` with the discovered members as its initial cluster.
 pub(super) async fn discover(config: &Config) -> Result<Config, StartError> {
     let mut config = config.clone();
-    let me = MemberSpec { name: config.name.clone(), peer_urls: config.initial_advertise_peer_urls.clone() };
+    let me = MemberSpec {
+        name: config.name.clone(),
+        peer_urls: config.initial_advertise_peer_urls.clone(),
+    };
     config.initial_cluster = match &config.discovery {
         None => return Ok(config),
-        Some(Discovery::Dns { domain, suffix }) => {
-            dns::members(domain, suffix, me).await.map_err(|error| StartError::Discovery(error.to_string()))?
-        }
+        Some(Discovery::Dns { domain, suffix }) => dns::members(domain, suffix, me)
+            .await
+            .map_err(|error| StartError::Discovery(error.to_string()))?,
         Some(Discovery::Service(service)) => {
             config.initial_cluster_token.clone_from(&service.token);
             registry::join(service, &me).await?
@@ -29,13 +32,18 @@ pub(super) async fn discover(config: &Config) -> Result<Config, StartError> {
         && config.initial_advertise_peer_urls.iter().any(|url| url.is_secure())
         && config.peer_auto_tls.is_none()
     {
-        info!("peer certificates must be valid for {domain}, because --peer-trusted-ca-file is not set");
+        info!(
+            "peer certificates must be valid for {domain}, because --peer-trusted-ca-file is not \
+             set"
+        );
     }
     Ok(config)
 }
 
 /// Formats members as a value of `--initial-cluster`.
 fn format_members<'a>(members: impl IntoIterator<Item = &'a MemberSpec>) -> String {
-    let pairs = members.into_iter().flat_map(|member| member.peer_urls.iter().map(|url| format!("{}={url}", member.name)));
+    let pairs = members
+        .into_iter()
+        .flat_map(|member| member.peer_urls.iter().map(|url| format!("{}={url}", member.name)));
     pairs.collect::<Vec<_>>().join(",")
 }

@@ -1,7 +1,8 @@
 //! Prevents a recovery flag left in the configuration from splitting the cluster.
 //!
-//! `--force-new-cluster` takes effect only if the previous start did not have it and no quorum is running. A marker file in the
-//! data directory records the flag. An ignored flag does not stop the member, which may be needed for the quorum.
+//! `--force-new-cluster` takes effect only if the previous start did not have it and no quorum is
+//! running. A marker file in the data directory records the flag. An ignored flag does not stop the
+//! member, which may be needed for the quorum.
 
 use crate::config::Config;
 use crate::error::{FatalError, StartError};
@@ -24,7 +25,8 @@ pub(crate) async fn apply(
 ) -> Result<(), StartError> {
     if config.rebootstrap {
         warn!(
-            "--found-anew is ignored because this member has data. Remove it: after a quorum loses its disks, it would abandon the remaining data"
+            "--found-anew is ignored because this member has data. Remove it: after a quorum loses \
+             its disks, it would abandon the remaining data"
         );
     }
     if !config.force_new_cluster {
@@ -33,7 +35,8 @@ pub(crate) async fn apply(
 
     let ignore = |reason: &str| {
         warn!(
-            "--force-new-cluster is ignored because {reason}. Remove the flag. To recover from quorum loss, stop all members and run `quorate recover {} --yes`",
+            "--force-new-cluster is ignored because {reason}. Remove the flag. To recover from \
+             quorum loss, stop all members and run `quorate recover {} --yes`",
             cli::text::shell_word(config.data_dir.display())
         );
     };
@@ -45,23 +48,33 @@ pub(crate) async fn apply(
     }
 
     if let Some(awaited) = &store.awaited_snapshot {
-        let advice = "Remove the flag to repair the file from a peer, recover from another member, or run `quorate salvage`";
-        return Err(FatalError::Log(format!("--force-new-cluster: {}. {advice}", awaited.damage())).into());
+        let advice = "Remove the flag to repair the file from a peer, recover from another member, or run \
+             `quorate salvage`";
+        return Err(FatalError::Log(format!(
+            "--force-new-cluster: {}. {advice}",
+            awaited.damage()
+        ))
+        .into());
     }
     let summary = recover::summarize(store).map_err(start_error)?;
 
     let get = async |url: &Url, path: &str, timeout| {
-        client.get(url, path, client.scaled(timeout)).await.ok().map(|(head, body)| head.map(|()| body))
+        client
+            .get(url, path, client.scaled(timeout))
+            .await
+            .ok()
+            .map(|(head, body)| head.map(|()| body))
     };
     if let Some(running) = running_quorum(&summary, get).await {
         ignore(&format!("the cluster still has a quorum (running: {running})"));
     } else {
-        recover::remove_other_members(&summary, store, disk, &config.data_dir).map_err(start_error)?;
+        recover::remove_other_members(&summary, store, disk, &config.data_dir)
+            .map_err(start_error)?;
         warn!(
             removed = recover::describe(&summary.others),
             revision = store.machine.revision(),
-            "--force-new-cluster: this member is now the cluster's only member and has kept all of its log entries. Remove \
-             the flag"
+            "--force-new-cluster: this member is now the cluster's only member and has kept all of \
+             its log entries. Remove the flag"
         );
     }
     Ok(())
@@ -75,7 +88,8 @@ pub(super) fn start_error(error: RecoverError) -> StartError {
     }
 }
 
-/// Records durably whether this start has `--force-new-cluster`. Called before the cluster can grow.
+/// Records durably whether this start has `--force-new-cluster`. Called before the cluster can
+/// grow.
 pub(crate) fn record(config: &Config, disk: &Disk) -> Result<(), DiskError> {
     let update = || {
         match (has_marker(disk)?, config.force_new_cluster) {
@@ -90,13 +104,17 @@ pub(crate) fn record(config: &Config, disk: &Disk) -> Result<(), DiskError> {
     update().map_err(marker_error(disk))
 }
 
-/// Records the flag before a migration. Earlier releases wrote no marker, but their journal shows whether the last start began
-/// with this member as the only voter, as a start with the flag does.
+/// Records the flag before a migration. Earlier releases wrote no marker, but their journal shows
+/// whether the last start began with this member as the only voter, as a start with the flag does.
 pub(crate) fn record_legacy(config: &Config, disk: &Disk) -> Result<(), DiskError> {
     if !config.force_new_cluster {
         return Ok(());
     }
-    if journal::legacy_started_as_only_voter(&Journal::tail(disk, usize::MAX)?) { record(config, disk) } else { Ok(()) }
+    if journal::legacy_started_as_only_voter(&Journal::tail(disk, usize::MAX)?) {
+        record(config, disk)
+    } else {
+        Ok(())
+    }
 }
 
 fn has_marker(disk: &Disk) -> io::Result<bool> {
@@ -104,5 +122,9 @@ fn has_marker(disk: &Disk) -> io::Result<bool> {
 }
 
 fn marker_error(disk: &Disk) -> impl FnOnce(io::Error) -> DiskError {
-    |source| DiskError { operation: DiskOperation::Write, path: disk.describe(RECOVERY_FLAG), source }
+    |source| DiskError {
+        operation: DiskOperation::Write,
+        path: disk.describe(RECOVERY_FLAG),
+        source,
+    }
 }

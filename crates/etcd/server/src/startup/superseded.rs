@@ -1,4 +1,5 @@
-//! Stops a member whose cluster has continued without its data. A marker file keeps it stopped while that cluster is down.
+//! Stops a member whose cluster has continued without its data. A marker file keeps it stopped
+//! while that cluster is down.
 
 use super::rke2::write_tombstone;
 use crate::config::Config;
@@ -13,13 +14,19 @@ use tracing::warn;
 const MARKER_TEMP: &str = "superseded.tmp";
 
 pub(crate) fn check_marker(config: &Config, disk: &Disk) -> Result<(), StartError> {
-    let Ok(reason) = std::fs::read_to_string(Layout::of(&config.data_dir).path(MARKER)) else { return Ok(()) };
+    let Ok(reason) = std::fs::read_to_string(Layout::of(&config.data_dir).path(MARKER)) else {
+        return Ok(());
+    };
     write_tombstone(config);
     Err(error(disk, &format!("an earlier start found that {}", reason.trim())).into())
 }
 
 /// Completes with the reason once this member knows that it was superseded.
-pub(crate) async fn detect(transport: &Transport, handle: &ReplicaHandle, disk: &Disk) -> FatalError {
+pub(crate) async fn detect(
+    transport: &Transport,
+    handle: &ReplicaHandle,
+    disk: &Disk,
+) -> FatalError {
     let mut superseded_by = transport.shared.superseded_by.subscribe();
     let recovered = async { *superseded_by.wait_for(Option::is_some).await.ok()? };
     let reason = tokio::select! {
@@ -30,7 +37,9 @@ pub(crate) async fn detect(transport: &Transport, handle: &ReplicaHandle, disk: 
         () = later_members(transport, handle) => "its data is a copy from before the cluster had other members".to_owned(),
     };
 
-    if let Err(error) = storage::replace_file(disk, MARKER_TEMP, MARKER, format!("{reason}\n").as_bytes()) {
+    if let Err(error) =
+        storage::replace_file(disk, MARKER_TEMP, MARKER, format!("{reason}\n").as_bytes())
+    {
         warn!(%error, "failed to record that this member was superseded");
     }
     error(disk, &reason)
@@ -44,7 +53,9 @@ async fn later_members(transport: &Transport, handle: &ReplicaHandle) {
         let [Some(one), Some(other)] = *callers.borrow_and_update() else { continue };
         if let Some(list) = handle.linearizable_members().await
             && list.members.len() == 1
-            && [one, other].iter().all(|id| list.members[0].id != id.0 && !list.removed.contains(&id.0))
+            && [one, other]
+                .iter()
+                .all(|id| list.members[0].id != id.0 && !list.removed.contains(&id.0))
         {
             return;
         }
@@ -54,8 +65,9 @@ async fn later_members(transport: &Transport, handle: &ReplicaHandle) {
 
 fn error(disk: &Disk, reason: &str) -> FatalError {
     FatalError::Superseded(format!(
-        "this member was superseded: {reason}. Its data is unchanged. To rejoin, move its data directory aside and add it as a new \
-         member. To return to this data instead, stop the other cluster permanently and remove {}",
+        "this member was superseded: {reason}. Its data is unchanged. To rejoin, move its data \
+         directory aside and add it as a new member. To return to this data instead, stop the \
+         other cluster permanently and remove {}",
         disk.describe(MARKER)
     ))
 }

@@ -10,7 +10,9 @@ use etcd_server::{Config, Server};
 use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd_wire::pb::etcdserverpb::{PutRequest, PutResponse, RangeRequest, RangeResponse, StatusRequest, StatusResponse};
+use etcd_wire::pb::etcdserverpb::{
+    PutRequest, PutResponse, RangeRequest, RangeResponse, StatusRequest, StatusResponse,
+};
 use etcd_wire::url::Url;
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Bytes;
@@ -61,13 +63,19 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts `count` members, applying `adjust` to each configuration, and waits until they are ready.
+    /// Starts `count` members, applying `adjust` to each configuration, and waits until they are
+    /// ready.
     pub(crate) async fn start(count: usize, adjust: impl Fn(&mut Config)) -> Cluster {
         let mut cluster = Cluster::unstarted(count, adjust);
         // Start concurrently, because bootstrap needs a quorum.
-        let starting: Vec<_> = cluster.configs.iter().map(|config| tokio::spawn(Server::start(config.clone()))).collect();
+        let starting: Vec<_> = cluster
+            .configs
+            .iter()
+            .map(|config| tokio::spawn(Server::start(config.clone())))
+            .collect();
         for (index, member) in starting.into_iter().enumerate() {
-            cluster.members[index] = Some(member.await.expect("join start task").expect("start member"));
+            cluster.members[index] =
+                Some(member.await.expect("join start task").expect("start member"));
         }
         for member in cluster.members.iter_mut().flatten() {
             assert!(member.ready().await, "member exited before it was ready");
@@ -81,7 +89,10 @@ impl Cluster {
         let peers: Vec<u16> = (0..count).map(|_| free_port()).collect();
         let specs: Vec<MemberSpec> = (1..)
             .zip(&peers)
-            .map(|(number, &port)| MemberSpec { name: format!("m{number}"), peer_urls: vec![local(port)] })
+            .map(|(number, &port)| MemberSpec {
+                name: format!("m{number}"),
+                peer_urls: vec![local(port)],
+            })
             .collect();
         let configs = specs.iter().zip(peers).map(|(spec, peer)| {
             let mut config = Config::new(&spec.name, dir.path().join(&spec.name));
@@ -90,12 +101,17 @@ impl Cluster {
             config.listen_client_urls = vec![local(free_port())];
             config.advertise_client_urls = config.listen_client_urls.clone();
             config.initial_cluster = specs.clone();
-            // A fixed count keeps clients off the replica's thread, regardless of the number of CPUs.
+            // A fixed count keeps clients off the replica's thread, regardless of the number of
+            // CPUs.
             config.threads = 4.try_into().expect("nonzero");
             adjust(&mut config);
             config
         });
-        Cluster { configs: configs.collect(), members: (0..count).map(|_| None).collect(), _dir: dir }
+        Cluster {
+            configs: configs.collect(),
+            members: (0..count).map(|_| None).collect(),
+            _dir: dir,
+        }
     }
 
     /// Starts a member.
@@ -111,7 +127,12 @@ impl Cluster {
 
     /// Stops a member gracefully, like SIGTERM.
     pub(crate) async fn stop(&mut self, index: usize) {
-        self.members[index].take().expect("member is running").stop().await.expect("clean shutdown");
+        self.members[index]
+            .take()
+            .expect("member is running")
+            .stop()
+            .await
+            .expect("clean shutdown");
     }
 
     /// Returns a member's client address as `host:port`.
@@ -120,13 +141,16 @@ impl Cluster {
     }
 
     pub(crate) fn client(&self, index: usize) -> Client {
-        let channel = Endpoint::from_shared(format!("http://{}", self.address(index))).expect("valid endpoint").connect_lazy();
+        let channel = Endpoint::from_shared(format!("http://{}", self.address(index)))
+            .expect("valid endpoint")
+            .connect_lazy();
         Client { channel }
     }
 
     /// Sends an HTTP GET to a member's client port and returns the status code and body.
     pub(crate) async fn http(&self, index: usize, path: &str) -> (u16, String) {
-        let client: HttpClient<_, Empty<Bytes>> = HttpClient::builder(TokioExecutor::new()).build_http();
+        let client: HttpClient<_, Empty<Bytes>> =
+            HttpClient::builder(TokioExecutor::new()).build_http();
         let url = format!("http://{}{path}", self.address(index)).parse().expect("valid URL");
         let response = client.get(url).await.expect("HTTP request");
         let status = response.status().as_u16();
@@ -134,8 +158,14 @@ impl Cluster {
         (status, String::from_utf8(body.to_vec()).expect("valid UTF-8"))
     }
 
-    /// Calls the first member's JSON gateway at a path below `/v3/`, and returns the status code and the first response.
-    pub(crate) async fn gateway(&self, path: &str, json: &str, headers: &[(&str, &str)]) -> (u16, serde_json::Value) {
+    /// Calls the first member's JSON gateway at a path below `/v3/`, and returns the status code
+    /// and the first response.
+    pub(crate) async fn gateway(
+        &self,
+        path: &str,
+        json: &str,
+        headers: &[(&str, &str)],
+    ) -> (u16, serde_json::Value) {
         let transport = transports::Transport::JsonHttp1;
         let mut request = transport.request(("", ""), json, headers);
         *request.uri_mut() = format!("/v3/{path}").parse().expect("valid path");
@@ -154,11 +184,17 @@ impl Cluster {
     pub(crate) async fn leader(&self) -> usize {
         loop {
             let mut leaders = Vec::new();
-            for (index, _) in self.members.iter().enumerate().filter(|(_, member)| member.is_some()) {
-                leaders.push(self.client(index).status().await.map(|status| status.leader).unwrap_or(0));
+            for (index, _) in self.members.iter().enumerate().filter(|(_, member)| member.is_some())
+            {
+                leaders.push(
+                    self.client(index).status().await.map(|status| status.leader).unwrap_or(0),
+                );
             }
             leaders.dedup();
-            let index = self.members.iter().position(|member| member.as_ref().is_some_and(|member| leaders == [member.id()]));
+            let index = self
+                .members
+                .iter()
+                .position(|member| member.as_ref().is_some_and(|member| leaders == [member.id()]));
             if let Some(index) = index {
                 return index;
             }
@@ -175,7 +211,11 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) async fn put(&self, key: &str, value: &str) -> Result<PutResponse, Status> {
-        let request = PutRequest { key: key.to_owned().into(), value: value.to_owned().into(), ..PutRequest::default() };
+        let request = PutRequest {
+            key: key.to_owned().into(),
+            value: value.to_owned().into(),
+            ..PutRequest::default()
+        };
         Ok(KvClient::new(self.channel.clone()).put(request).await?.into_inner())
     }
 
@@ -187,11 +227,15 @@ impl Client {
     /// Returns the value of `key`. Panics if the key does not exist.
     pub(crate) async fn value(&self, key: &str) -> String {
         let response = self.get(key).await.expect("range request");
-        let value = response.kvs.first().unwrap_or_else(|| panic!("key {key} not found")).value.clone();
+        let value =
+            response.kvs.first().unwrap_or_else(|| panic!("key {key} not found")).value.clone();
         String::from_utf8(value.to_vec()).expect("valid UTF-8")
     }
 
     pub(crate) async fn status(&self) -> Result<StatusResponse, Status> {
-        Ok(MaintenanceClient::new(self.channel.clone()).status(StatusRequest::default()).await?.into_inner())
+        Ok(MaintenanceClient::new(self.channel.clone())
+            .status(StatusRequest::default())
+            .await?
+            .into_inner())
     }
 }

@@ -1,4 +1,5 @@
-//! A disk whose syncs can be stalled. `Config::test_disk` is a plain function, so the switches are global.
+//! A disk whose syncs can be stalled. `Config::test_disk` is a plain function, so the switches are
+//! global.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -90,7 +91,9 @@ impl DiskFile for Stallable<File> {
 
     fn sync(&self) -> io::Result<()> {
         let stalled_dirs = STALLED_DIRS.lock().expect("lock is not poisoned");
-        drop(RESUMED.wait_while(stalled_dirs, |dirs| dirs.iter().any(|dir| self.1.starts_with(dir))));
+        drop(
+            RESUMED.wait_while(stalled_dirs, |dirs| dirs.iter().any(|dir| self.1.starts_with(dir))),
+        );
         self.0.sync()
     }
 }

@@ -27,8 +27,13 @@ pub(crate) enum Transport {
 }
 
 /// The transports on which RPCs are served.
-pub(crate) const TRANSPORTS: [Transport; 5] =
-    [Transport::Grpc, Transport::GrpcGzip, Transport::JsonHttp1, Transport::JsonHttp2, Transport::WebSocket];
+pub(crate) const TRANSPORTS: [Transport; 5] = [
+    Transport::Grpc,
+    Transport::GrpcGzip,
+    Transport::JsonHttp1,
+    Transport::JsonHttp2,
+    Transport::WebSocket,
+];
 
 /// The gRPC method and the gateway path of an RPC.
 pub(crate) type Rpc = (&'static str, &'static str);
@@ -38,7 +43,8 @@ pub(crate) const WATCH: Rpc = ("etcdserverpb.Watch/Watch", "v3/watch");
 pub(crate) const LOCK: Rpc = ("v3lockpb.Lock/Lock", "v3/lock/lock");
 
 /// The headers that identify etcd's Go client, and the message after which it repeats any call.
-pub(crate) const CLIENTV3: [(&str, &str); 2] = [("client-api-version", "3.5"), ("user-agent", "grpc-go/1.59.0")];
+pub(crate) const CLIENTV3: [(&str, &str); 2] =
+    [("client-api-version", "3.5"), ("user-agent", "grpc-go/1.59.0")];
 pub(crate) const CLIENTV3_RETRY_MESSAGE: &str = "there is no connection available";
 
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -61,8 +67,16 @@ impl Transport {
     }
 
     /// The outcome of a call, up to its first response message.
-    pub(crate) async fn call(self, address: &str, rpc: Rpc, json: &str, headers: &[(&str, &str)]) -> Outcome {
-        let Ok(mut response) = self.send(address, self.request(rpc, json, headers)).await else { return Outcome::Reset };
+    pub(crate) async fn call(
+        self,
+        address: &str,
+        rpc: Rpc,
+        json: &str,
+        headers: &[(&str, &str)],
+    ) -> Outcome {
+        let Ok(mut response) = self.send(address, self.request(rpc, json, headers)).await else {
+            return Outcome::Reset;
+        };
         let status = response.status().as_u16();
         if status == 101 {
             let upgraded = TokioIo::new(hyper::upgrade::on(response).await.unwrap());
@@ -87,10 +101,20 @@ impl Transport {
         frame.trailers_ref().and_then(grpc_error).unwrap_or(Outcome::Served)
     }
 
-    pub(crate) fn request(self, (method, path): Rpc, json: &str, headers: &[(&str, &str)]) -> Request<Full<Bytes>> {
-        let host = headers.iter().find(|(name, _)| *name == "host").map_or("localhost", |(_, host)| host);
+    pub(crate) fn request(
+        self,
+        (method, path): Rpc,
+        json: &str,
+        headers: &[(&str, &str)],
+    ) -> Request<Full<Bytes>> {
+        let host =
+            headers.iter().find(|(name, _)| *name == "host").map_or("localhost", |(_, host)| host);
         let path = if self.is_grpc() { method } else { path };
-        let mut request = Request::post(if self.is_http2() { format!("http://{host}/{path}") } else { format!("/{path}") });
+        let mut request = Request::post(if self.is_http2() {
+            format!("http://{host}/{path}")
+        } else {
+            format!("/{path}")
+        });
         let mut body = json.as_bytes().to_vec();
         if self.is_grpc() {
             request = request.header("content-type", "application/grpc");
@@ -101,25 +125,45 @@ impl Transport {
                 gzip.write_all(&body).unwrap();
                 body = gzip.finish().unwrap();
             }
-            body = [&[u8::from(self == Transport::GrpcGzip)], &(body.len() as u32).to_be_bytes()[..], &body].concat();
+            body = [
+                &[u8::from(self == Transport::GrpcGzip)],
+                &(body.len() as u32).to_be_bytes()[..],
+                &body,
+            ]
+            .concat();
         } else if self == Transport::WebSocket {
-            request = request.method("GET").header("connection", "upgrade").header("upgrade", "websocket");
-            request = request.header("sec-websocket-version", "13").header("sec-websocket-key", "a2V5");
+            request = request
+                .method("GET")
+                .header("connection", "upgrade")
+                .header("upgrade", "websocket");
+            request =
+                request.header("sec-websocket-version", "13").header("sec-websocket-key", "a2V5");
             body.clear();
         }
-        let mut request = request.header("host", host).header("content-length", body.len()).body(body.into()).unwrap();
+        let mut request = request
+            .header("host", host)
+            .header("content-length", body.len())
+            .body(body.into())
+            .unwrap();
         for (name, value) in headers {
-            request.headers_mut().insert(HeaderName::try_from(*name).unwrap(), value.parse().unwrap());
+            request
+                .headers_mut()
+                .insert(HeaderName::try_from(*name).unwrap(), value.parse().unwrap());
         }
         request
     }
 
     /// Sends a request on a new connection.
-    pub(crate) async fn send(self, address: &str, request: Request<Full<Bytes>>) -> hyper::Result<Response<Incoming>> {
+    pub(crate) async fn send(
+        self,
+        address: &str,
+        request: Request<Full<Bytes>>,
+    ) -> hyper::Result<Response<Incoming>> {
         let socket = TcpStream::connect(address).await.unwrap();
         socket.set_nodelay(true).unwrap();
         if self.is_http2() {
-            let (mut sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await?;
+            let (mut sender, connection) =
+                http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await?;
             tokio::spawn(connection);
             sender.send_request(request).await
         } else {

@@ -1,4 +1,5 @@
-//! Reads redb's B-trees directly, because redb stops at the first corrupt page. This depends on the pinned redb's file format 3:
+//! Reads redb's B-trees directly, because redb stops at the first corrupt page. This depends on the
+//! pinned redb's file format 3:
 //!
 //! ```text
 //!   leaf     1, unused u8, count u16, [key ends u32…], [value ends u32…], keys, values           ends only for variable widths
@@ -7,8 +8,8 @@
 //!   root     page u64, checksum u128, rows u64
 //! ```
 //!
-//! A branch has one more child than keys, and a key is the inclusive upper bound of its child. The parent's XXH3 checksum
-//! verifies a node even if the page checksums are lost.
+//! A branch has one more child than keys, and a key is the inclusive upper bound of its child. The
+//! parent's XXH3 checksum verifies a node even if the page checksums are lost.
 
 use super::pages::RawPages;
 use bytes::Bytes;
@@ -61,32 +62,53 @@ impl Tree {
     /// The trees that list the user's tables and redb's own, as of the last commit.
     pub(super) fn catalogs(header: &[u8]) -> [Option<Tree>; 2] {
         let slot = &header[64 + 128 * usize::from(header[9] & 1)..];
-        [0, 1].map(|number| Tree::at(&slot[8 + 32 * number..], Widths::default()).filter(|_| slot[1 + number] != 0))
+        [0, 1].map(|number| {
+            Tree::at(&slot[8 + 32 * number..], Widths::default()).filter(|_| slot[1 + number] != 0)
+        })
     }
 
     /// Returns `None` for an empty table.
     pub(super) fn of_table(definition: &[u8]) -> Option<Tree> {
         let width = |at: usize| length_at(definition, at + 1).filter(|_| definition[at] != 0);
-        Tree::at(definition.get(10..)?, Widths { key: width(42), value: width(47) }).filter(|_| definition[9] != 0)
+        Tree::at(definition.get(10..)?, Widths { key: width(42), value: width(47) })
+            .filter(|_| definition[9] != 0)
     }
 
     fn at(root: &[u8], widths: Widths) -> Option<Tree> {
-        Some(Tree { page: u64::from_le_bytes(array_at(root, 0)?), checksum: u128::from_le_bytes(array_at(root, 8)?), widths })
+        Some(Tree {
+            page: u64::from_le_bytes(array_at(root, 0)?),
+            checksum: u128::from_le_bytes(array_at(root, 8)?),
+            widths,
+        })
     }
 }
 
 impl TreeReader {
     /// Visits the readable rows in order, and returns the unreadable subtrees.
-    pub(super) fn walk(&mut self, tree: Option<Tree>, mut visit: impl FnMut(Bytes, Bytes)) -> Vec<LostNode> {
+    pub(super) fn walk(
+        &mut self,
+        tree: Option<Tree>,
+        mut visit: impl FnMut(Bytes, Bytes),
+    ) -> Vec<LostNode> {
         let mut lost = Vec::new();
-        let mut pending: Vec<(Tree, Option<Bytes>, Option<Bytes>)> = tree.into_iter().map(|tree| (tree, None, None)).collect();
+        let mut pending: Vec<(Tree, Option<Bytes>, Option<Bytes>)> =
+            tree.into_iter().map(|tree| (tree, None, None)).collect();
         while let Some((tree, after, upto)) = pending.pop() {
             match self.read(tree) {
-                Some(Node::Leaf(rows)) => rows.into_iter().for_each(|(key, value)| visit(key, value)),
+                Some(Node::Leaf(rows)) => {
+                    rows.into_iter().for_each(|(key, value)| visit(key, value))
+                }
                 Some(Node::Branch(children, keys)) => {
-                    let bounds: Vec<_> = [after].into_iter().chain(keys.into_iter().map(Some)).chain([upto]).collect();
+                    let bounds: Vec<_> = [after]
+                        .into_iter()
+                        .chain(keys.into_iter().map(Some))
+                        .chain([upto])
+                        .collect();
                     let children = children.into_iter().zip(bounds.windows(2)).rev();
-                    pending.extend(children.map(|(child, bounds)| (child, bounds[0].clone(), bounds[1].clone())));
+                    pending.extend(
+                        children
+                            .map(|(child, bounds)| (child, bounds[0].clone(), bounds[1].clone())),
+                    );
                 }
                 None => lost.push(LostNode { after, upto, checksum: tree.checksum }),
             }
@@ -95,7 +117,8 @@ impl TreeReader {
         lost
     }
 
-    /// Whether a node has intact pages that belong to another commit. Reads about `bytes_max` at most, the last keys first.
+    /// Whether a node has intact pages that belong to another commit. Reads about `bytes_max` at
+    /// most, the last keys first.
     pub(super) fn has_outdated_node(&mut self, tree: Option<Tree>, bytes_max: usize) -> bool {
         let (mut pending, mut bytes) = (Vec::from_iter(tree), 0);
         while let Some(tree) = pending.pop().filter(|_| bytes < bytes_max) {
@@ -110,8 +133,13 @@ impl TreeReader {
         false
     }
 
-    /// Visits the intact rows of every leaf with variable-width values, whether or not a tree still refers to the leaf.
-    pub(super) fn scan_leaves(&self, key_width: Option<usize>, visit: impl FnMut(Vec<(Bytes, Bytes)>)) {
+    /// Visits the intact rows of every leaf with variable-width values, whether or not a tree still
+    /// refers to the leaf.
+    pub(super) fn scan_leaves(
+        &self,
+        key_width: Option<usize>,
+        visit: impl FnMut(Vec<(Bytes, Bytes)>),
+    ) {
         (1..self.pages.end).filter_map(|page| self.intact_rows(page, key_width)).for_each(visit);
     }
 
@@ -119,7 +147,8 @@ impl TreeReader {
     fn intact_rows(&self, page: u64, key_width: Option<usize>) -> Option<Vec<(Bytes, Bytes)>> {
         let mut bytes = vec![0; PAGE];
         self.pages.read(page, &mut bytes).ok().filter(|()| bytes[0] == LEAF)?;
-        let ends = usize::from(u16::from_le_bytes(array_at(&bytes, 2)?)) * if key_width.is_some() { 1 } else { 2 };
+        let ends = usize::from(u16::from_le_bytes(array_at(&bytes, 2)?))
+            * if key_width.is_some() { 1 } else { 2 };
         let count = length_at(&bytes, 4 * ends)?.div_ceil(PAGE) as u64;
         // A node is aligned to its size.
         if !(page - 1).is_multiple_of(count.next_power_of_two()) || page + count > self.pages.end {
@@ -137,8 +166,14 @@ impl TreeReader {
             is_intact.push(has_valid_checksum && !is_reused);
         }
 
-        let (Node::Leaf(mut rows), end) = parse(&bytes.into(), Widths { key: key_width, value: None })? else { return None };
-        let is_range_intact = |start: usize, end: usize| !is_intact[start / PAGE..end.div_ceil(PAGE)].contains(&false);
+        let (Node::Leaf(mut rows), end) =
+            parse(&bytes.into(), Widths { key: key_width, value: None })?
+        else {
+            return None;
+        };
+        let is_range_intact = |start: usize, end: usize| {
+            !is_intact[start / PAGE..end.div_ceil(PAGE)].contains(&false)
+        };
         let mut offset = end - rows.iter().map(|(_, value)| value.len()).sum::<usize>();
         let are_keys_intact = is_range_intact(0, offset);
         rows.retain(|(_, value)| {
@@ -150,7 +185,8 @@ impl TreeReader {
 
     fn read(&mut self, tree: Tree) -> Option<Node> {
         let (order, mask) = (tree.page >> 59, (1 << REGION_BITS) - 1);
-        let first = 1 + (tree.page & (mask << REGION_BITS)) + ((tree.page & (mask >> order)) << order);
+        let first =
+            1 + (tree.page & (mask << REGION_BITS)) + ((tree.page & (mask >> order)) << order);
         let mut bytes = vec![0; PAGE * self.pages.end.min(1 << order) as usize];
         for (page, out) in (first..).zip(bytes.chunks_mut(PAGE)) {
             self.corrupt_offsets.extend(self.pages.read(page, out).err());
@@ -181,7 +217,9 @@ pub(super) fn is_leaf(rows: &[(u128, &[u8])], checksum: u128) -> bool {
 /// Whether a page starts with a plausible node header. A page within a value rarely does.
 fn resembles_node(page: &[u8]) -> bool {
     let count = usize::from(u16::from_le_bytes([page[2], page[3]]));
-    [LEAF, BRANCH].contains(&page[0]) && UNUSED_BYTES.contains(&page[1]) && (1..PAGE).contains(&count)
+    [LEAF, BRANCH].contains(&page[0])
+        && UNUSED_BYTES.contains(&page[1])
+        && (1..PAGE).contains(&count)
 }
 
 /// Returns a node and its length.
@@ -190,7 +228,10 @@ fn parse(bytes: &Bytes, widths: Widths) -> Option<(Node, usize)> {
     let ends_bytes = |width: Option<usize>| if width.is_some() { 0 } else { 4 * count };
     let fields = |width: Option<usize>, ends_at: usize, at: &mut usize| -> Option<Vec<Bytes>> {
         let field = |number: usize| {
-            let end = width.map_or_else(|| length_at(bytes, ends_at + 4 * number), |width| Some(*at + width))?;
+            let end = width.map_or_else(
+                || length_at(bytes, ends_at + 4 * number),
+                |width| Some(*at + width),
+            )?;
             bytes.get(std::mem::replace(at, end)..end).map(|field| bytes.slice_ref(field))
         };
         (0..count).map(field).collect()
@@ -206,7 +247,11 @@ fn parse(bytes: &Bytes, widths: Widths) -> Option<(Node, usize)> {
             let (pages_at, ends_at) = (8 + 16 * (count + 1), 8 + 24 * (count + 1));
             let child = |number: usize| {
                 let page = u64::from_le_bytes(array_at(bytes, pages_at + 8 * number)?);
-                Some(Tree { page, checksum: u128::from_le_bytes(array_at(bytes, 8 + 16 * number)?), widths })
+                Some(Tree {
+                    page,
+                    checksum: u128::from_le_bytes(array_at(bytes, 8 + 16 * number)?),
+                    widths,
+                })
             };
             let mut at = ends_at + ends_bytes(widths.key);
             let keys = fields(widths.key, ends_at, &mut at)?;
@@ -239,7 +284,9 @@ mod tests {
         let identity = Identity::of(1, NodeId(1));
 
         // The leaf's second value extends into a page where a branch starts.
-        let mut leaf = [&[LEAF, 0, 2, 0][..], &5_000_u32.to_le_bytes(), &10_000_u32.to_le_bytes(), b"ab"].concat();
+        let mut leaf =
+            [&[LEAF, 0, 2, 0][..], &5_000_u32.to_le_bytes(), &10_000_u32.to_le_bytes(), b"ab"]
+                .concat();
         leaf.resize(4 * PAGE, 7);
         leaf[2 * PAGE..][..4].copy_from_slice(&[BRANCH, 0, 1, 0]);
         let pages = CheckedPages::create(disk.create("pages").unwrap(), identity);

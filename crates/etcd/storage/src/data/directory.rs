@@ -56,7 +56,11 @@ pub struct SealedData {
 
 impl DataFileDir {
     /// Opens or creates the directory and removes leftover temporary files.
-    pub(crate) fn open(disk: &Disk, identity: Identity, options: DataFileCacheSizes) -> Result<DataFileDir, DiskError> {
+    pub(crate) fn open(
+        disk: &Disk,
+        identity: Identity,
+        options: DataFileCacheSizes,
+    ) -> Result<DataFileDir, DiskError> {
         disk.create_dir(DIR).map_err(disk_error(disk, DiskOperation::Create, DIR))?;
         disk.sync_dir("").map_err(disk_error(disk, DiskOperation::Sync, ""))?;
         for name in names(disk)?.iter().filter(|name| name.ends_with(TEMP_SUFFIX)) {
@@ -81,13 +85,18 @@ impl DataFileDir {
     /// Creates a synced data file with an empty keyspace.
     pub(crate) fn create_empty(&self) -> Result<SealedData, DataError> {
         let file = self.create("new")?;
-        let mut machine = Keyspace::with_values(DataValues::open(&file, Revision::default(), self.options)?);
+        let mut machine =
+            Keyspace::with_values(DataValues::open(&file, Revision::default(), self.options)?);
         flush_remaining(&mut machine, DataFile::write)?;
         Ok(SealedData { machine })
     }
 
     /// Builds a synced, uninstalled data file from snapshot chunks. Removes the file on failure.
-    pub fn receive(&self, name: &str, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<SealedData, ReceiveError> {
+    pub fn receive(
+        &self,
+        name: &str,
+        chunks: &mut dyn Iterator<Item = Bytes>,
+    ) -> Result<SealedData, ReceiveError> {
         let file = self.create(name)?;
         let received = restore_snapshot(&file, self.options, chunks);
         if received.is_err() {
@@ -96,7 +105,8 @@ impl DataFileDir {
         received
     }
 
-    /// Deletes the corrupt files of earlier repairs, to make room for an intact peer's snapshot. Returns whether there were any.
+    /// Deletes the corrupt files of earlier repairs, to make room for an intact peer's snapshot.
+    /// Returns whether there were any.
     pub fn remove_set_aside(&self) -> Result<bool, DiskError> {
         storage::repair::remove_set_aside(&self.disk, DIR)
     }
@@ -147,7 +157,8 @@ fn restore_snapshot(
     chunks: &mut dyn Iterator<Item = Bytes>,
 ) -> Result<SealedData, ReceiveError> {
     let values = DataValues::restoring(file, options)?;
-    let mut machine = Keyspace::restore_into(values, chunks)?.map_values(DataValues::finish_restore);
+    let mut machine =
+        Keyspace::restore_into(values, chunks)?.map_values(DataValues::finish_restore);
     if let Some(error) = machine.values_mut().take_error() {
         return Err(error.into());
     }
@@ -180,8 +191,9 @@ impl SealedData {
         self.machine.applied()
     }
 
-    /// Durably replaces the member's data file with this one, resets the WAL to its position, and returns its state machine.
-    /// A crash leaves either the old state or one that [`crate::open_keyspace`] completes.
+    /// Durably replaces the member's data file with this one, resets the WAL to its position, and
+    /// returns its state machine. A crash leaves either the old state or one that
+    /// [`crate::open_keyspace`] completes.
     pub fn install(self, log: &mut Log) -> Result<Machine, DiskError> {
         log.install_snapshot(self.position(), || self.publish())
     }

@@ -21,7 +21,10 @@ pub enum DataError {
         offset: u64,
     },
     /// Every page is intact, but they belong to different commits.
-    #[error("{file} has an outdated first sector: the disk lost a write, or the file was copied while the member ran")]
+    #[error(
+        "{file} has an outdated first sector: the disk lost a write, or the file was copied while \
+         the member ran"
+    )]
     Outdated {
         /// The data file's path.
         file: String,
@@ -74,7 +77,9 @@ impl DataError {
     /// Returns the damage if a new copy of the file would fix this error.
     pub fn damage(&self) -> Option<Damage> {
         let is_damage = match self {
-            DataError::Disk(error) => error.operation == DiskOperation::Read && is_unreadable(&error.source),
+            DataError::Disk(error) => {
+                error.operation == DiskOperation::Read && is_unreadable(&error.source)
+            }
             DataError::Unreadable { source, .. } => source.damage().is_some(),
             DataError::Version { .. } => false,
             DataError::Corrupt { .. }
@@ -91,7 +96,8 @@ impl DataError {
         match failure {
             PageError::Corrupt(offset) => DataError::Corrupt { file, offset },
             PageError::Disk { operation, kind, os_error, message: text } => {
-                let source = os_error.map_or_else(|| io::Error::new(kind, text), io::Error::from_raw_os_error);
+                let source = os_error
+                    .map_or_else(|| io::Error::new(kind, text), io::Error::from_raw_os_error);
                 DataError::Disk(DiskError { operation, path: file, source })
             }
         }

@@ -32,7 +32,8 @@ impl DataFileExportReader {
     pub fn leases(&self) -> Result<Vec<(i64, LeaseTerms)>, DataError> {
         let mut leases = Vec::new();
         self.view.leases(|id, row| leases.push((id, row::decode_lease(row))))?;
-        let decoded = leases.into_iter().map(|(id, terms)| Some((id, terms?))).collect::<Option<_>>();
+        let decoded =
+            leases.into_iter().map(|(id, terms)| Some((id, terms?))).collect::<Option<_>>();
         decoded.ok_or_else(|| self.view.file().invalid_row("valid lease terms"))
     }
 
@@ -44,7 +45,9 @@ impl DataFileExportReader {
 
     /// Returns the next change in revision order, or `None` at the end.
     pub fn next_change(&mut self) -> Result<Option<(Revision, KeyChange)>, DataError> {
-        let Some((revision, row)) = self.view.next(&mut self.changes).transpose()? else { return Ok(None) };
+        let Some((revision, row)) = self.view.next(&mut self.changes).transpose()? else {
+            return Ok(None);
+        };
         Ok(Some((revision, self.view.decode(revision, row.value())?)))
     }
 }

@@ -11,8 +11,9 @@
 //!
 //! [`keyspace::row`] defines the row encodings.
 //!
-//! Each flush is one transaction with two-phase commit and redb's "quick repair", which makes reopening after a crash fast. The
-//! file therefore always contains a consistent state and its applied position.
+//! Each flush is one transaction with two-phase commit and redb's "quick repair", which makes
+//! reopening after a crash fast. The file therefore always contains a consistent state and its
+//! applied position.
 
 use super::DataFileCacheSizes;
 use super::error::DataError;
@@ -24,23 +25,28 @@ use super::survey::DataFileSurvey;
 use bytes::Bytes;
 use keyspace::{FlushBatch, KeyChangeList, Revision, SnapshotHead, UnwrittenChanges, row};
 use redb::{
-    Builder, Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, Table, TableDefinition, WriteTransaction,
+    Builder, Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, Table,
+    TableDefinition, WriteTransaction,
 };
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use storage::{Disk, DiskOperation, DurablePosition, Identity, disk_error, pace};
 
-pub(super) const CHANGES: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::new("changes");
-pub(super) const MARKS: TableDefinition<'static, u128, &'static [u8]> = TableDefinition::new("marks");
-pub(super) const LEASES: TableDefinition<'static, i64, &'static [u8]> = TableDefinition::new("leases");
-pub(super) const META: TableDefinition<'static, &'static str, &'static [u8]> = TableDefinition::new("rest");
+pub(super) const CHANGES: TableDefinition<'static, u128, &'static [u8]> =
+    TableDefinition::new("changes");
+pub(super) const MARKS: TableDefinition<'static, u128, &'static [u8]> =
+    TableDefinition::new("marks");
+pub(super) const LEASES: TableDefinition<'static, i64, &'static [u8]> =
+    TableDefinition::new("leases");
+pub(super) const META: TableDefinition<'static, &'static str, &'static [u8]> =
+    TableDefinition::new("rest");
 pub(super) const HEAD: &str = "head";
 pub(super) const TOTALS: &str = "sums";
 pub(super) const RECEIVED: &str = "received";
 
-/// A shared handle to a data file, with concurrent readers and a single writer. Closing writes nothing, because unflushed changes
-/// are recovered from the WAL.
+/// A shared handle to a data file, with concurrent readers and a single writer. Closing writes
+/// nothing, because unflushed changes are recovered from the WAL.
 pub struct DataFile(Arc<OpenDatabase>);
 
 struct OpenDatabase {
@@ -49,10 +55,11 @@ struct OpenDatabase {
     database: Database,
     pages: CheckedPages,
     totals: Mutex<DataTotals>,
-    /// Bytes of changes that were removed since space was last released, or since the file was opened.
+    /// Bytes of changes that were removed since space was last released, or since the file was
+    /// opened.
     removed_bytes: AtomicU64,
-    /// Reader generations: `(current, older)`. Each view clones the current token. A flush that removes changes starts a new
-    /// generation.
+    /// Reader generations: `(current, older)`. Each view clones the current token. A flush that
+    /// removes changes starts a new generation.
     readers: Mutex<(Arc<()>, Vec<Weak<()>>)>,
 }
 
@@ -89,13 +96,15 @@ impl Clone for DataFile {
 
 impl Drop for OpenDatabase {
     fn drop(&mut self) {
-        // Suppress redb's cleanup on close: an exiting process may no longer own the file, and a crash skips the cleanup anyway.
+        // Suppress redb's cleanup on close: an exiting process may no longer own the file, and a
+        // crash skips the cleanup anyway.
         self.pages.abandon();
     }
 }
 
 impl DataFile {
-    /// Creates an empty data file, which is incomplete until the first flush. `path` must not exist.
+    /// Creates an empty data file, which is incomplete until the first flush. `path` must not
+    /// exist.
     pub(super) fn create(
         disk: &Disk,
         identity: Identity,
@@ -112,13 +121,20 @@ impl DataFile {
         Ok(data)
     }
 
-    pub(super) fn open(disk: &Disk, identity: Identity, path: &str, options: DataFileCacheSizes) -> Result<DataFile, DataError> {
+    pub(super) fn open(
+        disk: &Disk,
+        identity: Identity,
+        path: &str,
+        options: DataFileCacheSizes,
+    ) -> Result<DataFile, DataError> {
         let file = disk.open(path).map_err(disk_error(disk, DiskOperation::Open, path))?;
         let pages = CheckedPages::open(file, identity).map_err(|error| {
             let file = disk.describe(path);
             match error {
                 PagesOpenError::Page(failure) => DataError::from_page_error(file, failure),
-                PagesOpenError::Version(found) => DataError::Version { file, found, supported: FORMAT },
+                PagesOpenError::Version(found) => {
+                    DataError::Version { file, found, supported: FORMAT }
+                }
             }
         })?;
         if DataFileSurvey::open(disk, path, identity)?.is_superblock_outdated() {
@@ -126,15 +142,26 @@ impl DataFile {
         }
         let data = DataFile::from_pages(disk, path, pages, options)?;
         let totals = data.view()?.meta(TOTALS)?;
-        let totals = totals.and_then(|totals| DataTotals::decode(&totals)).ok_or_else(|| data.invalid_row("a totals row"))?;
+        let totals = totals
+            .and_then(|totals| DataTotals::decode(&totals))
+            .ok_or_else(|| data.invalid_row("a totals row"))?;
         *data.0.totals.lock().expect("totals lock poisoned") = totals;
         Ok(data)
     }
 
-    fn from_pages(disk: &Disk, path: &str, pages: CheckedPages, options: DataFileCacheSizes) -> Result<DataFile, DataError> {
+    fn from_pages(
+        disk: &Disk,
+        path: &str,
+        pages: CheckedPages,
+        options: DataFileCacheSizes,
+    ) -> Result<DataFile, DataError> {
+        let database = catch_panic(|| {
+            Ok(Builder::new()
+                .set_cache_size(options.cache_bytes)
+                .create_with_backend(pages.clone())?)
+        });
         let database =
-            catch_panic(|| Ok(Builder::new().set_cache_size(options.cache_bytes).create_with_backend(pages.clone())?));
-        let database = database.map_err(|error| convert_error(&pages, disk.describe(path), &error))?;
+            database.map_err(|error| convert_error(&pages, disk.describe(path), &error))?;
         let (disk, path) = (disk.clone(), Mutex::new(path.to_owned()));
         Ok(DataFile(Arc::new(OpenDatabase {
             disk,
@@ -162,7 +189,11 @@ impl DataFile {
         Ok(self.view()?.meta(RECEIVED)?.is_some())
     }
 
-    fn commit_flush(&self, flush: &FlushBatch, received: bool) -> Result<DurablePosition, DataError> {
+    fn commit_flush(
+        &self,
+        flush: &FlushBatch,
+        received: bool,
+    ) -> Result<DurablePosition, DataError> {
         self.write_txn(true, |tables, totals| {
             tables.write(&flush.changes, &[], totals)?;
             let before = totals.bytes;
@@ -193,11 +224,16 @@ impl DataFile {
     }
 
     /// Writes changes to an incomplete file.
-    pub(super) fn spill(&self, UnwrittenChanges { changes, removed }: &UnwrittenChanges) -> Result<(), DataError> {
+    pub(super) fn spill(
+        &self,
+        UnwrittenChanges { changes, removed }: &UnwrittenChanges,
+    ) -> Result<(), DataError> {
         // Each sync costs the disk's latency, but a large one delays the WAL's.
         const SYNC_BYTES: u64 = 32 << 20;
         let before = self.totals().bytes;
-        self.0.pages.without_syncs(|| self.write_txn(false, |tables, totals| tables.write(changes, removed, totals)))?;
+        self.0.pages.without_syncs(|| {
+            self.write_txn(false, |tables, totals| tables.write(changes, removed, totals))
+        })?;
         if self.totals().bytes / SYNC_BYTES == before / SYNC_BYTES {
             return Ok(());
         }
@@ -235,14 +271,25 @@ impl DataFile {
         *self.0.totals.lock().expect("totals lock poisoned")
     }
 
-    /// Polls for the first error of any reader or writer, such as a snapshot transfer. Never blocks.
+    /// Polls for the first error of any reader or writer, such as a snapshot transfer. Never
+    /// blocks.
     pub fn poll_error(&self) -> Option<DataError> {
-        self.0.pages.poll_failure().map(|failure| DataError::from_page_error(self.describe(), failure))
+        self.0
+            .pages
+            .poll_failure()
+            .map(|failure| DataError::from_page_error(self.describe(), failure))
     }
 
-    /// Whether a reader still pins pages that contain removed changes. Those pages cannot be freed until it is dropped.
+    /// Whether a reader still pins pages that contain removed changes. Those pages cannot be freed
+    /// until it is dropped.
     pub fn is_space_held(&self) -> bool {
-        self.0.readers.lock().expect("readers lock poisoned").1.iter().any(|readers| readers.strong_count() > 0)
+        self.0
+            .readers
+            .lock()
+            .expect("readers lock poisoned")
+            .1
+            .iter()
+            .any(|readers| readers.strong_count() > 0)
     }
 
     pub(super) fn removed_bytes(&self) -> u64 {
@@ -284,15 +331,20 @@ impl DataFile {
     }
 
     /// Runs a redb operation and converts its error to a [`DataError`].
-    pub(super) fn with_redb<T>(&self, work: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, DataError> {
+    pub(super) fn with_redb<T>(
+        &self,
+        work: impl FnOnce() -> Result<T, redb::Error>,
+    ) -> Result<T, DataError> {
         catch_panic(work).map_err(|error| convert_error(&self.0.pages, self.describe(), &error))
     }
 }
 
-/// redb panics on a page that has a valid checksum but belongs to another commit. That is corruption too.
+/// redb panics on a page that has a valid checksum but belongs to another commit. That is
+/// corruption too.
 fn catch_panic<T>(work: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, redb::Error> {
-    catch_unwind(AssertUnwindSafe(work))
-        .unwrap_or_else(|_| Err(redb::Error::Corrupted("a page has unexpected contents".to_owned())))
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| {
+        Err(redb::Error::Corrupted("a page has unexpected contents".to_owned()))
+    })
 }
 
 /// Converts a redb error, preferring the underlying page error if there is one.
@@ -321,7 +373,12 @@ impl<'t> Tables<'t> {
         })
     }
 
-    fn write(&mut self, changes: &KeyChangeList, removed: &[Revision], totals: &mut DataTotals) -> Result<(), redb::Error> {
+    fn write(
+        &mut self,
+        changes: &KeyChangeList,
+        removed: &[Revision],
+        totals: &mut DataTotals,
+    ) -> Result<(), redb::Error> {
         self.put_changes(changes, totals)?;
         let mut marks = marks::IndexMarksRowBuilder::default();
         for (at, change) in changes.iter() {
@@ -335,13 +392,22 @@ impl<'t> Tables<'t> {
         self.remove_marks(removed)
     }
 
-    /// Compaction mostly removes runs of consecutive revisions. One pass per run rebuilds each page once instead of once per row.
-    fn remove_changes(&mut self, removed: &[Revision], totals: &mut DataTotals) -> Result<(), redb::Error> {
+    /// Compaction mostly removes runs of consecutive revisions. One pass per run rebuilds each page
+    /// once instead of once per row.
+    fn remove_changes(
+        &mut self,
+        removed: &[Revision],
+        totals: &mut DataTotals,
+    ) -> Result<(), redb::Error> {
         for run in removed.chunk_by(continues_run) {
             // The range may include later changes of a transaction, which must be kept.
             let range = revision_key(run[0])..=revision_key(run[run.len() - 1]);
-            // Unlike `remove` and `retain_in`, this never edits a leaf in place, so a packed leaf shrinks with its rows.
-            for extracted in self.changes.extract_from_if(range, |at, _| run.binary_search(&revision(at)).is_ok())? {
+            // Unlike `remove` and `retain_in`, this never edits a leaf in place, so a packed leaf
+            // shrinks with its rows.
+            for extracted in self
+                .changes
+                .extract_from_if(range, |at, _| run.binary_search(&revision(at)).is_ok())?
+            {
                 totals.changes -= 1;
                 totals.bytes -= row::change_frame_bytes(extracted?.1.value());
             }
@@ -349,7 +415,11 @@ impl<'t> Tables<'t> {
         Ok(())
     }
 
-    fn put_changes(&mut self, changes: &KeyChangeList, totals: &mut DataTotals) -> Result<(), redb::Error> {
+    fn put_changes(
+        &mut self,
+        changes: &KeyChangeList,
+        totals: &mut DataTotals,
+    ) -> Result<(), redb::Error> {
         let rows: Vec<_> = changes.iter().map(|(at, change)| (revision_key(*at), change)).collect();
         totals.bytes += packing::append(&mut self.changes, &rows)?;
         totals.changes += rows.len() as u64;
@@ -362,7 +432,8 @@ impl<'t> Tables<'t> {
         Ok(result?)
     }
 
-    /// Removes marks from their rows, ignoring missing ones. A malformed row is left for the next startup to report.
+    /// Removes marks from their rows, ignoring missing ones. A malformed row is left for the next
+    /// startup to report.
     fn remove_marks(&mut self, mut removed: &[Revision]) -> Result<(), redb::Error> {
         while let Some(&at) = removed.first() {
             let found = self.marks.range(..=revision_key(at))?.next_back().transpose()?;
@@ -403,13 +474,18 @@ impl FileView {
     /// The change at `at`.
     pub(super) fn get(&self, at: Revision) -> Result<keyspace::KeyChange, DataError> {
         let found = self.file.with_redb(|| Ok(self.changes.get(revision_key(at))?));
-        let found = found.map_err(|source| DataError::Unreadable { at, source: Box::new(source) })?;
+        let found =
+            found.map_err(|source| DataError::Unreadable { at, source: Box::new(source) })?;
         let found = found.ok_or_else(|| DataError::Missing { file: self.file.describe(), at })?;
         pace(found.value().len());
         self.decode(at, found.value())
     }
 
-    pub(super) fn decode(&self, at: Revision, bytes: &[u8]) -> Result<keyspace::KeyChange, DataError> {
+    pub(super) fn decode(
+        &self,
+        at: Revision,
+        bytes: &[u8],
+    ) -> Result<keyspace::KeyChange, DataError> {
         row::decode_change(at, Bytes::copy_from_slice(bytes)).ok_or_else(|| {
             let error = keyspace::RowError { at: Some(at), expected: "a valid change".to_owned() };
             DataError::InvalidRow { file: self.file.describe(), error }
@@ -427,7 +503,10 @@ impl FileView {
 
     pub(super) fn next(&self, rows: &mut Rows) -> Option<Result<Row, DataError>> {
         let next = self.file.with_redb(|| Ok(rows.next().transpose()?)).transpose()?;
-        Some(next.inspect(|(_, row)| pace(row.value().len())).map(|(at, row)| (revision(at.value()), row)))
+        Some(
+            next.inspect(|(_, row)| pace(row.value().len()))
+                .map(|(at, row)| (revision(at.value()), row)),
+        )
     }
 
     /// Calls `visit` for every mark in order, and returns the count.
@@ -441,7 +520,8 @@ impl FileView {
         while let Some((first, row)) = self.file.with_redb(|| Ok(rows.next().transpose()?))? {
             for mark in marks::decode_row(revision(first.value()), row.value()) {
                 let (at, mark) = mark.ok_or_else(|| self.file.invalid_row("marks"))?;
-                visit(at, mark).map_err(|error| DataError::InvalidRow { file: self.file.describe(), error })?;
+                visit(at, mark)
+                    .map_err(|error| DataError::InvalidRow { file: self.file.describe(), error })?;
                 count += 1;
             }
         }
@@ -461,8 +541,10 @@ impl FileView {
     /// Returns the keyspace metadata, both encoded and decoded.
     pub(super) fn head(&self) -> Result<(Bytes, SnapshotHead), DataError> {
         let bytes = self.meta(HEAD)?.ok_or_else(|| self.file.invalid_row("a metadata row"))?;
-        let head = SnapshotHead::decode(&bytes)
-            .map_err(|error| DataError::InvalidRow { file: self.file.describe(), error: error.into() })?;
+        let head = SnapshotHead::decode(&bytes).map_err(|error| DataError::InvalidRow {
+            file: self.file.describe(),
+            error: error.into(),
+        })?;
         Ok((bytes, head))
     }
 
@@ -483,8 +565,8 @@ impl FileView {
 /// A row and the revision of its change.
 pub(super) type Row = (Revision, redb::AccessGuard<'static, &'static [u8]>);
 
-/// Encodes a revision as an order-preserving key. Negative revisions do not exist, but clients may request history from one, so
-/// they are clamped.
+/// Encodes a revision as an order-preserving key. Negative revisions do not exist, but clients may
+/// request history from one, so they are clamped.
 pub(super) fn revision_key(at: Revision) -> u128 {
     u128::from(at.main.max(0) as u64) << 64 | u128::from(at.sub as u64)
 }

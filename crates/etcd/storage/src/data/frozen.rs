@@ -8,10 +8,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use storage::pace;
 
-/// A point-in-time view of the state machine's changes, usable from any thread. It may still include changes that a sweep has
-/// removed.
+/// A point-in-time view of the state machine's changes, usable from any thread. It may still
+/// include changes that a sweep has removed.
 ///
-/// A failed read returns a placeholder and sets an error flag shared by the state machine and all its views.
+/// A failed read returns a placeholder and sets an error flag shared by the state machine and all
+/// its views.
 #[derive(Clone)]
 pub struct FrozenValues {
     /// The file as of the last durable flush.
@@ -37,7 +38,11 @@ impl FrozenValues {
     }
 
     pub(super) fn take_error(&self) -> Option<DataError> {
-        if self.is_intact() { None } else { self.first_error.error.lock().unwrap_or_else(PoisonError::into_inner).take() }
+        if self.is_intact() {
+            None
+        } else {
+            self.first_error.error.lock().unwrap_or_else(PoisonError::into_inner).take()
+        }
     }
 }
 
@@ -60,7 +65,8 @@ impl ReadValues for FrozenValues {
         if misses < SORTED_READ_MIN {
             return revisions.iter().map(|revision| self.get(*revision)).collect();
         }
-        // The file is sorted by revision, not by key. Read in file order so that each page is read only once.
+        // The file is sorted by revision, not by key. Read in file order so that each page is read
+        // only once.
         let mut order: Vec<usize> = (0..revisions.len()).collect();
         order.sort_unstable_by_key(|index| {
             pace(0);
@@ -76,7 +82,12 @@ impl ReadValues for FrozenValues {
     }
 
     fn reader(&self) -> impl FnMut(Revision) -> Option<KeyChange> {
-        let mut file = SequentialFileReader { view: &self.view, upto: self.memory.floor(), last: None, rows: None };
+        let mut file = SequentialFileReader {
+            view: &self.view,
+            upto: self.memory.floor(),
+            last: None,
+            rows: None,
+        };
         move |revision| {
             if revision > self.memory.floor() {
                 return self.memory.get(revision).cloned();
@@ -90,7 +101,11 @@ impl ReadValues for FrozenValues {
 
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
         let floor = self.memory.floor();
-        let rows = if from > floor { None } else { self.view.rows(from, floor).map_err(|error| self.record_error(error)).ok() };
+        let rows = if from > floor {
+            None
+        } else {
+            self.view.rows(from, floor).map_err(|error| self.record_error(error)).ok()
+        };
         let recent = self.memory.range(from).inspect(|(_, change)| pace(change.bytes() as usize));
         OnDiskChangesIter { values: self, rows }.chain(recent.cloned())
     }
@@ -115,8 +130,9 @@ impl Iterator for OnDiskChangesIter<'_> {
 
     fn next(&mut self) -> Option<(Revision, KeyChange)> {
         let view = &self.values.view;
-        let change =
-            view.next(self.rows.as_mut()?)?.and_then(|(revision, row)| Ok((revision, view.decode(revision, row.value())?)));
+        let change = view
+            .next(self.rows.as_mut()?)?
+            .and_then(|(revision, row)| Ok((revision, view.decode(revision, row.value())?)));
         change
             .map_err(|error| {
                 self.values.record_error(error);
@@ -145,7 +161,8 @@ impl SequentialFileReader<'_> {
     fn get(&mut self, revision: Revision) -> Result<KeyChange, DataError> {
         let (last, rows) = (self.last.replace(revision), self.rows.take());
         // A small revision gap means few rows to skip.
-        if last.is_some_and(|last| last < revision && revision.main - last.main <= SKIPPED_ROWS_MAX) {
+        if last.is_some_and(|last| last < revision && revision.main - last.main <= SKIPPED_ROWS_MAX)
+        {
             let mut rows = rows.map_or_else(|| self.view.rows(revision, self.upto), Ok)?;
             for _ in 0..SKIPPED_ROWS_MAX {
                 match self.view.next(&mut rows).transpose()? {

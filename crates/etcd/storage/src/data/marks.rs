@@ -1,4 +1,5 @@
-//! Packs many index marks into each row, because startup reads all marks and a flush writes one per change.
+//! Packs many index marks into each row, because startup reads all marks and a flush writes one per
+//! change.
 //!
 //! ```text
 //!   row, keyed by its first revision:   mark │ mark │ …                              about 3 KiB, or less if the flush was smaller
@@ -45,7 +46,8 @@ impl IndexMarksRowBuilder {
         self.bytes.extend_from_slice(mark);
     }
 
-    /// Passes the row's key and bytes to `write` and resets the builder. A no-op if the row is empty.
+    /// Passes the row's key and bytes to `write` and resets the builder. A no-op if the row is
+    /// empty.
     pub(super) fn take(&mut self, write: impl FnOnce(Revision, &[u8])) {
         if let Some(first) = self.first.take() {
             write(first, &self.bytes);
@@ -54,8 +56,12 @@ impl IndexMarksRowBuilder {
     }
 }
 
-/// Iterates over the revisions and marks in the row keyed by `first`. Yields a final `None` item if the row is malformed.
-pub(super) fn decode_row(first: Revision, row: &[u8]) -> impl Iterator<Item = Option<(Revision, &[u8])>> {
+/// Iterates over the revisions and marks in the row keyed by `first`. Yields a final `None` item if
+/// the row is malformed.
+pub(super) fn decode_row(
+    first: Revision,
+    row: &[u8],
+) -> impl Iterator<Item = Option<(Revision, &[u8])>> {
     let mut rest = row;
     let mut main = first.main;
     std::iter::from_fn(move || {
@@ -80,9 +86,13 @@ fn decode_mark<'a>(rest: &mut &'a [u8], previous_main: i64) -> Option<(Revision,
     Some((Revision::new(main, sub), mark))
 }
 
-/// Rebuilds a row without the sorted revisions in `removed`. Also returns the length of the prefix of `removed` that this row
-/// covers. Returns `None` if the row is malformed.
-pub(super) fn without(first: Revision, row: &[u8], removed: &[Revision]) -> Option<(IndexMarksRowBuilder, usize)> {
+/// Rebuilds a row without the sorted revisions in `removed`. Also returns the length of the prefix
+/// of `removed` that this row covers. Returns `None` if the row is malformed.
+pub(super) fn without(
+    first: Revision,
+    row: &[u8],
+    removed: &[Revision],
+) -> Option<(IndexMarksRowBuilder, usize)> {
     let mut remaining = IndexMarksRowBuilder::default();
     let mut consumed = 0;
     for mark in decode_row(first, row) {
@@ -103,8 +113,13 @@ mod tests {
     use super::*;
     use bytes::Bytes;
 
-    const REVISIONS: [Revision; 5] =
-        [Revision::new(7, 2), Revision::new(7, 3), Revision::new(8, 0), Revision::new(500, 0), Revision::new(1 << 40, 9)];
+    const REVISIONS: [Revision; 5] = [
+        Revision::new(7, 2),
+        Revision::new(7, 3),
+        Revision::new(8, 0),
+        Revision::new(500, 0),
+        Revision::new(1 << 40, 9),
+    ];
 
     fn row(revisions: &[Revision]) -> (Revision, Vec<u8>) {
         let mut row = IndexMarksRowBuilder::default();
@@ -130,13 +145,16 @@ mod tests {
     fn removing_marks_preserves_the_rest() {
         let (first, bytes) = row(&REVISIONS);
         for mask in 0..1 << REVISIONS.len() {
-            let (removed, remaining): (Vec<_>, Vec<_>) = (0..REVISIONS.len()).partition(|number| mask & (1 << number) != 0);
-            let mut removed: Vec<Revision> = removed.into_iter().map(|number| REVISIONS[number]).collect();
+            let (removed, remaining): (Vec<_>, Vec<_>) =
+                (0..REVISIONS.len()).partition(|number| mask & (1 << number) != 0);
+            let mut removed: Vec<Revision> =
+                removed.into_iter().map(|number| REVISIONS[number]).collect();
             let count = removed.len();
             removed.push(Revision::new(i64::MAX, 0));
             let (mut rest, consumed) = without(first, &bytes, &removed).unwrap();
             assert_eq!(consumed, count);
-            let remaining: Vec<Revision> = remaining.into_iter().map(|number| REVISIONS[number]).collect();
+            let remaining: Vec<Revision> =
+                remaining.into_iter().map(|number| REVISIONS[number]).collect();
             let mut written = None;
             rest.take(|first, bytes| written = Some((first, bytes.to_vec())));
             assert_eq!(written, (!remaining.is_empty()).then(|| row(&remaining)));

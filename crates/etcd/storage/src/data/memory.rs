@@ -2,7 +2,8 @@
 
 use keyspace::{KeyChange, KeyChangeList, Revision, SharedMap};
 
-/// Maximum number of cached durable changes. Small changes are cheap to read from the file because many share a cached page.
+/// Maximum number of cached durable changes. Small changes are cheap to read from the file because
+/// many share a cached page.
 const CACHED_CHANGES_MAX: usize = 10_000;
 
 /// A contiguous run of the most recent changes. Clones are cheap copy-on-write snapshots.
@@ -47,7 +48,9 @@ impl RecentChanges {
     }
 
     pub(super) fn remove(&mut self, at: Revision) {
-        if let Some((_, change)) = self.changes.edit(&at, |leaf| leaf.has_key.then(|| leaf.entries.remove(leaf.at))) {
+        if let Some((_, change)) =
+            self.changes.edit(&at, |leaf| leaf.has_key.then(|| leaf.entries.remove(leaf.at)))
+        {
             (self.count, self.bytes) = (self.count - 1, self.bytes - size(&change));
         }
     }
@@ -62,7 +65,8 @@ impl RecentChanges {
         KeyChangeList::shared_with(&self.changes, from)
     }
 
-    /// Evicts the oldest changes, up to `durable`, until at most `bytes_max` bytes and [`CACHED_CHANGES_MAX`] changes remain.
+    /// Evicts the oldest changes, up to `durable`, until at most `bytes_max` bytes and
+    /// [`CACHED_CHANGES_MAX`] changes remain.
     pub(super) fn evict(&mut self, durable: Revision, bytes_max: usize) {
         let is_over_limit = |count, bytes| count > CACHED_CHANGES_MAX || bytes > bytes_max;
         while let Some(&(first, _)) = self.changes.first()
@@ -71,8 +75,10 @@ impl RecentChanges {
         {
             self.changes.edit(&first, |leaf| {
                 let mut count = 0;
-                while let Some((at, change)) =
-                    leaf.entries.get(count).filter(|(at, _)| *at <= durable && is_over_limit(self.count, self.bytes))
+                while let Some((at, change)) = leaf
+                    .entries
+                    .get(count)
+                    .filter(|(at, _)| *at <= durable && is_over_limit(self.count, self.bytes))
                 {
                     (self.floor, self.bytes, count) = (*at, self.bytes - size(change), count + 1);
                     self.count -= 1;
@@ -100,7 +106,12 @@ mod tests {
             memory.push(at(main), KeyChange::Delete { key: "key".into() });
         }
         let shared = memory.share(at(41));
-        assert!(shared.iter().zip(memory.range(at(41))).all(|(flushed, kept)| std::ptr::eq(flushed, kept)));
+        assert!(
+            shared
+                .iter()
+                .zip(memory.range(at(41)))
+                .all(|(flushed, kept)| std::ptr::eq(flushed, kept))
+        );
         memory.push(at(101), KeyChange::Delete { key: "key".into() });
         memory.remove(at(50));
         memory.evict(at(60), 0);

@@ -1,7 +1,8 @@
 //! Appends changes to their table so that large rows share leaves.
 //!
-//! A redb leaf takes a power of two of pages, and redb gives it several pages only for a single row. Rows of 2,100 or 4,200 bytes
-//! would therefore waste half of the file. However, redb edits an uncommitted leaf in place for as long as its rows fit:
+//! A redb leaf takes a power of two of pages, and redb gives it several pages only for a single
+//! row. Rows of 2,100 or 4,200 bytes would therefore waste half of the file. However, redb edits an
+//! uncommitted leaf in place for as long as its rows fit:
 //!
 //! ```text
 //!   insert a placeholder as row a     │ a a a a a a a a . . . . . . . . │    allocates the leaf
@@ -9,10 +10,12 @@
 //!   insert all rows                   │ a a a a a b b b b b c c c c c . │
 //! ```
 //!
-//! These are ordinary inserts within one transaction, so only the file's size depends on how redb places them.
+//! These are ordinary inserts within one transaction, so only the file's size depends on how redb
+//! places them.
 //!
-//! Reading a row loads its whole leaf, and removing a row rewrites the leaf. Each leaf therefore has the smallest size that its
-//! rows fill to seven eighths. With large rows of equal size, that takes at most seven rows.
+//! Reading a row loads its whole leaf, and removing a row rewrites the leaf. Each leaf therefore
+//! has the smallest size that its rows fill to seven eighths. With large rows of equal size, that
+//! takes at most seven rows.
 
 use keyspace::{KeyChange, row};
 use redb::{CursorError, Table};
@@ -28,14 +31,19 @@ const LEAF_HEADER_BYTES: usize = 4;
 const ROW_OVERHEAD_BYTES: usize = 20;
 /// Maximum size of the rows that a cursor buffers, which keeps them within the CPU cache.
 const CURSOR_BYTES_MAX: usize = 96 << 10;
-/// Minimum size of the rows for which a cursor is opened. Closing a cursor may leave two pages half full.
+/// Minimum size of the rows for which a cursor is opened. Closing a cursor may leave two pages half
+/// full.
 const CURSOR_BYTES_MIN: usize = 32 << 10;
 
 /// A change and its key in the table.
 pub(super) type NewRow<'a> = (u128, &'a KeyChange);
 
-/// Inserts rows, and returns their size as snapshot frames. Rows are packed only if they sort last, in ascending order.
-pub(super) fn append(table: &mut Table<'_, u128, &'static [u8]>, rows: &[NewRow<'_>]) -> Result<u64, redb::Error> {
+/// Inserts rows, and returns their size as snapshot frames. Rows are packed only if they sort last,
+/// in ascending order.
+pub(super) fn append(
+    table: &mut Table<'_, u128, &'static [u8]>,
+    rows: &[NewRow<'_>],
+) -> Result<u64, redb::Error> {
     let mut appender = Appender { table, buffer: Vec::new(), frame_bytes: 0 };
     let mut written = 0;
     let mut planned = 0;
@@ -61,13 +69,19 @@ struct LeafPlan {
 }
 
 impl LeafPlan {
-    /// Plans the leaf that starts with the first row: the smallest that is full enough, or else the fullest.
+    /// Plans the leaf that starts with the first row: the smallest that is full enough, or else the
+    /// fullest.
     fn choose(rows: &[NewRow<'_>]) -> LeafPlan {
         let used_bytes = LEAF_HEADER_BYTES + stored_bytes(&rows[0]);
-        let mut leaf = LeafPlan { rows: 1, used_bytes, bytes: used_bytes.next_power_of_two().max(PAGE_BYTES) };
+        let mut leaf =
+            LeafPlan { rows: 1, used_bytes, bytes: used_bytes.next_power_of_two().max(PAGE_BYTES) };
         let mut best = leaf;
         while leaf.bytes <= LEAF_BYTES_MAX {
-            while let Some(next) = rows.get(leaf.rows).map(stored_bytes).filter(|next| leaf.used_bytes + next <= leaf.bytes) {
+            while let Some(next) = rows
+                .get(leaf.rows)
+                .map(stored_bytes)
+                .filter(|next| leaf.used_bytes + next <= leaf.bytes)
+            {
                 leaf.rows += 1;
                 leaf.used_bytes += next;
             }

@@ -1,7 +1,8 @@
 //! A checksumming layer between redb and the disk, so that redb never reads corrupt data.
 //!
-//! redb trusts the pages that it reads, so corruption could make it follow a bad pointer or return a wrong result. This layer
-//! checksums every page and stores redb's header in a single sector, which is written atomically.
+//! redb trusts the pages that it reads, so corruption could make it follow a bad pointer or return
+//! a wrong result. This layer checksums every page and stores redb's header in a single sector,
+//! which is written atomically.
 //!
 //! ```text
 //!   page 0       superblock, in the first sector:  magic 8 │ format u32 │ redb's length u64 │ … │ redb's header 320 │ identity 16 │ … │ CRC-32C u32
@@ -10,13 +11,14 @@
 //!   page 1026    checksums of the next 1024 pages, and so on
 //! ```
 //!
-//! A checksum is the page's CRC-32C, seeded with the member identity and the page number to detect misplaced and foreign pages.
-//! Checksums are written with the pages before each sync. redb never overwrites a page that a durable commit refers to, and
-//! commits in two phases ([`super::file`]), so pages and checksums torn by a power failure are never read. Rewriting a checksum
-//! sector preserves the checksums of unchanged pages.
+//! A checksum is the page's CRC-32C, seeded with the member identity and the page number to detect
+//! misplaced and foreign pages. Checksums are written with the pages before each sync. redb never
+//! overwrites a page that a durable commit refers to, and commits in two phases ([`super::file`]),
+//! so pages and checksums torn by a power failure are never read. Rewriting a checksum sector
+//! preserves the checksums of unchanged pages.
 //!
-//! The superblock stores redb's logical file length. The physical file only grows, but free pages may become holes
-//! ([`super::release`]).
+//! The superblock stores redb's logical file length. The physical file only grows, but free pages
+//! may become holes ([`super::release`]).
 
 mod batch;
 mod filler;
@@ -68,7 +70,11 @@ pub fn is_data_file(path: &Path) -> bool {
 pub(crate) fn recorded_identity(path: &Path) -> Option<Identity> {
     let mut sector = [0; SECTOR];
     std::fs::File::open(path).ok()?.read_exact(&mut sector).ok()?;
-    sector[IDENTITY_OFFSET..].first_chunk().filter(|_| sector.starts_with(MAGIC)).copied().map(Identity)
+    sector[IDENTITY_OFFSET..]
+        .first_chunk()
+        .filter(|_| sector.starts_with(MAGIC))
+        .copied()
+        .map(Identity)
 }
 
 /// A shared handle to a file of checksummed pages.
@@ -79,7 +85,8 @@ struct CheckedPagesInner {
     identity: Identity,
     /// The checksum seed: the CRC-32C of the identity.
     seed: u32,
-    /// The contents of the pages in `State::batched`. Locked before `state`, and held while the pages are written.
+    /// The contents of the pages in `State::batched`. Locked before `state`, and held while the
+    /// pages are written.
     batch: Mutex<Vec<u8>>,
     state: Mutex<State>,
     abandoned: AtomicBool,
@@ -139,13 +146,16 @@ impl CheckedPages {
     /// Opens an existing file and verifies its superblock.
     pub(super) fn open(file: File, identity: Identity) -> Result<CheckedPages, PagesOpenError> {
         let mut sector = [0; SECTOR];
-        let count = file
-            .read_at(0, &mut sector)
-            .map_err(|error| PagesOpenError::Page(PageError::from_io(DiskOperation::Read, &error)))?;
+        let count = file.read_at(0, &mut sector).map_err(|error| {
+            PagesOpenError::Page(PageError::from_io(DiskOperation::Read, &error))
+        })?;
         let pages = CheckedPages::new(file, identity, 0, [0; HEADER]);
-        let read_u32 = |at: usize| u32::from_le_bytes(sector[at..at + 4].try_into().expect("slice is 4 bytes"));
-        let is_valid =
-            count == SECTOR && read_u32(CHECKSUM_OFFSET) == crc32c::crc32c_append(pages.0.seed, &sector[..CHECKSUM_OFFSET]);
+        let read_u32 = |at: usize| {
+            u32::from_le_bytes(sector[at..at + 4].try_into().expect("slice is 4 bytes"))
+        };
+        let is_valid = count == SECTOR
+            && read_u32(CHECKSUM_OFFSET)
+                == crc32c::crc32c_append(pages.0.seed, &sector[..CHECKSUM_OFFSET]);
         if !is_valid || sector[..8] != MAGIC[..] {
             return Err(PagesOpenError::Page(PageError::Corrupt(0)));
         }
@@ -183,7 +193,8 @@ impl CheckedPages {
         }))
     }
 
-    /// Runs a commit without syncing it. A crash can then corrupt the file, so it must be one that the next startup deletes.
+    /// Runs a commit without syncing it. A crash can then corrupt the file, so it must be one that
+    /// the next startup deletes.
     pub(super) fn without_syncs<T>(&self, commit: impl FnOnce() -> T) -> T {
         self.0.skips_syncs.store(true, Ordering::Relaxed);
         let result = commit();
@@ -238,8 +249,13 @@ impl CheckedPages {
             let count = (out.len() / PAGE).min(PAGES_PER_GROUP as usize - slot);
             let (run, rest) = out.split_at_mut(count * PAGE);
             let offset = offset_of(page);
-            let checksums: Vec<u32> = self.group(&mut self.state(), group)?[slot..slot + count].to_vec();
-            let read = self.0.file.read_at(offset, run).map_err(|error| PageError::from_io(DiskOperation::Read, &error))?;
+            let checksums: Vec<u32> =
+                self.group(&mut self.state(), group)?[slot..slot + count].to_vec();
+            let read = self
+                .0
+                .file
+                .read_at(offset, run)
+                .map_err(|error| PageError::from_io(DiskOperation::Read, &error))?;
             for ((number, bytes), checksum) in (page..).zip(run.chunks(PAGE)).zip(checksums) {
                 let end = (number - page + 1) as usize * PAGE;
                 if read < end || self.checksum(number, bytes) != checksum {
@@ -259,8 +275,10 @@ impl CheckedPages {
             let (run, rest) = data.split_at(count * PAGE);
             self.state().free.remove(offset_of(page)..offset_of(page) + run.len() as u64);
             self.add_to_batch(page, run)?;
-            let checksums: Vec<u32> =
-                (page..).zip(run.chunks(PAGE)).map(|(number, bytes)| self.checksum(number, bytes)).collect();
+            let checksums: Vec<u32> = (page..)
+                .zip(run.chunks(PAGE))
+                .map(|(number, bytes)| self.checksum(number, bytes))
+                .collect();
             let mut state = self.state();
             self.group(&mut state, group)?[slot..slot + count].copy_from_slice(&checksums);
             let sectors = slot / CHECKSUMS_PER_SECTOR..=(slot + count - 1) / CHECKSUMS_PER_SECTOR;
@@ -272,7 +290,11 @@ impl CheckedPages {
     }
 
     /// Returns a group's checksums, loading them on first use.
-    fn group<'a>(&self, state: &'a mut State, group: usize) -> Result<&'a mut [u32; PAGES_PER_GROUP as usize], PageError> {
+    fn group<'a>(
+        &self,
+        state: &'a mut State,
+        group: usize,
+    ) -> Result<&'a mut [u32; PAGES_PER_GROUP as usize], PageError> {
         if state.groups.len() <= group {
             state.groups.resize_with(group + 1, || None);
         }
@@ -301,18 +323,26 @@ impl CheckedPages {
         sector[IDENTITY_OFFSET..][..16].copy_from_slice(&self.0.identity.0);
         let checksum = crc32c::crc32c_append(self.0.seed, &sector[..CHECKSUM_OFFSET]);
         sector[CHECKSUM_OFFSET..].copy_from_slice(&checksum.to_le_bytes());
-        self.0.file.write_at(0, &sector).map_err(|error| PageError::from_io(DiskOperation::Write, &error))
+        self.0
+            .file
+            .write_at(0, &sector)
+            .map_err(|error| PageError::from_io(DiskOperation::Write, &error))
     }
 
     fn write_checksums(&self, state: &mut State) -> Result<(), PageError> {
         for (group, sector) in std::mem::take(&mut state.dirty) {
             let checksums = self.group(state, group)?;
             let mut bytes = [0; SECTOR];
-            for (bytes, checksum) in bytes.chunks_mut(4).zip(&checksums[sector * CHECKSUMS_PER_SECTOR..]) {
+            for (bytes, checksum) in
+                bytes.chunks_mut(4).zip(&checksums[sector * CHECKSUMS_PER_SECTOR..])
+            {
                 bytes.copy_from_slice(&checksum.to_le_bytes());
             }
             let offset = checksum_page_offset(group) + (sector * SECTOR) as u64;
-            self.0.file.write_at(offset, &bytes).map_err(|error| PageError::from_io(DiskOperation::Write, &error))?;
+            self.0
+                .file
+                .write_at(offset, &bytes)
+                .map_err(|error| PageError::from_io(DiskOperation::Write, &error))?;
         }
         Ok(())
     }
@@ -347,13 +377,20 @@ fn checksum_page_offset(group: usize) -> u64 {
 
 impl PageError {
     fn from_io(operation: DiskOperation, error: &io::Error) -> PageError {
-        PageError::Disk { operation, kind: error.kind(), os_error: error.raw_os_error(), message: error.to_string() }
+        PageError::Disk {
+            operation,
+            kind: error.kind(),
+            os_error: error.raw_os_error(),
+            message: error.to_string(),
+        }
     }
 
     fn error(&self) -> io::Error {
         match self {
             PageError::Disk { kind, message, .. } => io::Error::new(*kind, message.clone()),
-            PageError::Corrupt(offset) => io::Error::new(io::ErrorKind::InvalidData, format!("corrupt page at byte {offset}")),
+            PageError::Corrupt(offset) => {
+                io::Error::new(io::ErrorKind::InvalidData, format!("corrupt page at byte {offset}"))
+            }
         }
     }
 }
@@ -393,7 +430,11 @@ impl StorageBackend for CheckedPages {
         self.unless_failed(|pages| {
             let mut state = pages.state();
             let old = std::mem::replace(&mut state.length, len);
-            pages.clear_checksums(&mut state, len.div_ceil(PAGE as u64).max(1), old.div_ceil(PAGE as u64))?;
+            pages.clear_checksums(
+                &mut state,
+                len.div_ceil(PAGE as u64).max(1),
+                old.div_ceil(PAGE as u64),
+            )?;
             pages.write_superblock(&state)
         })
     }
@@ -417,7 +458,9 @@ impl StorageBackend for CheckedPages {
                 pages.write_superblock(&state)
             }
             1.. if pages.write_filler(offset, data) => Ok(()),
-            1.. if is_whole_pages(offset, data.len()) => pages.write_pages(offset / PAGE as u64, data),
+            1.. if is_whole_pages(offset, data.len()) => {
+                pages.write_pages(offset / PAGE as u64, data)
+            }
             _ => Err(unsupported_access()),
         })
     }

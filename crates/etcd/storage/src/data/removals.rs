@@ -1,10 +1,12 @@
 //! Spreads a compaction's removals of large values over several flushes.
 //!
-//! Removing a row copies the rest of its [leaf](super::packing), and the old leaf is free only after the flush. In one flush, a
-//! compaction could thus double the file, although it is the remedy for a full disk.
+//! Removing a row copies the rest of its [leaf](super::packing), and the old leaf is free only
+//! after the flush. In one flush, a compaction could thus double the file, although it is the
+//! remedy for a full disk.
 //!
-//! The oldest revisions go first. After a crash, each key has therefore lost a prefix of its history, as in any interrupted sweep.
-//! That includes changes that are not in the file yet: omitting one early would revive a deleted key, or leave a gap in its versions.
+//! The oldest revisions go first. After a crash, each key has therefore lost a prefix of its
+//! history, as in any interrupted sweep. That includes changes that are not in the file yet:
+//! omitting one early would revive a deleted key, or leave a gap in its versions.
 
 use super::file::{DataTotals, after};
 use keyspace::Revision;
@@ -12,9 +14,11 @@ use std::collections::BTreeSet;
 use std::mem;
 use std::ops::Range;
 
-/// Average row sizes at which rows share large leaves. At other sizes, all removals are flushed together.
+/// Average row sizes at which rows share large leaves. At other sizes, all removals are flushed
+/// together.
 const PACKED_ROW_BYTES: Range<u64> = (1 << 10)..(128 << 10);
-/// Number of removed rows that count as a run of their own, because a run can skip the other rows of each transaction.
+/// Number of removed rows that count as a run of their own, because a run can skip the other rows
+/// of each transaction.
 const REMOVED_ROWS_PER_RUN: u64 = 32;
 /// Estimated number of rows that are copied for each run of removed rows.
 const COPIED_ROWS_PER_RUN: u64 = 8;
@@ -64,8 +68,12 @@ impl PendingRemovals {
         let copied_bytes_max = (totals.bytes / COPIED_SHARE_DIVISOR).max(COPIED_BYTES_MIN);
         let runs_max = copied_bytes_max / (row_bytes * COPIED_ROWS_PER_RUN);
         let pairs = self.revisions.iter().zip(self.revisions.iter().skip(1));
-        let mut run_starts = pairs.filter(|(previous, next)| !continues_run(previous, next)).map(|(_, next)| next);
-        let limits = [run_starts.nth(runs_max as usize), self.revisions.iter().nth((runs_max * REMOVED_ROWS_PER_RUN) as usize)];
+        let mut run_starts =
+            pairs.filter(|(previous, next)| !continues_run(previous, next)).map(|(_, next)| next);
+        let limits = [
+            run_starts.nth(runs_max as usize),
+            self.revisions.iter().nth((runs_max * REMOVED_ROWS_PER_RUN) as usize),
+        ];
         limits.into_iter().flatten().min().copied()
     }
 }

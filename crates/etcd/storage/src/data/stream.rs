@@ -1,6 +1,7 @@
 //! Streams a data file to a peer as a chunked snapshot.
 //!
-//! The stream reads a point-in-time view while the member keeps running. [`keyspace::row`] defines the format.
+//! The stream reads a point-in-time view while the member keeps running. [`keyspace::row`] defines
+//! the format.
 
 use super::error::DataError;
 use super::file::{DataFile, FileView, Rows};
@@ -41,7 +42,13 @@ impl DataFile {
         let total = bytes.len() as u64 + view.totals()?.bytes + row::SNAPSHOT_END_BYTES;
         let mut preamble = bytes.to_vec();
         view.leases(|id, row| row::lease_frame(id, row, &mut preamble))?;
-        Ok(SnapshotStream { view, head, bytes: total, checksum: 0, stage: Stage::Preamble(preamble) })
+        Ok(SnapshotStream {
+            view,
+            head,
+            bytes: total,
+            checksum: 0,
+            stage: Stage::Preamble(preamble),
+        })
     }
 }
 
@@ -59,13 +66,16 @@ impl SnapshotStream {
     /// Returns the next chunk of about `budget` bytes, or `None` at the end.
     pub fn next_chunk(&mut self, budget: usize) -> Result<Option<Bytes>, DataError> {
         // The last row exceeds the budget.
-        let mut out = Vec::with_capacity(budget.saturating_add(budget / 4).min(self.bytes as usize));
+        let mut out =
+            Vec::with_capacity(budget.saturating_add(budget / 4).min(self.bytes as usize));
         let mut ended = false;
         while out.len() < budget.max(1) && !ended {
             match &mut self.stage {
                 Stage::Preamble(preamble) => {
                     out.append(preamble);
-                    self.stage = Stage::Changes(Box::new(self.view.rows(Revision::default(), REVISION_MAX)?));
+                    self.stage = Stage::Changes(Box::new(
+                        self.view.rows(Revision::default(), REVISION_MAX)?,
+                    ));
                 }
                 Stage::Changes(rows) => match self.view.next(rows).transpose()? {
                     Some((revision, row)) => row::change_frame(revision, row.value(), &mut out),

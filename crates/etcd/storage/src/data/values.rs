@@ -6,23 +6,29 @@ use super::file::{DataFile, after};
 use super::frozen::FrozenValues;
 use super::memory::RecentChanges;
 use super::removals::PendingRemovals;
-use keyspace::{FreezableValueStore, KeyChange, Page, PageRequest, ReadValues, Revision, UnwrittenChanges, ValueStore};
+use keyspace::{
+    FreezableValueStore, KeyChange, Page, PageRequest, ReadValues, Revision, UnwrittenChanges,
+    ValueStore,
+};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Approximate memory cost of one pending removal.
 const REMOVAL_BYTES: usize = 32;
-/// Maximum batch size while restoring a snapshot, chosen so that a batch's pages fit in redb's cache.
+/// Maximum batch size while restoring a snapshot, chosen so that a batch's pages fit in redb's
+/// cache.
 const SPILL_BYTES: usize = 2 << 20;
 
-/// The state machine's changes. A change stays in memory until it is durably flushed, and is then cached until evicted.
+/// The state machine's changes. A change stays in memory until it is durably flushed, and is then
+/// cached until evicted.
 ///
-/// A cache miss reads the file synchronously. A failed read returns a placeholder and records the error
-/// ([`DataValues::take_error`]).
+/// A cache miss reads the file synchronously. A failed read returns a placeholder and records the
+/// error ([`DataValues::take_error`]).
 pub struct DataValues {
     current: FrozenValues,
-    /// Whether a snapshot is being restored, in which case `put` periodically spills to the incomplete file.
+    /// Whether a snapshot is being restored, in which case `put` periodically spills to the
+    /// incomplete file.
     restoring: bool,
     /// The last revision included in a flush.
     last_submitted: Revision,
@@ -42,7 +48,11 @@ pub struct DataValues {
 
 impl DataValues {
     /// Creates a store backed by `file`, whose last revision is `newest`.
-    pub(super) fn open(file: &DataFile, newest: Revision, options: DataFileCacheSizes) -> Result<DataValues, DataError> {
+    pub(super) fn open(
+        file: &DataFile,
+        newest: Revision,
+        options: DataFileCacheSizes,
+    ) -> Result<DataValues, DataError> {
         Ok(DataValues {
             current: FrozenValues::new(file.view()?, RecentChanges::after(newest)),
             restoring: false,
@@ -58,7 +68,10 @@ impl DataValues {
     }
 
     /// Creates a store for restoring a snapshot into `file`. It spills whenever its buffer is full.
-    pub(super) fn restoring(file: &DataFile, options: DataFileCacheSizes) -> Result<DataValues, DataError> {
+    pub(super) fn restoring(
+        file: &DataFile,
+        options: DataFileCacheSizes,
+    ) -> Result<DataValues, DataError> {
         let values = DataValues::open(file, Revision::default(), options)?;
         Ok(DataValues { restoring: true, ..values })
     }
@@ -73,7 +86,8 @@ impl DataValues {
         self.current.view.file()
     }
 
-    /// Takes the first file error encountered by this store or any of its views. All results since that error are invalid.
+    /// Takes the first file error encountered by this store or any of its views. All results since
+    /// that error are invalid.
     pub fn take_error(&mut self) -> Option<DataError> {
         self.current.take_error()
     }
@@ -109,9 +123,9 @@ impl ReadValues for DataValues {
     }
 
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
-        self.current
-            .scan(from)
-            .filter(|(revision, _)| !self.pending_removals.contains(revision) && !self.flushing_removals.contains(revision))
+        self.current.scan(from).filter(|(revision, _)| {
+            !self.pending_removals.contains(revision) && !self.flushing_removals.contains(revision)
+        })
     }
 
     fn is_intact(&self) -> bool {
@@ -150,7 +164,12 @@ impl ValueStore for DataValues {
         if request.from <= self.current.memory.floor().main {
             return None;
         }
-        let changes = self.current.memory.range(Revision::new(request.from, 0)).cloned().map(Ok::<_, DataError>);
+        let changes = self
+            .current
+            .memory
+            .range(Revision::new(request.from, 0))
+            .cloned()
+            .map(Ok::<_, DataError>);
         Page::from_changes(request, changes).ok()
     }
 
@@ -159,7 +178,10 @@ impl ValueStore for DataValues {
     }
 
     fn take_unwritten(&mut self) -> UnwrittenChanges {
-        assert!(self.flushing_removals.is_empty() && self.flushing_bytes == 0, "only one flush may be in flight");
+        assert!(
+            self.flushing_removals.is_empty() && self.flushing_bytes == 0,
+            "only one flush may be in flight"
+        );
         let totals = self.file().totals();
         self.flushing_removals = self.pending_removals.take(totals);
         for &revision in self.flushing_removals.range(after(self.current.memory.floor())..) {
@@ -214,17 +236,21 @@ impl Clone for HistoryReader {
 }
 
 impl HistoryReader {
-    /// Reads the retained changes from `request.from` until `request.upto`, the budget or the last durable revision is reached.
-    /// The page always covers the first revision. Used only when [`ValueStore::page`] misses memory.
+    /// Reads the retained changes from `request.from` until `request.upto`, the budget or the last
+    /// durable revision is reached. The page always covers the first revision. Used only when
+    /// [`ValueStore::page`] misses memory.
     pub fn read(&self, request: PageRequest) -> Result<Page, DataError> {
         let view = self.file.view()?;
         let (_, head) = view.head()?;
         let upto = request.upto.min(head.revision).max(request.from);
         let mut rows = view.rows(Revision::new(request.from, 0), Revision::new(upto, i64::MAX))?;
-        let changes = std::iter::from_fn(|| {
-            let next = view.next(&mut rows)?;
-            Some(next.and_then(|(revision, row)| Ok((revision, view.decode(revision, row.value())?))))
-        });
+        let changes =
+            std::iter::from_fn(|| {
+                let next = view.next(&mut rows)?;
+                Some(next.and_then(|(revision, row)| {
+                    Ok((revision, view.decode(revision, row.value())?))
+                }))
+            });
         Page::from_changes(PageRequest { upto, ..request }, changes)
     }
 }

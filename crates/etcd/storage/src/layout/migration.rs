@@ -1,7 +1,8 @@
 //! Migrates a data directory of format 1 or 2 to format 3, using only renames.
 //!
-//! Each step is idempotent and durable before the next begins. The marker moves last, so a restart after a crash resumes the
-//! migration. Earlier releases refuse to start once `member/snap` exists, which the first move creates.
+//! Each step is idempotent and durable before the next begins. The marker moves last, so a restart
+//! after a crash resumes the migration. Earlier releases refuse to start once `member/snap` exists,
+//! which the first move creates.
 
 use super::{MEMBER, RECOVERY_FLAG, etcd_name, has_entries};
 use crate::error::OpenError;
@@ -78,7 +79,9 @@ fn execute(step: Step, data_dir: &Path) -> io::Result<()> {
         Step::Remove(name) if data_dir.join(name).exists() => fs::remove_file(data_dir.join(name))?,
         Step::CreateMember => Disk::real(&member).create_dir("")?,
         Step::Move(name) if is_pending(data_dir, name) => move_into_member(data_dir, name)?,
-        Step::RenameDataFile if snap.join("keyspace.data").exists() => fs::rename(snap.join("keyspace.data"), snap.join("db"))?,
+        Step::RenameDataFile if snap.join("keyspace.data").exists() => {
+            fs::rename(snap.join("keyspace.data"), snap.join("db"))?
+        }
         _ => {}
     }
     [&snap, &member, data_dir]
@@ -87,8 +90,8 @@ fn execute(step: Step, data_dir: &Path) -> io::Result<()> {
         .try_for_each(|directory| File::open(directory)?.sync_all())
 }
 
-/// Mount points and lower overlay layers cannot be renamed, and moving a relative symlink would break it. These stay in place and
-/// are linked from `member`.
+/// Mount points and lower overlay layers cannot be renamed, and moving a relative symlink would
+/// break it. These stay in place and are linked from `member`.
 fn move_into_member(data_dir: &Path, name: &str) -> io::Result<()> {
     let from = data_dir.join(name);
     let to = data_dir.join(MEMBER).join(etcd_name(name));
@@ -97,21 +100,29 @@ fn move_into_member(data_dir: &Path, name: &str) -> io::Result<()> {
         return link();
     }
     match fs::rename(&from, &to) {
-        Err(error) if matches!(error.kind(), ErrorKind::ResourceBusy | ErrorKind::CrossesDevices) && from.is_dir() => link(),
+        Err(error)
+            if matches!(error.kind(), ErrorKind::ResourceBusy | ErrorKind::CrossesDevices)
+                && from.is_dir() =>
+        {
+            link()
+        }
         renamed => renamed,
     }
 }
 
 fn is_pending(data_dir: &Path, name: &str) -> bool {
     let link = fs::read_link(data_dir.join(MEMBER).join(etcd_name(name)));
-    data_dir.join(name).symlink_metadata().is_ok() && !link.is_ok_and(|target| target == Path::new("..").join(name))
+    data_dir.join(name).symlink_metadata().is_ok()
+        && !link.is_ok_and(|target| target == Path::new("..").join(name))
 }
 
 /// Whether `member` holds data that this migration did not move there.
 pub(super) fn has_conflict(data_dir: &Path) -> bool {
     let member = data_dir.join(MEMBER);
-    let is_taken = |name: &str| is_pending(data_dir, name) && has_entries(&member.join(etcd_name(name)));
-    let has_two_data_files = ["snap/keyspace.data", "snap/db"].iter().all(|name| member.join(name).exists());
+    let is_taken =
+        |name: &str| is_pending(data_dir, name) && has_entries(&member.join(etcd_name(name)));
+    let has_two_data_files =
+        ["snap/keyspace.data", "snap/db"].iter().all(|name| member.join(name).exists());
     member.join(MARKER).exists() || is_taken("log") || is_taken(data::DIR) || has_two_data_files
 }
 
@@ -123,7 +134,8 @@ mod tests {
     use consensus::{DirId, Entry, EntryKind, HardState, NodeId, Position};
     use storage::{Identity, LogOptions};
 
-    const HARD_STATE: HardState = HardState { epoch: 7, current: 0, vote: Some(NodeId(3)), committed: 0 };
+    const HARD_STATE: HardState =
+        HardState { epoch: 7, current: 0, vote: Some(NodeId(3)), committed: 0 };
 
     fn open(disk: Disk) -> Result<OpenOutcome, OpenError> {
         open_keyspace(disk, LogOptions::default(), DataFileCacheSizes::default())
@@ -131,9 +143,17 @@ mod tests {
 
     fn legacy_member(data_dir: &Path) -> OpenedMemberDir {
         let disk = Disk::real(data_dir);
-        let Ok(OpenOutcome::Blank(blank)) = open(disk.clone()) else { panic!("expected a blank directory") };
-        let entry = Entry { position: Position::new(1, 1), kind: EntryKind::Command, data: "entry".into() };
-        let store = blank.create_keyspace(Identity::of(1, NodeId(2)), HARD_STATE, vec![entry], DataFileCacheSizes::default());
+        let Ok(OpenOutcome::Blank(blank)) = open(disk.clone()) else {
+            panic!("expected a blank directory")
+        };
+        let entry =
+            Entry { position: Position::new(1, 1), kind: EntryKind::Command, data: "entry".into() };
+        let store = blank.create_keyspace(
+            Identity::of(1, NodeId(2)),
+            HARD_STATE,
+            vec![entry],
+            DataFileCacheSizes::default(),
+        );
         DirIdsFile::open(&disk, NodeId(2), DirId::new(9).unwrap()).unwrap();
         fs::write(data_dir.join(MEMBER), "placeholder").unwrap();
         store.unwrap()
@@ -144,7 +164,9 @@ mod tests {
         assert!(data::is_data_file(&data_dir.join("member/snap/db")));
         let disk = Layout::current(data_dir).disk(Disk::real);
         assert_eq!(DirIdsFile::read(&disk).unwrap().unwrap().get(NodeId(2)), DirId::new(9));
-        let Ok(OpenOutcome::Member(store)) = open(disk) else { panic!("expected an existing member") };
+        let Ok(OpenOutcome::Member(store)) = open(disk) else {
+            panic!("expected an existing member")
+        };
         assert_eq!((store.recovered.hard_state, store.recovered.last), (HARD_STATE, 1));
     }
 
@@ -154,8 +176,15 @@ mod tests {
             let root = tempfile::tempdir().unwrap();
             drop(legacy_member(root.path()));
             run(root.path(), &STEPS[..done]).unwrap();
-            assert!(matches!(Contents::of(root.path()), Ok(Contents::Legacy | Contents::Migrating)), "{done}");
-            assert_eq!(open(Disk::real(root.path())).is_ok(), done < 3, "an earlier release, after {done} steps");
+            assert!(
+                matches!(Contents::of(root.path()), Ok(Contents::Legacy | Contents::Migrating)),
+                "{done}"
+            );
+            assert_eq!(
+                open(Disk::real(root.path())).is_ok(),
+                done < 3,
+                "an earlier release, after {done} steps"
+            );
             migrate(root.path()).unwrap();
             assert_migrated(root.path());
             assert_eq!(Disk::real(root.path()).list("").unwrap(), [MEMBER]);
@@ -190,8 +219,13 @@ mod tests {
             drop(legacy_member(root.path()));
             fs::remove_file(root.path().join(MEMBER)).unwrap();
             let other = root.path().join(other);
-            fs::create_dir_all(other.parent().unwrap()).and_then(|()| fs::write(&other, "x")).unwrap();
-            assert!(matches!(Contents::of(root.path()), Err(LayoutError::Ambiguous(_))), "{other:?}");
+            fs::create_dir_all(other.parent().unwrap())
+                .and_then(|()| fs::write(&other, "x"))
+                .unwrap();
+            assert!(
+                matches!(Contents::of(root.path()), Err(LayoutError::Ambiguous(_))),
+                "{other:?}"
+            );
         }
     }
 }

@@ -6,7 +6,8 @@
 //!   member/wal/quorate.wal     an invalid segment; without it, Go etcd would bootstrap a new cluster on the excerpt
 //! ```
 //!
-//! The guard segment is created first and removed last, so Go etcd also refuses to start after a crash in between.
+//! The guard segment is created first and removed last, so Go etcd also refuses to start after a
+//! crash in between.
 
 use super::Layout;
 use std::fs::{self, File};
@@ -16,10 +17,12 @@ use std::path::Path;
 /// The name of the relocated data file.
 pub(super) const DATA_FILE: &str = "quorate.db";
 pub(super) const GUARD_SEGMENT: &str = "quorate.wal";
-const GUARD_TEXT: &[u8] = b"This is a Quorate data directory. Run `quorate to-etcd` on it before you start Go etcd.\n";
+const GUARD_TEXT: &[u8] =
+    b"This is a Quorate data directory. Run `quorate to-etcd` on it before you start Go etcd.\n";
 
 impl Layout {
-    /// Moves the data file away from `member/snap/db`, or back. The caller must hold the directory lock.
+    /// Moves the data file away from `member/snap/db`, or back. The caller must hold the directory
+    /// lock.
     pub fn set_relocated(&self, relocate: bool) -> io::Result<()> {
         let snap = self.root.join("snap");
         let wal = self.root.join("wal");
@@ -50,7 +53,9 @@ impl Layout {
         let temporary = snap.join("excerpt.tmp");
         write_synced(&temporary, bytes)?;
         if !self.is_relocated()? {
-            return Err(io::Error::other("the data directory was replaced while the member was running"));
+            return Err(io::Error::other(
+                "the data directory was replaced while the member was running",
+            ));
         }
         fs::rename(temporary, snap.join("db"))?;
         sync(&snap)
@@ -62,7 +67,8 @@ impl Layout {
 }
 
 fn write_synced(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut file = storage::permissions::open(File::options().write(true).create(true).truncate(true), path)?;
+    let mut file =
+        storage::permissions::open(File::options().write(true).create(true).truncate(true), path)?;
     file.write_all(bytes)?;
     file.sync_all()
 }

@@ -23,7 +23,8 @@ const TITLE: &str = "quorate log folder, format ";
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct WalOwner {
     pub(crate) identity: Identity,
-    /// Rotated at each start, to distinguish the directory from all others and from older copies of itself.
+    /// Rotated at each start, to distinguish the directory from all others and from older copies of
+    /// itself.
     pub(crate) id: u64,
     /// The data directory's path at the last start.
     pub(crate) data: String,
@@ -43,7 +44,9 @@ impl WalOwner {
     fn encode(&self) -> String {
         let WalOwner { identity, id, data } = self;
         let identity = u128::from_be_bytes(identity.0);
-        with_checksum(format!("{TITLE}{FORMAT}\nidentity {identity:032x}\nnumber {id:016x}\ndata {data}\n"))
+        with_checksum(format!(
+            "{TITLE}{FORMAT}\nidentity {identity:032x}\nnumber {id:016x}\ndata {data}\n"
+        ))
     }
 
     /// Parses the file's contents. Returns `None` if they are corrupt.
@@ -61,7 +64,8 @@ impl WalOwner {
 }
 
 impl RecordedWalDir {
-    /// Whether `owner` describes the recorded WAL directory, rather than another one or a stale copy.
+    /// Whether `owner` describes the recorded WAL directory, rather than another one or a stale
+    /// copy.
     pub(crate) fn matches(&self, identity: Identity, owner: &WalOwner) -> bool {
         owner.identity == identity && self.ids.contains(&owner.id)
     }

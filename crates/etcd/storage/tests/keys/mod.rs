@@ -5,8 +5,9 @@
 use bytes::Bytes;
 use consensus::{Position, Rng, StateMachine};
 use keyspace::{
-    Command, CompactRequest, DeleteRangeRequest, Keyspace, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint, LeaseGrantRequest,
-    Member, MemberChange, Op, PutRequest, Query, RangeRequest, TxnRequest, ValueStore,
+    Command, CompactRequest, DeleteRangeRequest, Keyspace, KeyspaceResponse, KeyspaceResult,
+    LeaseCheckpoint, LeaseGrantRequest, Member, MemberChange, Op, PutRequest, Query, RangeRequest,
+    TxnRequest, ValueStore,
 };
 
 fn key(rng: &mut Rng) -> Bytes {
@@ -31,12 +32,17 @@ pub(crate) fn command(rng: &mut Rng, number: u64, revision: i64) -> Command {
             Command::DeleteRange(DeleteRangeRequest { key: a, range_end: b, prev_kv: false })
         }
         23..=24 => {
-            let success = (0..1 + rng.below(5)).map(|_| Op::Put(PutRequest { lease: 0, ..put(rng, number) })).collect();
+            let success = (0..1 + rng.below(5))
+                .map(|_| Op::Put(PutRequest { lease: 0, ..put(rng, number) }))
+                .collect();
             Command::Txn(TxnRequest { compare: Vec::new(), success, failure: Vec::new() })
         }
         25 => Command::LeaseGrant(LeaseGrantRequest { id: 1 + rng.below(4) as i64, ttl: 60 }),
         26 => Command::LeaseRevoke { id: 1 + rng.below(4) as i64 },
-        27 => Command::LeaseCheckpoint(vec![LeaseCheckpoint { id: 1 + rng.below(4) as i64, remaining_ttl: number as i64 }]),
+        27 => Command::LeaseCheckpoint(vec![LeaseCheckpoint {
+            id: 1 + rng.below(4) as i64,
+            remaining_ttl: number as i64,
+        }]),
         28 => {
             let revision = revision - rng.below(30) as i64;
             Command::Compact(CompactRequest { revision, physical: false })
@@ -61,7 +67,11 @@ pub(crate) fn observable_state<V: ValueStore>(machine: &Keyspace<V>) -> Vec<Keys
     for id in 1..5 {
         responses.push(read(Query::Lease { id, keys: true }));
     }
-    let all = RangeRequest { key: Bytes::from_static(b"\0"), range_end: Bytes::from_static(b"\0"), ..RangeRequest::default() };
+    let all = RangeRequest {
+        key: Bytes::from_static(b"\0"),
+        range_end: Bytes::from_static(b"\0"),
+        ..RangeRequest::default()
+    };
     let newest = machine.revision();
     for revision in [newest, newest - 1, newest - 7, newest - 25] {
         let revision = revision.max(1);

@@ -32,14 +32,21 @@ pub(crate) fn buckets(store: &AuthStore) -> [EncodedBucket; 3] {
 }
 
 /// Loads a row of an auth bucket into `store`.
-pub(super) fn load_row(store: &mut AuthStore, bucket: &str, key: &[u8], value: &[u8]) -> Result<(), RowError> {
+pub(super) fn load_row(
+    store: &mut AuthStore,
+    bucket: &str,
+    key: &[u8],
+    value: &[u8],
+) -> Result<(), RowError> {
     match (bucket, key) {
         ("auth", ENABLED) => store.enabled = Some(value == [1]),
         ("auth", REVISION) => store.revision = super::contents::decode_be_u64(value)?,
         ("authRoles", _) => {
             let authpb::Role { name, key_permission } = authpb::Role::decode(value)?;
             check_name(key, &name)?;
-            store.roles.insert(name, Role::new(key_permission.into_iter().map(Into::into).collect()));
+            store
+                .roles
+                .insert(name, Role::new(key_permission.into_iter().map(Into::into).collect()));
         }
         ("authUsers", _) => {
             let authpb::User { name, password, mut roles, options } = authpb::User::decode(value)?;

@@ -1,7 +1,7 @@
 //! Parses the rows of Go etcd's backend file.
 //!
-//! A row is rejected unless it is recognized or known to be irrelevant, because skipping it could drop data that a user relies
-//! on.
+//! A row is rejected unless it is recognized or known to be irrelevant, because skipping it could
+//! drop data that a user relies on.
 
 use super::{DowngradeRow, KEY_BUCKET, auth};
 use crate::buckets::ConfState;
@@ -11,7 +11,9 @@ use crate::pb::mvccpb::KeyValue;
 use crate::version::Version;
 use bytes::Bytes;
 use consensus::{Position, SmallMap, SmallSet};
-use keyspace::{Alarm, AlarmKind, AuthStore, DowngradeState, KeyChange, LeaseTerms, Revision, SnapshotHead};
+use keyspace::{
+    Alarm, AlarmKind, AuthStore, DowngradeState, KeyChange, LeaseTerms, Revision, SnapshotHead,
+};
 use prost::Message;
 use std::collections::BTreeMap;
 
@@ -95,7 +97,9 @@ impl BackendStateWithoutKeys {
     pub fn load_row(&mut self, bucket: &str, key: &[u8], value: &[u8]) -> Result<(), UnknownRow> {
         let result = match bucket {
             "alarm" => self.alarm(key),
-            "auth" | "authRoles" | "authUsers" => auth::load_row(&mut self.auth, bucket, key, value),
+            "auth" | "authRoles" | "authUsers" => {
+                auth::load_row(&mut self.auth, bucket, key, value)
+            }
             "cluster" => self.cluster(key, value),
             "lease" => self.lease(key, value),
             "members" => self.member(key, value),
@@ -108,7 +112,8 @@ impl BackendStateWithoutKeys {
         result.map_err(|reason| UnknownRow { bucket: bucket.to_owned(), key: key.to_vec(), reason })
     }
 
-    /// Builds the equivalent Quorate snapshot head. `last_revision` is the revision of the last row in the `key` bucket.
+    /// Builds the equivalent Quorate snapshot head. `last_revision` is the revision of the last row
+    /// in the `key` bucket.
     pub fn head(&self, last_revision: i64) -> SnapshotHead {
         let compacted = if self.compacted > 0 { self.compacted } else { -1 };
         // Compaction may have removed the most recent rows (etcd: store.restore).
@@ -122,7 +127,8 @@ impl BackendStateWithoutKeys {
         head
     }
 
-    /// Whether `members` is valid without a v2 store: the schema is that of 3.6 or later, and the Raft configuration agrees.
+    /// Whether `members` is valid without a v2 store: the schema is that of 3.6 or later, and the
+    /// Raft configuration agrees.
     pub fn has_authoritative_members(&self) -> bool {
         let members: Vec<_> = self.members.values().cloned().collect();
         self.storage_version.is_some() && self.conf_state == Some(ConfState::from_members(&members))
@@ -145,7 +151,8 @@ impl BackendStateWithoutKeys {
         match key {
             b"clusterVersion" => self.cluster_version = Some(decode_utf8(value)?),
             b"downgrade" => {
-                let DowngradeRow { target_version, enabled } = serde_json::from_slice(value).map_err(RowError::Json)?;
+                let DowngradeRow { target_version, enabled } =
+                    serde_json::from_slice(value).map_err(RowError::Json)?;
                 if enabled && Version::parse(&target_version).is_none() {
                     return Err(RowError::InvalidTargetVersion(target_version));
                 }
@@ -161,7 +168,8 @@ impl BackendStateWithoutKeys {
         if key != lease.id.to_be_bytes() {
             return Err(RowError::LeaseMismatch(lease.id));
         }
-        self.leases.insert(lease.id, LeaseTerms { ttl: lease.ttl, remaining_ttl: lease.remaining_ttl });
+        self.leases
+            .insert(lease.id, LeaseTerms { ttl: lease.ttl, remaining_ttl: lease.remaining_ttl });
         Ok(())
     }
 
@@ -171,7 +179,10 @@ impl BackendStateWithoutKeys {
             return Err(RowError::MemberMismatch(member.id));
         }
         let Member { id, peer_urls, is_learner, name, client_urls } = member;
-        self.members.insert(id, keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter: false });
+        self.members.insert(
+            id,
+            keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter: false },
+        );
         Ok(())
     }
 
@@ -180,10 +191,14 @@ impl BackendStateWithoutKeys {
             b"consistent_index" => self.applied.index = decode_be_u64(value)?,
             b"term" => self.applied.epoch = decode_be_u64(value)?,
             // A scheduled compaction is in effect even if it has not finished.
-            b"finishedCompactRev" | b"scheduledCompactRev" => self.compacted = self.compacted.max(revision(value)?.main),
+            b"finishedCompactRev" | b"scheduledCompactRev" => {
+                self.compacted = self.compacted.max(revision(value)?.main)
+            }
             // Only confirms the `members` bucket.
             b"confState" => self.conf_state = serde_json::from_slice(value).ok(),
-            b"storageVersion" if ["3.6.", "3.7."].iter().any(|known| value.starts_with(known.as_bytes())) => {
+            b"storageVersion"
+                if ["3.6.", "3.7."].iter().any(|known| value.starts_with(known.as_bytes())) =>
+            {
                 self.storage_version = Some(value.escape_ascii().to_string());
             }
             b"storageVersion" => {
@@ -206,10 +221,14 @@ struct Lease {
     remaining_ttl: i64,
 }
 
-/// Decodes a row of the `key` bucket. The change is `None` for the empty row that a restore writes to bump the revision (etcdutl:
-/// unsafeBumpBucketsRevision). Such a row is included in checksums.
+/// Decodes a row of the `key` bucket. The change is `None` for the empty row that a restore writes
+/// to bump the revision (etcdutl: unsafeBumpBucketsRevision). Such a row is included in checksums.
 pub fn key_row(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), UnknownRow> {
-    change(key, value).map_err(|reason| UnknownRow { bucket: KEY_BUCKET.to_owned(), key: key.to_vec(), reason })
+    change(key, value).map_err(|reason| UnknownRow {
+        bucket: KEY_BUCKET.to_owned(),
+        key: key.to_vec(),
+        reason,
+    })
 }
 
 fn change(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), RowError> {
@@ -217,7 +236,8 @@ fn change(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), Row
         [at @ .., b't'] if key.len() == 18 => (revision(at)?, true),
         _ => (revision(key)?, false),
     };
-    let KeyValue { key, create_revision, mod_revision, version, value, lease } = KeyValue::decode(value)?;
+    let KeyValue { key, create_revision, mod_revision, version, value, lease } =
+        KeyValue::decode(value)?;
     if key.is_empty() {
         let is_revision_bump = !deleted && version == 0;
         return if is_revision_bump { Ok((at, None)) } else { Err(RowError::EmptyKey) };
@@ -228,14 +248,26 @@ fn change(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), Row
     if mod_revision != at.main {
         return Err(RowError::RevisionMismatch(mod_revision));
     }
-    Ok((at, Some(KeyChange::Put(keyspace::KeyValue { key, create_revision, mod_revision, version, value, lease }))))
+    Ok((
+        at,
+        Some(KeyChange::Put(keyspace::KeyValue {
+            key,
+            create_revision,
+            mod_revision,
+            version,
+            value,
+            lease,
+        })),
+    ))
 }
 
 /// Parses `main │ _ │ sub`.
 fn revision(bytes: &[u8]) -> Result<Revision, RowError> {
     let numbers = bytes.split_at_checked(8).and_then(|(main, rest)| {
         let sub = rest.strip_prefix(b"_")?;
-        let number = |bytes: &[u8]| Some(i64::from_be_bytes(bytes.try_into().ok()?)).filter(|&number| number >= 0);
+        let number = |bytes: &[u8]| {
+            Some(i64::from_be_bytes(bytes.try_into().ok()?)).filter(|&number| number >= 0)
+        };
         Some(Revision::new(number(main)?, number(sub)?))
     });
     numbers.ok_or_else(|| RowError::InvalidRevision(bytes.to_vec()))
@@ -260,15 +292,31 @@ mod tests {
     use keyspace::{PasswordHash, Permission, PermissionKind, Role, User};
 
     fn contents() -> BackendStateWithoutKeys {
-        let member = |id| keyspace::Member { id, name: format!("m{id}"), is_learner: id == 3, ..keyspace::Member::default() };
+        let member = |id| keyspace::Member {
+            id,
+            name: format!("m{id}"),
+            is_learner: id == 3,
+            ..keyspace::Member::default()
+        };
         let password = PasswordHash(Bytes::from_static(b"$2a$10$..."));
-        let alice = User { password, roles: ["reader".into(), "root".into()].into(), no_password: Some(false) };
-        let key = Permission { kind: PermissionKind::ReadWrite, key: "a".into(), range_end: Bytes::new() };
-        let range = Permission { kind: PermissionKind::Read, key: "b".into(), range_end: "\0".into() };
+        let alice = User {
+            password,
+            roles: ["reader".into(), "root".into()].into(),
+            no_password: Some(false),
+        };
+        let key = Permission {
+            kind: PermissionKind::ReadWrite,
+            key: "a".into(),
+            range_end: Bytes::new(),
+        };
+        let range =
+            Permission { kind: PermissionKind::Read, key: "b".into(), range_end: "\0".into() };
         BackendStateWithoutKeys {
             applied: Position::new(4, 99),
             compacted: 17,
-            leases: [(7, 600), (-1, 5)].map(|(id, ttl)| (id, LeaseTerms { ttl, remaining_ttl: ttl / 100 })).into(),
+            leases: [(7, 600), (-1, 5)]
+                .map(|(id, ttl)| (id, LeaseTerms { ttl, remaining_ttl: ttl / 100 }))
+                .into(),
             members: [1, 0xba19_5f80_73e9_23ac, 3].map(|id| (id, member(id))).into(),
             removed: SmallSet::from([2, 20]),
             cluster_version: Some("3.6.0".to_owned()),
@@ -279,7 +327,11 @@ mod tests {
                 enabled: Some(true),
                 revision: 300,
                 users: [("alice".into(), alice), ("root".into(), User::default())].into(),
-                roles: [("reader".into(), Role::new([key, range].into())), ("root".into(), Role::default())].into(),
+                roles: [
+                    ("reader".into(), Role::new([key, range].into())),
+                    ("root".into(), Role::default()),
+                ]
+                .into(),
             },
             ..BackendStateWithoutKeys::default()
         }
@@ -292,7 +344,9 @@ mod tests {
         assert_eq!((head.revision, written.head(3).revision), (20, 17));
         let leases: Vec<_> = written.leases.clone().into_iter().collect();
         let mut read = BackendStateWithoutKeys::default();
-        for EncodedBucket { name, rows } in before_keys(&head).into_iter().chain(after_keys(&head, &leases, false)) {
+        for EncodedBucket { name, rows } in
+            before_keys(&head).into_iter().chain(after_keys(&head, &leases, false))
+        {
             assert!(rows.is_sorted());
             rows.iter().for_each(|(key, value)| read.load_row(name, key, value).unwrap());
         }
@@ -305,12 +359,26 @@ mod tests {
         let load_error = |bucket, key: &[u8], value: &[u8]| {
             BackendStateWithoutKeys::default().load_row(bucket, key, value).unwrap_err().to_string()
         };
-        assert_eq!(load_error("quotas", b"a", b""), "cannot parse row a in bucket quotas: no such bucket in etcd 3.4 to 3.7");
-        assert_eq!(load_error("meta", b"term", b"\x01"), r"cannot parse row term in bucket meta: invalid 8-byte integer \x01");
+        assert_eq!(
+            load_error("quotas", b"a", b""),
+            "cannot parse row a in bucket quotas: no such bucket in etcd 3.4 to 3.7"
+        );
+        assert_eq!(
+            load_error("meta", b"term", b"\x01"),
+            r"cannot parse row term in bucket meta: invalid 8-byte integer \x01"
+        );
         assert!(load_error("meta", b"storageVersion", b"4.0.0").contains("4.0.0 is newer"));
-        assert!(load_error("cluster", b"downgrade", br#"{"enabled":true}"#).contains("invalid target version"));
-        assert!(load_error("members", b"2", br#"{"id":3}"#).contains("key does not match member 3"));
-        assert!(load_error("authUsers", b"alice", b"\x0a\x03bob").contains("key does not match name \"bob\""));
+        assert!(
+            load_error("cluster", b"downgrade", br#"{"enabled":true}"#)
+                .contains("invalid target version")
+        );
+        assert!(
+            load_error("members", b"2", br#"{"id":3}"#).contains("key does not match member 3")
+        );
+        assert!(
+            load_error("authUsers", b"alice", b"\x0a\x03bob")
+                .contains("key does not match name \"bob\"")
+        );
     }
 
     #[test]
@@ -318,7 +386,14 @@ mod tests {
         let at = Revision::new(300, 1);
         let key = Bytes::from_static(b"k");
         let value = Bytes::from_static(b"v");
-        let put = keyspace::KeyValue { key: key.clone(), value, create_revision: 2, mod_revision: 300, version: 2, lease: -1 };
+        let put = keyspace::KeyValue {
+            key: key.clone(),
+            value,
+            create_revision: 2,
+            mod_revision: 300,
+            version: 2,
+            lease: -1,
+        };
         for change in [KeyChange::Put(put), KeyChange::Delete { key }] {
             let mut row = Vec::new();
             let length = keyspace::etcd_row(at, &change, &mut row);

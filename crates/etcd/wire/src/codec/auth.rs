@@ -1,13 +1,15 @@
 //! Log encoding of auth requests.
 //!
-//! Passwords are stored as base64-encoded bcrypt hashes. etcd 3.4 and older logged the plaintext, and each member hashed it
-//! independently. Such entries outlive an upgrade, and a new member receives them if the leader has not compacted its log.
+//! Passwords are stored as base64-encoded bcrypt hashes. etcd 3.4 and older logged the plaintext,
+//! and each member hashed it independently. Such entries outlive an upgrade, and a new member
+//! receives them if the leader has not compacted its log.
 
 use crate::pb::authpb;
 use crate::pb::etcdserverpb::{
-    AuthDisableRequest, AuthEnableRequest, AuthRoleListRequest, AuthStatusRequest, AuthUserListRequest,
-    InternalAuthenticateRequest, InternalRaftRequest, LoggedChangePassword, LoggedGrantPermission, LoggedName,
-    LoggedRevokePermission, LoggedUserAdd, LoggedUserRole, RequestHeader,
+    AuthDisableRequest, AuthEnableRequest, AuthRoleListRequest, AuthStatusRequest,
+    AuthUserListRequest, InternalAuthenticateRequest, InternalRaftRequest, LoggedChangePassword,
+    LoggedGrantPermission, LoggedName, LoggedRevokePermission, LoggedUserAdd, LoggedUserRole,
+    RequestHeader,
 };
 use base64::Engine;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
@@ -16,8 +18,10 @@ use keyspace::{AuthRequest, Caller, PasswordHash, Permission, PermissionKind};
 use sha1::{Digest, Sha1};
 
 /// Accepts nonzero trailing bits, like Go's decoder.
-const BASE64: GeneralPurpose =
-    GeneralPurpose::new(&base64::alphabet::STANDARD, GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true));
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &base64::alphabet::STANDARD,
+    GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true),
+);
 
 /// Invalid base64 that encodes a missing password hash.
 const NO_HASH: &[u8] = b"=";
@@ -28,7 +32,8 @@ const PLAINTEXT_COST: u32 = 10;
 /// Returns the caller, if the header has one.
 pub(super) fn caller(header: Option<&RequestHeader>) -> Option<Caller> {
     let RequestHeader { username, auth_revision, .. } = header?;
-    (!username.is_empty() || *auth_revision != 0).then(|| Caller { user: username.clone(), revision: *auth_revision })
+    (!username.is_empty() || *auth_revision != 0)
+        .then(|| Caller { user: username.clone(), revision: *auth_revision })
 }
 
 /// Extracts the auth request, if any, from the request with this `id`.
@@ -39,17 +44,27 @@ pub(super) fn decode(id: u64, request: &mut InternalRaftRequest) -> Option<AuthR
         AuthRequest::Disable
     } else if request.auth_status.is_some() {
         AuthRequest::Status
-    } else if let Some(InternalAuthenticateRequest { name, simple_token, .. }) = request.authenticate.take() {
+    } else if let Some(InternalAuthenticateRequest { name, simple_token, .. }) =
+        request.authenticate.take()
+    {
         AuthRequest::Authenticate { user: name, token: simple_token }
-    } else if let Some(LoggedUserAdd { name, password, options, hashed_password }) = request.auth_user_add.take() {
+    } else if let Some(LoggedUserAdd { name, password, options, hashed_password }) =
+        request.auth_user_add.take()
+    {
         let no_password = options.is_some_and(|options| options.no_password);
-        let password = if no_password { Some(PasswordHash::default()) } else { hash(id, &password, &hashed_password) };
+        let password = if no_password {
+            Some(PasswordHash::default())
+        } else {
+            hash(id, &password, &hashed_password)
+        };
         AuthRequest::UserAdd { name, password, no_password }
     } else if let Some(LoggedName { name }) = request.auth_user_delete.take() {
         AuthRequest::UserDelete { name }
     } else if let Some(LoggedName { name }) = request.auth_user_get.take() {
         AuthRequest::UserGet { name }
-    } else if let Some(LoggedChangePassword { name, password, hashed_password }) = request.auth_user_change_password.take() {
+    } else if let Some(LoggedChangePassword { name, password, hashed_password }) =
+        request.auth_user_change_password.take()
+    {
         AuthRequest::UserChangePassword { name, password: hash(id, &password, &hashed_password) }
     } else if let Some(LoggedUserRole { user, role }) = request.auth_user_grant_role.take() {
         AuthRequest::UserGrantRole { user, role }
@@ -65,9 +80,13 @@ pub(super) fn decode(id: u64, request: &mut InternalRaftRequest) -> Option<AuthR
         AuthRequest::RoleDelete { name }
     } else if let Some(LoggedName { name }) = request.auth_role_get.take() {
         AuthRequest::RoleGet { name }
-    } else if let Some(LoggedGrantPermission { role, permission }) = request.auth_role_grant_permission.take() {
+    } else if let Some(LoggedGrantPermission { role, permission }) =
+        request.auth_role_grant_permission.take()
+    {
         AuthRequest::RoleGrantPermission { name: role, permission: permission.map(Into::into) }
-    } else if let Some(LoggedRevokePermission { role, key, range_end }) = request.auth_role_revoke_permission.take() {
+    } else if let Some(LoggedRevokePermission { role, key, range_end }) =
+        request.auth_role_revoke_permission.take()
+    {
         AuthRequest::RoleRevokePermission { name: role, key, range_end }
     } else {
         return None;
@@ -77,7 +96,8 @@ pub(super) fn decode(id: u64, request: &mut InternalRaftRequest) -> Option<AuthR
 fn hash(id: u64, plaintext: &[u8], hashed: &[u8]) -> Option<PasswordHash> {
     if hashed.is_empty() && !plaintext.is_empty() {
         // The request id is unique, and yields the same salt on every member.
-        let salt = *Sha1::digest(id.to_be_bytes()).first_chunk().expect("a digest is longer than a salt");
+        let salt =
+            *Sha1::digest(id.to_be_bytes()).first_chunk().expect("a digest is longer than a salt");
         let hash = bcrypt::hash_with_salt(plaintext, PLAINTEXT_COST, salt).ok()?;
         return Some(PasswordHash(hash.format_for_version(bcrypt::Version::TwoA).into()));
     }
@@ -99,7 +119,8 @@ pub(super) fn encode(auth_request: &AuthRequest, request: &mut InternalRaftReque
         AuthRequest::Authenticate { user, token } => {
             let name = user.clone();
             let simple_token = token.clone();
-            request.authenticate = Some(InternalAuthenticateRequest { name, password: Bytes::new(), simple_token });
+            request.authenticate =
+                Some(InternalAuthenticateRequest { name, password: Bytes::new(), simple_token });
         }
         AuthRequest::UserAdd { name, password, no_password } => {
             request.auth_user_add = Some(LoggedUserAdd {
@@ -114,13 +135,16 @@ pub(super) fn encode(auth_request: &AuthRequest, request: &mut InternalRaftReque
         AuthRequest::UserChangePassword { name, password } => {
             let name = name.clone();
             let hashed_password = hashed(password.as_ref());
-            request.auth_user_change_password = Some(LoggedChangePassword { name, password: Bytes::new(), hashed_password });
+            request.auth_user_change_password =
+                Some(LoggedChangePassword { name, password: Bytes::new(), hashed_password });
         }
         AuthRequest::UserGrantRole { user, role } => {
-            request.auth_user_grant_role = Some(LoggedUserRole { user: user.clone(), role: role.clone() });
+            request.auth_user_grant_role =
+                Some(LoggedUserRole { user: user.clone(), role: role.clone() });
         }
         AuthRequest::UserRevokeRole { user, role } => {
-            request.auth_user_revoke_role = Some(LoggedUserRole { user: user.clone(), role: role.clone() });
+            request.auth_user_revoke_role =
+                Some(LoggedUserRole { user: user.clone(), role: role.clone() });
         }
         AuthRequest::UserList => request.auth_user_list = Some(AuthUserListRequest {}),
         AuthRequest::RoleList => request.auth_role_list = Some(AuthRoleListRequest {}),
@@ -129,13 +153,15 @@ pub(super) fn encode(auth_request: &AuthRequest, request: &mut InternalRaftReque
         AuthRequest::RoleGet { name } => request.auth_role_get = named(name),
         AuthRequest::RoleGrantPermission { name, permission } => {
             let permission = permission.clone().map(Into::into);
-            request.auth_role_grant_permission = Some(LoggedGrantPermission { role: name.clone(), permission });
+            request.auth_role_grant_permission =
+                Some(LoggedGrantPermission { role: name.clone(), permission });
         }
         AuthRequest::RoleRevokePermission { name, key, range_end } => {
             let role = name.clone();
             let key = key.clone();
             let range_end = range_end.clone();
-            request.auth_role_revoke_permission = Some(LoggedRevokePermission { role, key, range_end });
+            request.auth_role_revoke_permission =
+                Some(LoggedRevokePermission { role, key, range_end });
         }
     }
 }

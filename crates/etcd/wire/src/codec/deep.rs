@@ -1,15 +1,17 @@
 //! Decodes transactions that are nested too deeply for the generated code.
 //!
-//! prost limits message nesting to 100 levels. A transaction is nested more deeply in the log than in the client's request, and
-//! Go members accept any depth that `--max-txn-ops` allows. A member that cannot decode an entry which the others apply must
-//! stop, so such entries are decoded here, one level at a time.
+//! prost limits message nesting to 100 levels. A transaction is nested more deeply in the log than
+//! in the client's request, and Go members accept any depth that `--max-txn-ops` allows. A member
+//! that cannot decode an entry which the others apply must stop, so such entries are decoded here,
+//! one level at a time.
 
 use crate::pb::etcdserverpb::{self as pb, RequestHeader};
 use bytes::Bytes;
 use keyspace::{Op, TxnRequest};
 use prost::{DecodeError, Message};
 
-/// Maximum transaction nesting depth: more than etcd's limit of 128 operations allows, and low enough for any stack.
+/// Maximum transaction nesting depth: more than etcd's limit of 128 operations allows, and low
+/// enough for any stack.
 const LEVELS_MAX: usize = 512;
 
 /// The fields of an InternalRaftRequest that matter here.
@@ -44,9 +46,12 @@ struct UndecodedTxnOp {
     txn: Option<Bytes>,
 }
 
-/// Returns the header (including the request id) and the transaction, if `data` is an InternalRaftRequest that holds one.
+/// Returns the header (including the request id) and the transaction, if `data` is an
+/// InternalRaftRequest that holds one.
 pub(super) fn decode(data: &Bytes) -> Result<Option<(RequestHeader, TxnRequest)>, DecodeError> {
-    let UndecodedRequest { id, v2: None, txn: Some(txn), header } = UndecodedRequest::decode(data.clone())? else {
+    let UndecodedRequest { id, v2: None, txn: Some(txn), header } =
+        UndecodedRequest::decode(data.clone())?
+    else {
         return Ok(None);
     };
     let mut header = header.unwrap_or_default();
@@ -60,9 +65,15 @@ pub(super) fn decode(data: &Bytes) -> Result<Option<(RequestHeader, TxnRequest)>
 fn decode_txn(txn: Bytes, levels: usize) -> Result<Option<TxnRequest>, DecodeError> {
     let Some(levels_left) = levels.checked_sub(1) else { return Ok(None) };
     let UndecodedTxn { compare, success, failure } = UndecodedTxn::decode(txn)?;
-    let ops = |ops: Vec<Bytes>| ops.into_iter().map(|bytes| op(bytes, levels_left)).collect::<Result<Option<Vec<Op>>, _>>();
+    let ops = |ops: Vec<Bytes>| {
+        ops.into_iter().map(|bytes| op(bytes, levels_left)).collect::<Result<Option<Vec<Op>>, _>>()
+    };
     let (Some(success), Some(failure)) = (ops(success)?, ops(failure)?) else { return Ok(None) };
-    Ok(Some(TxnRequest { compare: compare.into_iter().map(Into::into).collect(), success, failure }))
+    Ok(Some(TxnRequest {
+        compare: compare.into_iter().map(Into::into).collect(),
+        success,
+        failure,
+    }))
 }
 
 fn op(bytes: Bytes, levels: usize) -> Result<Option<Op>, DecodeError> {

@@ -1,13 +1,15 @@
 //! A fast path that converts directly between [`PutRequest`] and bytes. Most log entries are puts.
 //!
-//! InternalRaftRequest has fields for two dozen request types and takes a kilobyte of memory. Building one costs more than
-//! encoding the put itself, so puts are written directly and decoded by matching their usual layout:
+//! InternalRaftRequest has fields for two dozen request types and takes a kilobyte of memory.
+//! Building one costs more than encoding the put itself, so puts are written directly and decoded
+//! by matching their usual layout:
 //!
 //! ```text
 //! │ 4: put │ length │ key, value, lease, … │ 100: header │ length │ 1: id │ 2: user │ 3: auth revision │
 //! ```
 //!
-//! For any other layout, [`decode`] returns `None` and the caller falls back to the generated decoder.
+//! For any other layout, [`decode`] returns `None` and the caller falls back to the generated
+//! decoder.
 
 use crate::peer::raftpb::{put_delimited_header, put_varint_field, varint_size};
 use bytes::{BufMut, Bytes};
@@ -28,10 +30,13 @@ pub(super) fn encode(id: u64, caller: Option<&Caller>, put: &PutRequest) -> Byte
     let lease_size = if lease == 0 { 0 } else { 1 + varint_size(lease) };
     let set = flags.iter().filter(|(_, set)| *set).count();
     let size = bytes_size(key) + bytes_size(value) + lease_size + 2 * set;
-    let (user, revision) = caller.map_or((&b""[..], 0), |caller| (&caller.user[..], caller.revision));
+    let (user, revision) =
+        caller.map_or((&b""[..], 0), |caller| (&caller.user[..], caller.revision));
     let number_size = |number| if number == 0 { 0 } else { 1 + varint_size(number) };
     let header = number_size(id) + bytes_size(user) + number_size(revision);
-    let mut out = Vec::with_capacity(1 + varint_size(size as u64) + size + HEADER.len() + varint_size(header as u64) + header);
+    let mut out = Vec::with_capacity(
+        1 + varint_size(size as u64) + size + HEADER.len() + varint_size(header as u64) + header,
+    );
     put_delimited_header(4, size, &mut out);
     put_bytes(1, key, &mut out);
     put_bytes(2, value, &mut out);
@@ -64,7 +69,8 @@ fn put_bytes(tag: u8, bytes: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// Returns the request id, caller and put, if `data` is an InternalRaftRequest with exactly the usual layout.
+/// Returns the request id, caller and put, if `data` is an InternalRaftRequest with exactly the
+/// usual layout.
 pub(super) fn decode(data: &Bytes) -> Option<(u64, Option<Caller>, PutRequest)> {
     let mut reader = Reader { data, offset: 0, end: data.len() };
     if reader.byte()? != PUT {
@@ -166,19 +172,33 @@ mod tests {
     }
 
     fn bytes() -> impl Strategy<Value = Bytes> {
-        prop_oneof![prop::collection::vec(any::<u8>(), 0..8), prop::collection::vec(any::<u8>(), 120..300)].prop_map(Bytes::from)
+        prop_oneof![
+            prop::collection::vec(any::<u8>(), 0..8),
+            prop::collection::vec(any::<u8>(), 120..300)
+        ]
+        .prop_map(Bytes::from)
     }
 
     fn put() -> impl Strategy<Value = PutRequest> {
         let lease = prop_oneof![Just(0), any::<i64>()];
-        (bytes(), bytes(), lease, any::<[bool; 3]>()).prop_map(|(key, value, lease, [prev_kv, ignore_value, ignore_lease])| {
-            PutRequest { key, value, lease, prev_kv, ignore_value, ignore_lease }
-        })
+        (bytes(), bytes(), lease, any::<[bool; 3]>()).prop_map(
+            |(key, value, lease, [prev_kv, ignore_value, ignore_lease])| PutRequest {
+                key,
+                value,
+                lease,
+                prev_kv,
+                ignore_value,
+                ignore_lease,
+            },
+        )
     }
 
     fn caller() -> impl Strategy<Value = Option<Caller>> {
         let caller = (bytes(), any::<u64>()).prop_map(|(user, revision)| Caller { user, revision });
-        prop_oneof![Just(None), caller.prop_map(|caller| Some(caller).filter(|caller| *caller != Caller::default()))]
+        prop_oneof![
+            Just(None),
+            caller.prop_map(|caller| Some(caller).filter(|caller| *caller != Caller::default()))
+        ]
     }
 
     proptest! {

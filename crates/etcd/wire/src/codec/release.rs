@@ -1,16 +1,19 @@
 //! Quorate extension: a *stamp* that names the Go release whose rules apply to an entry.
 //!
-//! A member stamps an entry before it enters its log: with the sender's release if it comes from a Go member, and with that of the
-//! Go members if it leads them. Replaying the log or a backup thus has the same result after these members are upgraded or gone.
+//! A member stamps an entry before it enters its log: with the sender's release if it comes from a
+//! Go member, and with that of the Go members if it leads them. Replaying the log or a backup thus
+//! has the same result after these members are upgraded or gone.
 //!
 //! ```text
 //! │ tag of field 20000 │ length: 6 │ minor u8 │ patch u8 │ balance u32 │ the InternalRaftRequest │
 //! ```
 //!
-//! Go etcd and Quorate 0.4.0 skip the unknown field. It comes first, where no client can put its own bytes.
+//! Go etcd and Quorate 0.4.0 skip the unknown field. It comes first, where no client can put its
+//! own bytes.
 //!
-//! Members can hold one entry with different stamps, or with none, and they compare entries by CRC-32C when a backup changes
-//! hands. `balance` therefore makes the stamp's CRC zero, like that of no bytes, so the entry's CRC does not change.
+//! Members can hold one entry with different stamps, or with none, and they compare entries by
+//! CRC-32C when a backup changes hands. `balance` therefore makes the stamp's CRC zero, like that
+//! of no bytes, so the entry's CRC does not change.
 
 use bytes::Bytes;
 use keyspace::GoRelease;
@@ -65,15 +68,22 @@ mod tests {
         for release in [RELEASE, GoRelease { minor: 7, patch: 255 }] {
             let stamped = stamp(plain.clone(), release);
             let decoded = decode_data(EntryKind::Command, &stamped).unwrap();
-            assert_eq!((decoded.id, decoded.command), (Some(7), Some(Command::AsRelease(release, command.clone().into()))));
+            assert_eq!(
+                (decoded.id, decoded.command),
+                (Some(7), Some(Command::AsRelease(release, command.clone().into())))
+            );
             assert_eq!(crc32c::crc32c(&stamped), crc32c::crc32c(&plain));
-            assert_eq!(InternalRaftRequest::decode(stamped), InternalRaftRequest::decode(plain.clone()));
+            assert_eq!(
+                InternalRaftRequest::decode(stamped),
+                InternalRaftRequest::decode(plain.clone())
+            );
         }
     }
 
     #[test]
     fn first_stamp_stays_and_some_entries_need_none() {
-        let stamped = stamp(encode(7, &Command::LeaseRevoke { id: 1 }), GoRelease { minor: 6, patch: 0 });
+        let stamped =
+            stamp(encode(7, &Command::LeaseRevoke { id: 1 }), GoRelease { minor: 6, patch: 0 });
         let put = encode(7, &Command::Put(PutRequest::default()));
         let v2 = encode_legacy(7, &Command::ClusterVersion("3.5.0".into()));
         for data in [stamped, put, v2, Bytes::new()] {

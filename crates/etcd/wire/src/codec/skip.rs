@@ -1,4 +1,5 @@
-//! Encodes [`Command::SkipRevisions`], an extension. Go etcd ignores its field, and sees a request that lists the alarms.
+//! Encodes [`Command::SkipRevisions`], an extension. Go etcd ignores its field, and sees a request
+//! that lists the alarms.
 
 use crate::pb::etcdserverpb::{AlarmRequest, InternalRaftRequest, RequestHeader};
 use bytes::Bytes;
@@ -14,7 +15,11 @@ struct Extension {
 
 pub(super) fn encode(id: u64, to: i64) -> Bytes {
     let header = Some(RequestHeader { id, ..RequestHeader::default() });
-    let request = InternalRaftRequest { header, alarm: Some(AlarmRequest::default()), ..InternalRaftRequest::default() };
+    let request = InternalRaftRequest {
+        header,
+        alarm: Some(AlarmRequest::default()),
+        ..InternalRaftRequest::default()
+    };
     // Concatenated messages parse as one.
     [request.encode_to_vec(), Extension { skip_to: Some(to) }.encode_to_vec()].concat().into()
 }
@@ -39,6 +44,8 @@ mod tests {
 
         let known_fields = InternalRaftRequest::decode(data).unwrap().encode_to_vec().into();
         let decoded = codec::decode_data(EntryKind::Command, &known_fields).unwrap();
-        assert!(matches!(decoded.command, Some(Command::Alarm(request)) if request.action == keyspace::AlarmAction::Get));
+        assert!(
+            matches!(decoded.command, Some(Command::Alarm(request)) if request.action == keyspace::AlarmAction::Get)
+        );
     }
 }

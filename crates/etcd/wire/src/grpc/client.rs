@@ -14,7 +14,11 @@ use tonic::{IntoRequest, IntoStreamingRequest, Request, Response, Status};
 
 /// A connection that can carry gRPC calls.
 pub trait GrpcTransport:
-    GrpcService<Body, Error: Into<StdError>, ResponseBody: HttpBody<Data = Bytes, Error: Into<StdError> + Send> + Send + 'static>
+    GrpcService<
+        Body,
+        Error: Into<StdError>,
+        ResponseBody: HttpBody<Data = Bytes, Error: Into<StdError> + Send> + Send + 'static,
+    >
 {
 }
 
@@ -80,11 +84,17 @@ impl<T: GrpcTransport> Client<T> {
         path: &'static str,
         requests: impl IntoStreamingRequest<Message = I>,
     ) -> Result<Response<Streaming<O>>, Status> {
-        let requests = requests.into_streaming_request().map(|stream| Box::pin(stream.map(outgoing)) as OutgoingStream);
+        let requests = requests
+            .into_streaming_request()
+            .map(|stream| Box::pin(stream.map(outgoing)) as OutgoingStream);
         Ok(self.streaming_bytes(path, requests).await?.map(Streaming::new))
     }
 
-    async fn unary_bytes(&mut self, path: &'static str, request: Request<OutgoingMessage>) -> Result<Response<Bytes>, Status> {
+    async fn unary_bytes(
+        &mut self,
+        path: &'static str,
+        request: Request<OutgoingMessage>,
+    ) -> Result<Response<Bytes>, Status> {
         self.ready().await?;
         self.0.unary(request, PathAndQuery::from_static(path), ProtobufCodec).await
     }
@@ -108,7 +118,8 @@ impl<T: GrpcTransport> Client<T> {
     }
 
     async fn ready(&mut self) -> Result<(), Status> {
-        let not_ready = |error: T::Error| Status::unknown(format!("Service was not ready: {}", error.into()));
+        let not_ready =
+            |error: T::Error| Status::unknown(format!("Service was not ready: {}", error.into()));
         self.0.ready().await.map_err(not_ready)
     }
 }

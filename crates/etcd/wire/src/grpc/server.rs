@@ -21,38 +21,51 @@ pub enum CallHandler {
 }
 
 /// The handler of a unary call.
-pub type UnaryHandler = Box<dyn FnOnce(Request<Bytes>) -> BoxFuture<Response<OutgoingMessage>, Status> + Send>;
+pub type UnaryHandler =
+    Box<dyn FnOnce(Request<Bytes>) -> BoxFuture<Response<OutgoingMessage>, Status> + Send>;
 
 /// The handler of a streaming call.
 pub struct StreamingHandler(BoxedStreamingHandler);
 
-type BoxedStreamingHandler =
-    Box<dyn FnOnce(Request<BoxStream<Bytes>>) -> BoxFuture<Response<BoxStream<OutgoingMessage>>, Status> + Send>;
+type BoxedStreamingHandler = Box<
+    dyn FnOnce(Request<BoxStream<Bytes>>) -> BoxFuture<Response<BoxStream<OutgoingMessage>>, Status>
+        + Send,
+>;
 
 impl CallHandler {
     /// Wraps a unary method.
-    pub fn unary<I: Message, O: Message, F>(method: impl FnOnce(Request<I>) -> F + Send + 'static) -> CallHandler
+    pub fn unary<I: Message, O: Message, F>(
+        method: impl FnOnce(Request<I>) -> F + Send + 'static,
+    ) -> CallHandler
     where
         F: Future<Output = HandlerResult<O>> + Send + 'static,
     {
         CallHandler::Unary(Box::new(|request| match decode_request(request) {
-            Ok(request) => Box::pin(method(request).map(|response| response.map(|response| response.map(outgoing)))),
+            Ok(request) => Box::pin(
+                method(request).map(|response| response.map(|response| response.map(outgoing))),
+            ),
             Err(status) => Box::pin(ready(Err(status))),
         }))
     }
 
     /// Wraps a server-streaming method.
-    pub fn server_streaming<I: Message, O: Message, F>(method: impl FnOnce(Request<I>) -> F + Send + 'static) -> CallHandler
+    pub fn server_streaming<I: Message, O: Message, F>(
+        method: impl FnOnce(Request<I>) -> F + Send + 'static,
+    ) -> CallHandler
     where
         F: Future<Output = HandlerResult<BoxStream<O>>> + Send,
     {
         CallHandler::from_boxed(Box::new(|requests| {
-            Box::pin(async { Ok(method(decode_request(first_request(requests).await?)?).await?.map(erase_type)) })
+            Box::pin(async {
+                Ok(method(decode_request(first_request(requests).await?)?).await?.map(erase_type))
+            })
         }))
     }
 
     /// Wraps a bidirectional streaming method.
-    pub fn streams<I: Message, O: Message, F>(method: impl FnOnce(Request<Streaming<I>>) -> F + Send + 'static) -> CallHandler
+    pub fn streams<I: Message, O: Message, F>(
+        method: impl FnOnce(Request<Streaming<I>>) -> F + Send + 'static,
+    ) -> CallHandler
     where
         F: Future<Output = HandlerResult<BoxStream<O>>> + Send,
     {
@@ -66,12 +79,15 @@ impl CallHandler {
     }
 
     /// Runs a call with the messages of its request.
-    pub async fn call(self, requests: Request<BoxStream<Bytes>>) -> HandlerResult<BoxStream<OutgoingMessage>> {
+    pub async fn call(
+        self,
+        requests: Request<BoxStream<Bytes>>,
+    ) -> HandlerResult<BoxStream<OutgoingMessage>> {
         match self {
             CallHandler::Streams(StreamingHandler(call)) => call(requests).await,
-            CallHandler::Unary(call) => {
-                Ok(call(first_request(requests).await?).await?.map(|message| Box::pin(once(Ok(message))) as _))
-            }
+            CallHandler::Unary(call) => Ok(call(first_request(requests).await?)
+                .await?
+                .map(|message| Box::pin(once(Ok(message))) as _)),
         }
     }
 }
@@ -84,7 +100,11 @@ pub fn not_implemented<T: Send>() -> impl Future<Output = HandlerResult<T>> + Se
 /// Returns the first request message. Like Go, does not wait for the client to half-close.
 async fn first_request(requests: Request<BoxStream<Bytes>>) -> Result<Request<Bytes>, Status> {
     let (metadata, extensions, mut messages) = requests.into_parts();
-    let message = messages.next().await.transpose()?.ok_or_else(|| Status::internal("Missing request message."))?;
+    let message = messages
+        .next()
+        .await
+        .transpose()?
+        .ok_or_else(|| Status::internal("Missing request message."))?;
     Ok(Request::from_parts(metadata, extensions, message))
 }
 

@@ -74,7 +74,8 @@ pub struct InternalRaftRequest {
     #[prost(message, optional, tag = "1300")]
     pub cluster_version_set: ::core::option::Option<super::membershippb::ClusterVersionSetRequest>,
     #[prost(message, optional, tag = "1301")]
-    pub cluster_member_attr_set: ::core::option::Option<super::membershippb::ClusterMemberAttrSetRequest>,
+    pub cluster_member_attr_set:
+        ::core::option::Option<super::membershippb::ClusterMemberAttrSetRequest>,
     #[prost(message, optional, tag = "1302")]
     pub downgrade_info_set: ::core::option::Option<super::membershippb::DowngradeInfoSetRequest>,
     /// 3.6 and later

@@ -11,7 +11,8 @@ use bytes::buf::Limit;
 use bytes::{Buf, BufMut};
 use consensus::{EntrySink, NodeId};
 
-/// Maximum message size, the same as in Go etcd. Buffers grow with the bytes received, not with the declared length.
+/// Maximum message size, the same as in Go etcd. Buffers grow with the bytes received, not with the
+/// declared length.
 pub const MESSAGE_BYTES_MAX: u64 = 512 << 20;
 
 /// Appends a framed message.
@@ -20,7 +21,11 @@ pub fn encode(envelope: &Envelope, out: &mut impl EntrySink) {
     out.buffer().put_u64(length as u64);
     let begin = out.written();
     message::encode(envelope, out);
-    assert_eq!(out.written() - begin, length, "encoded length differs from the length prefix: {envelope:?}");
+    assert_eq!(
+        out.written() - begin,
+        length,
+        "encoded length differs from the length prefix: {envelope:?}"
+    );
 }
 
 /// Appends a link heartbeat.
@@ -43,14 +48,18 @@ impl MessageStreamDecoder {
         MessageStreamDecoder { remote, reassembly: Reassembly::default() }
     }
 
-    /// Returns spare capacity in the partial frame, if there is one. The caller may read directly into it and then call `decode`.
+    /// Returns spare capacity in the partial frame, if there is one. The caller may read directly
+    /// into it and then call `decode`.
     pub fn spare_frame_capacity(&mut self) -> Option<Limit<&mut Vec<u8>>> {
         self.reassembly.spare_frame_capacity()
     }
 
-    /// Decodes the next message from `input`. Returns `None` if `input` is exhausted first. After an error, the connection must
-    /// be closed.
+    /// Decodes the next message from `input`. Returns `None` if `input` is exhausted first. After
+    /// an error, the connection must be closed.
     pub fn decode(&mut self, input: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
-        self.reassembly.frame(input, "message")?.map(|frame| message::decode_frame(self.remote, &frame)).transpose()
+        self.reassembly
+            .frame(input, "message")?
+            .map(|frame| message::decode_frame(self.remote, &frame))
+            .transpose()
     }
 }

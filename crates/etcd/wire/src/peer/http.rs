@@ -1,8 +1,9 @@
 //! The HTTP layer of the peer protocol: paths, headers and rejection bodies.
 //!
-//! Members dial each other in both directions. Each *reads* from the streams that it dialed and writes to those that the peer
-//! opened. Go etcd acts on some rejections: 410 on a stream and 403 on a POST mean "permanently removed" and make the Go server
-//! **shut down**. A peer that is merely unknown gets 404.
+//! Members dial each other in both directions. Each *reads* from the streams that it dialed and
+//! writes to those that the peer opened. Go etcd acts on some rejections: 410 on a stream and 403
+//! on a POST mean "permanently removed" and make the Go server **shut down**. A peer that is merely
+//! unknown gets 404.
 
 use crate::version::{MIN_CLUSTER, SERVER, Version};
 use consensus::NodeId;
@@ -17,7 +18,8 @@ pub const SNAPSHOT_REQUEST: &str = "/raft/snapshot/request";
 pub const PROBING: &str = "/raft/probing";
 /// GET: a JSON array of [`crate::json::Member`], sorted by id, and a newline.
 pub const MEMBERS: &str = "/members";
-/// Like [`MEMBERS`], for a caller that waits as long as a linearizable read may take. Go etcd ignores the query.
+/// Like [`MEMBERS`], for a caller that waits as long as a linearizable read may take. Go etcd
+/// ignores the query.
 pub const MEMBERS_WAIT: &str = "/members?wait";
 /// POST to the leader, with a decimal member id appended: promotes a learner.
 pub const PROMOTE: &str = "/members/promote/";
@@ -37,13 +39,15 @@ pub const HASH_KV: &str = "/members/hashkv";
 
 /// The sender's member id, in hex.
 pub const SERVER_FROM: &str = "x-server-from";
-/// The sender's version. A Go server crashes on an invalid value, and assumes 2.0.0 if it is absent.
+/// The sender's version. A Go server crashes on an invalid value, and assumes 2.0.0 if it is
+/// absent.
 pub const SERVER_VERSION: &str = "x-server-version";
 /// The oldest version that the sender is compatible with.
 pub const MIN_CLUSTER_VERSION: &str = "x-min-cluster-version";
 /// The cluster id in hex, in both requests and responses.
 pub const CLUSTER_ID: &str = "x-etcd-cluster-id";
-/// The sender's comma-separated peer URLs, which let a lagging member reach a peer that it does not know yet.
+/// The sender's comma-separated peer URLs, which let a lagging member reach a peer that it does not
+/// know yet.
 pub const PEER_URLS: &str = "x-peerurls";
 /// On streams: the intended recipient's member id, in hex.
 pub const RAFT_TO: &str = "x-raft-to";
@@ -52,7 +56,8 @@ pub const RAFT_TO: &str = "x-raft-to";
 pub const SNAPSHOT_INDEX_MIN: &str = "x-quorate-index-min";
 /// Quorate extension: the data directory ids that the sender knows.
 pub const DIR_IDS: &str = "x-quorate-births";
-/// Quorate extension, on a [`MEMBERS`] response that failed for lack of a quorum: the member has data.
+/// Quorate extension, on a [`MEMBERS`] response that failed for lack of a quorum: the member has
+/// data.
 pub const HAS_DATA: &str = "x-quorate-has-data";
 /// Quorate extension, sent with [`STARTING`]: the data directory is empty.
 pub const IS_EMPTY: &str = "x-quorate-is-empty";
@@ -99,7 +104,10 @@ impl StreamType {
     /// Parses a path into the stream type and the requesting member.
     pub fn parse(path: &str) -> Result<(StreamType, NodeId), Rejection> {
         let (prefix, from) = path.rsplit_once('/').ok_or(Rejection::InvalidPath)?;
-        let stream = StreamType::ALL.into_iter().find(|stream| stream.prefix() == prefix).ok_or(Rejection::InvalidPath)?;
+        let stream = StreamType::ALL
+            .into_iter()
+            .find(|stream| stream.prefix() == prefix)
+            .ok_or(Rejection::InvalidPath)?;
         Ok((stream, parse_id(from).ok_or(Rejection::InvalidFrom)?))
     }
 }
@@ -142,7 +150,9 @@ impl Rejection {
     /// The HTTP status.
     pub fn status(self) -> u16 {
         match self {
-            Rejection::IncompatibleVersion | Rejection::ClusterIdMismatch | Rejection::ToMismatch => 412,
+            Rejection::IncompatibleVersion
+            | Rejection::ClusterIdMismatch
+            | Rejection::ToMismatch => 412,
             Rejection::InvalidPath | Rejection::InvalidFrom | Rejection::SenderNotFound => 404,
             Rejection::Removed => 410,
             Rejection::Unreadable | Rejection::Undecodable => 400,
@@ -184,7 +194,9 @@ impl Rejection {
         ];
         match status {
             403 | 410 => Some(Rejection::Removed),
-            _ => all.into_iter().find(|rejection| rejection.status() == status && rejection.body().trim_end() == body.trim_end()),
+            _ => all.into_iter().find(|rejection| {
+                rejection.status() == status && rejection.body().trim_end() == body.trim_end()
+            }),
         }
     }
 }
@@ -206,11 +218,13 @@ pub fn check(
     Ok(())
 }
 
-/// Whether each side meets the other's minimum version, ignoring the patch level. A missing version means 2.0.0, and an invalid
-/// one is incompatible.
+/// Whether each side meets the other's minimum version, ignoring the patch level. A missing version
+/// means 2.0.0, and an invalid one is incompatible.
 fn compatible(server: Option<&str>, min_cluster: Option<&str>) -> bool {
-    let release = |text: Option<&str>| Version::parse(text.unwrap_or("2.0.0")).map(Version::release);
-    match (release(server), release(min_cluster), release(Some(SERVER)), release(Some(MIN_CLUSTER))) {
+    let release =
+        |text: Option<&str>| Version::parse(text.unwrap_or("2.0.0")).map(Version::release);
+    match (release(server), release(min_cluster), release(Some(SERVER)), release(Some(MIN_CLUSTER)))
+    {
         (Some(server), Some(min_cluster), Some(our_server), Some(our_min_cluster)) => {
             server >= our_min_cluster && min_cluster <= our_server
         }
@@ -229,11 +243,18 @@ mod tests {
         for stream in StreamType::ALL {
             assert_eq!(StreamType::parse(&stream.path(from)), Ok((stream, from)));
         }
-        assert_eq!(StreamType::parse("/raft/stream/msgapp/0008"), Ok((StreamType::MsgApp, NodeId(8))));
+        assert_eq!(
+            StreamType::parse("/raft/stream/msgapp/0008"),
+            Ok((StreamType::MsgApp, NodeId(8)))
+        );
         assert_eq!(StreamType::parse("/raft/stream/mail/8"), Err(Rejection::InvalidPath));
         assert_eq!(StreamType::parse("nonsense"), Err(Rejection::InvalidPath));
         for from in ["", "+8", "-8", "g", "11111111111111111"] {
-            assert_eq!(StreamType::parse(&format!("/raft/stream/message/{from}")), Err(Rejection::InvalidFrom), "{from}");
+            assert_eq!(
+                StreamType::parse(&format!("/raft/stream/message/{from}")),
+                Err(Rejection::InvalidFrom),
+                "{from}"
+            );
         }
     }
 
@@ -258,7 +279,10 @@ mod tests {
 
     #[test]
     fn rejections_are_parsed() {
-        assert_eq!(Rejection::from_response(412, "cluster ID mismatch\n"), Some(Rejection::ClusterIdMismatch));
+        assert_eq!(
+            Rejection::from_response(412, "cluster ID mismatch\n"),
+            Some(Rejection::ClusterIdMismatch)
+        );
         assert_eq!(Rejection::from_response(410, "removed member\n"), Some(Rejection::Removed));
         assert_eq!(Rejection::from_response(403, "whatever"), Some(Rejection::Removed));
         assert_eq!(Rejection::from_response(404, "404 page not found\n"), None);

@@ -28,14 +28,15 @@ use raft::{Body, Message};
 /// The context of a vote request triggered by a leadership transfer.
 const CAMPAIGN_TRANSFER: &[u8] = b"CampaignTransfer";
 
-/// Maximum number of entries per message. etcd sends at most 1 MiB of entries, each at least 6 bytes. In memory, each takes about
-/// 100 bytes.
+/// Maximum number of entries per message. etcd sends at most 1 MiB of entries, each at least 6
+/// bytes. In memory, each takes about 100 bytes.
 pub(super) const ENTRIES_MAX: u64 = 1 << 18;
 
 /// A message between two members.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Envelope {
-    /// The original sender. It can differ from the connection's peer, because followers forward messages to the leader.
+    /// The original sender. It can differ from the connection's peer, because followers forward
+    /// messages to the leader.
     pub from: NodeId,
     /// The recipient.
     pub to: NodeId,
@@ -74,12 +75,18 @@ pub(super) fn link_heartbeat() -> BorrowedMessage<'static> {
 
 fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
     let Envelope { from, to, message: Message { term, body } } = envelope;
-    let base = BorrowedMessage { to: to.0, from: from.0, term: *term, ..BorrowedMessage::default() };
+    let base =
+        BorrowedMessage { to: to.0, from: from.0, term: *term, ..BorrowedMessage::default() };
     match body {
-        Body::RequestPreVote { last } => {
-            BorrowedMessage { kind: kind::PRE_VOTE, log_term: last.epoch, index: last.index, ..base }
+        Body::RequestPreVote { last } => BorrowedMessage {
+            kind: kind::PRE_VOTE,
+            log_term: last.epoch,
+            index: last.index,
+            ..base
+        },
+        Body::PreVote { granted } => {
+            BorrowedMessage { kind: kind::PRE_VOTE_RESP, reject: !granted, ..base }
         }
-        Body::PreVote { granted } => BorrowedMessage { kind: kind::PRE_VOTE_RESP, reject: !granted, ..base },
         Body::RequestVote { last, transfer } => BorrowedMessage {
             kind: kind::VOTE,
             log_term: last.epoch,
@@ -87,7 +94,9 @@ fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
             context: if *transfer { CAMPAIGN_TRANSFER } else { b"" },
             ..base
         },
-        Body::Vote { granted } => BorrowedMessage { kind: kind::VOTE_RESP, reject: !granted, ..base },
+        Body::Vote { granted } => {
+            BorrowedMessage { kind: kind::VOTE_RESP, reject: !granted, ..base }
+        }
         Body::Append { previous, entries, commit } => BorrowedMessage {
             kind: kind::APP,
             log_term: previous.epoch,
@@ -105,9 +114,15 @@ fn fields(envelope: &Envelope) -> BorrowedMessage<'_> {
             reject_hint: hint.index,
             ..base
         },
-        Body::Heartbeat { commit, context } => BorrowedMessage { kind: kind::HEARTBEAT, commit: *commit, context, ..base },
-        Body::HeartbeatAck { context } => BorrowedMessage { kind: kind::HEARTBEAT_RESP, context, ..base },
-        Body::InstallSnapshot { snapshot } => BorrowedMessage { kind: kind::SNAP, snapshot: Some(snapshot), ..base },
+        Body::Heartbeat { commit, context } => {
+            BorrowedMessage { kind: kind::HEARTBEAT, commit: *commit, context, ..base }
+        }
+        Body::HeartbeatAck { context } => {
+            BorrowedMessage { kind: kind::HEARTBEAT_RESP, context, ..base }
+        }
+        Body::InstallSnapshot { snapshot } => {
+            BorrowedMessage { kind: kind::SNAP, snapshot: Some(snapshot), ..base }
+        }
         Body::Propose { proposals } => {
             let kind = if *term == 0 { kind::PROP } else { kind::BOUND_PROP };
             BorrowedMessage { kind, entries: EntriesFieldContents::Proposals(proposals), ..base }
@@ -144,7 +159,8 @@ pub(super) fn decode_frame(remote: NodeId, frame: &Frame) -> Result<ReceivedMess
 
 fn parse(data: impl Buf + AsRef<[u8]>) -> Result<pb::Message, Malformed> {
     check_entry_count(data.as_ref())?;
-    pb::Message::decode(data).map_err(|source| Malformed::Protobuf { message_type: "raftpb.Message", source })
+    pb::Message::decode(data)
+        .map_err(|source| Malformed::Protobuf { message_type: "raftpb.Message", source })
 }
 
 fn received(remote: NodeId, message: pb::Message) -> Result<ReceivedMessage, Malformed> {
@@ -158,20 +174,27 @@ fn received(remote: NodeId, message: pb::Message) -> Result<ReceivedMessage, Mal
     let kind = message.r#type();
     let term = if matches!(kind, kind::PROP | kind::READ_INDEX) { 0 } else { message.term() };
     Ok(match body(message)? {
-        Some(body) => ReceivedMessage::Message(Envelope { from: sender, to, message: Message { term, body } }),
+        Some(body) => {
+            ReceivedMessage::Message(Envelope { from: sender, to, message: Message { term, body } })
+        }
         None => ReceivedMessage::Ignored { kind },
     })
 }
 
-/// Limits the entry count before decoding, because an entry can be two bytes on the wire but far larger in memory. Parse errors
-/// are left for the decoder to report.
+/// Limits the entry count before decoding, because an entry can be two bytes on the wire but far
+/// larger in memory. Parse errors are left for the decoder to report.
 fn check_entry_count(mut data: &[u8]) -> Result<(), Malformed> {
     const ENTRIES: u32 = 7;
     let mut count = 0;
     while let Ok((field, wire_type)) = decode_key(&mut data) {
         count += u64::from(field == ENTRIES);
         if count > ENTRIES_MAX {
-            return Err(Malformed::TooLong { subject: "message", unit: "entries", length: count, limit: ENTRIES_MAX });
+            return Err(Malformed::TooLong {
+                subject: "message",
+                unit: "entries",
+                length: count,
+                limit: ENTRIES_MAX,
+            });
         }
         if skip_field(wire_type, field, &mut data, DecodeContext::default()).is_err() {
             break;
@@ -191,16 +214,21 @@ fn body(message: pb::Message) -> Result<Option<Body>, Malformed> {
         kind::VOTE => Body::RequestVote { last, transfer: context == CAMPAIGN_TRANSFER },
         kind::VOTE_RESP => Body::Vote { granted },
         kind::APP => append(message, last)?,
-        kind::APP_RESP if message.reject() => {
-            Body::Refused { previous: message.index(), hint: Position::new(message.log_term(), message.reject_hint()) }
-        }
+        kind::APP_RESP if message.reject() => Body::Refused {
+            previous: message.index(),
+            hint: Position::new(message.log_term(), message.reject_hint()),
+        },
         kind::APP_RESP => Body::Appended { upto: message.index() },
         kind::HEARTBEAT => Body::Heartbeat { commit: message.commit(), context },
         kind::HEARTBEAT_RESP => Body::HeartbeatAck { context },
         kind::SNAP => Body::InstallSnapshot { snapshot: snapshot(message)? },
         kind::PROP | kind::BOUND_PROP => propose(message)?,
-        kind::READ_INDEX | kind::BOUND_READ_INDEX => Body::ReadIndex { context: only_entry(message)? },
-        kind::READ_INDEX_RESP => Body::ReadIndexReady { index: message.index(), context: only_entry(message)? },
+        kind::READ_INDEX | kind::BOUND_READ_INDEX => {
+            Body::ReadIndex { context: only_entry(message)? }
+        }
+        kind::READ_INDEX_RESP => {
+            Body::ReadIndexReady { index: message.index(), context: only_entry(message)? }
+        }
         kind::TRANSFER_LEADER => Body::TransferLeadership { to: NodeId(message.from()) },
         kind::TIMEOUT_NOW => Body::TimeoutNow,
         _ => return Ok(None),
@@ -220,9 +248,13 @@ fn append(message: pb::Message, previous: Position) -> Result<Body, Malformed> {
     Ok(Body::Append { previous, entries, commit })
 }
 
-/// Converts an entry, checking that it can follow `preceding` in the log of a leader of `term`: indexes are consecutive and terms
-/// never decrease (Raft §5.3).
-pub(super) fn validate_entry(preceding: Position, term: u64, entry: pb::Entry) -> Result<Entry, Malformed> {
+/// Converts an entry, checking that it can follow `preceding` in the log of a leader of `term`:
+/// indexes are consecutive and terms never decrease (Raft §5.3).
+pub(super) fn validate_entry(
+    preceding: Position,
+    term: u64,
+    entry: pb::Entry,
+) -> Result<Entry, Malformed> {
     let position = Position::new(entry.term(), entry.index());
     if preceding.index.checked_add(1) != Some(position.index) || position.epoch < preceding.epoch {
         return Err(Malformed::Gap { previous: preceding, found: position });
@@ -268,8 +300,10 @@ fn copy_context(context: Option<&[u8]>) -> Bytes {
 }
 
 fn snapshot(message: pb::Message) -> Result<Snapshot, Malformed> {
-    let missing = Malformed::MissingField { kind: kind::SNAP, field: "a snapshot's index and members" };
-    let metadata = message.snapshot.and_then(|snapshot| snapshot.metadata).ok_or_else(|| missing.clone())?;
+    let missing =
+        Malformed::MissingField { kind: kind::SNAP, field: "a snapshot's index and members" };
+    let metadata =
+        message.snapshot.and_then(|snapshot| snapshot.metadata).ok_or_else(|| missing.clone())?;
     let position = Position::new(metadata.term(), metadata.index());
     let state = metadata.conf_state.unwrap_or_default();
     if !state.voters_outgoing.is_empty() || !state.learners_next.is_empty() {
@@ -279,6 +313,7 @@ fn snapshot(message: pb::Message) -> Result<Snapshot, Malformed> {
         return Err(missing);
     }
     let ids = |ids: Vec<u64>| ids.into_iter().map(NodeId).collect();
-    let configuration = Configuration { voters: ids(state.voters), learners: ids(state.learners), hierarchy: None };
+    let configuration =
+        Configuration { voters: ids(state.voters), learners: ids(state.learners), hierarchy: None };
     Ok(Snapshot { position, configuration })
 }

@@ -1,4 +1,5 @@
-//! The `msgapp` stream (msgappv2 in etcd). It carries appends, mostly in a compact form with only the new data.
+//! The `msgapp` stream (msgappv2 in etcd). It carries appends, mostly in a compact form with only
+//! the new data.
 //!
 //! ```text
 //! 0                                                            link heartbeat
@@ -6,8 +7,9 @@
 //! 2 │ size │ raftpb.Message                                    any append; later compact frames are relative to it
 //! ```
 //!
-//! Integers are 8 bytes, big-endian. Both ends track the term of the last full message and the index of the last entry sent,
-//! starting at (0, 0). The first append on a connection is therefore a full message.
+//! Integers are 8 bytes, big-endian. Both ends track the term of the last full message and the
+//! index of the last entry sent, starting at (0, 0). The first append on a connection is therefore
+//! a full message.
 
 use super::frame::MESSAGE_BYTES_MAX;
 use super::message::{self, ENTRIES_MAX, Envelope, ReceivedMessage, validate_entry};
@@ -25,7 +27,8 @@ const LINK_HEARTBEAT: u8 = 0;
 const ENTRIES: u8 = 1;
 const MESSAGE: u8 = 2;
 
-/// Whether `message` uses this stream while it is connected. All other messages use [`super::frame`].
+/// Whether `message` uses this stream while it is connected. All other messages use
+/// [`super::frame`].
 pub fn carries(message: &Message) -> bool {
     matches!(message.body, Body::Append { .. })
 }
@@ -48,14 +51,18 @@ impl Encoder {
             panic!("not an append: {envelope:?}");
         };
         let term = envelope.message.term;
-        // The receiver uses the last full message's term for both the message and the previous entry.
+        // The receiver uses the last full message's term for both the message and the previous
+        // entry.
         if self.last_position == *previous && previous.epoch == term {
             encode_entries(entries, *commit, out);
             self.last_position.index += entries.len() as u64;
         } else {
             out.buffer().put_u8(MESSAGE);
             super::frame::encode(envelope, out);
-            self.last_position = Position::new(term, entries.last().map_or(previous.index, |last| last.position.index));
+            self.last_position = Position::new(
+                term,
+                entries.last().map_or(previous.index, |last| last.position.index),
+            );
         }
     }
 
@@ -108,16 +115,23 @@ struct PartialFrame {
 impl Decoder {
     /// Creates a decoder for a new connection from `local` to `remote`.
     pub fn new(local: NodeId, remote: NodeId) -> Decoder {
-        Decoder { local, remote, last_position: Position::ZERO, stage: Stage::FrameType, reassembly: Reassembly::default() }
+        Decoder {
+            local,
+            remote,
+            last_position: Position::ZERO,
+            stage: Stage::FrameType,
+            reassembly: Reassembly::default(),
+        }
     }
 
-    /// Returns spare capacity in the partial frame, if there is one. The caller may read directly into it and then call `decode`.
+    /// Returns spare capacity in the partial frame, if there is one. The caller may read directly
+    /// into it and then call `decode`.
     pub fn spare_frame_capacity(&mut self) -> Option<Limit<&mut Vec<u8>>> {
         self.reassembly.spare_frame_capacity()
     }
 
-    /// Decodes the next message from `input`. Returns `None` if `input` is exhausted first. After an error, the connection must
-    /// be closed.
+    /// Decodes the next message from `input`. Returns `None` if `input` is exhausted first. After
+    /// an error, the connection must be closed.
     pub fn decode(&mut self, input: &mut impl Buf) -> Result<Option<ReceivedMessage>, Malformed> {
         loop {
             self.stage = match &mut self.stage {
@@ -134,11 +148,17 @@ impl Decoder {
                     Some(count) => Stage::Entries(PartialFrame::new(self.last_position, count)?),
                 },
                 Stage::Entries(partial) => {
-                    let Some(body) = partial.read(&mut self.reassembly, input)? else { return Ok(None) };
+                    let Some(body) = partial.read(&mut self.reassembly, input)? else {
+                        return Ok(None);
+                    };
                     self.last_position.index = partial.last.index;
                     self.stage = Stage::FrameType;
                     let message = Message { term: self.last_position.epoch, body };
-                    return Ok(Some(ReceivedMessage::Message(Envelope { from: self.remote, to: self.local, message })));
+                    return Ok(Some(ReceivedMessage::Message(Envelope {
+                        from: self.remote,
+                        to: self.local,
+                        message,
+                    })));
                 }
             };
         }
@@ -157,7 +177,9 @@ impl Decoder {
                 let index = entries.last().map_or(previous.index, |last| last.position.index);
                 self.last_position = Position::new(*term, index);
             }
-            ReceivedMessage::Message(_) | ReceivedMessage::Ignored { .. } => return Err(Malformed::NotAnAppend),
+            ReceivedMessage::Message(_) | ReceivedMessage::Ignored { .. } => {
+                return Err(Malformed::NotAnAppend);
+            }
         }
         Ok(Some(received))
     }
@@ -166,14 +188,23 @@ impl Decoder {
 impl PartialFrame {
     fn new(previous: Position, count: u64) -> Result<PartialFrame, Malformed> {
         if count > ENTRIES_MAX {
-            return Err(Malformed::TooLong { subject: "append", unit: "entries", length: count, limit: ENTRIES_MAX });
+            return Err(Malformed::TooLong {
+                subject: "append",
+                unit: "entries",
+                length: count,
+                limit: ENTRIES_MAX,
+            });
         }
         // The count is untrusted, so do not preallocate.
         Ok(PartialFrame { previous, last: previous, missing: count, bytes: 0, entries: Vec::new() })
     }
 
     /// Consumes more input, and returns the append once it is complete.
-    fn read(&mut self, reassembly: &mut Reassembly, input: &mut impl Buf) -> Result<Option<Body>, Malformed> {
+    fn read(
+        &mut self,
+        reassembly: &mut Reassembly,
+        input: &mut impl Buf,
+    ) -> Result<Option<Body>, Malformed> {
         while self.missing > 0 {
             let Some(frame) = reassembly.frame(input, "entry")? else { return Ok(None) };
             self.bytes += frame.bytes.len() as u64;
@@ -193,7 +224,11 @@ impl PartialFrame {
             self.missing -= 1;
             self.entries.push(entry);
         }
-        let append = |commit| Body::Append { previous: self.previous, entries: std::mem::take(&mut self.entries), commit };
+        let append = |commit| Body::Append {
+            previous: self.previous,
+            entries: std::mem::take(&mut self.entries),
+            commit,
+        };
         Ok(reassembly.number(input).map(append))
     }
 }

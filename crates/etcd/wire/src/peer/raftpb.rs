@@ -1,8 +1,9 @@
 //! Encodes raftpb exactly as etcd 3.5 does.
 //!
-//! Fields are in ascending order. Integers are written even if zero, `data` and `context` only if non-empty, and every message
-//! has a snapshot, possibly empty. Generated encoders omit zeros, hence this custom one. It computes sizes first and then writes
-//! directly, without an intermediate message.
+//! Fields are in ascending order. Integers are written even if zero, `data` and `context` only if
+//! non-empty, and every message has a snapshot, possibly empty. Generated encoders omit zeros,
+//! hence this custom one. It computes sizes first and then writes directly, without an intermediate
+//! message.
 
 use bytes::{BufMut, Bytes};
 use consensus::{Configuration, Entry, EntryKind, EntrySink, Position, Snapshot};
@@ -23,7 +24,8 @@ pub(super) mod kind {
     pub(in super::super) const READ_INDEX_RESP: u32 = 16;
     pub(in super::super) const PRE_VOTE: u32 = 17;
     pub(in super::super) const PRE_VOTE_RESP: u32 = 18;
-    /// Quorate only. Go members and earlier releases ignore an unknown type, so they can never append such a proposal.
+    /// Quorate only. Go members and earlier releases ignore an unknown type, so they can never
+    /// append such a proposal.
     pub(in super::super) const BOUND_PROP: u32 = 102;
     /// Quorate only. A Go follower would panic when it forwards a `READ_INDEX` that has a term.
     pub(in super::super) const BOUND_READ_INDEX: u32 = 115;
@@ -64,11 +66,15 @@ impl EntriesFieldContents<'_> {
     fn for_each(&self, mut visit: impl FnMut(EntryKind, Position, &Bytes)) {
         match self {
             EntriesFieldContents::None => {}
-            EntriesFieldContents::Log(entries) => entries.iter().for_each(|entry| visit(entry.kind, entry.position, &entry.data)),
+            EntriesFieldContents::Log(entries) => {
+                entries.iter().for_each(|entry| visit(entry.kind, entry.position, &entry.data))
+            }
             EntriesFieldContents::Proposals(proposals) => {
                 proposals.iter().for_each(|(kind, data)| visit(*kind, Position::ZERO, data));
             }
-            EntriesFieldContents::Context(context) => visit(EntryKind::Command, Position::ZERO, context),
+            EntriesFieldContents::Context(context) => {
+                visit(EntryKind::Command, Position::ZERO, context)
+            }
         }
     }
 }
@@ -79,7 +85,9 @@ impl BorrowedMessage<'_> {
         let mut size = 10 // tags
             + varints_size([u64::from(self.kind), self.to, self.from, self.term, self.log_term, self.index])
             + varints_size([self.commit, u64::from(self.reject), self.reject_hint]);
-        self.entries.for_each(|kind, position, data| size += 1 + delimited_size(entry_size(kind, position, data)));
+        self.entries.for_each(|kind, position, data| {
+            size += 1 + delimited_size(entry_size(kind, position, data))
+        });
         size += delimited_size(snapshot_size(self.snapshot));
         if !self.context.is_empty() {
             size += 1 + delimited_size(self.context.len());
@@ -120,7 +128,12 @@ pub(super) fn entry_size(kind: EntryKind, position: Position, data: &[u8]) -> us
 }
 
 /// Appends raftpb.Entry.
-pub(super) fn write_entry(kind: EntryKind, position: Position, data: &Bytes, sink: &mut impl EntrySink) {
+pub(super) fn write_entry(
+    kind: EntryKind,
+    position: Position,
+    data: &Bytes,
+    sink: &mut impl EntrySink,
+) {
     let out = sink.buffer();
     put_varint_field(1, entry_type(kind), out);
     put_varint_field(2, position.epoch, out);
@@ -159,7 +172,9 @@ fn write_snapshot(snapshot: Option<&Snapshot>, out: &mut impl BufMut) {
 
 fn metadata_size(snapshot: Option<&Snapshot>) -> usize {
     let position = position_of(snapshot);
-    1 + delimited_size(conf_state_size(snapshot)) + 2 + varints_size([position.index, position.epoch])
+    1 + delimited_size(conf_state_size(snapshot))
+        + 2
+        + varints_size([position.index, position.epoch])
 }
 
 fn conf_state_size(snapshot: Option<&Snapshot>) -> usize {

@@ -1,14 +1,16 @@
 //! Reassembles integers and frames from an arbitrarily chunked byte stream.
 //!
-//! A frame that arrives in one chunk is decoded in place, and its entries share that buffer. A fragmented frame is collected in a
-//! buffer of its exact size. An entry that fills nearly all of that buffer keeps it, and smaller entries are copied out.
+//! A frame that arrives in one chunk is decoded in place, and its entries share that buffer. A
+//! fragmented frame is collected in a buffer of its exact size. An entry that fills nearly all of
+//! that buffer keeps it, and smaller entries are copied out.
 
 use super::frame::MESSAGE_BYTES_MAX;
 use crate::Malformed;
 use bytes::buf::Limit;
 use bytes::{Buf, BufMut, Bytes};
 
-/// Maximum ratio of a frame's allocation to the bytes received so far. The declared length is untrusted.
+/// Maximum ratio of a frame's allocation to the bytes received so far. The declared length is
+/// untrusted.
 const GROWTH_FACTOR: usize = 8;
 
 /// A complete frame.
@@ -39,13 +41,24 @@ impl Reassembly {
     }
 
     /// Reads a length-prefixed frame. Returns `None` if `input` is exhausted first.
-    pub(super) fn frame(&mut self, input: &mut impl Buf, subject: &'static str) -> Result<Option<Frame>, Malformed> {
+    pub(super) fn frame(
+        &mut self,
+        input: &mut impl Buf,
+        subject: &'static str,
+    ) -> Result<Option<Frame>, Malformed> {
         let length = match self.length {
             Some(length) => length,
             None => match self.number(input) {
                 None => return Ok(None),
                 Some(length @ ..=MESSAGE_BYTES_MAX) => length as usize,
-                Some(length) => return Err(Malformed::TooLong { subject, unit: "bytes", length, limit: MESSAGE_BYTES_MAX }),
+                Some(length) => {
+                    return Err(Malformed::TooLong {
+                        subject,
+                        unit: "bytes",
+                        length,
+                        limit: MESSAGE_BYTES_MAX,
+                    });
+                }
             },
         };
         let frame = self.take(input, length);
@@ -53,7 +66,8 @@ impl Reassembly {
         Ok(frame)
     }
 
-    /// Returns spare capacity in the partial frame, if there is one. It never extends past the end of the frame.
+    /// Returns spare capacity in the partial frame, if there is one. It never extends past the end
+    /// of the frame.
     pub(super) fn spare_frame_capacity(&mut self) -> Option<Limit<&mut Vec<u8>>> {
         let length = self.length?;
         self.reserve(1, length);
@@ -69,23 +83,30 @@ impl Reassembly {
         }
         self.reserve(count, length);
         self.partial.put(input.take(count));
-        (self.partial.len() == length).then(|| Frame { bytes: std::mem::take(&mut self.partial).into(), is_reassembled: true })
+        (self.partial.len() == length).then(|| Frame {
+            bytes: std::mem::take(&mut self.partial).into(),
+            is_reassembled: true,
+        })
     }
 
     fn reserve(&mut self, count: usize, length: usize) {
         let collected = self.partial.len() + count;
         if collected > self.partial.capacity() {
-            self.partial.reserve_exact(length.min(collected.saturating_mul(GROWTH_FACTOR)) - self.partial.len());
+            self.partial.reserve_exact(
+                length.min(collected.saturating_mul(GROWTH_FACTOR)) - self.partial.len(),
+            );
         }
     }
 }
 
 impl Frame {
-    /// Copies a field out of a reassembled frame unless it fills nearly all of it, because queues and caches account only for the
-    /// field's length.
+    /// Copies a field out of a reassembled frame unless it fills nearly all of it, because queues
+    /// and caches account only for the field's length.
     pub(super) fn detach(&self, field: &mut Option<Bytes>) {
         let length = self.bytes.len();
-        if let Some(data) = field.as_mut().filter(|data| self.is_reassembled && data.len() < length - length / 8) {
+        if let Some(data) =
+            field.as_mut().filter(|data| self.is_reassembled && data.len() < length - length / 8)
+        {
             *data = Bytes::copy_from_slice(data);
         }
     }
@@ -115,7 +136,10 @@ mod tests {
         for (length, is_shared) in [(1, false), (800, false), (980, true)] {
             let mut field = Some(frame.slice(..length));
             Frame { bytes: frame.clone(), is_reassembled: true }.detach(&mut field);
-            assert_eq!(field.map(|data| (data.len(), data.as_ptr() == frame.as_ptr())), Some((length, is_shared)));
+            assert_eq!(
+                field.map(|data| (data.len(), data.as_ptr() == frame.as_ptr())),
+                Some((length, is_shared))
+            );
         }
     }
 }

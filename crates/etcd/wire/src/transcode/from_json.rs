@@ -1,19 +1,24 @@
-//! Converts JSON to protobuf by the protobuf JSON mapping: field names may be camelCase, numbers may be strings, and null means
-//! unset. Unknown fields are skipped, as in etcd, because a client may be newer than this member.
+//! Converts JSON to protobuf by the protobuf JSON mapping: field names may be camelCase, numbers
+//! may be strings, and null means unset. Unknown fields are skipped, as in etcd, because a client
+//! may be newer than this member.
 //!
-//! etcd is built with grpc-gateway v1 or v2, and the spellings of both are accepted. An unknown enum name is an error, as in v1:
-//! with the default value, a misspelled comparison would become its opposite.
+//! etcd is built with grpc-gateway v1 or v2, and the spellings of both are accepted. An unknown
+//! enum name is an error, as in v1: with the default value, a misspelled comparison would become
+//! its opposite.
 
 use super::DEPTH_MAX;
 use super::schema::{Field, FieldType, MessageType, variants};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine, alphabet};
 use prost::encoding::{WireType, encode_key, encode_varint};
-use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor};
+use serde::de::{
+    DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor,
+};
 use std::fmt;
 
-const LENIENT: GeneralPurposeConfig =
-    GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true).with_decode_padding_mode(DecodePaddingMode::Indifferent);
+const LENIENT: GeneralPurposeConfig = GeneralPurposeConfig::new()
+    .with_decode_allow_trailing_bits(true)
+    .with_decode_padding_mode(DecodePaddingMode::Indifferent);
 const STANDARD: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, LENIENT);
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIENT);
 
@@ -56,15 +61,22 @@ impl<'de> Visitor<'de> for ObjectVisitor {
             return Err(A::Error::custom("recursion limit exceeded"));
         }
         let fields = &self.kind.fields;
-        // The last occurrence of a duplicate field wins. Within a oneof, the highest field number wins, as in v1.
+        // The last occurrence of a duplicate field wins. Within a oneof, the highest field number
+        // wins, as in v1.
         let mut encoded = vec![Vec::new(); fields.len()];
         while let Some(key) = map.next_key::<String>()? {
-            let Some(index) = fields.iter().position(|field| field.name == key || field.json_name == key) else {
+            let Some(index) =
+                fields.iter().position(|field| field.name == key || field.json_name == key)
+            else {
                 map.next_value::<IgnoredAny>()?;
                 continue;
             };
             let field = &fields[index];
-            let Some(bytes) = map.next_value_seed(FieldVisitor { field, is_item: false, depth: self.depth })? else { continue };
+            let Some(bytes) =
+                map.next_value_seed(FieldVisitor { field, is_item: false, depth: self.depth })?
+            else {
+                continue;
+            };
             encoded[index] = bytes;
         }
         Ok(encoded.concat())
@@ -85,7 +97,11 @@ impl FieldVisitor {
         (self.is_item || !self.field.is_repeated).then_some(self.field.kind)
     }
 
-    fn integer<E: Error>(self, number: i128, unexpected: Unexpected<'_>) -> Result<Option<Vec<u8>>, E> {
+    fn integer<E: Error>(
+        self,
+        number: i128,
+        unexpected: Unexpected<'_>,
+    ) -> Result<Option<Vec<u8>>, E> {
         let fits = match self.kind() {
             Some(FieldType::Int64) => i64::try_from(number).is_ok(),
             Some(FieldType::Uint64) => u64::try_from(number).is_ok(),
@@ -93,7 +109,11 @@ impl FieldVisitor {
             Some(FieldType::Enum(_)) => i32::try_from(number).is_ok(),
             _ => return Err(E::invalid_type(unexpected, &self)),
         };
-        if fits { Ok(self.encode(WireType::Varint, number as u64, &[])) } else { Err(E::invalid_value(unexpected, &self)) }
+        if fits {
+            Ok(self.encode(WireType::Varint, number as u64, &[]))
+        } else {
+            Err(E::invalid_value(unexpected, &self))
+        }
     }
 
     fn bytes(self, bytes: &[u8]) -> Option<Vec<u8>> {
@@ -175,26 +195,39 @@ impl<'de> Visitor<'de> for FieldVisitor {
             Some(FieldType::Text) => Ok(self.bytes(text.as_bytes())),
             Some(FieldType::Bytes) => match decode_base64(text) {
                 Ok(bytes) => Ok(self.bytes(&bytes)),
-                Err(error) => Err(E::custom(format_args!("invalid base64 in {}: {error}", self.field.name))),
-            },
-            Some(FieldType::Enum(index)) => match variants(index).iter().find(|(name, _)| name == text) {
-                Some(&(_, number)) => self.integer(number.into(), unexpected),
-                None => {
-                    let names: Vec<_> = variants(index).iter().map(|(name, _)| name.as_str()).collect();
-                    let names = names.join(", ");
-                    let field = &self.field.name;
-                    Err(E::custom(format_args!("unknown value \"{text:.64}\" for enum {field}, expected one of {names}")))
+                Err(error) => {
+                    Err(E::custom(format_args!("invalid base64 in {}: {error}", self.field.name)))
                 }
             },
-            _ => self.integer(parse_integer(text).ok_or_else(|| E::invalid_value(unexpected, &self))?, unexpected),
+            Some(FieldType::Enum(index)) => {
+                match variants(index).iter().find(|(name, _)| name == text) {
+                    Some(&(_, number)) => self.integer(number.into(), unexpected),
+                    None => {
+                        let names: Vec<_> =
+                            variants(index).iter().map(|(name, _)| name.as_str()).collect();
+                        let names = names.join(", ");
+                        let field = &self.field.name;
+                        Err(E::custom(format_args!(
+                            "unknown value \"{text:.64}\" for enum {field}, expected one of {names}"
+                        )))
+                    }
+                }
+            }
+            _ => self.integer(
+                parse_integer(text).ok_or_else(|| E::invalid_value(unexpected, &self))?,
+                unexpected,
+            ),
         }
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
         if let Some(FieldType::Bytes) = self.kind() {
             // v1 uses Go's encoding/json, which also reads bytes from an array of numbers.
-            let bytes: Result<Vec<u8>, _> = std::iter::from_fn(|| list.next_element().transpose()).collect();
-            return Ok(self.bytes(&bytes.map_err(|_| A::Error::invalid_value(Unexpected::Seq, &self))?));
+            let bytes: Result<Vec<u8>, _> =
+                std::iter::from_fn(|| list.next_element().transpose()).collect();
+            return Ok(
+                self.bytes(&bytes.map_err(|_| A::Error::invalid_value(Unexpected::Seq, &self))?)
+            );
         }
         if self.kind().is_some() {
             return Err(A::Error::invalid_type(Unexpected::Seq, &self));
@@ -208,9 +241,10 @@ impl<'de> Visitor<'de> for FieldVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
         match self.kind() {
-            Some(FieldType::Message(index)) => {
-                Ok(self.bytes(&ObjectVisitor { kind: MessageType::by_index(index), depth: self.depth + 1 }.visit_map(map)?))
-            }
+            Some(FieldType::Message(index)) => Ok(self.bytes(
+                &ObjectVisitor { kind: MessageType::by_index(index), depth: self.depth + 1 }
+                    .visit_map(map)?,
+            )),
             _ => Err(A::Error::invalid_type(Unexpected::Map, &self)),
         }
     }
@@ -222,7 +256,8 @@ fn decode_base64(text: &str) -> Result<Vec<u8>, base64::DecodeError> {
     engine.decode(text).or_else(|_| engine.decode(text.replace(['\r', '\n'], "")))
 }
 
-/// Parses a quoted integer without rounding. v1 allows surrounding whitespace; v2 allows a fraction and an exponent, as in `1.5e3`.
+/// Parses a quoted integer without rounding. v1 allows surrounding whitespace; v2 allows a fraction
+/// and an exponent, as in `1.5e3`.
 fn parse_integer(text: &str) -> Option<i128> {
     let text = text.trim_ascii();
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
@@ -231,5 +266,9 @@ fn parse_integer(text: &str) -> Option<i128> {
     let digits: i128 = [whole, fraction].concat().parse().ok()?;
     let exponent = exponent.parse::<i32>().ok()?.checked_sub(fraction.len().try_into().ok()?)?;
     let scale = 10_i128.checked_pow(exponent.unsigned_abs())?;
-    if exponent >= 0 { digits.checked_mul(scale) } else { (digits % scale == 0).then(|| digits / scale) }
+    if exponent >= 0 {
+        digits.checked_mul(scale)
+    } else {
+        (digits % scale == 0).then(|| digits / scale)
+    }
 }

@@ -1,9 +1,13 @@
-//! The schema of messages and methods: the descriptors of the .proto files, with their type names resolved.
+//! The schema of messages and methods: the descriptors of the .proto files, with their type names
+//! resolved.
 
 use crate::pb::DESCRIPTORS;
 use prost::Message;
 use prost_types::field_descriptor_proto::{Label, Type};
-use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorSet, MethodDescriptorProto};
+use prost_types::{
+    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorSet,
+    MethodDescriptorProto,
+};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -69,23 +73,33 @@ struct Declarations<'a> {
 }
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-    let files = FileDescriptorSet::decode(DESCRIPTORS).expect("the generated descriptors are valid").file;
+    let files =
+        FileDescriptorSet::decode(DESCRIPTORS).expect("the generated descriptors are valid").file;
     let mut declarations = Declarations::default();
     let mut methods_by_path = BTreeMap::new();
     for file in &files {
         declarations.add(file.package(), &file.message_type, &file.enum_type);
         for service in &file.service {
             for method in &service.method {
-                methods_by_path.insert(format!("{}.{}/{}", file.package(), service.name(), method.name()), method.clone());
+                methods_by_path.insert(
+                    format!("{}.{}/{}", file.package(), service.name(), method.name()),
+                    method.clone(),
+                );
             }
         }
     }
 
-    let messages = declarations.messages.iter().map(|(name, message)| declarations.message_type(name, message)).collect();
+    let messages = declarations
+        .messages
+        .iter()
+        .map(|(name, message)| declarations.message_type(name, message))
+        .collect();
     let enums = declarations
         .enums
         .iter()
-        .map(|(_, kind)| kind.value.iter().map(|value| (value.name().to_owned(), value.number())).collect())
+        .map(|(_, kind)| {
+            kind.value.iter().map(|value| (value.name().to_owned(), value.number())).collect()
+        })
         .collect();
     Schema { messages, enums, methods_by_path }
 });
@@ -124,7 +138,12 @@ pub(super) fn variants(index: usize) -> &'static EnumVariants {
 }
 
 impl<'a> Declarations<'a> {
-    fn add(&mut self, scope: &str, messages: &'a [DescriptorProto], enums: &'a [EnumDescriptorProto]) {
+    fn add(
+        &mut self,
+        scope: &str,
+        messages: &'a [DescriptorProto],
+        enums: &'a [EnumDescriptorProto],
+    ) {
         for message in messages {
             let name = format!("{scope}.{}", message.name());
             self.add(&name, &message.nested_type, &message.enum_type);
@@ -134,7 +153,8 @@ impl<'a> Declarations<'a> {
     }
 
     fn message_type(&self, name: &str, message: &DescriptorProto) -> MessageType {
-        let mut fields: Vec<Field> = message.field.iter().map(|field| self.field(message, field)).collect();
+        let mut fields: Vec<Field> =
+            message.field.iter().map(|field| self.field(message, field)).collect();
         fields.sort_by_key(|field| field.number);
         MessageType { name: name.to_owned(), fields }
     }
@@ -157,12 +177,17 @@ impl<'a> Declarations<'a> {
             number: field.number() as u32,
             kind,
             is_repeated: field.label() == Label::Repeated,
-            oneof: field.oneof_index.map(|index| message.oneof_decl[index as usize].name().to_owned()),
+            oneof: field
+                .oneof_index
+                .map(|index| message.oneof_decl[index as usize].name().to_owned()),
         }
     }
 }
 
 fn type_index<T>(types: &[(String, T)], field: &FieldDescriptorProto) -> usize {
     let type_name = field.type_name().trim_start_matches('.');
-    types.iter().position(|(name, _)| name == type_name).expect("the type is defined in the .proto files")
+    types
+        .iter()
+        .position(|(name, _)| name == type_name)
+        .expect("the type is defined in the .proto files")
 }

@@ -1,5 +1,5 @@
-//! Converts protobuf to JSON. Fields use their .proto names, in field number order, and bytes are base64. Fields that were not
-//! encoded because they have the default value are omitted.
+//! Converts protobuf to JSON. Fields use their .proto names, in field number order, and bytes are
+//! base64. Fields that were not encoded because they have the default value are omitted.
 
 use super::schema::{Field, FieldType, MessageType, variants};
 use super::wire::{self, Value};
@@ -64,7 +64,8 @@ impl Writer {
     /// Writes one item of a repeated field, or all items of a packed one.
     fn items(&mut self, field: &Field, value: Value<'_>) -> Option<()> {
         match (field.kind, value) {
-            (FieldType::Text | FieldType::Bytes | FieldType::Message(_), _) | (_, Value::Number(_)) => {
+            (FieldType::Text | FieldType::Bytes | FieldType::Message(_), _)
+            | (_, Value::Number(_)) => {
                 self.separate();
                 self.value(field.kind, value)
             }
@@ -80,23 +81,37 @@ impl Writer {
     fn value(&mut self, kind: FieldType, value: Value<'_>) -> Option<()> {
         let quote = if self.form == JsonForm::Gateway { "\"" } else { "" };
         match (kind, value) {
-            (FieldType::Bool, Value::Number(number)) => write!(self.text, "{}", number != 0).ok()?,
-            (FieldType::Uint32, Value::Number(number)) => write!(self.text, "{}", number as u32).ok()?,
-            (FieldType::Int64, Value::Number(number)) => write!(self.text, "{quote}{}{quote}", number as i64).ok()?,
-            (FieldType::Uint64, Value::Number(number)) => write!(self.text, "{quote}{number}{quote}").ok()?,
+            (FieldType::Bool, Value::Number(number)) => {
+                write!(self.text, "{}", number != 0).ok()?
+            }
+            (FieldType::Uint32, Value::Number(number)) => {
+                write!(self.text, "{}", number as u32).ok()?
+            }
+            (FieldType::Int64, Value::Number(number)) => {
+                write!(self.text, "{quote}{}{quote}", number as i64).ok()?
+            }
+            (FieldType::Uint64, Value::Number(number)) => {
+                write!(self.text, "{quote}{number}{quote}").ok()?
+            }
             (FieldType::Enum(index), Value::Number(number)) => {
                 match variants(index).iter().find(|(_, known)| *known == number as i32) {
-                    Some((name, _)) if self.form == JsonForm::Gateway => self.text.extend(["\"", name.as_str(), "\""]),
+                    Some((name, _)) if self.form == JsonForm::Gateway => {
+                        self.text.extend(["\"", name.as_str(), "\""])
+                    }
                     _ => write!(self.text, "{}", number as i32).ok()?,
                 }
             }
-            (FieldType::Text, Value::Bytes(bytes)) => self.text += &json::to_string(&str::from_utf8(bytes).ok()?),
+            (FieldType::Text, Value::Bytes(bytes)) => {
+                self.text += &json::to_string(&str::from_utf8(bytes).ok()?)
+            }
             (FieldType::Bytes, Value::Bytes(bytes)) => {
                 self.text.push('"');
                 STANDARD.encode_string(bytes, &mut self.text);
                 self.text.push('"');
             }
-            (FieldType::Message(index), Value::Bytes(bytes)) => self.object(MessageType::by_index(index), bytes)?,
+            (FieldType::Message(index), Value::Bytes(bytes)) => {
+                self.object(MessageType::by_index(index), bytes)?
+            }
             _ => return None,
         }
         Some(())

@@ -5,8 +5,10 @@ use super::schema::{FieldType, MessageType, variants};
 use super::wire::{self, Value};
 use std::fmt::Write;
 
-/// The only string fields that are shown. Values, passwords, tokens and future fields are therefore never logged.
-const SHOWN: [&str; 9] = ["key", "range_end", "name", "user", "username", "role", "peerURLs", "version", "ver"];
+/// The only string fields that are shown. Values, passwords, tokens and future fields are therefore
+/// never logged.
+const SHOWN: [&str; 9] =
+    ["key", "range_end", "name", "user", "username", "role", "peerURLs", "version", "ver"];
 /// Maximum number of bytes shown of one field.
 const FIELD_BYTES_MAX: usize = 256;
 /// Length after which no further field is shown.
@@ -26,7 +28,12 @@ pub fn redact_url(url: &[u8]) -> &[u8] {
     &url[url.iter().rposition(|&byte| byte == b'@').unwrap_or(0)..]
 }
 
-fn write_fields(text: &mut String, kind: &MessageType, mut rest: &[u8], depth: usize) -> Option<()> {
+fn write_fields(
+    text: &mut String,
+    kind: &MessageType,
+    mut rest: &[u8],
+    depth: usize,
+) -> Option<()> {
     while !rest.is_empty() {
         if text.len() >= TEXT_BYTES_MAX || depth >= DEPTH_MAX {
             return None;
@@ -41,20 +48,35 @@ fn write_fields(text: &mut String, kind: &MessageType, mut rest: &[u8], depth: u
                 write_fields(text, MessageType::by_index(index), bytes, depth + 1)?;
                 write!(text, ">")
             }
-            (_, Value::Bytes(bytes)) if name == "value" => write!(text, "{space}value_size:{}", bytes.len()),
+            (_, Value::Bytes(bytes)) if name == "value" => {
+                write!(text, "{space}value_size:{}", bytes.len())
+            }
             (_, Value::Bytes(bytes)) if SHOWN.contains(&name) => {
                 let bytes = if name == "peerURLs" { redact_url(bytes) } else { bytes };
                 let (shown, omitted) = bytes.split_at(bytes.len().min(FIELD_BYTES_MAX));
-                write!(text, "{space}{name}:\"{}\"{}", shown.escape_ascii(), if omitted.is_empty() { "" } else { "..." })
+                write!(
+                    text,
+                    "{space}{name}:\"{}\"{}",
+                    shown.escape_ascii(),
+                    if omitted.is_empty() { "" } else { "..." }
+                )
             }
             (_, Value::Bytes(_)) => continue,
-            (FieldType::Bool, Value::Number(number)) => write!(text, "{space}{name}:{}", number != 0),
+            (FieldType::Bool, Value::Number(number)) => {
+                write!(text, "{space}{name}:{}", number != 0)
+            }
             (FieldType::Enum(index), Value::Number(number)) => {
                 let variant = variants(index).iter().find(|(_, known)| *known == number as i32);
-                write!(text, "{space}{name}:{}", variant.map_or("UNKNOWN", |(variant, _)| variant.as_str()))
+                write!(
+                    text,
+                    "{space}{name}:{}",
+                    variant.map_or("UNKNOWN", |(variant, _)| variant.as_str())
+                )
             }
             // etcdctl prints the ids of members and leases in hexadecimal.
-            (_, Value::Number(number)) if name.ends_with("ID") => write!(text, "{space}{name}:{number:x}"),
+            (_, Value::Number(number)) if name.ends_with("ID") => {
+                write!(text, "{space}{name}:{number:x}")
+            }
             (_, Value::Number(number)) => write!(text, "{space}{name}:{}", number as i64),
         }
         .ok()?;

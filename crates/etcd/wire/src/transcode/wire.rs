@@ -15,7 +15,9 @@ pub(super) fn next<'a>(rest: &mut &'a [u8]) -> Option<(u32, Value<'a>)> {
     let (number, kind) = decode_key(&mut bytes).ok()?;
     let value = match (kind, decode_varint(&mut bytes).ok()?) {
         (WireType::Varint, value) => Value::Number(value),
-        (WireType::LengthDelimited, length) => Value::Bytes(bytes.split_off(..usize::try_from(length).ok()?)?),
+        (WireType::LengthDelimited, length) => {
+            Value::Bytes(bytes.split_off(..usize::try_from(length).ok()?)?)
+        }
         _ => return None,
     };
     *rest = bytes;
@@ -24,5 +26,7 @@ pub(super) fn next<'a>(rest: &mut &'a [u8]) -> Option<(u32, Value<'a>)> {
 
 /// Returns all values of a field.
 pub(super) fn values(mut message: &[u8], field_number: u32) -> impl Iterator<Item = Value<'_>> {
-    std::iter::from_fn(move || next(&mut message)).filter(move |(number, _)| *number == field_number).map(|(_, value)| value)
+    std::iter::from_fn(move || next(&mut message))
+        .filter(move |(number, _)| *number == field_number)
+        .map(|(_, value)| value)
 }

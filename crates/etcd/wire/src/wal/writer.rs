@@ -35,9 +35,10 @@ impl<W: Write> WalSegmentWriter<W> {
     /// Appends a record.
     pub fn write(&mut self, record: &Record) -> io::Result<()> {
         match record {
-            Record::Owner { member, cluster } => {
-                self.record(kind::OWNER, &Metadata { member: Some(member.0), cluster: Some(*cluster) }.encode_to_vec())
-            }
+            Record::Owner { member, cluster } => self.record(
+                kind::OWNER,
+                &Metadata { member: Some(member.0), cluster: Some(*cluster) }.encode_to_vec(),
+            ),
             Record::Entry(Entry { position, kind, data }) => {
                 let entry = raftpb::Entry {
                     r#type: Some(u32::from(*kind == EntryKind::Configuration)),
@@ -49,15 +50,19 @@ impl<W: Write> WalSegmentWriter<W> {
             }
             Record::State(hard_state) => {
                 let vote = hard_state.vote.map_or(0, |vote| vote.0);
-                let state =
-                    raftpb::HardState { term: Some(hard_state.epoch), vote: Some(vote), commit: Some(hard_state.committed) };
+                let state = raftpb::HardState {
+                    term: Some(hard_state.epoch),
+                    vote: Some(vote),
+                    commit: Some(hard_state.committed),
+                };
                 self.record(kind::STATE, &state.encode_to_vec())
             }
             Record::Snapshot(position) => self.snapshot(*position, None),
         }
     }
 
-    /// Appends a snapshot record with the voters and learners. etcd 3.7 reads them from this record instead of a `*.snap` file.
+    /// Appends a snapshot record with the voters and learners. etcd 3.7 reads them from this record
+    /// instead of a `*.snap` file.
     pub fn write_snapshot(&mut self, cluster: &Membership) -> io::Result<()> {
         self.snapshot(cluster.position, Some(cluster.conf_state()))
     }
@@ -68,14 +73,22 @@ impl<W: Write> WalSegmentWriter<W> {
         Ok(self.out)
     }
 
-    fn snapshot(&mut self, Position { epoch, index }: Position, conf_state: Option<raftpb::ConfState>) -> io::Result<()> {
-        self.record(kind::SNAPSHOT, &SnapshotRecord { index: Some(index), term: Some(epoch), conf_state }.encode_to_vec())
+    fn snapshot(
+        &mut self,
+        Position { epoch, index }: Position,
+        conf_state: Option<raftpb::ConfState>,
+    ) -> io::Result<()> {
+        self.record(
+            kind::SNAPSHOT,
+            &SnapshotRecord { index: Some(index), term: Some(epoch), conf_state }.encode_to_vec(),
+        )
     }
 
     fn record(&mut self, kind: i64, data: &[u8]) -> io::Result<()> {
         self.checksum = crc32c::crc32c_append(self.checksum, data);
         let data = (!data.is_empty()).then(|| Bytes::copy_from_slice(data));
-        let record = RawRecord { kind: Some(kind), checksum: Some(self.checksum), data }.encode_to_vec();
+        let record =
+            RawRecord { kind: Some(kind), checksum: Some(self.checksum), data }.encode_to_vec();
         let padding = record.len().wrapping_neg() % 8;
         let padding_bits = if padding == 0 { 0 } else { (0x80 | padding as u64) << 56 };
         self.out.write_all(&(record.len() as u64 | padding_bits).to_le_bytes())?;

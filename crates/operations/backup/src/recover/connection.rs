@@ -1,7 +1,7 @@
 //! The connection options of both products.
 //!
-//! The clients' options share names but not environment variables, and only the archive determines the product. So the options
-//! are collected here, and parsed by that product's client.
+//! The clients' options share names but not environment variables, and only the archive determines
+//! the product. So the options are collected here, and parsed by that product's client.
 
 use super::error::{RecoverError, Result};
 use archive::Product;
@@ -11,13 +11,14 @@ use etcd_client::UserArgs;
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Connection")]
 pub(super) struct ClusterArgs {
-    /// Comma-separated endpoints of the running cluster [default: as for `quorate get` or `quorate zk`, whose ETCDCTL_* or
-    /// QUORATE_ZK_* variables apply]
+    /// Comma-separated endpoints of the running cluster [default: as for `quorate get` or
+    /// `quorate zk`, whose ETCDCTL_* or QUORATE_ZK_* variables apply]
     #[arg(long, visible_alias = "servers")]
     endpoints: Vec<String>,
     #[command(flatten)]
     credentials: UserArgs,
-    /// Timeout for connecting. Afterwards, an unavailable cluster is retried for at least a minute [default: 8]
+    /// Timeout for connecting. Afterwards, an unavailable cluster is retried for at least a minute
+    /// [default: 8]
     #[arg(long, alias = "command-timeout", value_name = "SECONDS")]
     timeout: Option<String>,
     /// CA bundle for verifying server certificates
@@ -48,7 +49,8 @@ pub(super) struct ClusterArgs {
     /// Authenticate with any scheme, such as "digest:user:password". Can be repeated
     #[arg(long, value_name = "SCHEME:CREDENTIALS", help_heading = "ZooKeeper")]
     auth: Vec<String>,
-    /// Properties of Java's client, as for zkCli.sh: TLS with PEM, JKS or PKCS12 stores, and SASL settings
+    /// Properties of Java's client, as for zkCli.sh: TLS with PEM, JKS or PKCS12 stores, and SASL
+    /// settings
     #[arg(long, value_name = "FILE", help_heading = "ZooKeeper")]
     client_configuration: Option<String>,
     /// Authenticate with the Client section of a JAAS file: DIGEST-MD5 or Kerberos
@@ -71,7 +73,9 @@ impl ClusterArgs {
     /// The command line for the client of `product`.
     pub(super) fn arguments(&self, product: Product) -> Result<Vec<String>> {
         let spell = |GivenOption { name, value, owner }| match value {
-            _ if owner != product => Err(RecoverError::OtherProduct { option: name, product: product.name().to_owned() }),
+            _ if owner != product => {
+                Err(RecoverError::OtherProduct { option: name, product: product.name().to_owned() })
+            }
             Some(value) => Ok(format!("--{name}={value}")),
             None => Ok(format!("--{name}")),
         };
@@ -95,11 +99,18 @@ impl ClusterArgs {
             ("jaas", self.jaas.as_slice(), Product::ZooKeeper),
             ("sasl", self.sasl.as_slice(), Product::ZooKeeper),
         ];
-        let flags = [("insecure-skip-tls-verify", self.insecure_skip_tls_verify, product), ("tls", self.tls, Product::ZooKeeper)];
+        let flags = [
+            ("insecure-skip-tls-verify", self.insecure_skip_tls_verify, product),
+            ("tls", self.tls, Product::ZooKeeper),
+        ];
 
         let mut given = Vec::new();
         for (name, values, owner) in options {
-            given.extend(values.iter().map(|value| GivenOption { name, value: Some(value), owner }));
+            given.extend(values.iter().map(|value| GivenOption {
+                name,
+                value: Some(value),
+                owner,
+            }));
         }
         for (name, is_set, owner) in flags {
             given.extend(is_set.then_some(GivenOption { name, value: None, owner }));
@@ -113,10 +124,14 @@ impl GivenOption<'_> {
     pub(super) fn without_password(&self) -> (String, bool) {
         let name = self.name;
         let Some(value) = self.value else { return (format!("--{name}"), false) };
-        let up_to_colon = |number: usize| value.match_indices(':').nth(number).map_or("", |(index, _)| &value[..=index]);
+        let up_to_colon = |number: usize| {
+            value.match_indices(':').nth(number).map_or("", |(index, _)| &value[..=index])
+        };
 
         let (public, has_password) = match name {
-            "endpoints" => (value.split(',').map(without_user_info).collect::<Vec<_>>().join(","), false),
+            "endpoints" => {
+                (value.split(',').map(without_user_info).collect::<Vec<_>>().join(","), false)
+            }
             "password" => (String::new(), true),
             "user" if !value.contains(':') => (value.to_owned(), false),
             "auth" if value.starts_with("digest:") => (up_to_colon(1).to_owned(), true),
@@ -129,7 +144,8 @@ impl GivenOption<'_> {
 
 /// The etcd client ignores a `USER:PASSWORD@` in an endpoint.
 fn without_user_info(endpoint: &str) -> String {
-    let (scheme, rest) = endpoint.split_at(endpoint.find("://").map_or(0, |index| index + "://".len()));
+    let (scheme, rest) =
+        endpoint.split_at(endpoint.find("://").map_or(0, |index| index + "://".len()));
     match rest.rsplit_once('@') {
         Some((_, address)) if !endpoint.starts_with("unix") => format!("{scheme}{address}"),
         _ => endpoint.to_owned(),

@@ -10,13 +10,22 @@ pub(crate) enum RecoverError {
     OtherProduct { option: &'static str, product: String },
     #[error("invalid path {0:?}: expected an absolute path, such as /app")]
     InvalidPath(String),
-    #[error("/zookeeper belongs to the ensemble and cannot be recovered; set quotas with `quorate zk quota set`")]
+    #[error(
+        "/zookeeper belongs to the ensemble and cannot be recovered; set quotas with `quorate zk \
+         quota set`"
+    )]
     ReservedPath,
     #[error("--exclude leaves nothing of \"{0}\"; remove one of the two")]
     ExcludedSelection(String),
-    #[error("--exclude \"{0}\" is outside the prefixes or paths to recover; give the whole prefix or path, or remove the option")]
+    #[error(
+        "--exclude \"{0}\" is outside the prefixes or paths to recover; give the whole prefix or \
+         path, or remove the option"
+    )]
     OutsideExclusion(String),
-    #[error("--exclude \"{exclusion}\" matches nothing in the archive at {point}; check the name, or remove the option")]
+    #[error(
+        "--exclude \"{exclusion}\" matches nothing in the archive at {point}; check the name, or \
+         remove the option"
+    )]
     EmptyExclusion { exclusion: String, point: String },
     #[error("cannot connect to the cluster: {0:#}")]
     Connect(anyhow::Error),
@@ -24,9 +33,15 @@ pub(crate) enum RecoverError {
     Read(anyhow::Error),
     #[error("cannot write to the cluster: {0:#}")]
     Write(anyhow::Error),
-    #[error("the archive has nothing under \"{selection}\" at {point}; check the name, or choose a point before the deletion")]
+    #[error(
+        "the archive has nothing under \"{selection}\" at {point}; check the name, or choose a \
+         point before the deletion"
+    )]
     EmptySelection { selection: String, point: String },
-    #[error("{cause}. {written} of {planned} planned writes are confirmed; fix the cause, and repeat the command to continue")]
+    #[error(
+        "{cause}. {written} of {planned} planned writes are confirmed; fix the cause, and repeat \
+         the command to continue"
+    )]
     Incomplete { cause: String, written: u64, planned: u64 },
     #[error("not everything is back. {0}")]
     NotBack(String),

@@ -1,4 +1,5 @@
-//! Recovers etcd keys. Each key gets its own revision, as Kubernetes expects. The values are streamed from the data file.
+//! Recovers etcd keys. Each key gets its own revision, as Kubernetes expects. The values are
+//! streamed from the data file.
 
 use super::error::{RecoverError, Result};
 use super::report::{Category, Report};
@@ -15,7 +16,8 @@ pub(super) struct KeyRecovery<'a> {
     client: BatchClient,
     machine: EtcdMachine,
     selection: &'a Selection,
-    /// For each selected key in order, the mod revision that its write expects, or `None` if it needs no write.
+    /// For each selected key in order, the mod revision that its write expects, or `None` if it
+    /// needs no write.
     guards: Vec<Option<i64>>,
 }
 
@@ -23,21 +25,32 @@ pub(super) struct KeyRecovery<'a> {
 pub(super) fn ranges(selection: &Selection) -> Vec<RangeRequest> {
     let mut prefixes = selection.prefixes.clone();
     prefixes.dedup_by(|later, earlier| later.starts_with(earlier));
-    let exact_keys = selection.exact_keys.iter().filter(|key| !prefixes.iter().any(|prefix| key.starts_with(prefix)));
+    let exact_keys = selection
+        .exact_keys
+        .iter()
+        .filter(|key| !prefixes.iter().any(|prefix| key.starts_with(prefix)));
 
-    let mut ranges: Vec<_> =
-        prefixes.iter().map(|prefix| range(prefix, true)).chain(exact_keys.map(|key| range(key, false))).collect();
+    let mut ranges: Vec<_> = prefixes
+        .iter()
+        .map(|prefix| range(prefix, true))
+        .chain(exact_keys.map(|key| range(key, false)))
+        .collect();
     ranges.sort_unstable_by(|one, other| one.key.cmp(&other.key));
     ranges
 }
 
 fn range(name: &[u8], is_prefix: bool) -> RangeRequest {
-    let (key, range_end) = if is_prefix { prefix_range(name) } else { (Bytes::copy_from_slice(name), Bytes::new()) };
+    let (key, range_end) =
+        if is_prefix { prefix_range(name) } else { (Bytes::copy_from_slice(name), Bytes::new()) };
     RangeRequest { key, range_end, ..RangeRequest::default() }
 }
 
 impl<'a> KeyRecovery<'a> {
-    pub(super) fn new(client: BatchClient, machine: EtcdMachine, selection: &'a Selection) -> KeyRecovery<'a> {
+    pub(super) fn new(
+        client: BatchClient,
+        machine: EtcdMachine,
+        selection: &'a Selection,
+    ) -> KeyRecovery<'a> {
         KeyRecovery { client, machine, selection, guards: Vec::new() }
     }
 
@@ -46,7 +59,8 @@ impl<'a> KeyRecovery<'a> {
         for range in ranges(self.selection) {
             let mut cursor = self.machine.open_range(range).map_err(RecoverError::Archive)?;
             while !cursor.is_done() {
-                let mut chunk = self.machine.next_chunk(&mut cursor).map_err(RecoverError::Archive)?;
+                let mut chunk =
+                    self.machine.next_chunk(&mut cursor).map_err(RecoverError::Archive)?;
                 chunk.retain(|kv| !self.selection.excludes(&kv.key));
                 chunk.chunks(PIPELINE_DEPTH).try_for_each(&mut visit)?;
             }
@@ -71,10 +85,13 @@ impl<'a> KeyRecovery<'a> {
         let (outcomes, result) = self.client.put_all(puts);
         for (put, outcome) in puts.iter().zip(outcomes) {
             match outcome {
-                Some(PutOutcome::Written) if put.mod_revision == 0 => done.add(Category::Created, &put.key),
+                Some(PutOutcome::Written) if put.mod_revision == 0 => {
+                    done.add(Category::Created, &put.key)
+                }
                 Some(PutOutcome::Written) => done.add(Category::Overwritten, &put.key),
                 Some(PutOutcome::Conflict) => done.add(Category::Changed, &put.key),
-                Some(PutOutcome::TooLarge) => done.add_failure(&put.key, "the request exceeds the members' --max-request-bytes"),
+                Some(PutOutcome::TooLarge) => done
+                    .add_failure(&put.key, "the request exceeds the members' --max-request-bytes"),
                 None => {}
             }
         }
@@ -90,7 +107,11 @@ impl Recovery for KeyRecovery<'_> {
     }
 
     fn is_archived(&self, name: &[u8], is_prefix: bool) -> Result<bool> {
-        Ok(!self.machine.open_range(range(name, is_prefix)).map_err(RecoverError::Archive)?.is_done())
+        Ok(!self
+            .machine
+            .open_range(range(name, is_prefix))
+            .map_err(RecoverError::Archive)?
+            .is_done())
     }
 
     fn plan(&mut self, overwrite: bool) -> Result<Report> {
@@ -121,7 +142,13 @@ impl Recovery for KeyRecovery<'_> {
             let puts: Vec<GuardedPut> = batch
                 .iter()
                 .zip(&mut guards)
-                .filter_map(|(kv, guard)| Some(GuardedPut { mod_revision: guard?, key: kv.key.clone(), value: kv.value.clone() }))
+                .filter_map(|(kv, guard)| {
+                    Some(GuardedPut {
+                        mod_revision: guard?,
+                        key: kv.key.clone(),
+                        value: kv.value.clone(),
+                    })
+                })
                 .collect();
             if puts.is_empty() { Ok(()) } else { self.write(&puts, done) }
         })

@@ -1,13 +1,16 @@
-//! Recovers ZooKeeper subtrees and their missing ancestors, in three phases: the nodes, the sequence counters, the ACLs.
+//! Recovers ZooKeeper subtrees and their missing ancestors, in three phases: the nodes, the
+//! sequence counters, the ACLs.
 //!
-//! An archived ACL may forbid the creation of the node's children. An authenticated client therefore creates such a node with a
-//! temporary ACL: the archived entries, all permissions for its own identities, and a marker that grants nothing. By the marker,
-//! a repeated run finds the ACLs that an interrupted one has left. A client without credentials skips the node and its subtree, because
-//! the archived ACL would also reject a repeated run with credentials.
+//! An archived ACL may forbid the creation of the node's children. An authenticated client
+//! therefore creates such a node with a temporary ACL: the archived entries, all permissions for
+//! its own identities, and a marker that grants nothing. By the marker, a repeated run finds the
+//! ACLs that an interrupted one has left. A client without credentials skips the node and its
+//! subtree, because the archived ACL would also reject a repeated run with credentials.
 //!
-//! A sequential name does not identify a node: under a recreated parent, the numbers start again. If the ensemble's node of such a name
-//! is not the archived one by its creation, the command writes neither its data nor its descendants, even with `--overwrite`. Equal data
-//! proves nothing, because the jobs of a queue can be equal.
+//! A sequential name does not identify a node: under a recreated parent, the numbers start again.
+//! If the ensemble's node of such a name is not the archived one by its creation, the command
+//! writes neither its data nor its descendants, even with `--overwrite`. Equal data proves nothing,
+//! because the jobs of a queue can be equal.
 
 mod archived;
 mod execute;
@@ -41,7 +44,8 @@ pub(super) struct NodeRecovery<'a> {
     lagging_counters: Vec<String>,
     /// The nodes that have a temporary ACL, or will get one.
     temporary_acls: BTreeSet<String>,
-    /// The nodes whose children or counter could not be written. They keep a temporary ACL for the next run.
+    /// The nodes whose children or counter could not be written. They keep a temporary ACL for the
+    /// next run.
     unfinished: BTreeSet<String>,
     /// The sequential names that may belong to other nodes in the ensemble.
     taken_names: BTreeSet<String>,
@@ -60,7 +64,11 @@ struct CurrentNode {
 }
 
 impl<'a> NodeRecovery<'a> {
-    pub(super) fn new(client: &'a mut BatchClient, tree: Tree, selection: &'a Selection) -> NodeRecovery<'a> {
+    pub(super) fn new(
+        client: &'a mut BatchClient,
+        tree: Tree,
+        selection: &'a Selection,
+    ) -> NodeRecovery<'a> {
         NodeRecovery {
             archived: ArchivedTree::new(tree, selection, client.has_credentials()),
             client,
@@ -74,11 +82,17 @@ impl<'a> NodeRecovery<'a> {
 
     /// Whether the node or an ancestor has one of the `taken_names`.
     fn is_name_taken(&self, path: &str) -> bool {
-        self.taken_names.contains(path) || ancestors(path).any(|ancestor| self.taken_names.contains(ancestor))
+        self.taken_names.contains(path)
+            || ancestors(path).any(|ancestor| self.taken_names.contains(ancestor))
     }
 
-    fn read_nodes<'p>(&mut self, paths: impl IntoIterator<Item = &'p String>) -> Result<Vec<Reply<CurrentNode>>> {
-        let replies = self.client.read_all(paths.into_iter().map(|path| QueryOp::GetData { path: path.clone() }));
+    fn read_nodes<'p>(
+        &mut self,
+        paths: impl IntoIterator<Item = &'p String>,
+    ) -> Result<Vec<Reply<CurrentNode>>> {
+        let replies = self
+            .client
+            .read_all(paths.into_iter().map(|path| QueryOp::GetData { path: path.clone() }));
         let parse = |reply: ServerReply| match reply? {
             ReplyBody::Response(OpResponse::Data { data, stat }) => Ok(CurrentNode { data, stat }),
             _ => Err(TreeRequestError::Code(ErrorCode::MarshallingError.number())),
@@ -87,7 +101,8 @@ impl<'a> NodeRecovery<'a> {
     }
 
     fn read_acls(&mut self, paths: &[String]) -> Result<Vec<Reply<Vec<Acl>>>> {
-        let replies = self.client.read_all(paths.iter().map(|path| QueryOp::GetAcl { path: path.clone() }));
+        let replies =
+            self.client.read_all(paths.iter().map(|path| QueryOp::GetAcl { path: path.clone() }));
         let parse = |reply: ServerReply| match reply? {
             ReplyBody::Response(OpResponse::Acl { acl, .. }) => Ok(acl),
             _ => Err(TreeRequestError::Code(ErrorCode::MarshallingError.number())),
@@ -114,7 +129,8 @@ impl Recovery for NodeRecovery<'_> {
 
     fn execute(&mut self, done: &mut Report) -> Result<()> {
         self.write_nodes(done)?;
-        // In the opposite order, a container would be used but empty, and the leader would delete it.
+        // In the opposite order, a container would be used but empty, and the leader would delete
+        // it.
         self.raise_counters(done)?;
         self.restore_acls(done)
     }

@@ -41,40 +41,51 @@ impl Category {
             Category::Overwrite => ("overwrite", "to overwrite"),
             Category::Overwritten => ("overwritten", "overwritten"),
             Category::Identical => ("identical", "identical"),
-            Category::Different => ("different", "kept: the value differs; --overwrite replaces it"),
+            Category::Different => {
+                ("different", "kept: the value differs; --overwrite replaces it")
+            }
             Category::Changed => ("changed", "kept: changed by another client since the plan"),
             Category::Unreadable => ("unreadable", "kept: the ACL does not permit a comparison"),
             Category::NameTaken => (
                 "name_taken",
-                "skipped: another node may have the sequential name of the node or of an ancestor; recover that path once it is free",
+                "skipped: another node may have the sequential name of the node or of an ancestor; \
+                 recover that path once it is free",
             ),
             Category::Unconfirmed => (
                 "unconfirmed",
-                "kept: an equal node with a sequential name was created later; unless this command created it, the archived one is missing",
+                "kept: an equal node with a sequential name was created later; unless this command \
+                 created it, the archived one is missing",
             ),
             Category::LeasedNow => ("leased_now", "kept: leased in the cluster"),
-            Category::EphemeralNow => ("ephemeral_now", "skipped: the node or an ancestor is ephemeral in the cluster"),
+            Category::EphemeralNow => {
+                ("ephemeral_now", "skipped: the node or an ancestor is ephemeral in the cluster")
+            }
             Category::Leased => ("leased", "skipped: leased in the archive"),
             Category::Ephemeral => ("ephemeral", "skipped: ephemeral in the archive"),
             Category::NeedsCredentials => (
                 "needs_credentials",
-                "skipped: the archived ACL of the node or an ancestor denies CREATE; authenticate with a digest or SASL",
+                "skipped: the archived ACL of the node or an ancestor denies CREATE; authenticate \
+                 with a digest or SASL",
             ),
             Category::DifferentAcl => ("different_acl", "with a different ACL, which is kept"),
             Category::RaiseCounter => ("raise_counter", "with a sequence counter to raise"),
             Category::RaisedCounter => ("raised_counter", "with a raised sequence counter"),
             Category::CounterTooHigh => (
                 "counter_too_high",
-                "with a sequence counter too high to restore: sequential creates will reuse numbers, and fail with NodeExists \
-                 at a recovered name until that node is deleted",
+                "with a sequence counter too high to restore: sequential creates will reuse \
+                 numbers, and fail with NodeExists at a recovered name until that node is deleted",
             ),
-            Category::TemporaryAcl => ("temporary_acl", "with an ACL that also permits your identity until the children exist"),
+            Category::TemporaryAcl => (
+                "temporary_acl",
+                "with an ACL that also permits your identity until the children exist",
+            ),
             Category::RestoredAcl => ("restored_acl", "with the archived ACL restored"),
             Category::Failed => ("failed", "failed"),
         }
     }
 
-    /// Whether the cluster stays without a part of the archived state. Leases and sessions belong to their clients.
+    /// Whether the cluster stays without a part of the archived state. Leases and sessions belong
+    /// to their clients.
     fn is_shortfall(self) -> bool {
         match self {
             Category::Different
@@ -102,11 +113,16 @@ impl Category {
         }
     }
 
-    /// Whether the names need no review, because they need no write, or because the plan has listed them.
+    /// Whether the names need no review, because they need no write, or because the plan has listed
+    /// them.
     fn is_routine(self) -> bool {
         matches!(
             self,
-            Category::Identical | Category::Created | Category::Overwritten | Category::RaisedCounter | Category::RestoredAcl
+            Category::Identical
+                | Category::Created
+                | Category::Overwritten
+                | Category::RaisedCounter
+                | Category::RestoredAcl
         )
     }
 }
@@ -145,8 +161,13 @@ impl Report {
 
     /// The number of values that are to be written, or were written.
     pub(super) fn writes(&self) -> u64 {
-        let categories = [Category::Create, Category::Created, Category::Overwrite, Category::Overwritten];
-        categories.iter().filter_map(|category| self.0.get(category)).map(|group| group.names.len() as u64).sum()
+        let categories =
+            [Category::Create, Category::Created, Category::Overwrite, Category::Overwritten];
+        categories
+            .iter()
+            .filter_map(|category| self.0.get(category))
+            .map(|group| group.names.len() as u64)
+            .sum()
     }
 
     /// Describes each category of keys or nodes that are not back.

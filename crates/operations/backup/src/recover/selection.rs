@@ -31,7 +31,10 @@ pub(super) struct Selection {
 impl Selection {
     pub(super) fn parse(args: &SelectionArgs, product: Product) -> Result<Selection> {
         if product != Product::Etcd && !args.exact.is_empty() {
-            return Err(RecoverError::OtherProduct { option: "exact", product: product.name().to_owned() });
+            return Err(RecoverError::OtherProduct {
+                option: "exact",
+                product: product.name().to_owned(),
+            });
         }
         let selection = Selection {
             product,
@@ -40,13 +43,24 @@ impl Selection {
             exclusions: parse_names(&args.exclude, product)?,
         };
 
-        if product == Product::ZooKeeper && selection.prefixes.iter().any(|path| is_reserved(&String::from_utf8_lossy(path))) {
+        if product == Product::ZooKeeper
+            && selection.prefixes.iter().any(|path| is_reserved(&String::from_utf8_lossy(path)))
+        {
             return Err(RecoverError::ReservedPath);
         }
-        if let Some(name) = selection.prefixes.iter().chain(&selection.exact_keys).find(|name| selection.excludes(name)) {
+        if let Some(name) = selection
+            .prefixes
+            .iter()
+            .chain(&selection.exact_keys)
+            .find(|name| selection.excludes(name))
+        {
             return Err(RecoverError::ExcludedSelection(printable_name(name)));
         }
-        if let Some(name) = selection.exclusions.iter().find(|name| !selection.is_under_any(name, &selection.prefixes)) {
+        if let Some(name) = selection
+            .exclusions
+            .iter()
+            .find(|name| !selection.is_under_any(name, &selection.prefixes))
+        {
             return Err(RecoverError::OutsideExclusion(printable_name(name)));
         }
         Ok(selection)
@@ -60,7 +74,9 @@ impl Selection {
         prefixes.iter().any(|prefix| match (self.product, name.strip_prefix(&prefix[..])) {
             (_, None) => false,
             (Product::Etcd, Some(_)) => true,
-            (Product::ZooKeeper, Some(rest)) => prefix == b"/" || rest.is_empty() || rest.starts_with(b"/"),
+            (Product::ZooKeeper, Some(rest)) => {
+                prefix == b"/" || rest.is_empty() || rest.starts_with(b"/")
+            }
         })
     }
 }

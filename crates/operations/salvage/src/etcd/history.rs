@@ -1,9 +1,10 @@
 //! Recovers the contents of the data file. The sources of a value, in order:
 //!
 //! 1. The table of changes.
-//! 2. Any intact page of any data file, including those that repairs have set aside, if the change there agrees with the
-//!    index. A revision is written only once.
-//! 3. The WAL and its segments that were set aside, if the checksum of the lost page confirms the value.
+//! 2. Any intact page of any data file, including those that repairs have set aside, if the change
+//!    there agrees with the index. A revision is written only once.
+//! 3. The WAL and its segments that were set aside, if the checksum of the lost page confirms the
+//!    value.
 
 use super::covers;
 use super::writes::Writes;
@@ -62,11 +63,18 @@ impl History {
             has_all_leases: false,
             unknown: None,
             changes: BTreeMap::new(),
-            values: scratch.create(VALUES_FILE).map_err(disk_error(scratch, DiskOperation::Create, VALUES_FILE))?,
+            values: scratch.create(VALUES_FILE).map_err(disk_error(
+                scratch,
+                DiskOperation::Create,
+                VALUES_FILE,
+            ))?,
             values_end: Ok(0),
         };
-        // An unfinished repair may have replaced the data file with an empty one. A lost position is probably the latest.
-        let applied = |file: &mut DataFileSurvey| file.last_commit().and_then(|commit| Some(commit.head?.applied));
+        // An unfinished repair may have replaced the data file with an empty one. A lost position
+        // is probably the latest.
+        let applied = |file: &mut DataFileSurvey| {
+            file.last_commit().and_then(|commit| Some(commit.head?.applied))
+        };
         if let Some(mut file) = files.pop() {
             for other in &mut files {
                 if applied(file).is_some_and(|position| applied(other) > Some(position)) {
@@ -75,8 +83,13 @@ impl History {
             }
             history.read(file, &files, log, set_aside);
         }
-        std::mem::replace(&mut history.values_end, Ok(0)).map_err(disk_error(scratch, DiskOperation::Write, VALUES_FILE))?;
-        let applied = if history.is_head_lost { log.last.max(1) } else { history.head.applied.index };
+        std::mem::replace(&mut history.values_end, Ok(0)).map_err(disk_error(
+            scratch,
+            DiskOperation::Write,
+            VALUES_FILE,
+        ))?;
+        let applied =
+            if history.is_head_lost { log.last.max(1) } else { history.head.applied.index };
         if !history.is_complete() && covers(log, 1, applied) {
             // The WAL was never compacted, so replaying it from the start recovers everything.
             history.head = initial_head();
@@ -89,27 +102,43 @@ impl History {
 
     /// Returns a change with its value, or with `placeholder` if that is lost.
     pub(super) fn load(&self, stored: &StoredChange, placeholder: &Bytes) -> Result<KeyChange> {
-        let Some(range) = &stored.value else { return Ok(with_value(&stored.mark, placeholder.clone())) };
+        let Some(range) = &stored.value else {
+            return Ok(with_value(&stored.mark, placeholder.clone()));
+        };
         let mut value = vec![0; (range.end - range.start) as usize];
-        self.values.read_at(range.start, &mut value).map_err(|error| anyhow!("cannot read a temporary file: {error}"))?;
+        self.values
+            .read_at(range.start, &mut value)
+            .map_err(|error| anyhow!("cannot read a temporary file: {error}"))?;
         Ok(with_value(&stored.mark, value.into()))
     }
 
     fn is_complete(&self) -> bool {
-        !self.is_head_lost && self.has_all_leases && self.unknown.is_none() && !self.changes.values().any(StoredChange::is_lost)
+        !self.is_head_lost
+            && self.has_all_leases
+            && self.unknown.is_none()
+            && !self.changes.values().any(StoredChange::is_lost)
     }
 
-    fn read(&mut self, file: &mut DataFileSurvey, others: &[&mut DataFileSurvey], log: &LogSurvey, set_aside: &[Entry]) {
+    fn read(
+        &mut self,
+        file: &mut DataFileSurvey,
+        others: &[&mut DataFileSurvey],
+        log: &LogSurvey,
+        set_aside: &[Entry],
+    ) {
         let mut lost = Vec::new();
         if let Some(commit) = self.choose_commit(file, log) {
             (self.lease_ttls, self.has_all_leases) = file.leases(&commit);
-            file.marks(&commit, |at, mark| drop(self.changes.insert(at, StoredChange { mark, value: None })));
+            file.marks(&commit, |at, mark| {
+                drop(self.changes.insert(at, StoredChange { mark, value: None }))
+            });
             lost = file.changes(&commit, |at, change| self.store(at, &change));
             if commit.change_count != Some(self.changes.len() as u64) {
                 let end = if self.is_head_lost { i64::MAX } else { self.head.revision };
                 let bounds = lost.first().zip(lost.last());
-                self.unknown =
-                    bounds.map(|(first, last)| first.revisions.start().main.max(1)..=last.revisions.end().main.min(end));
+                self.unknown = bounds.map(|(first, last)| {
+                    first.revisions.start().main.max(1)..=last.revisions.end().main.min(end)
+                });
             }
         } else {
             self.unknown = Some(1..=i64::MAX);
@@ -118,7 +147,13 @@ impl History {
             self.search_file(file, &lost);
             others.iter().for_each(|other| self.search_file(other, &lost));
             let first = log.entries.first().map_or(u64::MAX, |entry| entry.position.index);
-            self.search_log(set_aside.iter().take_while(|entry| entry.position.index < first).chain(&log.entries), &lost);
+            self.search_log(
+                set_aside
+                    .iter()
+                    .take_while(|entry| entry.position.index < first)
+                    .chain(&log.entries),
+                &lost,
+            );
         }
         if self.is_head_lost {
             self.head.revision = self.changes.last_key_value().map_or(1, |(at, _)| at.main);
@@ -130,7 +165,11 @@ impl History {
     }
 
     /// Chooses the last commit or, if its metadata is lost, an earlier one that the WAL continues.
-    fn choose_commit(&mut self, file: &mut DataFileSurvey, log: &LogSurvey) -> Option<SurveyedCommit> {
+    fn choose_commit(
+        &mut self,
+        file: &mut DataFileSurvey,
+        log: &LogSurvey,
+    ) -> Option<SurveyedCommit> {
         let mut last = file.last_commit();
         if let Some(head) = last.as_mut().and_then(|commit| commit.head.take()) {
             self.head = head;
@@ -138,8 +177,11 @@ impl History {
             return last;
         }
         let mut earlier = file.search_commit();
-        let Some(head) = earlier.as_mut().and_then(|commit| commit.head.take()) else { return last };
-        self.is_head_lost = head.applied.index > log.last || !covers(log, head.applied.index + 1, log.last);
+        let Some(head) = earlier.as_mut().and_then(|commit| commit.head.take()) else {
+            return last;
+        };
+        self.is_head_lost =
+            head.applied.index > log.last || !covers(log, head.applied.index + 1, log.last);
         // Outdated users are safer than none.
         self.head = head;
         if self.is_head_lost { last } else { earlier }
@@ -148,7 +190,9 @@ impl History {
     fn search_file(&mut self, file: &DataFileSurvey, lost: &[LostRows]) {
         file.search_changes(|at, change| {
             let is_wanted = match self.changes.get(&at) {
-                Some(stored) => stored.is_lost() && stored.mark == with_value(&change, Bytes::new()),
+                Some(stored) => {
+                    stored.is_lost() && stored.mark == with_value(&change, Bytes::new())
+                }
                 None => {
                     self.unknown.as_ref().is_some_and(|unknown| unknown.contains(&at.main))
                         && (lost.is_empty() || lost.iter().any(|rows| rows.revisions.contains(&at)))
@@ -160,10 +204,12 @@ impl History {
         });
     }
 
-    /// Entries do not record their revision. This guesses that the last puts of a key made its last changes, and tests the guess.
+    /// Entries do not record their revision. This guesses that the last puts of a key made its last
+    /// changes, and tests the guess.
     fn search_log<'a>(&mut self, entries: impl Iterator<Item = &'a Entry>, lost: &[LostRows]) {
         let lost_changes = self.changes.values().filter(|stored| stored.is_lost());
-        let mut puts: BTreeMap<Bytes, Vec<Bytes>> = lost_changes.map(|stored| (stored.mark.key().clone(), Vec::new())).collect();
+        let mut puts: BTreeMap<Bytes, Vec<Bytes>> =
+            lost_changes.map(|stored| (stored.mark.key().clone(), Vec::new())).collect();
         let mut swapped = BTreeSet::new();
         let applied = entries.take_while(|entry| entry.position.index <= self.head.applied.index);
         for command in applied.filter_map(|entry| codec::decode(entry).ok()?.command) {
@@ -177,16 +223,23 @@ impl History {
                 values.extend((!has_failed).then(|| put.value.clone()));
             }
         }
-        let stored_puts = self.changes.iter().rev().filter(|(_, stored)| matches!(stored.mark, KeyChange::Put(_)));
-        let guesses: BTreeMap<Revision, Bytes> =
-            stored_puts.filter_map(|(at, stored)| Some((*at, puts.get_mut(stored.mark.key())?.pop()?))).collect();
+        let stored_puts = self
+            .changes
+            .iter()
+            .rev()
+            .filter(|(_, stored)| matches!(stored.mark, KeyChange::Put(_)));
+        let guesses: BTreeMap<Revision, Bytes> = stored_puts
+            .filter_map(|(at, stored)| Some((*at, puts.get_mut(stored.mark.key())?.pop()?)))
+            .collect();
         for rows in lost.iter().filter(|rows| !rows.revisions.is_empty()) {
             let stored = self.changes.range(rows.revisions.clone());
             if !stored.clone().any(|(at, stored)| stored.is_lost() && guesses.contains_key(at)) {
                 continue;
             }
             let guess = |at| guesses.get(at).cloned().unwrap_or_default();
-            let changes: Vec<_> = stored.filter_map(|(at, stored)| Some((*at, self.load(stored, &guess(at)).ok()?))).collect();
+            let changes: Vec<_> = stored
+                .filter_map(|(at, stored)| Some((*at, self.load(stored, &guess(at)).ok()?)))
+                .collect();
             if rows.matches(&changes) {
                 changes.iter().for_each(|(at, change)| self.store(*at, change));
             }
@@ -197,7 +250,9 @@ impl History {
     fn keep_latest(&mut self) {
         let mut latest = BTreeMap::new();
         latest.extend(self.changes.iter().map(|(at, stored)| (stored.mark.key().clone(), *at)));
-        self.changes.retain(|at, stored| matches!(&stored.mark, KeyChange::Put(kv) if latest[&kv.key] == *at));
+        self.changes.retain(
+            |at, stored| matches!(&stored.mark, KeyChange::Put(kv) if latest[&kv.key] == *at),
+        );
         self.head.compacted = self.head.revision;
     }
 
@@ -206,7 +261,10 @@ impl History {
         let value: &[u8] = if let KeyChange::Put(kv) = change { &kv.value } else { &[] };
         let end = start + value.len() as u64;
         self.values_end = self.values.write_at(start, value).map(|()| end);
-        self.changes.insert(at, StoredChange { mark: with_value(change, Bytes::new()), value: Some(start..end) });
+        self.changes.insert(
+            at,
+            StoredChange { mark: with_value(change, Bytes::new()), value: Some(start..end) },
+        );
     }
 }
 

@@ -10,7 +10,9 @@ use etcd_storage::{DataFileCacheSizes, Machine, OpenOutcome, PendingRestore, ope
 use etcd_wire::bootstrap::{FIRST_TERM, MemberSpec, bootstrap};
 use etcd_wire::url::Url;
 use etcd_wire::version::{MAX_CLUSTER, storage_version};
-use keyspace::{KeyChange, LeaseTerms, Member, ReadValues, Revision, SnapshotHead, revision_after_restore, row};
+use keyspace::{
+    KeyChange, LeaseTerms, Member, ReadValues, Revision, SnapshotHead, revision_after_restore, row,
+};
 use runtime::clock::{random_u64, wall};
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -26,37 +28,57 @@ pub(super) fn write(
     warnings: &mut Vec<String>,
 ) -> Result<Salvage> {
     let old_head = replay.flush()?;
-    let spec = member_spec(old_head.members.iter().find(|member| member.id == old.member().0), peer_urls)?;
-    // A random token gives new cluster and member IDs, so the old cluster and the new one reject each other.
+    let spec =
+        member_spec(old_head.members.iter().find(|member| member.id == old.member().0), peer_urls)?;
+    // A random token gives new cluster and member IDs, so the old cluster and the new one reject
+    // each other.
     let cluster = bootstrap(std::slice::from_ref(&spec), &format!("salvaged {:x}", random_u64()));
     let id = cluster.ids[&spec.name];
     let base = Position::new(FIRST_TERM, cluster.entries.len() as u64);
     let mut head = SnapshotHead::new(base, old_head.revision, old_head.compacted, SmallSet::new());
     let peer_urls = spec.peer_urls.iter().map(Url::to_string).collect();
     head.members = vec![Member { id: id.0, name: spec.name, peer_urls, ..Member::default() }];
-    head.cluster_version = Some(storage_version(old_head.cluster_version.as_deref()).min(MAX_CLUSTER).to_string());
+    head.cluster_version =
+        Some(storage_version(old_head.cluster_version.as_deref()).min(MAX_CLUSTER).to_string());
     head.auth = old_head.auth.clone();
 
     let last_lost = report_losses(&mut replay, &mut head);
     if replay.has_diverged || head.compacted > old_head.compacted {
-        warnings.push(format!("the history is compacted at revision {}; watchers must list their keys again", head.compacted));
+        warnings.push(format!(
+            "the history is compacted at revision {}; watchers must list their keys again",
+            head.compacted
+        ));
     }
     if old_head.alarms().next().is_some() {
         warnings.push("the old cluster's alarms were cleared".to_owned());
     }
     if old_head.members.len() > 1 {
-        warnings.push("the other members may have later writes, which this member never received".to_owned());
+        warnings.push(
+            "the other members may have later writes, which this member never received".to_owned(),
+        );
     }
     // The changes before a lost value go too, or the previous value would take its place.
     let changes = replay.machine.values().scan(Revision::default());
-    let changes = changes.filter(|(at, change)| last_lost.get(change.key()).is_none_or(|lost| at > lost)).map(Ok);
+    let changes = changes
+        .filter(|(at, change)| last_lost.get(change.key()).is_none_or(|lost| at > lost))
+        .map(Ok);
     let leases = replay.machine.leases().collect();
-    let keys = create(dir, Identity::of(cluster.cluster_id, id), cluster.hard_state, &head, &leases, changes)?.status().keys;
+    let keys = create(
+        dir,
+        Identity::of(cluster.cluster_id, id),
+        cluster.hard_state,
+        &head,
+        &leases,
+        changes,
+    )?
+    .status()
+    .keys;
     replay.flush()?;
 
     // Even complete files may be an old copy, or lack writes that other members have acknowledged.
     if !replay.has_diverged && head.revision == old_head.revision {
-        PendingRestore { revision: head.revision, is_by_go: false }.write(&Layout::current(dir).disk(Disk::real))?;
+        PendingRestore { revision: head.revision, is_by_go: false }
+            .write(&Layout::current(dir).disk(Disk::real))?;
     }
     Ok(Salvage { keys, revision: head.revision, ..replay.report })
 }
@@ -71,27 +93,46 @@ pub(super) fn create(
     changes: impl Iterator<Item = Result<(Revision, KeyChange)>>,
 ) -> Result<Machine> {
     let sizes = DataFileCacheSizes::default();
-    let OpenOutcome::Blank(blank) = open_keyspace(Layout::current(dir).disk(Disk::real), LogOptions::default(), sizes)? else {
+    let OpenOutcome::Blank(blank) =
+        open_keyspace(Layout::current(dir).disk(Disk::real), LogOptions::default(), sizes)?
+    else {
         bail!("another process has created a member in {}", dir.display());
     };
     let mut preamble = head.encode();
     for (&id, &ttl) in lease_ttls {
-        row::lease_frame(id, &encoded(|out| row::encode_lease(LeaseTerms { ttl, remaining_ttl: 0 }, out)), &mut preamble);
+        row::lease_frame(
+            id,
+            &encoded(|out| row::encode_lease(LeaseTerms { ttl, remaining_ttl: 0 }, out)),
+            &mut preamble,
+        );
     }
     let mut failure = None;
     let checksum = Cell::new(0);
     let frames = changes
         .map_while(|change| change.map_err(|error| failure = Some(error)).ok())
-        .map(|(at, change)| encoded(|out| row::change_frame(at, &encoded(|out| row::encode_change(&change, out)), out)));
-    let body = once(preamble).chain(frames).inspect(|bytes| checksum.set(crc32c::crc32c_append(checksum.get(), bytes)));
+        .map(|(at, change)| {
+            encoded(|out| {
+                row::change_frame(at, &encoded(|out| row::encode_change(&change, out)), out)
+            })
+        });
+    let body = once(preamble)
+        .chain(frames)
+        .inspect(|bytes| checksum.set(crc32c::crc32c_append(checksum.get(), bytes)));
     let end = once_with(|| encoded(|out| row::snapshot_end(checksum.get(), out)));
-    let machine = blank.restore_keyspace(identity, hard_state, &mut body.chain(end).map(Bytes::from), sizes)?;
+    let machine = blank.restore_keyspace(
+        identity,
+        hard_state,
+        &mut body.chain(end).map(Bytes::from),
+        sizes,
+    )?;
     failure.map_or(Ok(machine), Err)
 }
 
 fn member_spec(old: Option<&Member>, mut peer_urls: Vec<Url>) -> Result<MemberSpec> {
     if peer_urls.is_empty() {
-        peer_urls.extend(old.iter().flat_map(|old| &old.peer_urls).filter_map(|url| Url::parse(url).ok()));
+        peer_urls.extend(
+            old.iter().flat_map(|old| &old.peer_urls).filter_map(|url| Url::parse(url).ok()),
+        );
     }
     if peer_urls.is_empty() {
         peer_urls.push(Url::parse("http://localhost:2380")?);
@@ -108,16 +149,25 @@ enum KeyState {
     Deleted,
 }
 
-/// Lists the lost and uncertain keys, and compacts `head` so that no read needs a lost value. Returns each key's last lost change.
+/// Lists the lost and uncertain keys, and compacts `head` so that no read needs a lost value.
+/// Returns each key's last lost change.
 fn report_losses(replay: &mut Replay, head: &mut SnapshotHead) -> BTreeMap<Bytes, Revision> {
     let mut states = BTreeMap::new();
     let mut last_lost = BTreeMap::new();
     // The empty key ends a gap in the revisions, and is no client's.
-    for (at, change) in replay.machine.values().scan(Revision::default()).filter(|(_, change)| !change.key().is_empty()) {
+    for (at, change) in replay
+        .machine
+        .values()
+        .scan(Revision::default())
+        .filter(|(_, change)| !change.key().is_empty())
+    {
         let key = Bytes::copy_from_slice(change.key());
         let state = match &change {
             KeyChange::Put(kv) if kv.value == replay.placeholder => {
-                replay.report.lost_revisions.push(LostRevision { revision: at.main, key: key_name(&key) });
+                replay
+                    .report
+                    .lost_revisions
+                    .push(LostRevision { revision: at.main, key: key_name(&key) });
                 last_lost.insert(key.clone(), at);
                 KeyState::Lost
             }
@@ -129,9 +179,14 @@ fn report_losses(replay: &mut Replay, head: &mut SnapshotHead) -> BTreeMap<Bytes
             head.compacted = head.compacted.max(at.main);
         }
     }
-    let keys = |wanted| states.iter().filter(move |(_, state)| **state == wanted).map(|(key, _)| key);
-    let never_written = replay.skipped_puts.keys().filter(|key| matches!(states.get(*key), None | Some(KeyState::Deleted)));
-    replay.report.lost_keys = keys(KeyState::Lost).chain(never_written).map(|key| key_name(key)).collect();
+    let keys =
+        |wanted| states.iter().filter(move |(_, state)| **state == wanted).map(|(key, _)| key);
+    let never_written = replay
+        .skipped_puts
+        .keys()
+        .filter(|key| matches!(states.get(*key), None | Some(KeyState::Deleted)));
+    replay.report.lost_keys =
+        keys(KeyState::Lost).chain(never_written).map(|key| key_name(key)).collect();
     replay.report.uncertain_keys = keys(KeyState::Uncertain).map(|key| key_name(key)).collect();
     if !replay.report.lost_keys.is_empty() {
         if !replay.has_diverged {

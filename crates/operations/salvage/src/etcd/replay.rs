@@ -1,7 +1,8 @@
 //! Applies the WAL to the recovered data file.
 //!
-//! Replay is exact until an entry is missing or depends on lost data. From then on the state has diverged from the original, so
-//! a comparison could take another branch. Conditional writes are then skipped, and their keys are reported.
+//! Replay is exact until an entry is missing or depends on lost data. From then on the state has
+//! diverged from the original, so a comparison could take another branch. Conditional writes are
+//! then skipped, and their keys are reported.
 
 use super::history::History;
 use super::new_member::create;
@@ -13,8 +14,8 @@ use consensus::{Entry, HardState, Position, StateMachine};
 use etcd_storage::Machine;
 use etcd_wire::codec;
 use keyspace::{
-    Command, Compare, CompareFieldAndValue, KeyChange, KeyRange, KeyValue, KeyspaceError, KeyspaceResponse, Query, RangeRequest,
-    SnapshotHead, ValueStore, revision_after_restore,
+    Command, Compare, CompareFieldAndValue, KeyChange, KeyRange, KeyValue, KeyspaceError,
+    KeyspaceResponse, Query, RangeRequest, SnapshotHead, ValueStore, revision_after_restore,
 };
 use runtime::clock::{random_u64, wall};
 use std::collections::{BTreeMap, btree_map};
@@ -48,7 +49,10 @@ impl Replay {
         let mut replay = Replay::load(history, dir)?;
         let mut next = replay.machine.applied().index + 1;
         if replay.has_diverged {
-            log.entries.iter().take_while(|entry| entry.position.index < next).for_each(|entry| replay.expect_keys(entry));
+            log.entries
+                .iter()
+                .take_while(|entry| entry.position.index < next)
+                .for_each(|entry| replay.expect_keys(entry));
         }
         for entry in &log.entries {
             if entry.position.index < next || entry.position <= replay.machine.applied() {
@@ -75,7 +79,10 @@ impl Replay {
         };
         kv.mod_revision <= self.outdated_upto
             || self.skipped_puts.get(&kv.key).is_some_and(|revision| kv.mod_revision <= *revision)
-            || self.skipped_deletes.iter().any(|(range, revision)| kv.mod_revision <= *revision && contains(range))
+            || self
+                .skipped_deletes
+                .iter()
+                .any(|(range, revision)| kv.mod_revision <= *revision && contains(range))
     }
 
     /// Flushes the working keyspace and returns its metadata. Also reports any earlier read error.
@@ -102,10 +109,21 @@ impl Replay {
                 report.lost_leases.insert(format!("{:016x}", kv.lease));
             }
         }
-        let placeholder: Bytes = [random_u64(), random_u64()].into_iter().flat_map(u64::to_le_bytes).collect();
-        let changes = history.changes.iter().map(|(at, stored)| Ok((*at, history.load(stored, &placeholder)?)));
+        let placeholder: Bytes =
+            [random_u64(), random_u64()].into_iter().flat_map(u64::to_le_bytes).collect();
+        let changes = history
+            .changes
+            .iter()
+            .map(|(at, stored)| Ok((*at, history.load(stored, &placeholder)?)));
         let mut replay = Replay {
-            machine: create(dir, Identity([0; 16]), HardState::default(), &history.head, &history.lease_ttls, changes)?,
+            machine: create(
+                dir,
+                Identity([0; 16]),
+                HardState::default(),
+                &history.head,
+                &history.lease_ttls,
+                changes,
+            )?,
             placeholder,
             report,
             has_diverged: false,
@@ -115,7 +133,11 @@ impl Replay {
             skipped_deletes: BTreeMap::new(),
         };
         if let Some((first, last)) = history.unknown.map(|unknown| unknown.into_inner()) {
-            replay.report.lost_writes.push(LostWrites { unit: Unit::Revision, first: first as u64, last: Some(last as u64) });
+            replay.report.lost_writes.push(LostWrites {
+                unit: Unit::Revision,
+                first: first as u64,
+                last: Some(last as u64),
+            });
             replay.outdated_upto = last;
             replay.diverge()?;
         }
@@ -124,7 +146,9 @@ impl Replay {
 
     /// Names keys whose changes the data file may have lost together with their index rows.
     fn expect_keys(&mut self, applied: &Entry) {
-        let Some(command) = codec::decode(applied).ok().and_then(|decoded| decoded.command) else { return };
+        let Some(command) = codec::decode(applied).ok().and_then(|decoded| decoded.command) else {
+            return;
+        };
         if let Command::DeleteRange(delete) = command.inner() {
             self.skipped_puts.remove(&delete.key);
         }
@@ -143,13 +167,16 @@ impl Replay {
             // No revision that a client has seen may get another meaning.
             let revision = self.machine.revision();
             let amount = revision_after_restore(revision, wall()) - revision;
-            self.machine.bump_revision(amount).map_err(|_| anyhow!("the revision is too high to be increased"))?;
+            self.machine
+                .bump_revision(amount)
+                .map_err(|_| anyhow!("the revision is too high to be increased"))?;
         }
         Ok(())
     }
 
     fn apply(&mut self, entry: &Entry) -> Result<()> {
-        let decoded = codec::decode(entry).map_err(|error| anyhow!("cannot replay WAL entry {}: {error}", entry.position))?;
+        let decoded = codec::decode(entry)
+            .map_err(|error| anyhow!("cannot replay WAL entry {}: {error}", entry.position))?;
         if let Some(command) = decoded.command {
             self.apply_command(entry.position, &command)?;
         }
@@ -161,12 +188,14 @@ impl Replay {
 
     fn apply_command(&mut self, position: Position, command: &Command) -> Result<()> {
         // Authentication may have been set up entirely in the lost entries.
-        let uses_auth =
-            matches!(command.inner(), Command::Auth(_)) || command.caller().is_some_and(|caller| !caller.user.is_empty());
-        self.report.auth_uncertain |= uses_auth && self.report.lost_writes.iter().any(|lost| matches!(lost.unit, Unit::Index));
+        let uses_auth = matches!(command.inner(), Command::Auth(_))
+            || command.caller().is_some_and(|caller| !caller.user.is_empty());
+        self.report.auth_uncertain |= uses_auth
+            && self.report.lost_writes.iter().any(|lost| matches!(lost.unit, Unit::Index));
         let writes = Writes::of(command);
         let is_decidable = if self.has_diverged {
-            writes.compares.is_empty() && !writes.puts.iter().any(|put| put.ignore_value || put.ignore_lease)
+            writes.compares.is_empty()
+                && !writes.puts.iter().any(|put| put.ignore_value || put.ignore_lease)
         } else {
             !writes.compares.iter().any(|compare| self.compares_lost_value(compare))
         };
@@ -181,8 +210,12 @@ impl Replay {
         }
         let revision = self.machine.revision();
         self.skipped_puts.extend(writes.puts.iter().map(|put| (put.key.clone(), revision)));
-        self.skipped_deletes
-            .extend(writes.deletes.iter().map(|delete| ((delete.key.clone(), delete.range_end.clone()), revision)));
+        self.skipped_deletes.extend(
+            writes
+                .deletes
+                .iter()
+                .map(|delete| ((delete.key.clone(), delete.range_end.clone()), revision)),
+        );
         self.diverge()
     }
 
@@ -190,9 +223,15 @@ impl Replay {
         if !matches!(compare.operand, CompareFieldAndValue::Value(_)) {
             return false;
         }
-        let range = RangeRequest { key: compare.key.clone(), range_end: compare.range_end.clone(), ..RangeRequest::default() };
+        let range = RangeRequest {
+            key: compare.key.clone(),
+            range_end: compare.range_end.clone(),
+            ..RangeRequest::default()
+        };
         match self.machine.read(Query::Range(range)) {
-            Ok(KeyspaceResponse::Range(found)) => found.kvs.iter().any(|kv| kv.value == self.placeholder),
+            Ok(KeyspaceResponse::Range(found)) => {
+                found.kvs.iter().any(|kv| kv.value == self.placeholder)
+            }
             _ => true,
         }
     }

@@ -15,7 +15,8 @@ const UNKNOWN_ACL: i64 = i64::MAX;
 /// Returns the paths in corrupt log records, each with whether it seems to belong to a setACL.
 pub(super) fn logged_paths(bytes: &[u8]) -> impl Iterator<Item = (&str, bool)> {
     let set_acl = TxnOpCode::SET_ACL.0.to_be_bytes();
-    (0..bytes.len()).filter_map(move |at| Some((path_at(&bytes[at..])?, bytes[..at].ends_with(&set_acl))))
+    (0..bytes.len())
+        .filter_map(move |at| Some((path_at(&bytes[at..])?, bytes[..at].ends_with(&set_acl))))
 }
 
 /// The readable parts of a corrupt snapshot.
@@ -61,17 +62,26 @@ impl Snapshot {
         let restore = |preamble: Bytes| {
             let zxid = Bytes::copy_from_slice(&position.zxid().to_be_bytes());
             let end = Bytes::from_static(b"\0\0\0\x01/");
-            Tree::restore_with(Settings::default(), &mut [zxid, preamble].into_iter().chain(nodes.values().cloned()).chain([end]))
+            Tree::restore_with(
+                Settings::default(),
+                &mut [zxid, preamble].into_iter().chain(nodes.values().cloned()).chain([end]),
+            )
         };
-        self.preamble.clone().and_then(|preamble| restore(preamble).ok()).map_or_else(|| restore(Bytes::from_static(&[0; 8])), Ok)
+        self.preamble
+            .clone()
+            .and_then(|preamble| restore(preamble).ok())
+            .map_or_else(|| restore(Bytes::from_static(&[0; 8])), Ok)
     }
 }
 
 fn path_at(bytes: &[u8]) -> Option<&str> {
     let (length, rest) = bytes.split_first_chunk()?;
-    let path =
-        rest.get(..u32::from_be_bytes(*length) as usize).filter(|path| path.len() <= PATH_BYTES_MAX && path.starts_with(b"/"))?;
-    std::str::from_utf8(path).ok().filter(|path| !path.ends_with('/') && !path.contains("//") && !path.contains(char::is_control))
+    let path = rest
+        .get(..u32::from_be_bytes(*length) as usize)
+        .filter(|path| path.len() <= PATH_BYTES_MAX && path.starts_with(b"/"))?;
+    std::str::from_utf8(path).ok().filter(|path| {
+        !path.ends_with('/') && !path.contains("//") && !path.contains(char::is_control)
+    })
 }
 
 fn preamble_length(body: &Bytes) -> Option<usize> {
@@ -92,7 +102,8 @@ fn node_length(bytes: &Bytes, path: &str) -> Option<usize> {
     let czxid = reader.long().ok()?;
     let mzxid = reader.long().ok()?;
     let pzxid = i64::from_be_bytes(*bytes.get(..end)?.last_chunk()?);
-    (acl != 0 && i32::try_from(acl).is_ok() && (0..=mzxid.min(pzxid)).contains(&czxid)).then_some(end)
+    (acl != 0 && i32::try_from(acl).is_ok() && (0..=mzxid.min(pzxid)).contains(&czxid))
+        .then_some(end)
 }
 
 fn locked_node(path: &str) -> Bytes {

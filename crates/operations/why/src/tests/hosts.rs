@@ -1,14 +1,18 @@
-//! Tests on trimmed journals of members that ran in separate network namespaces, so that the kernel's TCP handled each fault.
+//! Tests on trimmed journals of members that ran in separate network namespaces, so that the
+//! kernel's TCP handled each fault.
 //!
-//! A file in `testdata/hosts` has one section per member. Release 4d11ca59 wrote the `legacy` ones. A `deaf` leader lost its
-//! inbound packets, a `mute` one its outbound packets, and a `silent` one both.
+//! A file in `testdata/hosts` has one section per member. Release 4d11ca59 wrote the `legacy` ones.
+//! A `deaf` leader lost its inbound packets, a `mute` one its outbound packets, and a `silent` one
+//! both.
 
 use super::*;
 
 /// Returns the report up to its first heading, without the journal of the member `missing`.
 fn summary(scenario: &str, missing: Option<&str>) -> String {
     let directory = tempfile::tempdir().unwrap();
-    for section in fs::read_to_string(format!("testdata/hosts/{scenario}.txt")).unwrap().split("== ").skip(1) {
+    for section in
+        fs::read_to_string(format!("testdata/hosts/{scenario}.txt")).unwrap().split("== ").skip(1)
+    {
         let (member, journal) = section.split_once('\n').unwrap();
         if missing != Some(member) {
             fs::write(directory.path().join(format!("{member}.journal")), journal).unwrap();
@@ -42,7 +46,10 @@ fn cause_and_outage_match_the_fault() {
         ("legacy-zookeeper-new-address", "cannot tell whether its process, its host", "10.0 s"),
     ] {
         let summary = summary(scenario, None);
-        assert!(summary.contains(cause) && summary.contains(&format!("unavailable for {outage},")), "{scenario}: {summary}");
+        assert!(
+            summary.contains(cause) && summary.contains(&format!("unavailable for {outage},")),
+            "{scenario}: {summary}"
+        );
     }
 }
 
@@ -56,14 +63,20 @@ fn missing_journal_of_the_leader_limits_the_claims() {
         ("legacy-zookeeper-new-address", "m2", "cannot tell whether its process, its host"),
     ] {
         let summary = summary(scenario, Some(leader));
-        assert!(summary.contains(cause) && summary.contains("unavailable for at least"), "{scenario}: {summary}");
+        assert!(
+            summary.contains(cause) && summary.contains("unavailable for at least"),
+            "{scenario}: {summary}"
+        );
     }
 }
 
 #[test]
 fn reset_after_a_reboot_does_not_date_the_outage() {
     let summary = summary("legacy-zookeeper-reboot", None);
-    assert!(summary.contains("rebooted") && summary.contains("Unknown: how long writes"), "{summary}");
+    assert!(
+        summary.contains("rebooted") && summary.contains("Unknown: how long writes"),
+        "{summary}"
+    );
 }
 
 #[test]
@@ -74,7 +87,10 @@ fn fault_without_a_leader_change_is_reported_first() {
         ("zookeeper-flap-without-detector", "Writes were unavailable for 2.5 s"),
     ] {
         let summary = summary(scenario, None);
-        assert!(summary.contains("The leader did not change") && summary.contains(expected), "{scenario}: {summary}");
+        assert!(
+            summary.contains("The leader did not change") && summary.contains(expected),
+            "{scenario}: {summary}"
+        );
         assert!(!summary.contains("Why: "), "{scenario}: {summary}");
     }
 }

@@ -25,8 +25,8 @@ pub enum WorkloadCommand {
     Txn(KeyWorkloadArgs),
     /// Write watched keys and measure event latency
     #[command(
-        after_help = "Examples:\n  quorate bench etcd watch --watchers 10000 --streams 100\n  quorate bench etcd watch --never-read     \
-         compare puts with and without a stalled watcher"
+        after_help = "Examples:\n  quorate bench etcd watch --watchers 10000 --streams 100\n  quorate bench \
+             etcd watch --never-read     compare puts with and without a stalled watcher"
     )]
     Watch(WatchArgs),
     /// Compare puts with and without concurrent large range reads
@@ -35,7 +35,8 @@ pub enum WorkloadCommand {
     /// Grant leases and send keep-alives
     #[command(after_help = "Example: quorate bench etcd lease --leases 100000 --total 500000")]
     Lease(LeaseArgs),
-    /// Simulate Kubernetes: conditional writes of 1 to 30 KB, paginated lists, prefix watches, leases and compactions
+    /// Simulate Kubernetes: conditional writes of 1 to 30 KB, paginated lists, prefix watches,
+    /// leases and compactions
     #[command(after_help = "Example: quorate bench etcd kubernetes --objects 10000 --peer go")]
     Kubernetes(KubernetesArgs),
     /// Measure idle resource usage, optionally with watchers that receive no events
@@ -45,14 +46,19 @@ pub enum WorkloadCommand {
     #[command(after_help = "Example: quorate bench etcd memory --keys 10000000")]
     Memory(FillArgs),
     /// Measure the size of the data file and of a snapshot
-    #[command(after_help = "Example: quorate bench etcd space --value-size 6000 --keys 10000 --batch 50")]
+    #[command(
+        after_help = "Example: quorate bench etcd space --value-size 6000 --keys 10000 --batch 50"
+    )]
     Space(FillArgs),
     /// Measure startup time with a large keyspace
-    #[command(after_help = "Example, with a keyspace of 1 GiB: quorate bench etcd startup --keys 3835000")]
+    #[command(
+        after_help = "Example, with a keyspace of 1 GiB: quorate bench etcd startup --keys 3835000"
+    )]
     Startup(FillArgs),
     /// Measure how long the replacement of a member takes to catch up
     #[command(
-        after_help = "Go etcd sends its log instead of a snapshot until it has 10,000 entries. Choose --batch accordingly."
+        after_help = "Go etcd sends its log instead of a snapshot until it has 10,000 entries. Choose \
+             --batch accordingly."
     )]
     Replace(FillArgs),
 }
@@ -144,10 +150,12 @@ pub struct KeyWorkloadArgs {
     /// Number of distinct keys
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) keys: u64,
-    /// Number of keys to write in transactions immediately before the measurement; `range` writes at least --keys
+    /// Number of keys to write in transactions immediately before the measurement; `range` writes
+    /// at least --keys
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=9_999_999_999))]
     pub(crate) fill: u64,
-    /// Fill half of each measured write's value with random bytes, so that it compresses to about half its size
+    /// Fill half of each measured write's value with random bytes, so that it compresses to about
+    /// half its size
     #[arg(long)]
     pub(crate) random_values: bool,
     #[command(flatten)]
@@ -168,11 +176,12 @@ pub struct WatchArgs {
     /// Number of distinct keys to write and watch
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) keys: u64,
-    /// Target puts per second; delayed puts catch up, and the delay counts as put latency [default: unlimited]
+    /// Target puts per second; delayed puts catch up, and the delay counts as put latency [default:
+    /// unlimited]
     #[arg(long, conflicts_with = "never_read", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: Option<u32>,
-    /// Instead of event latency, compare puts with and without stalled watchers: one per member, which watches all keys and never
-    /// reads
+    /// Instead of event latency, compare puts with and without stalled watchers: one per member,
+    /// which watches all keys and never reads
     #[arg(long)]
     pub(crate) never_read: bool,
     #[command(flatten)]
@@ -189,7 +198,8 @@ pub struct ListArgs {
     /// Size of each list in MB, made up of 1000-byte values
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=2000))]
     pub(crate) megabytes: u16,
-    /// Target puts per second. Without it, faster puts leave less CPU time for the lists [default: unlimited]
+    /// Target puts per second. Without it, faster puts leave less CPU time for the lists [default:
+    /// unlimited]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: Option<u32>,
     /// Number of baseline puts. With concurrent lists, they are repeated for at least 8 seconds
@@ -233,13 +243,16 @@ pub struct KubernetesArgs {
     /// Total number of requests
     #[arg(long, default_value_t = 30_000, value_parser = clap::value_parser!(u64).range(1..=9_999_999_999))]
     pub(crate) total: u64,
-    /// Target requests per second; delayed requests catch up, and the delay counts as latency [default: unlimited]
+    /// Target requests per second; delayed requests catch up, and the delay counts as latency
+    /// [default: unlimited]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: Option<u32>,
-    /// Seconds between compactions; two intervals of history must fit into the quota. Ignored with --endpoints [default with --rate: 300, as in Kubernetes]
+    /// Seconds between compactions; two intervals of history must fit into the quota. Ignored with
+    /// --endpoints [default with --rate: 300, as in Kubernetes]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..), conflicts_with = "compact_every")]
     pub(crate) compact_seconds: Option<u64>,
-    /// Number of requests between compactions. Ignored with --endpoints [default without --rate: 10000]
+    /// Number of requests between compactions. Ignored with --endpoints [default without --rate:
+    /// 10000]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1000..))]
     pub(crate) compact_every: Option<u64>,
     #[command(flatten)]

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Host and network failures")]
 pub(crate) struct HostsArgs {
-    /// Run each member in its own network namespace, and print a Markdown table. Requires Linux, root and iproute2
+    /// Run each member in its own network namespace, and print a Markdown table. Requires Linux,
+    /// root and iproute2
     #[arg(long, conflicts_with = "hang")]
     pub(crate) hosts: bool,
     /// Comma-separated scenarios [default: all except delay, cpu and snapshot]

@@ -52,7 +52,11 @@ pub struct FairnessArgs {
     #[command(flatten)]
     pub(crate) servers: ServerArgs,
     /// Comma-separated behaviors of the other client, measured one at a time
-    #[arg(long, value_delimiter = ',', default_value = "slow-upload,frozen,small-reads,large-reads,small-writes,large-writes")]
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "slow-upload,frozen,small-reads,large-reads,small-writes,large-writes"
+    )]
     pub(crate) beside: Vec<Noise>,
     /// Number of members. Both clients connect to the leader
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u16).range(2..=9))]

@@ -1,5 +1,5 @@
-//! Fills a cluster with keys and measures its memory usage. Large transactions speed up the fill, which is not what is being
-//! measured.
+//! Fills a cluster with keys and measures its memory usage. Large transactions speed up the fill,
+//! which is not what is being measured.
 
 use super::requests::connect;
 use super::servers::{Servers, implementation_name};
@@ -49,14 +49,24 @@ struct MemberMemory {
 }
 
 async fn run(options: &FillArgs, servers: &Servers) -> Result<String> {
-    let usage = || servers.processes.iter().map(|(_, pid)| Usage::of(*pid).unwrap_or_default()).collect::<Vec<_>>();
+    let usage = || {
+        servers
+            .processes
+            .iter()
+            .map(|(_, pid)| Usage::of(*pid).unwrap_or_default())
+            .collect::<Vec<_>>()
+    };
     let empty = usage();
     let start = Instant::now();
     write(options, servers).await?;
     let elapsed = start.elapsed();
     tokio::time::sleep(SETTLE_TIME).await;
     let names = servers.processes.iter().map(|(server, _)| server.clone());
-    let members = names.zip(empty).zip(usage()).map(|((server, empty), filled)| MemberMemory { server, empty, filled });
+    let members = names.zip(empty).zip(usage()).map(|((server, empty), filled)| MemberMemory {
+        server,
+        empty,
+        filled,
+    });
     let members: Vec<MemberMemory> = members.collect();
     Ok(if options.servers.output.is_json_for_etcd() {
         format_json(options, elapsed, &members)
@@ -70,14 +80,18 @@ fn format_text(options: &FillArgs, elapsed: Duration, members: &[MemberMemory]) 
         "{} keys of {} bytes with {}-byte values, {} per transaction: {:.0} MB\n\n",
         options.keys,
         options.key_size,
-        options.value_size_max.map_or_else(|| options.value_size.to_string(), |max| format!("{}- to {max}", options.value_size)),
+        options.value_size_max.map_or_else(
+            || options.value_size.to_string(),
+            |max| format!("{}- to {max}", options.value_size)
+        ),
         options.batch,
         keyspace_bytes(options) as f64 / 1e6
     );
     line(&mut text, "fill time, s", format!("{:.1}", elapsed.as_secs_f64()));
     for MemberMemory { server, empty, filled } in members {
-        let mut memory =
-            |label: &str, bytes: u64| line(&mut text, &format!("{server} {label}, MB"), format!("{:.1}", bytes as f64 / 1e6));
+        let mut memory = |label: &str, bytes: u64| {
+            line(&mut text, &format!("{server} {label}, MB"), format!("{:.1}", bytes as f64 / 1e6))
+        };
         memory("empty", empty.memory);
         memory("filled", filled.memory);
         memory("peak", filled.peak);
@@ -123,7 +137,9 @@ fn values(options: &FillArgs) -> Values {
 pub(super) async fn write(options: &FillArgs, servers: &Servers) -> Result<()> {
     let connections = connect(&servers.members, WRITERS, None).await?;
     let bar = progress(options.keys);
-    let filled = fill(&connections, options.keys, options.key_size, &values(options), options.batch, &bar).await;
+    let filled =
+        fill(&connections, options.keys, options.key_size, &values(options), options.batch, &bar)
+            .await;
     bar.finish_and_clear();
     filled
 }
@@ -147,7 +163,8 @@ pub(super) async fn fill(
         bar: bar.clone(),
     };
     let writers = (0..WRITERS as usize).map(writer).collect();
-    let stats = drive(writers, keys.div_ceil(batch), progress_callback(&ProgressBar::hidden())).await?;
+    let stats =
+        drive(writers, keys.div_ceil(batch), progress_callback(&ProgressBar::hidden())).await?;
     match stats.first_error {
         Some(error) => Err(anyhow!("failed to write all keys: {error}")),
         None => Ok(()),
@@ -172,7 +189,9 @@ impl LoadClient for Writer {
         let from = number * self.batch;
         let until = (from + self.batch).min(self.keys);
         // Backpressure from a slow disk. The rejected transaction was not applied, so retry it.
-        while let Err(status) = self.client.txn(keys::batch(from..until, self.key_size, &self.values)).await {
+        while let Err(status) =
+            self.client.txn(keys::batch(from..until, self.key_size, &self.values)).await
+        {
             if status.message() != TOO_MANY_REQUESTS {
                 return Err(status);
             }

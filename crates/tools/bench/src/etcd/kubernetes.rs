@@ -1,4 +1,5 @@
-//! A workload modeled on Kubernetes. Each apiserver has one connection, on which it watches all objects.
+//! A workload modeled on Kubernetes. Each apiserver has one connection, on which it watches all
+//! objects.
 //!
 //! | Per 1000 requests | Operation |
 //! |---|---|
@@ -23,8 +24,8 @@ use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::request_op::Request;
 use etcd_wire::pb::etcdserverpb::{
-    CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RangeRequest, RequestOp,
-    TxnRequest, WatchCreateRequest,
+    CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest,
+    PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
 };
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
@@ -63,12 +64,26 @@ pub(super) async fn measure(options: &KubernetesArgs) -> Result<String> {
     }
     let KubernetesArgs { apiservers, clients, objects, .. } = options;
     let text = result.text("request", "requests");
-    Ok(format!("{} requests by {clients} clients of {apiservers} apiservers, on {objects} objects\n\n{text}", result.requests()))
+    Ok(format!(
+        "{} requests by {clients} clients of {apiservers} apiservers, on {objects} objects\n\n\
+         {text}",
+        result.requests()
+    ))
 }
 
 /// Returns the clients of a single apiserver that never compacts.
-pub(crate) async fn start_apiserver(connection: &Connection, clients: u32, objects: u32) -> Result<Vec<Controller>> {
-    start_controllers(std::slice::from_ref(connection), clients, objects, &Rc::new(SharedLoadState::new())).await
+pub(crate) async fn start_apiserver(
+    connection: &Connection,
+    clients: u32,
+    objects: u32,
+) -> Result<Vec<Controller>> {
+    start_controllers(
+        std::slice::from_ref(connection),
+        clients,
+        objects,
+        &Rc::new(SharedLoadState::new()),
+    )
+    .await
 }
 
 /// Also returns the number of compactions.
@@ -80,7 +95,8 @@ async fn run(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult,
         rate: options.rate,
         ..SharedLoadState::new()
     });
-    let controllers = start_controllers(&connections, options.clients, options.objects, &shared).await?;
+    let controllers =
+        start_controllers(&connections, options.clients, options.objects, &shared).await?;
 
     let bar = progress(options.total);
     let meter = UsageMeter::start(&servers.processes);
@@ -129,11 +145,14 @@ async fn start_controllers(
             let (key, range_end) = range(kind);
             WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() }
         };
-        let mut stream = ClientWatchStream::with_watchers(connection, KINDS.map(watch).into()).await?;
+        let mut stream =
+            ClientWatchStream::with_watchers(connection, KINDS.map(watch).into()).await?;
         let shared = shared.clone();
         tokio::task::spawn_local(async move {
             while let Ok(Some(response)) = stream.next().await {
-                shared.events_received.update(|events_received| events_received + response.events.len() as u64);
+                shared
+                    .events_received
+                    .update(|events_received| events_received + response.events.len() as u64);
             }
         });
     }
@@ -263,8 +282,13 @@ impl Controller {
 
     async fn write(&mut self) -> Result<(), Status> {
         let Object { key, bytes, revision } = &self.objects[self.next];
-        let put = PutRequest { key: key.clone(), value: self.shared.value.slice(..bytes), ..Default::default() };
-        self.objects[self.next].revision = self.compare_and_swap(key.clone(), *revision, Request::RequestPut(put)).await?;
+        let put = PutRequest {
+            key: key.clone(),
+            value: self.shared.value.slice(..bytes),
+            ..Default::default()
+        };
+        self.objects[self.next].revision =
+            self.compare_and_swap(key.clone(), *revision, Request::RequestPut(put)).await?;
         self.shared.changes.update(|changes| changes + 1);
         Ok(())
     }
@@ -281,17 +305,30 @@ impl Controller {
     async fn event(&mut self, number: u64) -> Result<(), Status> {
         let events = self.shared.events.replace(self.shared.events.get() + 1);
         if events.is_multiple_of(EVENTS_PER_LEASE) || self.shared.leases.borrow().is_empty() {
-            let granted = leases(&self.connection).lease_grant(LeaseGrantRequest { ttl: EVENT_TTL, id: 0 }).await?;
+            let granted = leases(&self.connection)
+                .lease_grant(LeaseGrantRequest { ttl: EVENT_TTL, id: 0 })
+                .await?;
             self.shared.leases.borrow_mut().push(granted.get_ref().id);
         }
         let lease = self.shared.leases.borrow().last().copied().unwrap_or_default();
         let key = Bytes::from(format!("{PREFIX}events/{number}"));
-        let put = PutRequest { key: key.clone(), value: self.shared.value.slice(..1 << 10), lease, ..Default::default() };
+        let put = PutRequest {
+            key: key.clone(),
+            value: self.shared.value.slice(..1 << 10),
+            lease,
+            ..Default::default()
+        };
         self.compare_and_swap(key, 0, Request::RequestPut(put)).await.map(drop)
     }
 
-    /// Applies `change` if the key's mod revision equals `revision`, and reads the key otherwise. Returns the new revision.
-    async fn compare_and_swap(&mut self, key: Bytes, revision: i64, change: Request) -> Result<i64, Status> {
+    /// Applies `change` if the key's mod revision equals `revision`, and reads the key otherwise.
+    /// Returns the new revision.
+    async fn compare_and_swap(
+        &mut self,
+        key: Bytes,
+        revision: i64,
+        change: Request,
+    ) -> Result<i64, Status> {
         let compare = Compare {
             result: CompareResult::Equal.into(),
             target: CompareTarget::Mod.into(),
@@ -335,7 +372,9 @@ impl Controller {
     async fn compact(&mut self) -> Result<(), Status> {
         match self.shared.compact_to.replace(self.shared.revision.get()) {
             // Nothing to compact at the start or after an interval without writes.
-            revision if revision == self.shared.compacted.replace(revision) => self.kv.range(get(PREFIX.into())).await.map(drop),
+            revision if revision == self.shared.compacted.replace(revision) => {
+                self.kv.range(get(PREFIX.into())).await.map(drop)
+            }
             revision => {
                 self.kv.compact(CompactionRequest { revision, physical: false }).await?;
                 self.shared.compactions.update(|compactions| compactions + 1);

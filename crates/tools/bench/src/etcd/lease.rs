@@ -11,7 +11,8 @@ use anyhow::{Result, anyhow};
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::{
-    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseRevokeRequest,
+    LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
+    LeaseRevokeRequest,
 };
 use serde_json::{Value, json};
 use std::cell::RefCell;
@@ -38,8 +39,10 @@ async fn run(options: &LeaseArgs, servers: &Servers) -> Result<String> {
     let client_for = |index: usize| client(&connections[index % connections.len()]);
     let granted = Rc::new(RefCell::new(Vec::new()));
     let clients = 0..options.clients as usize;
-    let granters: Vec<GrantClient> =
-        clients.clone().map(|index| GrantClient { client: client_for(index), granted: Rc::clone(&granted) }).collect();
+    let granters: Vec<GrantClient> = clients
+        .clone()
+        .map(|index| GrantClient { client: client_for(index), granted: Rc::clone(&granted) })
+        .collect();
     let bar = progress(u64::from(options.leases));
     let meter = UsageMeter::start(&servers.processes);
     let stats = drive(granters, u64::from(options.leases), progress_callback(&bar)).await?;
@@ -49,10 +52,16 @@ async fn run(options: &LeaseArgs, servers: &Servers) -> Result<String> {
     let leases: Rc<[i64]> = granted.borrow().as_slice().into();
     let mut keep_alive_clients = Vec::new();
     for index in clients.clone() {
-        let opened =
-            tokio::time::timeout(STREAM_OPEN_TIMEOUT, KeepAliveClient::open(client_for(index), Rc::clone(&leases))).await;
+        let opened = tokio::time::timeout(
+            STREAM_OPEN_TIMEOUT,
+            KeepAliveClient::open(client_for(index), Rc::clone(&leases)),
+        )
+        .await;
         let opened = opened.map_err(|_| {
-            anyhow!("timed out opening a keep-alive stream; if the member limits concurrent streams, increase --connections")
+            anyhow!(
+                "timed out opening a keep-alive stream; if the member limits concurrent streams, \
+                 increase --connections"
+            )
         })?;
         keep_alive_clients.push(opened.map_err(|status| anyhow!("{}", status.message()))?);
     }
@@ -63,8 +72,15 @@ async fn run(options: &LeaseArgs, servers: &Servers) -> Result<String> {
     bar.finish_and_clear();
 
     if servers.cluster.is_none() {
-        let revokers = clients.map(|index| Revoker { client: client_for(index), leases: Rc::clone(&leases) }).collect();
-        let revoked = drive(revokers, leases.len() as u64, progress_callback(&indicatif::ProgressBar::hidden())).await;
+        let revokers = clients
+            .map(|index| Revoker { client: client_for(index), leases: Rc::clone(&leases) })
+            .collect();
+        let revoked = drive(
+            revokers,
+            leases.len() as u64,
+            progress_callback(&indicatif::ProgressBar::hidden()),
+        )
+        .await;
         if revoked.is_err() || revoked.is_ok_and(|stats| stats.failed > 0) {
             eprintln!("quorate bench: failed to revoke some leases; they expire within {TTL} s");
         }
@@ -96,8 +112,10 @@ async fn run(options: &LeaseArgs, servers: &Servers) -> Result<String> {
 
 /// Checks that all granted leases exist.
 async fn verify_lease_count(connection: &Connection, granted: usize) -> Result<()> {
-    let listed =
-        client(connection).lease_leases(LeaseLeasesRequest {}).await.map_err(|status| anyhow!("{}", status.message()))?;
+    let listed = client(connection)
+        .lease_leases(LeaseLeasesRequest {})
+        .await
+        .map_err(|status| anyhow!("{}", status.message()))?;
     match listed.get_ref().leases.len() {
         count if count == granted => Ok(()),
         count => Err(anyhow!("granted {granted} leases, but the cluster lists {count}")),
@@ -105,7 +123,8 @@ async fn verify_lease_count(connection: &Connection, granted: usize) -> Result<(
 }
 
 pub(crate) fn client(connection: &Connection) -> LeaseClient<Connection> {
-    LeaseClient::with_origin(connection.clone(), connection.origin()).max_decoding_message_size(usize::MAX)
+    LeaseClient::with_origin(connection.clone(), connection.origin())
+        .max_decoding_message_size(usize::MAX)
 }
 
 struct GrantClient {
@@ -128,12 +147,16 @@ pub(crate) struct KeepAliveClient {
 }
 
 impl KeepAliveClient {
-    pub(crate) async fn open(mut client: LeaseClient<Connection>, leases: Rc<[i64]>) -> Result<KeepAliveClient, Status> {
+    pub(crate) async fn open(
+        mut client: LeaseClient<Connection>,
+        leases: Rc<[i64]>,
+    ) -> Result<KeepAliveClient, Status> {
         let (requests, receiver) = mpsc::channel(1);
         // A member may send nothing on a stream until the first request.
         let first = LeaseKeepAliveRequest { id: leases.first().copied().unwrap_or(0) };
         requests.send(first).await.expect("receiver is alive");
-        let mut responses = client.lease_keep_alive(ReceiverStream::new(receiver)).await?.into_inner();
+        let mut responses =
+            client.lease_keep_alive(ReceiverStream::new(receiver)).await?.into_inner();
         responses.message().await?;
         Ok(KeepAliveClient { requests, responses, leases })
     }

@@ -22,7 +22,8 @@ const LISTED_VALUE_BYTES: usize = 1_000;
 const BATCH: u16 = 100;
 /// Number of distinct keys written, outside the listed range.
 const WRITTEN_KEYS: u64 = 10_000;
-/// Minimum duration of the concurrent phase. Otherwise a fast server could finish the puts before the first list arrives.
+/// Minimum duration of the concurrent phase. Otherwise a fast server could finish the puts before
+/// the first list arrives.
 const CONCURRENT_DURATION_MIN: Duration = Duration::from_secs(8);
 
 pub(super) async fn measure(options: &ListArgs) -> Result<String> {
@@ -60,8 +61,15 @@ async fn run(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadR
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
     let listed_keys = u64::from(options.megabytes) * 1_000_000 / LISTED_VALUE_BYTES as u64;
-    fill(&connections, listed_keys, clients.key_size, &Values::of_size(LISTED_VALUE_BYTES), BATCH, &progress(listed_keys))
-        .await?;
+    fill(
+        &connections,
+        listed_keys,
+        clients.key_size,
+        &Values::of_size(LISTED_VALUE_BYTES),
+        BATCH,
+        &progress(listed_keys),
+    )
+    .await?;
     let value = Bytes::from(vec![b'x'; clients.value_size]);
     let bar = progress(2 * options.total);
     let put = async |duration_min: Duration| {
@@ -77,7 +85,9 @@ async fn run(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadR
         let mut stats = RequestStats::default();
         loop {
             let schedule = options.rate.map(|rate| (Instant::now(), rate));
-            let writers = (0..clients.clients as usize).map(|index| Scheduled { client: writer(index), schedule }).collect();
+            let writers = (0..clients.clients as usize)
+                .map(|index| Scheduled { client: writer(index), schedule })
+                .collect();
             stats.merge(&drive(writers, options.total, progress_callback(&bar)).await?);
             if start.elapsed() >= duration_min {
                 return anyhow::Ok(meter.stop(stats));
@@ -85,8 +95,11 @@ async fn run(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadR
         }
     };
     let baseline = put(Duration::ZERO).await?;
-    let range =
-        RangeRequest { key: key(0, clients.key_size), range_end: key(listed_keys, clients.key_size), ..Default::default() };
+    let range = RangeRequest {
+        key: key(0, clients.key_size),
+        range_end: key(listed_keys, clients.key_size),
+        ..Default::default()
+    };
     let members = servers.members.iter().cycle().take(options.lists.into());
     let listers = BackgroundListLoad::start(members.cloned().collect(), range);
     let concurrent = put(CONCURRENT_DURATION_MIN).await;

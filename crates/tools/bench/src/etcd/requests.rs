@@ -46,11 +46,21 @@ async fn run(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result
     let value = Bytes::from(vec![b'x'; clients.value_size]);
     let filled = match kind {
         Kind::Range | Kind::SerializableRange => options.fill.max(options.keys),
-        Kind::Txn if options.fill > 0 => bail!("the txn workload needs unwritten keys; omit --fill"),
+        Kind::Txn if options.fill > 0 => {
+            bail!("the txn workload needs unwritten keys; omit --fill")
+        }
         Kind::Put | Kind::Txn => options.fill,
     };
     if filled > 0 {
-        fill(&connections, filled, clients.key_size, &Values::of_size(clients.value_size), BATCH, &progress(filled)).await?;
+        fill(
+            &connections,
+            filled,
+            clients.key_size,
+            &Values::of_size(clients.value_size),
+            BATCH,
+            &progress(filled),
+        )
+        .await?;
     }
     let total = options.total;
     let keys = options.keys;
@@ -76,11 +86,16 @@ async fn run(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result
 }
 
 /// Opens `connections` connections, by default one per client, and warms each up with a request.
-pub(super) async fn connect(members: &[Target], clients: u32, connections: Option<u32>) -> Result<Vec<Connection>> {
+pub(super) async fn connect(
+    members: &[Target],
+    clients: u32,
+    connections: Option<u32>,
+) -> Result<Vec<Connection>> {
     let count = connections.unwrap_or(clients.min(CONNECTIONS_MAX)).min(clients);
     let connections = connect_all(members, count as usize).await?;
     for connection in &connections {
-        let warm_up = RangeRequest { key: "quorate-bench".into(), serializable: true, ..Default::default() };
+        let warm_up =
+            RangeRequest { key: "quorate-bench".into(), serializable: true, ..Default::default() };
         keys::client(connection)
             .range(warm_up)
             .await
@@ -103,8 +118,11 @@ fn format_text(kind: Kind, options: &KeyWorkloadArgs, result: &LoadResult) -> St
 
 /// Formats a summary such as "100 clients over 10 connections".
 pub(super) fn describe_clients(clients: &ClientArgs) -> String {
-    let connections = clients.connections.unwrap_or(clients.clients.min(CONNECTIONS_MAX)).min(clients.clients);
-    let plural = |count: u32, label: &str| if count == 1 { format!("1 {label}") } else { format!("{count} {label}s") };
+    let connections =
+        clients.connections.unwrap_or(clients.clients.min(CONNECTIONS_MAX)).min(clients.clients);
+    let plural = |count: u32, label: &str| {
+        if count == 1 { format!("1 {label}") } else { format!("{count} {label}s") }
+    };
     format!("{} over {}", plural(clients.clients, "client"), plural(connections, "connection"))
 }
 
@@ -115,7 +133,15 @@ fn format_json(kind: Kind, options: &KeyWorkloadArgs, result: &LoadResult) -> St
         ("load", json!(name(kind))),
         ("peer", json!(implementation_name(&options.servers))),
         ("clients", json!(clients.clients)),
-        ("connections", json!(clients.connections.unwrap_or(clients.clients.min(CONNECTIONS_MAX)).min(clients.clients))),
+        (
+            "connections",
+            json!(
+                clients
+                    .connections
+                    .unwrap_or(clients.clients.min(CONNECTIONS_MAX))
+                    .min(clients.clients)
+            ),
+        ),
         ("value_size", json!(clients.value_size)),
         ("key_size", json!(clients.key_size)),
         ("keys", json!(options.keys)),

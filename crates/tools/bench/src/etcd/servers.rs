@@ -20,10 +20,16 @@ pub(super) struct Servers {
 }
 
 impl Servers {
-    /// Uses `--endpoints` if given. Otherwise starts a local cluster with `flags` and, by default, `count` members.
+    /// Uses `--endpoints` if given. Otherwise starts a local cluster with `flags` and, by default,
+    /// `count` members.
     ///
-    /// `ETCDCTL_ENDPOINTS` is not read, so that a forgotten variable cannot put a production cluster under load.
-    pub(super) async fn attach_or_start(options: &Options, count: u16, flags: &[&str]) -> Result<Servers> {
+    /// `ETCDCTL_ENDPOINTS` is not read, so that a forgotten variable cannot put a production
+    /// cluster under load.
+    pub(super) async fn attach_or_start(
+        options: &Options,
+        count: u16,
+        flags: &[&str],
+    ) -> Result<Servers> {
         let (members, cluster): (Vec<Target>, _) = if options.endpoints.is_empty() {
             if options.client_tls.differs_from_environment() {
                 bail!(TLS_NEEDS_ENDPOINTS);
@@ -37,9 +43,16 @@ impl Servers {
                 EtcdServerKind::Go => EtcdServerProgram::go(options.binary.as_deref())?,
             };
             let threads = options.threads.map(|threads| format!("--threads={threads}"));
-            let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).chain(threads).collect();
+            let flags: Vec<String> =
+                flags.iter().map(|flag| (*flag).to_owned()).chain(threads).collect();
             let count = options.members.unwrap_or(count);
-            let layout = ClusterLayout::delayed(count, options.dir.as_deref(), options.tls, options.round_trip).await?;
+            let layout = ClusterLayout::delayed(
+                count,
+                options.dir.as_deref(),
+                options.tls,
+                options.round_trip,
+            )
+            .await?;
             let layout = ClusterLayout { cloud_disk: options.cloud_disk, ..layout };
             let cluster = LocalEtcdCluster::start(program, layout, &flags).await?;
             // The results of a single client must not depend on which member won the election.
@@ -49,7 +62,13 @@ impl Servers {
         } else {
             let endpoints = Endpoint::parse_all(&options.endpoints, &options.client_tls)?;
             let token = options.user.etcd_token(&options.endpoints, &options.client_tls).await?;
-            (endpoints.into_iter().map(|endpoint| Target { endpoint, token: token.clone() }).collect(), None)
+            (
+                endpoints
+                    .into_iter()
+                    .map(|endpoint| Target { endpoint, token: token.clone() })
+                    .collect(),
+                None,
+            )
         };
         let urls: Vec<String> = members.iter().map(|member| member.endpoint.url.clone()).collect();
         Ok(Servers { processes: processes(&urls), members, cluster })

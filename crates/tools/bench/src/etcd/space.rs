@@ -24,7 +24,11 @@ pub(super) async fn measure(options: &FillArgs) -> Result<String> {
     let sizes = run(options, &mut servers).await;
     servers.shutdown().await;
     let sizes = sizes?;
-    Ok(if options.servers.output.is_json_for_etcd() { format_json(options, &sizes) } else { format_text(options, &sizes) })
+    Ok(if options.servers.output.is_json_for_etcd() {
+        format_json(options, &sizes)
+    } else {
+        format_text(options, &sizes)
+    })
 }
 
 async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Sizes> {
@@ -33,14 +37,16 @@ async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Sizes> {
     cluster.wait_healthy().await?;
 
     let connection = Connection::open(&servers.members[0]).await?;
-    let snapshot_bytes =
-        snapshot_size(connection).await.map_err(|status| anyhow!("cannot read a snapshot: {}", status.message()))?;
+    let snapshot_bytes = snapshot_size(connection)
+        .await
+        .map_err(|status| anyhow!("cannot read a snapshot: {}", status.message()))?;
 
     // A graceful stop flushes the last writes.
     cluster.signal(0, Signal::TERM);
     cluster.reap(0).await;
     let path = cluster.data_dir(0).join("member/snap/db");
-    let metadata = path.metadata().with_context(|| format!("cannot read the size of {}", path.display()))?;
+    let metadata =
+        path.metadata().with_context(|| format!("cannot read the size of {}", path.display()))?;
     Ok(Sizes { data_file_bytes: metadata.blocks() * 512, snapshot_bytes })
 }
 
@@ -57,11 +63,20 @@ async fn snapshot_size(connection: Connection) -> Result<u64, Status> {
 
 fn format_text(options: &FillArgs, sizes: &Sizes) -> String {
     let value_bytes = value_bytes(options);
-    let mut text = format!("a member with {} keys, {:.1} MB of values\n\n", options.keys, value_bytes as f64 / 1e6);
-    for (name, bytes) in [("data file", sizes.data_file_bytes), ("snapshot", sizes.snapshot_bytes)] {
+    let mut text = format!(
+        "a member with {} keys, {:.1} MB of values\n\n",
+        options.keys,
+        value_bytes as f64 / 1e6
+    );
+    for (name, bytes) in [("data file", sizes.data_file_bytes), ("snapshot", sizes.snapshot_bytes)]
+    {
         line(&mut text, &format!("{name}, MB"), format!("{:.1}", bytes as f64 / 1e6));
         if value_bytes > 0 {
-            line(&mut text, &format!("{name}, multiple of the values"), format!("{:.2}", bytes as f64 / value_bytes as f64));
+            line(
+                &mut text,
+                &format!("{name}, multiple of the values"),
+                format!("{:.2}", bytes as f64 / value_bytes as f64),
+            );
         }
     }
     text

@@ -39,7 +39,8 @@ pub(super) async fn measure(options: &WatchArgs) -> Result<String> {
         format!("{object}\n")
     } else {
         let mut text = format!(
-            "{} puts by {}\n\nwithout watchers\n{}\nwith one stalled watcher of all keys per member\n{}\n",
+            "{} puts by {}\n\nwithout watchers\n{}\nwith one stalled watcher of all keys per \
+             member\n{}\n",
             options.total,
             describe_clients(&options.clients),
             baseline.text("put", "puts"),
@@ -64,7 +65,9 @@ async fn run(options: &WatchArgs, servers: &Servers) -> Result<[LoadResult; 2]> 
         if round % 2 == 1 {
             for member in &servers.members {
                 let all_keys = vec![(PREFIX.into(), RANGE_END.into())];
-                streams.push(ClientWatchStream::open(&Connection::open(member).await?, all_keys).await?);
+                streams.push(
+                    ClientWatchStream::open(&Connection::open(member).await?, all_keys).await?,
+                );
             }
         }
         let writer = |index: usize| Writer {
@@ -76,7 +79,9 @@ async fn run(options: &WatchArgs, servers: &Servers) -> Result<[LoadResult; 2]> 
         };
         let writers: Vec<Writer> = (0..clients.clients as usize).map(writer).collect();
         let meter = UsageMeter::start(&servers.processes);
-        let stats = drive(writers, puts_per_round, progress_callback(&indicatif::ProgressBar::hidden())).await?;
+        let stats =
+            drive(writers, puts_per_round, progress_callback(&indicatif::ProgressBar::hidden()))
+                .await?;
         let result = meter.stop(stats);
         bar.inc(puts_per_round);
         if streams.is_empty() { baseline.push(result) } else { stalled.push(result) }
@@ -105,7 +110,13 @@ pub(super) struct Writer {
 
 impl LoadClient for Writer {
     async fn send_request(&mut self, number: u64) -> Result<(), Status> {
-        let key = key(self.keys.start + (self.first + number) % (self.keys.end - self.keys.start), self.key_size);
-        self.client.put(PutRequest { key, value: self.value.clone(), ..Default::default() }).await.map(drop)
+        let key = key(
+            self.keys.start + (self.first + number) % (self.keys.end - self.keys.start),
+            self.key_size,
+        );
+        self.client
+            .put(PutRequest { key, value: self.value.clone(), ..Default::default() })
+            .await
+            .map(drop)
     }
 }

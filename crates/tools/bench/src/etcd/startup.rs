@@ -36,7 +36,11 @@ pub(super) async fn measure(options: &FillArgs) -> Result<String> {
     let starts = run(options, &mut servers).await;
     servers.shutdown().await;
     let starts = starts?;
-    Ok(if options.servers.output.is_json_for_etcd() { format_json(options, &starts) } else { format_text(options, &starts) })
+    Ok(if options.servers.output.is_json_for_etcd() {
+        format_json(options, &starts)
+    } else {
+        format_text(options, &starts)
+    })
 }
 
 async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Vec<StartupResult>> {
@@ -84,9 +88,18 @@ pub(super) async fn wait_readable(
 }
 
 fn format_text(options: &FillArgs, starts: &[StartupResult]) -> String {
-    let mut text = format!("a member with {} keys, {:.0} MB\n\n", options.keys, keyspace_bytes(options) as f64 / 1e6);
+    let mut text = format!(
+        "a member with {} keys, {:.0} MB\n\n",
+        options.keys,
+        keyspace_bytes(options) as f64 / 1e6
+    );
     for start in starts {
-        let StartupResult { previous_exit, first_serializable_read, first_linearizable_read, memory } = start;
+        let StartupResult {
+            previous_exit,
+            first_serializable_read,
+            first_linearizable_read,
+            memory,
+        } = start;
         line(
             &mut text,
             &format!("{previous_exit}: first serializable read, s"),
@@ -97,7 +110,11 @@ fn format_text(options: &FillArgs, starts: &[StartupResult]) -> String {
             &format!("{previous_exit}: first linearizable read, s"),
             format!("{:.2}", first_linearizable_read.as_secs_f64()),
         );
-        line(&mut text, &format!("{previous_exit}: memory after startup, MB"), format!("{:.1}", *memory as f64 / 1e6));
+        line(
+            &mut text,
+            &format!("{previous_exit}: memory after startup, MB"),
+            format!("{:.1}", *memory as f64 / 1e6),
+        );
     }
     text
 }

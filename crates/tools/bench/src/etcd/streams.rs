@@ -22,29 +22,43 @@ pub(super) struct ClientWatchStream {
 }
 
 impl ClientWatchStream {
-    /// Opens a stream and waits until a watcher exists for each range. An empty range end selects a single key.
-    pub(super) async fn open(connection: &Connection, ranges: Vec<(Bytes, Bytes)>) -> Result<ClientWatchStream> {
-        let watcher = |(key, range_end)| WatchCreateRequest { key, range_end, ..Default::default() };
-        ClientWatchStream::with_watchers(connection, ranges.into_iter().map(watcher).collect()).await
+    /// Opens a stream and waits until a watcher exists for each range. An empty range end selects a
+    /// single key.
+    pub(super) async fn open(
+        connection: &Connection,
+        ranges: Vec<(Bytes, Bytes)>,
+    ) -> Result<ClientWatchStream> {
+        let watcher =
+            |(key, range_end)| WatchCreateRequest { key, range_end, ..Default::default() };
+        ClientWatchStream::with_watchers(connection, ranges.into_iter().map(watcher).collect())
+            .await
     }
 
     /// Opens a stream and waits until all `watchers` are created.
-    pub(super) async fn with_watchers(connection: &Connection, watchers: Vec<WatchCreateRequest>) -> Result<ClientWatchStream> {
+    pub(super) async fn with_watchers(
+        connection: &Connection,
+        watchers: Vec<WatchCreateRequest>,
+    ) -> Result<ClientWatchStream> {
         let count = watchers.len();
         let (requests, receiver) = mpsc::channel(64);
         let create = requests.clone();
         tokio::task::spawn_local(async move {
             for watcher in watchers {
-                let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(watcher)) };
+                let request =
+                    WatchRequest { request_union: Some(RequestUnion::CreateRequest(watcher)) };
                 if create.send(request).await.is_err() {
                     break;
                 }
             }
         });
         let setup = async {
-            let mut client =
-                WatchClient::with_origin(connection.clone(), connection.origin()).max_decoding_message_size(usize::MAX);
-            let mut responses = client.watch(ReceiverStream::new(receiver)).await.map_err(status_message)?.into_inner();
+            let mut client = WatchClient::with_origin(connection.clone(), connection.origin())
+                .max_decoding_message_size(usize::MAX);
+            let mut responses = client
+                .watch(ReceiverStream::new(receiver))
+                .await
+                .map_err(status_message)?
+                .into_inner();
             let mut created = 0;
             while created < count {
                 match responses.message().await.map_err(status_message)? {
@@ -58,8 +72,13 @@ impl ClientWatchStream {
             Ok(responses)
         };
         let setup = tokio::time::timeout(CREATE_TIMEOUT, setup).await;
-        let responses = setup.map_err(|_| anyhow!("failed to create {count} watchers within {} s", CREATE_TIMEOUT.as_secs()))?;
-        Ok(ClientWatchStream { responses: responses.with_context(|| connection.address().to_string())?, _requests: requests })
+        let responses = setup.map_err(|_| {
+            anyhow!("failed to create {count} watchers within {} s", CREATE_TIMEOUT.as_secs())
+        })?;
+        Ok(ClientWatchStream {
+            responses: responses.with_context(|| connection.address().to_string())?,
+            _requests: requests,
+        })
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<WatchResponse>, tonic::Status> {
@@ -73,7 +92,9 @@ fn status_message(status: tonic::Status) -> anyhow::Error {
 
 /// Assigns the indexes `0..count` to `streams` round-robin.
 pub(super) fn round_robin(count: u32, streams: u32) -> Vec<Vec<u32>> {
-    (0..streams.min(count)).map(|stream| (stream..count).step_by(streams as usize).collect()).collect()
+    (0..streams.min(count))
+        .map(|stream| (stream..count).step_by(streams as usize).collect())
+        .collect()
 }
 
 #[cfg(test)]

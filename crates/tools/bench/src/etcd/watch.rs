@@ -1,4 +1,5 @@
-//! Measures watches on keys that are being written: event latency, and the number of events delivered.
+//! Measures watches on keys that are being written: event latency, and the number of events
+//! delivered.
 
 use super::requests::{connect, describe_clients};
 use super::servers::{Servers, connect_all, implementation_name};
@@ -35,13 +36,24 @@ pub(super) async fn measure(options: &WatchArgs) -> Result<String> {
 
 async fn run(options: &WatchArgs, servers: &Servers) -> Result<String> {
     let clients = &options.clients;
-    let watch_connections = connect_all(&servers.members, (options.streams as usize).min(CONNECTIONS_MAX)).await?;
+    let watch_connections =
+        connect_all(&servers.members, (options.streams as usize).min(CONNECTIONS_MAX)).await?;
     let start = Instant::now();
-    let stats = Rc::new(WatchLatencyStats { counts: RefCell::new(RequestStats::default()), updated: Notify::new() });
+    let stats = Rc::new(WatchLatencyStats {
+        counts: RefCell::new(RequestStats::default()),
+        updated: Notify::new(),
+    });
     let mut readers = Vec::new();
-    for (index, watchers) in round_robin(options.watchers, options.streams).into_iter().enumerate() {
-        let watched = watchers.iter().map(|watcher| (key(u64::from(*watcher) % options.keys, clients.key_size), Bytes::new()));
-        let stream = ClientWatchStream::open(&watch_connections[index % watch_connections.len()], watched.collect()).await?;
+    for (index, watchers) in round_robin(options.watchers, options.streams).into_iter().enumerate()
+    {
+        let watched = watchers.iter().map(|watcher| {
+            (key(u64::from(*watcher) % options.keys, clients.key_size), Bytes::new())
+        });
+        let stream = ClientWatchStream::open(
+            &watch_connections[index % watch_connections.len()],
+            watched.collect(),
+        )
+        .await?;
         readers.push(tokio::task::spawn_local(read(stream, start, Rc::clone(&stats))));
     }
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
@@ -53,7 +65,9 @@ async fn run(options: &WatchArgs, servers: &Servers) -> Result<String> {
         value_size: clients.value_size,
         start,
     };
-    let writers = (0..clients.clients as usize).map(|index| Scheduled { client: writer(index), schedule }).collect();
+    let writers = (0..clients.clients as usize)
+        .map(|index| Scheduled { client: writer(index), schedule })
+        .collect();
     let bar = progress(options.total);
     let put_meter = UsageMeter::start(&servers.processes);
     let event_meter = UsageMeter::start(&servers.processes);
@@ -74,7 +88,8 @@ async fn run(options: &WatchArgs, servers: &Servers) -> Result<String> {
         clean(&connections[0]).await;
     }
     // A failed put may or may not have been applied.
-    let missing = if puts.stats.failed == 0 { expected.saturating_sub(events.requests()) } else { 0 };
+    let missing =
+        if puts.stats.failed == 0 { expected.saturating_sub(events.requests()) } else { 0 };
     Ok(if options.servers.output.is_json_for_etcd() {
         format_json(options, &puts, &events, missing)
     } else {
@@ -86,7 +101,8 @@ async fn run(options: &WatchArgs, servers: &Servers) -> Result<String> {
 fn expected(options: &WatchArgs) -> u64 {
     let watchers = u64::from(options.watchers);
     let total = options.total;
-    let per_key = |count: u64, key: u64| count / options.keys + u64::from(key < count % options.keys);
+    let per_key =
+        |count: u64, key: u64| count / options.keys + u64::from(key < count % options.keys);
     (0..options.keys.min(watchers)).map(|key| per_key(watchers, key) * per_key(total, key)).sum()
 }
 
@@ -114,7 +130,11 @@ async fn read(mut stream: ClientWatchStream, start: Instant, stats: Rc<WatchLate
         let now = start.elapsed();
         let mut counts = stats.counts.borrow_mut();
         for event in &response.events {
-            let sent = event.kv.as_ref().and_then(|kv| kv.value.first_chunk()).map(|bytes| u64::from_be_bytes(*bytes));
+            let sent = event
+                .kv
+                .as_ref()
+                .and_then(|kv| kv.value.first_chunk())
+                .map(|bytes| u64::from_be_bytes(*bytes));
             counts.record_success(now.saturating_sub(Duration::from_nanos(sent.unwrap_or(0))));
         }
         drop(counts);
@@ -135,14 +155,24 @@ impl LoadClient for Writer {
         let mut value = BytesMut::with_capacity(self.value_size.max(8));
         value.put_u64(u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX));
         value.put_bytes(b'x', self.value_size.saturating_sub(8));
-        let put = PutRequest { key: key(number % self.keys, self.key_size), value: value.freeze(), ..Default::default() };
+        let put = PutRequest {
+            key: key(number % self.keys, self.key_size),
+            value: value.freeze(),
+            ..Default::default()
+        };
         self.client.put(put).await.map(drop)
     }
 }
 
-fn format_text(options: &WatchArgs, puts: &LoadResult, events: &LoadResult, missing: u64) -> String {
+fn format_text(
+    options: &WatchArgs,
+    puts: &LoadResult,
+    events: &LoadResult,
+    missing: u64,
+) -> String {
     let mut text = format!(
-        "{} watchers on {} streams, {} keys; {} puts by {}\n\nputs\n{}\nevents (latency from put to delivery)\n{}",
+        "{} watchers on {} streams, {} keys; {} puts by {}\n\nputs\n{}\nevents (latency from put \
+         to delivery)\n{}",
         options.watchers,
         options.streams.min(options.watchers),
         options.keys,
@@ -157,7 +187,12 @@ fn format_text(options: &WatchArgs, puts: &LoadResult, events: &LoadResult, miss
     text
 }
 
-fn format_json(options: &WatchArgs, puts: &LoadResult, events: &LoadResult, missing: u64) -> String {
+fn format_json(
+    options: &WatchArgs,
+    puts: &LoadResult,
+    events: &LoadResult,
+    missing: u64,
+) -> String {
     let object = json!({
         "load": "watch",
         "peer": implementation_name(&options.servers),
@@ -186,8 +221,8 @@ mod tests {
             ("--watchers 3 --keys 10 --total 25", 9),
             ("--watchers 5 --keys 3 --total 4", 2 * 2 + 2 + 1),
         ] {
-            let matches =
-                WatchArgs::augment_args(clap::Command::new("watch").no_binary_name(true)).get_matches_from(line.split(' '));
+            let matches = WatchArgs::augment_args(clap::Command::new("watch").no_binary_name(true))
+                .get_matches_from(line.split(' '));
             let options = WatchArgs::from_arg_matches(&matches).unwrap();
             assert_eq!(expected(&options), count, "{line}");
         }

@@ -7,7 +7,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// A command that runs its arguments in new network and mount namespaces, and does not outlive this process.
+/// A command that runs its arguments in new network and mount namespaces, and does not outlive this
+/// process.
 pub(super) fn command() -> Command {
     isolate(supervised_command::<&str>(Path::new("unshare"), []))
 }
@@ -23,11 +24,19 @@ pub(super) fn check_support() -> Result<()> {
 pub(super) fn verify() -> Result<()> {
     let parent = std::os::unix::process::parent_id();
     let is_private = |kind| {
-        let namespaces = (fs::read_link(format!("/proc/self/ns/{kind}")), fs::read_link(format!("/proc/{parent}/ns/{kind}")));
+        let namespaces = (
+            fs::read_link(format!("/proc/self/ns/{kind}")),
+            fs::read_link(format!("/proc/{parent}/ns/{kind}")),
+        );
         matches!(namespaces, (Ok(own), Ok(parents)) if own != parents)
     };
-    if is_private("net") && is_private("mnt") && execute(Command::new("ip").args(["link", "show", "up"]), "")?.is_empty() {
+    if is_private("net")
+        && is_private("mnt")
+        && execute(Command::new("ip").args(["link", "show", "up"]), "")?.is_empty()
+    {
         return Ok(());
     }
-    Err(anyhow!("--worker is for internal use: this process is not in new network and mount namespaces"))
+    Err(anyhow!(
+        "--worker is for internal use: this process is not in new network and mount namespaces"
+    ))
 }

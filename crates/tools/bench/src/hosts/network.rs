@@ -1,4 +1,5 @@
-//! The hosts of one cluster. Each is a network namespace, and the worker's namespace is the router between them.
+//! The hosts of one cluster. Each is a network namespace, and the worker's namespace is the router
+//! between them.
 //!
 //! ```text
 //!                                        for peers    for clients    proxy, on the router
@@ -6,8 +7,8 @@
 //!   198.51.100.254      └─ veth ── m2    192.0.2.2    198.51.100.2   203.0.113.2
 //! ```
 //!
-//! A partition is a set of blackhole rules between peer addresses, so senders get no error and clients are not affected. All
-//! three subnets are reserved for documentation (RFC 5737).
+//! A partition is a set of blackhole rules between peer addresses, so senders get no error and
+//! clients are not affected. All three subnets are reserved for documentation (RFC 5737).
 
 use super::{isolation, proxy};
 use crate::layout::{ClusterLayout, MemberLayout};
@@ -52,18 +53,24 @@ impl Network {
         let hosts = (1..).take(count).map(|number| Host { number, address_index: 0 }).collect();
         let network = Network { dir: dir.to_owned(), hosts, has_proxies, blocked: Vec::new() };
         // Reverse path filtering would extend a one-way partition to both directions.
-        for (setting, value) in [("ip_forward", "1"), ("conf/all/rp_filter", "0"), ("conf/default/rp_filter", "0")] {
+        for (setting, value) in
+            [("ip_forward", "1"), ("conf/all/rp_filter", "0"), ("conf/default/rp_filter", "0")]
+        {
             let path = format!("/proc/sys/net/ipv4/{setting}");
             fs::write(&path, value).with_context(|| format!("cannot write {path}"))?;
         }
-        configure_router(format!("link set lo up\naddress add {ROUTER} dev lo\nroute add blackhole default\n")).await?;
+        configure_router(format!(
+            "link set lo up\naddress add {ROUTER} dev lo\nroute add blackhole default\n"
+        ))
+        .await?;
         namespaces::mount_names(dir, &network.names())?;
         for (index, host) in network.hosts.iter().enumerate() {
             network.add_host(index).await?;
             if has_proxies {
                 configure_router(format!("address add {} dev lo\n", host.proxy_ip())).await?;
                 for port in [PEER_PORT, ELECTION_PORT] {
-                    proxy::start((host.proxy_ip(), port).into(), (host.peer_ip(), port).into()).await?;
+                    proxy::start((host.proxy_ip(), port).into(), (host.peer_ip(), port).into())
+                        .await?;
                 }
             }
         }
@@ -76,7 +83,10 @@ impl Network {
             let mut names = vec![ROUTER.to_string()];
             for &host in &self.hosts {
                 names.extend([host.name(), host.proxy_ip().to_string()]);
-                names.extend((0..ADDRESSES_PER_HOST).map(|address_index| Host { address_index, ..host }.peer_ip().to_string()));
+                names.extend(
+                    (0..ADDRESSES_PER_HOST)
+                        .map(|address_index| Host { address_index, ..host }.peer_ip().to_string()),
+                );
             }
             CertificateDir::of(&self.dir).prepare_for(&names)?;
         }
@@ -102,7 +112,8 @@ impl Network {
 
     /// The source and destination addresses of the links that match `filter`.
     pub(super) fn links(&self, filter: impl Fn(Link) -> bool) -> Vec<(Ipv4Addr, Ipv4Addr)> {
-        let pairs = (0..self.hosts.len()).flat_map(|from| (0..self.hosts.len()).map(move |to| (from, to)));
+        let pairs =
+            (0..self.hosts.len()).flat_map(|from| (0..self.hosts.len()).map(move |to| (from, to)));
         let links = pairs.filter(|&(from, to)| from != to && filter((from, to)));
         links.map(|(from, to)| (self.hosts[from].peer_ip(), self.hosts[to].peer_ip())).collect()
     }
@@ -111,7 +122,10 @@ impl Network {
     pub(super) async fn block(&mut self, filter: impl Fn(Link) -> bool) -> Result<()> {
         let blocked = self.links(filter);
         let rules = |action: &str, links: &[(Ipv4Addr, Ipv4Addr)]| -> String {
-            links.iter().map(|(from, to)| format!("rule {action} from {from} to {to} blackhole\n")).collect()
+            links
+                .iter()
+                .map(|(from, to)| format!("rule {action} from {from} to {to} blackhole\n"))
+                .collect()
         };
         configure_router(rules("delete", &self.blocked) + &rules("add", &blocked)).await?;
         self.blocked = blocked;
@@ -123,8 +137,14 @@ impl Network {
         let host = self.hosts[index];
         configure_router(format!("link delete dev {}\n", host.name())).await?;
         let namespace = namespaces::path(&self.dir, &host.name());
-        blocking(|| namespaces::execute(Command::new("umount").args(["--no-mtab", "--lazy"]).arg(namespace), "").map(drop))
-            .await?;
+        blocking(|| {
+            namespaces::execute(
+                Command::new("umount").args(["--no-mtab", "--lazy"]).arg(namespace),
+                "",
+            )
+            .map(drop)
+        })
+        .await?;
         if changes_address {
             self.hosts[index].address_index = (host.address_index + 1) % ADDRESSES_PER_HOST;
             namespaces::update_names(&self.dir, &self.names())?;
@@ -139,11 +159,14 @@ impl Network {
         let peer_ip = host.peer_ip();
         let client_ip = host.client_ip();
         let commands = format!(
-            "address add {peer_ip} dev eth0\naddress add {client_ip}/24 dev eth0\nroute add default via {ROUTER} src {peer_ip}\n"
+            "address add {peer_ip} dev eth0\naddress add {client_ip}/24 dev eth0\nroute add \
+             default via {ROUTER} src {peer_ip}\n"
         );
-        let routes = [peer_ip, client_ip].map(|ip| format!("route add {ip} dev {name} src {ROUTER}\n"));
+        let routes =
+            [peer_ip, client_ip].map(|ip| format!("route add {ip} dev {name} src {ROUTER}\n"));
         // Without segmentation offload, the router sees packets of their size on a wire.
-        blocking(move || namespaces::add_host(&dir, &name, &name, "gso_max_segs 1", &commands)).await?;
+        blocking(move || namespaces::add_host(&dir, &name, &name, "gso_max_segs 1", &commands))
+            .await?;
         configure_router(routes.concat()).await
     }
 

@@ -1,4 +1,5 @@
-//! A TCP proxy that behaves like a sidecar: it accepts a connection before it knows whether the member is running.
+//! A TCP proxy that behaves like a sidecar: it accepts a connection before it knows whether the
+//! member is running.
 
 use anyhow::{Context, Result};
 use std::io;
@@ -7,7 +8,8 @@ use tokio::net::{TcpListener, TcpStream};
 
 /// Forwards connections until the process exits.
 pub(super) async fn start(address: SocketAddr, member: SocketAddr) -> Result<()> {
-    let listener = TcpListener::bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
+    let listener =
+        TcpListener::bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
     tokio::spawn(async move {
         while let Ok((inbound, _)) = listener.accept().await {
             tokio::spawn(forward(inbound, member));

@@ -1,7 +1,7 @@
 //! Forwards IP packets with loss and delay, because many kernels are built without netem.
 //!
-//! A packet socket receives a copy of each packet before the router drops it. One thread per link sends the copies on through a
-//! raw socket, in their original order.
+//! A packet socket receives a copy of each packet before the router drops it. One thread per link
+//! sends the copies on through a raw socket, in their original order.
 
 use anyhow::{Context, Result};
 use consensus::Rng;
@@ -31,9 +31,13 @@ pub fn start(links: Vec<(Ipv4Addr, Ipv4Addr)>, impairment: Impairment) -> Result
     let (capture, output) = open_sockets().context("cannot open raw sockets to relay packets")?;
     let output = Arc::new(output);
     thread::spawn(move || {
-        // A real network does not wait for the members' CPUs. Linux applies this to the thread and to those that it spawns.
+        // A real network does not wait for the members' CPUs. Linux applies this to the thread and
+        // to those that it spawns.
         let _ = rustix::process::setpriority_process(None, -20);
-        let queues: BTreeMap<_, _> = links.into_iter().map(|link| (link, spawn_sender(Arc::clone(&output), link.1))).collect();
+        let queues: BTreeMap<_, _> = links
+            .into_iter()
+            .map(|link| (link, spawn_sender(Arc::clone(&output), link.1)))
+            .collect();
         let mut rng = Rng::new(RandomState::new().hash_one(()));
         let mut buffer = vec![0; 1 << 16];
         loop {
@@ -59,8 +63,13 @@ fn spawn_sender(output: Arc<OwnedFd>, destination: Ipv4Addr) -> mpsc::Sender<(In
     thread::spawn(move || {
         for (due, packet) in packets {
             thread::sleep(due.saturating_duration_since(Instant::now()));
-            if let Err(error) = sendto(&output, &packet, SendFlags::empty(), &SocketAddrV4::new(destination, 0)) {
-                eprintln!("cannot relay a packet of {} bytes to {destination}: {error}", packet.len());
+            if let Err(error) =
+                sendto(&output, &packet, SendFlags::empty(), &SocketAddrV4::new(destination, 0))
+            {
+                eprintln!(
+                    "cannot relay a packet of {} bytes to {destination}: {error}",
+                    packet.len()
+                );
             }
         }
     });
@@ -70,9 +79,18 @@ fn spawn_sender(output: Arc<OwnedFd>, destination: Ipv4Addr) -> mpsc::Sender<(In
 #[cfg(target_os = "linux")]
 fn open_sockets() -> io::Result<(OwnedFd, OwnedFd)> {
     use rustix::net::{AddressFamily, SocketFlags, SocketType, eth, ipproto, socket_with, sockopt};
-    let capture = socket_with(AddressFamily::PACKET, SocketType::DGRAM, SocketFlags::CLOEXEC, Some(eth::IP))?;
+    let capture =
+        socket_with(AddressFamily::PACKET, SocketType::DGRAM, SocketFlags::CLOEXEC, Some(eth::IP))?;
     sockopt::set_socket_recv_buffer_size(&capture, 4 << 20)?;
-    Ok((capture, socket_with(AddressFamily::INET, SocketType::RAW, SocketFlags::CLOEXEC, Some(ipproto::RAW))?))
+    Ok((
+        capture,
+        socket_with(
+            AddressFamily::INET,
+            SocketType::RAW,
+            SocketFlags::CLOEXEC,
+            Some(ipproto::RAW),
+        )?,
+    ))
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -86,13 +104,15 @@ fn addresses(packet: &[u8]) -> Option<(Ipv4Addr, Ipv4Addr)> {
     Some((address(12)?, address(16)?))
 }
 
-/// Computes the checksum that the sender left to its network card (RFC 9293 §3.1). Returns `None` unless the packet is TCP.
+/// Computes the checksum that the sender left to its network card (RFC 9293 §3.1). Returns `None`
+/// unless the packet is TCP.
 fn set_tcp_checksum(packet: &mut [u8]) -> Option<()> {
     let (header, segment) = packet.split_at_mut_checked(usize::from(packet.first()? & 0xf) * 4)?;
     header.get(9).filter(|protocol| **protocol == PROTOCOL_TCP)?;
     segment.get_mut(16..18)?.fill(0);
     let words = header.get(12..20)?.chunks(2).chain(segment.chunks(2));
-    let words = words.map(|word| usize::from(u16::from_be_bytes([word[0], word.get(1).copied().unwrap_or(0)])));
+    let words = words
+        .map(|word| usize::from(u16::from_be_bytes([word[0], word.get(1).copied().unwrap_or(0)])));
     let mut sum = words.sum::<usize>() + usize::from(PROTOCOL_TCP) + segment.len();
     while sum > 0xffff {
         sum = (sum & 0xffff) + (sum >> 16);

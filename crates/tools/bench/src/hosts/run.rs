@@ -1,4 +1,5 @@
-//! One scenario on one cluster: its parameters, its measurements, and the checks that they must pass.
+//! One scenario on one cluster: its parameters, its measurements, and the checks that they must
+//! pass.
 
 use crate::args::hosts::{PeerTls, Scenario};
 use crate::args::{FailoverArgs, FailoverServerKind, value_name};
@@ -50,7 +51,9 @@ impl Run {
     pub(super) fn plan(options: &FailoverArgs) -> Result<Vec<Run>> {
         let mut servers = selected(&options.peer, |_| true);
         servers.sort_by_key(|server| !server.is_quorate());
-        if options.binary.is_some() && !servers.iter().all(|server| server.shares_binary_with(servers[0])) {
+        if options.binary.is_some()
+            && !servers.iter().all(|server| server.shares_binary_with(servers[0]))
+        {
             bail!("--binary applies to one implementation; select it with --peer");
         }
         if options.kills == 0 {
@@ -60,7 +63,11 @@ impl Run {
         let mut runs = Vec::new();
         for server in servers {
             for scenario in selected(&options.hosts.scenario, Scenario::is_default) {
-                runs.extend(tls_settings.iter().map(|&peer_tls| Run { server, scenario, peer_tls }));
+                runs.extend(tls_settings.iter().map(|&peer_tls| Run {
+                    server,
+                    scenario,
+                    peer_tls,
+                }));
             }
         }
         Ok(runs)
@@ -75,7 +82,11 @@ impl Run {
     pub(super) fn check(self, result: &RunResult) -> Result<()> {
         let measurements = result.as_ref().map_err(|message| anyhow!("{message}"))?;
         if measurements.lost_writes > 0 {
-            Err(anyhow!("{} of {} acknowledged writes were lost", measurements.lost_writes, measurements.acknowledged_writes))
+            Err(anyhow!(
+                "{} of {} acknowledged writes were lost",
+                measurements.lost_writes,
+                measurements.acknowledged_writes
+            ))
         } else if !self.server.is_quorate() {
             Ok(())
         } else if self.scenario.forbids_elections() && measurements.leader_changes() > 0 {
@@ -101,9 +112,14 @@ impl Measurements {
 }
 
 /// The listed values in declaration order, or the defaults if the list is empty.
-fn selected<T: ValueEnum + Copy + PartialEq>(listed: &[T], is_default: impl Fn(T) -> bool) -> Vec<T> {
+fn selected<T: ValueEnum + Copy + PartialEq>(
+    listed: &[T],
+    is_default: impl Fn(T) -> bool,
+) -> Vec<T> {
     let values = T::value_variants().iter().copied();
-    values.filter(|value| if listed.is_empty() { is_default(*value) } else { listed.contains(value) }).collect()
+    values
+        .filter(|value| if listed.is_empty() { is_default(*value) } else { listed.contains(value) })
+        .collect()
 }
 
 #[cfg(test)]
@@ -114,14 +130,23 @@ mod tests {
     #[test]
     fn lost_writes_fail_any_server_and_liveness_faults_only_quorate() {
         let passes = |scenario, round, lost_writes| {
-            let result = Ok(Measurements { rounds: vec![round], lost_writes, ..Measurements::default() });
-            [Quorate, Zookeeper].map(|server| Run { server, scenario, peer_tls: PeerTls::Off }.check(&result).is_ok())
+            let result =
+                Ok(Measurements { rounds: vec![round], lost_writes, ..Measurements::default() });
+            [Quorate, Zookeeper].map(|server| {
+                Run { server, scenario, peer_tls: PeerTls::Off }.check(&result).is_ok()
+            })
         };
         let election = Round { leader_changes: 1, recovery_ms: Some(50), ..Round::default() };
         assert_eq!(passes(Scenario::Silent, election, 0), [true, true]);
         assert_eq!(passes(Scenario::Silent, election, 1), [false, false]);
         assert_eq!(passes(Scenario::Loss, election, 0), [false, true]);
-        assert_eq!(passes(Scenario::Silent, Round { leaderless: true, ..election }, 0), [false, true]);
-        assert_eq!(passes(Scenario::Silent, Round { recovery_ms: None, ..election }, 0), [false, true]);
+        assert_eq!(
+            passes(Scenario::Silent, Round { leaderless: true, ..election }, 0),
+            [false, true]
+        );
+        assert_eq!(
+            passes(Scenario::Silent, Round { recovery_ms: None, ..election }, 0),
+            [false, true]
+        );
     }
 }

@@ -26,7 +26,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-/// Interval between writes to the cluster. The load is light, so that parallel clusters do not saturate the CPUs.
+/// Interval between writes to the cluster. The load is light, so that parallel clusters do not
+/// saturate the CPUs.
 const WRITE_INTERVAL: Duration = Duration::from_millis(25);
 /// The interval for a killed process, whose failover is too short for the usual one.
 const SHORT_WRITE_INTERVAL: Duration = Duration::from_millis(12);
@@ -58,25 +59,40 @@ impl Testbed {
     /// Returns once every member has acknowledged a write.
     pub(super) async fn start(options: &FailoverArgs, run: Run, dir: &Path) -> Result<Testbed> {
         let scenario = run.scenario;
-        let member_count =
-            if matches!(scenario, Scenario::LeaseTrap | Scenario::QuorumLoss) { 5 } else { options.members.into() };
+        let member_count = if matches!(scenario, Scenario::LeaseTrap | Scenario::QuorumLoss) {
+            5
+        } else {
+            options.members.into()
+        };
         let network = Network::create(dir, member_count, scenario == Scenario::ProxyKill).await?;
         let layout = network.layout(run.peer_tls == PeerTls::On)?;
-        let settings = if scenario == Scenario::Snapshot { snapshots::settings(run.server) } else { &[] };
+        let settings =
+            if scenario == Scenario::Snapshot { snapshots::settings(run.server) } else { &[] };
         let cluster = FailoverTestCluster::start(run.server, options, layout, settings).await?;
         if scenario == Scenario::Snapshot {
             snapshots::fill(&cluster).await?;
         }
-        let interval =
-            if matches!(scenario, Scenario::Kill | Scenario::ProxyKill) { SHORT_WRITE_INTERVAL } else { WRITE_INTERVAL };
+        let interval = if matches!(scenario, Scenario::Kill | Scenario::ProxyKill) {
+            SHORT_WRITE_INTERVAL
+        } else {
+            WRITE_INTERVAL
+        };
         let (sender, receiver) = mpsc::unbounded_channel();
         cluster.start_writers(None, interval * member_count as u32, &sender).await?;
-        let mut testbed = Testbed { scenario, member_count, network, cluster, history: History::new(receiver) };
-        testbed.wait_for_recovery().await.context("a member acknowledged no write after its start")?;
+        let mut testbed =
+            Testbed { scenario, member_count, network, cluster, history: History::new(receiver) };
+        testbed
+            .wait_for_recovery()
+            .await
+            .context("a member acknowledged no write after its start")?;
         Ok(testbed)
     }
 
-    pub(super) async fn measure(mut self, duration: Duration, failures_max: u32) -> Result<Measurements> {
+    pub(super) async fn measure(
+        mut self,
+        duration: Duration,
+        failures_max: u32,
+    ) -> Result<Measurements> {
         settle().await;
         let first_leader = self.cluster.wait_healthy().await?;
         let snapshots_before = self.snapshots_sent(first_leader).await?;
@@ -84,7 +100,8 @@ impl Testbed {
         let mut measurements = self.rounds(started + duration, failures_max).await?;
         measurements.median_write_ms = self.history.median_write_ms(started);
         if measurements.leader_changes() == 0
-            && let Some((after, before)) = self.snapshots_sent(first_leader).await?.zip(snapshots_before)
+            && let Some((after, before)) =
+                self.snapshots_sent(first_leader).await?.zip(snapshots_before)
         {
             let sent = after.saturating_sub(before);
             let rounds = measurements.rounds.len();
@@ -93,7 +110,8 @@ impl Testbed {
             }
             measurements.snapshots_sent = Some(sent);
         }
-        (measurements.acknowledged_writes, measurements.lost_writes) = self.verify_writes(measurements.has_recovered()).await?;
+        (measurements.acknowledged_writes, measurements.lost_writes) =
+            self.verify_writes(measurements.has_recovered()).await?;
         Ok(measurements)
     }
 
@@ -109,7 +127,11 @@ impl Testbed {
             let recovery = self.wait_for_recovery().await;
             settle().await;
             let now = Instant::now();
-            let victim = if self.scenario == Scenario::Snapshot { self.followers(leader, rounds.len())[0] } else { leader };
+            let victim = if self.scenario == Scenario::Snapshot {
+                self.followers(leader, rounds.len())[0]
+            } else {
+                leader
+            };
             periods.push((start..now, victim));
             rounds.push(Round {
                 failed_writes: 0,
@@ -144,9 +166,11 @@ impl Testbed {
     async fn impair(&mut self, end: Instant) -> Result<()> {
         let impairment = match self.scenario {
             Scenario::Loss => Impairment { loss_percent: 10, ..Impairment::default() },
-            Scenario::Delay => {
-                Impairment { loss_percent: 0, delay_min: Duration::from_millis(30), jitter: Duration::from_millis(20) }
-            }
+            Scenario::Delay => Impairment {
+                loss_percent: 0,
+                delay_min: Duration::from_millis(30),
+                jitter: Duration::from_millis(20),
+            },
             Scenario::Cpu => {
                 for _ in 0..2 * thread::available_parallelism().map_or(1, usize::from) {
                     thread::spawn(move || while Instant::now() < end {});
@@ -160,7 +184,8 @@ impl Testbed {
     }
 
     fn followers(&self, leader: usize, round: usize) -> Vec<usize> {
-        let mut followers: Vec<usize> = (0..self.member_count).filter(|member| *member != leader).collect();
+        let mut followers: Vec<usize> =
+            (0..self.member_count).filter(|member| *member != leader).collect();
         // Elections break ties by id, so vary the followers' parts.
         followers.rotate_left(round % (self.member_count - 1));
         followers
@@ -174,11 +199,15 @@ impl Testbed {
             Scenario::Silent => return self.partition(touches(leader)).await,
             Scenario::Deaf => return self.partition(|(_, to)| to == leader).await,
             Scenario::Mute => return self.partition(|(from, _)| from == leader).await,
-            Scenario::QuorumLoss => return self.partition(|link| !touches(followers[0])(link)).await,
+            Scenario::QuorumLoss => {
+                return self.partition(|link| !touches(followers[0])(link)).await;
+            }
             Scenario::LeaseTrap => {
                 let bridge = touches(followers[0]);
                 let isolated = touches(followers[3]);
-                return self.partition(|link| isolated(link) || touches(leader)(link) && !bridge(link)).await;
+                return self
+                    .partition(|link| isolated(link) || touches(leader)(link) && !bridge(link))
+                    .await;
             }
             Scenario::Kill | Scenario::ProxyKill => {
                 self.kill(leader).await;
@@ -202,7 +231,8 @@ impl Testbed {
             }
             Scenario::Outage | Scenario::Heal => {
                 self.network.block(touches(leader)).await?;
-                sleep(if self.scenario == Scenario::Outage { OUTAGE } else { LONG_PARTITION }).await;
+                sleep(if self.scenario == Scenario::Outage { OUTAGE } else { LONG_PARTITION })
+                    .await;
                 self.network.block(|_| false).await?;
             }
             Scenario::Snapshot => {
@@ -212,7 +242,12 @@ impl Testbed {
                 self.cluster.spawn(followers[0])?;
             }
             Scenario::Loss | Scenario::Delay | Scenario::Cpu => {
-                sleep(IMPAIRED_ROUND.min(end.saturating_duration_since(Instant::now())).saturating_sub(SETTLE)).await;
+                sleep(
+                    IMPAIRED_ROUND
+                        .min(end.saturating_duration_since(Instant::now()))
+                        .saturating_sub(SETTLE),
+                )
+                .await;
             }
         }
         Ok(true)
@@ -231,7 +266,8 @@ impl Testbed {
     }
 
     async fn wait_for_failover(&mut self, timeout: Duration) -> bool {
-        // A quorum must serve: in a partial partition, a leader that is deposed at once can still acknowledge a write.
+        // A quorum must serve: in a partial partition, a leader that is deposed at once can still
+        // acknowledge a write.
         let quorum = self.member_count / 2 + 1;
         let since = Instant::now() + SIGNAL_GRACE_PERIOD;
         let has_leader = self.history.wait_for_members(quorum, since, timeout).await.is_some();
@@ -246,10 +282,15 @@ impl Testbed {
     }
 
     async fn snapshots_sent(&self, leader: usize) -> Result<Option<u64>> {
-        if self.scenario == Scenario::Snapshot { snapshots::count_sent(&self.cluster, leader).await.map(Some) } else { Ok(None) }
+        if self.scenario == Scenario::Snapshot {
+            snapshots::count_sent(&self.cluster, leader).await.map(Some)
+        } else {
+            Ok(None)
+        }
     }
 
-    /// Reads all keys from every member that serves. Returns the numbers of acknowledged and of lost writes.
+    /// Reads all keys from every member that serves. Returns the numbers of acknowledged and of
+    /// lost writes.
     async fn verify_writes(&mut self, all_serve: bool) -> Result<(usize, usize)> {
         let read_at = Instant::now();
         let mut stored = Vec::new();
@@ -261,7 +302,11 @@ impl Testbed {
             }
             match keys {
                 Ok(keys) => stored.push(keys),
-                Err(error) if all_serve => return Err(error.context(format!("cannot read the keys of member {}", member + 1))),
+                Err(error) if all_serve => {
+                    return Err(
+                        error.context(format!("cannot read the keys of member {}", member + 1))
+                    );
+                }
                 Err(_) => {}
             }
         }
@@ -272,7 +317,8 @@ impl Testbed {
     }
 }
 
-/// The random part keeps failures out of phase with heartbeats, and with the failures of parallel runs.
+/// The random part keeps failures out of phase with heartbeats, and with the failures of parallel
+/// runs.
 async fn settle() {
     sleep(SETTLE + Duration::from_millis(RandomState::new().hash_one(()) % 500)).await;
 }

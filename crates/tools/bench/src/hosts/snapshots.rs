@@ -12,7 +12,8 @@ use tokio::net::TcpStream;
 /// Number and size of the values in a snapshot: 64 MiB in total.
 const VALUES: usize = 256;
 const VALUE_BYTES: usize = 256 << 10;
-/// Number of writes after which an etcd leader with [`settings`] has compacted the entries that a stopped follower needs.
+/// Number of writes after which an etcd leader with [`settings`] has compacted the entries that a
+/// stopped follower needs.
 const MISSED_WRITES: usize = 300;
 /// An etcd leader does not compact its log for this long after it has sent a snapshot.
 const LOG_RETENTION: Duration = Duration::from_secs(30);
@@ -25,7 +26,9 @@ pub(super) fn settings(server: FailoverServerKind) -> &'static [&'static str] {
             &["--snapshot-count=100", "--experimental-snapshot-catchup-entries=50"]
         }
         // A low snapCount would fill the disk in a long run.
-        FailoverServerKind::QuorateZookeeper | FailoverServerKind::Zookeeper => &["snapSizeLimitInKb=16384"],
+        FailoverServerKind::QuorateZookeeper | FailoverServerKind::Zookeeper => {
+            &["snapSizeLimitInKb=16384"]
+        }
     }
 }
 
@@ -39,7 +42,11 @@ pub(super) async fn fill(cluster: &FailoverTestCluster) -> Result<()> {
 }
 
 /// Prevents a stopped follower from catching up from the leader's log.
-pub(super) async fn outdate(cluster: &FailoverTestCluster, leader: usize, follower: usize) -> Result<()> {
+pub(super) async fn outdate(
+    cluster: &FailoverTestCluster,
+    leader: usize,
+    follower: usize,
+) -> Result<()> {
     match cluster {
         FailoverTestCluster::Etcd(_) => {
             tokio::time::sleep(LOG_RETENTION).await;
@@ -53,9 +60,10 @@ pub(super) async fn outdate(cluster: &FailoverTestCluster, leader: usize, follow
 /// Reads the number of sent snapshots from a member's metrics.
 pub(super) async fn count_sent(cluster: &FailoverTestCluster, member: usize) -> Result<u64> {
     let (request, metric) = match cluster {
-        FailoverTestCluster::Etcd(_) => {
-            ("GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n", "etcd_network_snapshot_send_success")
-        }
+        FailoverTestCluster::Etcd(_) => (
+            "GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n",
+            "etcd_network_snapshot_send_success",
+        ),
         FailoverTestCluster::ZooKeeper(_) => ("mntr", "zk_snap_count"),
     };
     let address = &cluster.client_addresses()[member];
@@ -65,7 +73,14 @@ pub(super) async fn count_sent(cluster: &FailoverTestCluster, member: usize) -> 
         stream.write_all(request.as_bytes()).await?;
         stream.read_to_string(&mut response).await
     };
-    let result = tokio::time::timeout(METRICS_TIMEOUT, exchange).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    let result = tokio::time::timeout(METRICS_TIMEOUT, exchange)
+        .await
+        .unwrap_or_else(|elapsed| Err(elapsed.into()));
     result.with_context(|| format!("cannot read the metrics of {address}"))?;
-    Ok(response.lines().filter_map(|line| line.strip_prefix(metric)?.split_whitespace().last()?.parse::<u64>().ok()).sum())
+    Ok(response
+        .lines()
+        .filter_map(|line| {
+            line.strip_prefix(metric)?.split_whitespace().last()?.parse::<u64>().ok()
+        })
+        .sum())
 }

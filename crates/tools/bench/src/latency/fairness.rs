@@ -1,4 +1,5 @@
-//! `quorate bench fairness`: the p99 of a quiet client, alone and beside one misbehaving client of the same member.
+//! `quorate bench fairness`: the p99 of a quiet client, alone and beside one misbehaving client of
+//! the same member.
 
 use super::noise::{Client, Noise, Server};
 use super::sampler::{SampleError, with_timeout};
@@ -57,9 +58,12 @@ pub(crate) async fn measure(options: &FairnessArgs) -> Result<String> {
         let name = value_name(&kind);
         eprintln!("measuring {name}");
 
-        let layout = ClusterLayout::loopback(options.members, options.servers.dir.as_deref(), options.tls)?;
+        let layout =
+            ClusterLayout::loopback(options.members, options.servers.dir.as_deref(), options.tls)?;
         let cluster = program.start(layout, &[QUOTA_FLAG.to_owned()]).await?;
-        let result = async { measure_member(&cluster, settle(&cluster, kind).await?, &name, options).await }.await;
+        let result =
+            async { measure_member(&cluster, settle(&cluster, kind).await?, &name, options).await }
+                .await;
         cluster.shutdown().await;
         rows.extend(result.with_context(|| name.to_string())?);
     }
@@ -67,8 +71,9 @@ pub(crate) async fn measure(options: &FairnessArgs) -> Result<String> {
     if options.servers.output.is_json() {
         return Ok(format!("{}\n", serde_json::json!({"results": rows})));
     }
-    let mut text =
-        "| Server | Beside | Read p99, ms | Ratio | Write p99, ms | Ratio |\n|---|---|---:|---:|---:|---:|\n".to_owned();
+    let mut text = "| Server | Beside | Read p99, ms | Ratio | Write p99, ms | Ratio |\n\
+         |---|---|---:|---:|---:|---:|\n"
+        .to_owned();
     for Row { server, beside, outcome } in rows {
         let beside = beside.as_deref().unwrap_or("no client");
         let cells = match outcome {
@@ -82,7 +87,12 @@ pub(crate) async fn measure(options: &FairnessArgs) -> Result<String> {
     Ok(text)
 }
 
-async fn measure_member(cluster: &FailoverTestCluster, member: usize, name: &str, options: &FairnessArgs) -> Result<Vec<Row>> {
+async fn measure_member(
+    cluster: &FailoverTestCluster,
+    member: usize,
+    name: &str,
+    options: &FairnessArgs,
+) -> Result<Vec<Row>> {
     let server = match cluster {
         FailoverTestCluster::Etcd(cluster) => Server::Etcd(cluster.endpoints().swap_remove(member)),
         FailoverTestCluster::ZooKeeper(ensemble) => {
@@ -101,20 +111,27 @@ async fn measure_member(cluster: &FailoverTestCluster, member: usize, name: &str
     let mut rows = vec![Row { server: name.to_owned(), beside: None, outcome: measured(alone) }];
     for noise in &options.beside {
         let result = measure_beside(&server, Some(*noise), options.seconds).await;
-        let outcome = result.map_or_else(|error| Outcome::Failed { error: error.to_string() }, measured);
+        let outcome =
+            result.map_or_else(|error| Outcome::Failed { error: error.to_string() }, measured);
         rows.push(Row { server: name.to_owned(), beside: Some(value_name(noise)), outcome });
     }
     Ok(rows)
 }
 
 /// Returns the quiet client's p99 for reads and for writes, in milliseconds.
-async fn measure_beside(server: &Server, noise: Option<Noise>, duration: Duration) -> Result<[f64; 2], SampleError> {
+async fn measure_beside(
+    server: &Server,
+    noise: Option<Noise>,
+    duration: Duration,
+) -> Result<[f64; 2], SampleError> {
     let mut quiet = with_timeout(Client::open(server, 1)).await?;
     let (started, has_started) = oneshot::channel();
     let (stop, is_stopped) = oneshot::channel();
     let server = server.clone();
     // On this thread, the other client's work would count as the server's latency.
-    let other = tokio::task::spawn_blocking(move || noise.map_or(Ok(()), |noise| misbehave(&server, noise, started, is_stopped)));
+    let other = tokio::task::spawn_blocking(move || {
+        noise.map_or(Ok(()), |noise| misbehave(&server, noise, started, is_stopped))
+    });
     let _ = has_started.await;
 
     let started_at = Instant::now();

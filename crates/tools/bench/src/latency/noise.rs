@@ -1,4 +1,5 @@
-//! The clients of the fairness benchmark: one that sends a request at a time, and the ways in which another misbehaves.
+//! The clients of the fairness benchmark: one that sends a request at a time, and the ways in which
+//! another misbehaves.
 
 use super::VALUE;
 use super::sampler::{SampleError, timed};
@@ -27,7 +28,8 @@ const UPLOAD_BYTES: usize = 100;
 const UPLOAD_INTERVAL: Duration = Duration::from_millis(10);
 const SESSION_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// The behavior of the misbehaving client, in the order of measurement. Large writes leave work behind, so they are last.
+/// The behavior of the misbehaving client, in the order of measurement. Large writes leave work
+/// behind, so they are last.
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum, Debug)]
 pub(crate) enum Noise {
     /// Sends 1 MB at 10 kB/s
@@ -61,12 +63,20 @@ impl Client {
     pub(super) async fn open(server: &Server, number: u64) -> Result<Client, SampleError> {
         match server {
             Server::Etcd(endpoint) => {
-                let connection = etcd::Connection::open(&Target::anonymous(endpoint)).await.map_err(SampleError::Setup)?;
+                let connection = etcd::Connection::open(&Target::anonymous(endpoint))
+                    .await
+                    .map_err(SampleError::Setup)?;
                 Ok(Client::Etcd(connection, keys::key(number, KEY_BYTES)))
             }
             Server::ZooKeeper(address, tls) => {
-                let mut connection =
-                    zookeeper_client::Connection::handshake(address, tls, &Default::default(), SESSION_TIMEOUT, 0).await?;
+                let mut connection = zookeeper_client::Connection::handshake(
+                    address,
+                    tls,
+                    &Default::default(),
+                    SESSION_TIMEOUT,
+                    0,
+                )
+                .await?;
                 let node = format!("/client-{:x}", connection.session().id);
                 connection.write(zookeeper::create(node.clone(), &Bytes::new())).await?;
                 Ok(Client::ZooKeeper(Box::new(connection), node))
@@ -77,10 +87,20 @@ impl Client {
     pub(super) async fn write(&mut self, value: Bytes) -> Result<Duration, SampleError> {
         match self {
             Client::Etcd(connection, key) => {
-                timed(keys::client(connection).put(PutRequest { key: key.clone(), value, ..Default::default() })).await
+                timed(keys::client(connection).put(PutRequest {
+                    key: key.clone(),
+                    value,
+                    ..Default::default()
+                }))
+                .await
             }
             Client::ZooKeeper(connection, node) => {
-                timed(connection.write(WriteOp::SetData { path: node.clone(), data: Some(value), version: -1 })).await
+                timed(connection.write(WriteOp::SetData {
+                    path: node.clone(),
+                    data: Some(value),
+                    version: -1,
+                }))
+                .await
             }
         }
     }
@@ -88,9 +108,15 @@ impl Client {
     pub(super) async fn read(&mut self) -> Result<Duration, SampleError> {
         match self {
             Client::Etcd(connection, key) => {
-                timed(keys::client(connection).range(RangeRequest { key: key.clone(), ..Default::default() })).await
+                timed(
+                    keys::client(connection)
+                        .range(RangeRequest { key: key.clone(), ..Default::default() }),
+                )
+                .await
             }
-            Client::ZooKeeper(connection, node) => timed(connection.read(QueryOp::GetData { path: node.clone() }, false)).await,
+            Client::ZooKeeper(connection, node) => {
+                timed(connection.read(QueryOp::GetData { path: node.clone() }, false)).await
+            }
         }
     }
 
@@ -106,13 +132,27 @@ impl Client {
         let result = match self {
             Client::Etcd(connection, _) => {
                 let kind = if is_write { etcd::Kind::Put } else { etcd::Kind::Range };
-                let workload =
-                    RequestWorkload { kind, clients, total: u64::MAX, keys: 1, key_size: KEY_BYTES, value, random_values: false };
+                let workload = RequestWorkload {
+                    kind,
+                    clients,
+                    total: u64::MAX,
+                    keys: 1,
+                    key_size: KEY_BYTES,
+                    value,
+                    random_values: false,
+                };
                 workload.run(&[connection], Rc::new(drop)).await.map(drop)
             }
             Client::ZooKeeper(mut connection, node) => {
                 let kind = if is_write { zookeeper::Kind::Set } else { zookeeper::Kind::Get };
-                let workload = ClientWorkload { kind, node, count: u64::MAX, window: clients as usize, value, seed: None };
+                let workload = ClientWorkload {
+                    kind,
+                    node,
+                    count: u64::MAX,
+                    window: clients as usize,
+                    value,
+                    seed: None,
+                };
                 workload.run(connection.raw(), &RefCell::default(), Rc::new(drop)).await
             }
         };
@@ -124,13 +164,20 @@ impl Client {
         match self {
             Client::Etcd(mut connection, _) => {
                 // A gRPC message begins with a flag for compression, and its length.
-                let chunks = futures_util::stream::unfold(Bytes::from([&[0], &length[..]].concat()), async |chunk| {
-                    tokio::time::sleep(UPLOAD_INTERVAL).await;
-                    Some((Ok::<_, Infallible>(Frame::data(chunk)), Bytes::from_static(&[0; UPLOAD_BYTES])))
-                });
-                let request = http::Request::post(format!("{}etcdserverpb.KV/Put", connection.origin()))
-                    .header("content-type", "application/grpc")
-                    .body(tonic::body::Body::new(StreamBody::new(chunks)));
+                let chunks = futures_util::stream::unfold(
+                    Bytes::from([&[0], &length[..]].concat()),
+                    async |chunk| {
+                        tokio::time::sleep(UPLOAD_INTERVAL).await;
+                        Some((
+                            Ok::<_, Infallible>(Frame::data(chunk)),
+                            Bytes::from_static(&[0; UPLOAD_BYTES]),
+                        ))
+                    },
+                );
+                let request =
+                    http::Request::post(format!("{}etcdserverpb.KV/Put", connection.origin()))
+                        .header("content-type", "application/grpc")
+                        .body(tonic::body::Body::new(StreamBody::new(chunks)));
                 let response = connection.call(request.expect("the request is valid")).await;
                 response.map(drop).map_err(|error| SampleError::Setup(anyhow!("{error}")))
             }
@@ -150,7 +197,9 @@ impl Noise {
     pub(super) fn value(self) -> Bytes {
         match self {
             Noise::SlowUpload | Noise::SmallReads | Noise::SmallWrites => VALUE.into(),
-            Noise::Frozen | Noise::LargeReads | Noise::LargeWrites => vec![b'x'; LARGE_BYTES].into(),
+            Noise::Frozen | Noise::LargeReads | Noise::LargeWrites => {
+                vec![b'x'; LARGE_BYTES].into()
+            }
         }
     }
 }

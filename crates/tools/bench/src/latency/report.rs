@@ -23,28 +23,41 @@ impl Report {
         self.probes.entry(topology).or_default().extend(samples);
     }
 
-    pub(super) fn add(&mut self, operation: Operation, role: Role, topology: Topology, is_quorate: bool, samples: Samples) {
+    pub(super) fn add(
+        &mut self,
+        operation: Operation,
+        role: Role,
+        topology: Topology,
+        is_quorate: bool,
+        samples: Samples,
+    ) {
         let cell = self.rows.entry((operation, role)).or_default().entry(topology).or_default();
         let all_rounds = if is_quorate { &mut cell.quorate } else { &mut cell.original };
         all_rounds.extend(samples);
     }
 
     pub(super) fn markdown(&self) -> String {
-        let median = |samples: &Samples| median_ms(samples).map_or("-".to_owned(), |median| format!("{median:.1}"));
+        let median = |samples: &Samples| {
+            median_ms(samples).map_or("-".to_owned(), |median| format!("{median:.1}"))
+        };
 
         let mut text = "Median latency in milliseconds: Quorate / the original.\n\n".to_owned();
         text += &table_row("Operation", "Clients at", self.probes.keys().map(Topology::to_string));
         text += &format!("|---|---|{}\n", "---:|".repeat(self.probes.len()));
         text += &table_row("Measured round trip", "", self.probes.values().map(median));
         for ((operation, role), cells) in &self.rows {
-            let cells = cells.values().map(|cell| format!("{} / {}", median(&cell.quorate), median(&cell.original)));
+            let cells = cells
+                .values()
+                .map(|cell| format!("{} / {}", median(&cell.quorate), median(&cell.original)));
             text += &table_row(operation.title(), role.name(), cells);
         }
         text
     }
 
     pub(super) fn json(&self) -> String {
-        let summary = |samples: &Samples| median_ms(samples).map(|median| json!({"median_ms": median, "samples": samples.len()}));
+        let summary = |samples: &Samples| {
+            median_ms(samples).map(|median| json!({"median_ms": median, "samples": samples.len()}))
+        };
 
         let mut results: Vec<Value> = Vec::new();
         for ((operation, role), cells) in &self.rows {

@@ -22,11 +22,15 @@ pub(super) struct Sampler {
 
 impl Sampler {
     /// Sets up all clients concurrently. `open` receives the client's index.
-    pub(super) async fn open<C>(&self, open: impl AsyncFn(u32) -> Result<C, SampleError>) -> Result<Vec<C>, SampleError> {
+    pub(super) async fn open<C>(
+        &self,
+        open: impl AsyncFn(u32) -> Result<C, SampleError>,
+    ) -> Result<Vec<C>, SampleError> {
         with_timeout(try_join_all((0..self.clients).map(|index| open(index)))).await
     }
 
-    /// Makes each client repeat `operation`, which returns its latency. Each client takes at least one sample.
+    /// Makes each client repeat `operation`, which returns its latency. Each client takes at least
+    /// one sample.
     pub(super) async fn run<C>(
         &self,
         clients: &mut [C],
@@ -53,13 +57,17 @@ impl Sampler {
 }
 
 /// Returns the latency of a request.
-pub(super) async fn timed<T, E: Into<SampleError>>(request: impl Future<Output = Result<T, E>>) -> Result<Duration, SampleError> {
+pub(super) async fn timed<T, E: Into<SampleError>>(
+    request: impl Future<Output = Result<T, E>>,
+) -> Result<Duration, SampleError> {
     let sent_at = Instant::now();
     request.await.map_err(Into::into)?;
     Ok(sent_at.elapsed())
 }
 
-pub(super) async fn with_timeout<T>(future: impl Future<Output = Result<T, SampleError>>) -> Result<T, SampleError> {
+pub(super) async fn with_timeout<T>(
+    future: impl Future<Output = Result<T, SampleError>>,
+) -> Result<T, SampleError> {
     tokio::time::timeout(TIMEOUT, future).await.map_err(|_| SampleError::Timeout)?
 }
 
@@ -93,9 +101,13 @@ impl fmt::Display for SampleError {
             SampleError::Setup(error) => write!(f, "{error:#}"),
             SampleError::ZooKeeper(ClientError::Connection(reason)) => f.write_str(reason),
             SampleError::Etcd(status) => write!(f, "a request failed: {}", status.message()),
-            SampleError::ZooKeeper(ClientError::Rejected(code)) => write!(f, "a request failed with error {code}"),
+            SampleError::ZooKeeper(ClientError::Rejected(code)) => {
+                write!(f, "a request failed with error {code}")
+            }
             SampleError::UnexpectedReply(request) => write!(f, "unexpected reply to {request}"),
-            SampleError::TwoLockHolders => f.write_str("a client acquired a lock before its holder released it"),
+            SampleError::TwoLockHolders => {
+                f.write_str("a client acquired a lock before its holder released it")
+            }
             SampleError::Timeout => write!(f, "no response within {} s", TIMEOUT.as_secs()),
         }
     }

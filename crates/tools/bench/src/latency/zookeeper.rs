@@ -16,17 +16,32 @@ const WARM_UP_TIME: Duration = Duration::from_secs(5);
 const WARM_UP_WINDOW: usize = 200;
 
 /// Measures each operation at one server.
-pub(super) async fn measure(address: &str, sampler: &Sampler) -> Result<Vec<(Operation, Samples)>, SampleError> {
+pub(super) async fn measure(
+    address: &str,
+    sampler: &Sampler,
+) -> Result<Vec<(Operation, Samples)>, SampleError> {
     let mut clients = sampler.open(async |_| Client::open(address).await).await?;
-    let syncs = sampler.run(&mut clients, async |client| timed(client.connection.read(sync(&client.node), false)).await).await?;
-    let writes = sampler.run(&mut clients, async |client| timed(client.connection.write(set_data(&client.node))).await).await?;
+    let syncs = sampler
+        .run(&mut clients, async |client| {
+            timed(client.connection.read(sync(&client.node), false)).await
+        })
+        .await?;
+    let writes = sampler
+        .run(&mut clients, async |client| {
+            timed(client.connection.write(set_data(&client.node))).await
+        })
+        .await?;
     join_all(clients.into_iter().map(|client| client.connection.close())).await;
 
     let mut locks = sampler.open(async |_| Lock::open(address).await).await?;
     let hand_overs = sampler.run(&mut locks, Lock::hand_over).await?;
     join_all(locks.into_iter().flat_map(|lock| [lock.holder.close(), lock.waiter.close()])).await;
 
-    Ok(vec![(Operation::Sync, syncs), (Operation::SetData, writes), (Operation::ZooKeeperLock, hand_overs)])
+    Ok(vec![
+        (Operation::Sync, syncs),
+        (Operation::SetData, writes),
+        (Operation::ZooKeeperLock, hand_overs),
+    ])
 }
 
 /// Sends unmeasured requests to all servers, so that a JVM compiles its code.
@@ -39,7 +54,10 @@ async fn warm_up_server(address: &str) -> Result<(), SampleError> {
     let Client { mut connection, node } = Client::open(address).await?;
 
     while started_at.elapsed() < WARM_UP_TIME {
-        for request in [RequestWithHeader::write(0, set_data(&node)), RequestWithHeader::read(0, sync(&node), false)] {
+        for request in [
+            RequestWithHeader::write(0, set_data(&node)),
+            RequestWithHeader::read(0, sync(&node), false),
+        ] {
             for reply in connection.pipeline(&mut vec![request; WARM_UP_WINDOW]).await? {
                 reply.map_err(ClientError::Rejected)?;
             }
@@ -58,7 +76,12 @@ struct Client {
 impl Client {
     async fn open(address: &str) -> Result<Client, SampleError> {
         let mut connection = Connection::open(address, SESSION_TIMEOUT).await?;
-        let node = create(&mut connection, "/client-".to_owned(), CreateMode::Persistent { sequential: true }).await?;
+        let node = create(
+            &mut connection,
+            "/client-".to_owned(),
+            CreateMode::Persistent { sequential: true },
+        )
+        .await?;
         Ok(Client { connection, node })
     }
 }
@@ -74,24 +97,29 @@ struct Lock {
 impl Lock {
     async fn open(address: &str) -> Result<Lock, SampleError> {
         let Client { connection: mut holder, node: parent } = Client::open(address).await?;
-        let (holder_node, waiter) = tokio::join!(enqueue(&mut holder, &parent), Connection::open(address, SESSION_TIMEOUT));
+        let (holder_node, waiter) =
+            tokio::join!(enqueue(&mut holder, &parent), Connection::open(address, SESSION_TIMEOUT));
         Ok(Lock { parent, holder, holder_node: holder_node?, waiter: waiter? })
     }
 
-    /// Returns the time from the holder's `delete` request until the waiter has seen that it is first. The two then swap roles.
+    /// Returns the time from the holder's `delete` request until the waiter has seen that it is
+    /// first. The two then swap roles.
     async fn hand_over(&mut self) -> Result<Duration, SampleError> {
         let waiter_node = enqueue(&mut self.waiter, &self.parent).await?;
         self.waiter.read(QueryOp::GetData { path: self.holder_node.clone() }, true).await?;
 
         let released_at = Instant::now();
-        let release = self.holder.write(WriteOp::Delete { path: self.holder_node.clone(), version: -1 });
+        let release =
+            self.holder.write(WriteOp::Delete { path: self.holder_node.clone(), version: -1 });
         let acquire = async {
             self.waiter.event().await?;
-            let reply = self.waiter.read(QueryOp::GetChildren { path: self.parent.clone() }, false).await?;
+            let reply =
+                self.waiter.read(QueryOp::GetChildren { path: self.parent.clone() }, false).await?;
             Ok((reply, released_at.elapsed()))
         };
         let (_, (reply, latency)) = tokio::try_join!(release, acquire)?;
-        if !matches!(reply, ReplyBody::Response(OpResponse::Children { children, .. }) if children.len() == 1) {
+        if !matches!(reply, ReplyBody::Response(OpResponse::Children { children, .. }) if children.len() == 1)
+        {
             return Err(SampleError::UnexpectedReply("getChildren"));
         }
 
@@ -106,7 +134,11 @@ async fn enqueue(connection: &mut Connection, parent: &str) -> Result<String, Sa
 }
 
 /// Returns the path of the new node.
-async fn create(connection: &mut Connection, prefix: String, mode: CreateMode) -> Result<String, SampleError> {
+async fn create(
+    connection: &mut Connection,
+    prefix: String,
+    mode: CreateMode,
+) -> Result<String, SampleError> {
     match connection.write(create_with_mode(prefix, &VALUE.into(), mode)).await? {
         ReplyBody::Response(OpResponse::Created { path, .. }) => Ok(path),
         _ => Err(SampleError::UnexpectedReply("create")),

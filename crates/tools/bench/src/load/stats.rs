@@ -19,14 +19,16 @@ pub(crate) struct RequestStats {
 
 impl Default for RequestStats {
     fn default() -> RequestStats {
-        let latency = Histogram::new_with_bounds(1, LATENCY_NANOS_MAX, 3).expect("histogram bounds are valid");
+        let latency = Histogram::new_with_bounds(1, LATENCY_NANOS_MAX, 3)
+            .expect("histogram bounds are valid");
         RequestStats { latency, failed: 0, first_error: None }
     }
 }
 
 impl RequestStats {
     pub(crate) fn record_success(&mut self, latency: Duration) {
-        self.latency.saturating_record(u64::try_from(latency.as_nanos()).unwrap_or(LATENCY_NANOS_MAX));
+        self.latency
+            .saturating_record(u64::try_from(latency.as_nanos()).unwrap_or(LATENCY_NANOS_MAX));
     }
 
     pub(crate) fn failed(&mut self, reason: &str) {
@@ -37,7 +39,9 @@ impl RequestStats {
     /// Fails if there were only errors.
     pub(crate) fn require_success(self) -> Result<RequestStats> {
         match &self.first_error {
-            Some(reason) if self.latency.is_empty() => Err(anyhow!("all requests failed; first error: {reason}")),
+            Some(reason) if self.latency.is_empty() => {
+                Err(anyhow!("all requests failed; first error: {reason}"))
+            }
             _ => Ok(self),
         }
     }

@@ -42,7 +42,8 @@ pub(crate) struct ClientWorkload {
 }
 
 impl ClientWorkload {
-    /// Runs the workload in the session established on `stream`. `received` holds bytes that were read but not yet consumed.
+    /// Runs the workload in the session established on `stream`. `received` holds bytes that were
+    /// read but not yet consumed.
     pub(crate) async fn run(
         self,
         (stream, received): (&mut Stream, &mut BytesMut),
@@ -70,11 +71,15 @@ impl ClientWorkload {
             }
             let now = Instant::now();
             let mut stats = stats.borrow_mut();
-            while let Some(frame) = client::frame(received, self.value.len() + REPLY_OVERHEAD_BYTES)? {
+            while let Some(frame) =
+                client::frame(received, self.value.len() + REPLY_OVERHEAD_BYTES)?
+            {
                 // Replies arrive in request order.
-                let sent_at = in_flight.pop_front().context("received a reply with no request pending")?;
+                let sent_at =
+                    in_flight.pop_front().context("received a reply with no request pending")?;
                 // xid, zxid, err
-                match frame.get(12..).and_then(<[u8]>::first_chunk).copied().map(i32::from_be_bytes) {
+                match frame.get(12..).and_then(<[u8]>::first_chunk).copied().map(i32::from_be_bytes)
+                {
                     Some(0) => stats.record_success(now - sent_at),
                     Some(code) => stats.failed(&format!("error {code}")),
                     None => bail!("received a truncated reply"),
@@ -91,13 +96,20 @@ impl ClientWorkload {
     fn encode(&self, number: u64, out: &mut BytesMut) {
         let xid = i32::try_from(number % (1 << 30)).expect("value is below 2^30") + 1000;
         let value = || randomize(&self.value, self.seed.map(|seed| seed + number));
-        let set =
-            || RequestWithHeader::write(xid, WriteOp::SetData { path: self.node.clone(), data: Some(value()), version: -1 });
-        let get = || RequestWithHeader::read(xid, QueryOp::GetData { path: self.node.clone() }, false);
+        let set = || {
+            RequestWithHeader::write(
+                xid,
+                WriteOp::SetData { path: self.node.clone(), data: Some(value()), version: -1 },
+            )
+        };
+        let get =
+            || RequestWithHeader::read(xid, QueryOp::GetData { path: self.node.clone() }, false);
         let request = match self.kind {
             Kind::Get => get(),
             Kind::Set => set(),
-            Kind::Create => RequestWithHeader::write(xid, create(format!("{}-{number}", self.node), &value())),
+            Kind::Create => {
+                RequestWithHeader::write(xid, create(format!("{}-{number}", self.node), &value()))
+            }
             Kind::Mixed if number % 10 < 3 => set(),
             Kind::Mixed => get(),
         };
@@ -131,16 +143,26 @@ mod tests {
     #[tokio::test]
     async fn error_replies_do_not_count_as_successes() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut stream = Stream::plain(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
+        let mut stream =
+            Stream::plain(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
         let (mut server, _) = listener.accept().await.unwrap();
         for code in [-101, 0, -102] {
             server.write_all(&[16, 1000, 0, 1, code].map(i32::to_be_bytes).concat()).await.unwrap();
         }
-        let workload =
-            ClientWorkload { kind: Kind::Get, node: "/a".to_owned(), count: 3, window: 3, value: Bytes::new(), seed: None };
+        let workload = ClientWorkload {
+            kind: Kind::Get,
+            node: "/a".to_owned(),
+            count: 3,
+            window: 3,
+            value: Bytes::new(),
+            seed: None,
+        };
         let stats = RefCell::default();
         workload.run((&mut stream, &mut BytesMut::new()), &stats, Rc::new(drop)).await.unwrap();
         let stats = stats.into_inner();
-        assert_eq!((stats.latency.len(), stats.failed, stats.first_error.as_deref()), (1, 2, Some("error -101")));
+        assert_eq!(
+            (stats.latency.len(), stats.failed, stats.first_error.as_deref()),
+            (1, 2, Some("error -101"))
+        );
     }
 }

@@ -24,13 +24,28 @@ pub(super) fn root() -> String {
 }
 
 /// Connects `count` clients, round-robin across `servers`.
-pub(super) async fn connect(servers: &[String], tls: &ZkTlsArgs, digest: Option<&Bytes>, count: u32) -> Result<Vec<Connection>> {
+pub(super) async fn connect(
+    servers: &[String],
+    tls: &ZkTlsArgs,
+    digest: Option<&Bytes>,
+    count: u32,
+) -> Result<Vec<Connection>> {
     let mut clients = Vec::new();
     for index in 0..count as usize {
-        let client = Connection::handshake(&servers[index % servers.len()], tls, &Default::default(), SESSION_TIMEOUT, 0).await;
+        let client = Connection::handshake(
+            &servers[index % servers.len()],
+            tls,
+            &Default::default(),
+            SESSION_TIMEOUT,
+            0,
+        )
+        .await;
         let mut client = client.map_err(|error| anyhow!(error_message(&error)))?;
         if digest.is_some() {
-            client.authenticate("digest", digest.cloned()).await.map_err(|error| anyhow!(error_message(&error)))?;
+            client
+                .authenticate("digest", digest.cloned())
+                .await
+                .map_err(|error| anyhow!(error_message(&error)))?;
         }
         clients.push(client);
     }
@@ -40,9 +55,15 @@ pub(super) async fn connect(servers: &[String], tls: &ZkTlsArgs, digest: Option<
 /// Creates the node that each client reads or writes.
 pub(super) async fn prepare(clients: &mut [Connection], value: &Bytes) -> Result<()> {
     let Some(first) = clients.first_mut() else { return Ok(()) };
-    first.write(create(root(), &Bytes::new())).await.map_err(|error| anyhow!(error_message(&error)))?;
+    first
+        .write(create(root(), &Bytes::new()))
+        .await
+        .map_err(|error| anyhow!(error_message(&error)))?;
     for (index, client) in clients.iter_mut().enumerate() {
-        client.write(create(node(index), value)).await.map_err(|error| anyhow!(error_message(&error)))?;
+        client
+            .write(create(node(index), value))
+            .await
+            .map_err(|error| anyhow!(error_message(&error)))?;
     }
     Ok(())
 }
@@ -65,7 +86,8 @@ pub(super) async fn run(
         ZooKeeperWorkload::Mixed => Kind::Mixed,
     };
     for (index, mut client) in clients.into_iter().enumerate() {
-        let request_count = options.total / count + u64::from((index as u64) < options.total % count);
+        let request_count =
+            options.total / count + u64::from((index as u64) < options.total % count);
         let requests = ClientWorkload {
             kind,
             node: node(index),
@@ -76,7 +98,9 @@ pub(super) async fn run(
         };
         let stats = Rc::clone(&stats);
         let progress = progress_callback(bar);
-        running.push(tasks.spawn_local(async move { requests.run(client.raw(), &stats, progress).await.map(|()| client) }));
+        running.push(tasks.spawn_local(async move {
+            requests.run(client.raw(), &stats, progress).await.map(|()| client)
+        }));
     }
     let mut clients = Vec::new();
     tasks
@@ -93,10 +117,21 @@ pub(super) async fn run(
 }
 
 /// Writes the root node, one request at a time, until `is_done` is set.
-pub(super) async fn write_until(mut client: Connection, value: &Bytes, is_done: &Cell<bool>) -> Result<RequestStats> {
+pub(super) async fn write_until(
+    mut client: Connection,
+    value: &Bytes,
+    is_done: &Cell<bool>,
+) -> Result<RequestStats> {
     let stats = RefCell::new(RequestStats::default());
     while !is_done.get() {
-        let write = ClientWorkload { kind: Kind::Set, node: root(), count: 1, window: 1, value: value.clone(), seed: None };
+        let write = ClientWorkload {
+            kind: Kind::Set,
+            node: root(),
+            count: 1,
+            window: 1,
+            value: value.clone(),
+            seed: None,
+        };
         write.run(client.raw(), &stats, Rc::new(drop)).await?;
     }
     client.close().await;
@@ -106,9 +141,15 @@ pub(super) async fn write_until(mut client: Connection, value: &Bytes, is_done: 
 /// Deletes the nodes created by this run, children first.
 pub(super) async fn clean(client: &mut Connection) -> Result<(), ClientError> {
     let listed = client.read(QueryOp::GetChildren { path: root() }, false).await?;
-    if let zookeeper_wire::client::ReplyBody::Response(znodes::OpResponse::Children { children, .. }) = listed {
+    if let zookeeper_wire::client::ReplyBody::Response(znodes::OpResponse::Children {
+        children,
+        ..
+    }) = listed
+    {
         for batch in children.chunks(DELETE_BATCH_SIZE) {
-            let deletes = batch.iter().map(|name| WriteOp::Delete { path: format!("{}/{name}", root()), version: -1 });
+            let deletes = batch
+                .iter()
+                .map(|name| WriteOp::Delete { path: format!("{}/{name}", root()), version: -1 });
             client.write(WriteOp::Multi(deletes.collect())).await?;
         }
     }

@@ -28,7 +28,8 @@ pub(crate) struct Ensemble {
 }
 
 impl Ensemble {
-    /// Starts the servers with `extra_lines` in zoo.cfg and waits until all are serving. `tick_time` is in milliseconds.
+    /// Starts the servers with `extra_lines` in zoo.cfg and waits until all are serving.
+    /// `tick_time` is in milliseconds.
     pub(crate) async fn start(
         (program, base_arguments): (PathBuf, Vec<String>),
         layout: ClusterLayout,
@@ -39,11 +40,18 @@ impl Ensemble {
         let dir = layout.dir;
         let context = || format!("cannot write to {}", dir.display());
         let certificates = CertificateDir::of(&dir);
-        let tls_config =
-            if layout.client_tls || layout.peer_tls { certificates.zoo_cfg().with_context(context)? } else { String::new() };
-        let is_for_peers = |line: &str| line.starts_with("ssl.quorum.") || line.starts_with("sslQuorum");
-        let tls_lines = tls_config.lines().filter(|line| if is_for_peers(line) { layout.peer_tls } else { layout.client_tls });
-        let shared: String = tls_lines.chain(extra_lines.iter().copied()).flat_map(|line| [line, "\n"]).collect();
+        let tls_config = if layout.client_tls || layout.peer_tls {
+            certificates.zoo_cfg().with_context(context)?
+        } else {
+            String::new()
+        };
+        let is_for_peers =
+            |line: &str| line.starts_with("ssl.quorum.") || line.starts_with("sslQuorum");
+        let tls_lines = tls_config
+            .lines()
+            .filter(|line| if is_for_peers(line) { layout.peer_tls } else { layout.client_tls });
+        let shared: String =
+            tls_lines.chain(extra_lines.iter().copied()).flat_map(|line| [line, "\n"]).collect();
         let mut members = Vec::new();
         for (i, member) in layout.members.iter().enumerate() {
             let name = format!("z{}", i + 1);
@@ -52,17 +60,25 @@ impl Ensemble {
             let ip = member.client_ip;
             let port = member.client_port;
             let mut text = format!(
-                "dataDir={}\nclientPort={port}\nclientPortAddress={ip}\ntickTime={tick_time}\ninitLimit=10\nsyncLimit={sync_limit}\n\
-                 maxClientCnxns=0\nadmin.enableServer=false\n4lw.commands.whitelist=*\n{shared}",
+                "dataDir={}\nclientPort={port}\nclientPortAddress={ip}\ntickTime={tick_time}\n\
+                 initLimit=10\nsyncLimit={sync_limit}\nmaxClientCnxns=0\nadmin.enableServer=false\n\
+                 4lw.commands.whitelist=*\n{shared}",
                 data.display(),
             );
             for (server, id) in layout.members.iter().zip(1..) {
                 // A server listens on the port in its own line.
-                let peer_port = if id == i + 1 { server.peer_listen_port } else { server.peer_port };
-                text += &format!("server.{id}={}:{peer_port}:{}\n", server.peer_host, server.election_port);
+                let peer_port =
+                    if id == i + 1 { server.peer_listen_port } else { server.peer_port };
+                text += &format!(
+                    "server.{id}={}:{peer_port}:{}\n",
+                    server.peer_host, server.election_port
+                );
             }
             if layout.client_tls {
-                text += &format!("secureClientPort={}\nsecureClientPortAddress={ip}\n", member.secure_client_port);
+                text += &format!(
+                    "secureClientPort={}\nsecureClientPortAddress={ip}\n",
+                    member.secure_client_port
+                );
             }
             if member.namespace.is_some() {
                 text += "quorumListenOnAllIPs=true\n";
@@ -73,12 +89,22 @@ impl Ensemble {
                 .with_context(context)?;
             let mut arguments = base_arguments.clone();
             arguments.push(config.display().to_string());
-            let process = Member::new(name, format!("{ip}:{port}"), program.clone(), arguments, &dir);
-            members.push(process.in_namespace(member.namespace.as_deref()).on_cloud_disk(layout.cloud_disk.then_some(&dir)));
+            let process =
+                Member::new(name, format!("{ip}:{port}"), program.clone(), arguments, &dir);
+            members.push(
+                process
+                    .in_namespace(member.namespace.as_deref())
+                    .on_cloud_disk(layout.cloud_disk.then_some(&dir)),
+            );
         }
-        let secure_addresses =
-            layout.members.iter().map(|member| format!("{}:{}", member.client_ip, member.secure_client_port)).collect();
-        let secure = layout.client_tls.then(|| (secure_addresses, ZkTlsArgs::from_dev_files(certificates.files())));
+        let secure_addresses = layout
+            .members
+            .iter()
+            .map(|member| format!("{}:{}", member.client_ip, member.secure_client_port))
+            .collect();
+        let secure = layout
+            .client_tls
+            .then(|| (secure_addresses, ZkTlsArgs::from_dev_files(certificates.files())));
         let mut ensemble = Ensemble { members, secure, dir, _proxies: layout.proxies };
         for index in 0..layout.members.len() {
             ensemble.spawn(index)?;
@@ -113,7 +139,9 @@ impl Ensemble {
     /// Deletes the transaction log and the snapshots of a stopped server.
     pub(crate) async fn delete_data(&self, index: usize) -> Result<()> {
         let dir = self.dir.join(&self.members[index].name).join("version-2");
-        let delete = move || fs::remove_dir_all(&dir).with_context(|| format!("cannot delete {}", dir.display()));
+        let delete = move || {
+            fs::remove_dir_all(&dir).with_context(|| format!("cannot delete {}", dir.display()))
+        };
         tokio::task::spawn_blocking(delete).await?
     }
 
@@ -126,13 +154,16 @@ impl Ensemble {
                 modes.push(srvr(&member.client, STATUS_TIMEOUT).await.ok().map(|srvr| srvr.mode));
             }
             if modes.iter().all(Option::is_some)
-                && let Some(leader) = modes.iter().position(|mode| matches!(mode.as_deref(), Some("leader" | "standalone")))
+                && let Some(leader) = modes
+                    .iter()
+                    .position(|mode| matches!(mode.as_deref(), Some("leader" | "standalone")))
             {
                 return Ok(leader);
             }
             if Instant::now() > deadline {
                 bail!(
-                    "timed out after {} s waiting for all servers to become ready; see the logs in {}",
+                    "timed out after {} s waiting for all servers to become ready; see the logs in \
+                     {}",
                     READY_TIMEOUT.as_secs(),
                     self.dir.display()
                 );
@@ -152,14 +183,21 @@ impl Ensemble {
 }
 
 /// Returns the executable and the arguments that precede the configuration file.
-pub(crate) fn program(kind: ZooKeeperServerKind, binary: Option<&Path>) -> Result<(PathBuf, Vec<String>)> {
+pub(crate) fn program(
+    kind: ZooKeeperServerKind,
+    binary: Option<&Path>,
+) -> Result<(PathBuf, Vec<String>)> {
     let version = match kind {
         ZooKeeperServerKind::Quorate => {
-            return Ok((binary.map_or_else(current_executable, Path::to_owned), vec!["zookeeper".to_owned()]));
+            return Ok((
+                binary.map_or_else(current_executable, Path::to_owned),
+                vec!["zookeeper".to_owned()],
+            ));
         }
         ZooKeeperServerKind::Java => "zookeeper-3.9.3",
     };
-    let missing = || anyhow!("Java ZooKeeper not found ({version}); fetch it with `cargo xtask peers`");
+    let missing =
+        || anyhow!("Java ZooKeeper not found ({version}); fetch it with `cargo xtask peers`");
     let java = peer("java/bin/java").ok_or_else(missing)?;
     let dir = peer(version).ok_or_else(missing)?;
     let jars = fs::read_to_string(dir.join("classpath")).map_err(|_| missing())?;

@@ -4,7 +4,11 @@ use crate::args::{ZooKeeperBenchArgs, ZooKeeperWorkload};
 use crate::load_result::LoadResult;
 use serde_json::{Value, json};
 
-pub(super) fn text(result: &LoadResult, writes: Option<LoadResult>, options: &ZooKeeperBenchArgs) -> String {
+pub(super) fn text(
+    result: &LoadResult,
+    writes: Option<LoadResult>,
+    options: &ZooKeeperBenchArgs,
+) -> String {
     format!(
         "{} x {}: {} connections with {} requests in flight each, {} bytes per node\n\n{}{}",
         result.requests(),
@@ -13,11 +17,18 @@ pub(super) fn text(result: &LoadResult, writes: Option<LoadResult>, options: &Zo
         options.window,
         options.value_size,
         result.text("request", "requests"),
-        writes.map_or_else(String::new, |writes| format!("\nseparate writer\n{}", writes.text("write", "writes")))
+        writes.map_or_else(String::new, |writes| format!(
+            "\nseparate writer\n{}",
+            writes.text("write", "writes")
+        ))
     )
 }
 
-pub(super) fn json(result: &LoadResult, writes: Option<LoadResult>, options: &ZooKeeperBenchArgs) -> String {
+pub(super) fn json(
+    result: &LoadResult,
+    writes: Option<LoadResult>,
+    options: &ZooKeeperBenchArgs,
+) -> String {
     let mut object = result.json();
     object.insert("load".to_owned(), name(options.load).into());
     object.extend(writes.map(|writes| ("writer".to_owned(), Value::Object(writes.json()))));

@@ -1,4 +1,5 @@
-//! Invariants 2, 3, 7, 8 and 22: synced data survives a restart, and no message is sent before the sync that it depends on.
+//! Invariants 2, 3, 7, 8 and 22: synced data survives a restart, and no message is sent before the
+//! sync that it depends on.
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -23,8 +24,14 @@ impl<R: Rules> Checker<R> {
     /// Checks a request to persist a new hard state.
     pub(crate) fn on_hard_state(&mut self, member: usize, hard_state: HardState) {
         let before = std::mem::replace(&mut self.members[member].hard_state, hard_state);
-        if hard_state.epoch < before.epoch || hard_state.current < before.current || hard_state.committed < before.committed {
-            let detail = format!("hard state of member {} regressed from {before:?} to {hard_state:?}", member + 1);
+        if hard_state.epoch < before.epoch
+            || hard_state.current < before.current
+            || hard_state.committed < before.committed
+        {
+            let detail = format!(
+                "hard state of member {} regressed from {before:?} to {hard_state:?}",
+                member + 1
+            );
             self.violate(Invariant::MonotonicState, detail);
         }
         R::on_hard_state(self, member, before, hard_state);
@@ -48,7 +55,8 @@ impl<R: Rules> Checker<R> {
         let record = &self.members[member];
         if record.synced < upto || record.hard_state_synced.epoch < term {
             let detail = format!(
-                "member {} acknowledged {upto} entries in term {term}, but has synced only {} entries and term {}",
+                "member {} acknowledged {upto} entries in term {term}, but has synced only {} \
+                 entries and term {}",
                 member + 1,
                 record.synced,
                 record.hard_state_synced.epoch
@@ -79,8 +87,8 @@ impl<R: Rules> Checker<R> {
         record.pending.clear();
     }
 
-    /// Records corruption of synced data. The member's remaining data is not counted until it learns the commit index from a
-    /// leader.
+    /// Records corruption of synced data. The member's remaining data is not counted until it
+    /// learns the commit index from a leader.
     pub fn on_corrupted(&mut self, member: usize) {
         let record = &mut self.members[member];
         if !record.corrupt {
@@ -93,7 +101,8 @@ impl<R: Rules> Checker<R> {
         record.hard_state = HardState::default();
     }
 
-    /// Checks that a member abstains until it has synced everything that was committed when it started.
+    /// Checks that a member abstains until it has synced everything that was committed when it
+    /// started.
     pub(crate) fn check_abstention(&mut self, member: usize, abstains: bool) {
         let record = &mut self.members[member];
         if abstains {
@@ -101,7 +110,9 @@ impl<R: Rules> Checker<R> {
         }
         record.corrupt = false;
         record.lost_entries = Vec::new();
-        if let Some(committed) = record.committed_at_start.filter(|&committed| record.synced < committed) {
+        if let Some(committed) =
+            record.committed_at_start.filter(|&committed| record.synced < committed)
+        {
             let detail = format!(
                 "member {} resumed voting with {} entries, but {} were committed when it started",
                 member + 1,
@@ -126,8 +137,11 @@ impl<R: Rules> Checker<R> {
         let committed_at_start = self.committed.len() as u64;
         let record = &mut self.members[member];
         if applied < record.snapshot {
-            let detail =
-                format!("member {} recovered the snapshot at {}, but a newer one was durable", member + 1, recovered.applied);
+            let detail = format!(
+                "member {} recovered the snapshot at {}, but a newer one was durable",
+                member + 1,
+                recovered.applied
+            );
             return self.violate(Invariant::MonotonicState, detail);
         }
         let synced = record.log.len() as u64;
@@ -146,23 +160,31 @@ impl<R: Rules> Checker<R> {
         R::on_start(self, member, recovered);
     }
 
-    fn check_recovered_hard_state(&mut self, member: usize, RecoveredState { hard_state: recovered, last, .. }: &RecoveredState) {
+    fn check_recovered_hard_state(
+        &mut self,
+        member: usize,
+        RecoveredState { hard_state: recovered, last, .. }: &RecoveredState,
+    ) {
         let record = &self.members[member];
         let synced = record.hard_state_synced;
         let same = |hard_state: HardState| {
-            (hard_state.epoch, hard_state.current, hard_state.vote) == (recovered.epoch, recovered.current, recovered.vote)
+            (hard_state.epoch, hard_state.current, hard_state.vote)
+                == (recovered.epoch, recovered.current, recovered.vote)
         };
         let preserved = recovered.epoch > synced.epoch
-            || recovered.epoch == synced.epoch && (synced.vote.is_none() || recovered.vote == synced.vote);
+            || recovered.epoch == synced.epoch
+                && (synced.vote.is_none() || recovered.vote == synced.vote);
         let was_written = same(synced)
             || R::accepts_recovered_hard_state(self, synced, *recovered, *last)
             || record.pending.iter().filter_map(|pending| pending.hard_state).any(same);
         // The commit index is only a hint, and a snapshot may raise it.
         let preserved = preserved && recovered.current >= synced.current;
         let preserved = preserved
-            && (synced.committed..=self.committed_ahead.max(self.committed.len() as u64)).contains(&recovered.committed);
+            && (synced.committed..=self.committed_ahead.max(self.committed.len() as u64))
+                .contains(&recovered.committed);
         if !preserved || !was_written {
-            let detail = format!("member {} had synced {synced:?} but recovered {recovered:?}", member + 1);
+            let detail =
+                format!("member {} had synced {synced:?} but recovered {recovered:?}", member + 1);
             self.violate(Invariant::MonotonicState, detail);
         }
     }
@@ -171,19 +193,27 @@ impl<R: Rules> Checker<R> {
         let RecoveredState { base, runs, last, .. } = recovered;
         let chain = self.histories.log_up_to(*base).filter(|chain| {
             let at = chain.len().checked_sub(1);
-            !R::SNAPSHOTS_ARE_COMMITTED || at.is_none_or(|at| self.committed.get(at) == chain.get(at))
+            !R::SNAPSHOTS_ARE_COMMITTED
+                || at.is_none_or(|at| self.committed.get(at) == chain.get(at))
         });
         let Some(mut log) = chain else {
-            let detail = format!("the log of member {} begins after {base}, which is not committed", member + 1);
+            let detail = format!(
+                "the log of member {} begins after {base}, which is not committed",
+                member + 1
+            );
             return self.violate(Invariant::SnapshotIntegrity, detail);
         };
         for &(first, length) in runs {
-            for position in (0..length).map(|offset| Position::new(first.epoch, first.index + offset)) {
+            for position in
+                (0..length).map(|offset| Position::new(first.epoch, first.index + offset))
+            {
                 let known = self.histories.entry(position);
-                let ordinal_matches = self.histories.ordinal(position) == Some(log.len() as u64 + 1);
+                let ordinal_matches =
+                    self.histories.ordinal(position) == Some(log.len() as u64 + 1);
                 let Some(logged) = known.filter(|_| ordinal_matches) else {
                     let detail = format!(
-                        "member {} recovered entry {position}, which was never appended at that point in the log",
+                        "member {} recovered entry {position}, which was never appended at that \
+                         point in the log",
                         member + 1
                     );
                     return self.violate(Invariant::LogMatching, detail);
@@ -194,7 +224,10 @@ impl<R: Rules> Checker<R> {
         let record = &self.members[member];
         let synced = record.synced as usize;
         if log.len() < synced || synced > 0 && log[synced - 1] != record.log[synced - 1] {
-            let detail = format!("member {} had synced {synced} entries, but recovered a log ending at {last}", member + 1);
+            let detail = format!(
+                "member {} had synced {synced} entries, but recovered a log ending at {last}",
+                member + 1
+            );
             return self.violate(Invariant::SyncBeforeAck, detail);
         }
         self.members[member].log = log;

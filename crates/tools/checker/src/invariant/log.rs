@@ -9,14 +9,19 @@ use consensus::{Append, Entry, Persist, Position};
 impl<R: Rules> Checker<R> {
     /// Checks a write to the log. A driver calls this only for a write that bypasses the core.
     pub fn on_persist(&mut self, member: usize, persist: &Persist) {
-        if persist.append.as_ref().is_some_and(|append| append.after < self.members[member].last()) {
+        if persist.append.as_ref().is_some_and(|append| append.after < self.members[member].last())
+        {
             self.members[member].states.truncation = Some(persist.ticket);
         }
         let upto = persist.append.as_ref().map_or(0, |append| self.on_append(member, append));
         if let Some(hard_state) = persist.hard_state {
             self.on_hard_state(member, hard_state);
         }
-        self.members[member].pending.push_back(PendingPersist { ticket: persist.ticket, hard_state: persist.hard_state, upto });
+        self.members[member].pending.push_back(PendingPersist {
+            ticket: persist.ticket,
+            hard_state: persist.hard_state,
+            upto,
+        });
     }
 
     /// Checks an append. Returns the new length of the log.
@@ -27,35 +32,52 @@ impl<R: Rules> Checker<R> {
         let is_leader = record.is_leader();
         let commit = record.commit;
         let base_ordinal = self.histories.ordinal(*after).filter(|&ordinal| {
-            ordinal <= end && (ordinal == 0 || self.members[member].log[ordinal as usize - 1].position == *after)
+            ordinal <= end
+                && (ordinal == 0
+                    || self.members[member].log[ordinal as usize - 1].position == *after)
         });
         let mut last = *after;
-        let contiguous = entries.iter().all(|entry| R::follows(std::mem::replace(&mut last, entry.position), entry.position));
+        let contiguous = entries
+            .iter()
+            .all(|entry| R::follows(std::mem::replace(&mut last, entry.position), entry.position));
         let Some(ordinal) = base_ordinal.filter(|_| contiguous) else {
-            let detail = format!("member {} appended after {after}, which is not in its log", member + 1);
+            let detail =
+                format!("member {} appended after {after}, which is not in its log", member + 1);
             self.violate(Invariant::LogMatching, detail);
             return end;
         };
         if ordinal < end {
             if is_leader {
-                let detail = format!("leader {} truncated its log of {end} entries after {after}", member + 1);
+                let detail = format!(
+                    "leader {} truncated its log of {end} entries after {after}",
+                    member + 1
+                );
                 self.violate(Invariant::LeaderAppendOnly, detail);
             }
             if ordinal < commit {
-                let detail = format!("member {} truncated committed entries after {after}", member + 1);
+                let detail =
+                    format!("member {} truncated committed entries after {after}", member + 1);
                 self.violate(Invariant::StateMachineSafety, detail);
             }
             self.members[member].truncate(ordinal);
         }
-        let mut before =
-            self.members[member].log.last().map_or((Position::ZERO, 0), |logged| (logged.position, logged.prefix_hash));
+        let mut before = self.members[member]
+            .log
+            .last()
+            .map_or((Position::ZERO, 0), |logged| (logged.position, logged.prefix_hash));
         for entry in entries {
-            let logged =
-                EntryRecord { position: entry.position, prefix_hash: prefix_hash(before.1, entry), op: (self.op_of)(entry) };
+            let logged = EntryRecord {
+                position: entry.position,
+                prefix_hash: prefix_hash(before.1, entry),
+                op: (self.op_of)(entry),
+            };
             let ordinal = self.members[member].log.len() as u64 + 1;
             if self.histories.record(ordinal, before, logged).is_err() {
-                let detail =
-                    format!("log of member {} up to {} differs from another log with that position", member + 1, entry.position);
+                let detail = format!(
+                    "log of member {} up to {} differs from another log with that position",
+                    member + 1,
+                    entry.position
+                );
                 self.violate(Invariant::LogMatching, detail);
             }
             before = (logged.position, logged.prefix_hash);
@@ -67,11 +89,18 @@ impl<R: Rules> Checker<R> {
     /// Checks that entries read from disk match those written.
     pub fn check_fetched(&mut self, member: usize, entries: &[Entry]) {
         let mismatch = entries.iter().find(|entry| {
-            let known = self.histories.hash_before(entry.position).zip(self.histories.entry(entry.position));
+            let known = self
+                .histories
+                .hash_before(entry.position)
+                .zip(self.histories.entry(entry.position));
             known.is_none_or(|(before, logged)| prefix_hash(before, entry) != logged.prefix_hash)
         });
         if let Some(entry) = mismatch {
-            let detail = format!("member {} read entry {} with contents other than those written", member + 1, entry.position);
+            let detail = format!(
+                "member {} read entry {} with contents other than those written",
+                member + 1,
+                entry.position
+            );
             self.violate(Invariant::LogMatching, detail);
         }
     }

@@ -17,25 +17,31 @@ use std::fmt;
 pub enum Invariant {
     /// Each term has at most one leader, ever (§5.2: Election Safety).
     OneLeaderPerTerm,
-    /// A member votes at most once per term, even across restarts, and persists the vote before responding (§5.2, §5.4.1).
+    /// A member votes at most once per term, even across restarts, and persists the vote before
+    /// responding (§5.2, §5.4.1).
     OneVotePerTerm,
-    /// Term, commit index and applied index never decrease, and the hard state does not regress on restart.
+    /// Term, commit index and applied index never decrease, and the hard state does not regress on
+    /// restart.
     MonotonicState,
-    /// Logs that contain an entry with the same index and term are identical up to that entry (§5.3: Log Matching).
+    /// Logs that contain an entry with the same index and term are identical up to that entry
+    /// (§5.3: Log Matching).
     LogMatching,
     /// A leader only appends (§5.3: Leader Append-Only).
     LeaderAppendOnly,
     /// A new leader holds every committed entry (§5.4: Leader Completeness).
     LeaderCompleteness,
-    /// All members apply the same entry at each index, once and in order, even across restarts (§5.4.3: State Machine Safety).
+    /// All members apply the same entry at each index, once and in order, even across restarts
+    /// (§5.4.3: State Machine Safety).
     StateMachineSafety,
-    /// A committed entry is synced on a quorum. No response is sent before the sync that it depends on.
+    /// A committed entry is synced on a quorum. No response is sent before the sync that it depends
+    /// on.
     SyncBeforeAck,
     /// A leader commits by counting replicas only for entries of its current term (§5.4.2).
     CommitCurrentTermOnly,
     /// A result reported to a client survives every fault that the protocol must tolerate.
     ResponsesAreDurable,
-    /// A linearizable read reflects everything committed before it arrived. Each attempt uses a unique context.
+    /// A linearizable read reflects everything committed before it arrived. Each attempt uses a
+    /// unique context.
     ReadsAreFresh,
     /// While a member serves lease reads in a term, no later term has a leader.
     LeaseHasOneLeader,
@@ -45,11 +51,13 @@ pub enum Invariant {
     LearnersRespondToVotes,
     /// A member that cannot reach a quorum, or whose log is behind, raises no other member's term.
     NoDisruptiveTerms,
-    /// A leader steps down at its first step after more than an election timeout without contact with a quorum.
+    /// A leader steps down at its first step after more than an election timeout without contact
+    /// with a quorum.
     CheckQuorum,
     /// A snapshot is installed atomically and never replaces newer state.
     SnapshotIntegrity,
-    /// A follower's match index is below its next index, within the leader's log, and monotonic within a term.
+    /// A follower's match index is below its next index, within the leader's log, and monotonic
+    /// within a term.
     ProgressIsSound,
     /// No crash, no unbounded queue, and no message to the sender itself or to an unknown member.
     NoCrash,
@@ -59,25 +67,29 @@ pub enum Invariant {
     AbstainAfterDataLoss,
     /// Each operation takes effect atomically between its invocation and its response.
     Linearizability,
-    /// A client never reads older data than before, whichever server it uses (ZooKeeper: sequential consistency).
+    /// A client never reads older data than before, whichever server it uses (ZooKeeper: sequential
+    /// consistency).
     MonotonicReads,
-    /// A connection's writes are applied in order and without gaps, and none is rejected due to overload (ZooKeeper: FIFO client
-    /// order).
+    /// A connection's writes are applied in order and without gaps, and none is rejected due to
+    /// overload (ZooKeeper: FIFO client order).
     FifoClientOrder,
     /// A read returns the state of the node at exactly the zxid in its reply (ZooKeeper).
     ReadsMatchTheirZxid,
     /// A client receives a watch event before any reply that reflects the change (ZooKeeper).
     WatchesPrecedeReplies,
-    /// A session does not expire if its client has reached the leader within the session timeout (ZooKeeper).
+    /// A session does not expire if its client has reached the leader within the session timeout
+    /// (ZooKeeper).
     NoEarlySessionExpiry,
-    /// No server makes a client trust its session beyond the time at which a later leader can expire it (ZooKeeper).
+    /// No server makes a client trust its session beyond the time at which a later leader can
+    /// expire it (ZooKeeper).
     OneLockHolder,
-    /// acceptedEpoch and currentEpoch are synced before any server relies on them. currentEpoch is never written before the
-    /// initial history of its leader (Zab).
+    /// acceptedEpoch and currentEpoch are synced before any server relies on them. currentEpoch is
+    /// never written before the initial history of its leader (Zab).
     EpochsAreDurable,
     /// After DIFF, TRUNC or SNAP the learner's history is a prefix of the leader's (Zab).
     HistoryIsPrefix,
-    /// Every message is legal in its sender's state. ACK, COMMIT and PROPOSAL are sent in zxid order (Zab).
+    /// Every message is legal in its sender's state. ACK, COMMIT and PROPOSAL are sent in zxid
+    /// order (Zab).
     MessagesAreLegal,
     /// A primary proposes only after it has applied the whole initial history of its epoch (Zab).
     PrimaryIntegrity,
@@ -85,16 +97,18 @@ pub enum Invariant {
     WatchesAreOrdered,
     /// No event is delivered twice, even across streams (etcd: Unique, Resumable).
     WatchesAreUnique,
-    /// No event is missing between the start revision and the last reported revision, and all are eventually delivered (etcd:
-    /// Reliable).
+    /// No event is missing between the start revision and the last reported revision, and all are
+    /// eventually delivered (etcd: Reliable).
     WatchesAreReliable,
     /// The events of one revision are delivered together (etcd: Atomic).
     WatchesAreAtomic,
-    /// A watcher that is notified of a revision has received all events up to it (etcd: Bookmarkable).
+    /// A watcher that is notified of a revision has received all events up to it (etcd:
+    /// Bookmarkable).
     WatchesAreBookmarked,
     /// A watcher is notified of a compaction if and only if its next revision was compacted.
     WatchesReportCompaction,
-    /// A require-leader stream is closed or rejected only after five election timeouts without a leader.
+    /// A require-leader stream is closed or rejected only after five election timeouts without a
+    /// leader.
     WatchesOutliveLeaders,
     /// A write that has not left its member when its call ends is never applied (etcd).
     NoAbandonedWrites,
@@ -110,21 +124,27 @@ pub enum Invariant {
     LeaseTtlPreserved,
     /// A request succeeds only with the required permissions, and is denied only without them.
     PermissionsAreEnforced,
-    /// An alarm rejects exactly the commands that it restricts, on all members, until it is disarmed (etcd).
+    /// An alarm rejects exactly the commands that it restricts, on all members, until it is
+    /// disarmed (etcd).
     AlarmsAreEnforced,
-    /// A member accepts no membership change that leaves it without a healthy quorum, and rejects none in a healthy cluster (etcd).
+    /// A member accepts no membership change that leaves it without a healthy quorum, and rejects
+    /// none in a healthy cluster (etcd).
     ChangesKeepQuorum,
     /// A learner is promoted automatically if and only if it keeps up with the leader (etcd).
     PromotionAwaitsCatchUp,
     /// A container or TTL node is deleted once it is due, and not before (ZooKeeper).
     NodesExpireWhenDue,
-    /// A local session is valid only on its server, and becomes global exactly for an ephemeral node (ZooKeeper).
+    /// A local session is valid only on its server, and becomes global exactly for an ephemeral
+    /// node (ZooKeeper).
     LocalSessionsStayLocal,
-    /// A read-only session exists only without a leader, cannot write, and sees all that its server has served (ZooKeeper).
+    /// A read-only session exists only without a leader, cannot write, and sees all that its server
+    /// has served (ZooKeeper).
     ReadOnlyModeIsSafe,
-    /// The histories of an old and a re-bootstrapped cluster never mix, and data once stored on a quorum remains on some disk.
+    /// The histories of an old and a re-bootstrapped cluster never mix, and data once stored on a
+    /// quorum remains on some disk.
     HistoriesNeverMix,
-    /// After the chaos phase, the healed core has a stable leader, serves all requests, and converges.
+    /// After the chaos phase, the healed core has a stable leader, serves all requests, and
+    /// converges.
     Liveness,
     /// After a single fault, writes succeed again within a bound.
     RecoveryTime,

@@ -70,13 +70,19 @@ pub(super) fn input_record(input: &Input<Message>) -> InputSummary {
             term: message.term,
             message: match &message.body {
                 _ if message.is_report() => CheckerMessageSummary::Other,
-                Body::RequestPreVote { last } => {
-                    CheckerMessageSummary::VoteRequest { pre_vote: true, last: *last, transfer: false }
+                Body::RequestPreVote { last } => CheckerMessageSummary::VoteRequest {
+                    pre_vote: true,
+                    last: *last,
+                    transfer: false,
+                },
+                Body::RequestVote { last, transfer } => CheckerMessageSummary::VoteRequest {
+                    pre_vote: false,
+                    last: *last,
+                    transfer: *transfer,
+                },
+                Body::Heartbeat { .. } | Body::Append { .. } => {
+                    CheckerMessageSummary::LeaderContact
                 }
-                Body::RequestVote { last, transfer } => {
-                    CheckerMessageSummary::VoteRequest { pre_vote: false, last: *last, transfer: *transfer }
-                }
-                Body::Heartbeat { .. } | Body::Append { .. } => CheckerMessageSummary::LeaderContact,
                 Body::TimeoutNow => CheckerMessageSummary::TimeoutNow,
                 Body::HeartbeatAck { context } if !context.is_empty() => {
                     CheckerMessageSummary::HeartbeatAck(ContextHash::of(context))
@@ -92,9 +98,10 @@ pub(super) fn input_record(input: &Input<Message>) -> InputSummary {
         }
         Input::Applied { position } => InputSummary::Applied(*position),
         Input::Read { id } => InputSummary::Read(*id),
-        Input::SnapshotArrived { message: Message { body: Body::InstallSnapshot { snapshot }, .. }, .. } => {
-            InputSummary::SnapshotArrived(snapshot.position)
-        }
+        Input::SnapshotArrived {
+            message: Message { body: Body::InstallSnapshot { snapshot }, .. },
+            ..
+        } => InputSummary::SnapshotArrived(snapshot.position),
         Input::Installed { snapshot } => InputSummary::SnapshotInstalled(snapshot.position),
         _ => InputSummary::Other,
     }

@@ -20,9 +20,12 @@ pub use record::{RaftCheckerState, RaftMemberCheckerState};
 #[derive(Clone, Copy, Debug)]
 pub struct RaftRules;
 
-/// Whether a step sends a report, as it does instead of handling a request from a peer whose own report has not arrived yet.
+/// Whether a step sends a report, as it does instead of handling a request from a peer whose own
+/// report has not arrived yet.
 fn sends_report(outputs: &[CoreOutput<RaftRules>]) -> bool {
-    outputs.iter().any(|output| matches!(output, consensus::Output::Send { message, .. } if message.is_report()))
+    outputs.iter().any(
+        |output| matches!(output, consensus::Output::Send { message, .. } if message.is_report()),
+    )
 }
 
 impl Rules for RaftRules {
@@ -68,7 +71,12 @@ impl Rules for RaftRules {
         checker.track_raft_states(member, core, states);
     }
 
-    fn on_hard_state(checker: &mut Checker<Self>, member: usize, before: HardState, hard_state: HardState) {
+    fn on_hard_state(
+        checker: &mut Checker<Self>,
+        member: usize,
+        before: HardState,
+        hard_state: HardState,
+    ) {
         checker.check_vote(member, before, hard_state);
     }
 
@@ -77,7 +85,12 @@ impl Rules for RaftRules {
     }
 
     /// A repair can install a snapshot of a term that the member has not seen.
-    fn accepts_recovered_hard_state(checker: &Checker<Self>, synced: HardState, recovered: HardState, last: Position) -> bool {
+    fn accepts_recovered_hard_state(
+        checker: &Checker<Self>,
+        synced: HardState,
+        recovered: HardState,
+        last: Position,
+    ) -> bool {
         checker.protocol.settings.has_data_file
             && recovered.epoch > synced.epoch
             && (recovered.epoch, recovered.vote) == (last.epoch, None)
@@ -85,13 +98,21 @@ impl Rules for RaftRules {
 
     fn on_start(checker: &mut Checker<Self>, member: usize, state: &RecoveredState) {
         let record = &mut checker.members[member];
-        // After a revert, the invariants on votes and commits show whether the member has respected what it forgot.
+        // After a revert, the invariants on votes and commits show whether the member has respected
+        // what it forgot.
         if std::mem::take(&mut record.corrupt) {
             record.protocol.lost = None;
-            let terms = checker.protocol.votes.keys().filter(|&&(_, voter)| voter == member).map(|&(term, _)| term);
-            record.protocol.forgotten_votes = terms.filter(|&term| term > state.hard_state.epoch).collect();
+            let terms = checker
+                .protocol
+                .votes
+                .keys()
+                .filter(|&&(_, voter)| voter == member)
+                .map(|&(term, _)| term);
+            record.protocol.forgotten_votes =
+                terms.filter(|&term| term > state.hard_state.epoch).collect();
         }
-        // A write can carry a commit index that covers its own entries. If they are lost in a torn write, the index is clamped.
+        // A write can carry a commit index that covers its own entries. If they are lost in a torn
+        // write, the index is clamped.
         let commit = state.hard_state.committed.min(state.last.index);
         record.hard_state.committed = commit;
         record.hard_state_synced.committed = commit;
@@ -114,7 +135,11 @@ impl Rules for RaftRules {
         checker.on_reconfigured(member, now);
     }
 
-    fn is_quorum_for(checker: &Checker<Self>, member: usize, holds: impl Fn(NodeId) -> bool) -> bool {
+    fn is_quorum_for(
+        checker: &Checker<Self>,
+        member: usize,
+        holds: impl Fn(NodeId) -> bool,
+    ) -> bool {
         checker.configuration_of(member).is_quorum(holds)
     }
 

@@ -17,7 +17,9 @@ impl Checker<RaftRules> {
         outputs: &[Output<Message, Decision>],
         raft: &raft::Raft,
     ) {
-        let was_paused = |output: &Output<Message, Decision>| matches!(output, Output::Explain(Decision::Paused { .. }));
+        let was_paused = |output: &Output<Message, Decision>| {
+            matches!(output, Output::Explain(Decision::Paused { .. }))
+        };
         self.record_step(member, now, outputs.iter().any(was_paused));
         if let InputSummary::SnapshotArrived(position) = input_record {
             self.check_snapshot_accepted(member, position, outputs, raft);
@@ -26,7 +28,9 @@ impl Checker<RaftRules> {
             self.check_commit_written(member, position);
         }
         let record = &mut self.members[member];
-        if let InputSummary::Applied(position) | InputSummary::SnapshotInstalled(position) = input_record {
+        if let InputSummary::Applied(position) | InputSummary::SnapshotInstalled(position) =
+            input_record
+        {
             record.protocol.reported_applied = record.protocol.reported_applied.max(position.index);
         }
         record.protocol.abstains = raft.abstains();
@@ -43,7 +47,8 @@ impl Checker<RaftRules> {
                     self.check_appended_changes(member, persist);
                 }
                 Output::Explain(Decision::Campaigned { .. }) => self.check_changes_applied(member),
-                // If a peer reports no restarts, reordered rejections look like a loss. Forgetting a match only delays commits.
+                // If a peer reports no restarts, reordered rejections look like a loss. Forgetting
+                // a match only delays commits.
                 Output::Explain(Decision::FollowerLostEntries { follower, .. }) => {
                     let record = &mut self.members[member].protocol;
                     let peer = follower.0 as usize - 1;
@@ -57,7 +62,8 @@ impl Checker<RaftRules> {
                     self.check_lease_read(member)
                 }
                 Output::InstallSnapshot { snapshot, .. } => {
-                    self.members[member].protocol.before_snapshot = Some(self.members[member].last());
+                    self.members[member].protocol.before_snapshot =
+                        Some(self.members[member].last());
                     self.on_install(member, snapshot.position);
                 }
                 Output::SendSnapshot { to, message } => {
@@ -74,16 +80,23 @@ impl Checker<RaftRules> {
                 _ => {}
             }
         }
-        if let InputSummary::Received { from, term, message: CheckerMessageSummary::HeartbeatAck(context) } = input_record
+        if let InputSummary::Received {
+            from,
+            term,
+            message: CheckerMessageSummary::HeartbeatAck(context),
+        } = input_record
             && term == self.members[member].term
         {
-            // Handle the ack last: messages that were due before this input may have reused the context.
+            // Handle the ack last: messages that were due before this input may have reused the
+            // context.
             self.on_heartbeat_ack(member, from, context);
         }
         self.check_commit(member, raft.committed());
         self.check_commit_ahead(member);
         self.update_lost_entries(member);
-        if !self.protocol.change_positions.is_empty() && !matches!(input_record, InputSummary::Received { .. }) {
+        if !self.protocol.change_positions.is_empty()
+            && !matches!(input_record, InputSummary::Received { .. })
+        {
             self.check_configuration(member, raft);
         }
         if self.members[member].is_leader() {
@@ -105,10 +118,16 @@ impl Checker<RaftRules> {
                 match message {
                     CheckerMessageSummary::VoteRequest { pre_vote: pre, last, .. } => {
                         let request = &mut record.protocol.vote_requests[from][usize::from(pre)];
-                        record.protocol.replaced_vote_request = core::mem::replace(request, (term, last));
+                        record.protocol.replaced_vote_request =
+                            core::mem::replace(request, (term, last));
                     }
-                    CheckerMessageSummary::TimeoutNow => record.protocol.transfer_term = record.protocol.transfer_term.max(term),
-                    CheckerMessageSummary::HeartbeatAck(_) | CheckerMessageSummary::FollowerResponse if is_for_leader => {
+                    CheckerMessageSummary::TimeoutNow => {
+                        record.protocol.transfer_term = record.protocol.transfer_term.max(term)
+                    }
+                    CheckerMessageSummary::HeartbeatAck(_)
+                    | CheckerMessageSummary::FollowerResponse
+                        if is_for_leader =>
+                    {
                         self.record_response(member, from, now)
                     }
                     CheckerMessageSummary::HeartbeatAck(_)
@@ -122,7 +141,9 @@ impl Checker<RaftRules> {
                 self.on_installed(member, position);
             }
             // The peer has restarted, so the leader may reset its progress.
-            InputSummary::Connected { peer, incarnation } if record.protocol.linked_incarnations[peer] != incarnation => {
+            InputSummary::Connected { peer, incarnation }
+                if record.protocol.linked_incarnations[peer] != incarnation =>
+            {
                 record.protocol.linked_incarnations[peer] = incarnation;
                 record.protocol.matched[peer] = 0;
             }
@@ -138,23 +159,32 @@ impl Checker<RaftRules> {
         let Some(to) = self.member_of(to).filter(|&to| to != member) else {
             return self.violate(
                 Invariant::NoCrash,
-                format!("member {} sent a message to itself or to an unknown member ({to})", member + 1),
+                format!(
+                    "member {} sent a message to itself or to an unknown member ({to})",
+                    member + 1
+                ),
             );
         };
         if let Body::RequestVote { last, .. } | Body::RequestPreVote { last } = message.body {
             self.check_vote_after_loss(member, last);
         }
         match &message.body {
-            Body::Append { previous, entries, .. } => self.check_append_sent(member, message.term, *previous, entries),
+            Body::Append { previous, entries, .. } => {
+                self.check_append_sent(member, message.term, *previous, entries)
+            }
             Body::Heartbeat { context, .. } => {
                 self.check_sent_as_leader(member, message.term);
                 self.check_round(member, context);
             }
             Body::InstallSnapshot { .. } => self.check_sent_as_leader(member, message.term),
             Body::Vote { granted: true } => self.check_vote_synced(member, message.term, to),
-            Body::Appended { upto } if *upto > 0 => self.check_append_synced(member, message.term, *upto),
+            Body::Appended { upto } if *upto > 0 => {
+                self.check_append_synced(member, message.term, *upto)
+            }
             Body::PreVote { granted: true } => self.count_pre_vote(member, message.term, to),
-            Body::RequestVote { transfer, .. } => self.check_candidacy(member, message.term, *transfer),
+            Body::RequestVote { transfer, .. } => {
+                self.check_candidacy(member, message.term, *transfer)
+            }
             Body::ReadIndex { context } => self.check_context(member, to, context),
             _ => {}
         }
@@ -166,7 +196,8 @@ impl Checker<RaftRules> {
         record.term = term;
         record.role = role;
         if term < before.0 {
-            let detail = format!("term of member {} regressed from {} to {term}", member + 1, before.0);
+            let detail =
+                format!("term of member {} regressed from {} to {term}", member + 1, before.0);
             self.violate(Invariant::MonotonicState, detail);
         }
         if role == Role::Leader && before != (term, Role::Leader) {

@@ -16,7 +16,8 @@ pub struct RaftCheckerState {
     pub(super) changes: HashMap<u64, MemberChange>,
     /// The position of every membership change that was ever appended, ordered by index.
     pub(super) change_positions: Vec<Position>,
-    /// Each configuration with the ordinal at which it takes effect. The first is the initial one, at 0.
+    /// Each configuration with the ordinal at which it takes effect. The first is the initial one,
+    /// at 0.
     configurations: Vec<(u64, Configuration)>,
     /// The term and the number of committed entries at each successful election.
     pub(super) elections: Vec<(u64, usize)>,
@@ -74,7 +75,8 @@ pub struct RaftMemberCheckerState {
     /// Local times of the last step and of the last resumption from a pause.
     pub(super) last_step: Instant,
     pub(super) resumed_at: Instant,
-    /// Leader only: the contexts of the heartbeat rounds in flight, oldest first, each with a bitmap of acks.
+    /// Leader only: the contexts of the heartbeat rounds in flight, oldest first, each with a
+    /// bitmap of acks.
     pub(super) rounds: Vec<(ContextHash, u64)>,
     /// The reads that this member has not released yet.
     pub(super) reads: HashMap<ReadId, ReadArrival>,
@@ -84,37 +86,49 @@ pub struct RaftMemberCheckerState {
     pub(super) matched: Vec<u64>,
     /// The incarnation of each connected peer.
     pub(super) linked_incarnations: Vec<u64>,
-    /// The commit index on disk. After a torn write it can exceed the log, and then covers entries that are appended again.
+    /// The commit index on disk. After a torn write it can exceed the log, and then covers entries
+    /// that are appended again.
     pub written_commit: u64,
-    /// Per peer: the last incarnation reported as exited, and the last from which a message was received.
+    /// Per peer: the last incarnation reported as exited, and the last from which a message was
+    /// received.
     pub(super) exited_incarnations: Vec<u64>,
     pub(super) received_incarnations: Vec<u64>,
-    /// The last log position before the snapshot being installed. Until the install completes, the member votes with this
-    /// position and has acknowledged nothing beyond it.
+    /// The last log position before the snapshot being installed. Until the install completes, the
+    /// member votes with this position and has acknowledged nothing beyond it.
     pub(super) before_snapshot: Option<Position>,
-    /// The lease of the last leader contact, and of the last one that the member has responded to. The latter binds it after a
-    /// restart.
+    /// The lease of the last leader contact, and of the last one that the member has responded to.
+    /// The latter binds it after a restart.
     pub(super) granted_lease: Option<GrantedLease>,
     pub(super) acknowledged_lease: Option<GrantedLease>,
     /// Whether the member abstains. The vote that it then stores is never sent.
     pub(super) abstains: bool,
-    /// The terms in which it voted before its disk was reverted. It may vote there again once those campaigns have ended.
+    /// The terms in which it voted before its disk was reverted. It may vote there again once those
+    /// campaigns have ended.
     pub(super) forgotten_votes: Vec<u64>,
     /// The highest term of a received TimeoutNow.
     pub transfer_term: u64,
-    /// Per candidate: (term, last log position) of its latest vote request and of its latest pre-vote request.
+    /// Per candidate: (term, last log position) of its latest vote request and of its latest
+    /// pre-vote request.
     pub(super) vote_requests: Vec<[(u64, Position); 2]>,
     /// The entry of `vote_requests` that the latest request replaced.
     pub(super) replaced_vote_request: (u64, Position),
-    /// During a step that changes the configuration: the last contact with a quorum of the previous one.
+    /// During a step that changes the configuration: the last contact with a quorum of the previous
+    /// one.
     pub(super) contact_before_change: Option<Instant>,
 }
 
 impl RaftCheckerState {
     /// Creates the record of a cluster whose members all have these settings.
     pub fn new(config: &raft::Config, configuration: Configuration) -> RaftCheckerState {
-        let raft::Config { pre_vote, check_quorum, lease_reads, early_election, election_timeout, heartbeat_interval, .. } =
-            *config;
+        let raft::Config {
+            pre_vote,
+            check_quorum,
+            lease_reads,
+            early_election,
+            election_timeout,
+            heartbeat_interval,
+            ..
+        } = *config;
         let early_election = early_election && pre_vote && !lease_reads;
         RaftCheckerState {
             settings: SettingsForInvariants {
@@ -138,7 +152,8 @@ impl RaftCheckerState {
         }
     }
 
-    /// Sets whether members have a data file, whose repair installs a snapshot without the protocol.
+    /// Sets whether members have a data file, whose repair installs a snapshot without the
+    /// protocol.
     pub fn with_data_file(mut self, has_data_file: bool) -> RaftCheckerState {
         self.settings.has_data_file = has_data_file;
         self
@@ -184,8 +199,14 @@ impl RaftCheckerState {
     }
 
     /// The configurations that a leader may have used since `change_count` changes were committed.
-    pub(super) fn configurations_since(&self, change_count: u64) -> impl Iterator<Item = &Configuration> {
-        self.configurations.iter().skip(change_count.saturating_sub(1) as usize).map(|(_, configuration)| configuration)
+    pub(super) fn configurations_since(
+        &self,
+        change_count: u64,
+    ) -> impl Iterator<Item = &Configuration> {
+        self.configurations
+            .iter()
+            .skip(change_count.saturating_sub(1) as usize)
+            .map(|(_, configuration)| configuration)
     }
 
     /// Number of committed changes.

@@ -29,22 +29,27 @@ pub enum InputSummary {
 
 pub(super) fn input_record(input: &Input<Message>) -> InputSummary {
     match input {
-        Input::Connected { peer, link: LinkKind::Quorum, .. } | Input::Disconnected { peer, link: LinkKind::Quorum, .. } => {
+        Input::Connected { peer, link: LinkKind::Quorum, .. }
+        | Input::Disconnected { peer, link: LinkKind::Quorum, .. } => {
             InputSummary::QuorumLinkChanged(member_index(*peer))
         }
         Input::Receive { from, message: Message::Packet(packet) } => match packet {
-            Packet::LearnerInfo { observer, .. } => InputSummary::LearnerInfo(member_index(*from), *observer),
+            Packet::LearnerInfo { observer, .. } => {
+                InputSummary::LearnerInfo(member_index(*from), *observer)
+            }
             Packet::AckEpoch { last, .. } => InputSummary::AckEpoch(member_index(*from), *last),
-            Packet::Ack { position } if position.index == 0 => InputSummary::AckNewLeader(member_index(*from)),
+            Packet::Ack { position } if position.index == 0 => {
+                InputSummary::AckNewLeader(member_index(*from))
+            }
             Packet::Proposal { entry } => InputSummary::Extended(entry.position),
             Packet::Inform { entry } => InputSummary::Extended(entry.position),
             Packet::Truncate { to } => InputSummary::Truncated(*to),
             Packet::NewLeader { .. } => InputSummary::NewLeader,
             _ => InputSummary::Other,
         },
-        Input::SnapshotArrived { message: Message::Packet(Packet::Snapshot { position }), .. } => {
-            InputSummary::Extended(*position)
-        }
+        Input::SnapshotArrived {
+            message: Message::Packet(Packet::Snapshot { position }), ..
+        } => InputSummary::Extended(*position),
         Input::Read { id } => InputSummary::Read(*id),
         Input::Installed { snapshot } => InputSummary::SnapshotInstalled(snapshot.position),
         _ => InputSummary::Other,

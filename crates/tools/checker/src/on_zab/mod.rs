@@ -28,7 +28,8 @@ impl Rules for ZabRules {
     type ProtocolMemberRecord = ZabMemberCheckerState;
 
     const EPOCH: &str = "epoch";
-    // A learner gets all missing transactions from the leader's memory at once. Their size is limited, but not their number.
+    // A learner gets all missing transactions from the leader's memory at once. Their size is
+    // limited, but not their number.
     const OUTPUTS_MAX: usize = 500_000;
     const SNAPSHOTS_ARE_COMMITTED: bool = false;
 
@@ -62,14 +63,25 @@ impl Rules for ZabRules {
         rare_states::track(outputs, core, states);
     }
 
-    fn on_hard_state(checker: &mut Checker<Self>, member: usize, before: HardState, hard_state: HardState) {
+    fn on_hard_state(
+        checker: &mut Checker<Self>,
+        member: usize,
+        before: HardState,
+        hard_state: HardState,
+    ) {
         checker.check_epochs(member, before, hard_state);
     }
 
     fn on_hard_state_synced(_checker: &mut Checker<Self>, _member: usize, _hard_state: HardState) {}
 
-    fn accepts_recovered_hard_state(_checker: &Checker<Self>, synced: HardState, recovered: HardState, last: Position) -> bool {
-        // A server with any transaction of an epoch has its entire initial history, so recovery completes `currentEpoch.tmp`.
+    fn accepts_recovered_hard_state(
+        _checker: &Checker<Self>,
+        synced: HardState,
+        recovered: HardState,
+        last: Position,
+    ) -> bool {
+        // A server with any transaction of an epoch has its entire initial history, so recovery
+        // completes `currentEpoch.tmp`.
         recovered.epoch >= synced.epoch && recovered.current == last.epoch
     }
 

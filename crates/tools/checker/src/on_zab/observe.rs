@@ -8,8 +8,8 @@ use crate::on_zab::record::{ReceivedFromLeader, SentToLearner};
 use consensus::{Consensus, FetchRecipient, NodeId, Output, Position, Role};
 use zab::{Decision, Message, Packet, State, StepDownReason};
 
-/// Whether a server that has lost its disk may still lack its history. With peer records, it learns of the loss from the first
-/// notification, so it must know before it follows or leads.
+/// Whether a server that has lost its disk may still lack its history. With peer records, it learns
+/// of the loss from the first notification, so it must know before it follows or leads.
 pub fn may_lack_history(zab: &zab::Zab) -> bool {
     let has_no_vote = matches!(zab.state(), State::Looking | State::Observing);
     !zab.is_trusted() || zab.peer_records().is_some() && has_no_vote && !zab.serving()
@@ -26,7 +26,8 @@ impl Checker<ZabRules> {
         let record = &mut self.members[member];
         record.protocol.was_leader = record.is_leader();
         record.protocol.was_established = record.protocol.established_epoch != 0;
-        record.protocol.was_master = std::mem::replace(&mut record.protocol.is_master, zab.is_observer_master());
+        record.protocol.was_master =
+            std::mem::replace(&mut record.protocol.is_master, zab.is_observer_master());
         self.on_input(member, input_record);
         self.check_sync_quorums(member, zab.current_epoch(), input_record, outputs);
         for output in outputs {
@@ -35,7 +36,9 @@ impl Checker<ZabRules> {
                     self.check_primary(member, persist);
                     self.on_persist(member, persist);
                 }
-                Output::Send { to, message } | Output::SendSnapshot { to, message } => self.on_send(member, *to, message),
+                Output::Send { to, message } | Output::SendSnapshot { to, message } => {
+                    self.on_send(member, *to, message)
+                }
                 Output::ChangeRole { epoch, role } => self.on_role(member, *epoch, *role),
                 Output::Apply { entries } => {
                     let last = entries.last().map_or(Position::ZERO, |entry| entry.position);
@@ -45,11 +48,16 @@ impl Checker<ZabRules> {
                 Output::Fetch(fetch) if fetch.reader == FetchRecipient::Machine => {
                     self.record_read_only_replay(member, Position::from_zxid(fetch.last));
                 }
-                Output::InstallSnapshot { snapshot, entries } => self.on_merge(member, snapshot.position, entries),
-                Output::Explain(Decision::Leads { epoch, .. }) => self.on_leader_elected(member, *epoch),
-                Output::Explain(Decision::StoppedLeading { because: StepDownReason::EpochFull { .. }, .. }) => {
-                    self.protocol.epochs_exhausted += 1
+                Output::InstallSnapshot { snapshot, entries } => {
+                    self.on_merge(member, snapshot.position, entries)
                 }
+                Output::Explain(Decision::Leads { epoch, .. }) => {
+                    self.on_leader_elected(member, *epoch)
+                }
+                Output::Explain(Decision::StoppedLeading {
+                    because: StepDownReason::EpochFull { .. },
+                    ..
+                }) => self.protocol.epochs_exhausted += 1,
                 _ => {}
             }
         }
@@ -78,9 +86,15 @@ impl Checker<ZabRules> {
                 protocol.sent[peer] = SentToLearner::default();
                 protocol.sync = ReceivedFromLeader::default();
             }
-            InputSummary::LearnerInfo(peer, is_observer) => protocol.sent[peer].to_observer = is_observer,
-            InputSummary::Extended(position) | InputSummary::Truncated(position) => protocol.sync.history_end = Some(position),
-            InputSummary::NewLeader => protocol.sync.history_at_new_leader = protocol.sync.history_end,
+            InputSummary::LearnerInfo(peer, is_observer) => {
+                protocol.sent[peer].to_observer = is_observer
+            }
+            InputSummary::Extended(position) | InputSummary::Truncated(position) => {
+                protocol.sync.history_end = Some(position)
+            }
+            InputSummary::NewLeader => {
+                protocol.sync.history_at_new_leader = protocol.sync.history_end
+            }
             InputSummary::SnapshotInstalled(position) => self.on_merged(member, position),
             InputSummary::AckEpoch(peer, last) => protocol.sent[peer].learner_last = last,
             InputSummary::AckNewLeader(_) | InputSummary::Read(_) | InputSummary::Other => {}
@@ -91,7 +105,10 @@ impl Checker<ZabRules> {
         let Some(to) = self.member_of(to).filter(|&to| to != member) else {
             return self.violate(
                 Invariant::NoCrash,
-                format!("member {} sent a message to itself or to an unknown member ({to})", member + 1),
+                format!(
+                    "member {} sent a message to itself or to an unknown member ({to})",
+                    member + 1
+                ),
             );
         };
         let Message::Packet(packet) = message else { return };
@@ -115,7 +132,9 @@ impl Checker<ZabRules> {
             | Packet::Inform { .. }
             | Packet::Sync
             | Packet::Activate { .. } => self.check_leader_packet(member, to, packet),
-            Packet::Ping { .. } if self.is_or_was_leader(member) || self.is_master_of(member, to) => {
+            Packet::Ping { .. }
+                if self.is_or_was_leader(member) || self.is_master_of(member, to) =>
+            {
                 self.check_leader_packet(member, to, packet);
             }
             Packet::Ping { .. } | Packet::Revalidate(_) => {}
@@ -127,7 +146,8 @@ impl Checker<ZabRules> {
         self.members[member].is_leader() || self.members[member].protocol.was_leader
     }
 
-    /// Whether `member` is the observer master of `observer`, or was at the start of the current step.
+    /// Whether `member` is the observer master of `observer`, or was at the start of the current
+    /// step.
     pub(super) fn is_master_of(&self, member: usize, observer: usize) -> bool {
         let record = &self.members[member].protocol;
         (record.is_master || record.was_master) && record.sent[observer].to_observer
@@ -142,7 +162,8 @@ impl Checker<ZabRules> {
         record.term = epoch;
         record.role = role;
         if epoch < before {
-            let detail = format!("epoch of member {} regressed from {before} to {epoch}", member + 1);
+            let detail =
+                format!("epoch of member {} regressed from {before} to {epoch}", member + 1);
             self.violate(Invariant::MonotonicState, detail);
         }
     }

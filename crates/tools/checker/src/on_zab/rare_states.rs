@@ -22,25 +22,38 @@ pub(super) fn track(outputs: &[Output<Message, Decision>], zab: &Zab, states: &m
     states.set(RareState::PendingChange, is_pending && established.is_some());
     states.set(RareState::InheritedChange, is_pending && is_leader && established.is_none());
     states.set(RareState::FollowerChange, is_pending && !is_leader);
-    states.set(RareState::RemovedLeader, established.is_some() && !zab.configuration().voters.contains(&zab.id()));
+    states.set(
+        RareState::RemovedLeader,
+        established.is_some() && !zab.configuration().voters.contains(&zab.id()),
+    );
     let committed = zab.committed();
-    states.set(RareState::NewLeader, established.is_some_and(|epoch| committed.epoch < epoch || committed.index == 0));
+    states.set(
+        RareState::NewLeader,
+        established.is_some_and(|epoch| committed.epoch < epoch || committed.index == 0),
+    );
 }
 
 /// The step of discovery or synchronization that `output` begins.
-fn sync_step(output: &Output<Message, Decision>, is_leader: bool, states: StateSet) -> Option<RareState> {
+fn sync_step(
+    output: &Output<Message, Decision>,
+    is_leader: bool,
+    states: StateSet,
+) -> Option<RareState> {
     Some(match output {
-        Output::Persist(Persist { hard_state: Some(HardState { epoch, current, .. }), .. }) => match (is_leader, current < epoch)
-        {
-            (true, true) => RareState::LeaderDiscovery,
-            (true, false) => RareState::LeaderSync,
-            (false, true) => RareState::LeaderInfo,
-            (false, false) => RareState::NewLeaderReceived,
-        },
+        Output::Persist(Persist { hard_state: Some(HardState { epoch, current, .. }), .. }) => {
+            match (is_leader, current < epoch) {
+                (true, true) => RareState::LeaderDiscovery,
+                (true, false) => RareState::LeaderSync,
+                (false, true) => RareState::LeaderInfo,
+                (false, false) => RareState::NewLeaderReceived,
+            }
+        }
         Output::Send { message: Message::Packet(packet), .. } => match packet {
             Packet::LearnerInfo { .. } => RareState::FollowerInfo,
             Packet::AckEpoch { .. } => RareState::AckEpoch,
-            Packet::Ack { .. } if states.contains(RareState::NewLeaderReceived) => RareState::NewLeaderAcked,
+            Packet::Ack { .. } if states.contains(RareState::NewLeaderReceived) => {
+                RareState::NewLeaderAcked
+            }
             _ => return None,
         },
         Output::Explain(Decision::SyncStarted { sync, .. }) => match sync {

@@ -29,7 +29,8 @@ pub struct ZabCheckerState {
     pub(super) active_version: Position,
     /// Number of syncs that have arrived at any server.
     pub(super) sync_count: u64,
-    /// By (epoch, server): `sync_count` when the server last gave evidence that it is in that epoch.
+    /// By (epoch, server): `sync_count` when the server last gave evidence that it is in that
+    /// epoch.
     pub(super) confirmed_sync_counts: SmallMap<(u64, usize), u64>,
     pub(super) java_servers: SmallSet<usize>,
     /// Every membership that any server has used, by version.
@@ -43,10 +44,11 @@ pub struct ZabMemberCheckerState {
     pub(super) sent: Vec<SentToLearner>,
     /// Learner only: progress of the current connection to the leader.
     pub(super) sync: ReceivedFromLeader,
-    /// Whether the member was leader at the start of the step. It may still send leader messages in the step in which it steps
-    /// down.
+    /// Whether the member was leader at the start of the step. It may still send leader messages in
+    /// the step in which it steps down.
     pub(super) was_leader: bool,
-    /// Whether its epoch was established at any point in the step. A step's packets follow its role change.
+    /// Whether its epoch was established at any point in the step. A step's packets follow its role
+    /// change.
     pub(crate) was_established: bool,
     /// Whether the member is an observer master now, and whether it was at the start of the step.
     pub(super) is_master: bool,
@@ -90,10 +92,20 @@ pub(super) struct ReceivedFromLeader {
 }
 
 impl ZabCheckerState {
-    /// Creates the record of an ensemble. `reconfigures` is the initial membership if `reconfig` is enabled. With
-    /// `validates_reconfigs`, the state machine rejects a reconfig while another is pending.
-    pub fn new(reconfigures: Option<Configuration>, has_read_only_mode: bool, validates_reconfigs: bool) -> ZabCheckerState {
-        ZabCheckerState { active_membership: reconfigures, has_read_only_mode, validates_reconfigs, ..ZabCheckerState::default() }
+    /// Creates the record of an ensemble. `reconfigures` is the initial membership if `reconfig` is
+    /// enabled. With `validates_reconfigs`, the state machine rejects a reconfig while another is
+    /// pending.
+    pub fn new(
+        reconfigures: Option<Configuration>,
+        has_read_only_mode: bool,
+        validates_reconfigs: bool,
+    ) -> ZabCheckerState {
+        ZabCheckerState {
+            active_membership: reconfigures,
+            has_read_only_mode,
+            validates_reconfigs,
+            ..ZabCheckerState::default()
+        }
     }
 }
 

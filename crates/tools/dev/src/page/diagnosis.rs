@@ -28,7 +28,12 @@ struct Report {
 
 impl Diagnosis {
     /// Starts to poll the next member.
-    pub(super) fn add(&mut self, client: StatusClient, url: String, is_viewed: impl Fn() -> bool + Send + 'static) {
+    pub(super) fn add(
+        &mut self,
+        client: StatusClient,
+        url: String,
+        is_viewed: impl Fn() -> bool + Send + 'static,
+    ) {
         let (sender, receiver) = watch::channel(Report::default());
         self.0.push(receiver);
         tokio::spawn(async move {
@@ -41,7 +46,9 @@ impl Diagnosis {
                 }
                 sender.send_modify(|report| {
                     report.facts = facts;
-                    report.requests.extend(requests.into_iter().flatten().map(|point| (point.wall_ms / 1000, point)));
+                    report.requests.extend(
+                        requests.into_iter().flatten().map(|point| (point.wall_ms / 1000, point)),
+                    );
                     let latest = report.requests.keys().next_back().copied().unwrap_or(0);
                     report.requests.retain(|second, _| second + RETENTION_SECONDS >= latest);
                 });
@@ -50,7 +57,8 @@ impl Diagnosis {
         });
     }
 
-    /// Judges each member by its own report, because cut links hide members from each other. `None` before the first report.
+    /// Judges each member by its own report, because cut links hide members from each other. `None`
+    /// before the first report.
     pub(super) fn verdict(&self, cluster: &ClusterView) -> Option<Verdict> {
         let has_facts = self.0.iter().any(|report| report.borrow().facts.is_some());
         if !has_facts && cluster.members.iter().any(Member::responsive) {
@@ -59,12 +67,23 @@ impl Diagnosis {
         let members = cluster.members.iter().zip(&self.0).filter(|(member, _)| !member.removed);
         let members = members.map(|(member, own_report)| {
             let entry = |report: &watch::Receiver<Report>| {
-                report.borrow().facts.as_ref()?.members.iter().find(|entry| entry.id == member.id).cloned()
+                report
+                    .borrow()
+                    .facts
+                    .as_ref()?
+                    .members
+                    .iter()
+                    .find(|entry| entry.id == member.id)
+                    .cloned()
             };
             let reported = entry(own_report).or_else(|| self.0.iter().find_map(entry));
-            with_process_state(reported.unwrap_or(health::Member { is_voter: true, ..Default::default() }), member)
+            with_process_state(
+                reported.unwrap_or(health::Member { is_voter: true, ..Default::default() }),
+                member,
+            )
         });
-        let product = if cluster.flavor == ClusterKind::Etcd { Product::Etcd } else { Product::ZooKeeper };
+        let product =
+            if cluster.flavor == ClusterKind::Etcd { Product::Etcd } else { Product::ZooKeeper };
         Some(health::judge(&ClusterFacts::new(product, members.collect())))
     }
 
@@ -72,9 +91,17 @@ impl Diagnosis {
     pub(super) fn requests(&self, now_ms: u64) -> Vec<RequestPoint> {
         let end = now_ms.saturating_sub(REPORT_DELAY_MS) / 1000;
         let total = |second: u64| {
-            let points: Vec<_> = self.0.iter().filter_map(|report| report.borrow().requests.get(&second).copied()).collect();
-            let timed = points.iter().filter_map(|point| Some((point.per_second.max(1), point.latency_us?)));
-            let (count, micros) = timed.fold((0, 0_u64), |(count, sum), (weight, mean)| (count + weight, sum + weight * mean));
+            let points: Vec<_> = self
+                .0
+                .iter()
+                .filter_map(|report| report.borrow().requests.get(&second).copied())
+                .collect();
+            let timed = points
+                .iter()
+                .filter_map(|point| Some((point.per_second.max(1), point.latency_us?)));
+            let (count, micros) = timed.fold((0, 0_u64), |(count, sum), (weight, mean)| {
+                (count + weight, sum + weight * mean)
+            });
             let per_second = points.iter().map(|point| point.per_second).sum();
             (!points.is_empty()).then(|| RequestPoint {
                 wall_ms: (second + 1) * 1000,
@@ -102,7 +129,9 @@ fn with_process_state(mut entry: health::Member, member: &Member) -> health::Mem
         facts.leader = report.leader.clone();
         facts.term = report.term;
         // Only ZooKeeper reports a zxid.
-        facts.applied = Some(u64::from_str_radix(report.zxid.trim_start_matches("0x"), 16).unwrap_or(report.applied));
+        facts.applied = Some(
+            u64::from_str_radix(report.zxid.trim_start_matches("0x"), 16).unwrap_or(report.applied),
+        );
     }
     entry
 }
@@ -113,12 +142,17 @@ mod tests {
 
     #[test]
     fn rates_are_added_and_latencies_weighted() {
-        let reports = [(30, Some(100)), (10, Some(500)), (5, None)].map(|(per_second, latency_us)| {
-            let requests = BTreeMap::from([(7, RequestPoint { wall_ms: 7_300, per_second, latency_us })]);
-            watch::channel(Report { facts: None, requests }).1
-        });
+        let reports =
+            [(30, Some(100)), (10, Some(500)), (5, None)].map(|(per_second, latency_us)| {
+                let requests =
+                    BTreeMap::from([(7, RequestPoint { wall_ms: 7_300, per_second, latency_us })]);
+                watch::channel(Report { facts: None, requests }).1
+            });
         let diagnosis = Diagnosis(reports.into());
         assert_eq!(diagnosis.requests(8_000), []);
-        assert_eq!(diagnosis.requests(9_000), [RequestPoint { wall_ms: 8_000, per_second: 45, latency_us: Some(200) }]);
+        assert_eq!(
+            diagnosis.requests(9_000),
+            [RequestPoint { wall_ms: 8_000, per_second: 45, latency_us: Some(200) }]
+        );
     }
 }

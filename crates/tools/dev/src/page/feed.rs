@@ -77,8 +77,11 @@ impl ClusterViewPublisher {
     /// Updates the history, and publishes a new view if a browser is connected.
     pub(in super::super) fn update(&mut self, cluster: &ClusterView, links: &LinkController) {
         let now = wall_ms();
-        self.paused.retain(|&paused| cluster.members.iter().any(|member| member.pid() == Some(paused)));
-        let leader = cluster.leader().and_then(|leader| Some((leader.name.as_str(), leader.report.as_ref()?.term)));
+        self.paused
+            .retain(|&paused| cluster.members.iter().any(|member| member.pid() == Some(paused)));
+        let leader = cluster
+            .leader()
+            .and_then(|leader| Some((leader.name.as_str(), leader.report.as_ref()?.term)));
         self.leader_history.record(now, leader);
         while self.writes.front().is_some_and(|write| write.at + RETENTION_MS < now) {
             self.writes.pop_front();
@@ -89,14 +92,19 @@ impl ClusterViewPublisher {
         let events = cluster.event_log.iter().map(|entry| EventText {
             at: entry.wall_ms,
             text: entry.text.clone(),
-            routine: cluster.flavor == ClusterKind::Etcd && entry.origin.as_ref().is_some_and(|(_, event)| event.is_routine()),
+            routine: cluster.flavor == ClusterKind::Etcd
+                && entry.origin.as_ref().is_some_and(|(_, event)| event.is_routine()),
         });
         let view = page::ClusterView {
             title: "quorate dev".to_owned(),
             now,
             era: cluster.flavor.term_label(),
             numbers: ["log", "commit"],
-            members: cluster.members.iter().map(|member| self.member_view(cluster, member)).collect(),
+            members: cluster
+                .members
+                .iter()
+                .map(|member| self.member_view(cluster, member))
+                .collect(),
             links: link_views(cluster, links),
             votes: votes(cluster, now),
             story: events.collect(),
@@ -119,7 +127,8 @@ impl ClusterViewPublisher {
         let report = member.current_report();
         let (reason, restart) = match &member.state {
             ProcessState::Down { reason, restart } => {
-                let remaining_secs = restart.map(|at| at.saturating_duration_since(Instant::now()).as_secs() + 1);
+                let remaining_secs =
+                    restart.map(|at| at.saturating_duration_since(Instant::now()).as_secs() + 1);
                 (Some(reason.clone()), remaining_secs)
             }
             ProcessState::Running { .. } => (None, None),
@@ -129,8 +138,9 @@ impl ClusterViewPublisher {
             ClusterKind::Zookeeper => [report.logged.clone(), report.committed.clone()],
         });
         let is_paused = member.pid().is_some_and(|pid| self.paused.contains(&pid));
-        let leader =
-            report.filter(|report| report.role != "leader").and_then(|report| cluster.name_of(report.leader.as_deref()?));
+        let leader = report
+            .filter(|report| report.role != "leader")
+            .and_then(|report| cluster.name_of(report.leader.as_deref()?));
         page::Member {
             id: member.id.clone(),
             name: member.name.clone(),
@@ -160,12 +170,14 @@ fn is_viewed(view: &watch::Sender<Arc<str>>) -> bool {
 
 /// Returns the link state for each pair of members, merged from the reports of both ends.
 fn link_views(cluster: &ClusterView, links: &LinkController) -> Vec<Link> {
-    let present: Vec<(usize, &Member)> = cluster.members.iter().enumerate().filter(|(_, member)| !member.removed).collect();
+    let present: Vec<(usize, &Member)> =
+        cluster.members.iter().enumerate().filter(|(_, member)| !member.removed).collect();
     let mut views = Vec::new();
     for (position, &(one, first)) in present.iter().enumerate() {
         for &(other, second) in &present[position + 1..] {
             let reports = [first.link_to(second), second.link_to(first)];
-            let state = reports.iter().flatten().map(|link| link.state).max().unwrap_or(LinkState::New);
+            let state =
+                reports.iter().flatten().map(|link| link.state).max().unwrap_or(LinkState::New);
             views.push(Link {
                 between: [first.name.clone(), second.name.clone()],
                 state: if links.is_cut(one, other) { LinkState::Cut } else { state },
@@ -182,7 +194,12 @@ fn votes(cluster: &ClusterView, now: u64) -> Vec<Vote> {
         decisions.filter_map(|decision| {
             let (candidate, granted) = decision.event.vote()?;
             let to = cluster.name_of(candidate).filter(|name| *name != member.name)?;
-            Some(Vote { at: decision.wall_ms, from: member.name.clone(), to: to.to_owned(), yes: granted })
+            Some(Vote {
+                at: decision.wall_ms,
+                from: member.name.clone(),
+                to: to.to_owned(),
+                yes: granted,
+            })
         })
     });
     all_votes.filter(|vote| vote.is_fresh(now)).collect()

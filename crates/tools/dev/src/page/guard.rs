@@ -15,7 +15,10 @@ pub(super) struct PageAccess {
 
 impl PageAccess {
     pub(super) fn new(port: u16) -> PageAccess {
-        PageAccess { port, key: random_bytes::<16>().iter().map(|byte| format!("{byte:02x}")).collect() }
+        PageAccess {
+            port,
+            key: random_bytes::<16>().iter().map(|byte| format!("{byte:02x}")).collect(),
+        }
     }
 
     /// Returns the page URL, including the access key.
@@ -23,7 +26,8 @@ impl PageAccess {
         format!("http://127.0.0.1:{}/#{}", self.port, self.key)
     }
 
-    /// Checks the Host header. With DNS rebinding, a malicious site can direct a browser here under its own host name.
+    /// Checks the Host header. With DNS rebinding, a malicious site can direct a browser here under
+    /// its own host name.
     pub(super) fn is_valid_host(&self, headers: &HeaderMap) -> bool {
         web::has_local_host(self.port, headers)
     }
@@ -49,7 +53,12 @@ mod tests {
     fn headers(headers: &[(&'static str, &str)]) -> HeaderMap {
         headers
             .iter()
-            .map(|(name, value)| (name.parse().expect("valid header name"), value.parse().expect("valid header value")))
+            .map(|(name, value)| {
+                (
+                    name.parse().expect("valid header name"),
+                    value.parse().expect("valid header value"),
+                )
+            })
             .collect()
     }
 
@@ -62,8 +71,18 @@ mod tests {
         for foreign_host in ["evil.example:2378", "127.0.0.1:2379", "127.0.0.1"] {
             assert!(!guard.is_valid_host(&headers(&[("host", foreign_host)])), "{foreign_host}");
         }
-        assert_eq!(guard.authorize_command(&headers(&[("origin", "http://127.0.0.1:2378"), (KEY_HEADER, key)])), Ok(()));
-        assert_eq!(guard.authorize_command(&headers(&[(KEY_HEADER, key)])), Ok(()), "non-browser clients send no Origin header");
+        assert_eq!(
+            guard.authorize_command(&headers(&[
+                ("origin", "http://127.0.0.1:2378"),
+                (KEY_HEADER, key)
+            ])),
+            Ok(())
+        );
+        assert_eq!(
+            guard.authorize_command(&headers(&[(KEY_HEADER, key)])),
+            Ok(()),
+            "non-browser clients send no Origin header"
+        );
         for rejected in [
             &[(KEY_HEADER, "0")][..],
             &[],

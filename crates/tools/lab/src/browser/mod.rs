@@ -1,4 +1,5 @@
-//! Static files served to the browser. Modules are listed in dependency order, so that an export can concatenate them.
+//! Static files served to the browser. Modules are listed in dependency order, so that an export
+//! can concatenate them.
 
 /// File names and contents.
 pub(super) const FILES: &[(&str, &str)] = &[

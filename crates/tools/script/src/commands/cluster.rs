@@ -50,13 +50,28 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     let configuration = P::configuration(&settings, count);
     let reports = Reports::new(has_replicas.then(|| {
         let record = P::checker_record(&settings, &configuration);
-        Checker::new(count as usize, MEMBERS_MAX as usize, configuration.clone(), record, request::op_of)
+        Checker::new(
+            count as usize,
+            MEMBERS_MAX as usize,
+            configuration.clone(),
+            record,
+            request::op_of,
+        )
     }));
-    *world = World { has_detector, sends_probes, seed, configuration, reports, recorder, ..World::new() };
+    *world = World {
+        has_detector,
+        sends_probes,
+        seed,
+        configuration,
+        reports,
+        recorder,
+        ..World::new()
+    };
     world.transcript.is_muted = is_muted;
 
     for id in (1..=count).map(NodeId) {
-        // Stagger the default timers by id, so that they fire together only if the script sets them that way.
+        // Stagger the default timers by id, so that they fire together only if the script sets them
+        // that way.
         let timeout = P::election_timeout(&settings);
         let timer = timers.remove(&id).unwrap_or(timeout + timeout * id.0 as u32 / 10);
         world.members.insert(id, Member::new(id, settings.clone(), has_detector, timer));
@@ -84,7 +99,13 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
 /// Starts member `id` from its disk.
 pub(super) fn start<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     let World { now, seed, sends_probes, .. } = *world;
-    let context = StartContext { now, configuration: &world.configuration, seed, sends_probes, checker: world.reports.checker() };
+    let context = StartContext {
+        now,
+        configuration: &world.configuration,
+        seed,
+        sends_probes,
+        checker: world.reports.checker(),
+    };
     world.members.get_mut(&id).ok_or(UnavailableMember::Unknown(id))?.start(&context);
     Ok(())
 }
@@ -92,7 +113,8 @@ pub(super) fn start<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandRes
 /// Delivers `Connected` to member `id` for each live, reachable peer.
 pub(super) fn connect<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     for peer in world.ids() {
-        if peer != id && world.member(peer)?.process.is_some() && world.network.can_reach(peer, id) {
+        if peer != id && world.member(peer)?.process.is_some() && world.network.can_reach(peer, id)
+        {
             let incarnation = world.member(peer)?.incarnation;
             world.step(id, Input::Connected { peer, link: P::LINK, incarnation })?;
         }

@@ -1,4 +1,5 @@
-//! `crash 1`, `kill 1`, `wipe 1`, `save 1`, `revert 1`, `restart 1`: process failures, disk loss and restarts.
+//! `crash 1`, `kill 1`, `wipe 1`, `save 1`, `revert 1`, `restart 1`: process failures, disk loss
+//! and restarts.
 
 use super::cluster::{announce, connect, start};
 use super::refuse::notify_refused;
@@ -51,11 +52,15 @@ pub(super) fn revert<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> 
     let only_if_tolerated = args.key("tolerated").map(args::switch).transpose()?.unwrap_or(false);
     for id in args.nodes()? {
         let saved = world.member(id)?.saved.clone();
-        if only_if_tolerated && !saved.as_ref().is_some_and(|saved| P::tolerates_loss(world, id, &saved.0)) {
+        if only_if_tolerated
+            && !saved.as_ref().is_some_and(|saved| P::tolerates_loss(world, id, &saved.0))
+        {
             continue;
         }
 
-        let (disk, extra_state) = Rc::unwrap_or_clone(saved.ok_or_else(|| BadArgument::boxed("revert", "an earlier save"))?);
+        let (disk, extra_state) = Rc::unwrap_or_clone(
+            saved.ok_or_else(|| BadArgument::boxed("revert", "an earlier save"))?,
+        );
         let last = disk.synced.last();
         replace_disk(world, id, disk)?;
         world.member_mut(id)?.extra_state = extra_state;
@@ -86,7 +91,8 @@ fn replace_disk<P: Protocol>(world: &mut World<P>, id: NodeId, disk: Disk) -> Co
     Ok(())
 }
 
-/// Kills the process. Unsynced writes survive, and peers that can reach its address get "connection refused".
+/// Kills the process. Unsynced writes survive, and peers that can reach its address get "connection
+/// refused".
 pub(super) fn kill<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let dead = args.node()?;
     stop(world, dead)?;
@@ -100,7 +106,8 @@ pub(super) fn kill<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     Ok(())
 }
 
-/// Restarts members from their disks, optionally with new settings, and notifies both ends of each connection.
+/// Restarts members from their disks, optionally with new settings, and notifies both ends of each
+/// connection.
 pub(super) fn restart<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let timer = args.key("timer").map(args::duration).transpose()?;
     let mut changes = Vec::new();
@@ -146,9 +153,12 @@ fn stop<P: Protocol>(world: &mut World<P>, id: NodeId) -> CommandResult {
     world.emit(format!("{id} is down"));
     if world.is_replicated() {
         // The next process must not learn the result of this one's snapshot transfer.
-        world.network.take_all(|it| it.from == id && it.snapshot.is_some() && P::link(&it.message) == P::LINK);
+        world.network.take_all(|it| {
+            it.from == id && it.snapshot.is_some() && P::link(&it.message) == P::LINK
+        });
     }
-    // In-flight messages to the process are lost with its connections. Messages from it can still be delivered.
+    // In-flight messages to the process are lost with its connections. Messages from it can still
+    // be delivered.
     for envelope in world.network.take_all(|envelope| envelope.to == id) {
         world.drop_message(envelope)?;
     }

@@ -1,5 +1,6 @@
-//! `cut`, `heal`, `isolate`, `partition`, `links`: control which links drop all messages. Members are not notified, except that a
-//! connection-oriented link is reported as broken when its path heals.
+//! `cut`, `heal`, `isolate`, `partition`, `links`: control which links drop all messages. Members
+//! are not notified, except that a connection-oriented link is reported as broken when its path
+//! heals.
 
 use crate::args::{self, Args};
 use crate::protocol::{CommandResult, Protocol};
@@ -19,7 +20,8 @@ pub(super) fn cut<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Com
     Ok(())
 }
 
-/// `heal` restores all links, `heal 1-2` both directions of a link, and `heal from=1 to=2` only one.
+/// `heal` restores all links, `heal 1-2` both directions of a link, and `heal from=1 to=2` only
+/// one.
 pub(super) fn heal<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let mut has_args = false;
     if let (Some(from), Some(to)) = (args.key_node("from")?, args.key_node("to")?) {
@@ -88,7 +90,11 @@ fn pairs<P: Protocol>(world: &World<P>) -> Vec<(NodeId, NodeId)> {
     ids.iter().flat_map(|&a| ids.iter().map(move |&b| (a, b))).filter(|(a, b)| a != b).collect()
 }
 
-pub(super) fn cut_one<P: Protocol>(world: &mut World<P>, from: NodeId, to: NodeId) -> CommandResult {
+pub(super) fn cut_one<P: Protocol>(
+    world: &mut World<P>,
+    from: NodeId,
+    to: NodeId,
+) -> CommandResult {
     world.member(from)?;
     world.member(to)?;
     world.network.cut(from, to);

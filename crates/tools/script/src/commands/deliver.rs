@@ -1,4 +1,5 @@
-//! `deliver`, `drop` and `copy [from=1] [to=2] [Name] [count=1]`: deliver, drop or duplicate messages in flight.
+//! `deliver`, `drop` and `copy [from=1] [to=2] [Name] [count=1]`: deliver, drop or duplicate
+//! messages in flight.
 
 use crate::args::Args;
 use crate::network::InFlight;
@@ -7,10 +8,12 @@ use crate::world::World;
 use consensus::NodeId;
 use std::error::Error;
 
-/// Delivers the selected messages, but not those that they trigger. Messages to a paused member stay queued.
+/// Delivers the selected messages, but not those that they trigger. Messages to a paused member
+/// stay queued.
 pub(super) fn deliver<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let mut selection = MessageSelection::of(args)?;
-    selection.excluded = world.members.values().filter(|member| member.paused).map(|member| member.id).collect();
+    selection.excluded =
+        world.members.values().filter(|member| member.paused).map(|member| member.id).collect();
     for envelope in selection.take(world) {
         world.deliver(envelope)?;
     }
@@ -29,7 +32,11 @@ pub(super) fn drop<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
 /// Duplicates the selected messages and queues the copies last.
 pub(super) fn copy<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let selection = MessageSelection::of(args)?;
-    let selected = world.network.in_flight().filter(|envelope| selection.matches::<P>(envelope)).take(selection.count);
+    let selected = world
+        .network
+        .in_flight()
+        .filter(|envelope| selection.matches::<P>(envelope))
+        .take(selection.count);
     for copy in selected.cloned().collect::<Vec<_>>() {
         world.network.send(copy);
     }
@@ -65,6 +72,8 @@ impl<'a> MessageSelection<'a> {
     }
 
     fn take<P: Protocol>(&self, world: &mut World<P>) -> Vec<InFlight<P>> {
-        core::iter::from_fn(|| world.network.take(|envelope| self.matches::<P>(envelope))).take(self.count).collect()
+        core::iter::from_fn(|| world.network.take(|envelope| self.matches::<P>(envelope)))
+            .take(self.count)
+            .collect()
     }
 }

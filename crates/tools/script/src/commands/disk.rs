@@ -26,11 +26,19 @@ pub(super) fn sync<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     sync_all(world, id, count)
 }
 
-pub(super) fn sync_all<P: Protocol>(world: &mut World<P>, id: NodeId, count: usize) -> CommandResult {
+pub(super) fn sync_all<P: Protocol>(
+    world: &mut World<P>,
+    id: NodeId,
+    count: usize,
+) -> CommandResult {
     if let Some(snapshot) = world.member_mut(id)?.unreported_install.take() {
         world.step(id, Input::Installed { snapshot })?;
     }
     let Some(ticket) = world.sync(id, count)? else { return Ok(()) };
     world.emit_with(|| format!("{id} has synced write {}", ticket.0));
-    if world.member(id)?.accepts_input() { world.step(id, Input::Persisted { ticket }) } else { Ok(()) }
+    if world.member(id)?.accepts_input() {
+        world.step(id, Input::Persisted { ticket })
+    } else {
+        Ok(())
+    }
 }

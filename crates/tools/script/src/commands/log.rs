@@ -21,17 +21,26 @@ pub(super) fn log<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Com
     }
     let mut entries: Vec<Entry> = Vec::new();
     while let Some(arg) = args.next_positional() {
-        let (epoch, count) = arg.split_once('x').ok_or_else(|| BadArgument::boxed(arg, "TERMxCOUNT, such as 4x2"))?;
+        let (epoch, count) = arg
+            .split_once('x')
+            .ok_or_else(|| BadArgument::boxed(arg, "TERMxCOUNT, such as 4x2"))?;
         let epoch: u64 = args::number(epoch)?;
         let count: usize = args::number(count)?;
         let previous_epoch = entries.last().map_or(1, |entry: &Entry| entry.position.epoch);
         if epoch < previous_epoch || epoch > EPOCH_MAX || count > ENTRIES_MAX - entries.len() {
-            return Err(BadArgument::boxed(arg, "nondecreasing terms and at most 1000 entries in total"));
+            return Err(BadArgument::boxed(
+                arg,
+                "nondecreasing terms and at most 1000 entries in total",
+            ));
         }
         for _ in 0..count {
             let last = entries.last().map_or(Position::ZERO, |entry| entry.position);
             let position = P::next_position(last, epoch);
-            entries.push(Entry { position, kind: EntryKind::Command, data: Bytes::from_static(FILLER) });
+            entries.push(Entry {
+                position,
+                kind: EntryKind::Command,
+                data: Bytes::from_static(FILLER),
+            });
         }
     }
     let last = entries.last().map_or(0, |entry| entry.position.epoch);

@@ -17,12 +17,19 @@ pub(super) fn change<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> 
     // Validate the change before proposing it.
     let mut proposed = ClusterMembership::default();
     proposed.change(change)?;
-    if proposed.new.voters.iter().chain(&proposed.new.learners).any(|id| !(1..=MEMBERS_MAX).contains(&id.0)) {
+    if proposed
+        .new
+        .voters
+        .iter()
+        .chain(&proposed.new.learners)
+        .any(|id| !(1..=MEMBERS_MAX).contains(&id.0))
+    {
         return Err(BadArgument::boxed(change, "member ids from 1 to 9"));
     }
     world.running(id)?;
     if world.is_replicated() {
-        request::member_change(change).ok_or_else(|| BadArgument::boxed(change, "a change of one member"))?;
+        request::member_change(change)
+            .ok_or_else(|| BadArgument::boxed(change, "a change of one member"))?;
         return world.call_write(id, change).map(drop);
     }
     world.step(id, Input::Reconfigure { change: Bytes::copy_from_slice(change.as_bytes()) })
@@ -45,7 +52,11 @@ pub(super) fn join<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     }
     world.reports.report(checker::Checker::add_member);
     let timeout = P::election_timeout(&world.settings);
-    let timer = args.key("timer").map(args::duration).transpose()?.unwrap_or(timeout + timeout * id.0 as u32 / 10);
+    let timer = args
+        .key("timer")
+        .map(args::duration)
+        .transpose()?
+        .unwrap_or(timeout + timeout * id.0 as u32 / 10);
     world.members.insert(id, Member::new(id, world.settings.clone(), world.has_detector, timer));
     start(world, id)?;
     connect(world, id)?;
@@ -58,7 +69,8 @@ pub(super) fn members<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     let ids = if selected.is_empty() { world.ids() } else { selected };
     for id in ids {
         let member = world.member(id)?;
-        let membership = P::describe_membership(&member.extra_state).unwrap_or_else(|| member.machine.members.to_string());
+        let membership = P::describe_membership(&member.extra_state)
+            .unwrap_or_else(|| member.machine.members.to_string());
         let line = format!("{id} membership: {membership}");
         world.transcript.emit_untimed(line);
     }

@@ -30,7 +30,11 @@ use core::fmt;
 use std::error::Error;
 
 /// Runs the command `name`.
-pub(crate) fn run<P: Protocol>(world: &mut World<P>, name: &str, mut args: Args<'_>) -> CommandResult {
+pub(crate) fn run<P: Protocol>(
+    world: &mut World<P>,
+    name: &str,
+    mut args: Args<'_>,
+) -> CommandResult {
     match name {
         "log" | "allow-fork" if world.is_replicated() => {
             return Err(BadArgument::boxed(name, "a cluster without replica=on"));

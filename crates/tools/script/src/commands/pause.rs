@@ -1,4 +1,5 @@
-//! `pause 1`, `resume 1`: a paused process takes no steps, and observes the elapsed time on its first step after resuming.
+//! `pause 1`, `resume 1`: a paused process takes no steps, and observes the elapsed time on its
+//! first step after resuming.
 
 use crate::args::Args;
 use crate::protocol::{CommandResult, Protocol};

@@ -1,4 +1,5 @@
-//! `recover 1 2 [others=isolated]`: repairs these members and their links, and checks [liveness](checker::must_recover).
+//! `recover 1 2 [others=isolated]`: repairs these members and their links, and checks
+//! [liveness](checker::must_recover).
 
 use super::{crash, cut, disk};
 use crate::args::{Args, BadArgument};
@@ -24,7 +25,8 @@ enum OthersFault {
     Paused,
     /// Connected, but their disks complete no write.
     Stalled,
-    /// The one with the newest log works, except for its paths that carry the log. The rest are isolated.
+    /// The one with the newest log works, except for its paths that carry the log. The rest are
+    /// isolated.
     Blocked,
     /// Each reaches only the first member of the set, unless these two would be a quorum.
     Partial,
@@ -39,7 +41,12 @@ pub(super) fn recover<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
         "stalled" => OthersFault::Stalled,
         "blocked" => OthersFault::Blocked,
         "partial" => OthersFault::Partial,
-        other => return Err(BadArgument::boxed(other, "isolated, send-only, receive-only, paused, stalled, blocked or partial")),
+        other => {
+            return Err(BadArgument::boxed(
+                other,
+                "isolated, send-only, receive-only, paused, stalled, blocked or partial",
+            ));
+        }
     };
     let set = args.nodes()?;
     if !world.is_replicated() {
@@ -48,7 +55,11 @@ pub(super) fn recover<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     recover_set(world, &set, fault)
 }
 
-fn recover_set<P: Protocol>(world: &mut World<P>, set: &[NodeId], fault: OthersFault) -> CommandResult {
+fn recover_set<P: Protocol>(
+    world: &mut World<P>,
+    set: &[NodeId],
+    fault: OthersFault,
+) -> CommandResult {
     break_others(world, set, fault)?;
     repair(world, set)?;
     let partners = quorum_partners(world, set, fault);
@@ -76,10 +87,15 @@ fn recover_set<P: Protocol>(world: &mut World<P>, set: &[NodeId], fault: OthersF
         return Ok(());
     }
     let roles = set.iter().map(|id| format!("{id} {}", world.members[id].describe_role()));
-    Err(Violation::NoRecovery { detail: roles.chain(failure).collect::<Vec<_>>().join("; ") }.into())
+    Err(Violation::NoRecovery { detail: roles.chain(failure).collect::<Vec<_>>().join("; ") }
+        .into())
 }
 
-fn break_others<P: Protocol>(world: &mut World<P>, set: &[NodeId], fault: OthersFault) -> CommandResult {
+fn break_others<P: Protocol>(
+    world: &mut World<P>,
+    set: &[NodeId],
+    fault: OthersFault,
+) -> CommandResult {
     let others: Vec<NodeId> = world.ids().into_iter().filter(|id| !set.contains(id)).collect();
     let newest = others.iter().copied().max_by_key(|id| world.members[id].disk.written.last());
     let partners = quorum_partners(world, set, fault);
@@ -90,7 +106,11 @@ fn break_others<P: Protocol>(world: &mut World<P>, set: &[NodeId], fault: Others
             cut::cut_one(world, other, peer)?;
         }
 
-        let fault = if fault == OthersFault::Blocked && Some(other) != newest { OthersFault::Isolated } else { fault };
+        let fault = if fault == OthersFault::Blocked && Some(other) != newest {
+            OthersFault::Isolated
+        } else {
+            fault
+        };
         if fault == OthersFault::Blocked {
             repair(world, &[other])?;
         }
@@ -104,7 +124,9 @@ fn break_others<P: Protocol>(world: &mut World<P>, set: &[NodeId], fault: Others
                 OthersFault::SendOnly => (true, false),
                 OthersFault::ReceiveOnly => (false, true),
                 OthersFault::Paused | OthersFault::Stalled | OthersFault::Blocked => (true, true),
-                OthersFault::Partial if set.first() == Some(&id) && !partners.contains(&other) => (true, true),
+                OthersFault::Partial if set.first() == Some(&id) && !partners.contains(&other) => {
+                    (true, true)
+                }
                 OthersFault::Partial => (false, false),
             };
             set_link(world, other, id, sends)?;
@@ -118,19 +140,36 @@ fn break_others<P: Protocol>(world: &mut World<P>, set: &[NodeId], fault: Others
     Ok(())
 }
 
-fn set_link<P: Protocol>(world: &mut World<P>, from: NodeId, to: NodeId, is_up: bool) -> CommandResult {
+fn set_link<P: Protocol>(
+    world: &mut World<P>,
+    from: NodeId,
+    to: NodeId,
+    is_up: bool,
+) -> CommandResult {
     if is_up { world.heal(from, to) } else { cut::cut_one(world, from, to) }
 }
 
-/// In a partial partition, the others that are cut off from the set's first member too, because the two could serve alone.
-fn quorum_partners<P: Protocol>(world: &World<P>, set: &[NodeId], fault: OthersFault) -> Vec<NodeId> {
-    let Some(&first) = set.first().filter(|_| fault == OthersFault::Partial) else { return Vec::new() };
-    world.ids().into_iter().filter(|other| !set.contains(other) && may_be_quorum(world, [first, *other])).collect()
+/// In a partial partition, the others that are cut off from the set's first member too, because the
+/// two could serve alone.
+fn quorum_partners<P: Protocol>(
+    world: &World<P>,
+    set: &[NodeId],
+    fault: OthersFault,
+) -> Vec<NodeId> {
+    let Some(&first) = set.first().filter(|_| fault == OthersFault::Partial) else {
+        return Vec::new();
+    };
+    world
+        .ids()
+        .into_iter()
+        .filter(|other| !set.contains(other) && may_be_quorum(world, [first, *other]))
+        .collect()
 }
 
 /// Whether two members are a quorum of a membership that any member uses.
 fn may_be_quorum<P: Protocol>(world: &World<P>, pair: [NodeId; 2]) -> bool {
-    let mut memberships = world.members.values().flat_map(|member| member.standing(&world.configuration).memberships);
+    let mut memberships =
+        world.members.values().flat_map(|member| member.standing(&world.configuration).memberships);
     memberships.any(|(_, configuration)| configuration.is_quorum(|id| pair.contains(&id)))
 }
 
@@ -154,11 +193,15 @@ fn repair<P: Protocol>(world: &mut World<P>, set: &[NodeId]) -> CommandResult {
     world.reconnect()
 }
 
-fn standings<P: Protocol>(world: &World<P>, set: &[NodeId]) -> Result<Vec<Standing>, Box<dyn Error>> {
+fn standings<P: Protocol>(
+    world: &World<P>,
+    set: &[NodeId],
+) -> Result<Vec<Standing>, Box<dyn Error>> {
     set.iter().map(|&id| Ok(world.member(id)?.standing(&world.configuration))).collect()
 }
 
-/// The members of the set that belong to its membership, if they all serve under a leader that they can reach.
+/// The members of the set that belong to its membership, if they all serve under a leader that they
+/// can reach.
 fn serving_members<P: Protocol>(
     world: &World<P>,
     set: &[NodeId],
@@ -166,10 +209,9 @@ fn serving_members<P: Protocol>(
 ) -> Result<Option<Vec<NodeId>>, Box<dyn Error>> {
     let is_serving = |id: &NodeId| {
         let member = &world.members[id];
-        let leader = member
-            .role
-            .leader(*id)
-            .filter(|leader| set.contains(leader) || matches!(fault, OthersFault::Stalled | OthersFault::Blocked));
+        let leader = member.role.leader(*id).filter(|leader| {
+            set.contains(leader) || matches!(fault, OthersFault::Stalled | OthersFault::Blocked)
+        });
         leader.is_some() && member.core().serving()
     };
     if !set.iter().any(is_serving) {
@@ -180,11 +222,14 @@ fn serving_members<P: Protocol>(
     let current = || standings.iter().filter_map(|standing| standing.memberships.first());
     let Some(newest) = current().map(|(position, _)| *position).max() else { return Ok(None) };
 
-    // The server lists of a rolling restart all have one position. A server that one of them omits need not serve.
-    let is_member = |id| current().all(|(position, members)| *position < newest || members.contains(id));
+    // The server lists of a rolling restart all have one position. A server that one of them omits
+    // need not serve.
+    let is_member =
+        |id| current().all(|(position, members)| *position < newest || members.contains(id));
     let mut members: Vec<NodeId> = set.iter().copied().filter(|&id| is_member(id)).collect();
 
-    // As in Java, a ZooKeeper server joins a leader only if it sees that leader's quorum, which may now include the others.
+    // As in Java, a ZooKeeper server joins a leader only if it sees that leader's quorum, which may
+    // now include the others.
     if fault == OthersFault::Partial && P::ORDERS_WRITES {
         members.retain(is_serving);
     }
@@ -195,13 +240,20 @@ fn serving_members<P: Protocol>(
         voters.any(|voter| *voter != standing.id && set.contains(voter))
     };
     if P::ORDERS_WRITES {
-        members.retain(|id| is_serving(id) || standings.iter().any(|standing| standing.id == *id && knows_a_voter(standing)));
+        members.retain(|id| {
+            is_serving(id)
+                || standings.iter().any(|standing| standing.id == *id && knows_a_voter(standing))
+        });
     }
     Ok((!members.is_empty() && members.iter().all(is_serving)).then_some(members))
 }
 
-/// Writes and reads at each member in turn, without retries. Describes the first call that does not succeed in time.
-fn first_failure<P: Protocol>(world: &mut World<P>, members: &[NodeId]) -> Result<Option<String>, Box<dyn Error>> {
+/// Writes and reads at each member in turn, without retries. Describes the first call that does not
+/// succeed in time.
+fn first_failure<P: Protocol>(
+    world: &mut World<P>,
+    members: &[NodeId],
+) -> Result<Option<String>, Box<dyn Error>> {
     for &id in members {
         let write = world.call_write(id, "probe")?;
         if !succeeds(world, id, write)? {
@@ -216,7 +268,11 @@ fn first_failure<P: Protocol>(world: &mut World<P>, members: &[NodeId]) -> Resul
     Ok(None)
 }
 
-fn succeeds<P: Protocol>(world: &mut World<P>, id: NodeId, call: RequestToken) -> Result<bool, Box<dyn Error>> {
+fn succeeds<P: Protocol>(
+    world: &mut World<P>,
+    id: NodeId,
+    call: RequestToken,
+) -> Result<bool, Box<dyn Error>> {
     let deadline: Instant = world.now + P::election_timeout(&world.settings);
     while world.host(id)?.calls.state(call) == CallState::Pending && world.next_step(deadline)? {}
     Ok(world.host(id)?.calls.state(call) == CallState::Succeeded)

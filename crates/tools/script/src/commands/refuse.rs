@@ -19,7 +19,11 @@ pub(super) fn refuse<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> 
 }
 
 /// Notifies member `id` that its connection to `peer` was refused.
-pub(super) fn notify_refused<P: Protocol>(world: &mut World<P>, peer: NodeId, id: NodeId) -> CommandResult {
+pub(super) fn notify_refused<P: Protocol>(
+    world: &mut World<P>,
+    peer: NodeId,
+    id: NodeId,
+) -> CommandResult {
     world.emit(format!("{id} gets connection refused from {peer}"));
     if world.is_replicated() {
         // A driver delivers nothing from a connection after its end.

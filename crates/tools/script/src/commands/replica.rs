@@ -4,7 +4,8 @@ use crate::args::{Args, BadArgument};
 use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 
-/// While a replica is paused, its protocol keeps running, but its reports and committed entries stay queued.
+/// While a replica is paused, its protocol keeps running, but its reports and committed entries
+/// stay queued.
 pub(super) fn replica<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     world.host(id)?.is_replica_paused = match args.required("pause or resume")? {

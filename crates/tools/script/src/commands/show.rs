@@ -26,7 +26,14 @@ pub(super) fn pending<P: Protocol>(world: &mut World<P>) -> CommandResult {
     let lines: Vec<String> = world
         .network
         .in_flight()
-        .map(|envelope| format!("{} → {} {}, in flight", envelope.from, envelope.to, P::describe(names, &envelope.message)))
+        .map(|envelope| {
+            format!(
+                "{} → {} {}, in flight",
+                envelope.from,
+                envelope.to,
+                P::describe(names, &envelope.message)
+            )
+        })
         .collect();
     for line in lines {
         world.transcript.emit_untimed(line);

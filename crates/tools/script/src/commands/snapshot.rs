@@ -1,4 +1,5 @@
-//! `snapshot 1 [cut=3]`: takes a snapshot and compacts the log, except for entries that the protocol retains.
+//! `snapshot 1 [cut=3]`: takes a snapshot and compacts the log, except for entries that the
+//! protocol retains.
 
 use crate::args::Args;
 use crate::disk::SavedSnapshot;
@@ -6,7 +7,8 @@ use crate::protocol::{CommandResult, Protocol};
 use crate::world::World;
 use consensus::{Consensus, Input, Snapshot};
 
-/// Snapshots the state machine and compacts the log up to `cut`, which defaults to the snapshot index.
+/// Snapshots the state machine and compacts the log up to `cut`, which defaults to the snapshot
+/// index.
 pub(super) fn snapshot<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     world.running(id)?;
@@ -18,8 +20,13 @@ pub(super) fn snapshot<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -
     let snapshot = Snapshot { position: member.machine.applied, configuration };
     let retained_after = member.process.as_deref().map_or(u64::MAX, Consensus::log_held_after);
     let cut = args.key_number("cut")?.unwrap_or(snapshot.position.index).min(retained_after);
-    member.disk.save(SavedSnapshot { metadata: snapshot.clone(), machine: member.machine.clone() }, cut);
+    member
+        .disk
+        .save(SavedSnapshot { metadata: snapshot.clone(), machine: member.machine.clone() }, cut);
     let base = member.disk.written.base;
-    world.emit(format!("{id} saves a snapshot at {}; log compacted up to {base}", snapshot.position));
+    world.emit(format!(
+        "{id} saves a snapshot at {}; log compacted up to {base}",
+        snapshot.position
+    ));
     world.step(id, Input::SnapshotTaken { snapshot, cut })
 }

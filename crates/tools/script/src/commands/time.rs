@@ -19,7 +19,8 @@ pub(super) fn run<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Com
     world.advance(duration, true)
 }
 
-/// Delivers the oldest message, or else fires the next timer. Without either, advances the clock by an election timeout.
+/// Delivers the oldest message, or else fires the next timer. Without either, advances the clock by
+/// an election timeout.
 pub(super) fn step<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
     let count: u16 = args.next_positional().map_or(Ok(1), args::number)?;
     for _ in 0..count {

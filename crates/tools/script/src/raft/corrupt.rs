@@ -1,4 +1,5 @@
-//! `corrupt 1 after=2 [bound=off]`: leaves a stopped member's disk as the repair of a corrupt WAL does.
+//! `corrupt 1 after=2 [bound=off]`: leaves a stopped member's disk as the repair of a corrupt WAL
+//! does.
 
 use super::Raft;
 use crate::args::{self, Args, BadArgument};
@@ -14,12 +15,18 @@ pub(super) fn corrupt(world: &mut World<Raft>, args: &mut Args<'_>) -> CommandRe
     if member.process.is_some() {
         return Err(BadArgument::boxed("corrupt", "a member that is down"));
     }
-    let after = after.max(member.disk.snapshot.as_ref().map_or(0, |saved| saved.metadata.position.index));
+    let after =
+        after.max(member.disk.snapshot.as_ref().map_or(0, |saved| saved.metadata.position.index));
     let log = &mut member.disk.synced;
     let HardState { epoch, committed, .. } = log.hard_state;
-    log.lost = log.lost.max(Some(if is_bound_known { log.last() } else { Position::new(epoch, u64::MAX) }));
+    log.lost = log.lost.max(Some(if is_bound_known {
+        log.last()
+    } else {
+        Position::new(epoch, u64::MAX)
+    }));
     log.entries.retain(|entry| entry.position.index <= after);
-    log.hard_state = HardState { epoch: epoch + 1, current: 0, vote: None, committed: committed.min(after) };
+    log.hard_state =
+        HardState { epoch: epoch + 1, current: 0, vote: None, committed: committed.min(after) };
     member.disk.lose_power();
     world.emit(format!("{id} has lost its entries after index {after}"));
     Ok(())

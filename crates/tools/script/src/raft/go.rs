@@ -1,6 +1,7 @@
 //! Makes a Raft member behave like Go etcd, by rewriting its messages.
 //!
-//! Its settings disable Quorate's other extensions. Its election timer and its rules for rivals remain Quorate's.
+//! Its settings disable Quorate's other extensions. Its election timer and its rules for rivals
+//! remain Quorate's.
 
 use crate::protocol::{Imitation, Reception};
 use bytes::Bytes;
@@ -27,7 +28,10 @@ impl Imitation<Message> for Go {
             && !context.is_empty()
         {
             if self.rounds.last().is_none_or(|(round, _)| round != context) {
-                self.rounds.push((context.clone(), self.request.take().unwrap_or_else(|| context.clone())));
+                self.rounds.push((
+                    context.clone(),
+                    self.request.take().unwrap_or_else(|| context.clone()),
+                ));
             }
             *context = self.rounds[self.rounds.len() - 1].1.clone();
         }
@@ -38,13 +42,18 @@ impl Imitation<Message> for Go {
         match (&mut message.body, role) {
             (Body::ReadIndex { context }, Role::Leader) => self.request = Some(context.clone()),
             (Body::HeartbeatAck { context }, _) => {
-                if let Some((round, _)) = self.rounds.iter().rfind(|(_, on_wire)| on_wire == context) {
+                if let Some((round, _)) =
+                    self.rounds.iter().rfind(|(_, on_wire)| on_wire == context)
+                {
                     *context = round.clone();
                 }
             }
             (Body::Propose { .. }, Role::Leader) => {}
             // A follower passes a proposal on to its leader (`stepFollower`).
-            (Body::Propose { .. }, Role::Follower { leader: Some(to) } | Role::Learner { leader: Some(to) }) => {
+            (
+                Body::Propose { .. },
+                Role::Follower { leader: Some(to) } | Role::Learner { leader: Some(to) },
+            ) => {
                 return Reception::Forward { to, message };
             }
             (Body::Propose { .. }, _) => return Reception::Ignore,

@@ -28,7 +28,8 @@ pub struct Raft;
 
 /// Returns the joint configuration, if one is active. The leader leaves it automatically.
 fn joint(members: &ClusterMembership) -> Option<Joint> {
-    (!members.old.is_empty()).then(|| Joint::new(members.old.clone(), members.new.clone()).ended_by(Bytes::from("end")))
+    (!members.old.is_empty())
+        .then(|| Joint::new(members.old.clone(), members.new.clone()).ended_by(Bytes::from("end")))
 }
 
 impl Protocol for Raft {
@@ -85,7 +86,11 @@ impl Protocol for Raft {
         core
     }
 
-    fn save_extra_state(core: &raft::Raft, memory: &mut PeerMemory, _: Option<&SharedChecker<RaftRules>>) {
+    fn save_extra_state(
+        core: &raft::Raft,
+        memory: &mut PeerMemory,
+        _: Option<&SharedChecker<RaftRules>>,
+    ) {
         memory.clone_from(core.peer_memory());
     }
 
@@ -93,18 +98,27 @@ impl Protocol for Raft {
         memory.has_forgotten
     }
 
-    /// Every other member has the evidence and all of its own data, and the member needs one of them for a quorum.
+    /// Every other member has the evidence and all of its own data, and the member needs one of
+    /// them for a quorum.
     fn tolerates_loss(world: &World<Raft>, id: NodeId, kept: &Disk) -> bool {
         let is_evident = world.members.values().all(|member| {
-            let has_evidence = member.id == id || member.extra_state.records.has_forgotten(id, None, kept.synced.last());
-            has_evidence && !member.is_original && !member.has_forgotten() && member.disk.synced.lost.is_none()
+            let has_evidence = member.id == id
+                || member.extra_state.records.has_forgotten(id, None, kept.synced.last());
+            has_evidence
+                && !member.is_original
+                && !member.has_forgotten()
+                && member.disk.synced.lost.is_none()
         });
 
         is_evident && kept.synced.lost.is_none() && {
             let mut reverted = world.members[&id].clone();
             reverted.disk = kept.clone();
             reverted.process = None;
-            reverted.standing(&world.configuration).memberships.iter().all(|(_, members)| members.voters.len() > 1)
+            reverted
+                .standing(&world.configuration)
+                .memberships
+                .iter()
+                .all(|(_, members)| members.voters.len() > 1)
         }
     }
 
@@ -143,11 +157,20 @@ impl Protocol for Raft {
     }
 
     fn check_election(world: &World<Raft>, id: NodeId, term: u64) {
-        let running = world.members.values().filter_map(|member| Some((member.process.as_deref()?, world.now)));
+        let running = world
+            .members
+            .values()
+            .filter_map(|member| Some((member.process.as_deref()?, world.now)));
         world.reports.report(|checker| checker.check_leases(member_index(id), term, running));
     }
 
-    fn identify_peer(settings: &Settings, core: &mut raft::Raft, peer: NodeId, is_peer_original: bool, is_original: bool) {
+    fn identify_peer(
+        settings: &Settings,
+        core: &mut raft::Raft,
+        peer: NodeId,
+        is_peer_original: bool,
+        is_original: bool,
+    ) {
         let has_extensions = !is_peer_original && !is_original;
         core.set_accepts_bound_reads(peer, has_extensions && settings.bound_reads());
         core.set_accepts_bound_proposals(peer, has_extensions);
@@ -164,7 +187,9 @@ impl Protocol for Raft {
 
     fn describe(names: &mut ContextNames, message: &Message) -> String {
         match &message.body {
-            Body::HeartbeatAck { context } if message.is_report() => format!("Report {}", String::from_utf8_lossy(context)),
+            Body::HeartbeatAck { context } if message.is_report() => {
+                format!("Report {}", String::from_utf8_lossy(context))
+            }
             _ => display::describe(names, message),
         }
     }
@@ -174,16 +199,22 @@ impl Protocol for Raft {
     }
 
     fn is_routine(settings: &Settings, message: &Message) -> bool {
-        // A context marks a pending read, except with lease reads, where it may only identify the heartbeat that renews the
-        // lease.
+        // A context marks a pending read, except with lease reads, where it may only identify the
+        // heartbeat that renews the lease.
         match &message.body {
             _ if message.is_report() => true,
-            Body::Heartbeat { context, .. } | Body::HeartbeatAck { context } => context.is_empty() || settings.lease_reads(),
+            Body::Heartbeat { context, .. } | Body::HeartbeatAck { context } => {
+                context.is_empty() || settings.lease_reads()
+            }
             _ => false,
         }
     }
 
-    fn command(world: &mut World<Raft>, name: &str, args: &mut Args<'_>) -> Result<bool, Box<dyn Error>> {
+    fn command(
+        world: &mut World<Raft>,
+        name: &str,
+        args: &mut Args<'_>,
+    ) -> Result<bool, Box<dyn Error>> {
         match name {
             "corrupt" => corrupt::corrupt(world, args)?,
             "table" => table::table(world, args)?,

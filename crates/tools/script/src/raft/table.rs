@@ -31,7 +31,10 @@ pub(super) fn table(world: &mut World<Raft>, args: &mut Args<'_>) -> CommandResu
         let next = progress.next();
         let matched = progress.matched();
         let kind = LineKind::Progress(FollowerProgress { follower: follower.0, next, matched });
-        lines.push((format!("  follower {follower}: nextIndex {next}, matchIndex {matched}; {mode}"), kind));
+        lines.push((
+            format!("  follower {follower}: nextIndex {next}, matchIndex {matched}; {mode}"),
+            kind,
+        ));
     }
     for (line, kind) in lines {
         world.transcript.push(line, kind);

@@ -45,13 +45,18 @@ impl Calls {
 
     pub(crate) fn begin_cancelable(&mut self, write: Bytes) -> (RequestToken, CallHandle) {
         let has_ended = Arc::<AtomicBool>::default();
-        self.0.push(Call { kind: CallKind::Write(write), state: CallState::Pending, has_ended: Some(has_ended.clone()) });
+        self.0.push(Call {
+            kind: CallKind::Write(write),
+            state: CallState::Pending,
+            has_ended: Some(has_ended.clone()),
+        });
         (RequestToken(self.0.len() as u64 - 1), has_ended.into())
     }
 
     /// Ends a call, and returns it unless it had ended before.
     pub(crate) fn end(&mut self, token: RequestToken, state: CallState) -> Option<Call> {
-        let call = self.0.get_mut(token.0 as usize).filter(|call| call.state == CallState::Pending)?;
+        let call =
+            self.0.get_mut(token.0 as usize).filter(|call| call.state == CallState::Pending)?;
         call.state = state;
         call.update_flag();
         Some(call.clone())
@@ -66,7 +71,9 @@ impl Calls {
     }
 
     pub(crate) fn pending_writes(&self) -> impl Iterator<Item = RequestToken> {
-        self.pending().filter(|(_, call)| matches!(call.kind, CallKind::Write(_))).map(|(token, _)| token)
+        self.pending()
+            .filter(|(_, call)| matches!(call.kind, CallKind::Write(_)))
+            .map(|(token, _)| token)
     }
 
     /// Undoes the changes that other forks have made to the shared flags.

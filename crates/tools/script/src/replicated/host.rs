@@ -11,7 +11,8 @@ use replica::{Event, Options, OverloadPolicy, ProtocolEffect, ProtocolRunner, Re
 use std::collections::VecDeque;
 
 pub(super) type ReplicaEvent = Event<StateMachine, Bytes, ()>;
-pub(super) type ProtocolEffects<P> = Vec<ProtocolEffect<<P as Protocol>::Message, <P as Protocol>::Decision>>;
+pub(super) type ProtocolEffects<P> =
+    Vec<ProtocolEffect<<P as Protocol>::Message, <P as Protocol>::Decision>>;
 
 #[derive(Clone)]
 pub(crate) struct Host<P: Protocol> {
@@ -19,7 +20,8 @@ pub(crate) struct Host<P: Protocol> {
     pub(crate) replica: Replica<StateMachine, RequestCodec>,
     /// The protocol's queue.
     pub(crate) inputs: VecDeque<Input<P::Message>>,
-    /// The replica's queue. Clients' requests bypass it, so a paused replica handles them with an outdated view.
+    /// The replica's queue. Clients' requests bypass it, so a paused replica handles them with an
+    /// outdated view.
     pub(crate) events: VecDeque<ReplicaEvent>,
     pub(crate) is_replica_paused: bool,
     pub(crate) calls: Calls,
@@ -37,10 +39,17 @@ impl<P: Protocol> Host<P> {
         options: Options,
         is_original: bool,
     ) -> Self {
-        let overload =
-            if P::ORDERS_WRITES { OverloadPolicy::Backpressure { queued_bytes_max: usize::MAX } } else { OverloadPolicy::Shed };
+        let overload = if P::ORDERS_WRITES {
+            OverloadPolicy::Backpressure { queued_bytes_max: usize::MAX }
+        } else {
+            OverloadPolicy::Shed
+        };
         let options = Options { overload, snapshot_entries: u64::MAX, entries_kept: 0, ..options };
-        let codec = RequestCodec { id, returns_writes: !P::ORDERS_WRITES && !is_original, has_change_entries: !P::ORDERS_WRITES };
+        let codec = RequestCodec {
+            id,
+            returns_writes: !P::ORDERS_WRITES && !is_original,
+            has_change_entries: !P::ORDERS_WRITES,
+        };
         let configuration = machine.members.configuration();
 
         let runner = ProtocolRunner::new(id, core, options.clone());
@@ -79,7 +88,9 @@ impl<P: Protocol> Host<P> {
                     self.events.push_back(Event::Timeout);
                 }
             }
-            Input::Receive { from, message } if self.runner.role() == Role::Leader && P::follows_forwarded_writes(&message) => {
+            Input::Receive { from, message }
+                if self.runner.role() == Role::Leader && P::follows_forwarded_writes(&message) =>
+            {
                 self.runner.receive_in_order(from, message, &mut effects);
             }
             _ => self.runner.handle(now, input, &mut effects),

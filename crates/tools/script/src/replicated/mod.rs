@@ -1,6 +1,8 @@
-//! Members of a cluster with `replica=on`, which run the production replica around their protocol core.
+//! Members of a cluster with `replica=on`, which run the production replica around their protocol
+//! core.
 //!
-//! Such a cluster forwards, resubmits and cancels requests as a server does, and is checked against the simulator's invariants.
+//! Such a cluster forwards, resubmits and cancels requests as a server does, and is checked against
+//! the simulator's invariants.
 //!
 //! ```text
 //!   network, disk, clock ──▶ inputs ──▶ ProtocolRunner ──▶ events ──▶ Replica ──▶ calls

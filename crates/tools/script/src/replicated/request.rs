@@ -1,4 +1,5 @@
-//! The encoding of a replica's writes: the text, followed by ` #` and an operation number whose last digit is the member's id.
+//! The encoding of a replica's writes: the text, followed by ` #` and an operation number whose
+//! last digit is the member's id.
 
 use crate::args;
 use crate::machine::StateMachine;
@@ -15,14 +16,17 @@ pub(crate) fn encode(text: &str, id: NodeId, sequence: u64) -> Bytes {
 /// Splits a write into its text and its operation number, which is 0 if it has none.
 pub(crate) fn decode(data: &[u8]) -> (&str, u64) {
     let data = str::from_utf8(data).unwrap_or_default();
-    data.rsplit_once(" #").and_then(|(text, op)| Some((text, op.parse().ok()?))).unwrap_or((data, 0))
+    data.rsplit_once(" #")
+        .and_then(|(text, op)| Some((text, op.parse().ok()?)))
+        .unwrap_or((data, 0))
 }
 
 pub(crate) fn op_of(entry: &Entry) -> u64 {
     decode(&entry.data).1
 }
 
-/// Parses a Raft membership change. As in etcd, a new member starts as a learner, and `add` promotes it.
+/// Parses a Raft membership change. As in etcd, a new member starts as a learner, and `add`
+/// promotes it.
 pub(crate) fn member_change(text: &str) -> Option<MemberChange> {
     let (verb, id) = text.split_once(' ')?;
     let change = match verb {
@@ -37,7 +41,8 @@ pub(crate) fn member_change(text: &str) -> Option<MemberChange> {
 #[derive(Clone)]
 pub(crate) struct RequestCodec {
     pub(crate) id: NodeId,
-    /// Whether a former leader returns the writes that it has not proposed. Only Quorate's Raft members do.
+    /// Whether a former leader returns the writes that it has not proposed. Only Quorate's Raft
+    /// members do.
     pub(crate) returns_writes: bool,
     /// Whether membership changes have their own kind of entry.
     pub(crate) has_change_entries: bool,
@@ -63,7 +68,11 @@ impl Codec for RequestCodec {
         request.clone()
     }
 
-    fn decode_request(&self, _: EntryKind, data: &Bytes) -> Result<(RequestId, Bytes), Undecodable> {
+    fn decode_request(
+        &self,
+        _: EntryKind,
+        data: &Bytes,
+    ) -> Result<(RequestId, Bytes), Undecodable> {
         Ok((RequestId(decode(data).1.into()), data.clone()))
     }
 

@@ -17,9 +17,22 @@ pub(super) fn run(world: &mut World<Zab>, args: &mut Args<'_>) -> CommandResult 
         }
         let DiskImage { hard_state, repair_bound, .. } = member.disk.synced;
         let last = member.disk.synced.last();
-        let bound = if is_bounded { last } else { Position::new(hard_state.current.max(last.epoch), u32::MAX.into()) };
-        let image = DiskImage { hard_state, repair_bound: repair_bound.max(Some(bound)), ..DiskImage::default() };
-        member.disk = Disk { synced: image.clone(), written: image, manual: member.disk.manual, ..Disk::default() };
+        let bound = if is_bounded {
+            last
+        } else {
+            Position::new(hard_state.current.max(last.epoch), u32::MAX.into())
+        };
+        let image = DiskImage {
+            hard_state,
+            repair_bound: repair_bound.max(Some(bound)),
+            ..DiskImage::default()
+        };
+        member.disk = Disk {
+            synced: image.clone(),
+            written: image,
+            manual: member.disk.manual,
+            ..Disk::default()
+        };
         member.machine = StateMachine::default();
         member.committed = Position::ZERO;
         world.reports.report(|checker| checker.on_damaged(checker::member_index(id)));

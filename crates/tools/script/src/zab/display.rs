@@ -37,23 +37,40 @@ pub(super) fn name(message: &Message) -> &'static str {
 pub(super) fn describe(message: &Message) -> String {
     let details = match message {
         Message::Notification(notification) => return describe_notification(notification),
-        Message::Packet(Packet::LearnerInfo { accepted, .. }) => format!(" accepted epoch {accepted}"),
-        Message::Packet(Packet::LeaderInfo { epoch } | Packet::NewLeader { epoch }) => format!(" epoch {epoch}"),
+        Message::Packet(Packet::LearnerInfo { accepted, .. }) => {
+            format!(" accepted epoch {accepted}")
+        }
+        Message::Packet(Packet::LeaderInfo { epoch } | Packet::NewLeader { epoch }) => {
+            format!(" epoch {epoch}")
+        }
         Message::Packet(Packet::AckEpoch { current, last }) => {
-            let current = current.map_or("epoch already accepted".into(), |current| format!("current epoch {current}"));
-            format!(" {current}, last entry {}", last.map_or("none".into(), |last| last.to_string()))
+            let current = current.map_or("epoch already accepted".into(), |current| {
+                format!("current epoch {current}")
+            });
+            format!(
+                " {current}, last entry {}",
+                last.map_or("none".into(), |last| last.to_string())
+            )
         }
         Message::Packet(Packet::Diff { upto }) => format!(" up to {upto}"),
         Message::Packet(Packet::Truncate { to }) => format!(" after {to}"),
         Message::Packet(Packet::Snapshot { position }) => format!(" at {position}"),
-        Message::Packet(Packet::Ack { position } | Packet::Commit { position } | Packet::Activate { position }) => {
+        Message::Packet(
+            Packet::Ack { position } | Packet::Commit { position } | Packet::Activate { position },
+        ) => {
             format!(" {position}")
         }
-        Message::Packet(Packet::Proposal { entry } | Packet::Inform { entry }) => format!(" {}", entries(slice::from_ref(entry))),
-        Message::Packet(Packet::Request(data)) => format!(" {}", command(data)),
-        Message::Packet(Packet::Ping { .. } | Packet::UpToDate | Packet::Revalidate(_) | Packet::SyncRequest | Packet::Sync) => {
-            String::new()
+        Message::Packet(Packet::Proposal { entry } | Packet::Inform { entry }) => {
+            format!(" {}", entries(slice::from_ref(entry)))
         }
+        Message::Packet(Packet::Request(data)) => format!(" {}", command(data)),
+        Message::Packet(
+            Packet::Ping { .. }
+            | Packet::UpToDate
+            | Packet::Revalidate(_)
+            | Packet::SyncRequest
+            | Packet::Sync,
+        ) => String::new(),
     };
     format!("{}{details}", name(message))
 }

@@ -25,11 +25,14 @@ impl Imitation<Message> for Java {
         };
         match packet {
             Packet::Diff { .. } => _ = self.diff_receivers.insert(to),
-            Packet::LeaderInfo { .. } | Packet::NewLeader { .. } => _ = self.diff_receivers.remove(&to),
+            Packet::LeaderInfo { .. } | Packet::NewLeader { .. } => {
+                _ = self.diff_receivers.remove(&to)
+            }
             _ => {}
         }
 
-        let is_omitted = position.is_some() && position == self.omitted && self.diff_receivers.contains(&to);
+        let is_omitted =
+            position.is_some() && position == self.omitted && self.diff_receivers.contains(&to);
         (!is_omitted).then_some(message)
     }
 }
@@ -44,14 +47,18 @@ pub(super) fn java(world: &mut World<Zab>, args: &mut Args<'_>) -> CommandResult
     Ok(())
 }
 
-/// `gap 3`: the original 3 omits the transaction before its last committed one from every DIFF, until it restarts.
+/// `gap 3`: the original 3 omits the transaction before its last committed one from every DIFF,
+/// until it restarts.
 ///
 /// Both must be of one epoch. No learner can detect a gap at the end of an epoch.
 pub(super) fn gap(world: &mut World<Zab>, args: &mut Args<'_>) -> CommandResult {
     let id = args.node()?;
     let member = world.member_mut(id)?;
     let committed = member.committed;
-    let java = member.imitation.as_mut().ok_or_else(|| BadArgument::boxed(&id.to_string(), "a member of `originals`"))?;
+    let java = member
+        .imitation
+        .as_mut()
+        .ok_or_else(|| BadArgument::boxed(&id.to_string(), "a member of `originals`"))?;
     java.omitted = (committed.index > 1).then(|| committed.before_zxid());
     Ok(())
 }

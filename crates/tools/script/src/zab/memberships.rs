@@ -31,17 +31,30 @@ fn ids(list: &str) -> impl Iterator<Item = NodeId> {
 }
 
 fn read(entry: &Entry) -> Option<Membership> {
-    Some(Membership { version: entry.position, configuration: parse(&entry.data)?, text: Bytes::new() })
+    Some(Membership {
+        version: entry.position,
+        configuration: parse(&entry.data)?,
+        text: Bytes::new(),
+    })
 }
 
 /// Returns a server's memberships at startup: the persisted ones, or `initial` on the first start.
 pub(super) fn reconfiguration(initial: &Configuration, persisted: &[Membership]) -> ReconfigSetup {
-    let initial = || Membership { version: Position::ZERO, configuration: initial.clone(), text: Bytes::new() };
+    let initial = || Membership {
+        version: Position::ZERO,
+        configuration: initial.clone(),
+        text: Bytes::new(),
+    };
     let mut persisted = persisted.iter().cloned();
-    ReconfigSetup { read, present: persisted.next().unwrap_or_else(initial), pending: persisted.collect() }
+    ReconfigSetup {
+        read,
+        present: persisted.next().unwrap_or_else(initial),
+        pending: persisted.collect(),
+    }
 }
 
-/// Adds the reconfigs in the log, as the server does. The persisted memberships lack one whose truncation a crash has undone.
+/// Adds the reconfigs in the log, as the server does. The persisted memberships lack one whose
+/// truncation a crash has undone.
 pub(super) fn add_logged(setup: &mut ReconfigSetup, log: &[Entry]) {
     setup.pending.extend(log.iter().filter_map(read));
     setup.pending.sort_by_key(|membership| membership.version);
@@ -53,18 +66,33 @@ pub(super) fn lists(core: &zab::Zab) -> Vec<Configuration> {
 }
 
 /// The lists of a server's previous run.
-pub(super) fn stored_lists(initial: &Configuration, persisted: &[Membership]) -> Vec<Configuration> {
-    if persisted.is_empty() { vec![initial.clone()] } else { persisted.iter().map(|it| it.configuration.clone()).collect() }
+pub(super) fn stored_lists(
+    initial: &Configuration,
+    persisted: &[Membership],
+) -> Vec<Configuration> {
+    if persisted.is_empty() {
+        vec![initial.clone()]
+    } else {
+        persisted.iter().map(|it| it.configuration.clone()).collect()
+    }
 }
 
-/// Without dynamic reconfiguration, persists a server's lists as memberships without versions, from their first change on.
-pub(super) fn save_lists(core: &zab::Zab, persisted: &mut Vec<Membership>, checker: Option<&SharedChecker<ZabRules>>) {
+/// Without dynamic reconfiguration, persists a server's lists as memberships without versions, from
+/// their first change on.
+pub(super) fn save_lists(
+    core: &zab::Zab,
+    persisted: &mut Vec<Membership>,
+    checker: Option<&SharedChecker<ZabRules>>,
+) {
     if persisted.is_empty() && core.previous_configurations().is_empty() {
         return;
     }
-    if let Some(checker) = checker.filter(|_| persisted.first().is_none_or(|it| it.configuration != *core.configuration())) {
+    if let Some(checker) = checker
+        .filter(|_| persisted.first().is_none_or(|it| it.configuration != *core.configuration()))
+    {
         checker.borrow_mut().add_configuration(core.configuration().clone());
     }
-    let unversioned = |configuration| Membership { version: Position::ZERO, configuration, text: Bytes::new() };
+    let unversioned =
+        |configuration| Membership { version: Position::ZERO, configuration, text: Bytes::new() };
     *persisted = lists(core).into_iter().map(unversioned).collect();
 }

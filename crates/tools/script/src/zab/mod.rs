@@ -11,7 +11,9 @@ use crate::disk::{Disk, DiskImage};
 use crate::protocol::{Protocol, RecoveredState};
 use crate::world::World;
 use checker::{Checker, SharedChecker, ZabCheckerState, ZabRules, member_index};
-use consensus::{Configuration, DirId, Entry, HardState, Instant, LinkKind, NodeId, PeerRecords, Position};
+use consensus::{
+    Configuration, DirId, Entry, HardState, Instant, LinkKind, NodeId, PeerRecords, Position,
+};
 use core::time::Duration;
 use settings::Settings;
 use std::error::Error;
@@ -65,11 +67,13 @@ impl Protocol for Zab {
         position.zxid()
     }
 
-    /// Starts at the last entry at or before `first`, or at the first entry if the log starts right after `first`. Returns `None`
-    /// if the log starts later, because zxids do not reveal which entries are missing.
+    /// Starts at the last entry at or before `first`, or at the first entry if the log starts right
+    /// after `first`. Returns `None` if the log starts later, because zxids do not reveal which
+    /// entries are missing.
     fn fetch_offset(base: Position, log: &[Entry], first: u64) -> Option<usize> {
         let at_or_before = log.iter().rposition(|entry| entry.position.zxid() <= first);
-        let is_successor = |entry: &Entry| base.zxid() == first || entry.position.zxid() == first + 1;
+        let is_successor =
+            |entry: &Entry| base.zxid() == first || entry.position.zxid() == first + 1;
         at_or_before.or(log.first().is_some_and(is_successor).then_some(0))
     }
 
@@ -104,30 +108,43 @@ impl Protocol for Zab {
             before: if settings.loads_tail { log.base } else { log.last() },
             trusted: true,
         };
-        let mut config = settings.config_for(state.id, &state.members.new, &state.extra_state.memberships);
+        let mut config =
+            settings.config_for(state.id, &state.members.new, &state.extra_state.memberships);
         config.early_finalize &= !state.is_original;
         if let Some(setup) = &mut config.reconfiguration {
             memberships::add_logged(setup, &log.entries);
         }
 
         let core = match log.repair_bound {
-            Some(bound) => zab::Zab::repairing(config, log.hard_state, bound, state.seed, state.now),
+            Some(bound) => {
+                zab::Zab::repairing(config, log.hard_state, bound, state.seed, state.now)
+            }
             None => zab::Zab::new(config, recovered, state.seed, state.now),
         };
         let mut core = core.with_observing(settings.observer_config);
         if settings.has_records && !state.is_original {
-            let unique = checker::mix(state.seed, state.now.since(Instant::ZERO).as_micros() as u64);
+            let unique =
+                checker::mix(state.seed, state.now.since(Instant::ZERO).as_micros() as u64);
             let new = (DirId::new(unique | 1).expect("the id is odd"), PeerRecords::default());
             let (dir_id, records) = state.extra_state.records.clone().unwrap_or(new);
             core.enable_peer_records(dir_id, records);
             core.restore_epochs(state.extra_state.epochs.clone());
         }
-        if state.has_replica && !state.is_original { core.with_empty_write("empty".into()) } else { core }
+        if state.has_replica && !state.is_original {
+            core.with_empty_write("empty".into())
+        } else {
+            core
+        }
     }
 
     fn attachment(core: &zab::Zab, message: &Message) -> Self::Attachment {
-        let lists = matches!(message, Message::Notification(_)).then(|| (core.id(), memberships::lists(core)));
-        (core.reconfig_info(message), lists, core.report().filter(|_| message.link() == LinkKind::Election))
+        let lists = matches!(message, Message::Notification(_))
+            .then(|| (core.id(), memberships::lists(core)));
+        (
+            core.reconfig_info(message),
+            lists,
+            core.report().filter(|_| message.link() == LinkKind::Election),
+        )
     }
 
     fn receive_attachment(core: &mut zab::Zab, (reconfig_info, lists, report): Self::Attachment) {
@@ -138,10 +155,15 @@ impl Protocol for Zab {
         }
     }
 
-    fn save_extra_state(core: &zab::Zab, files: &mut StoredFiles, checker: Option<&SharedChecker<ZabRules>>) {
+    fn save_extra_state(
+        core: &zab::Zab,
+        files: &mut StoredFiles,
+        checker: Option<&SharedChecker<ZabRules>>,
+    ) {
         let StoredFiles { memberships, records, epochs, has_forgotten } = files;
         *has_forgotten = core.has_forgotten();
-        let (stored, history) = core.report().map(|report| ((report.dir_id, report.records), report.epochs)).unzip();
+        let (stored, history) =
+            core.report().map(|report| ((report.dir_id, report.records), report.epochs)).unzip();
         *records = stored;
         *epochs = history.unwrap_or_default();
 
@@ -166,21 +188,30 @@ impl Protocol for Zab {
         files.has_forgotten
     }
 
-    /// The server is one of several voters of a fixed membership, and all other servers have the evidence and their own data.
+    /// The server is one of several voters of a fixed membership, and all other servers have the
+    /// evidence and their own data.
     fn tolerates_loss(world: &World<Zab>, id: NodeId, kept: &Disk) -> bool {
         let position = kept.synced.last().max(Position::new(kept.synced.hard_state.current, 0));
         let is_evident = world.members.values().all(|member| {
             let records = member.extra_state.records.as_ref();
-            let has_evidence = records.is_some_and(|(_, records)| records.has_forgotten(id, None, position));
+            let has_evidence =
+                records.is_some_and(|(_, records)| records.has_forgotten(id, None, position));
             has_evidence && !member.has_forgotten() && member.disk.synced.repair_bound.is_none()
         });
 
         let voters = &world.configuration.voters;
-        is_evident && kept.synced.repair_bound.is_none() && !world.settings.reconfig && voters.contains(&id) && voters.len() > 1
+        is_evident
+            && kept.synced.repair_bound.is_none()
+            && !world.settings.reconfig
+            && voters.contains(&id)
+            && voters.len() > 1
     }
 
-    fn saved_memberships(StoredFiles { memberships, .. }: &StoredFiles) -> Option<Vec<(Position, Configuration)>> {
-        (!memberships.is_empty()).then(|| memberships.iter().map(|it| (it.version, it.configuration.clone())).collect())
+    fn saved_memberships(
+        StoredFiles { memberships, .. }: &StoredFiles,
+    ) -> Option<Vec<(Position, Configuration)>> {
+        (!memberships.is_empty())
+            .then(|| memberships.iter().map(|it| (it.version, it.configuration.clone())).collect())
     }
 
     fn checker_record(settings: &Settings, configuration: &Configuration) -> ZabCheckerState {
@@ -194,7 +225,13 @@ impl Protocol for Zab {
         checker.on_recovered(member_index(id), disk.repair_bound);
     }
 
-    fn identify_peer(_: &Settings, core: &mut zab::Zab, peer: NodeId, is_peer_original: bool, _: bool) {
+    fn identify_peer(
+        _: &Settings,
+        core: &mut zab::Zab,
+        peer: NodeId,
+        is_peer_original: bool,
+        _: bool,
+    ) {
         core.set_peer_is_java(peer, is_peer_original);
     }
 
@@ -202,13 +239,17 @@ impl Protocol for Zab {
         matches!(message, Message::Packet(Packet::SyncRequest))
     }
 
-    /// An observer that changes its master must not: its writes may still be on their way through the former master.
+    /// An observer that changes its master must not: its writes may still be on their way through
+    /// the former master.
     fn resubmits_writes(settings: &Settings) -> bool {
         !settings.observer_config.masters
     }
 
     fn describe_membership(StoredFiles { memberships, .. }: &StoredFiles) -> Option<String> {
-        let versions: Vec<String> = memberships.iter().map(|membership| format!("version {}", membership.version)).collect();
+        let versions: Vec<String> = memberships
+            .iter()
+            .map(|membership| format!("version {}", membership.version))
+            .collect();
         (!versions.is_empty()).then(|| versions.join(", pending "))
     }
 
@@ -233,7 +274,11 @@ impl Protocol for Zab {
     }
 
     /// `reconfig 3 1 2 4 [observers="3"]`: a client of member 3 sets the voters to 1, 2 and 4.
-    fn command(world: &mut World<Zab>, name: &str, args: &mut Args<'_>) -> Result<bool, Box<dyn Error>> {
+    fn command(
+        world: &mut World<Zab>,
+        name: &str,
+        args: &mut Args<'_>,
+    ) -> Result<bool, Box<dyn Error>> {
         if name == "corrupt" {
             return corrupt::run(world, args).map(|()| true);
         }
@@ -256,8 +301,12 @@ impl Protocol for Zab {
         if voters.is_empty() {
             return Err(BadArgument::boxed("", "the ids of the new voters"));
         }
-        let observers = args.key("observers").unwrap_or_default().split_whitespace().map(args::node);
-        world.write(id, vec![memberships::change(&voters, &observers.collect::<Result<Vec<_>, _>>()?)])?;
+        let observers =
+            args.key("observers").unwrap_or_default().split_whitespace().map(args::node);
+        world.write(
+            id,
+            vec![memberships::change(&voters, &observers.collect::<Result<Vec<_>, _>>()?)],
+        )?;
         Ok(true)
     }
 }

@@ -23,7 +23,8 @@ pub struct Settings {
     pub(super) reconfig: bool,
     /// Whether a server starts with its log in memory. A real one loads only the end.
     pub(super) loads_tail: bool,
-    /// Whether a server has saved its memberships. A real one can crash before it saves the initial version.
+    /// Whether a server has saved its memberships. A real one can crash before it saves the initial
+    /// version.
     has_saved_memberships: bool,
     /// Whether the servers keep records of each other, as real ones do.
     pub(super) has_records: bool,
@@ -62,16 +63,26 @@ impl Settings {
             "saved" => self.has_saved_memberships = args::switch(value)?,
             "records" => self.has_records = args::switch(value)?,
             "observers" => self.observers = args::number(value)?,
-            "servers" => self.servers = Some(Configuration::of(value.split(' ').map(args::node).collect::<Result<Vec<_>, _>>()?)),
+            "servers" => {
+                self.servers = Some(Configuration::of(
+                    value.split(' ').map(args::node).collect::<Result<Vec<_>, _>>()?,
+                ))
+            }
             "masters" => self.observer_config.masters = args::switch(value)?,
             _ => {
                 if let Some(group) = key.strip_prefix("group.") {
                     let group = args::number(group)?;
                     for member in value.split(':') {
-                        self.hierarchy.get_or_insert_default().groups.insert(args::node(member)?, group);
+                        self.hierarchy
+                            .get_or_insert_default()
+                            .groups
+                            .insert(args::node(member)?, group);
                     }
                 } else if let Some(member) = key.strip_prefix("weight.") {
-                    self.hierarchy.get_or_insert_default().weights.insert(args::node(member)?, args::number(value)?);
+                    self.hierarchy
+                        .get_or_insert_default()
+                        .weights
+                        .insert(args::node(member)?, args::number(value)?);
                 } else {
                     return Ok(false);
                 }
@@ -95,12 +106,27 @@ impl Settings {
         }
     }
 
-    pub(super) fn config_for(&self, id: NodeId, configuration: &Configuration, persisted: &[Membership]) -> Config {
+    pub(super) fn config_for(
+        &self,
+        id: NodeId,
+        configuration: &Configuration,
+        persisted: &[Membership],
+    ) -> Config {
         let persisted = if self.has_saved_memberships { persisted } else { &[] };
-        let reconfiguration = self.reconfig.then(|| memberships::reconfiguration(configuration, persisted));
-        let previous_configurations =
-            if self.reconfig { Vec::new() } else { memberships::stored_lists(configuration, persisted) };
+        let reconfiguration =
+            self.reconfig.then(|| memberships::reconfiguration(configuration, persisted));
+        let previous_configurations = if self.reconfig {
+            Vec::new()
+        } else {
+            memberships::stored_lists(configuration, persisted)
+        };
         let configuration = self.servers.as_ref().unwrap_or(configuration).clone();
-        Config { id, configuration, previous_configurations, reconfiguration, ..self.config.clone() }
+        Config {
+            id,
+            configuration,
+            previous_configurations,
+            reconfiguration,
+            ..self.config.clone()
+        }
     }
 }

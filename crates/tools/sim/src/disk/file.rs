@@ -16,7 +16,8 @@ pub(super) struct File {
     durable: Vec<u8>,
     /// The numbers of the sectors written since the last sync, in order.
     unsynced: Vec<u32>,
-    /// Contents of the `unsynced` sectors, except those of the last write, which are still in `visible`.
+    /// Contents of the `unsynced` sectors, except those of the last write, which are still in
+    /// `visible`.
     cached: Vec<u8>,
     /// The file has grown since the last sync.
     length_grew: bool,
@@ -68,7 +69,8 @@ impl File {
         for &sector in &self.unsynced[self.cached.len() / SECTOR..] {
             let from = sector as usize * SECTOR;
             let length = self.cached.len();
-            self.cached.extend_from_slice(&self.visible[from..self.visible.len().min(from + SECTOR)]);
+            self.cached
+                .extend_from_slice(&self.visible[from..self.visible.len().min(from + SECTOR)]);
             self.cached.resize(length + SECTOR, 0);
         }
         let start = offset as usize;
@@ -101,7 +103,8 @@ impl File {
         self.mark_clean();
     }
 
-    /// Simulates a failed sync. The kernel still marks the pages clean, so some never reach the disk.
+    /// Simulates a failed sync. The kernel still marks the pages clean, so some never reach the
+    /// disk.
     pub(super) fn fail_sync(&mut self, rng: &mut Rng) {
         self.write_back(UnsyncedLoss::Scattered, rng);
     }
@@ -118,7 +121,8 @@ impl File {
         if count == 0 && !self.length_grew {
             return 0;
         }
-        let kept_upto = if loss == UnsyncedLoss::Tail { rng.below(count as u64 + 1) as usize } else { 0 };
+        let kept_upto =
+            if loss == UnsyncedLoss::Tail { rng.below(count as u64 + 1) as usize } else { 0 };
         let mut lost = 0;
         for at in 0..count {
             let kept = match loss {
@@ -133,8 +137,12 @@ impl File {
                 lost += 1;
             }
         }
-        // The length is separate metadata. It may reach the disk without the sectors, which then read as zeros.
-        if self.length_grew && (loss == UnsyncedLoss::Nothing || loss != UnsyncedLoss::Everything && rng.one_in(1, 2)) {
+        // The length is separate metadata. It may reach the disk without the sectors, which then
+        // read as zeros.
+        if self.length_grew
+            && (loss == UnsyncedLoss::Nothing
+                || loss != UnsyncedLoss::Everything && rng.one_in(1, 2))
+        {
             self.durable.resize(self.visible.len().max(self.durable.len()), 0);
         }
         self.mark_clean();
@@ -144,7 +152,10 @@ impl File {
     fn persist(&mut self, at: usize) {
         let from = self.unsynced[at] as usize * SECTOR;
         let upto = (from + SECTOR).min(self.visible.len());
-        let sector = self.cached.get(at * SECTOR..at * SECTOR + upto - from).unwrap_or(&self.visible[from..upto]);
+        let sector = self
+            .cached
+            .get(at * SECTOR..at * SECTOR + upto - from)
+            .unwrap_or(&self.visible[from..upto]);
         if self.durable.len() < upto {
             ensure_capacity(&mut self.durable, upto);
             self.durable.resize(from, 0);
@@ -167,7 +178,9 @@ impl File {
         let end = self.durable.len();
         match rng.below(4) {
             0 => self.durable[at] ^= 1 << rng.below(8),
-            1 => self.durable[at..end.min(at + 40)].iter_mut().for_each(|byte| *byte = rng.next_u64() as u8),
+            1 => self.durable[at..end.min(at + 40)]
+                .iter_mut()
+                .for_each(|byte| *byte = rng.next_u64() as u8),
             2 => {
                 let sector = at / SECTOR * SECTOR;
                 self.durable[sector..end.min(sector + SECTOR)].fill(0);
@@ -178,10 +191,13 @@ impl File {
         true
     }
 
-    /// Corrupts a few bytes before the most recently synced data. Returns false if there are too few.
+    /// Corrupts a few bytes before the most recently synced data. Returns false if there are too
+    /// few.
     pub(super) fn corrupt_before_last_sync(&mut self, rng: &mut Rng) -> bool {
         let length = 1 + rng.below(40) as usize;
-        let Some(last) = self.last_synced.min(self.durable.len()).checked_sub(length) else { return false };
+        let Some(last) = self.last_synced.min(self.durable.len()).checked_sub(length) else {
+            return false;
+        };
         let at = rng.below(last as u64 + 1) as usize;
         self.durable[at..at + length].iter_mut().for_each(|byte| *byte ^= 1 + rng.below(255) as u8);
         self.visible.clone_from(&self.durable);
@@ -228,7 +244,10 @@ mod tests {
             file.write_at(0, &[1; 700]);
             file.sync();
             file.write_at(700, &[2; 3_000]);
-            file.lose_unsynced(if seed % 2 == 0 { UnsyncedLoss::Tail } else { UnsyncedLoss::Scattered }, &mut rng);
+            file.lose_unsynced(
+                if seed % 2 == 0 { UnsyncedLoss::Tail } else { UnsyncedLoss::Scattered },
+                &mut rng,
+            );
             assert_eq!(file.visible[..700], [1; 700]);
             for sector in file.visible.get(1_024..).unwrap_or(&[]).chunks(SECTOR) {
                 assert!(sector.iter().all(|&byte| byte == sector[0]), "partial sector write");

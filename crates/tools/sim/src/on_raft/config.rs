@@ -32,7 +32,13 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> raft::Config {
     if options.measures_recovery() {
         let raft::Config { check_quorum, vote_lease, early_election, .. } = config;
         let pre_vote = options.is_enabled(SwitchableMechanism::PreVote);
-        config = raft::Config { pre_vote, check_quorum, vote_lease, early_election, ..raft::Config::new(NodeId(1)) };
+        config = raft::Config {
+            pre_vote,
+            check_quorum,
+            vote_lease,
+            early_election,
+            ..raft::Config::new(NodeId(1))
+        };
     }
     config
 }

@@ -60,7 +60,8 @@ pub(crate) enum StreamKind {
 pub(crate) enum Route {
     /// Over the link.
     Link(LinkGeneration),
-    /// In a separate request, which may arrive after the link is lost or the receiver has restarted.
+    /// In a separate request, which may arrive after the link is lost or the receiver has
+    /// restarted.
     SeparateRequest,
 }
 
@@ -92,13 +93,17 @@ pub(crate) enum RaftWorldEvent {
 impl system_under_test::LinkEvent for RaftWorldEvent {
     fn process(&self) -> Option<usize> {
         match self {
-            RaftWorldEvent::Deliver { to, .. } | RaftWorldEvent::Retransmission { to, .. } => Some(*to),
+            RaftWorldEvent::Deliver { to, .. } | RaftWorldEvent::Retransmission { to, .. } => {
+                Some(*to)
+            }
             RaftWorldEvent::Dial { member, .. }
             | RaftWorldEvent::Hangup { member, .. }
             | RaftWorldEvent::LinkTimeout { member, .. } => Some(*member),
             RaftWorldEvent::SnapshotTransfer(transfer) => Some(transfer.waits_for()),
             RaftWorldEvent::StackEvent { member, .. } => *member,
-            RaftWorldEvent::OperatorActs | RaftWorldEvent::CheckStream(_) | RaftWorldEvent::UnblockDials(_) => None,
+            RaftWorldEvent::OperatorActs
+            | RaftWorldEvent::CheckStream(_)
+            | RaftWorldEvent::UnblockDials(_) => None,
         }
     }
 
@@ -152,7 +157,12 @@ impl Links {
     }
 
     /// The link over which `from` sends to `to`.
-    pub(super) fn current_link<S: Stack>(&self, members: &Members<Raft<S>>, from: usize, to: usize) -> LinkGeneration {
+    pub(super) fn current_link<S: Stack>(
+        &self,
+        members: &Members<Raft<S>>,
+        from: usize,
+        to: usize,
+    ) -> LinkGeneration {
         (members[to].incarnation, self.end(from, to).link.generation())
     }
 
@@ -165,7 +175,8 @@ impl Links {
             }
             Err(difference) => {
                 let detail = format!(
-                    "m{} and m{} were bootstrapped together but disagree on data directory ids: {difference:?}",
+                    "m{} and m{} were bootstrapped together but disagree on data directory ids: \
+                     {difference:?}",
                     member + 1,
                     peer + 1
                 );
@@ -177,7 +188,10 @@ impl Links {
 
 /// Initially, a member knows only its own data directory id, which is derived from `disk`.
 fn initial_dir_ids(member: usize, disk: u64) -> DirIds {
-    DirIds::of(id(member), DirId::new(disk << 32 | id(member).0).expect("disks are numbered from 1"))
+    DirIds::of(
+        id(member),
+        DirId::new(disk << 32 | id(member).0).expect("disks are numbered from 1"),
+    )
 }
 
 /// Resets the links of a newly started process and dials all peers.
@@ -203,14 +217,23 @@ pub(super) fn schedule_dial<S: Stack>(
     time.schedule_after(delay, SimEvent::Link(RaftWorldEvent::Dial { member, peer, incarnation }));
 }
 
-pub(crate) fn on_dial<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer: usize, incarnation: u64) {
+pub(crate) fn on_dial<S: Stack>(
+    world: &mut World<Raft<S>>,
+    member: usize,
+    peer: usize,
+    incarnation: u64,
+) {
     let link = world.links.end(peer, member).link;
     if !world.is_running(member, incarnation) || link.is_up() {
         return;
     }
     let peer_running = world.members[peer].process.is_some();
     // The streams that the peer opens also establish the link.
-    let (dialer, listener) = if peer_running && !world.network.may_dial(member, peer) { (peer, member) } else { (member, peer) };
+    let (dialer, listener) = if peer_running && !world.network.may_dial(member, peer) {
+        (peer, member)
+    } else {
+        (member, peer)
+    };
     match (world.network.completes_handshake(dialer, listener), peer_running) {
         (true, true) => {
             member_copy::unlink_copy(world, member, peer);
@@ -221,16 +244,38 @@ pub(crate) fn on_dial<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer:
             world.trace.record(world.time.now(), (member << 8 | peer << 16 | 12) as u64, || {
                 format!("m{} connected to m{}", member + 1, peer + 1)
             });
-            // Some processes are Go members or earlier releases, which accept a forwarded write in any term.
+            // Some processes are Go members or earlier releases, which accept a forwarded write in
+            // any term.
             let accepts = !(peer as u64 + incarnation).is_multiple_of(5);
-            world.process(member).protocol.consensus_mut().core_mut().set_accepts_bound_proposals(id(peer), accepts);
-            world.process(member).protocol.consensus_mut().core_mut().set_accepts_bound_reads(id(peer), accepts);
-            world.process(member).protocol.consensus_mut().core_mut().set_sends_reports(id(peer), true);
-            world.step(member, Input::Connected { peer: id(peer), link: LinkKind::Peer, incarnation });
+            world
+                .process(member)
+                .protocol
+                .consensus_mut()
+                .core_mut()
+                .set_accepts_bound_proposals(id(peer), accepts);
+            world
+                .process(member)
+                .protocol
+                .consensus_mut()
+                .core_mut()
+                .set_accepts_bound_reads(id(peer), accepts);
+            world
+                .process(member)
+                .protocol
+                .consensus_mut()
+                .core_mut()
+                .set_sends_reports(id(peer), true);
+            world.step(
+                member,
+                Input::Connected { peer: id(peer), link: LinkKind::Peer, incarnation },
+            );
             return;
         }
         // Connection refused: the process is definitely down.
-        (true, false) if link.state() == LinkState::Lost && world.members.refuses_connections(&world.plan, peer) => {
+        (true, false)
+            if link.state() == LinkState::Lost
+                && world.members.refuses_connections(&world.plan, peer) =>
+        {
             lose_link(world, member, peer, LinkLoss::Refused)
         }
         _ => {}
@@ -240,8 +285,12 @@ pub(crate) fn on_dial<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer:
 
 /// A connection from a new process of `peer` shows that the link to the previous one is dead.
 fn replace_half_open_link<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer: usize) {
-    let previous = world.links.connected_to(member, peer).filter(|&incarnation| !world.is_running(peer, incarnation));
-    if let Some(peer_incarnation) = previous.filter(|_| !world.plan.is_enabled(Fault::LateDelivery)) {
+    let previous = world
+        .links
+        .connected_to(member, peer)
+        .filter(|&incarnation| !world.is_running(peer, incarnation));
+    if let Some(peer_incarnation) = previous.filter(|_| !world.plan.is_enabled(Fault::LateDelivery))
+    {
         let incarnation = world.members[member].incarnation;
         world.schedule_after(
             Duration::ZERO,
@@ -256,11 +305,17 @@ pub(crate) fn close_links<S: Stack>(world: &mut World<Raft<S>>, member: usize) {
     for other in (0..world.members.len()).filter(|&other| other != member) {
         let Some(peer_incarnation) = world.links.connected_to(other, member) else { continue };
         let micros_max = if late { 3_000_000 } else { 10_000 };
-        let delay = world.rng.between(Duration::from_micros(100), Duration::from_micros(micros_max));
+        let delay =
+            world.rng.between(Duration::from_micros(100), Duration::from_micros(micros_max));
         let incarnation = world.members[other].incarnation;
         world.schedule_after(
             delay,
-            SimEvent::Link(RaftWorldEvent::Hangup { member: other, peer: member, incarnation, peer_incarnation }),
+            SimEvent::Link(RaftWorldEvent::Hangup {
+                member: other,
+                peer: member,
+                incarnation,
+                peer_incarnation,
+            }),
         );
     }
 }
@@ -272,15 +327,24 @@ pub(crate) fn on_hangup<S: Stack>(
     incarnation: u64,
     peer_incarnation: u64,
 ) {
-    if !world.is_running(member, incarnation) || world.links.connected_to(member, peer) != Some(peer_incarnation) {
+    if !world.is_running(member, incarnation)
+        || world.links.connected_to(member, peer) != Some(peer_incarnation)
+    {
         return;
     }
     if !world.network.is_connected(member, peer) {
         // The FIN cannot cross a blocked path.
-        return schedule_link_timeout(&world.members, &mut world.rng, &mut world.time, member, peer);
+        return schedule_link_timeout(
+            &world.members,
+            &mut world.rng,
+            &mut world.time,
+            member,
+            peer,
+        );
     }
     // A new connection attempt shows whether the process is down.
-    let is_refused = world.network.may_dial(member, peer) && world.members.refuses_connections(&world.plan, peer);
+    let is_refused = world.network.may_dial(member, peer)
+        && world.members.refuses_connections(&world.plan, peer);
     let cause = if is_refused { LinkLoss::Refused } else { LinkLoss::Lost };
     lose_link(world, member, peer, cause);
     schedule_dial(&world.members, &mut world.rng, &mut world.time, member, peer, 1, 50);
@@ -296,12 +360,21 @@ pub(super) fn schedule_link_timeout<S: Stack>(
 ) {
     let incarnation = members[member].incarnation;
     let delay = rng.between(Duration::from_millis(800), Duration::from_secs(5));
-    time.schedule_after(delay, SimEvent::Link(RaftWorldEvent::LinkTimeout { member, peer, incarnation }));
+    time.schedule_after(
+        delay,
+        SimEvent::Link(RaftWorldEvent::LinkTimeout { member, peer, incarnation }),
+    );
 }
 
-pub(crate) fn on_link_timeout<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer: usize, incarnation: u64) {
+pub(crate) fn on_link_timeout<S: Stack>(
+    world: &mut World<Raft<S>>,
+    member: usize,
+    peer: usize,
+    incarnation: u64,
+) {
     let Some(peer_incarnation) = world.links.connected_to(member, peer) else { return };
-    let healthy = world.network.is_connected(member, peer) && world.is_running(peer, peer_incarnation);
+    let healthy =
+        world.network.is_connected(member, peer) && world.is_running(peer, peer_incarnation);
     if world.is_running(member, incarnation) && !healthy {
         lose_link(world, member, peer, LinkLoss::Lost);
         schedule_dial(&world.members, &mut world.rng, &mut world.time, member, peer, 10, 300);
@@ -323,7 +396,8 @@ fn lose_link<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer: usize, c
     world.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Peer, cause });
 }
 
-/// Drops the link to a peer that refused a connection and was replaced by a copy, until the original is reachable again.
+/// Drops the link to a peer that refused a connection and was replaced by a copy, until the
+/// original is reachable again.
 pub(super) fn drop_link<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer: usize) {
     let link = world.links.end(peer, member).link;
     if matches!(link.state(), LinkState::Up | LinkState::Lost) {
@@ -337,7 +411,9 @@ pub(super) fn drop_link<S: Stack>(world: &mut World<Raft<S>>, member: usize, pee
 /// Resets a connection. In-flight messages are lost in both directions.
 pub(crate) fn reset_link<S: Stack>(world: &mut World<Raft<S>>, one: usize, other: usize) {
     for (member, peer) in [(one, other), (other, one)] {
-        if world.links.end(peer, member).link.is_up() && world.members[member].process.is_some() && !world.members[member].paused
+        if world.links.end(peer, member).link.is_up()
+            && world.members[member].process.is_some()
+            && !world.members[member].paused
         {
             lose_link(world, member, peer, LinkLoss::Lost);
             schedule_dial(&world.members, &mut world.rng, &mut world.time, member, peer, 1, 100);

@@ -16,14 +16,23 @@ pub(crate) trait MachineStorage: Sized + 'static {
     type Sealed;
 
     /// Opens a member's data directory. Returns `None` if it is empty and `may_create` is false.
-    fn open(disk: storage::Disk, options: LogOptions, id: NodeId, may_create: bool)
-    -> Result<Option<OpenedDir<Self>>, OpenError>;
+    fn open(
+        disk: storage::Disk,
+        options: LogOptions,
+        id: NodeId,
+        may_create: bool,
+    ) -> Result<Option<OpenedDir<Self>>, OpenError>;
     /// Loads the stored state machine, if any. Called once per process.
     fn machine(&mut self) -> Result<Option<Self::Machine>, StorageFailure>;
     /// The newest snapshot that can be sent to a peer.
     fn newest(&mut self) -> Result<Option<OutgoingSnapshot>, StorageFailure>;
     /// Writes a snapshot from a peer.
-    fn receive(&mut self, from: NodeId, snapshot: Snapshot, chunks: &[Bytes]) -> Result<Self::Writing, StorageFailure>;
+    fn receive(
+        &mut self,
+        from: NodeId,
+        snapshot: Snapshot,
+        chunks: &[Bytes],
+    ) -> Result<Self::Writing, StorageFailure>;
     /// Syncs a received snapshot.
     fn seal(writing: Self::Writing) -> Result<Self::Sealed, StorageFailure>;
     /// Removes a rejected snapshot.
@@ -62,7 +71,8 @@ pub(crate) struct OutgoingSnapshot {
     pub(crate) chunks: Vec<Bytes>,
 }
 
-/// The position and configuration of a snapshot. If the configuration is `None`, the initial one still applies.
+/// The position and configuration of a snapshot. If the configuration is `None`, the initial one
+/// still applies.
 pub(crate) struct SnapshotMeta {
     pub(crate) position: Position,
     pub(crate) configuration: Option<Configuration>,
@@ -70,7 +80,10 @@ pub(crate) struct SnapshotMeta {
 
 impl SnapshotMeta {
     pub(crate) fn of(snapshot: &Snapshot) -> SnapshotMeta {
-        SnapshotMeta { position: snapshot.position, configuration: Some(snapshot.configuration.clone()) }
+        SnapshotMeta {
+            position: snapshot.position,
+            configuration: Some(snapshot.configuration.clone()),
+        }
     }
 }
 

@@ -28,7 +28,9 @@ use crate::registers::{PlainFormat, RegisterMachine, RegisterMap};
 use crate::system_under_test::{ResponseOf, SystemUnderTest};
 use crate::world::{SimEvent, World, id};
 use checker::{Checker, MemberChange, RaftCheckerState, RaftRules, RecoveredState, Standing};
-use consensus::{Configuration, Entry, HardState, Instant, LinkKind, Position, Rng, SmallMap, Snapshot};
+use consensus::{
+    Configuration, Entry, HardState, Instant, LinkKind, Position, Rng, SmallMap, Snapshot,
+};
 use links::{Links, RaftWorldEvent};
 use machine_storage::MachineStorage;
 use raft::Message;
@@ -54,7 +56,8 @@ pub(crate) trait Stack: Sized + 'static {
 
     /// See [`SystemUnderTest::HAS_DATA_FILE`].
     const HAS_DATA_FILE: bool = false;
-    /// Whether the state machine's membership starts empty, so that the initial members must be registered.
+    /// Whether the state machine's membership starts empty, so that the initial members must be
+    /// registered.
     const REGISTERS_INITIAL_MEMBERS: bool = false;
 
     fn codec() -> Self::Codec;
@@ -114,7 +117,11 @@ pub(crate) trait Stack: Sized + 'static {
     /// Called after a member's storage was opened.
     fn on_opened(_world: &mut World<Raft<Self>>, _member: usize) {}
     /// Uses a received snapshot for a repair, or returns it for the protocol.
-    fn repair_with(_world: &mut World<Raft<Self>>, _member: usize, snapshot: SealedOf<Self>) -> Option<SealedOf<Self>> {
+    fn repair_with(
+        _world: &mut World<Raft<Self>>,
+        _member: usize,
+        snapshot: SealedOf<Self>,
+    ) -> Option<SealedOf<Self>> {
         Some(snapshot)
     }
     /// See [`SystemUnderTest::after_run`].
@@ -173,7 +180,9 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
 
     fn messages_in_flight(world: &World<Self>) -> Vec<(usize, usize, &raft::Message)> {
         let message = |event| match event {
-            &SimEvent::Link(RaftWorldEvent::Deliver { from, to, ref message, .. }) => Some((from, to, message)),
+            &SimEvent::Link(RaftWorldEvent::Deliver { from, to, ref message, .. }) => {
+                Some((from, to, message))
+            }
             _ => None,
         };
         world.time.scheduled().filter_map(message).collect()
@@ -188,7 +197,8 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     }
 
     fn supports_fault(config: &raft::Config, fault: Fault) -> bool {
-        config::supports_fault(config, fault) && fault != if S::HAS_DATA_FILE { Fault::Revert } else { Fault::CorruptDataFile }
+        config::supports_fault(config, fault)
+            && fault != if S::HAS_DATA_FILE { Fault::Revert } else { Fault::CorruptDataFile }
     }
 
     fn drift(config: &raft::Config) -> u64 {
@@ -197,7 +207,10 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
 
     fn describe_config(config: &raft::Config) -> String {
         let raft::Config { pre_vote, lease_reads, election_timeout, .. } = config;
-        format!("an election timeout of {} ms, Pre-Vote {pre_vote}, lease reads {lease_reads}", election_timeout.as_millis())
+        format!(
+            "an election timeout of {} ms, Pre-Vote {pre_vote}, lease reads {lease_reads}",
+            election_timeout.as_millis()
+        )
     }
 
     fn message_delay_max(config: &raft::Config) -> Duration {
@@ -208,9 +221,11 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         config.pre_vote
     }
 
-    /// Each round trip and each log read transfers one window, which is limited both in bytes and in messages.
+    /// Each round trip and each log read transfers one window, which is limited both in bytes and
+    /// in messages.
     fn outruns_writers(config: &raft::Config) -> bool {
-        let window_bytes = config.inflight_bytes_max.min(config.inflight_messages_max * config.message_bytes_max);
+        let window_bytes =
+            config.inflight_bytes_max.min(config.inflight_messages_max * config.message_bytes_max);
         window_bytes > config::SMALL_WINDOW_BYTES
     }
 
@@ -229,7 +244,12 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         }
     }
 
-    fn respond_to_client(world: &mut World<Raft<S>>, member: usize, token: u64, response: RequestResult<ResponseOf<Raft<S>>>) {
+    fn respond_to_client(
+        world: &mut World<Raft<S>>,
+        member: usize,
+        token: u64,
+        response: RequestResult<ResponseOf<Raft<S>>>,
+    ) {
         S::respond_to_client(world, member, token, response);
     }
 
@@ -289,7 +309,10 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         S::completed_operations(world)
     }
 
-    fn open(world: &mut World<Raft<S>>, member: usize) -> Option<(RaftStore<S::MachineStorage>, RecoveredState)> {
+    fn open(
+        world: &mut World<Raft<S>>,
+        member: usize,
+    ) -> Option<(RaftStore<S::MachineStorage>, RecoveredState)> {
         store::open(world, member)
     }
 
@@ -301,7 +324,8 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         configuration: &Configuration,
         now: Instant,
     ) -> raft::Raft {
-        let is_witness = S::HAS_DATA_FILE && state.applied.index < state.base.index || world.members[member].space.has_discarded;
+        let is_witness = S::HAS_DATA_FILE && state.applied.index < state.base.index
+            || world.members[member].space.has_discarded;
         let recovered = raft::Recovered {
             hard_state: state.hard_state,
             base: state.base,
@@ -332,7 +356,11 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         )
     }
 
-    fn restore(world: &mut World<Raft<S>>, member: usize, store: &mut RaftStore<S::MachineStorage>) -> Option<S::Machine> {
+    fn restore(
+        world: &mut World<Raft<S>>,
+        member: usize,
+        store: &mut RaftStore<S::MachineStorage>,
+    ) -> Option<S::Machine> {
         store::restore(world, member, store)
     }
 
@@ -418,15 +446,23 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
             RaftWorldEvent::Deliver { from, to, from_incarnation, route, message } => {
                 send::on_deliver(world, from, to, from_incarnation, route, message)
             }
-            RaftWorldEvent::Retransmission { from, to, since } => stalled_links::on_retransmission(world, from, to, since),
+            RaftWorldEvent::Retransmission { from, to, since } => {
+                stalled_links::on_retransmission(world, from, to, since)
+            }
             RaftWorldEvent::CheckStream(stream) => streams::on_check_stream(world, stream),
             RaftWorldEvent::UnblockDials(dials) => world.network.unblock_dials(&dials),
-            RaftWorldEvent::Dial { member, peer, incarnation } => links::on_dial(world, member, peer, incarnation),
+            RaftWorldEvent::Dial { member, peer, incarnation } => {
+                links::on_dial(world, member, peer, incarnation)
+            }
             RaftWorldEvent::Hangup { member, peer, incarnation, peer_incarnation } => {
                 links::on_hangup(world, member, peer, incarnation, peer_incarnation)
             }
-            RaftWorldEvent::LinkTimeout { member, peer, incarnation } => links::on_link_timeout(world, member, peer, incarnation),
-            RaftWorldEvent::SnapshotTransfer(transfer) => snapshot_transfer::on_snapshot_transfer(world, transfer),
+            RaftWorldEvent::LinkTimeout { member, peer, incarnation } => {
+                links::on_link_timeout(world, member, peer, incarnation)
+            }
+            RaftWorldEvent::SnapshotTransfer(transfer) => {
+                snapshot_transfer::on_snapshot_transfer(world, transfer)
+            }
             RaftWorldEvent::OperatorActs => operator::on_operator(world),
             RaftWorldEvent::StackEvent { event, .. } => S::on_stack_event(world, event),
         }
@@ -452,7 +488,8 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         world.checker.borrow().protocol.newest().clone()
     }
 
-    /// The operator has completed all membership changes before the calm phase, and a quorum has lost no entries.
+    /// The operator has completed all membership changes before the calm phase, and a quorum has
+    /// lost no entries.
     fn standing(world: &World<Raft<S>>, member: usize) -> Option<Standing> {
         let rank = (0, world.checker.borrow().members[member].last());
         let memberships = vec![(Position::ZERO, Self::final_configuration(world))];
@@ -482,10 +519,9 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
 
     fn on_leadership(world: &mut World<Raft<S>>, member: usize, epoch: u64) {
         let now = world.time.now();
-        let running = world
-            .members
-            .iter()
-            .filter_map(|node| Some((node.process.as_ref()?.protocol.consensus().core(), node.clock.read(now))));
+        let running = world.members.iter().filter_map(|node| {
+            Some((node.process.as_ref()?.protocol.consensus().core(), node.clock.read(now)))
+        });
         world.checker.borrow_mut().check_leases(member, epoch, running);
     }
 }

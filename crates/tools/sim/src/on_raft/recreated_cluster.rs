@@ -1,8 +1,9 @@
 //! Replaces the disks of a quorum at once, and bootstraps a new cluster on them.
 //!
-//! Members that kept their disks remain in the old cluster. The new cluster is a second `World` on the same network, with
-//! separate clients and faults. The data directory ids ([`consensus::DirIds`]) must make every member reject messages from the
-//! other cluster: the two histories must not mix, and the old one must survive on the remaining disks.
+//! Members that kept their disks remain in the old cluster. The new cluster is a second `World` on
+//! the same network, with separate clients and faults. The data directory ids
+//! ([`consensus::DirIds`]) must make every member reject messages from the other cluster: the two
+//! histories must not mix, and the old one must survive on the remaining disks.
 
 use crate::chaos::Phase;
 use crate::fault::Fault;
@@ -45,8 +46,8 @@ pub(super) fn is_enabled(seed: u64) -> bool {
     choose_timing(&mut rng(seed)).is_some()
 }
 
-/// For some seeds, creates the second cluster at the end of the chaos phase or after the liveness check. Earlier events are
-/// unaffected. Returns true if the cluster was created.
+/// For some seeds, creates the second cluster at the end of the chaos phase or after the liveness
+/// check. Earlier events are unaffected. Returns true if the cluster was created.
 pub(super) fn recreate_cluster<S: Stack>(world: &mut World<Raft<S>>, options: &SimOptions) -> bool {
     let mut rng = rng(options.seed);
     let in_chaos = world.faults.is_active();
@@ -69,9 +70,14 @@ pub(super) fn recreate_cluster<S: Stack>(world: &mut World<Raft<S>>, options: &S
         other.workload.check(&mut other.checker.borrow_mut(), other_operations);
     }
     check_history_preserved(world, &loss);
-    world.trace.record(world.time.now(), other.trace.hash(), || format!("re-bootstrapped cluster:\n{}", other.trace.take()));
+    world.trace.record(world.time.now(), other.trace.hash(), || {
+        format!("re-bootstrapped cluster:\n{}", other.trace.take())
+    });
     if let Some(violation) = other.checker.violation() {
-        world.violate(violation.invariant, format!("in the re-bootstrapped cluster: {}", violation.detail));
+        world.violate(
+            violation.invariant,
+            format!("in the re-bootstrapped cluster: {}", violation.detail),
+        );
     }
     true
 }
@@ -79,12 +85,15 @@ pub(super) fn recreate_cluster<S: Stack>(world: &mut World<Raft<S>>, options: &S
 fn choose_loss<S: Stack>(world: &World<Raft<S>>, rng: &mut Rng) -> Option<QuorumLoss> {
     let checker = world.checker.borrow();
     let committed = (checker.committed.len() as u64, *checker.committed.last()?);
-    let has_synced =
-        |&member: &usize| world.members[member].is_healthy() && checker.members[member].has_synced(committed.0, committed.1);
+    let has_synced = |&member: &usize| {
+        world.members[member].is_healthy()
+            && checker.members[member].has_synced(committed.0, committed.1)
+    };
     let mut survivors: Vec<usize> = (0..world.members.len()).filter(has_synced).collect();
     shuffle(&mut survivors, rng);
     let survivor = *survivors.first()?;
-    let mut lost: Vec<usize> = (0..world.members.len()).filter(|&member| member != survivor).collect();
+    let mut lost: Vec<usize> =
+        (0..world.members.len()).filter(|&member| member != survivor).collect();
     shuffle(&mut lost, rng);
     let majority = world.members.len() / 2 + 1;
     if world.plan.observers > 0 || lost.len() < majority {
@@ -92,23 +101,32 @@ fn choose_loss<S: Stack>(world: &World<Raft<S>>, rng: &mut Rng) -> Option<Quorum
     }
     lost.truncate(majority);
     // A member can detect a replaced disk only if it knew the old data directory id.
-    let knows_lost = |member: usize| lost.iter().all(|&lost| world.links.dir_ids[member].get(id(lost)).is_some());
-    (0..world.members.len()).filter(|member| !lost.contains(member)).all(knows_lost).then_some(QuorumLoss {
-        lost,
-        survivor,
-        committed,
-    })
+    let knows_lost = |member: usize| {
+        lost.iter().all(|&lost| world.links.dir_ids[member].get(id(lost)).is_some())
+    };
+    (0..world.members.len())
+        .filter(|member| !lost.contains(member))
+        .all(knows_lost)
+        .then_some(QuorumLoss { lost, survivor, committed })
 }
 
 /// Replaces the disks and resumes fault injection. Returns the new cluster's world.
-fn replace_disks<S: Stack>(world: &mut World<Raft<S>>, loss: &QuorumLoss, options: &SimOptions, seed: u64) -> World<Raft<S>> {
-    let mut other = World::<Raft<S>>::new(&SimOptions { seed, member_changes: Some(false), ..options.clone() });
+fn replace_disks<S: Stack>(
+    world: &mut World<Raft<S>>,
+    loss: &QuorumLoss,
+    options: &SimOptions,
+    seed: u64,
+) -> World<Raft<S>> {
+    let mut other =
+        World::<Raft<S>>::new(&SimOptions { seed, member_changes: Some(false), ..options.clone() });
     other.links.replace_disks();
     let in_chaos = world.faults.is_active();
     world.faults.phase = Phase::Chaos;
     for member in 0..world.members.len() {
         if loss.lost.contains(&member) {
-            world.fault(Fault::ClusterRecreated, || format!("m{} bootstraps a new cluster on an empty disk", member + 1));
+            world.fault(Fault::ClusterRecreated, || {
+                format!("m{} bootstraps a new cluster on an empty disk", member + 1)
+            });
             world.members[member].restart_policy = RestartPolicy::StayDown;
             world.crash(member, true);
             world.members[member].disk.wipe();

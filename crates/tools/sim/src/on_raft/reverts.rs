@@ -35,14 +35,18 @@ pub(super) fn store_memory<S: Stack>(world: &mut World<Raft<S>>, member: usize) 
     }
 }
 
-/// Reverts a member only if all of its peers have the evidence. No rule can protect the writes after a revert that leaves none.
+/// Reverts a member only if all of its peers have the evidence. No rule can protect the writes
+/// after a revert that leaves none.
 pub(super) fn copy_or_revert<S: Stack>(world: &mut World<Raft<S>>) {
     // The copy of a cluster that has grown may be a quorum on its own.
     if world.plan.joins_max > 0 {
         return;
     }
     for member in 0..world.members.len() {
-        if world.links.disks[member].copy.is_none() && world.members[member].has_started && is_intact(world, member) {
+        if world.links.disks[member].copy.is_none()
+            && world.members[member].has_started
+            && is_intact(world, member)
+        {
             copy_disk(world, member);
         }
     }
@@ -50,17 +54,17 @@ pub(super) fn copy_or_revert<S: Stack>(world: &mut World<Raft<S>>) {
     let member = world.members.pick_member(&world.checker, &mut world.rng);
     let disks = &world.links.disks[..world.members.len()];
     let is_evident = |copy: &DiskCopy| {
-        disks
-            .iter()
-            .enumerate()
-            .all(|(peer, disk)| peer == member || disk.memory.records.has_forgotten(id(member), None, copy.last))
+        disks.iter().enumerate().all(|(peer, disk)| {
+            peer == member || disk.memory.records.has_forgotten(id(member), None, copy.last)
+        })
     };
     let may_lose = is_intact(world, member) && super::operator::can_lose_one(world, member);
     if !may_lose || !disks[member].copy.as_ref().is_some_and(is_evident) {
         return;
     }
 
-    let DiskCopy { disk, memory, last } = world.links.disks[member].copy.take().expect("the member has a copy");
+    let DiskCopy { disk, memory, last } =
+        world.links.disks[member].copy.take().expect("the member has a copy");
     world.fault(Fault::Revert, || format!("m{} to {last}", member + 1));
     world.faults.corrupted_members.push(member);
     world.crash(member, true);

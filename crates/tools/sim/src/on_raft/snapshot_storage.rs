@@ -1,4 +1,5 @@
-//! Stores a state machine as one file per snapshot. Real servers use data files, but snapshots make a run ten times faster.
+//! Stores a state machine as one file per snapshot. Real servers use data files, but snapshots make
+//! a run ten times faster.
 //!
 //! ```text
 //!   snapshot/new-<number>        temporary, possibly synced; removed at startup
@@ -6,7 +7,9 @@
 //!   created                      marks the member as initialized
 //! ```
 
-use crate::on_raft::machine_storage::{MachineStorage, OpenedDir, OutgoingSnapshot, SnapshotMeta, StorageFailure};
+use crate::on_raft::machine_storage::{
+    MachineStorage, OpenedDir, OutgoingSnapshot, SnapshotMeta, StorageFailure,
+};
 use crate::on_raft::store::CLUSTER_ID;
 use bytes::{Buf, BufMut, Bytes};
 use consensus::{Configuration, HardState, NodeId, Position, Restore, Snapshot};
@@ -41,7 +44,12 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
     type Writing = (storage::File, StoredSnapshot);
     type Sealed = StoredSnapshot;
 
-    fn open(disk: Disk, options: LogOptions, id: NodeId, may_create: bool) -> Result<Option<OpenedDir<Self>>, OpenError> {
+    fn open(
+        disk: Disk,
+        options: LogOptions,
+        id: NodeId,
+        may_create: bool,
+    ) -> Result<Option<OpenedDir<Self>>, OpenError> {
         let identity = Identity::of(CLUSTER_ID, id);
         disk.create_dir("").map_err(disk_error(DiskOperation::Create, ""))?;
         let lock = disk.lock("lock").map_err(disk_error(DiskOperation::Open, "lock"))?;
@@ -58,16 +66,23 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
             log => Err(OpenError::Gap { base: log.base().index, snapshot: position.index }),
         };
         let mut log = open().or_else(|error| {
-            CorruptWal { root: &disk, wal: &disk, identity, covered: position, has_peers: true }.repair(error, Duration::ZERO)?;
+            CorruptWal { root: &disk, wal: &disk, identity, covered: position, has_peers: true }
+                .repair(error, Duration::ZERO)?;
             open()
         })?;
         if !log.contains(position) {
-            // Either a crash preceded the log reset, or the snapshot includes entries that were durable on other members but not
-            // yet in the local log.
+            // Either a crash preceded the log reset, or the snapshot includes entries that were
+            // durable on other members but not yet in the local log.
             log.reset_to(position)?;
         }
         let configuration = newest.as_ref().map(|newest| newest.snapshot.configuration.clone());
-        let machine_storage = SnapshotStorage { disk, newest, in_progress: None, next_number: 0, machine: PhantomData };
+        let machine_storage = SnapshotStorage {
+            disk,
+            newest,
+            in_progress: None,
+            next_number: 0,
+            machine: PhantomData,
+        };
         Ok(Some(OpenedDir { recovered: log.metadata(), log, machine_storage, lock, configuration }))
     }
 
@@ -81,7 +96,12 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
         Ok(Some(OutgoingSnapshot { meta: SnapshotMeta::of(&snapshot), chunks }))
     }
 
-    fn receive(&mut self, _: NodeId, snapshot: Snapshot, chunks: &[Bytes]) -> Result<Self::Writing, StorageFailure> {
+    fn receive(
+        &mut self,
+        _: NodeId,
+        snapshot: Snapshot,
+        chunks: &[Bytes],
+    ) -> Result<Self::Writing, StorageFailure> {
         Ok(self.write(snapshot, chunks)?)
     }
 
@@ -96,8 +116,14 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
         Ok(())
     }
 
-    fn install(&mut self, log: &mut Log, sealed: Self::Sealed, retained: usize) -> Result<(SnapshotMeta, M), StorageFailure> {
-        // Sync the hard state first: a recovery that completes this install must not see an older one.
+    fn install(
+        &mut self,
+        log: &mut Log,
+        sealed: Self::Sealed,
+        retained: usize,
+    ) -> Result<(SnapshotMeta, M), StorageFailure> {
+        // Sync the hard state first: a recovery that completes this install must not see an older
+        // one.
         log.sync()?;
         let stored = self.rename_into_place(sealed)?;
         log.reset_to(stored.snapshot.position)?;
@@ -143,16 +169,24 @@ impl<M: Restore + 'static> MachineStorage for SnapshotStorage<M> {
 
 impl<M: Restore> SnapshotStorage<M> {
     /// Writes a snapshot to a temporary file.
-    fn write(&mut self, snapshot: Snapshot, chunks: &[Bytes]) -> Result<(storage::File, StoredSnapshot), DiskError> {
+    fn write(
+        &mut self,
+        snapshot: Snapshot,
+        chunks: &[Bytes],
+    ) -> Result<(storage::File, StoredSnapshot), DiskError> {
         let path = format!("{SNAPSHOT_DIR}/{TEMP_PREFIX}{}", self.next_number);
         self.next_number += 1;
         let file = self.disk.create(&path).map_err(disk_error(DiskOperation::Create, &path))?;
-        file.write_at(0, &encode(&snapshot, chunks)).map_err(disk_error(DiskOperation::Write, &path))?;
+        file.write_at(0, &encode(&snapshot, chunks))
+            .map_err(disk_error(DiskOperation::Write, &path))?;
         Ok((file, StoredSnapshot { path, snapshot }))
     }
 
     /// Durably renames a synced temporary file to its final name.
-    fn rename_into_place(&self, StoredSnapshot { path, snapshot }: StoredSnapshot) -> Result<StoredSnapshot, DiskError> {
+    fn rename_into_place(
+        &self,
+        StoredSnapshot { path, snapshot }: StoredSnapshot,
+    ) -> Result<StoredSnapshot, DiskError> {
         let name = format!("{SNAPSHOT_DIR}/{:020}.snapshot", snapshot.position.index);
         self.disk.rename(&path, &name).map_err(disk_error(DiskOperation::Rename, &path))?;
         self.disk.sync_dir(SNAPSHOT_DIR).map_err(disk_error(DiskOperation::Sync, SNAPSHOT_DIR))?;
@@ -162,7 +196,9 @@ impl<M: Restore> SnapshotStorage<M> {
     fn remove_all_but(&self, kept: usize) -> Result<(), DiskError> {
         let paths = paths(&self.disk)?;
         let old = &paths[..paths.len().saturating_sub(kept)];
-        old.iter().try_for_each(|path| self.disk.remove(path).map_err(disk_error(DiskOperation::Remove, path)))?;
+        old.iter().try_for_each(|path| {
+            self.disk.remove(path).map_err(disk_error(DiskOperation::Remove, path))
+        })?;
         if old.is_empty() {
             Ok(())
         } else {
@@ -225,7 +261,8 @@ fn read(disk: &Disk, path: &str) -> Result<(Snapshot, Vec<Bytes>), DiskError> {
 }
 
 fn encode(snapshot: &Snapshot, chunks: &[Bytes]) -> Vec<u8> {
-    let Snapshot { position, configuration: Configuration { voters, learners, hierarchy: _ } } = snapshot;
+    let Snapshot { position, configuration: Configuration { voters, learners, hierarchy: _ } } =
+        snapshot;
     let mut bytes = Vec::new();
     for number in [position.epoch, position.index, voters.len() as u64, learners.len() as u64] {
         bytes.put_u64_le(number);
@@ -239,10 +276,13 @@ fn encode(snapshot: &Snapshot, chunks: &[Bytes]) -> Vec<u8> {
 }
 
 fn decode(mut bytes: Bytes) -> Option<(Snapshot, Vec<Bytes>)> {
-    let position = Position { epoch: bytes.try_get_u64_le().ok()?, index: bytes.try_get_u64_le().ok()? };
+    let position =
+        Position { epoch: bytes.try_get_u64_le().ok()?, index: bytes.try_get_u64_le().ok()? };
     let [voters, learners] = [bytes.try_get_u64_le().ok()?, bytes.try_get_u64_le().ok()?];
-    let mut ids = |count| (0..count).map(|_| bytes.try_get_u64_le().ok().map(NodeId)).collect::<Option<_>>();
-    let configuration = Configuration { voters: ids(voters)?, learners: ids(learners)?, hierarchy: None };
+    let mut ids =
+        |count| (0..count).map(|_| bytes.try_get_u64_le().ok().map(NodeId)).collect::<Option<_>>();
+    let configuration =
+        Configuration { voters: ids(voters)?, learners: ids(learners)?, hierarchy: None };
     let mut chunks = Vec::new();
     while bytes.has_remaining() {
         let length = bytes.try_get_u64_le().ok()? as usize;

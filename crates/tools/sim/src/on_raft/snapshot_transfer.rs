@@ -56,10 +56,16 @@ impl SnapshotTransfer {
 }
 
 /// Starts sending the newest snapshot.
-pub(crate) fn start_snapshot_transfer<S: Stack>(world: &mut World<Raft<S>>, from: usize, to: usize, message: Message) {
+pub(crate) fn start_snapshot_transfer<S: Stack>(
+    world: &mut World<Raft<S>>,
+    from: usize,
+    to: usize,
+    message: Message,
+) {
     let from_incarnation = world.members[from].incarnation;
     let transfer_id = world.rng.next_u64();
-    let transfer = |stage| Box::new(SnapshotTransfer { from, from_incarnation, to, transfer_id, stage });
+    let transfer =
+        |stage| Box::new(SnapshotTransfer { from, from_incarnation, to, transfer_id, stage });
     let newest = match world.process(from).store.machine_storage.newest() {
         Ok(newest) => newest,
         Err(failure) => return store::storage_failed(world, from, &failure),
@@ -67,13 +73,18 @@ pub(crate) fn start_snapshot_transfer<S: Stack>(world: &mut World<Raft<S>>, from
     let Some(OutgoingSnapshot { meta, chunks }) = newest else {
         return world.schedule_after(
             Duration::from_millis(1),
-            SimEvent::Link(RaftWorldEvent::SnapshotTransfer(transfer(Stage::Finished { delivered: false }))),
+            SimEvent::Link(RaftWorldEvent::SnapshotTransfer(transfer(Stage::Finished {
+                delivered: false,
+            }))),
         );
     };
-    let configuration = meta.configuration.unwrap_or_else(|| world.process(from).replica.snapshot_metadata().configuration);
+    let configuration = meta
+        .configuration
+        .unwrap_or_else(|| world.process(from).replica.snapshot_metadata().configuration);
     let snapshot = Snapshot { position: meta.position, configuration };
     // The newest snapshot is sent, even if it is newer than the requested one.
-    let message = Message { term: message.term, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
+    let message =
+        Message { term: message.term, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
     let link = world.links.current_link(&world.members, from, to);
     let millis_max = if world.rng.one_in(1, 5) { TRANSFER_MILLIS_MAX } else { 50 };
     let latency = world.rng.between(Duration::from_millis(1), Duration::from_millis(millis_max));
@@ -83,11 +94,19 @@ pub(crate) fn start_snapshot_transfer<S: Stack>(world: &mut World<Raft<S>>, from
     });
     world.schedule_after(
         latency,
-        SimEvent::Link(RaftWorldEvent::SnapshotTransfer(transfer(Stage::InTransit { message, snapshot, chunks, link }))),
+        SimEvent::Link(RaftWorldEvent::SnapshotTransfer(transfer(Stage::InTransit {
+            message,
+            snapshot,
+            chunks,
+            link,
+        }))),
     );
 }
 
-pub(crate) fn on_snapshot_transfer<S: Stack>(world: &mut World<Raft<S>>, transfer: Box<SnapshotTransfer>) {
+pub(crate) fn on_snapshot_transfer<S: Stack>(
+    world: &mut World<Raft<S>>,
+    transfer: Box<SnapshotTransfer>,
+) {
     let SnapshotTransfer { from, from_incarnation, to, transfer_id, stage } = *transfer;
     let stage_event = |stage| {
         SimEvent::Link(RaftWorldEvent::SnapshotTransfer(Box::new(SnapshotTransfer {
@@ -103,16 +122,26 @@ pub(crate) fn on_snapshot_transfer<S: Stack>(world: &mut World<Raft<S>>, transfe
             let same_link = world.links.current_link(&world.members, from, to) == link;
             let can_post = world.network.can_send(from, to) && world.network.may_dial(from, to);
             let reachable = can_post && same_link && world.members[to].process.is_some();
-            if !reachable || world.members[to].space.is_suspended || !receive(world, from, to, transfer_id, snapshot, &chunks) {
-                return world.schedule_after(Duration::from_millis(200), stage_event(Stage::Finished { delivered: false }));
+            if !reachable
+                || world.members[to].space.is_suspended
+                || !receive(world, from, to, transfer_id, snapshot, &chunks)
+            {
+                return world.schedule_after(
+                    Duration::from_millis(200),
+                    stage_event(Stage::Finished { delivered: false }),
+                );
             }
             let latency = world.members.sync_latency(to);
             let incarnation = world.members[to].incarnation;
             world.schedule_after(latency, stage_event(Stage::Syncing { message, incarnation }));
         }
         Stage::Syncing { message, incarnation } => {
-            let delivered = world.is_running(to, incarnation) && finish_receiving(world, from, to, transfer_id, message);
-            world.schedule_after(Duration::from_millis(1), stage_event(Stage::Finished { delivered }));
+            let delivered = world.is_running(to, incarnation)
+                && finish_receiving(world, from, to, transfer_id, message);
+            world.schedule_after(
+                Duration::from_millis(1),
+                stage_event(Stage::Finished { delivered }),
+            );
         }
         Stage::Finished { delivered } => {
             if world.is_running(from, from_incarnation) {
@@ -145,8 +174,15 @@ fn receive<S: Stack>(
     }
 }
 
-/// Syncs a received snapshot and passes it to the protocol. Returns false if it was superseded or the disk failed.
-fn finish_receiving<S: Stack>(world: &mut World<Raft<S>>, from: usize, to: usize, transfer_id: u64, message: Message) -> bool {
+/// Syncs a received snapshot and passes it to the protocol. Returns false if it was superseded or
+/// the disk failed.
+fn finish_receiving<S: Stack>(
+    world: &mut World<Raft<S>>,
+    from: usize,
+    to: usize,
+    transfer_id: u64,
+    message: Message,
+) -> bool {
     let process = world.process(to);
     if process.store.receiving.get(&from).is_none_or(|(receiving, _)| *receiving != transfer_id) {
         return false;

@@ -74,12 +74,19 @@ pub(super) fn open<S: Stack>(
     member: usize,
 ) -> Option<(RaftStore<S::MachineStorage>, RecoveredState)> {
     let disk = world.members[member].disk.clone();
-    let opened = match S::MachineStorage::open(disk.disk(), world.plan.log, id(member), !world.members[member].has_started) {
+    let opened = match S::MachineStorage::open(
+        disk.disk(),
+        world.plan.log,
+        id(member),
+        !world.members[member].has_started,
+    ) {
         Ok(Some(opened)) => opened,
         Ok(None) => {
-            // A real member would learn from its peers that its id already exists, and exit: after losing its disk, it must not
-            // vote under the old id.
-            world.trace.record(world.time.now(), 8, || format!("m{} lost its disk and stays down", member + 1));
+            // A real member would learn from its peers that its id already exists, and exit: after
+            // losing its disk, it must not vote under the old id.
+            world.trace.record(world.time.now(), 8, || {
+                format!("m{} lost its disk and stays down", member + 1)
+            });
             world.members[member].restart_policy = member::RestartPolicy::StayDown;
             return None;
         }
@@ -90,7 +97,11 @@ pub(super) fn open<S: Stack>(
     };
     let OpenedDir { recovered, log, machine_storage, lock, configuration } = opened;
     if world.members[member].corrupt {
-        world.checker.borrow_mut().on_corrupt_wal_opened(member, recovered.lost, recovered.hard_state);
+        world.checker.borrow_mut().on_corrupt_wal_opened(
+            member,
+            recovered.lost,
+            recovered.hard_state,
+        );
     }
     S::on_opened(world, member);
     let state = RecoveredState {
@@ -102,7 +113,10 @@ pub(super) fn open<S: Stack>(
         configuration,
     };
     let reader = log.reader();
-    Some((RaftStore { reader, log, machine_storage, receiving: SmallMap::new(), _lock: lock }, state))
+    Some((
+        RaftStore { reader, log, machine_storage, receiving: SmallMap::new(), _lock: lock },
+        state,
+    ))
 }
 
 /// Restores the stored machine.
@@ -122,7 +136,11 @@ pub(super) fn restore<S: Stack>(
 }
 
 /// Prepares a restored machine for a process.
-fn prepare_machine<S: Stack>(world: &mut World<Raft<S>>, member: usize, machine: S::Machine) -> S::Machine {
+fn prepare_machine<S: Stack>(
+    world: &mut World<Raft<S>>,
+    member: usize,
+    machine: S::Machine,
+) -> S::Machine {
     let mut machine = world.with_listener(member, machine);
     S::prepare_machine(world, member, &mut machine);
     if machine.applied() != Position::ZERO {
@@ -134,7 +152,12 @@ fn prepare_machine<S: Stack>(world: &mut World<Raft<S>>, member: usize, machine:
 /// (first position, length) of each run of entries of one term, in order.
 fn runs(recovered: &RecoveredLogMetadata) -> Vec<(Position, u64)> {
     let ends = recovered.terms.iter().skip(1).map(|&(first, _)| first).chain([recovered.last + 1]);
-    recovered.terms.iter().zip(ends).map(|(&(first, term), end)| (Position::new(term, first), end - first)).collect()
+    recovered
+        .terms
+        .iter()
+        .zip(ends)
+        .map(|(&(first, term), end)| (Position::new(term, first), end - first))
+        .collect()
 }
 
 fn last(recovered: &RecoveredLogMetadata) -> Position {
@@ -145,12 +168,19 @@ fn open_failed<S: Stack>(world: &mut World<Raft<S>>, member: usize, error: &Open
     let failed = world.members[member].disk.cause().is_some();
     let node = &mut world.members[member];
     match error {
-        OpenError::Disk(disk_error) | OpenError::Log(RecoveryError::Disk(disk_error)) => world.start_failed(member, disk_error),
+        OpenError::Disk(disk_error) | OpenError::Log(RecoveryError::Disk(disk_error)) => {
+            world.start_failed(member, disk_error)
+        }
         OpenError::Data(error) if failed => world.start_failed(member, error),
         // The member reports the corrupt file and stays down until it is repaired.
-        OpenError::WalRepair(WalRepairError::NoPeers { .. }) if node.corrupt => stay_down(world, member, error),
+        OpenError::WalRepair(WalRepairError::NoPeers { .. }) if node.corrupt => {
+            stay_down(world, member, error)
+        }
         // No synced data was corrupted, so recovery must succeed.
-        other => world.violate(Invariant::SyncBeforeAck, format!("member {} cannot start: {other}", member + 1)),
+        other => world.violate(
+            Invariant::SyncBeforeAck,
+            format!("member {} cannot start: {other}", member + 1),
+        ),
     }
 }
 
@@ -160,7 +190,11 @@ fn stay_down<S: Stack>(world: &mut World<Raft<S>>, member: usize, error: &dyn st
 }
 
 /// Handles a read or write error of the state machine's storage.
-pub(super) fn storage_failed<S: Stack>(world: &mut World<Raft<S>>, member: usize, failure: &StorageFailure) {
+pub(super) fn storage_failed<S: Stack>(
+    world: &mut World<Raft<S>>,
+    member: usize,
+    failure: &StorageFailure,
+) {
     let node = &world.members[member];
     match failure {
         _ if node.disk.cause().is_some() => log_thread::disk_failed(world, member, failure),
@@ -169,7 +203,9 @@ pub(super) fn storage_failed<S: Stack>(world: &mut World<Raft<S>>, member: usize
             world.crash(member, false);
         }
         StorageFailure::Disk(_) => log_thread::disk_failed(world, member, failure),
-        other => world.violate(Invariant::SnapshotIntegrity, format!("member {}: {other}", member + 1)),
+        other => {
+            world.violate(Invariant::SnapshotIntegrity, format!("member {}: {other}", member + 1))
+        }
     }
 }
 

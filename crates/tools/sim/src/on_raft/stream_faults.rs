@@ -1,4 +1,5 @@
-//! Faults that affect only some of the connections between two members, and the bound on the time to recover from them.
+//! Faults that affect only some of the connections between two members, and the bound on the time
+//! to recover from them.
 
 use crate::fault::Fault;
 use crate::network::Network;
@@ -13,9 +14,11 @@ use crate::{liveness, recovery};
 use checker::Invariant;
 use std::time::Duration;
 
-/// Maximum time until a sender's write to a dead stream times out. With little traffic, its buffers take minutes to fill.
+/// Maximum time until a sender's write to a dead stream times out. With little traffic, its buffers
+/// take minutes to fill.
 const UNNOTICED_MAX: Duration = Duration::from_secs(120);
-/// Interval between requests in the recovery scenario. Well below the election timeout, so appends alone keep followers quiet.
+/// Interval between requests in the recovery scenario. Well below the election timeout, so appends
+/// alone keep followers quiet.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) fn inject_stream_fault<S: Stack>(world: &mut World<Raft<S>>, fault: Fault) {
@@ -24,14 +27,18 @@ pub(super) fn inject_stream_fault<S: Stack>(world: &mut World<Raft<S>>, fault: F
     if world.rng.one_in(1, 3) {
         peers.retain(|_| world.rng.one_in(1, 2));
     }
-    let unnoticed = if world.rng.one_in(1, 2) { UNNOTICED_MAX } else { world.plan.random_duration(&mut world.rng, 50, 8_000) };
+    let unnoticed = if world.rng.one_in(1, 2) {
+        UNNOTICED_MAX
+    } else {
+        world.plan.random_duration(&mut world.rng, 50, 8_000)
+    };
     let dials = break_streams(world, fault, member, &peers, unnoticed);
     let duration = world.plan.random_duration(&mut world.rng, 50, 12_000);
     world.schedule_after(duration, SimEvent::Link(RaftWorldEvent::UnblockDials(dials)));
 }
 
-/// Breaks streams of the leader or of a follower. The other members must serve writes and reads while the fault lasts, and a
-/// follower's fault must not change the leader.
+/// Breaks streams of the leader or of a follower. The other members must serve writes and reads
+/// while the fault lasts, and a follower's fault must not change the leader.
 pub(super) fn check_stream_recovery<S: Stack>(world: &mut World<Raft<S>>) -> Option<()> {
     let voters = recovery::settle(world)?;
     let leader = voters[0];
@@ -43,13 +50,23 @@ pub(super) fn check_stream_recovery<S: Stack>(world: &mut World<Raft<S>>) -> Opt
     let end = world.time.now() + Raft::<S>::TIMEOUT_FAILOVER_MAX;
     while world.time.now() < end {
         let write = world.workload.probe_write(world.time.now());
-        world.workload.call(&world.members, &mut world.rng, &mut world.time, voters[2], vec![write]);
+        world.workload.call(
+            &world.members,
+            &mut world.rng,
+            &mut world.time,
+            voters[2],
+            vec![write],
+        );
         recovery::run_for(world, REQUEST_INTERVAL)?;
     }
     let requests = liveness::probe_core(world, &peers);
     recovery::run_for(world, Duration::from_secs(1))?;
     if let Some(&failed) = requests.iter().find(|&&request| !world.workload.succeeded(request)) {
-        let detail = format!("a {fault} of m{} blocks the majority: {}", victim + 1, world.workload.describe(failed));
+        let detail = format!(
+            "a {fault} of m{} blocks the majority: {}",
+            victim + 1,
+            world.workload.describe(failed)
+        );
         world.violate(Invariant::RecoveryTime, detail);
         return None;
     }
@@ -61,7 +78,8 @@ pub(super) fn check_stream_recovery<S: Stack>(world: &mut World<Raft<S>>) -> Opt
     recovery::await_writes(world, world.members.len(), IDLE_TIMEOUT, "the repair of the streams")
 }
 
-/// Interrupts the streams that `member` writes to `peers`, or those that it reads. Returns the dials that are now blocked.
+/// Interrupts the streams that `member` writes to `peers`, or those that it reads. Returns the
+/// dials that are now blocked.
 fn break_streams<S: Stack>(
     world: &mut World<Raft<S>>,
     fault: Fault,
@@ -71,20 +89,33 @@ fn break_streams<S: Stack>(
 ) -> BlockedPaths {
     const BOTH: &[StreamKind] = &[StreamKind::Appends, StreamKind::Others];
     let is_severed = fault == Fault::DeadStream;
-    let kinds = if is_severed { topology::pick(&mut world.rng, &[BOTH, &BOTH[..1], &BOTH[1..]]) } else { BOTH };
+    let kinds = if is_severed {
+        topology::pick(&mut world.rng, &[BOTH, &BOTH[..1], &BOTH[1..]])
+    } else {
+        BOTH
+    };
     // A firewall that admits only established connections also prevents the redial.
     let blocks_dials = !is_severed || world.rng.one_in(1, 2);
     let is_writer = world.rng.one_in(2, 3);
     world.fault(fault, || {
         let direction = if is_writer { "to" } else { "from" };
         let peers: Vec<usize> = peers.iter().map(|peer| peer + 1).collect();
-        format!("streams {kinds:?} of m{} {direction} {peers:?}; redials blocked: {blocks_dials}", member + 1)
+        format!(
+            "streams {kinds:?} of m{} {direction} {peers:?}; redials blocked: {blocks_dials}",
+            member + 1
+        )
     });
     let mut dials = BlockedPaths::new();
     for &peer in peers {
         let (from, to) = if is_writer { (member, peer) } else { (peer, member) };
         for &kind in kinds {
-            world.links.interrupt_stream(&world.members, &mut world.time, Stream { from, to, kind }, is_severed, unnoticed);
+            world.links.interrupt_stream(
+                &world.members,
+                &mut world.time,
+                Stream { from, to, kind },
+                is_severed,
+                unnoticed,
+            );
         }
         if blocks_dials {
             world.network.path_mut(to, from).dial_block_count += 1;

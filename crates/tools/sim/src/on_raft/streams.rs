@@ -1,7 +1,8 @@
-//! etcd's peer transport: two streams per direction, which the *receiver* opens, and POSTs, which the sender opens.
+//! etcd's peer transport: two streams per direction, which the *receiver* opens, and POSTs, which
+//! the sender opens.
 //!
-//! A firewall rule for one port therefore affects a member's streams in one direction and its POSTs in the other. Neither end of a
-//! dead stream is notified:
+//! A firewall rule for one port therefore affects a member's streams in one direction and its POSTs
+//! in the other. Neither end of a dead stream is notified:
 //!
 //! ```text
 //!   receiver  ──dead──────────── 5 s: idle timeout, redials until it succeeds ─────────▶ new stream
@@ -34,7 +35,8 @@ pub(crate) struct Stream {
 #[derive(Clone, Debug)]
 pub(super) struct Outage {
     since: Instant,
-    /// Whether only a new connection ends the outage, for example because a NAT has forgotten the old one.
+    /// Whether only a new connection ends the outage, for example because a NAT has forgotten the
+    /// old one.
     is_severed: bool,
     /// When the sender's write times out.
     detached_at: Instant,
@@ -44,8 +46,14 @@ pub(super) struct Outage {
     unsent: Vec<Message>,
 }
 
-/// Appends prefer their own stream. Everything else uses the other stream, and POST is the last resort (etcd's peer.pick).
-pub(super) fn send_on_best_channel<S: Stack>(world: &mut World<Raft<S>>, from: usize, to: usize, message: Message) {
+/// Appends prefer their own stream. Everything else uses the other stream, and POST is the last
+/// resort (etcd's peer.pick).
+pub(super) fn send_on_best_channel<S: Stack>(
+    world: &mut World<Raft<S>>,
+    from: usize,
+    to: usize,
+    message: Message,
+) {
     let kinds: &[StreamKind] = if matches!(message.body, Body::Append { .. }) {
         &[StreamKind::Appends, StreamKind::Others]
     } else {
@@ -57,7 +65,9 @@ pub(super) fn send_on_best_channel<S: Stack>(world: &mut World<Raft<S>>, from: u
         let stream = Stream { from, to, kind };
         match world.links.outage(stream) {
             None => return send::transmit(world, from, to, Some(kind), message),
-            Some(outage) if now < outage.detached_at && outage.owner == owner => return outage.unsent.push(message),
+            Some(outage) if now < outage.detached_at && outage.owner == owner => {
+                return outage.unsent.push(message);
+            }
             Some(_) => {}
         }
     }
@@ -72,16 +82,24 @@ pub(super) fn on_check_stream<S: Stack>(world: &mut World<Raft<S>>, stream: Stre
     let now = world.time.now();
     let owner = world.links.stream_owner(&world.members, from, to);
     let is_passable = world.network.may_dial(to, from) && world.network.is_connected(from, to);
-    let is_abandoned = |outage: &Outage| now.since(outage.since) >= IDLE_TIMEOUT || outage.owner != owner;
-    let Some(outage) = world.links.outage(stream).take_if(|outage| is_passable && (is_abandoned(outage) || !outage.is_severed))
+    let is_abandoned =
+        |outage: &Outage| now.since(outage.since) >= IDLE_TIMEOUT || outage.owner != owner;
+    let Some(outage) = world
+        .links
+        .outage(stream)
+        .take_if(|outage| is_passable && (is_abandoned(outage) || !outage.is_severed))
     else {
-        return world.schedule_after(RETRY_INTERVAL, SimEvent::Link(RaftWorldEvent::CheckStream(stream)));
+        return world
+            .schedule_after(RETRY_INTERVAL, SimEvent::Link(RaftWorldEvent::CheckStream(stream)));
     };
     world.trace.record(now, (from << 8 | to << 16 | 43) as u64, || {
         format!("the {kind:?} stream from m{} to m{} works again", from + 1, to + 1)
     });
     if !is_abandoned(&outage) && world.members[from].process.is_some() {
-        outage.unsent.into_iter().for_each(|message| send::transmit(world, from, to, Some(kind), message));
+        outage
+            .unsent
+            .into_iter()
+            .for_each(|message| send::transmit(world, from, to, Some(kind), message));
     }
 }
 
@@ -101,7 +119,13 @@ impl Links {
             outage.is_severed |= is_severed;
             return;
         }
-        *self.outage(stream) = Some(Outage { since, is_severed, detached_at: since + unnoticed, owner, unsent: Vec::new() });
+        *self.outage(stream) = Some(Outage {
+            since,
+            is_severed,
+            detached_at: since + unnoticed,
+            owner,
+            unsent: Vec::new(),
+        });
         time.schedule_after(RETRY_INTERVAL, SimEvent::Link(RaftWorldEvent::CheckStream(stream)));
     }
 
@@ -109,7 +133,12 @@ impl Links {
         &mut self.end_mut(from, to).outages[kind as usize]
     }
 
-    fn stream_owner<S: Stack>(&self, members: &Members<Raft<S>>, from: usize, to: usize) -> (u64, LinkGeneration) {
+    fn stream_owner<S: Stack>(
+        &self,
+        members: &Members<Raft<S>>,
+        from: usize,
+        to: usize,
+    ) -> (u64, LinkGeneration) {
         (members[from].incarnation, self.current_link(members, from, to))
     }
 }

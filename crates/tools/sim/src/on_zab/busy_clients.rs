@@ -1,5 +1,6 @@
-//! Clients with deep pipelines on slow links. Like the real libraries, they trust their session for as long as they receive
-//! replies, and give up a connection after two thirds of the session timeout in silence.
+//! Clients with deep pipelines on slow links. Like the real libraries, they trust their session for
+//! as long as they receive replies, and give up a connection after two thirds of the session
+//! timeout in silence.
 //!
 //! ```text
 //!   client ── delayed ──▶ unread ── only while the server wants input ──▶ Connections
@@ -34,7 +35,8 @@ const LARGE_BYTES: usize = 4 << 10;
 
 #[derive(Debug, Default)]
 pub(super) struct BusyClient {
-    /// Whether the client pings while it has pending requests, as Java's and kazoo do. The C client does not.
+    /// Whether the client pings while it has pending requests, as Java's and kazoo do. The C client
+    /// does not.
     pings_while_waiting: bool,
     /// Output of the current connection that has not arrived yet.
     pub(super) in_transit: BytesMut,
@@ -76,14 +78,19 @@ pub(super) fn on_busy_client(world: &mut World<Zab<ZooKeeperStack>>, client: usi
         let has_ended = connection.closed_by_server && busy.in_transit.is_empty();
         !has_ended && now.since(busy.last_heard) < timeout * 2 / 3 && returns_to.is_none()
     });
-    let needs_ping = now.since(session_client.last_sent) >= timeout / 3 - STEP && (busy.pings_while_waiting || !is_waiting);
+    let needs_ping = now.since(session_client.last_sent) >= timeout / 3 - STEP
+        && (busy.pings_while_waiting || !is_waiting);
     match usable.map(|connection| (connection.is_open, connection.to.0)) {
         None => {
             session_clients::lose_connection(world, client);
             session_clients::connect_to(world, client, returns_to);
         }
-        Some((true, member)) if !is_waiting && world.clients.rng.one_in(1, 20) => send_pipeline(world, client, member),
-        Some((true, _)) if needs_ping => session_clients::send_all(world, client, &[SessionOperation::Ping]),
+        Some((true, member)) if !is_waiting && world.clients.rng.one_in(1, 20) => {
+            send_pipeline(world, client, member)
+        }
+        Some((true, _)) if needs_ping => {
+            session_clients::send_all(world, client, &[SessionOperation::Ping])
+        }
         Some(_) => {}
     }
     let is_visiting = world.clients.busy(client).returns_to.is_some();
@@ -94,7 +101,10 @@ pub(super) fn on_busy_client(world: &mut World<Zab<ZooKeeperStack>>, client: usi
 /// Delivers one step's worth of output, which makes room in the server's socket.
 fn receive_step(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     let session_client = &mut world.clients.session_clients[client];
-    let (Some(busy), Some(connection)) = (&mut session_client.busy, &mut session_client.connection) else { return };
+    let (Some(busy), Some(connection)) = (&mut session_client.busy, &mut session_client.connection)
+    else {
+        return;
+    };
     let arrived = busy.in_transit.split_to(busy.in_transit.len().min(STEP_BYTES));
     if arrived.is_empty() {
         return;
@@ -102,32 +112,52 @@ fn receive_step(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     busy.last_heard = world.time.now();
     connection.inbox.extend_from_slice(&arrived);
     let (member, incarnation, id) = connection.to;
-    world.send_to_port(Duration::ZERO, member, incarnation, ClientPortEvent::Delivered(id, arrived.len()));
+    world.send_to_port(
+        Duration::ZERO,
+        member,
+        incarnation,
+        ClientPortEvent::Delivered(id, arrived.len()),
+    );
     session_checks::read_frames(world, client);
 }
 
 fn send_pipeline(world: &mut World<Zab<ZooKeeperStack>>, client: usize, member: usize) {
     let data = Some(Bytes::from_static(&[0; LARGE_BYTES]));
-    let read = |path: &str, xid| RequestWithHeader::read(xid, QueryOp::GetData { path: path.to_owned() }, false);
-    let set =
-        |path: &str, data, xid| RequestWithHeader::write(xid, WriteOp::SetData { path: path.to_owned(), data, version: -1 });
+    let read = |path: &str, xid| {
+        RequestWithHeader::read(xid, QueryOp::GetData { path: path.to_owned() }, false)
+    };
+    let set = |path: &str, data, xid| {
+        RequestWithHeader::write(xid, WriteOp::SetData { path: path.to_owned(), data, version: -1 })
+    };
     let mut bytes = BytesMut::new();
     match world.clients.rng.below(4) {
-        // The replies exceed the output buffer for longer than the session timeout. The sync completes long before its turn.
+        // The replies exceed the output buffer for longer than the session timeout. The sync
+        // completes long before its turn.
         0 | 1 => {
             let path = LARGE.to_owned();
             let mode = CreateMode::Persistent { sequential: false };
-            let create = WriteOp::Create { path, data, acl: vec![open_acl()], mode, op: opcode::CREATE };
-            world.clients.add_bulk_request(client, &mut bytes, |xid| RequestWithHeader::write(xid, create));
+            let create =
+                WriteOp::Create { path, data, acl: vec![open_acl()], mode, op: opcode::CREATE };
+            world
+                .clients
+                .add_bulk_request(client, &mut bytes, |xid| RequestWithHeader::write(xid, create));
             for _ in 0..80 + world.clients.rng.below(80) {
                 world.clients.add_bulk_request(client, &mut bytes, |xid| read(LARGE, xid));
             }
-            world.clients.add_request(&mut world.trace, world.time.now(), client, SessionOperation::Sync, &mut bytes);
+            world.clients.add_request(
+                &mut world.trace,
+                world.time.now(),
+                client,
+                SessionOperation::Sync,
+                &mut bytes,
+            );
         }
         // Each write waits for the previous read, and each read for the previous write.
         2 => {
             for _ in 0..30 {
-                world.clients.add_bulk_request(client, &mut bytes, |xid| set("/missing", None, xid));
+                world
+                    .clients
+                    .add_bulk_request(client, &mut bytes, |xid| set("/missing", None, xid));
                 world.clients.add_bulk_request(client, &mut bytes, |xid| read("/missing", xid));
             }
         }
@@ -136,7 +166,9 @@ fn send_pipeline(world: &mut World<Zab<ZooKeeperStack>>, client: usize, member: 
         // The session moves away and back while its writes are queued at the leader.
         _ => {
             for index in 0..12 {
-                world.clients.add_bulk_request(client, &mut bytes, |xid| set(LARGE, data.clone(), xid));
+                world
+                    .clients
+                    .add_bulk_request(client, &mut bytes, |xid| set(LARGE, data.clone(), xid));
                 world.clients.add_request(
                     &mut world.trace,
                     world.time.now(),
@@ -156,17 +188,29 @@ fn send_pipeline(world: &mut World<Zab<ZooKeeperStack>>, client: usize, member: 
 }
 
 /// Checks output to a busy client, which renews its trust in its session.
-pub(super) fn check_busy_output(world: &mut World<Zab<ZooKeeperStack>>, member: usize, id: ConnectionId) {
+pub(super) fn check_busy_output(
+    world: &mut World<Zab<ZooKeeperStack>>,
+    member: usize,
+    id: ConnectionId,
+) {
     let Some(&(client, _)) = world.clients.ports[member].clients.get(&id) else { return };
     let session_client = &world.clients.session_clients[client];
     let to = (member, world.members[member].incarnation, id);
-    let (Some(busy), Some((session, _))) = (&session_client.busy, session_client.open_session(to)) else { return };
+    let (Some(busy), Some((session, _))) = (&session_client.busy, session_client.open_session(to))
+    else {
+        return;
+    };
     // The leader and this server must measure the timeout alike.
-    let has_clock_faults = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze].map(|fault| world.plan.is_enabled(fault));
+    let has_clock_faults = [Fault::ClockDrift, Fault::ClockJump, Fault::ClockFreeze]
+        .map(|fault| world.plan.is_enabled(fault));
     // A Java server replies until it has applied the expiry.
-    let is_exempt = has_clock_faults.contains(&true) || world.plan.config.java_server == Some(member);
+    let is_exempt =
+        has_clock_faults.contains(&true) || world.plan.config.java_server == Some(member);
     if busy.expired == session && !is_exempt {
-        world.violate(Invariant::OneLockHolder, format!("m{} still replies to the expired session {session:x}", member + 1));
+        world.violate(
+            Invariant::OneLockHolder,
+            format!("m{} still replies to the expired session {session:x}", member + 1),
+        );
     }
     world.clients.count_check("replies on slow links");
     world.record_activity(member, id);
@@ -177,12 +221,21 @@ impl SessionClientsAndPorts {
         self.session_clients[client].busy.as_mut().expect("the client is busy")
     }
 
-    fn add_bulk_request(&mut self, client: usize, bytes: &mut BytesMut, request: impl FnOnce(i32) -> RequestWithHeader) {
+    fn add_bulk_request(
+        &mut self,
+        client: usize,
+        bytes: &mut BytesMut,
+        request: impl FnOnce(i32) -> RequestWithHeader,
+    ) {
         let session_client = &mut self.session_clients[client];
         session_client.xid += 1;
         let request = request(session_client.xid);
         request.encode(bytes);
-        session_client.pending.push_back(PendingRequest { xid: request.xid, op: request.op, operation: SessionOperation::Bulk });
+        session_client.pending.push_back(PendingRequest {
+            xid: request.xid,
+            op: request.op,
+            operation: SessionOperation::Bulk,
+        });
     }
 
     /// Records the committed expiries. Busy clients never close their sessions.

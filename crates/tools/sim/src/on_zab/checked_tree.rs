@@ -1,7 +1,9 @@
-//! Tests ZooKeeper's data tree on top of Zab, with ZooKeeper's encoding and with checks after each transaction.
+//! Tests ZooKeeper's data tree on top of Zab, with ZooKeeper's encoding and with checks after each
+//! transaction.
 //!
-//! Registers are children of the root node. They exist from the start, along with one permanent session per server for the
-//! register clients. All other sessions belong to [`super::session_clients`], which connect to [`super::client_ports`].
+//! Registers are children of the root node. They exist from the start, along with one permanent
+//! session per server for the register clients. All other sessions belong to
+//! [`super::session_clients`], which connect to [`super::client_ports`].
 
 mod space;
 
@@ -15,16 +17,16 @@ use super::{Stack, Zab, session_clients, tree_checks};
 use crate::driver::{ReplicaEffect, ReplicaEvent};
 use crate::protocol_io::Exited;
 use crate::registers::{
-    ApplyListener, Change, Command, InMemoryMachine, RegisterMachine, RegisterObservation, SnapshotFormat, SnapshotWriteCursor,
-    restore_error,
+    ApplyListener, Change, Command, InMemoryMachine, RegisterMachine, RegisterObservation,
+    SnapshotFormat, SnapshotWriteCursor, restore_error,
 };
 use crate::system_under_test::ResponseOf;
 use crate::world::World;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use checker::{mix, mix_bytes};
 use consensus::{
-    Configuration, DetachedSnapshot, Entry, EntryKind, Instant, NodeId, Position, Restore, RestoreError, SessionMessage,
-    SmallMap, SmallSet, StateMachine, WallTime,
+    Configuration, DetachedSnapshot, Entry, EntryKind, Instant, NodeId, Position, Restore,
+    RestoreError, SessionMessage, SmallMap, SmallSet, StateMachine, WallTime,
 };
 use replica::{Codec, DecodedEntry, RequestId, RequestResult, Undecodable};
 use std::rc::Rc;
@@ -32,7 +34,8 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use zab::Membership;
 use znodes::{
-    Change as Txn, ClientWriteRequest, EnsembleState, OpResponse, Query, QueryOp, Reconfig, Response, Settings, Tree, WriteOp,
+    Change as Txn, ClientWriteRequest, EnsembleState, OpResponse, Query, QueryOp, Reconfig,
+    Response, Settings, Tree, WriteOp,
 };
 use zookeeper_wire::{Malformed, config, request, txn};
 
@@ -81,11 +84,20 @@ impl Stack for ZooKeeperStack {
         world.on_client_response(member, token, response);
     }
 
-    fn on_machine_events(world: &mut World<Zab<ZooKeeperStack>>, member: usize, position: Position, events: &[znodes::Event]) {
+    fn on_machine_events(
+        world: &mut World<Zab<ZooKeeperStack>>,
+        member: usize,
+        position: Position,
+        events: &[znodes::Event],
+    ) {
         world.on_tree_events(member, position, events);
     }
 
-    fn on_session_note(world: &mut World<Zab<ZooKeeperStack>>, member: usize, note: SessionMessage) {
+    fn on_session_note(
+        world: &mut World<Zab<ZooKeeperStack>>,
+        member: usize,
+        note: SessionMessage,
+    ) {
         world.on_session(member, note);
     }
 
@@ -128,7 +140,12 @@ impl Stack for ZooKeeperStack {
         tree_checks::await_node_expiry(world, core);
     }
 
-    fn on_port(world: &mut World<Zab<ZooKeeperStack>>, member: usize, incarnation: u64, event: ClientPortEvent) {
+    fn on_port(
+        world: &mut World<Zab<ZooKeeperStack>>,
+        member: usize,
+        incarnation: u64,
+        event: ClientPortEvent,
+    ) {
         world.on_port(member, incarnation, event);
     }
 }
@@ -169,7 +186,13 @@ pub(crate) struct CheckedTree {
 
 pub(super) fn settings() -> Settings {
     let tick = Duration::from_millis(500);
-    Settings { tick, session_timeout_min: tick * 2, session_timeout_max: tick * 20, extended_types: true, ..Settings::default() }
+    Settings {
+        tick,
+        session_timeout_min: tick * 2,
+        session_timeout_max: tick * 20,
+        extended_types: true,
+        ..Settings::default()
+    }
 }
 
 impl CheckedTree {
@@ -191,13 +214,12 @@ impl CheckedTree {
         std::mem::take(&mut self.expired_sessions)
     }
 
-    /// TTLs need roughly synchronized wall clocks, whereas the members' monotonic clocks are hours apart.
+    /// TTLs need roughly synchronized wall clocks, whereas the members' monotonic clocks are hours
+    /// apart.
     fn wall_time(&self) -> WallTime {
-        WallTime(
-            self.listener.as_ref().map_or(Duration::ZERO, |(member, listener)| {
-                listener.time().since(Instant::ZERO) + WALL_CLOCK_SKEW * *member as u32
-            }),
-        )
+        WallTime(self.listener.as_ref().map_or(Duration::ZERO, |(member, listener)| {
+            listener.time().since(Instant::ZERO) + WALL_CLOCK_SKEW * *member as u32
+        }))
     }
 
     fn is_consistent(&self) -> bool {
@@ -208,10 +230,19 @@ impl CheckedTree {
     fn check_ephemerals(&self) {
         for (session, paths) in self.tree.ephemerals() {
             let session_exists = self.tree.sessions().contains_key(session);
-            assert!(session_exists, "{paths:?} outlive their session {session:x} at {}", self.tree.applied());
+            assert!(
+                session_exists,
+                "{paths:?} outlive their session {session:x} at {}",
+                self.tree.applied()
+            );
             for path in paths {
                 let owner = self.tree.stat(path).map(|stat| stat.ephemeral_owner);
-                assert_eq!(owner, Some(*session), "{path} must be owned by session {session:x} at {}", self.tree.applied());
+                assert_eq!(
+                    owner,
+                    Some(*session),
+                    "{path} must be owned by session {session:x} at {}",
+                    self.tree.applied()
+                );
             }
         }
     }
@@ -234,7 +265,11 @@ impl RegisterMachine for CheckedTree {
     const SUPPORTS_SWAP: bool = false;
 
     fn set_listener(&mut self, member: usize, listener: Rc<dyn ApplyListener>) {
-        assert_eq!(self.tree.digest_mismatches(), (0, None), "digest mismatch in the restored tree");
+        assert_eq!(
+            self.tree.digest_mismatches(),
+            (0, None),
+            "digest mismatch in the restored tree"
+        );
         self.listener = Some((member, listener));
     }
 
@@ -266,23 +301,45 @@ impl RegisterMachine for CheckedTree {
                 WriteOp::SetData { path: path(command.key), data: Some(data.freeze()), version: -1 }
             }
             Change::Servers(membership) => {
-                let members = Some(ensemble(&membership.configuration()).to_string().replace('\n', ","));
-                WriteOp::Reconfig(Reconfig { joining: None, leaving: None, members, from_version: -1 })
+                let members =
+                    Some(ensemble(&membership.configuration()).to_string().replace('\n', ","));
+                WriteOp::Reconfig(Reconfig {
+                    joining: None,
+                    leaving: None,
+                    members,
+                    from_version: -1,
+                })
             }
-            Change::CompareAndSwap { .. } | Change::Members(_) => unreachable!("operation is never generated for ZooKeeper"),
+            Change::CompareAndSwap { .. } | Change::Members(_) => {
+                unreachable!("operation is never generated for ZooKeeper")
+            }
         };
-        ClientWriteRequest { session: register_session(member), cxid: command.op as i32, ids: Vec::new(), op }
+        ClientWriteRequest {
+            session: register_session(member),
+            cxid: command.op as i32,
+            ids: Vec::new(),
+            op,
+        }
     }
 
     fn query(member: usize, key: u16) -> Query {
-        Query { session: register_session(member), ids: Vec::new(), op: QueryOp::GetData { path: path(key) } }
+        Query {
+            session: register_session(member),
+            ids: Vec::new(),
+            op: QueryOp::GetData { path: path(key) },
+        }
     }
 
     fn observe_register(response: &Response) -> Result<RegisterObservation, String> {
         match response {
-            Ok(OpResponse::Stat(stat)) => Ok(RegisterObservation { value: None, version: Some(stat.version as u64) }),
+            Ok(OpResponse::Stat(stat)) => {
+                Ok(RegisterObservation { value: None, version: Some(stat.version as u64) })
+            }
             Ok(OpResponse::Data { data: Some(data), stat }) if data.len() >= 8 => {
-                Ok(RegisterObservation { value: Some((&data[..]).get_u64()), version: Some(stat.version as u64) })
+                Ok(RegisterObservation {
+                    value: Some((&data[..]).get_u64()),
+                    version: Some(stat.version as u64),
+                })
             }
             other => Err(format!("{other:?}")),
         }
@@ -312,13 +369,16 @@ impl InMemoryMachine for CheckedTree {
         // The zxid and the empty lists of sessions and ACLs are already written above.
         nodes.advance(16);
         // A reconfig stores the membership here.
-        ["/zookeeper", "/zookeeper/config"].iter().for_each(|path| node(path.as_bytes(), 0, &mut nodes));
+        ["/zookeeper", "/zookeeper/config"]
+            .iter()
+            .for_each(|path| node(path.as_bytes(), 0, &mut nodes));
         for key in 0..REGISTERS {
             RegistersAsZnodesFormat::write_register(&cursor, key, 0, &mut nodes);
         }
         RegistersAsZnodesFormat::write_end(&mut nodes);
         bytes.extend_from_slice(&nodes);
-        CheckedTree::restore(&mut [bytes.freeze()].into_iter()).expect("the initial snapshot is valid")
+        CheckedTree::restore(&mut [bytes.freeze()].into_iter())
+            .expect("the initial snapshot is valid")
     }
 }
 
@@ -340,15 +400,27 @@ impl StateMachine for CheckedTree {
         self.tree.set_time(now, self.wall_time());
     }
 
-    fn prepare(&mut self, next: Position, _: WallTime, from: NodeId, request: ClientWriteRequest) -> znodes::Txn {
+    fn prepare(
+        &mut self,
+        next: Position,
+        _: WallTime,
+        from: NodeId,
+        request: ClientWriteRequest,
+    ) -> znodes::Txn {
         match request.op {
-            WriteOp::CreateSession { timeout } => drop(self.last_active.insert(request.session, (self.now, millis(timeout)))),
+            WriteOp::CreateSession { timeout } => {
+                drop(self.last_active.insert(request.session, (self.now, millis(timeout))))
+            }
             WriteOp::CloseSession => drop(self.closing.insert(request.session)),
             _ => {}
         }
-        // A leader learns of an observer's new master only when clients reconnect. Register clients never do, so pin their
-        // sessions to their server.
-        let from = if op_of(request.session, request.cxid) == 0 { from } else { NodeId((request.session >> 56) as u64) };
+        // A leader learns of an observer's new master only when clients reconnect. Register clients
+        // never do, so pin their sessions to their server.
+        let from = if op_of(request.session, request.cxid) == 0 {
+            from
+        } else {
+            NodeId((request.session >> 56) as u64)
+        };
         let modeled = is_modeled(&request.op).then(|| request.clone());
         let txn = self.tree.prepare(next, self.wall_time(), from, request);
         if let Some(history) = &self.history {
@@ -363,7 +435,12 @@ impl StateMachine for CheckedTree {
         self.tree.on_step_down();
     }
 
-    fn apply(&mut self, position: Position, command: znodes::Txn, events: &mut Vec<znodes::Event>) -> Response {
+    fn apply(
+        &mut self,
+        position: Position,
+        command: znodes::Txn,
+        events: &mut Vec<znodes::Event>,
+    ) -> Response {
         let header = command.header;
         let closes_session = matches!(command.change, Txn::CloseSession { .. });
         let response = self.tree.apply(position, command, events);
@@ -375,14 +452,21 @@ impl StateMachine for CheckedTree {
                 !self.tree.ephemerals().contains_key(&header.session),
                 "closed session still has ephemeral nodes at {position}"
             );
-            assert!(!self.tree.sessions().contains_key(&header.session), "closed session still exists at {position}");
+            assert!(
+                !self.tree.sessions().contains_key(&header.session),
+                "closed session still exists at {position}"
+            );
         }
         if let Some((member, listener)) = &self.listener {
             listener.applied(*member, position, op_of(header.session, header.cxid), self.digest());
             if self.is_consistent() {
                 self.check_ephemerals();
             }
-            assert_eq!(self.tree.digest_mismatches(), (0, None), "tree digest differs from the leader's");
+            assert_eq!(
+                self.tree.digest_mismatches(),
+                (0, None),
+                "tree digest differs from the leader's"
+            );
         }
         response
     }
@@ -404,16 +488,30 @@ impl StateMachine for CheckedTree {
 
     fn lead(&mut self, now: Instant) {
         self.closing.clear();
-        self.last_active = self.tree.sessions().iter().map(|(&session, &timeout)| (session, (now, millis(timeout)))).collect();
+        self.last_active = self
+            .tree
+            .sessions()
+            .iter()
+            .map(|(&session, &timeout)| (session, (now, millis(timeout))))
+            .collect();
         self.tree.lead(now);
     }
 
-    fn on_session_message(&mut self, now: Instant, from: NodeId, note: SessionMessage) -> Option<SessionMessage> {
+    fn on_session_message(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        note: SessionMessage,
+    ) -> Option<SessionMessage> {
         match &note {
             SessionMessage::Touched(sessions) => {
-                sessions.iter().for_each(|&(session, timeout)| self.on_session_active(now, session, timeout));
+                sessions
+                    .iter()
+                    .for_each(|&(session, timeout)| self.on_session_active(now, session, timeout));
             }
-            SessionMessage::Revalidate { session, timeout } => self.on_session_active(now, *session, *timeout),
+            SessionMessage::Revalidate { session, timeout } => {
+                self.on_session_active(now, *session, *timeout)
+            }
             SessionMessage::Revalidated { .. } => {}
         }
         self.tree.on_session_message(now, from, note)
@@ -461,27 +559,37 @@ impl StateMachine for CheckedTree {
         self.tree.end_snapshot(cursor);
     }
 
-    /// Half of the snapshots are taken as the server takes them. The rest are fuzzy, which the server must also be able to load.
+    /// Half of the snapshots are taken as the server takes them. The rest are fuzzy, which the
+    /// server must also be able to load.
     fn detached_snapshot(&mut self, budget: usize) -> DetachedSnapshot {
         if self.tree.digest().is_multiple_of(2) {
             return self.tree.detached_snapshot(budget);
         }
         let cursor = Arc::new(Mutex::new(self.tree.begin_snapshot()));
         self.fuzzy_snapshot = Arc::downgrade(&cursor);
-        DetachedSnapshot::new(std::iter::from_fn(move || cursor.lock().expect("cursor lock poisoned").next_chunk(budget)))
+        DetachedSnapshot::new(std::iter::from_fn(move || {
+            cursor.lock().expect("cursor lock poisoned").next_chunk(budget)
+        }))
     }
 }
 
 impl Restore for CheckedTree {
-    /// The snapshot's trailer gives the position from which it is consistent. A learner does not receive the trailer, but the
-    /// entries sent after the snapshot extend at least that far.
+    /// The snapshot's trailer gives the position from which it is consistent. A learner does not
+    /// receive the trailer, but the entries sent after the snapshot extend at least that far.
     fn restore(chunks: &mut dyn Iterator<Item = Bytes>) -> Result<CheckedTree, RestoreError> {
         let mut bytes = BytesMut::new();
         chunks.for_each(|chunk| bytes.extend_from_slice(&chunk));
         let bytes = bytes.freeze();
-        let end = bytes.len().checked_sub(TRAILER_BYTES).ok_or_else(|| restore_error(bytes.len(), "a tree"))?;
+        let end = bytes
+            .len()
+            .checked_sub(TRAILER_BYTES)
+            .ok_or_else(|| restore_error(bytes.len(), "a tree"))?;
         let has_trailer = bytes[..end].ends_with(b"\0\0\0\x01/");
-        let consistent_from = if has_trailer { Position::from_zxid((&bytes[end..]).get_u64()) } else { Position::ZERO };
+        let consistent_from = if has_trailer {
+            Position::from_zxid((&bytes[end..]).get_u64())
+        } else {
+            Position::ZERO
+        };
         let tree = Tree::restore_with(settings(), &mut [bytes].into_iter())?;
         let last_active = SmallMap::new();
         let closing = SmallSet::new();
@@ -520,7 +628,11 @@ impl Codec for TreeCodec {
         request::encode(request)
     }
 
-    fn decode_request(&self, _: EntryKind, data: &Bytes) -> Result<(RequestId, ClientWriteRequest), Undecodable> {
+    fn decode_request(
+        &self,
+        _: EntryKind,
+        data: &Bytes,
+    ) -> Result<(RequestId, ClientWriteRequest), Undecodable> {
         let request = request::decode(data, BUFFER_BYTES_MAX).map_err(undecodable)?;
         Ok((RequestId(request::id(request.session, request.cxid)), request))
     }

@@ -5,14 +5,17 @@
 //!          ◀── bytes, after an iteration ────┘◀── replies and events ──┘
 //! ```
 //!
-//! As in the server, a loop iteration ends either immediately or after a few more events, and client input is read between
-//! iterations. The order is that of [`super::replica_loop`]. In half of the runs, [`super::client_threads`] sit between the
-//! network and the connections.
+//! As in the server, a loop iteration ends either immediately or after a few more events, and
+//! client input is read between iterations. The order is that of [`super::replica_loop`]. In half
+//! of the runs, [`super::client_threads`] sit between the network and the connections.
 
 use super::busy_clients::{SOCKET_BYTES, SlowSocket};
 use super::checked_tree::ZooKeeperStack;
 use super::client_threads::{ClientThreadCommand, ClientThreads};
-use super::{LinkOrClientEvent, Zab, busy_clients, client_threads, replica_loop, session_clients, session_kinds, session_safety};
+use super::{
+    LinkOrClientEvent, Zab, busy_clients, client_threads, replica_loop, session_clients,
+    session_kinds, session_safety,
+};
 use crate::driver::ReplicaEvent;
 use crate::plan::Plan;
 use crate::system_under_test::FIRST_CLIENT_TOKEN;
@@ -25,8 +28,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use znodes::{ClientWriteRequest, Response};
 use zookeeper_member::{
-    ConnectionEventKind, ConnectionId, Connections, LoginSettings, PublishedUpdate, QueuedReplicaRequests, ReadPermit,
-    SendResult, ServerView, Settings, Sockets,
+    ConnectionEventKind, ConnectionId, Connections, LoginSettings, PublishedUpdate,
+    QueuedReplicaRequests, ReadPermit, SendResult, ServerView, Settings, Sockets,
 };
 
 /// The client port of a member's process.
@@ -44,14 +47,15 @@ pub(super) struct ClientPort {
     /// Whether the end of the iteration is scheduled.
     iteration_scheduled: bool,
     requests: QueuedReplicaRequests,
-    /// Requests sent after their session was closed. Quorate's connections reject them, but another server in the ensemble might
-    /// not.
+    /// Requests sent after their session was closed. Quorate's connections reject them, but another
+    /// server in the ensemble might not.
     after_close: Vec<(RequestToken, ClientWriteRequest)>,
     /// Connections with more requests than one iteration can process.
     unfinished: Vec<ConnectionId>,
     /// Simulated time of the scheduled [`ClientPortEvent::Timeout`].
     timeout_at: Instant,
-    /// Local time since which there is a later leader than the one under which this server last served.
+    /// Local time since which there is a later leader than the one under which this server last
+    /// served.
     pub(super) superseded_at: Option<Instant>,
 }
 
@@ -93,14 +97,23 @@ struct SocketOutputCollector<'a> {
 }
 
 impl Sockets for SocketOutputCollector<'_> {
-    fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
+    fn send(
+        &mut self,
+        id: ConnectionId,
+        output: &mut BytesMut,
+        permit: Option<ReadPermit>,
+    ) -> SendResult {
         let mut accepted = output.len();
         if let Some(socket) = self.slow_sockets.get_mut(&id) {
             accepted = accepted.min(socket.room);
             socket.room -= accepted;
         }
         let accepted = output.split_to(accepted);
-        self.commands.push(ClientThreadCommand::Deliver(id, accepted, permit.filter(|_| output.is_empty())));
+        self.commands.push(ClientThreadCommand::Deliver(
+            id,
+            accepted,
+            permit.filter(|_| output.is_empty()),
+        ));
         if output.is_empty() { SendResult::All } else { SendResult::Partial }
     }
 
@@ -125,16 +138,27 @@ impl Sockets for SocketOutputCollector<'_> {
 }
 
 impl ClientPort {
-    /// The session ids differ from the [permanent ones](super::checked_tree::register_session) and from those of other
-    /// incarnations.
-    pub(super) fn new(member: usize, incarnation: u64, plan: &Plan<Zab<ZooKeeperStack>>, has_threads: bool) -> ClientPort {
+    /// The session ids differ from the [permanent ones](super::checked_tree::register_session) and
+    /// from those of other incarnations.
+    pub(super) fn new(
+        member: usize,
+        incarnation: u64,
+        plan: &Plan<Zab<ZooKeeperStack>>,
+        has_threads: bool,
+    ) -> ClientPort {
         let settings = Settings {
             frame_bytes_max: zookeeper_wire::client::FRAME_LIMIT,
             reconfig_enabled: plan.config.reconfigures,
             outstanding_max: 1_000,
             // Half of the processes get a window smaller than a burst.
-            window_bytes: if (member as u64 + incarnation).is_multiple_of(2) { 32 << 20 } else { 4 << 10 },
-            election_hold: Duration::from_millis([1_000, 5_000, 5_000, 200, 0][(member + incarnation as usize) % 5]),
+            window_bytes: if (member as u64 + incarnation).is_multiple_of(2) {
+                32 << 20
+            } else {
+                4 << 10
+            },
+            election_hold: Duration::from_millis(
+                [1_000, 5_000, 5_000, 200, 0][(member + incarnation as usize) % 5],
+            ),
             session_hold_max: Duration::from_secs([10, 10, 0][(member + incarnation as usize) % 3]),
             session_leases: true,
             connections_max: 1_000,
@@ -143,10 +167,15 @@ impl ClientPort {
             tree: super::tree_settings::settings(member, plan),
         };
         let is_java = plan.config.java_server == Some(member);
-        let settings =
-            if is_java { Settings { election_hold: Duration::ZERO, session_leases: false, ..settings } } else { settings };
-        let first_session = super::checked_tree::register_session(member) + 1 + ((incarnation as i64) << 24);
-        let mut connections = Connections::new(settings, first_session, RequestToken(FIRST_CLIENT_TOKEN));
+        let settings = if is_java {
+            Settings { election_hold: Duration::ZERO, session_leases: false, ..settings }
+        } else {
+            settings
+        };
+        let first_session =
+            super::checked_tree::register_session(member) + 1 + ((incarnation as i64) << 24);
+        let mut connections =
+            Connections::new(settings, first_session, RequestToken(FIRST_CLIENT_TOKEN));
         ClientPort {
             incarnation,
             threads: has_threads.then(|| ClientThreads::new(&mut connections)),
@@ -167,17 +196,22 @@ impl ClientPort {
     /// Keeps the input of a slow socket until the server wants it. Returns the event to handle now.
     fn read_socket(&mut self, event: ClientPortEvent) -> Option<ClientPortEvent> {
         let (id, bytes) = match &event {
-            ClientPortEvent::Bytes(id, bytes) if self.slow_sockets.contains_key(id) => (*id, &bytes[..]),
+            ClientPortEvent::Bytes(id, bytes) if self.slow_sockets.contains_key(id) => {
+                (*id, &bytes[..])
+            }
             ClientPortEvent::Read(id) => (*id, &[][..]),
             _ => return Some(event),
         };
         let unread = &mut self.slow_sockets.get_mut(&id)?.unread;
         unread.extend_from_slice(bytes);
-        (!unread.is_empty() && self.connections.wants_input(id)).then(|| ClientPortEvent::Bytes(id, unread.split().freeze()))
+        (!unread.is_empty() && self.connections.wants_input(id))
+            .then(|| ClientPortEvent::Bytes(id, unread.split().freeze()))
     }
 
     /// Takes the queued requests as events for the replica.
-    pub(super) fn take_requests(&mut self) -> impl Iterator<Item = ReplicaEvent<Zab<ZooKeeperStack>>> + use<> {
+    pub(super) fn take_requests(
+        &mut self,
+    ) -> impl Iterator<Item = ReplicaEvent<Zab<ZooKeeperStack>>> + use<> {
         let mut after_close = std::mem::take(&mut self.after_close);
         std::mem::take(&mut self.requests).into_events().map(move |mut event| {
             if let Event::Requests(writes) = &mut event {
@@ -207,7 +241,12 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     /// Connects a client. Returns `None` if the server is unavailable.
-    pub(super) fn connect_to_port(&mut self, member: usize, client: usize, address: SocketAddr) -> Option<(u64, ConnectionId)> {
+    pub(super) fn connect_to_port(
+        &mut self,
+        member: usize,
+        client: usize,
+        address: SocketAddr,
+    ) -> Option<(u64, ConnectionId)> {
         let node = &self.members[member];
         if node.paused || node.process.is_none() || crate::shutdown::is_draining(self, member) {
             return None;
@@ -217,7 +256,8 @@ impl World<Zab<ZooKeeperStack>> {
         let port = self.port(member);
         let id = port.connections.connect(address, now, WallTime(now.since(Instant::ZERO)))?;
         if is_slow {
-            port.slow_sockets.insert(id, SlowSocket { unread: BytesMut::new(), room: SOCKET_BYTES });
+            port.slow_sockets
+                .insert(id, SlowSocket { unread: BytesMut::new(), room: SOCKET_BYTES });
         }
         port.clients.insert(id, (client, address));
         if let Some(threads) = &mut port.threads {
@@ -227,8 +267,17 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     /// Schedules an event at a port.
-    pub(super) fn send_to_port(&mut self, delay: Duration, member: usize, incarnation: u64, event: ClientPortEvent) {
-        self.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::ClientPort { member, incarnation, event }));
+    pub(super) fn send_to_port(
+        &mut self,
+        delay: Duration,
+        member: usize,
+        incarnation: u64,
+        event: ClientPortEvent,
+    ) {
+        self.schedule_after(
+            delay,
+            SimEvent::Link(LinkOrClientEvent::ClientPort { member, incarnation, event }),
+        );
     }
 
     pub(super) fn on_port(&mut self, member: usize, incarnation: u64, event: ClientPortEvent) {
@@ -265,17 +314,24 @@ impl World<Zab<ZooKeeperStack>> {
                 self.take_input(member, id);
                 self.with_view(member, |connections, view| connections.on_input_ended(view, id));
             }
-            // If the server has already dropped the connection, it has not processed the session close either.
+            // If the server has already dropped the connection, it has not processed the session
+            // close either.
             ClientPortEvent::AfterClose(id, requests) => {
                 self.take_input(member, id);
                 let port = self.port(member);
                 // The close request itself may still be waiting for window capacity.
-                if port.connections.session_of(id).is_some() && port.connections.wants_input(id) && !port.requests.is_empty() {
+                if port.connections.session_of(id).is_some()
+                    && port.connections.wants_input(id)
+                    && !port.requests.is_empty()
+                {
                     port.after_close.extend(requests);
                 }
             }
             ClientPortEvent::Timeout => self.on_port_timeout(member),
-            ClientPortEvent::EndIteration | ClientPortEvent::Resume | ClientPortEvent::Drained | ClientPortEvent::Read(_) => {
+            ClientPortEvent::EndIteration
+            | ClientPortEvent::Resume
+            | ClientPortEvent::Drained
+            | ClientPortEvent::Read(_) => {
                 unreachable!("handled above")
             }
         }
@@ -319,7 +375,8 @@ impl World<Zab<ZooKeeperStack>> {
 
     fn take_input(&mut self, member: usize, id: ConnectionId) {
         let port = self.port(member);
-        let input = port.threads.as_mut().map(|threads| threads.take_input(id, &mut port.connections));
+        let input =
+            port.threads.as_mut().map(|threads| threads.take_input(id, &mut port.connections));
         if let Some(bytes) = input.filter(|bytes| !bytes.is_empty()) {
             self.port(member).count_relayed();
             self.on_bytes(member, id, &bytes);
@@ -335,14 +392,23 @@ impl World<Zab<ZooKeeperStack>> {
     pub(super) fn record_activity(&mut self, member: usize, id: ConnectionId) {
         let now = self.members[member].clock.read(self.time.now());
         let incarnation = self.members[member].incarnation;
-        let sender = self.clients.ports[member].clients.get(&id).map(|&(client, _)| &self.clients.session_clients[client]);
-        if let Some((session, timeout)) = sender.and_then(|session_client| session_client.open_session((member, incarnation, id)))
+        let sender = self.clients.ports[member]
+            .clients
+            .get(&id)
+            .map(|&(client, _)| &self.clients.session_clients[client]);
+        if let Some((session, timeout)) =
+            sender.and_then(|session_client| session_client.open_session((member, incarnation, id)))
         {
             self.port(member).last_active.insert(session, (now, timeout));
         }
     }
 
-    pub(super) fn on_tree_events(&mut self, member: usize, position: Position, events: &[znodes::Event]) {
+    pub(super) fn on_tree_events(
+        &mut self,
+        member: usize,
+        position: Position,
+        events: &[znodes::Event],
+    ) {
         self.clients.record_events(&self.checker, position, events);
         self.clients.check_write_order(&self.members, &self.checker, member, events);
         let port = self.port(member);
@@ -351,13 +417,21 @@ impl World<Zab<ZooKeeperStack>> {
         }
     }
 
-    pub(super) fn on_client_response(&mut self, member: usize, token: u64, outcome: RequestResult<Response>) {
+    pub(super) fn on_client_response(
+        &mut self,
+        member: usize,
+        token: u64,
+        outcome: RequestResult<Response>,
+    ) {
         if token < AFTER_CLOSE {
             return self.port(member).connections.on_response(RequestToken(token), outcome);
         }
         *self.clients.check_counts.get_or_default("requests after session close") += 1;
         if let RequestResult::Applied(position, Ok(response)) = &outcome {
-            let detail = format!("m{} applied a request from a closed session at {position}: {response:?}", member + 1);
+            let detail = format!(
+                "m{} applied a request from a closed session at {position}: {response:?}",
+                member + 1
+            );
             self.violate(Invariant::ResponsesAreDurable, detail);
         }
     }
@@ -384,7 +458,13 @@ impl World<Zab<ZooKeeperStack>> {
         }
         let Some(process) = &mut self.members[member].process else { return };
         let expired = process.replica.machine_mut().take_expired();
-        self.links.java_server.check_java_sessions(&mut self.members, &self.checker, self.time.now(), member, &expired);
+        self.links.java_server.check_java_sessions(
+            &mut self.members,
+            &self.checker,
+            self.time.now(),
+            member,
+            &expired,
+        );
         expired.into_iter().for_each(|session| self.check_expired(member, session));
         let port = self.port(member);
         if port.iteration_scheduled || port.connections.is_iteration_finished() {
@@ -404,8 +484,11 @@ impl World<Zab<ZooKeeperStack>> {
             && now.since(last_active) < timeout
         {
             let idle = now.since(last_active);
-            let detail =
-                format!("m{} expired session {session:x}, last active {idle:?} ago with timeout {timeout:?}", member + 1);
+            let detail = format!(
+                "m{} expired session {session:x}, last active {idle:?} ago with timeout \
+                 {timeout:?}",
+                member + 1
+            );
             self.violate(Invariant::NoEarlySessionExpiry, detail);
         }
     }
@@ -424,7 +507,9 @@ impl World<Zab<ZooKeeperStack>> {
         let port = self.port(member);
         let incarnation = port.incarnation;
         let unfinished = std::mem::take(&mut port.unfinished);
-        if !port.requests.is_empty() && replica_loop::apply(self, member, None, &mut Vec::new()).is_ok() {
+        if !port.requests.is_empty()
+            && replica_loop::apply(self, member, None, &mut Vec::new()).is_ok()
+        {
             self.exchange(member, true);
         }
         if !self.is_running(member, incarnation) {
@@ -441,19 +526,32 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     /// Runs `act` on the connections with the current server state, then sends their output.
-    pub(super) fn with_view(&mut self, member: usize, act: impl FnOnce(&mut Connections, &ServerView<'_>)) {
+    pub(super) fn with_view(
+        &mut self,
+        member: usize,
+        act: impl FnOnce(&mut Connections, &ServerView<'_>),
+    ) {
         let is_read_only = session_kinds::check_read_only_mode(self, member);
         let node = &self.members[member];
         let Some(process) = &node.process else { return };
         let replica = &process.replica;
         let now = node.clock.read(self.time.now());
-        let view = ServerView::new(replica.machine().tree(), &replica.status(), false, replica.serving(), now);
+        let view = ServerView::new(
+            replica.machine().tree(),
+            &replica.status(),
+            false,
+            replica.serving(),
+            now,
+        );
         let view = if is_read_only { view.read_only() } else { view };
         let port = &mut self.clients.ports[member];
         let was_holding = port.connections.is_holding();
         act(&mut port.connections, &view);
         if was_holding && !port.connections.is_holding() {
-            let held = port.clients.keys().filter(|&&id| port.connections.session_of(id).is_some_and(|session| session != 0));
+            let held = port
+                .clients
+                .keys()
+                .filter(|&&id| port.connections.session_of(id).is_some_and(|session| session != 0));
             *self.clients.check_counts.get_or_default("held connections") += held.count() as u64;
         }
         self.schedule_port_timeout(member);
@@ -464,9 +562,16 @@ impl World<Zab<ZooKeeperStack>> {
         let port = &mut self.clients.ports[member];
         let incarnation = port.incarnation;
         let (readable, commands, closed, unfinished) = Default::default();
-        let mut output = SocketOutputCollector { slow_sockets: &mut port.slow_sockets, readable, commands, closed, unfinished };
+        let mut output = SocketOutputCollector {
+            slow_sockets: &mut port.slow_sockets,
+            readable,
+            commands,
+            closed,
+            unfinished,
+        };
         port.connections.flush(&mut output);
-        let SocketOutputCollector { mut readable, mut commands, closed, mut unfinished, .. } = output;
+        let SocketOutputCollector { mut readable, mut commands, closed, mut unfinished, .. } =
+            output;
         readable.retain(|&id| port.connections.wants_input(id));
         if !closed.is_empty() {
             port.count_relayed();
@@ -476,13 +581,21 @@ impl World<Zab<ZooKeeperStack>> {
         let notices = port.connections.take_events();
         for notice in &notices {
             self.trace.record(self.time.now(), (member as u64) << 8 | 18, || {
-                format!("m{}: client {} in session {:x}: {notice}", member + 1, notice.address, notice.session)
+                format!(
+                    "m{}: client {} in session {:x}: {notice}",
+                    member + 1,
+                    notice.address,
+                    notice.session
+                )
             });
         }
         if !port.requests.is_empty() || !port.unfinished.is_empty() {
             self.schedule_iteration_end(member);
         }
-        for notice in notices.iter().filter(|notice| matches!(notice.reason, ConnectionEventKind::Expired { .. })) {
+        for notice in notices
+            .iter()
+            .filter(|notice| matches!(notice.reason, ConnectionEventKind::Expired { .. }))
+        {
             self.clients.count_check("local sessions expired");
             self.check_expired(member, notice.session);
         }
@@ -503,7 +616,8 @@ impl World<Zab<ZooKeeperStack>> {
         }
         for command in commands {
             if let ClientThreadCommand::Deliver(id, bytes, _) = command
-                && let Some(&(client, _)) = self.clients.ports[member].clients.get(&id).filter(|_| !bytes.is_empty())
+                && let Some(&(client, _)) =
+                    self.clients.ports[member].clients.get(&id).filter(|_| !bytes.is_empty())
             {
                 session_clients::receive(self, client, (member, incarnation, id), &bytes);
             }

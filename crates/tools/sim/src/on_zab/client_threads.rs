@@ -1,4 +1,5 @@
-//! Simulates a server whose sockets run on separate threads, using the production [`ConnectionRelay`] and [`PublishedNodes`].
+//! Simulates a server whose sockets run on separate threads, using the production
+//! [`ConnectionRelay`] and [`PublishedNodes`].
 //!
 //! ```text
 //!   client ──▶ relay ── delayed ──▶ Connections ──▶ commands, in order, with stalls between them
@@ -15,7 +16,10 @@ use bytes::BytesMut;
 use consensus::SmallMap;
 use std::collections::VecDeque;
 use std::time::Duration;
-use zookeeper_member::{ConnectionId, ConnectionRelay, Connections, PublishedNodes, PublishedUpdate, ReadPermit, WriteDecoder};
+use zookeeper_member::{
+    ConnectionId, ConnectionRelay, Connections, PublishedNodes, PublishedUpdate, ReadPermit,
+    WriteDecoder,
+};
 use zookeeper_wire::client::FRAME_LIMIT;
 
 /// Queue length at which the server thread no longer stalls, so that it keeps up.
@@ -65,8 +69,13 @@ impl ClientThreads {
         }
     }
 
-    /// Takes the bytes that a relay has queued for the server, and passes the decoded writes to `connections`.
-    pub(super) fn take_input(&mut self, id: ConnectionId, connections: &mut Connections) -> Vec<u8> {
+    /// Takes the bytes that a relay has queued for the server, and passes the decoded writes to
+    /// `connections`.
+    pub(super) fn take_input(
+        &mut self,
+        id: ConnectionId,
+        connections: &mut Connections,
+    ) -> Vec<u8> {
         let Some((_, relay)) = self.relays.get_mut(&id) else { return Vec::new() };
         connections.add_decoded(id, relay.take_decoded());
         relay.take_input(usize::MAX)
@@ -82,7 +91,12 @@ fn threads(world: &mut World<Zab<ZooKeeperStack>>, member: usize) -> &mut Client
 }
 
 /// Handles bytes on a client thread, concurrently with the server thread.
-pub(super) fn relay_bytes(world: &mut World<Zab<ZooKeeperStack>>, member: usize, id: ConnectionId, bytes: &[u8]) {
+pub(super) fn relay_bytes(
+    world: &mut World<Zab<ZooKeeperStack>>,
+    member: usize,
+    id: ConnectionId,
+    bytes: &[u8],
+) {
     let now = world.members[member].clock.read(world.time.now());
     let incarnation = world.members[member].incarnation;
     let threads = threads(world, member);
@@ -103,7 +117,11 @@ pub(super) fn relay_bytes(world: &mut World<Zab<ZooKeeperStack>>, member: usize,
 }
 
 /// Queues commands, and runs them unless the server thread is stalled.
-pub(super) fn queue_thread_commands(world: &mut World<Zab<ZooKeeperStack>>, member: usize, commands: Vec<ClientThreadCommand>) {
+pub(super) fn queue_thread_commands(
+    world: &mut World<Zab<ZooKeeperStack>>,
+    member: usize,
+    commands: Vec<ClientThreadCommand>,
+) {
     let threads = threads(world, member);
     threads.commands.extend(commands);
     if !threads.is_stalled {
@@ -116,15 +134,26 @@ pub(super) fn run_thread_commands(world: &mut World<Zab<ZooKeeperStack>>, member
     threads(world, member).is_stalled = false;
     while let Some(command) = threads(world, member).commands.pop_front() {
         run_thread_command(world, member, command);
-        if (1..STALL_BACKLOG_MAX).contains(&threads(world, member).commands.len()) && world.clients.rng.one_in(1, 4) {
+        if (1..STALL_BACKLOG_MAX).contains(&threads(world, member).commands.len())
+            && world.clients.rng.one_in(1, 4)
+        {
             threads(world, member).is_stalled = true;
             let delay = world.clients.rng.between(Duration::ZERO, Duration::from_millis(20));
-            return world.send_to_port(delay, member, world.members[member].incarnation, ClientPortEvent::Resume);
+            return world.send_to_port(
+                delay,
+                member,
+                world.members[member].incarnation,
+                ClientPortEvent::Resume,
+            );
         }
     }
 }
 
-fn run_thread_command(world: &mut World<Zab<ZooKeeperStack>>, member: usize, command: ClientThreadCommand) {
+fn run_thread_command(
+    world: &mut World<Zab<ZooKeeperStack>>,
+    member: usize,
+    command: ClientThreadCommand,
+) {
     let threads = threads(world, member);
     match command {
         ClientThreadCommand::Update(update) => threads.published.apply(update),
@@ -137,7 +166,9 @@ fn run_thread_command(world: &mut World<Zab<ZooKeeperStack>>, member: usize, com
         ClientThreadCommand::HangUp(id) => {
             threads.decoders.remove(&id);
             if let Some((client, _)) = threads.relays.remove(&id) {
-                world.clients.on_closed_by_server(client, (member, world.members[member].incarnation, id));
+                world
+                    .clients
+                    .on_closed_by_server(client, (member, world.members[member].incarnation, id));
             }
         }
     }
@@ -148,5 +179,10 @@ fn send_relayed(world: &mut World<Zab<ZooKeeperStack>>, member: usize, id: Conne
     let client = *client;
     let mut output = BytesMut::new();
     relay.take_output(&mut output);
-    session_clients::receive(world, client, (member, world.members[member].incarnation, id), &output);
+    session_clients::receive(
+        world,
+        client,
+        (member, world.members[member].incarnation, id),
+        &output,
+    );
 }

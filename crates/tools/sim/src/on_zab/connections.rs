@@ -1,7 +1,8 @@
 //! TCP connections between servers. They preserve message order and never lose individual messages.
 //!
-//! Each pair of servers shares one election connection, which either opens on demand. Each learner also has a quorum connection
-//! to its leader. The two ends track their state separately, and an end receives nothing once it considers the connection closed.
+//! Each pair of servers shares one election connection, which either opens on demand. Each learner
+//! also has a quorum connection to its leader. The two ends track their state separately, and an
+//! end receives nothing once it considers the connection closed.
 //!
 //! ```text
 //!   send ──▶ inbox of the other end ──▶ delivery at the time of arrival ──▶ Receive
@@ -28,8 +29,8 @@ pub(crate) struct ServerConnections {
     slots: Vec<Option<usize>>,
     /// The notification waiting for an election connection, by (member, peer).
     outboxes: Vec<NotificationSlot>,
-    /// By (member, peer): the number of the latest dial to a leader, and whether it is in progress. Results of older dials are
-    /// ignored.
+    /// By (member, peer): the number of the latest dial to a leader, and whether it is in progress.
+    /// Results of older dials are ignored.
     dials: Vec<(u64, bool)>,
     /// By member.
     pub(super) records: Vec<Option<StoredRecords>>,
@@ -106,7 +107,14 @@ pub(crate) enum LinkOrClientEvent {
     /// A client requests a reconfig.
     ClientReconfigures,
     /// A connection attempt has completed.
-    Dialed { member: usize, peer: usize, link: LinkKind, incarnation: u64, attempt: u32, number: u64 },
+    Dialed {
+        member: usize,
+        peer: usize,
+        link: LinkKind,
+        incarnation: u64,
+        attempt: u32,
+        number: u64,
+    },
     /// The server with the lower id requests that its peer open the election connection.
     ConnectionRequest { member: usize, peer: usize, incarnation: u64 },
     /// A process is notified that its close has completed.
@@ -179,12 +187,23 @@ impl ServerConnections {
     }
 
     /// The connection that `member` currently uses, and the index of its end.
-    pub(super) fn slot(&self, member: usize, peer: usize, link: LinkKind) -> Option<(usize, usize)> {
+    pub(super) fn slot(
+        &self,
+        member: usize,
+        peer: usize,
+        link: LinkKind,
+    ) -> Option<(usize, usize)> {
         let conn = self.slots[self.slot_number(member, peer, link)]?;
         Some((conn, self.end_of(conn, member)))
     }
 
-    pub(super) fn set_slot(&mut self, member: usize, peer: usize, link: LinkKind, conn: Option<usize>) {
+    pub(super) fn set_slot(
+        &mut self,
+        member: usize,
+        peer: usize,
+        link: LinkKind,
+        conn: Option<usize>,
+    ) {
         let number = self.slot_number(member, peer, link);
         self.slots[number] = conn;
     }
@@ -193,7 +212,9 @@ impl ServerConnections {
     pub(super) fn connections_of(&self, member: usize) -> Vec<(usize, usize)> {
         let live = |(number, conn): (usize, &ElectionOrQuorumConnection)| {
             (0..2)
-                .find(|&end| conn.ends[end].member == member && conn.ends[end].state != EndState::Closed)
+                .find(|&end| {
+                    conn.ends[end].member == member && conn.ends[end].state != EndState::Closed
+                })
                 .map(|end| (number, end))
         };
         self.connections.iter().enumerate().filter_map(live).collect()
@@ -210,7 +231,10 @@ impl ServerConnections {
             syncing_snapshot: false,
             has_gap: false,
         };
-        self.connections.push(ElectionOrQuorumConnection { link, ends: [end(from, EndState::Up), end(to, EndState::Pending)] });
+        self.connections.push(ElectionOrQuorumConnection {
+            link,
+            ends: [end(from, EndState::Up), end(to, EndState::Pending)],
+        });
         self.connections.len() - 1
     }
 

@@ -8,6 +8,13 @@ use consensus::{Input, LinkKind, LinkLoss};
 pub(super) fn drop_link<S: Stack>(world: &mut World<Zab<S>>, member: usize, original: usize) {
     if let Some((conn, end)) = world.links.slot(member, original, LinkKind::Quorum) {
         world.links.close(&mut world.network, &mut world.rng, &mut world.time, conn, end);
-        world.step(member, Input::Disconnected { peer: id(original), link: LinkKind::Quorum, cause: LinkLoss::Lost });
+        world.step(
+            member,
+            Input::Disconnected {
+                peer: id(original),
+                link: LinkKind::Quorum,
+                cause: LinkLoss::Lost,
+            },
+        );
     }
 }

@@ -15,11 +15,15 @@ pub(super) fn damage_file<S: Stack>(world: &mut World<Zab<S>>) {
     let member = world.checker.leader().filter(|_| world.rng.one_in(1, 3)).unwrap_or(any);
     // Without an intact quorum, the ensemble may rightly wait for the rest of the run.
     let is_allowed = has_intact_quorums(world, Some(member)) || world.rng.one_in(1, 30);
-    if !is_allowed || world.members[member].process.is_none() || world.checker.borrow().is_damaged(member) {
+    if !is_allowed
+        || world.members[member].process.is_none()
+        || world.checker.borrow().is_damaged(member)
+    {
         return;
     }
     world.members[member].disk.clear_faults();
-    // The server does this periodically. Damage to later transactions can look like a torn write after a power failure.
+    // The server does this periodically. Damage to later transactions can look like a torn write
+    // after a power failure.
     if world.process(member).store.log.sync_summary().is_err() {
         // An earlier fault has failed this file.
         return;
@@ -39,7 +43,9 @@ pub(super) fn damage_file<S: Stack>(world: &mut World<Zab<S>>) {
 /// Restarts the servers with unexamined damage. Returns whether all repairs must succeed.
 pub(super) fn reveal_damage<S: Stack>(world: &mut World<Zab<S>>) -> bool {
     for member in 0..world.members.len() {
-        if world.checker.borrow().protocol.damaged.contains(&member) && world.members[member].process.is_some() {
+        if world.checker.borrow().protocol.damaged.contains(&member)
+            && world.members[member].process.is_some()
+        {
             world.crash(member, false);
         }
     }
@@ -47,7 +53,8 @@ pub(super) fn reveal_damage<S: Stack>(world: &mut World<Zab<S>>) -> bool {
 }
 
 fn has_intact_quorums<S: Stack>(world: &World<Zab<S>>, without: Option<usize>) -> bool {
-    let damaged = (0..world.members.len()).filter(|&member| Some(member) == without || world.checker.borrow().is_damaged(member));
+    let damaged = (0..world.members.len())
+        .filter(|&member| Some(member) == without || world.checker.borrow().is_damaged(member));
     let damaged: Vec<_> = damaged.map(id).collect();
     world
         .links
@@ -57,9 +64,19 @@ fn has_intact_quorums<S: Stack>(world: &World<Zab<S>>, without: Option<usize>) -
         .all(|membership| membership.is_quorum(|voter| !damaged.contains(&voter)))
 }
 
-/// Prefers recent files. Spares the file that a running server appends to, whose summary would be stale again.
+/// Prefers recent files. Spares the file that a running server appends to, whose summary would be
+/// stale again.
 fn choose_file(disk: &Disk, is_running: bool, rng: &mut Rng) -> Option<String> {
-    let prefixes = ["snapshot.", "snapshot.", "log.", "log.", "log.", "log.", "currentEpoch", "quorate.synced"];
+    let prefixes = [
+        "snapshot.",
+        "snapshot.",
+        "log.",
+        "log.",
+        "log.",
+        "log.",
+        "currentEpoch",
+        "quorate.synced",
+    ];
     let prefix = prefixes[rng.below(if is_running { 6 } else { 8 }) as usize];
     let mut names = disk.list(DIR).expect("no fault is injected");
     names.retain(|name| name.starts_with(prefix) && !name.ends_with(".tmp"));

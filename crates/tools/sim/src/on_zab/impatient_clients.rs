@@ -1,6 +1,7 @@
 //! Clients that time out while their write is pending, and continue on another server.
 //!
-//! They send one write per connection and restart their xids, as kazoo does. So all their writes have the same xid.
+//! They send one write per connection and restart their xids, as kazoo does. So all their writes
+//! have the same xid.
 
 use super::checked_tree::ZooKeeperStack;
 use super::session_clients::SessionOperation;
@@ -32,14 +33,19 @@ pub(super) fn on_connected(world: &mut World<Zab<ZooKeeperStack>>, client: usize
 
 fn record_abandoned_write(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     let session_client = &world.clients.session_clients[client];
-    let Some(connection) = session_client.connection.as_ref().filter(|_| !session_client.pending.is_empty()) else { return };
+    let Some(connection) =
+        session_client.connection.as_ref().filter(|_| !session_client.pending.is_empty())
+    else {
+        return;
+    };
     // The leader cannot distinguish the observers of one master, as in Java.
     if world.plan.config.observer_config.masters {
         return;
     }
 
     let left_at = session_safety::serving_period(&world.clients, &world.members, connection.to.0);
-    let write = AbandonedWrite { path: session_client.created_path.clone(), left_at, settled_at: None };
+    let write =
+        AbandonedWrite { path: session_client.created_path.clone(), left_at, settled_at: None };
     world.clients.session_clients[client].abandoned_writes.push(write);
     world.clients.count_check("writes that timed out");
 }

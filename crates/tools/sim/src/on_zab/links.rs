@@ -20,10 +20,17 @@ const ATTEMPT_INTERVAL: Duration = Duration::from_millis(200);
 
 // ---- opening ----
 
-/// Sends a message. Notifications use the election connection, which is opened on demand. Packets need an open quorum
-/// connection, or are dropped.
-pub(super) fn send_message<S: Stack>(world: &mut World<Zab<S>>, from: usize, to: usize, message: Message) {
-    if world.copies.is_linked_to_copy(&world.members, from, to) && message.link() == LinkKind::Quorum {
+/// Sends a message. Notifications use the election connection, which is opened on demand. Packets
+/// need an open quorum connection, or are dropped.
+pub(super) fn send_message<S: Stack>(
+    world: &mut World<Zab<S>>,
+    from: usize,
+    to: usize,
+    message: Message,
+) {
+    if world.copies.is_linked_to_copy(&world.members, from, to)
+        && message.link() == LinkKind::Quorum
+    {
         return world.copies.send_to_copy(&mut world.time, from, message);
     }
     if world.copies.has_copy(to) && message.link() == LinkKind::Election {
@@ -40,7 +47,9 @@ pub(super) fn send_message<S: Stack>(world: &mut World<Zab<S>>, from: usize, to:
         ))
     });
     let sender = world.members[from].process.as_ref();
-    let reconfig_info = sender.map(|process| process.protocol.consensus().core().reconfig_info(&message)).unwrap_or_default();
+    let reconfig_info = sender
+        .map(|process| process.protocol.consensus().core().reconfig_info(&message))
+        .unwrap_or_default();
     let is_poll = matches!(&message, Message::Notification(notification) if notification.is_poll());
     match (message.link(), slot) {
         (LinkKind::Election, Some((conn, end))) if !is_poll => {
@@ -52,7 +61,14 @@ pub(super) fn send_message<S: Stack>(world: &mut World<Zab<S>>, from: usize, to:
             let waiting = if is_poll { &mut outbox.waiting_poll } else { &mut outbox.waiting };
             *waiting = Some((message, reconfig_info));
             if !std::mem::replace(&mut outbox.dialing, true) {
-                world.links.dial(&world.members, &mut world.network, &mut world.time, from, to, LinkKind::Election);
+                world.links.dial(
+                    &world.members,
+                    &mut world.network,
+                    &mut world.time,
+                    from,
+                    to,
+                    LinkKind::Election,
+                );
             }
         }
         (_, Some((conn, end))) => transmit_message(world, conn, end, message, reconfig_info),
@@ -70,7 +86,10 @@ pub(super) fn on_dialed<S: Stack>(
     number: u64,
 ) {
     let canceled = match link {
-        LinkKind::Quorum => !(world.links.is_dialing(member, peer) && world.links.dial_number(member, peer) == number),
+        LinkKind::Quorum => {
+            !(world.links.is_dialing(member, peer)
+                && world.links.dial_number(member, peer) == number)
+        }
         // The peer may have connected meanwhile.
         _ => !world.links.outbox(member, peer).dialing,
     };
@@ -78,17 +97,29 @@ pub(super) fn on_dialed<S: Stack>(
         return;
     }
     let block = world.network.path_mut(member, peer).quorum_port_block;
-    let block = block.filter(|&(until, _)| link == LinkKind::Quorum && world.time.now() < until).map(|(_, cause)| cause);
+    let block = block
+        .filter(|&(until, _)| link == LinkKind::Quorum && world.time.now() < until)
+        .map(|(_, cause)| cause);
     if block == Some(LinkLoss::Lost) || !world.network.completes_handshake(member, peer) {
         if attempt < ATTEMPTS_MAX {
-            let retry = LinkOrClientEvent::Dialed { member, peer, link, incarnation, attempt: attempt + 1, number };
+            let retry = LinkOrClientEvent::Dialed {
+                member,
+                peer,
+                link,
+                incarnation,
+                attempt: attempt + 1,
+                number,
+            };
             return world.schedule_after(ATTEMPT_INTERVAL, SimEvent::Link(retry));
         }
         return dial_failed(world, member, peer, link, LinkLoss::Lost);
     }
     // The observer master port is open only while the follower is serving observers.
-    let core = |member: usize| world.members[member].process.as_ref().map(|process| process.protocol.consensus().core());
-    let wants_master = link == LinkKind::Quorum && core(member).is_some_and(|zab| zab.observer_master() == Some(id(peer)));
+    let core = |member: usize| {
+        world.members[member].process.as_ref().map(|process| process.protocol.consensus().core())
+    };
+    let wants_master = link == LinkKind::Quorum
+        && core(member).is_some_and(|zab| zab.observer_master() == Some(id(peer)));
     if block.is_some()
         || world.members.refuses_connections(&world.plan, peer)
         || core(peer).is_some_and(|zab| wants_master && !zab.is_observer_master())
@@ -102,14 +133,24 @@ pub(super) fn on_dialed<S: Stack>(
             let incarnation = world.members[peer].incarnation;
             world.schedule_after(
                 delay,
-                SimEvent::Link(LinkOrClientEvent::ConnectionRequest { member: peer, peer: member, incarnation }),
+                SimEvent::Link(LinkOrClientEvent::ConnectionRequest {
+                    member: peer,
+                    peer: member,
+                    incarnation,
+                }),
             );
         }
         _ => connected(world, member, peer, link),
     }
 }
 
-fn dial_failed<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, link: LinkKind, cause: LinkLoss) {
+fn dial_failed<S: Stack>(
+    world: &mut World<Zab<S>>,
+    member: usize,
+    peer: usize,
+    link: LinkKind,
+    cause: LinkLoss,
+) {
     if link == LinkKind::Quorum {
         world.links.end_dial(member, peer);
     } else {
@@ -121,19 +162,35 @@ fn dial_failed<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, 
     world.step(member, Input::Disconnected { peer: id(peer), link, cause });
 }
 
-/// The server with the larger id opens the election connection. A request from the one with the smaller id shows that any
-/// existing connection is dead.
-pub(super) fn on_connection_request<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, incarnation: u64) {
+/// The server with the larger id opens the election connection. A request from the one with the
+/// smaller id shows that any existing connection is dead.
+pub(super) fn on_connection_request<S: Stack>(
+    world: &mut World<Zab<S>>,
+    member: usize,
+    peer: usize,
+    incarnation: u64,
+) {
     if !world.is_running(member, incarnation) {
         return;
     }
     if let Some((conn, end)) = world.links.slot(member, peer, LinkKind::Election) {
         world.links.close(&mut world.network, &mut world.rng, &mut world.time, conn, end);
-        world.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Election, cause: LinkLoss::Lost });
+        world.step(
+            member,
+            Input::Disconnected { peer: id(peer), link: LinkKind::Election, cause: LinkLoss::Lost },
+        );
     }
-    let missing = world.is_running(member, incarnation) && world.links.slot(member, peer, LinkKind::Election).is_none();
+    let missing = world.is_running(member, incarnation)
+        && world.links.slot(member, peer, LinkKind::Election).is_none();
     if missing && !std::mem::replace(&mut world.links.outbox(member, peer).dialing, true) {
-        world.links.dial(&world.members, &mut world.network, &mut world.time, member, peer, LinkKind::Election);
+        world.links.dial(
+            &world.members,
+            &mut world.network,
+            &mut world.time,
+            member,
+            peer,
+            LinkKind::Election,
+        );
     }
 }
 
@@ -141,8 +198,19 @@ fn connected<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, li
     if link == LinkKind::Quorum {
         world.links.end_dial(member, peer);
     }
-    let conn = world.links.open(link, (member, world.members[member].incarnation), (peer, world.members[peer].incarnation));
-    world.links.drop_silently(&mut world.network, &mut world.rng, &mut world.time, member, peer, link);
+    let conn = world.links.open(
+        link,
+        (member, world.members[member].incarnation),
+        (peer, world.members[peer].incarnation),
+    );
+    world.links.drop_silently(
+        &mut world.network,
+        &mut world.rng,
+        &mut world.time,
+        member,
+        peer,
+        link,
+    );
     world.links.set_slot(member, peer, link, Some(conn));
     world.trace.record(world.time.now(), (member << 8 | peer << 16 | 12) as u64, || {
         format!("m{} is connected to m{} ({link:?})", member + 1, peer + 1)
@@ -158,14 +226,17 @@ fn connected<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, li
     world.step(member, Input::Connected { peer: id(peer), link, incarnation: 0 });
 }
 
-/// Sends the queued notification on a new election connection, or resends the last one if none is queued.
+/// Sends the queued notification on a new election connection, or resends the last one if none is
+/// queued.
 fn flush<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, conn: usize, end: usize) {
     let outbox = world.links.outbox(member, peer);
     outbox.dialing = false;
     if let Some(waiting) = outbox.waiting.take() {
         outbox.last_sent = Some(waiting);
     }
-    for (message, reconfig_info) in [outbox.last_sent.clone(), outbox.waiting_poll.take()].into_iter().flatten() {
+    for (message, reconfig_info) in
+        [outbox.last_sent.clone(), outbox.waiting_poll.take()].into_iter().flatten()
+    {
         transmit_message(world, conn, end, message, reconfig_info);
     }
 }
@@ -187,7 +258,14 @@ fn accept<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize) {
         return;
     }
     let replaced = world.links.slot(member, peer, link).is_some();
-    world.links.drop_silently(&mut world.network, &mut world.rng, &mut world.time, member, peer, link);
+    world.links.drop_silently(
+        &mut world.network,
+        &mut world.rng,
+        &mut world.time,
+        member,
+        peer,
+        link,
+    );
     world.links.end_mut(conn, end).state = EndState::Up;
     world.links.set_slot(member, peer, link, Some(conn));
     world.trace.record(world.time.now(), (member << 8 | peer << 16 | 21) as u64, || {
@@ -205,9 +283,23 @@ fn accept<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize) {
 }
 
 pub(super) fn connect_to_leader<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize) {
-    world.links.drop_silently(&mut world.network, &mut world.rng, &mut world.time, member, peer, LinkKind::Quorum);
+    world.links.drop_silently(
+        &mut world.network,
+        &mut world.rng,
+        &mut world.time,
+        member,
+        peer,
+        LinkKind::Quorum,
+    );
     world.links.begin_dial(member, peer);
-    world.links.dial(&world.members, &mut world.network, &mut world.time, member, peer, LinkKind::Quorum);
+    world.links.dial(
+        &world.members,
+        &mut world.network,
+        &mut world.time,
+        member,
+        peer,
+        LinkKind::Quorum,
+    );
 }
 
 /// Closes a quorum connection, or cancels the attempt to open it.
@@ -218,40 +310,75 @@ pub(super) fn disconnect_from<S: Stack>(world: &mut World<Zab<S>>, member: usize
     };
     world.links.close(&mut world.network, &mut world.rng, &mut world.time, conn, end);
     let incarnation = world.members[member].incarnation;
-    world.schedule_after(Duration::ZERO, SimEvent::Link(LinkOrClientEvent::Closed { member, peer, incarnation }));
+    world.schedule_after(
+        Duration::ZERO,
+        SimEvent::Link(LinkOrClientEvent::Closed { member, peer, incarnation }),
+    );
 }
 
-pub(super) fn on_closed<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, incarnation: u64) {
+pub(super) fn on_closed<S: Stack>(
+    world: &mut World<Zab<S>>,
+    member: usize,
+    peer: usize,
+    incarnation: u64,
+) {
     if world.is_running(member, incarnation) {
-        world.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, cause: LinkLoss::Lost });
+        world.step(
+            member,
+            Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, cause: LinkLoss::Lost },
+        );
     }
 }
 
 // ---- delivering ----
 
 /// A notification gets the sender's present report, even if it has been queued.
-fn transmit_message<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, message: Message, info: ReconfigInfo) {
-    let sender =
-        world.members[world.links.end(conn, end).member].process.as_ref().filter(|_| message.link() == LinkKind::Election);
+fn transmit_message<S: Stack>(
+    world: &mut World<Zab<S>>,
+    conn: usize,
+    end: usize,
+    message: Message,
+    info: ReconfigInfo,
+) {
+    let sender = world.members[world.links.end(conn, end).member]
+        .process
+        .as_ref()
+        .filter(|_| message.link() == LinkKind::Election);
     let report = sender.and_then(|process| process.protocol.consensus().core().report());
-    transmit(world, conn, end, Payload::Message(message, info, report.map(Box::new)), Duration::ZERO);
+    transmit(
+        world,
+        conn,
+        end,
+        Payload::Message(message, info, report.map(Box::new)),
+        Duration::ZERO,
+    );
 }
 
 /// Sends data from one end of a connection to the other.
-pub(super) fn transmit<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, payload: Payload, extra: Duration) {
+pub(super) fn transmit<S: Stack>(
+    world: &mut World<Zab<S>>,
+    conn: usize,
+    end: usize,
+    payload: Payload,
+    extra: Duration,
+) {
     let from = world.links.end(conn, end).member;
     let to = world.links.end(conn, 1 - end).member;
     if world.links.end(conn, 1 - end).state == EndState::Closed {
         // The peer has closed its socket, so its kernel responds with a reset.
         let delay = world.network.delay(from, to) * 2;
-        return world.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member: from, lost: false }));
+        return world.schedule_after(
+            delay,
+            SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member: from, lost: false }),
+        );
     }
     let delay = world.network.delay(from, to);
     let tail = world.network.extra_delay(from, to);
     if tail > Duration::ZERO {
         world.trace.faults.count(Fault::Delay);
     }
-    let arrival = world.time.now() + delay + tail + extra + world.network.retransmission_delay(from, to);
+    let arrival =
+        world.time.now() + delay + tail + extra + world.network.retransmission_delay(from, to);
     let endpoint = world.links.end_mut(conn, 1 - end);
     if endpoint.has_gap {
         return;
@@ -261,12 +388,20 @@ pub(super) fn transmit<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: us
     endpoint.inbox.push_back((arrival, payload));
     if !endpoint.delivery_scheduled && !endpoint.syncing_snapshot {
         endpoint.delivery_scheduled = true;
-        world.time.schedule_at(arrival, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end: 1 - end, member: to }));
+        world.time.schedule_at(
+            arrival,
+            SimEvent::Link(LinkOrClientEvent::Deliver { conn, end: 1 - end, member: to }),
+        );
     }
 }
 
 /// Delivers everything that has arrived at an end, in order.
-pub(super) fn deliver_arrived<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, member: usize) {
+pub(super) fn deliver_arrived<S: Stack>(
+    world: &mut World<Zab<S>>,
+    conn: usize,
+    end: usize,
+    member: usize,
+) {
     world.links.end_mut(conn, end).delivery_scheduled = false;
     let peer = world.links.end(conn, 1 - end).member;
     loop {
@@ -284,33 +419,60 @@ pub(super) fn deliver_arrived<S: Stack>(world: &mut World<Zab<S>>, conn: usize, 
             let retry = if arrival > world.time.now() {
                 arrival
             } else {
-                world.time.now() + world.network.retransmission_timeout(peer, member, world.time.now().since(arrival))
+                world.time.now()
+                    + world.network.retransmission_timeout(
+                        peer,
+                        member,
+                        world.time.now().since(arrival),
+                    )
             };
             world.links.end_mut(conn, end).delivery_scheduled = true;
-            return world.time.schedule_at(retry, SimEvent::Link(LinkOrClientEvent::Deliver { conn, end, member }));
+            return world.time.schedule_at(
+                retry,
+                SimEvent::Link(LinkOrClientEvent::Deliver { conn, end, member }),
+            );
         }
         if world.members[peer].incarnation != world.links.end(conn, 1 - end).incarnation {
             world.trace.faults.count(Fault::LateDelivery);
         }
-        let (_, payload) = world.links.end_mut(conn, end).inbox.pop_front().expect("the inbox is not empty");
+        let (_, payload) =
+            world.links.end_mut(conn, end).inbox.pop_front().expect("the inbox is not empty");
         deliver(world, conn, end, member, peer, payload);
     }
 }
 
-fn deliver<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, member: usize, peer: usize, payload: Payload) {
+fn deliver<S: Stack>(
+    world: &mut World<Zab<S>>,
+    conn: usize,
+    end: usize,
+    member: usize,
+    peer: usize,
+    payload: Payload,
+) {
     let incarnation = world.members[member].incarnation;
     if world.links.end(conn, end).state == EndState::Pending {
         accept(world, conn, end);
-        if !world.is_running(member, incarnation) || world.links.end(conn, end).state != EndState::Up {
+        if !world.is_running(member, incarnation)
+            || world.links.end(conn, end).state != EndState::Up
+        {
             return;
         }
     }
     match payload {
         Payload::Hello => {}
         Payload::Message(message, reconfig_info, report) => {
-            world.trace.record(world.time.now(), (peer << 8 | member << 16 | 2 << 24) as u64, || {
-                format!("m{} receives from m{}: {}", member + 1, peer + 1, describe_message(&message))
-            });
+            world.trace.record(
+                world.time.now(),
+                (peer << 8 | member << 16 | 2 << 24) as u64,
+                || {
+                    format!(
+                        "m{} receives from m{}: {}",
+                        member + 1,
+                        peer + 1,
+                        describe_message(&message)
+                    )
+                },
+            );
             if message.link() == LinkKind::Election {
                 rollout::deliver_peer_memberships(&mut world.members, member, peer);
             }
@@ -340,7 +502,8 @@ pub(super) fn close_all_connections<S: Stack>(world: &mut World<Zab<S>>, member:
     for (conn, end) in world.links.connections_of(member) {
         world.links.close_end(conn, end);
         let micros_max = if late { 3_000_000 } else { 10_000 };
-        let delay = world.rng.between(Duration::from_micros(100), Duration::from_micros(micros_max));
+        let delay =
+            world.rng.between(Duration::from_micros(100), Duration::from_micros(micros_max));
         let other = world.links.end(conn, 1 - end);
         let peer = other.member;
         let last = other.last_arrival;
@@ -350,14 +513,25 @@ pub(super) fn close_all_connections<S: Stack>(world: &mut World<Zab<S>>, member:
             let arrival = last.max(world.time.now() + delay);
             world.time.schedule_at(
                 arrival,
-                SimEvent::Link(LinkOrClientEvent::Hangup { conn, end: 1 - end, member: peer, lost: false }),
+                SimEvent::Link(LinkOrClientEvent::Hangup {
+                    conn,
+                    end: 1 - end,
+                    member: peer,
+                    lost: false,
+                }),
             );
         }
     }
     world.links.reset_member(member);
 }
 
-pub(super) fn on_hangup<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, member: usize, lost: bool) {
+pub(super) fn on_hangup<S: Stack>(
+    world: &mut World<Zab<S>>,
+    conn: usize,
+    end: usize,
+    member: usize,
+    lost: bool,
+) {
     let endpoint = world.links.end(conn, end);
     if endpoint.state == EndState::Closed || !world.is_running(member, endpoint.incarnation) {
         return;
@@ -365,12 +539,15 @@ pub(super) fn on_hangup<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: u
     let peer = world.links.end(conn, 1 - end).member;
     if !lost && (!endpoint.inbox.is_empty() || endpoint.syncing_snapshot) {
         // The FIN is delivered after all preceding data.
-        return world
-            .schedule_after(Duration::from_millis(20), SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member, lost }));
+        return world.schedule_after(
+            Duration::from_millis(20),
+            SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member, lost }),
+        );
     }
     let reachable = world.network.is_connected(member, peer);
     if !lost && !reachable {
-        // The FIN, or the data that provokes a reset, is retransmitted until the path is unblocked or this end times out.
+        // The FIN, or the data that provokes a reset, is retransmitted until the path is unblocked
+        // or this end times out.
         let retry = LinkOrClientEvent::Hangup { conn, end, member, lost };
         world.schedule_after(world.plan.hosts.rto.max, SimEvent::Link(retry));
         return schedule_connection_timeout(&mut world.rng, &mut world.time, conn, end, member);
@@ -380,7 +557,12 @@ pub(super) fn on_hangup<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: u
 }
 
 /// Notifies a process that its connection is lost.
-fn on_connection_lost<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, cause: LinkLoss) {
+fn on_connection_lost<S: Stack>(
+    world: &mut World<Zab<S>>,
+    conn: usize,
+    end: usize,
+    cause: LinkLoss,
+) {
     let endpoint = world.links.end(conn, end);
     let member = endpoint.member;
     let state = endpoint.state;
@@ -391,17 +573,32 @@ fn on_connection_lost<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usi
         return;
     }
     world.trace.record(world.time.now(), (member << 8 | peer << 16 | 13) as u64, || {
-        TraceLine::Disconnect(format!("m{}: the {link:?} link to m{} is {cause:?}", member + 1, peer + 1))
+        TraceLine::Disconnect(format!(
+            "m{}: the {link:?} link to m{} is {cause:?}",
+            member + 1,
+            peer + 1
+        ))
     });
     world.step(member, Input::Disconnected { peer: id(peer), link, cause });
 }
 
-fn schedule_connection_timeout<S: Stack>(rng: &mut Rng, time: &mut Timeline<Zab<S>>, conn: usize, end: usize, member: usize) {
+fn schedule_connection_timeout<S: Stack>(
+    rng: &mut Rng,
+    time: &mut Timeline<Zab<S>>,
+    conn: usize,
+    end: usize,
+    member: usize,
+) {
     let delay = rng.between(DEAD_CONNECTION_TIMEOUT.0, DEAD_CONNECTION_TIMEOUT.1);
     time.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::Timeout { conn, end, member }));
 }
 
-pub(super) fn on_timeout<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, member: usize) {
+pub(super) fn on_timeout<S: Stack>(
+    world: &mut World<Zab<S>>,
+    conn: usize,
+    end: usize,
+    member: usize,
+) {
     let endpoint = world.links.end(conn, end);
     let other = world.links.end(conn, 1 - end);
     if endpoint.state == EndState::Closed || !world.is_running(member, endpoint.incarnation) {
@@ -433,17 +630,26 @@ pub(super) fn reset_between<S: Stack>(world: &mut World<Zab<S>>, one: usize, oth
 }
 
 /// Resets `member`'s end of a connection.
-pub(super) fn reset_link<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, link: LinkKind) {
+pub(super) fn reset_link<S: Stack>(
+    world: &mut World<Zab<S>>,
+    member: usize,
+    peer: usize,
+    link: LinkKind,
+) {
     let Some((conn, end)) = world.links.slot(member, peer, link) else { return };
     let endpoint = world.links.end_mut(conn, end);
     endpoint.has_gap |= !endpoint.inbox.is_empty();
     endpoint.inbox.clear();
     let delay = world.network.delay(peer, member);
-    world.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member, lost: true }));
+    world.schedule_after(
+        delay,
+        SimEvent::Link(LinkOrClientEvent::Hangup { conn, end, member, lost: true }),
+    );
 }
 
 /// Minimum and maximum time to detect a dead connection.
-const DEAD_CONNECTION_TIMEOUT: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(15));
+const DEAD_CONNECTION_TIMEOUT: (Duration, Duration) =
+    (Duration::from_secs(3), Duration::from_secs(15));
 
 impl ServerConnections {
     pub(super) fn dial<S: Stack>(
@@ -460,7 +666,14 @@ impl ServerConnections {
         let delay = network.delay(member, peer) + network.delay(peer, member);
         time.schedule_after(
             delay,
-            SimEvent::Link(LinkOrClientEvent::Dialed { member, peer, link, incarnation, attempt: 0, number }),
+            SimEvent::Link(LinkOrClientEvent::Dialed {
+                member,
+                peer,
+                link,
+                incarnation,
+                attempt: 0,
+                number,
+            }),
         );
     }
 
@@ -510,7 +723,15 @@ impl ServerConnections {
         }
         let arrival = other.last_arrival.max(now + delay);
         let arrival = if clean { arrival } else { now + delay };
-        time.schedule_at(arrival, SimEvent::Link(LinkOrClientEvent::Hangup { conn, end: 1 - end, member: to, lost: false }));
+        time.schedule_at(
+            arrival,
+            SimEvent::Link(LinkOrClientEvent::Hangup {
+                conn,
+                end: 1 - end,
+                member: to,
+                lost: false,
+            }),
+        );
     }
 
     /// Arrival time of the last message in flight to this end.

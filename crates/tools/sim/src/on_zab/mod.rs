@@ -47,7 +47,10 @@ use checker::{CheckedCore, Checker, RecoveredState, Standing, ZabCheckerState, Z
 use client_ports::ClientPortEvent;
 use config::EnsembleSettings;
 use connections::{LinkOrClientEvent, ServerConnections};
-use consensus::{Configuration, Entry, HardState, Input, Instant, LinkKind, Position, Rng, SessionMessage, SmallMap, Snapshot};
+use consensus::{
+    Configuration, Entry, HardState, Input, Instant, LinkKind, Position, Rng, SessionMessage,
+    SmallMap, Snapshot,
+};
 use replica::{OverloadPolicy, ProtocolEffects, ProtocolRunner, RequestResult};
 use snapshot_format::{RegisterTxnCodec, RegistersAsZnodesFormat};
 use std::marker::PhantomData;
@@ -71,7 +74,8 @@ pub(crate) trait Stack: Sized + 'static {
 
     /// Whether the stack's clients have sessions, and leadership transfers wait for them.
     const HAS_CLIENT_PORTS: bool = false;
-    /// Whether the state machine rejects a reconfig while another is pending. Otherwise the operator waits.
+    /// Whether the state machine rejects a reconfig while another is pending. Otherwise the
+    /// operator waits.
     const VALIDATES_RECONFIGS: bool = false;
 
     fn codec() -> Self::Codec;
@@ -117,7 +121,8 @@ pub(crate) trait Stack: Sized + 'static {
         effects: &mut Vec<ReplicaEffect<Zab<Self>>>,
     ) -> Result<(), Exited> {
         world.step_replica(member, event, effects);
-        // This stack has no connections to hold, so it gives up the writes in doubt that the leader's history has not resolved.
+        // This stack has no connections to hold, so it gives up the writes in doubt that the
+        // leader's history has not resolved.
         if effects.iter().any(|effect| matches!(effect, replica::Effect::Serving(true))) {
             world.step_replica(member, replica::Event::Resubmit(Vec::new()), effects);
         }
@@ -136,7 +141,13 @@ pub(crate) trait Stack: Sized + 'static {
     /// Runs the next action of a stack-specific client.
     fn on_stack_event(_world: &mut World<Zab<Self>>, _client: usize) {}
     /// Handles an event at a server's client port.
-    fn on_port(_world: &mut World<Zab<Self>>, _member: usize, _incarnation: u64, _event: ClientPortEvent) {}
+    fn on_port(
+        _world: &mut World<Zab<Self>>,
+        _member: usize,
+        _incarnation: u64,
+        _event: ClientPortEvent,
+    ) {
+    }
 }
 
 /// The register map.
@@ -193,7 +204,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     fn adjust_config(_config: &mut EnsembleSettings, _chance: &mut Rng) {}
 
     fn adjust_replica_options(options: &mut replica::Options) {
-        options.overload = OverloadPolicy::Backpressure { queued_bytes_max: options.waiting_bytes_max * 16 };
+        options.overload =
+            OverloadPolicy::Backpressure { queued_bytes_max: options.waiting_bytes_max * 16 };
     }
 
     fn calm_period(config: &EnsembleSettings) -> Option<Duration> {
@@ -217,13 +229,16 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn describe_config(config: &EnsembleSettings) -> String {
-        let zab::Config { tick, init_limit, sync_limit, early_finalize, epoch_entries_max, .. } = &config.zab;
+        let zab::Config { tick, init_limit, sync_limit, early_finalize, epoch_entries_max, .. } =
+            &config.zab;
         format!(
-            "a tick of {} ms, initLimit {init_limit}, syncLimit {sync_limit}; early finalize {early_finalize}; at most \
-             {epoch_entries_max} transactions per epoch{}{}",
+            "a tick of {} ms, initLimit {init_limit}, syncLimit {sync_limit}; early finalize \
+             {early_finalize}; at most {epoch_entries_max} transactions per epoch{}{}",
             tick.as_millis(),
             if config.observer_config.masters { "; followers serve the observers" } else { "" },
-            config.java_server.map_or(String::new(), |member| format!("; m{} behaves like Java", member + 1))
+            config
+                .java_server
+                .map_or(String::new(), |member| format!("; m{} behaves like Java", member + 1))
         )
     }
 
@@ -241,11 +256,21 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         S::start_clients(world);
     }
 
-    fn respond_to_client(world: &mut World<Zab<S>>, member: usize, token: u64, response: RequestResult<ResponseOf<Zab<S>>>) {
+    fn respond_to_client(
+        world: &mut World<Zab<S>>,
+        member: usize,
+        token: u64,
+        response: RequestResult<ResponseOf<Zab<S>>>,
+    ) {
         S::respond_to_client(world, member, token, response);
     }
 
-    fn on_machine_events(world: &mut World<Zab<S>>, member: usize, position: Position, events: &[MachineEventOf<Zab<S>>]) {
+    fn on_machine_events(
+        world: &mut World<Zab<S>>,
+        member: usize,
+        position: Position,
+        events: &[MachineEventOf<Zab<S>>],
+    ) {
         S::on_machine_events(world, member, position, events);
     }
 
@@ -296,9 +321,16 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         store::open(world, member)
     }
 
-    fn restore(world: &mut World<Zab<S>>, member: usize, store: &mut ZabStore) -> Option<S::Machine> {
+    fn restore(
+        world: &mut World<Zab<S>>,
+        member: usize,
+        store: &mut ZabStore,
+    ) -> Option<S::Machine> {
         let machine = store::restore(world, member, store)?;
-        world.checker.borrow_mut().on_recovered(member, store.recovered.as_ref().and_then(|recovered| recovered.repair_bound));
+        world.checker.borrow_mut().on_recovered(
+            member,
+            store.recovered.as_ref().and_then(|recovered| recovered.repair_bound),
+        );
         Some(machine)
     }
 
@@ -328,7 +360,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     ) -> zab::Zab {
         let recovered = store.recovered.take().expect("the store was just opened");
         let repair_bound = recovered.repair_bound;
-        let reconfiguration = world.links.rollout.reconfiguration(&world.plan, member, &recovered.reconfigs);
+        let reconfiguration =
+            world.links.rollout.reconfiguration(&world.plan, member, &recovered.reconfigs);
         let recovered = zab::Recovered {
             hard_state: recovered.hard_state,
             snapshot: recovered.snapshot,
@@ -350,8 +383,11 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
             Some(bound) => zab::Zab::repairing(config, recovered.hard_state, bound, seed, now),
             None => zab::Zab::new(config, recovered, seed, now),
         };
-        let core = core.with_observing(world.plan.config.observer_config).with_empty_write(empty_write());
-        let mut core = core.with_read_only_after(world.plan.uses(Feature::ReadOnlyMode).then_some(world.plan.config.zab.tick));
+        let core =
+            core.with_observing(world.plan.config.observer_config).with_empty_write(empty_write());
+        let mut core = core.with_read_only_after(
+            world.plan.uses(Feature::ReadOnlyMode).then_some(world.plan.config.zab.tick),
+        );
         if world.plan.config.java_server == Some(member) {
             world.checker.borrow_mut().set_java_server(member);
             world.plan.hosts.remove_detector(member);
@@ -359,7 +395,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         }
         peer_records::enable(world, member, state, &mut core);
         if S::HAS_CLIENT_PORTS {
-            core.with_client_drain().with_sessions(true, checked_tree::settings().session_timeout_max)
+            core.with_client_drain()
+                .with_sessions(true, checked_tree::settings().session_timeout_max)
         } else {
             core
         }
@@ -452,8 +489,12 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     fn on_link_event(world: &mut World<Zab<S>>, link_event: LinkOrClientEvent) {
         match link_event {
             LinkOrClientEvent::ClientActs { client } => S::on_stack_event(world, client),
-            LinkOrClientEvent::ClientPort { member, incarnation, event } => S::on_port(world, member, incarnation, event),
-            LinkOrClientEvent::Restore { member, incarnation, step } => restore::on_step(world, member, incarnation, step),
+            LinkOrClientEvent::ClientPort { member, incarnation, event } => {
+                S::on_port(world, member, incarnation, event)
+            }
+            LinkOrClientEvent::Restore { member, incarnation, step } => {
+                restore::on_step(world, member, incarnation, step)
+            }
             LinkOrClientEvent::RestartNextServer => rollout::restart_next_server(world),
             LinkOrClientEvent::ClientReconfigures => reconfigure::on_reconfiguring_client(world),
             LinkOrClientEvent::Dialed { member, peer, link, incarnation, attempt, number } => {
@@ -462,21 +503,44 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
             LinkOrClientEvent::ConnectionRequest { member, peer, incarnation } => {
                 links::on_connection_request(world, member, peer, incarnation)
             }
-            LinkOrClientEvent::Closed { member, peer, incarnation } => links::on_closed(world, member, peer, incarnation),
-            LinkOrClientEvent::Deliver { conn, end, member } => links::deliver_arrived(world, conn, end, member),
-            LinkOrClientEvent::Hangup { conn, end, member, lost } => links::on_hangup(world, conn, end, member, lost),
-            LinkOrClientEvent::Timeout { conn, end, member } => links::on_timeout(world, conn, end, member),
+            LinkOrClientEvent::Closed { member, peer, incarnation } => {
+                links::on_closed(world, member, peer, incarnation)
+            }
+            LinkOrClientEvent::Deliver { conn, end, member } => {
+                links::deliver_arrived(world, conn, end, member)
+            }
+            LinkOrClientEvent::Hangup { conn, end, member, lost } => {
+                links::on_hangup(world, conn, end, member, lost)
+            }
+            LinkOrClientEvent::Timeout { conn, end, member } => {
+                links::on_timeout(world, conn, end, member)
+            }
             LinkOrClientEvent::SnapshotSynced { conn, end, member, incarnation, message } => {
-                snapshot_transfer::on_snapshot_synced(world, conn, end, member, incarnation, message)
+                snapshot_transfer::on_snapshot_synced(
+                    world,
+                    conn,
+                    end,
+                    member,
+                    incarnation,
+                    message,
+                )
             }
             LinkOrClientEvent::SnapshotSent { conn, end, member, incarnation, delivered } => {
-                snapshot_transfer::on_snapshot_sent(world, conn, end, member, incarnation, delivered)
+                snapshot_transfer::on_snapshot_sent(
+                    world,
+                    conn,
+                    end,
+                    member,
+                    incarnation,
+                    delivered,
+                )
             }
         }
     }
 
-    /// An existing link wins (`Quorum::conflicting_address`). Without a link, a copy is indistinguishable from a server that moved
-    /// with its data directory and would be accepted, so simulated copies connect only while a link exists.
+    /// An existing link wins (`Quorum::conflicting_address`). Without a link, a copy is
+    /// indistinguishable from a server that moved with its data directory and would be accepted, so
+    /// simulated copies connect only while a link exists.
     fn accepts_copy(_: &World<Zab<S>>, _member: usize, _original: usize, _caller: u64) -> bool {
         false
     }
@@ -492,10 +556,16 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         copy: &zab::Zab,
         message: &Message,
     ) -> bool {
-        // Notifications are only hints, and any process may send them. Authoritative messages go to the leader's quorum port.
+        // Notifications are only hints, and any process may send them. Authoritative messages go to
+        // the leader's quorum port.
         let is_notification = message.link() == LinkKind::Election;
         if is_notification {
-            rollout::deliver_memberships(&mut world.members, member, original, &rollout::memberships_of(copy));
+            rollout::deliver_memberships(
+                &mut world.members,
+                member,
+                original,
+                &rollout::memberships_of(copy),
+            );
         }
         is_notification
     }
@@ -515,7 +585,11 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn change_membership(world: &mut World<Zab<S>>) {
-        if world.plan.config.reconfigures { reconfigure::reconfigure(world) } else { rollout::start_rollout(world) }
+        if world.plan.config.reconfigures {
+            reconfigure::reconfigure(world)
+        } else {
+            rollout::start_rollout(world)
+        }
     }
 
     fn after_protocol(world: &mut World<Zab<S>>, member: usize) {
@@ -536,7 +610,12 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn check_clients_in_calm(world: &mut World<Zab<S>>, core: &[usize]) {
-        world.links.rollout.check_membership_converged(&world.members, &world.checker, &world.plan, core);
+        world.links.rollout.check_membership_converged(
+            &world.members,
+            &world.checker,
+            &world.plan,
+            core,
+        );
         S::check_clients_in_calm(world, core);
     }
 

@@ -18,7 +18,8 @@ pub(super) struct PreparedRequests {
 }
 
 impl PreparedRequests {
-    /// Records a transaction of a leader whose tree is at `applied`. Returns the position of a copy in that leader's history.
+    /// Records a transaction of a leader whose tree is at `applied`. Returns the position of a copy
+    /// in that leader's history.
     pub(super) fn insert(&mut self, applied: Position, header: &Header) -> Option<Position> {
         let position = header.position;
         let id = (header.session, header.cxid);
@@ -28,12 +29,17 @@ impl PreparedRequests {
         self.requests.insert(position, id);
         // A leader's own requests have no positive cxid.
         let earlier = if header.cxid > 0 { self.positions.insert(id, position) } else { None };
-        earlier.filter(|&earlier| earlier < position && self.requests[&earlier] == id && self.leads_to(earlier, position))
+        earlier.filter(|&earlier| {
+            earlier < position && self.requests[&earlier] == id && self.leads_to(earlier, position)
+        })
     }
 
     fn leads_to(&self, earlier: Position, mut later: Position) -> bool {
         while later.epoch > earlier.epoch {
-            let Some(&base) = self.bases.get(&later.epoch).filter(|base| base.epoch < later.epoch) else { return false };
+            let Some(&base) = self.bases.get(&later.epoch).filter(|base| base.epoch < later.epoch)
+            else {
+                return false;
+            };
             later = base;
         }
         later.epoch == earlier.epoch && earlier <= later

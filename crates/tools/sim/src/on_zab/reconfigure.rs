@@ -1,5 +1,5 @@
-//! Dynamic reconfiguration (`reconfig`), enabled for some seeds. Any server, including the leader, may become a voter, an
-//! observer or a non-member.
+//! Dynamic reconfiguration (`reconfig`), enabled for some seeds. Any server, including the leader,
+//! may become a voter, an observer or a non-member.
 //!
 //! The operator chooses a membership of which a quorum is already following.
 
@@ -24,7 +24,11 @@ use zookeeper_wire::config::Ensemble;
 /// Number of random memberships tried to find one with a quorum.
 const CANDIDATE_COUNT: u32 = 8;
 
-pub(super) fn schedule_reconfiguration<S: Stack>(plan: &Plan<Zab<S>>, rng: &mut Rng, time: &mut Timeline<Zab<S>>) {
+pub(super) fn schedule_reconfiguration<S: Stack>(
+    plan: &Plan<Zab<S>>,
+    rng: &mut Rng,
+    time: &mut Timeline<Zab<S>>,
+) {
     if plan.config.reconfigures {
         let delay = rng.between(Duration::from_millis(50), Duration::from_secs(2));
         time.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::ClientReconfigures));
@@ -56,16 +60,27 @@ pub(super) fn reconfigure_at<S: Stack>(world: &mut World<Zab<S>>, leader: usize)
     synced_voters.push(leader);
     let has_quorum = |servers: &ServerList| {
         let configuration = servers.configuration();
-        configuration.voters.len() >= VOTERS_MIN && configuration.is_quorum(|voter| synced_voters.contains(&member_index(voter)))
+        configuration.voters.len() >= VOTERS_MIN
+            && configuration.is_quorum(|voter| synced_voters.contains(&member_index(voter)))
     };
-    let candidates: Vec<ServerList> = (0..CANDIDATE_COUNT).map(|_| random_membership(&world.members, &mut world.rng)).collect();
+    let candidates: Vec<ServerList> =
+        (0..CANDIDATE_COUNT).map(|_| random_membership(&world.members, &mut world.rng)).collect();
     let Some(servers) = candidates.into_iter().find(has_quorum) else { return };
     let configuration = servers.configuration();
-    let voters: Vec<String> = configuration.voters.iter().map(|voter| format!("m{voter}")).collect();
-    world.fault(Fault::ServerListChange, || format!("reconfig at m{}, new voters: {}", leader + 1, voters.join(", ")));
+    let voters: Vec<String> =
+        configuration.voters.iter().map(|voter| format!("m{voter}")).collect();
+    world.fault(Fault::ServerListChange, || {
+        format!("reconfig at m{}, new voters: {}", leader + 1, voters.join(", "))
+    });
     let op = world.workload.operator_op_id();
     let token = world.operator_tokens.issue();
-    let command = Command { op, key: 0, change: Change::Servers(servers), padding: 0, position: Position::ZERO };
+    let command = Command {
+        op,
+        key: 0,
+        change: Change::Servers(servers),
+        padding: 0,
+        position: Position::ZERO,
+    };
     world.feed(leader, Event::Requests(vec![(token, S::Machine::request(leader, command))]));
 }
 
@@ -94,19 +109,32 @@ impl MembershipRollout {
         }
         let first = || {
             let configuration = plan.configuration();
-            Membership { version: Position::ZERO, text: S::encode_membership(&configuration), configuration }
+            Membership {
+                version: Position::ZERO,
+                text: S::encode_membership(&configuration),
+                configuration,
+            }
         };
         // zoo.cfg is regenerated from a template with the initial membership.
         let stored = &self.members[member].memberships;
-        let versioned = |known: &Membership| Ensemble { version: known.version.zxid(), ..ensemble(&known.configuration) };
+        let versioned = |known: &Membership| Ensemble {
+            version: known.version.zxid(),
+            ..ensemble(&known.configuration)
+        };
         let template = ensemble(&plan.configuration());
-        let file = StoredMemberships { all: stored.iter().map(versioned).collect(), has_pending_marks: true };
+        let file = StoredMemberships {
+            all: stored.iter().map(versioned).collect(),
+            has_pending_marks: true,
+        };
         let chosen = stored_membership::choose(&template, Vec::new(), &file, &mut Vec::new())
             .expect("the data directory belongs to this ensemble");
-        let find = |chosen: Ensemble| stored.iter().find(|known| known.version.zxid() == chosen.version).cloned();
+        let find = |chosen: Ensemble| {
+            stored.iter().find(|known| known.version.zxid() == chosen.version).cloned()
+        };
         let present = find(chosen.active).unwrap_or_else(first);
         let stored = chosen.pending.into_iter().filter_map(find);
-        let mut pending: Vec<Membership> = stored.chain(logged.iter().filter_map(S::read_membership)).collect();
+        let mut pending: Vec<Membership> =
+            stored.chain(logged.iter().filter_map(S::read_membership)).collect();
         pending.sort_by_key(|membership| membership.version);
         Some(ReconfigSetup { read: S::read_membership, present, pending })
     }
@@ -127,7 +155,8 @@ impl MembershipRollout {
         }
     }
 
-    /// Checks that, in the calm phase, the whole core has the same active membership and none pending.
+    /// Checks that, in the calm phase, the whole core has the same active membership and none
+    /// pending.
     pub(super) fn check_membership_converged<S: Stack>(
         &self,
         members: &Members<Zab<S>>,
@@ -139,15 +168,21 @@ impl MembershipRollout {
             return;
         }
         let known = |&member: &usize| &self.members[member].memberships;
-        let Some(expected) = core.first().and_then(|member| known(member).first()).cloned() else { return };
+        let Some(expected) = core.first().and_then(|member| known(member).first()).cloned() else {
+            return;
+        };
         let differs = |member: &&usize| {
-            let machine = members[**member].process.as_ref().map(|process| process.replica.machine());
-            *known(member) != [expected.clone()] || machine.is_some_and(|machine| !S::has_membership(machine, expected.version))
+            let machine =
+                members[**member].process.as_ref().map(|process| process.replica.machine());
+            *known(member) != [expected.clone()]
+                || machine.is_some_and(|machine| !S::has_membership(machine, expected.version))
         };
         if let Some(member) = core.iter().find(differs) {
-            let versions: Vec<Position> = known(member).iter().map(|membership| membership.version).collect();
+            let versions: Vec<Position> =
+                known(member).iter().map(|membership| membership.version).collect();
             let detail = format!(
-                "membership did not converge: m{} has version {}, but m{} has {versions:?} or an outdated tree",
+                "membership did not converge: m{} has version {}, but m{} has {versions:?} or an \
+                 outdated tree",
                 core[0] + 1,
                 expected.version,
                 member + 1
@@ -163,7 +198,8 @@ impl MembershipRollout {
     /// The final membership, as far as it is known.
     pub(super) fn final_membership<S: Stack>(&self, plan: &Plan<Zab<S>>) -> Configuration {
         let active = self.members.iter().filter_map(|known| known.memberships.first());
-        let latest = active.max_by_key(|membership| membership.version).filter(|_| plan.config.reconfigures);
+        let latest =
+            active.max_by_key(|membership| membership.version).filter(|_| plan.config.reconfigures);
         latest.map_or_else(|| self.target.clone(), |membership| membership.configuration.clone())
     }
 
@@ -176,13 +212,21 @@ impl MembershipRollout {
         std::iter::once(self.final_membership(plan)).chain(stored).collect()
     }
 
-    /// A server's active membership and its pending ones, each with its version. `None` during a rolling restart, whose memberships
-    /// have no order that a server could know.
-    pub(super) fn versioned_memberships(&self, member: usize) -> Option<Vec<(Position, Configuration)>> {
+    /// A server's active membership and its pending ones, each with its version. `None` during a
+    /// rolling restart, whose memberships have no order that a server could know.
+    pub(super) fn versioned_memberships(
+        &self,
+        member: usize,
+    ) -> Option<Vec<(Position, Configuration)>> {
         let known = &self.members[member].memberships;
         if known.is_empty() {
             return (!self.is_changing()).then(|| vec![(Position::ZERO, self.target.clone())]);
         }
-        Some(known.iter().map(|membership| (membership.version, membership.configuration.clone())).collect())
+        Some(
+            known
+                .iter()
+                .map(|membership| (membership.version, membership.configuration.clone()))
+                .collect(),
+        )
     }
 }

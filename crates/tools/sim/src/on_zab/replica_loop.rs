@@ -24,9 +24,15 @@ pub(super) fn apply(
     replica_loop::apply(&mut SimReplicaIo { world, member, event, effects })
 }
 
-/// Sends the results to the clients. Several events may have been handled since the last call, like the inputs of one batch.
+/// Sends the results to the clients. Several events may have been handled since the last call, like
+/// the inputs of one batch.
 pub(super) fn finish(world: &mut World<ZooKeeper>, member: usize) {
-    replica_loop::finish(&mut SimReplicaIo { world, member, event: None, effects: &mut Vec::new() });
+    replica_loop::finish(&mut SimReplicaIo {
+        world,
+        member,
+        event: None,
+        effects: &mut Vec::new(),
+    });
 }
 
 struct SimReplicaIo<'a> {
@@ -39,7 +45,9 @@ struct SimReplicaIo<'a> {
 fn source_of(event: &ReplicaEvent<ZooKeeper>) -> InputSource {
     match event {
         Event::Timeout => InputSource::Timer,
-        Event::Report(_) | Event::Installed { .. } | Event::SnapshotSaved(_) => InputSource::Protocol,
+        Event::Report(_) | Event::Installed { .. } | Event::SnapshotSaved(_) => {
+            InputSource::Protocol
+        }
         _ => InputSource::Clients,
     }
 }
@@ -61,7 +69,13 @@ impl ReplicaIo for SimReplicaIo<'_> {
     type Error = Exited;
 
     fn role(&self) -> Role {
-        self.world.members[self.member].process.as_ref().expect("process is running").replica.status().role
+        self.world.members[self.member]
+            .process
+            .as_ref()
+            .expect("process is running")
+            .replica
+            .status()
+            .role
     }
 
     fn update_connections<T>(&mut self, update: impl FnOnce(&mut Connections) -> T) -> T {
@@ -85,8 +99,18 @@ impl ReplicaIo for SimReplicaIo<'_> {
     fn step(&mut self, event: ReplicaEvent<ZooKeeper>) {
         let world = &mut *self.world;
         let member = self.member;
-        tree_settings::attach_tree(&world.clients.tree_history, &mut world.members, &world.plan, member);
-        server_changes::update_ensemble_state(&world.faults, &mut world.members, &world.plan, member);
+        tree_settings::attach_tree(
+            &world.clients.tree_history,
+            &mut world.members,
+            &world.plan,
+            member,
+        );
+        server_changes::update_ensemble_state(
+            &world.faults,
+            &mut world.members,
+            &world.plan,
+            member,
+        );
         world.step_replica(member, event, self.effects);
     }
 
@@ -100,6 +124,11 @@ impl ReplicaIo for SimReplicaIo<'_> {
 
     fn report_drained(&mut self) {
         let incarnation = self.world.members[self.member].incarnation;
-        self.world.send_to_port(Duration::from_micros(50), self.member, incarnation, ClientPortEvent::Drained);
+        self.world.send_to_port(
+            Duration::from_micros(50),
+            self.member,
+            incarnation,
+            ClientPortEvent::Drained,
+        );
     }
 }

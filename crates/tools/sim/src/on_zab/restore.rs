@@ -1,7 +1,8 @@
 //! An operator restores a snapshot, with the server's [decisions](zookeeper_member::restore).
 //!
-//! The snapshot holds the leader's current state, so that the clients' history stays linearizable. For the checker, it is an empty
-//! proposal that no log contains. It gets the very next zxid, so any other proposal must make the restore fail.
+//! The snapshot holds the leader's current state, so that the clients' history stays linearizable.
+//! For the checker, it is an empty proposal that no log contains. It gets the very next zxid, so
+//! any other proposal must make the restore fail.
 
 use super::connections::LinkOrClientEvent;
 use super::snapshot_transfer::join;
@@ -30,24 +31,40 @@ pub(crate) enum RestoreStep {
     Install { epoch: u64, position: Position, snapshot: Bytes },
 }
 
-/// May upload a snapshot to a random server. A server rejects it beside Java servers and during a membership change.
+/// May upload a snapshot to a random server. A server rejects it beside Java servers and during a
+/// membership change.
 pub(super) fn begin<S: Stack>(world: &mut World<Zab<S>>) -> bool {
     // The model of the tree needs a transaction for each zxid.
     if S::HAS_CLIENT_PORTS || world.plan.config.java_server.is_some() || world.rng.one_in(2, 3) {
         return false;
     }
-    let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else { return false };
+    let Some(member) = world.members.pick_running_member(&world.checker, &mut world.rng) else {
+        return false;
+    };
     schedule(world, member, Duration::from_millis(1), RestoreStep::Prepare { attempts: ATTEMPTS });
     true
 }
 
-fn schedule<S: Stack>(world: &mut World<Zab<S>>, member: usize, delay_max: Duration, step: RestoreStep) {
+fn schedule<S: Stack>(
+    world: &mut World<Zab<S>>,
+    member: usize,
+    delay_max: Duration,
+    step: RestoreStep,
+) {
     let incarnation = world.members[member].incarnation;
     let delay = world.rng.between(Duration::ZERO, delay_max);
-    world.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::Restore { member, incarnation, step }));
+    world.schedule_after(
+        delay,
+        SimEvent::Link(LinkOrClientEvent::Restore { member, incarnation, step }),
+    );
 }
 
-pub(super) fn on_step<S: Stack>(world: &mut World<Zab<S>>, member: usize, incarnation: u64, step: RestoreStep) {
+pub(super) fn on_step<S: Stack>(
+    world: &mut World<Zab<S>>,
+    member: usize,
+    incarnation: u64,
+    step: RestoreStep,
+) {
     if !world.is_running(member, incarnation) || !world.faults.is_active() {
         return;
     }
@@ -59,14 +76,23 @@ pub(super) fn on_step<S: Stack>(world: &mut World<Zab<S>>, member: usize, incarn
             }
             match prepare(world, member) {
                 Some(step) => schedule(world, member, Duration::from_millis(5), step),
-                None => schedule(world, member, Duration::from_millis(50), RestoreStep::Prepare { attempts: attempts - 1 }),
+                None => schedule(
+                    world,
+                    member,
+                    Duration::from_millis(50),
+                    RestoreStep::Prepare { attempts: attempts - 1 },
+                ),
             }
         }
         RestoreStep::Install { epoch, position, snapshot } => {
             let process = world.process(member);
             let is_idle = process.log_thread == LogThreadState::Idle && process.saving.is_none();
-            if is_idle && restore::may_install(process.protocol.consensus().core(), epoch, position, None) {
-                world.fault(Fault::Transfer, || format!("m{} restores a snapshot as {position}", member + 1));
+            if is_idle
+                && restore::may_install(process.protocol.consensus().core(), epoch, position, None)
+            {
+                world.fault(Fault::Transfer, || {
+                    format!("m{} restores a snapshot as {position}", member + 1)
+                });
                 match install(world, member, position, &snapshot) {
                     Ok(()) => restart(world, member),
                     Err(error) => log_thread::disk_failed(world, member, &error),
@@ -77,11 +103,21 @@ pub(super) fn on_step<S: Stack>(world: &mut World<Zab<S>>, member: usize, incarn
 }
 
 fn request_leadership<S: Stack>(world: &mut World<Zab<S>>, member: usize) {
-    let Some((leader, request)) = restore::leadership_request(world.process(member).protocol.consensus().core()) else { return };
+    let Some((leader, request)) =
+        restore::leadership_request(world.process(member).protocol.consensus().core())
+    else {
+        return;
+    };
     let leader = member_index(leader);
-    let Some(process) = world.members[leader].process.as_ref().filter(|_| !world.members[leader].paused) else { return };
+    let Some(process) =
+        world.members[leader].process.as_ref().filter(|_| !world.members[leader].paused)
+    else {
+        return;
+    };
     let zab = process.protocol.consensus().core();
-    if restore::grants_leadership(zab, id(member), &Message::Notification(request), false) == Some(true) {
+    if restore::grants_leadership(zab, id(member), &Message::Notification(request), false)
+        == Some(true)
+    {
         let token = world.operator_tokens.issue();
         world.feed(leader, Event::TransferLeadership { token, to: Some(id(member)) });
     }
@@ -92,9 +128,12 @@ fn prepare<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option<Restore
     let process = world.members[member].process.as_mut()?;
     let zab = process.protocol.consensus().core();
     let applied = process.replica.machine().applied();
-    let epoch = zab.established().filter(|_| zab.last() == applied && !process.replica.is_snapshotting())?;
+    let epoch = zab
+        .established()
+        .filter(|_| zab.last() == applied && !process.replica.is_snapshotting())?;
     let position = restore::assign_position(epoch, zab.last(), 1, applied, false);
-    let mut copy = S::Machine::restore(&mut chunks_of(process.replica.machine_mut()).into_iter()).ok()?;
+    let mut copy =
+        S::Machine::restore(&mut chunks_of(process.replica.machine_mut()).into_iter()).ok()?;
     copy.skip(position);
     Some(RestoreStep::Install { epoch, position, snapshot: join(chunks_of(&mut copy)) })
 }
@@ -104,14 +143,28 @@ fn chunks_of<M: StateMachine>(machine: &mut M) -> Vec<Bytes> {
     std::iter::from_fn(|| machine.snapshot_chunk(&mut cursor, 1 << 10)).collect()
 }
 
-fn install<S: Stack>(world: &mut World<Zab<S>>, member: usize, position: Position, snapshot: &Bytes) -> Result<(), DiskError> {
+fn install<S: Stack>(
+    world: &mut World<Zab<S>>,
+    member: usize,
+    position: Position,
+    snapshot: &Bytes,
+) -> Result<(), DiskError> {
     let zab = world.process(member).protocol.consensus().core();
     let hard_state = Some(restore::hard_state(zab, position.epoch));
     let after = world.checker.borrow().members[member].last();
     let entries = vec![Entry { position, kind: EntryKind::Command, data: Bytes::new() }];
-    let digest = S::Machine::restore(&mut std::iter::once(snapshot.clone())).ok().and_then(|machine| machine.digest());
+    let digest = S::Machine::restore(&mut std::iter::once(snapshot.clone()))
+        .ok()
+        .and_then(|machine| machine.digest());
     let mut checker = world.checker.borrow_mut();
-    checker.on_persist(member, &Persist { ticket: Ticket(u64::MAX), hard_state: None, append: Some(Append { after, entries }) });
+    checker.on_persist(
+        member,
+        &Persist {
+            ticket: Ticket(u64::MAX),
+            hard_state: None,
+            append: Some(Append { after, entries }),
+        },
+    );
     checker.restored(member, position, digest);
     drop(checker);
     let store = &mut world.process(member).store;

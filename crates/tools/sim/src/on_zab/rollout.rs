@@ -1,7 +1,8 @@
 //! Static membership changes: the operator edits zoo.cfg and performs a rolling restart.
 //!
-//! A change switches servers between voter and observer, or removes up to half of the voters. Removed servers keep running with
-//! their old membership, and return with the next change or in the calm phase.
+//! A change switches servers between voter and observer, or removes up to half of the voters.
+//! Removed servers keep running with their old membership, and return with the next change or in
+//! the calm phase.
 
 use crate::fault::Fault;
 use crate::member::RestartPolicy;
@@ -50,7 +51,12 @@ impl MembershipRollout {
             configured: vec![membership.clone()],
             memberships: Vec::new(),
         };
-        MembershipRollout { target: membership, members: vec![known; members], remaining: Vec::new(), late_joiner: None }
+        MembershipRollout {
+            target: membership,
+            members: vec![known; members],
+            remaining: Vec::new(),
+            late_joiner: None,
+        }
     }
 
     /// The membership with which a server starts, and its earlier ones.
@@ -61,12 +67,17 @@ impl MembershipRollout {
 
     /// Whether any server lacks the target membership or still retains an earlier one.
     pub(super) fn is_changing(&self) -> bool {
-        !self.remaining.is_empty() || self.members.iter().any(|known| known.current != self.target || !known.earlier.is_empty())
+        !self.remaining.is_empty()
+            || self
+                .members
+                .iter()
+                .any(|known| known.current != self.target || !known.earlier.is_empty())
     }
 
     /// The target membership and all those still used by some server.
     pub(super) fn in_use(&self) -> Vec<Configuration> {
-        let stored = self.members.iter().flat_map(|known| known.earlier.iter().chain([&known.current]));
+        let stored =
+            self.members.iter().flat_map(|known| known.earlier.iter().chain([&known.current]));
         std::iter::once(&self.target).chain(stored).cloned().collect()
     }
 
@@ -83,17 +94,28 @@ impl MembershipRollout {
         changed
     }
 
-    /// A server may drop an earlier membership only after a quorum of it was restarted with the server's current one, or all of
-    /// its remaining voters if they are no quorum.
-    fn check_obsolete(&self, checker: &SharedChecker<ZabRules>, member: usize, dropped: &Configuration) {
+    /// A server may drop an earlier membership only after a quorum of it was restarted with the
+    /// server's current one, or all of its remaining voters if they are no quorum.
+    fn check_obsolete(
+        &self,
+        checker: &SharedChecker<ZabRules>,
+        member: usize,
+        dropped: &Configuration,
+    ) {
         let members = &self.members;
-        let is_current = |membership: &Configuration| membership.voters == members[member].current.voters;
-        let has_switched = |voter: NodeId| members[member_index(voter)].configured.iter().any(is_current);
+        let is_current =
+            |membership: &Configuration| membership.voters == members[member].current.voters;
+        let has_switched =
+            |voter: NodeId| members[member_index(voter)].configured.iter().any(is_current);
         let current = &members[member].current;
         let has_separated = KeptVoters::of(dropped, current) == KeptVoters::Minority
             && dropped.voters.iter().all(|&voter| !current.contains(voter) || has_switched(voter));
         if !is_current(dropped) && !dropped.is_quorum(has_switched) && !has_separated {
-            let detail = format!("member {} ignores the voters {:?}, which can still form a quorum", member + 1, dropped.voters);
+            let detail = format!(
+                "member {} ignores the voters {:?}, which can still form a quorum",
+                member + 1,
+                dropped.voters
+            );
             checker.violate(crate::Invariant::ConfigurationsOverlap, detail);
         }
     }
@@ -115,8 +137,10 @@ pub(super) fn hold_back_server<S: Stack>(world: &mut World<Zab<S>>) {
     membership.learners.insert(id(late_joiner));
     world.members[late_joiner].restart_policy = RestartPolicy::StayDown;
     world.checker.borrow_mut().set_initial_configuration(membership.clone());
-    world.links.rollout =
-        MembershipRollout { late_joiner: Some(late_joiner), ..MembershipRollout::new(world.members.len(), membership) };
+    world.links.rollout = MembershipRollout {
+        late_joiner: Some(late_joiner),
+        ..MembershipRollout::new(world.members.len(), membership)
+    };
 }
 
 /// Switches one or two servers between voter and observer, or removes voters.
@@ -133,7 +157,8 @@ pub(super) fn start_rollout<S: Stack>(world: &mut World<Zab<S>>) {
             membership.voters.insert(server);
         }
     }
-    membership.learners = (0..world.members.len()).map(id).filter(|id| !membership.voters.contains(id)).collect();
+    membership.learners =
+        (0..world.members.len()).map(id).filter(|id| !membership.voters.contains(id)).collect();
     if membership.voters.len() < VOTERS_MIN || membership == world.links.rollout.target {
         return;
     }
@@ -142,7 +167,9 @@ pub(super) fn start_rollout<S: Stack>(world: &mut World<Zab<S>>) {
     }
     let voters: Vec<String> = membership.voters.iter().map(|voter| format!("m{voter}")).collect();
     let removed = world.members.len() - membership.members().count();
-    world.fault(Fault::ServerListChange, || format!("new voters: {}; {removed} removed", voters.join(", ")));
+    world.fault(Fault::ServerListChange, || {
+        format!("new voters: {}; {removed} removed", voters.join(", "))
+    });
     world.checker.borrow_mut().add_configuration(membership.clone());
     world.links.rollout.target = membership;
     world.links.rollout.remaining = (0..world.members.len()).collect();
@@ -153,11 +180,14 @@ pub(super) fn start_rollout<S: Stack>(world: &mut World<Zab<S>>) {
         world.members[member].restart_policy = RestartPolicy::Restart;
         world.schedule_after(Duration::from_millis(1), SimEvent::Start { member });
     }
-    world.schedule_after(Duration::from_millis(1), SimEvent::Link(LinkOrClientEvent::RestartNextServer));
+    world.schedule_after(
+        Duration::from_millis(1),
+        SimEvent::Link(LinkOrClientEvent::RestartNextServer),
+    );
 }
 
-/// Omits the voters that `membership` makes observers, unless they are a quorum. No server can tell a partition from a stopped
-/// quorum, so such a change is safe only once that quorum has seen it.
+/// Omits the voters that `membership` makes observers, unless they are a quorum. No server can tell
+/// a partition from a stopped quorum, so such a change is safe only once that quorum has seen it.
 fn remove_demoted_voters(previous: &Configuration, membership: &mut Configuration) {
     if !previous.is_quorum(|id| membership.learners.contains(&id)) {
         membership.learners.retain(|id| !previous.voters.contains(id));
@@ -180,7 +210,8 @@ pub(super) fn restart_next_server<S: Stack>(world: &mut World<Zab<S>>) {
 pub(super) fn finish_rollout<S: Stack>(world: &mut World<Zab<S>>) {
     world.links.rollout.remaining.clear();
     let target = &mut world.links.rollout.target;
-    target.learners = (0..world.members.len()).map(id).filter(|id| !target.voters.contains(id)).collect();
+    target.learners =
+        (0..world.members.len()).map(id).filter(|id| !target.voters.contains(id)).collect();
     for member in 0..world.members.len() {
         restart_with_target(world, member);
     }
@@ -188,15 +219,19 @@ pub(super) fn finish_rollout<S: Stack>(world: &mut World<Zab<S>>) {
 
 fn restart_with_target<S: Stack>(world: &mut World<Zab<S>>, member: usize) {
     if world.links.rollout.set_target(member) && world.members[member].process.is_some() {
-        world
-            .trace
-            .record(world.time.now(), 22, || TraceLine::Fault(format!("m{} is restarted with the new membership", member + 1)));
+        world.trace.record(world.time.now(), 22, || {
+            TraceLine::Fault(format!("m{} is restarted with the new membership", member + 1))
+        });
         world.crash(member, false);
     }
 }
 
 /// Delivers the memberships carried by a notification from `peer`.
-pub(super) fn deliver_peer_memberships<S: Stack>(members: &mut Members<Zab<S>>, member: usize, peer: usize) {
+pub(super) fn deliver_peer_memberships<S: Stack>(
+    members: &mut Members<Zab<S>>,
+    member: usize,
+    peer: usize,
+) {
     let Some(sender) = &members[peer].process else { return };
     let memberships = memberships_of(sender.protocol.consensus().core());
     deliver_memberships(members, member, peer, &memberships);
@@ -221,20 +256,28 @@ pub(super) fn save_earlier_memberships<S: Stack>(world: &mut World<Zab<S>>, memb
         let mut dropped = std::mem::replace(stored, earlier.to_vec());
         dropped.retain(|dropped| earlier.iter().all(|kept| kept.voters != dropped.voters));
         let memberships = describe(earlier);
-        world.trace.record(world.time.now(), 23, || format!("m{} retains earlier memberships: {memberships}", member + 1));
-        dropped.iter().for_each(|dropped| world.links.rollout.check_obsolete(&world.checker, member, dropped));
+        world.trace.record(world.time.now(), 23, || {
+            format!("m{} retains earlier memberships: {memberships}", member + 1)
+        });
+        dropped.iter().for_each(|dropped| {
+            world.links.rollout.check_obsolete(&world.checker, member, dropped)
+        });
     }
 }
 
 /// All memberships of a server, the current one first.
 pub(super) fn memberships_of(server: &zab::Zab) -> Vec<Configuration> {
-    std::iter::once(server.configuration()).chain(server.previous_configurations()).cloned().collect()
+    std::iter::once(server.configuration())
+        .chain(server.previous_configurations())
+        .cloned()
+        .collect()
 }
 
 /// Formats the voters of each membership.
 fn describe(memberships: &[Configuration]) -> String {
-    let voters =
-        |membership: &Configuration| membership.voters.iter().map(|voter| format!("m{voter}")).collect::<Vec<_>>().join(", ");
+    let voters = |membership: &Configuration| {
+        membership.voters.iter().map(|voter| format!("m{voter}")).collect::<Vec<_>>().join(", ")
+    };
     let memberships: Vec<String> = memberships.iter().map(voters).collect();
     if memberships.is_empty() { "none".into() } else { memberships.join("; ") }
 }

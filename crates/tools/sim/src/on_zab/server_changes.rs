@@ -1,4 +1,5 @@
-//! `reconfig` requests from session clients, which add and remove servers and switch them between voter and observer.
+//! `reconfig` requests from session clients, which add and remove servers and switch them between
+//! voter and observer.
 
 use super::Zab;
 use super::checked_tree::ZooKeeperStack;
@@ -8,7 +9,9 @@ use crate::members::Members;
 use crate::plan::Plan;
 use consensus::{Configuration, NodeId, Rng};
 use znodes::{ErrorCode, Reconfig};
-use zookeeper_wire::config::{Ensemble, HostPort, QuorumAndElectionAddress, Server, ensemble_state};
+use zookeeper_wire::config::{
+    Ensemble, HostPort, QuorumAndElectionAddress, Server, ensemble_state,
+};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct RequestedReconfig {
@@ -32,14 +35,22 @@ impl RequestedReconfig {
 
     /// Builds the client request.
     pub(super) fn request(self) -> Reconfig {
-        let joining = self.joins.map(|(id, observer)| format!("server.{id}={}", server(id, observer)));
-        Reconfig { joining, leaving: self.leaves.map(|id| id.to_string()), members: None, from_version: -1 }
+        let joining =
+            self.joins.map(|(id, observer)| format!("server.{id}={}", server(id, observer)));
+        Reconfig {
+            joining,
+            leaving: self.leaves.map(|id| id.to_string()),
+            members: None,
+            from_version: -1,
+        }
     }
 }
 
 /// Whether `code` is a legitimate rejection of a reconfig.
 pub(super) fn is_rejection(code: i32) -> bool {
-    [ErrorCode::ReconfigInProgress, ErrorCode::NewConfigNoQuorum, ErrorCode::BadArguments].map(ErrorCode::number).contains(&code)
+    [ErrorCode::ReconfigInProgress, ErrorCode::NewConfigNoQuorum, ErrorCode::BadArguments]
+        .map(ErrorCode::number)
+        .contains(&code)
 }
 
 fn server(id: NodeId, observer: bool) -> Server {
@@ -60,8 +71,8 @@ pub(super) fn ensemble(configuration: &Configuration) -> Ensemble {
     Ensemble { servers: voters.chain(observers).collect(), ..Ensemble::default() }
 }
 
-/// Provides the ensemble state to the leader's tree, as the server does before each event. Blocks further reconfigs after the
-/// chaos phase.
+/// Provides the ensemble state to the leader's tree, as the server does before each event. Blocks
+/// further reconfigs after the chaos phase.
 pub(super) fn update_ensemble_state(
     faults: &FaultInjector,
     members: &mut Members<Zab<ZooKeeperStack>>,
@@ -69,7 +80,10 @@ pub(super) fn update_ensemble_state(
     member: usize,
 ) {
     let is_calm = !faults.is_active();
-    let Some(process) = members[member].process.as_mut().filter(|_| plan.config.reconfigures) else { return };
+    let Some(process) = members[member].process.as_mut().filter(|_| plan.config.reconfigures)
+    else {
+        return;
+    };
     let mut servers = ensemble_state(process.protocol.consensus().core(), VOTERS_MIN);
     if let Some(servers) = &mut servers {
         servers.is_changing |= is_calm;

@@ -2,18 +2,20 @@
 //!
 //! - Replies arrive in request order. Requests sent after a session has ended get none.
 //! - A reply belongs to its own request, even if an earlier connection has used the same xid.
-//! - No request is rejected due to overload. A pipelined write is applied only if its predecessors were, even if the client sees
-//!   no reply.
+//! - No request is rejected due to overload. A pipelined write is applied only if its predecessors
+//!   were, even if the client sees no reply.
 //! - The zxid in replies never decreases, whichever server the client uses.
-//! - An event precedes every reply with its zxid and every read that reflects the change, even if the client has switched servers
-//!   and restored its watch.
+//! - An event precedes every reply with its zxid and every read that reflects the change, even if
+//!   the client has switched servers and restored its watch.
 //! - A register read returns the state at the reply's zxid.
-//! - A client reads its own writes: its nodes have the versions that it wrote, and its ephemeral nodes last as long as its
-//!   session.
+//! - A client reads its own writes: its nodes have the versions that it wrote, and its ephemeral
+//!   nodes last as long as its session.
 
 use super::checked_tree::ZooKeeperStack;
 use super::server_changes::is_rejection;
-use super::session_clients::{PendingRequest, SessionClient, SessionClientsAndPorts, SessionOperation, predecessor};
+use super::session_clients::{
+    PendingRequest, SessionClient, SessionClientsAndPorts, SessionOperation, predecessor,
+};
 use super::{Zab, impatient_clients, session_clients, session_safety};
 use crate::members::Members;
 use crate::world::World;
@@ -21,7 +23,9 @@ use bytes::Bytes;
 use checker::{Invariant, SharedChecker, ZabRules};
 use consensus::Position;
 use znodes::{ErrorCode, Event, MultiOpResult, OpResponse};
-use zookeeper_wire::client::{ConnectResponse, FRAME_LIMIT, FrameFromServer, ReplyBody, decode, frame};
+use zookeeper_wire::client::{
+    ConnectResponse, FRAME_LIMIT, FrameFromServer, ReplyBody, decode, frame,
+};
 
 /// A violation: the invariant and a description.
 pub(super) type CheckError = (Invariant, String);
@@ -68,18 +72,29 @@ fn on_frame(world: &mut World<Zab<ZooKeeperStack>>, client: usize, frame: &Bytes
         format!("client {client} receives in session {:x}: {decoded:?}", session_client.session)
     });
     if let FrameFromServer::Reply { zxid: zxid @ 1.., .. } = decoded {
-        session_safety::settle_writes_at_same_server(&mut world.clients, &world.members, client, zxid);
+        session_safety::settle_writes_at_same_server(
+            &mut world.clients,
+            &world.members,
+            client,
+            zxid,
+        );
     }
     let session_client = &mut world.clients.session_clients[client];
     let modeled = session_client.tree_client.is_some().then(|| decoded.clone());
     let (detail, result) = match decoded {
-        FrameFromServer::Event { zxid, path, .. } => ("watch events", session_client.on_event(zxid, &path)),
-        FrameFromServer::Reply { xid, zxid, reply } => ("responses", session_client.on_reply(xid, zxid, reply)),
+        FrameFromServer::Event { zxid, path, .. } => {
+            ("watch events", session_client.on_event(zxid, &path))
+        }
+        FrameFromServer::Reply { xid, zxid, reply } => {
+            ("responses", session_client.on_reply(xid, zxid, reply))
+        }
     };
     *world.clients.check_counts.get_or_default(detail) += 1;
     let result = result.and_then(|is_open| {
         modeled
-            .map_or(Ok(()), |frame| world.clients.check_tree_frame(&world.checker, &world.plan, client, frame))
+            .map_or(Ok(()), |frame| {
+                world.clients.check_tree_frame(&world.checker, &world.plan, client, frame)
+            })
             .map(|()| is_open)
     });
     match result {
@@ -96,23 +111,33 @@ impl SessionClient {
         if mzxid == last {
             return Ok(());
         }
-        let detail = format!("read of {} at 0x{zxid:x} returned mzxid 0x{mzxid:x}, expected 0x{last:x}", self.register);
+        let detail = format!(
+            "read of {} at 0x{zxid:x} returned mzxid 0x{mzxid:x}, expected 0x{last:x}",
+            self.register
+        );
         Err((Invariant::ReadsMatchTheirZxid, detail))
     }
 
     /// Checks a watch event. Returns whether the session is still open.
     fn on_event(&mut self, zxid: i64, path: &str) -> Result<bool, CheckError> {
-        let last_reply_zxid = self.connection.as_ref().map_or(0, |connection| connection.newest_zxid);
+        let last_reply_zxid =
+            self.connection.as_ref().map_or(0, |connection| connection.newest_zxid);
         // Events from before the watch was renewed have no zxid.
         if zxid > 0 && zxid <= last_reply_zxid {
-            let detail = format!("event for {path} at 0x{zxid:x} arrived after a reply at 0x{last_reply_zxid:x}");
+            let detail = format!(
+                "event for {path} at 0x{zxid:x} arrived after a reply at 0x{last_reply_zxid:x}"
+            );
             return Err((Invariant::WatchesPrecedeReplies, detail));
         }
         // A later change must not hide that an earlier one was missed.
-        if let Some(since) = self.connection.as_mut().and_then(|connection| connection.watched_since.take())
-            && let Some(missed) = self.changes.iter().find(|&&change| since < change && change < zxid)
+        if let Some(since) =
+            self.connection.as_mut().and_then(|connection| connection.watched_since.take())
+            && let Some(missed) =
+                self.changes.iter().find(|&&change| since < change && change < zxid)
         {
-            let detail = format!("watch on {path} missed the change at 0x{missed:x}, and fired at 0x{zxid:x}");
+            let detail = format!(
+                "watch on {path} missed the change at 0x{missed:x}, and fired at 0x{zxid:x}"
+            );
             return Err((Invariant::WatchesPrecedeReplies, detail));
         }
         self.watch_armed &= path != self.register;
@@ -120,10 +145,18 @@ impl SessionClient {
     }
 
     /// Checks a reply. Returns whether the session is still open.
-    fn on_reply(&mut self, xid: i32, zxid: i64, reply: Result<ReplyBody, i32>) -> Result<bool, CheckError> {
+    fn on_reply(
+        &mut self,
+        xid: i32,
+        zxid: i64,
+        reply: Result<ReplyBody, i32>,
+    ) -> Result<bool, CheckError> {
         let pending = self.pending.pop_front().filter(|pending| pending.xid == xid);
         let Some(PendingRequest { operation, .. }) = pending else {
-            let detail = format!("reply to request {xid} arrived out of order, before {:?}", self.pending.front());
+            let detail = format!(
+                "reply to request {xid} arrived out of order, before {:?}",
+                self.pending.front()
+            );
             return Err((Invariant::ResponsesAreDurable, detail));
         };
         if zxid > 0 {
@@ -140,8 +173,10 @@ impl SessionClient {
             }
             self.seen_zxid = zxid;
         }
-        if let (SessionOperation::ReadRegister { watch }, Ok(ReplyBody::Response(OpResponse::Data { stat, .. }))) =
-            (operation, &reply)
+        if let (
+            SessionOperation::ReadRegister { watch },
+            Ok(ReplyBody::Response(OpResponse::Data { stat, .. })),
+        ) = (operation, &reply)
         {
             self.check_read_zxid(zxid, stat.mzxid)?;
             if let Some(connection) = self.connection.as_mut().filter(|_| watch) {
@@ -151,7 +186,10 @@ impl SessionClient {
         if reply.is_ok()
             && matches!(
                 operation,
-                SessionOperation::Create { .. } | SessionOperation::Set(_) | SessionOperation::Delete(_) | SessionOperation::Sync
+                SessionOperation::Create { .. }
+                    | SessionOperation::Set(_)
+                    | SessionOperation::Delete(_)
+                    | SessionOperation::Sync
             )
         {
             for write in &mut self.abandoned_writes {
@@ -161,24 +199,41 @@ impl SessionClient {
         self.check_reply(operation, reply)
     }
 
-    fn check_reply(&mut self, operation: SessionOperation, reply: Result<ReplyBody, i32>) -> Result<bool, CheckError> {
+    fn check_reply(
+        &mut self,
+        operation: SessionOperation,
+        reply: Result<ReplyBody, i32>,
+    ) -> Result<bool, CheckError> {
         let response = match reply {
             Ok(ReplyBody::Response(response)) => Some(response),
             Ok(_) => None,
             Err(code) if ends_session(code) => return Ok(false),
             Err(code) if code == ErrorCode::ThrottledOp.number() => {
-                return Err((Invariant::FifoClientOrder, format!("{operation:?} was rejected due to overload")));
+                return Err((
+                    Invariant::FifoClientOrder,
+                    format!("{operation:?} was rejected due to overload"),
+                ));
             }
-            Err(code) if self.lacks_ephemerals && code == ErrorCode::EphemeralOnLocalSession.number() => return Ok(true),
+            Err(code)
+                if self.lacks_ephemerals && code == ErrorCode::EphemeralOnLocalSession.number() =>
+            {
+                return Ok(true);
+            }
             Err(_)
                 if matches!(
                     operation,
-                    SessionOperation::CreateAndForget { .. } | SessionOperation::Modeled | SessionOperation::Bulk
+                    SessionOperation::CreateAndForget { .. }
+                        | SessionOperation::Modeled
+                        | SessionOperation::Bulk
                 ) =>
             {
                 return Ok(true);
             }
-            Err(code) if matches!(operation, SessionOperation::Reconfigure(_)) && is_rejection(code) => return Ok(true),
+            Err(code)
+                if matches!(operation, SessionOperation::Reconfigure(_)) && is_rejection(code) =>
+            {
+                return Ok(true);
+            }
             Err(code) => return Err(self.unexpected_reply(operation, &code)),
         };
         match (operation, response) {
@@ -193,18 +248,27 @@ impl SessionClient {
             {
                 self.nodes.push((path, 0, ephemeral));
             }
-            (SessionOperation::Set(index), Some(OpResponse::Stat(stat))) if stat.version == self.nodes[index].1 + 1 => {
+            (SessionOperation::Set(index), Some(OpResponse::Stat(stat)))
+                if stat.version == self.nodes[index].1 + 1 =>
+            {
                 self.nodes[index].1 += 1;
             }
-            (SessionOperation::CheckAndSet(index), Some(OpResponse::Multi(responses))) if responses.iter().all(is_done) => {
+            (SessionOperation::CheckAndSet(index), Some(OpResponse::Multi(responses)))
+                if responses.iter().all(is_done) =>
+            {
                 self.nodes[index].1 += 1
             }
-            (SessionOperation::CheckAndSet(_), Some(OpResponse::Multi(responses))) if responses.iter().any(op_ends_session) => {
+            (SessionOperation::CheckAndSet(_), Some(OpResponse::Multi(responses)))
+                if responses.iter().any(op_ends_session) =>
+            {
                 return Ok(false);
             }
-            (SessionOperation::Delete(index), Some(OpResponse::Deleted)) => drop(self.nodes.swap_remove(index)),
+            (SessionOperation::Delete(index), Some(OpResponse::Deleted)) => {
+                drop(self.nodes.swap_remove(index))
+            }
             (SessionOperation::Read(index), Some(OpResponse::Data { stat, .. }))
-                if stat.version == self.nodes[index].1 && (stat.ephemeral_owner == self.session) == self.nodes[index].2 => {}
+                if stat.version == self.nodes[index].1
+                    && (stat.ephemeral_owner == self.session) == self.nodes[index].2 => {}
             (SessionOperation::ReadRegister { watch }, Some(OpResponse::Data { stat, .. })) => {
                 return self.on_register_read(watch, stat.version);
             }
@@ -216,7 +280,8 @@ impl SessionClient {
     /// Checks a read of the client's register.
     fn on_register_read(&mut self, watch: bool, version: i32) -> Result<bool, CheckError> {
         let known = self.version;
-        let describe = || format!("read version {version} of {} after version {known}", self.register);
+        let describe =
+            || format!("read version {version} of {} after version {known}", self.register);
         if version < known {
             return Err((Invariant::MonotonicReads, describe()));
         }
@@ -228,9 +293,15 @@ impl SessionClient {
         Ok(true)
     }
 
-    fn unexpected_reply(&self, operation: SessionOperation, reply: &dyn std::fmt::Debug) -> CheckError {
-        let detail =
-            format!("unexpected reply {reply:?} to {operation:?} in session {:x} with nodes {:?}", self.session, self.nodes);
+    fn unexpected_reply(
+        &self,
+        operation: SessionOperation,
+        reply: &dyn std::fmt::Debug,
+    ) -> CheckError {
+        let detail = format!(
+            "unexpected reply {reply:?} to {operation:?} in session {:x} with nodes {:?}",
+            self.session, self.nodes
+        );
         (Invariant::ResponsesAreDurable, detail)
     }
 }
@@ -249,7 +320,8 @@ fn op_ends_session(response: &MultiOpResult) -> bool {
 }
 
 impl SessionClientsAndPorts {
-    /// Checks that, when a transaction touches a node of a burst, the burst's previous persistent node exists.
+    /// Checks that, when a transaction touches a node of a burst, the burst's previous persistent
+    /// node exists.
     pub(super) fn check_write_order(
         &mut self,
         members: &Members<Zab<ZooKeeperStack>>,
@@ -258,24 +330,35 @@ impl SessionClientsAndPorts {
         events: &[Event],
     ) {
         for event in events {
-            let (Event::Node { path, .. }, Some(process)) = (event, &members[member].process) else { continue };
+            let (Event::Node { path, .. }, Some(process)) = (event, &members[member].process)
+            else {
+                continue;
+            };
             let Some(earlier) = predecessor(path) else { continue };
             *self.check_counts.get_or_default("pipelined writes") += 1;
             if process.replica.machine().tree().stat(&earlier).is_none() {
-                checker.violate(Invariant::FifoClientOrder, format!("m{} has {path} without the earlier {earlier}", member + 1));
+                checker.violate(
+                    Invariant::FifoClientOrder,
+                    format!("m{} has {path} without the earlier {earlier}", member + 1),
+                );
             }
         }
     }
 
-    /// Records the committed changes to the clients' registers. Tree events would miss those that a server applies with a snapshot.
+    /// Records the committed changes to the clients' registers. Tree events would miss those that a
+    /// server applies with a snapshot.
     fn record_register_changes(&mut self, checker: &SharedChecker<ZabRules>) {
         let checker = checker.borrow();
         let mut history = self.tree_history.borrow_mut();
         let last = checker.committed.last().map_or(Position::ZERO, |last| last.position);
-        while let Some(entry) = history.pending_set_data.first_entry().filter(|entry| *entry.key() <= last) {
+        while let Some(entry) =
+            history.pending_set_data.first_entry().filter(|entry| *entry.key() <= last)
+        {
             let (position, path) = entry.remove_entry();
             if checker.is_committed(position) {
-                for client in self.session_clients.iter_mut().filter(|client| client.register == path) {
+                for client in
+                    self.session_clients.iter_mut().filter(|client| client.register == path)
+                {
                     client.changes.push(position.zxid() as i64);
                 }
             }

@@ -1,5 +1,6 @@
-//! Clients that use the ZooKeeper wire protocol. Each has a session, creates nodes that no other client modifies, and watches a
-//! register. Clients may switch servers, close their session, or disappear without closing it.
+//! Clients that use the ZooKeeper wire protocol. Each has a session, creates nodes that no other
+//! client modifies, and watches a register. Clients may switch servers, close their session, or
+//! disappear without closing it.
 //!
 //! [`super::session_checks`] checks their replies and events.
 
@@ -12,7 +13,10 @@ use super::session_kinds::ReadOnlyRecord;
 use super::session_safety::AbandonedWrite;
 use super::tree_clients::{TREE_CLIENTS, TreeClient};
 use super::tree_history::SharedTreeHistory;
-use super::{LinkOrClientEvent, Zab, busy_clients, client_threads, session_checks, session_kinds, session_safety, tree_clients};
+use super::{
+    LinkOrClientEvent, Zab, busy_clients, client_threads, session_checks, session_kinds,
+    session_safety, tree_clients,
+};
 use crate::feature::Feature;
 use crate::timeline::Timeline;
 use crate::trace::Trace;
@@ -78,9 +82,11 @@ pub(super) struct SessionClient {
     restarts_xids: bool,
     /// The path in the last [`SessionOperation::Create`].
     pub(super) created_path: String,
-    /// Whether the client rarely writes, like the holder of a lock. Its connection therefore tends to survive an election.
+    /// Whether the client rarely writes, like the holder of a lock. Its connection therefore tends
+    /// to survive an election.
     is_watcher: bool,
-    /// The Java server, if this watcher stays connected to it. Only a short session there can expire while it is served.
+    /// The Java server, if this watcher stays connected to it. Only a short session there can
+    /// expire while it is served.
     preferred_server: Option<usize>,
     pub(super) connection: Option<ClientConnection>,
     /// The xid of the last request.
@@ -173,7 +179,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 impl SessionClient {
     /// The session and its timeout, if the session is open on this connection.
     pub(super) fn open_session(&self, to: (usize, u64, ConnectionId)) -> Option<(i64, Duration)> {
-        let is_open = self.connection.as_ref().is_some_and(|connection| connection.to == to && connection.is_open);
+        let is_open = self
+            .connection
+            .as_ref()
+            .is_some_and(|connection| connection.to == to && connection.is_open);
         is_open.then(|| (self.session, Duration::from_millis(self.timeout as u64)))
     }
 }
@@ -183,15 +192,26 @@ pub(super) fn start_session_clients(world: &mut World<Zab<ZooKeeperStack>>) {
     let writers = 3 + world.clients.rng.below(4) as usize;
     let count = writers + WATCHERS + if world.faults.is_active() { TREE_CLIENTS } else { 0 };
     let keys = world.plan.workload.keys as usize;
-    let new_port = |member| ClientPort::new(member, 0, &world.plan, client_threads::has_client_threads(&world.plan));
+    let new_port = |member| {
+        ClientPort::new(member, 0, &world.plan, client_threads::has_client_threads(&world.plan))
+    };
     world.clients.ports = (0..world.members.len()).map(new_port).collect();
     let new_client = |client: usize| SessionClient {
-        timeout: if client < writers { [1_000, 2_000, 4_000][client % 3] } else { [1_000, 10_000][client % 2] },
+        timeout: if client < writers {
+            [1_000, 2_000, 4_000][client % 3]
+        } else {
+            [1_000, 10_000][client % 2]
+        },
         is_watcher: client >= writers,
         restarts_xids: !client.is_multiple_of(3),
-        preferred_server: world.plan.config.java_server.filter(|_| client == writers.next_multiple_of(2)),
+        preferred_server: world
+            .plan
+            .config
+            .java_server
+            .filter(|_| client == writers.next_multiple_of(2)),
         tree_client: (client >= writers + WATCHERS).then(TreeClient::default),
-        lacks_ephemerals: world.plan.uses(Feature::LocalSessions) && !world.plan.uses(Feature::SessionUpgrades),
+        lacks_ephemerals: world.plan.uses(Feature::LocalSessions)
+            && !world.plan.uses(Feature::SessionUpgrades),
         register: path((client % keys) as u16),
         ..SessionClient::default()
     };
@@ -215,10 +235,15 @@ pub(super) fn start_session_clients(world: &mut World<Zab<ZooKeeperStack>>) {
         clients.extend((clients.len()..).take(IMPATIENT_CLIENTS).map(new_impatient_client));
     }
     world.clients.session_clients = clients;
-    (0..world.clients.session_clients.len()).for_each(|client| world.clients.schedule_action(&mut world.time, client));
+    (0..world.clients.session_clients.len())
+        .for_each(|client| world.clients.schedule_action(&mut world.time, client));
 }
 
-pub(super) fn schedule_client(time: &mut Timeline<Zab<ZooKeeperStack>>, client: usize, delay: Duration) {
+pub(super) fn schedule_client(
+    time: &mut Timeline<Zab<ZooKeeperStack>>,
+    client: usize,
+    delay: Duration,
+) {
     time.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::ClientActs { client }));
 }
 
@@ -235,9 +260,12 @@ pub(super) fn on_session_client(world: &mut World<Zab<ZooKeeperStack>>, client: 
     // Relays serve repeated reads even while the server thread is stalled.
     let quick_reads = world.clients.session_clients[client].quick_reads;
     let is_tree_client = world.clients.session_clients[client].tree_client.is_some();
-    let begins_reading =
-        quick_reads == 0 && !is_tree_client && client_threads::has_client_threads(&world.plan) && world.clients.rng.one_in(1, 3);
-    world.clients.session_clients[client].quick_reads = if begins_reading { 8 } else { quick_reads.saturating_sub(1) };
+    let begins_reading = quick_reads == 0
+        && !is_tree_client
+        && client_threads::has_client_threads(&world.plan)
+        && world.clients.rng.one_in(1, 3);
+    world.clients.session_clients[client].quick_reads =
+        if begins_reading { 8 } else { quick_reads.saturating_sub(1) };
     world.clients.schedule_action(&mut world.time, client);
     session_checks::read_frames(world, client);
     if begins_reading && world.clients.rng.one_in(1, 8) {
@@ -267,8 +295,11 @@ pub(super) fn on_session_client(world: &mut World<Zab<ZooKeeperStack>>, client: 
 fn read_again(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     let nodes = world.clients.session_clients[client].nodes.len();
     let node_index = world.clients.rng.below(nodes as u64 + 1) as usize;
-    let read =
-        if node_index < nodes { SessionOperation::Read(node_index) } else { SessionOperation::ReadRegister { watch: false } };
+    let read = if node_index < nodes {
+        SessionOperation::Read(node_index)
+    } else {
+        SessionOperation::ReadRegister { watch: false }
+    };
     send_all(world, client, &[read]);
 }
 
@@ -298,10 +329,15 @@ pub(super) fn lose_connection(world: &mut World<Zab<ZooKeeperStack>>, client: us
     close_connection(world, client);
     let session_client = &mut world.clients.session_clients[client];
     // The client never learns the results. Its pending writes all have the same node.
-    let written_node = std::mem::take(&mut session_client.pending).into_iter().find_map(|pending| match pending.operation {
-        SessionOperation::Set(node) | SessionOperation::CheckAndSet(node) | SessionOperation::Delete(node) => Some(node),
-        _ => None,
-    });
+    let written_node =
+        std::mem::take(&mut session_client.pending).into_iter().find_map(|pending| {
+            match pending.operation {
+                SessionOperation::Set(node)
+                | SessionOperation::CheckAndSet(node)
+                | SessionOperation::Delete(node) => Some(node),
+                _ => None,
+            }
+        });
     if let Some(node_index) = written_node {
         session_client.nodes.swap_remove(node_index);
     }
@@ -317,16 +353,23 @@ fn close_connection(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
 }
 
 fn connect(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
-    let preferred = world.clients.session_clients[client].preferred_server.filter(|_| world.clients.rng.one_in(3, 4));
+    let preferred = world.clients.session_clients[client]
+        .preferred_server
+        .filter(|_| world.clients.rng.one_in(3, 4));
     connect_to(world, client, preferred);
 }
 
 /// Connects to `member` or a random server, with the session if there is one, and renews the watch.
-pub(super) fn connect_to(world: &mut World<Zab<ZooKeeperStack>>, client: usize, member: Option<usize>) {
+pub(super) fn connect_to(
+    world: &mut World<Zab<ZooKeeperStack>>,
+    client: usize,
+    member: Option<usize>,
+) {
     let clients = &mut world.clients;
     let member = member.unwrap_or_else(|| clients.rng.below(world.members.len() as u64) as usize);
     clients.count += 1;
-    let address = SocketAddr::from(([10, 0, 0, client as u8 + 1], 1_024 + (clients.count % 60_000) as u16));
+    let address =
+        SocketAddr::from(([10, 0, 0, client as u8 + 1], 1_024 + (clients.count % 60_000) as u16));
     let Some((incarnation, id)) = world.connect_to_port(member, client, address) else { return };
     let reads_late = world.clients.rng.one_in(1, 4);
     let session_client = &mut world.clients.session_clients[client];
@@ -362,9 +405,21 @@ pub(super) fn connect_to(world: &mut World<Zab<ZooKeeperStack>>, client: usize, 
     };
     request.encode(&mut bytes);
     if session_client.tree_client.is_some() {
-        world.clients.begin_tree_connection(&mut world.trace, world.time.now(), client, address.ip(), &mut bytes);
+        world.clients.begin_tree_connection(
+            &mut world.trace,
+            world.time.now(),
+            client,
+            address.ip(),
+            &mut bytes,
+        );
     } else if session_client.watch_armed {
-        world.clients.add_request(&mut world.trace, world.time.now(), client, SessionOperation::SetWatches, &mut bytes);
+        world.clients.add_request(
+            &mut world.trace,
+            world.time.now(),
+            client,
+            SessionOperation::SetWatches,
+            &mut bytes,
+        );
     }
     send_bytes(world, client, bytes);
 }
@@ -375,7 +430,8 @@ pub(super) fn send_bytes(world: &mut World<Zab<ZooKeeperStack>>, client: usize, 
     let session_client = &mut world.clients.session_clients[client];
     session_client.last_sent = world.time.now();
     let Some(connection) = &mut session_client.connection else { return };
-    connection.last_arrival = (world.time.now() + delay).max(connection.last_arrival + Duration::from_nanos(1));
+    connection.last_arrival =
+        (world.time.now() + delay).max(connection.last_arrival + Duration::from_nanos(1));
     let (member, incarnation, id) = connection.to;
     let delay = connection.last_arrival.since(world.time.now());
     world.send_to_port(delay, member, incarnation, ClientPortEvent::Bytes(id, bytes.freeze()));
@@ -428,14 +484,21 @@ fn send_requests(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
 }
 
 fn send_as_watcher(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
-    let has_moved = world.clients.session_clients[client].abandoned_writes.last().is_some_and(|write| write.settled_at.is_none());
+    let has_moved = world.clients.session_clients[client]
+        .abandoned_writes
+        .last()
+        .is_some_and(|write| write.settled_at.is_none());
     // The leader cannot distinguish the observers of one master, as in Java.
     let may_move = !world.plan.config.observer_config.masters;
     let SessionClient { preferred_server, connection, .. } = &world.clients.session_clients[client];
-    let may_move = may_move && *preferred_server != connection.as_ref().map(|connection| connection.to.0);
+    let may_move =
+        may_move && *preferred_server != connection.as_ref().map(|connection| connection.to.0);
     if has_moved {
-        let settles =
-            if world.clients.rng.one_in(1, 4) { SessionOperation::Create { ephemeral: true } } else { SessionOperation::Sync };
+        let settles = if world.clients.rng.one_in(1, 4) {
+            SessionOperation::Create { ephemeral: true }
+        } else {
+            SessionOperation::Sync
+        };
         send_all(world, client, &[settles]);
     } else if may_move && world.clients.rng.one_in(1, 12) {
         abandon_write(world, client);
@@ -444,15 +507,20 @@ fn send_as_watcher(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     }
 }
 
-pub(super) fn send_all(world: &mut World<Zab<ZooKeeperStack>>, client: usize, operations: &[SessionOperation]) {
+pub(super) fn send_all(
+    world: &mut World<Zab<ZooKeeperStack>>,
+    client: usize,
+    operations: &[SessionOperation],
+) {
     let mut bytes = BytesMut::new();
-    operations
-        .iter()
-        .for_each(|&operation| world.clients.add_request(&mut world.trace, world.time.now(), client, operation, &mut bytes));
+    operations.iter().for_each(|&operation| {
+        world.clients.add_request(&mut world.trace, world.time.now(), client, operation, &mut bytes)
+    });
     send_bytes(world, client, bytes);
 }
 
-/// Reconnects while the network delays a write on the old connection, or to the same server while the write is pending there.
+/// Reconnects while the network delays a write on the old connection, or to the same server while
+/// the write is pending there.
 fn abandon_write(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     let mut bytes = BytesMut::new();
     world.clients.add_request(
@@ -463,7 +531,11 @@ fn abandon_write(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
         &mut bytes,
     );
     let stays = world.clients.rng.one_in(1, 4);
-    let delay = if stays { Duration::ZERO } else { world.clients.rng.between(Duration::ZERO, REQUEST_TIMEOUT) };
+    let delay = if stays {
+        Duration::ZERO
+    } else {
+        world.clients.rng.between(Duration::ZERO, REQUEST_TIMEOUT)
+    };
     let Some(connection) = &mut world.clients.session_clients[client].connection else { return };
     connection.last_arrival = connection.last_arrival.max(world.time.now() + delay);
     let member = connection.to.0;
@@ -495,16 +567,30 @@ fn disappear(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
 fn close_session(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     let mut bytes = BytesMut::new();
     world.clients.add_burst(&mut world.trace, world.time.now(), client, &mut bytes);
-    world.clients.add_request(&mut world.trace, world.time.now(), client, SessionOperation::CloseSession, &mut bytes);
+    world.clients.add_request(
+        &mut world.trace,
+        world.time.now(),
+        client,
+        SessionOperation::CloseSession,
+        &mut bytes,
+    );
     let count = [0, 3, 40][world.clients.rng.below(3) as usize];
     let mut late_requests = Vec::new();
     for _ in 0..count {
-        world.clients.add_request(&mut world.trace, world.time.now(), client, SessionOperation::AfterClose, &mut bytes);
+        world.clients.add_request(
+            &mut world.trace,
+            world.time.now(),
+            client,
+            SessionOperation::AfterClose,
+            &mut bytes,
+        );
         let session = world.clients.session_clients[client].session;
         let count = world.clients.count;
         let op = create_burst_node(world.clients.count, 0);
-        late_requests
-            .push((RequestToken(AFTER_CLOSE + count), ClientWriteRequest { session, cxid: count as i32, ids: Vec::new(), op }));
+        late_requests.push((
+            RequestToken(AFTER_CLOSE + count),
+            ClientWriteRequest { session, cxid: count as i32, ids: Vec::new(), op },
+        ));
     }
     send_bytes(world, client, bytes);
     let Some(ClientConnection { to: (member, incarnation, id), last_arrival, .. }) =
@@ -513,7 +599,10 @@ fn close_session(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
         return;
     };
     // The leader never learns that a local session was closed.
-    if session_kinds::is_global_session(&world.clients.tree_history, world.clients.session_clients[client].session) {
+    if session_kinds::is_global_session(
+        &world.clients.tree_history,
+        world.clients.session_clients[client].session,
+    ) {
         world.send_to_port(
             last_arrival.since(world.time.now()),
             member,
@@ -524,9 +613,16 @@ fn close_session(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
 }
 
 /// Delivers data to a client, unless it has disconnected.
-pub(super) fn receive(world: &mut World<Zab<ZooKeeperStack>>, client: usize, from: (usize, u64, ConnectionId), bytes: &[u8]) {
+pub(super) fn receive(
+    world: &mut World<Zab<ZooKeeperStack>>,
+    client: usize,
+    from: (usize, u64, ConnectionId),
+    bytes: &[u8],
+) {
     let SessionClient { connection, busy, .. } = &mut world.clients.session_clients[client];
-    let Some(connection) = connection.as_mut().filter(|connection| connection.to == from) else { return };
+    let Some(connection) = connection.as_mut().filter(|connection| connection.to == from) else {
+        return;
+    };
     if let Some(busy) = busy {
         return busy.in_transit.extend_from_slice(bytes);
     }
@@ -541,7 +637,9 @@ pub(super) fn predecessor(path: &str) -> Option<String> {
     let (burst, index) = path.strip_prefix("/m")?.split_once('-')?;
     let burst: u64 = burst.parse().ok()?;
     let index: u64 = index.parse().ok()?;
-    (0..index).rfind(|&earlier| is_persistent(burst, earlier)).map(|earlier| format!("/m{burst}-{earlier}"))
+    (0..index)
+        .rfind(|&earlier| is_persistent(burst, earlier))
+        .map(|earlier| format!("/m{burst}-{earlier}"))
 }
 
 fn is_persistent(burst: u64, index: u64) -> bool {
@@ -554,7 +652,13 @@ fn create_burst_node(burst: u64, index: u64) -> WriteOp {
     } else {
         CreateMode::Ephemeral { sequential: false }
     };
-    WriteOp::Create { path: format!("/m{burst}-{index}"), data: None, acl: vec![open_acl()], mode, op: opcode::CREATE }
+    WriteOp::Create {
+        path: format!("/m{burst}-{index}"),
+        data: None,
+        acl: vec![open_acl()],
+        mode,
+        op: opcode::CREATE,
+    }
 }
 
 pub(super) fn open_acl() -> Acl {
@@ -563,7 +667,11 @@ pub(super) fn open_acl() -> Acl {
 
 impl SessionClientsAndPorts {
     fn schedule_action(&mut self, time: &mut Timeline<Zab<ZooKeeperStack>>, client: usize) {
-        let (min, max) = if (1..=8).contains(&self.session_clients[client].quick_reads) { (1, 10) } else { (5, 400) };
+        let (min, max) = if (1..=8).contains(&self.session_clients[client].quick_reads) {
+            (1, 10)
+        } else {
+            (5, 400)
+        };
         let delay = self.rng.between(Duration::from_millis(min), Duration::from_millis(max));
         schedule_client(time, client, delay);
     }
@@ -571,7 +679,9 @@ impl SessionClientsAndPorts {
     /// Pipelines a burst of requests, as when a multithreaded client shuts down.
     fn add_burst(&mut self, trace: &mut Trace, now: Instant, client: usize, bytes: &mut BytesMut) {
         let count = [0, 3, 40][self.rng.below(3) as usize];
-        (0..count).for_each(|index| self.add_request(trace, now, client, SessionOperation::CreateAndForget { index }, bytes));
+        (0..count).for_each(|index| {
+            self.add_request(trace, now, client, SessionOperation::CreateAndForget { index }, bytes)
+        });
     }
 
     /// Encodes a request and adds it to the pending queue.
@@ -590,20 +700,32 @@ impl SessionClientsAndPorts {
         let number = session_client.xid;
         let node = |node_index: usize| session_client.nodes[node_index].0.clone();
         let data = Some(Bytes::copy_from_slice(&count.to_be_bytes()));
-        let pending_sets = session_client.pending.iter().filter(|it| matches!(it.operation, SessionOperation::Set(_))).count();
+        let pending_sets = session_client
+            .pending
+            .iter()
+            .filter(|it| matches!(it.operation, SessionOperation::Set(_)))
+            .count();
         let set = |node_index: usize| WriteOp::SetData {
             path: node(node_index),
             data: data.clone(),
             version: session_client.nodes[node_index].1 + pending_sets as i32,
         };
         let request = match operation {
-            SessionOperation::Ping => RequestWithHeader { xid: xid::PING, op: opcode::PING, request: RequestBody::Ping },
-            SessionOperation::Sync => {
-                RequestWithHeader::read(number, QueryOp::Sync { path: Some(session_client.register.clone()) }, false)
+            SessionOperation::Ping => {
+                RequestWithHeader { xid: xid::PING, op: opcode::PING, request: RequestBody::Ping }
             }
+            SessionOperation::Sync => RequestWithHeader::read(
+                number,
+                QueryOp::Sync { path: Some(session_client.register.clone()) },
+                false,
+            ),
             SessionOperation::Create { ephemeral } => {
                 let sequential = count.is_multiple_of(2);
-                let mode = if ephemeral { CreateMode::Ephemeral { sequential } } else { CreateMode::Persistent { sequential } };
+                let mode = if ephemeral {
+                    CreateMode::Ephemeral { sequential }
+                } else {
+                    CreateMode::Persistent { sequential }
+                };
                 session_client.created_path = format!("/v{count:x}-");
                 let op = WriteOp::Create {
                     path: session_client.created_path.clone(),
@@ -617,43 +739,73 @@ impl SessionClientsAndPorts {
             SessionOperation::Set(node_index) => RequestWithHeader::write(number, set(node_index)),
             SessionOperation::Delete(node_index) => RequestWithHeader::write(
                 number,
-                WriteOp::Delete { path: node(node_index), version: session_client.nodes[node_index].1 },
+                WriteOp::Delete {
+                    path: node(node_index),
+                    version: session_client.nodes[node_index].1,
+                },
             ),
             SessionOperation::Read(node_index) => {
                 RequestWithHeader::read(number, QueryOp::GetData { path: node(node_index) }, false)
             }
             SessionOperation::CheckAndSet(node_index) => {
-                let check = WriteOp::Check { path: node(node_index), version: session_client.nodes[node_index].1 };
+                let check = WriteOp::Check {
+                    path: node(node_index),
+                    version: session_client.nodes[node_index].1,
+                };
                 RequestWithHeader::write(number, WriteOp::Multi(vec![check, set(node_index)]))
             }
-            SessionOperation::ReadRegister { watch } => {
-                RequestWithHeader::read(number, QueryOp::GetData { path: session_client.register.clone() }, watch)
-            }
+            SessionOperation::ReadRegister { watch } => RequestWithHeader::read(
+                number,
+                QueryOp::GetData { path: session_client.register.clone() },
+                watch,
+            ),
             SessionOperation::SetWatches => {
                 let renewal = SetWatches {
                     relative_zxid: session_client.last_zxid,
                     data: vec![session_client.register.clone()],
                     ..SetWatches::default()
                 };
-                RequestWithHeader { xid: xid::SET_WATCHES, op: opcode::SET_WATCHES, request: RequestBody::SetWatches(renewal) }
+                RequestWithHeader {
+                    xid: xid::SET_WATCHES,
+                    op: opcode::SET_WATCHES,
+                    request: RequestBody::SetWatches(renewal),
+                }
             }
             SessionOperation::CreateAndForget { index } => {
                 RequestWithHeader::write(number, create_burst_node(count - index, index))
             }
-            SessionOperation::AfterClose => RequestWithHeader::write(number, create_burst_node(count, 0)),
-            SessionOperation::Modeled | SessionOperation::Bulk => unreachable!("these clients encode their own requests"),
-            SessionOperation::CloseSession => RequestWithHeader::write(number, WriteOp::CloseSession),
-            SessionOperation::Reconfigure(change) => {
-                RequestWithHeader { xid: number, op: opcode::RECONFIG, request: RequestBody::Reconfig(change.request()) }
+            SessionOperation::AfterClose => {
+                RequestWithHeader::write(number, create_burst_node(count, 0))
             }
+            SessionOperation::Modeled | SessionOperation::Bulk => {
+                unreachable!("these clients encode their own requests")
+            }
+            SessionOperation::CloseSession => {
+                RequestWithHeader::write(number, WriteOp::CloseSession)
+            }
+            SessionOperation::Reconfigure(change) => RequestWithHeader {
+                xid: number,
+                op: opcode::RECONFIG,
+                request: RequestBody::Reconfig(change.request()),
+            },
         };
-        trace.record(now, count << 8 | 16, || format!("client {client} in session {:x}: {request:?}", session_client.session));
+        trace.record(now, count << 8 | 16, || {
+            format!("client {client} in session {:x}: {request:?}", session_client.session)
+        });
         request.encode(bytes);
-        session_client.pending.push_back(PendingRequest { xid: request.xid, op: request.op, operation });
+        session_client.pending.push_back(PendingRequest {
+            xid: request.xid,
+            op: request.op,
+            operation,
+        });
     }
 
     pub(super) fn on_closed_by_server(&mut self, client: usize, from: (usize, u64, ConnectionId)) {
-        if let Some(connection) = self.session_clients[client].connection.as_mut().filter(|connection| connection.to == from) {
+        if let Some(connection) = self.session_clients[client]
+            .connection
+            .as_mut()
+            .filter(|connection| connection.to == from)
+        {
             connection.closed_by_server = true;
         }
     }

@@ -17,7 +17,8 @@ use zookeeper_wire::client::ConnectResponse;
 /// The observations that read-only mode is checked against.
 #[derive(Default)]
 pub(super) struct ReadOnlyRecord {
-    /// The last transaction that each server has served under a leader and has synced. A restart can lose the others.
+    /// The last transaction that each server has served under a leader and has synced. A restart
+    /// can lose the others.
     served: SmallMap<usize, Position>,
     /// The servers and zxids at which read-only mode was active.
     active_at: BTreeSet<(usize, i64)>,
@@ -27,7 +28,9 @@ pub(super) struct ReadOnlyRecord {
 
 /// Returns whether a server is in read-only mode, and checks the state that it is about to serve.
 pub(super) fn check_read_only_mode(world: &mut World<Zab<ZooKeeperStack>>, member: usize) -> bool {
-    let Some(process) = world.members[member].process.as_ref().filter(|_| world.plan.uses(Feature::ReadOnlyMode)) else {
+    let Some(process) =
+        world.members[member].process.as_ref().filter(|_| world.plan.uses(Feature::ReadOnlyMode))
+    else {
         return false;
     };
     let status = process.replica.status();
@@ -47,7 +50,10 @@ pub(super) fn check_read_only_mode(world: &mut World<Zab<ZooKeeperStack>>, membe
         }
     } else if is_read_only {
         if applied < *served && !world.faults.corrupted_members.contains(&member) {
-            let detail = format!("m{} is read-only at {applied}, but has served {served} before", member + 1);
+            let detail = format!(
+                "m{} is read-only at {applied}, but has served {served} before",
+                member + 1
+            );
             world.violate(Invariant::ReadOnlyModeIsSafe, detail);
         }
         world.clients.read_only.active_at.insert((member, applied.zxid() as i64));
@@ -60,8 +66,14 @@ pub(super) fn is_global_session(tree_history: &SharedTreeHistory, session: i64) 
 }
 
 impl SessionClientsAndPorts {
-    /// Passes a transaction's events to the checks that assume a single history, as soon as it is committed.
-    pub(super) fn record_events(&mut self, checker: &SharedChecker<ZabRules>, position: Position, events: &[Event]) {
+    /// Passes a transaction's events to the checks that assume a single history, as soon as it is
+    /// committed.
+    pub(super) fn record_events(
+        &mut self,
+        checker: &SharedChecker<ZabRules>,
+        position: Position,
+        events: &[Event],
+    ) {
         self.settle_uncommitted_events(checker);
         if checker.borrow().is_committed(position) {
             session_safety::check_abandoned_writes(self, checker, position, events);
@@ -74,7 +86,9 @@ impl SessionClientsAndPorts {
 
     pub(super) fn settle_uncommitted_events(&mut self, checker: &SharedChecker<ZabRules>) {
         let last = checker.borrow().committed.last().map_or(Position::ZERO, |last| last.position);
-        while let Some(entry) = self.read_only.uncommitted_events.first_entry().filter(|entry| *entry.key() <= last) {
+        while let Some(entry) =
+            self.read_only.uncommitted_events.first_entry().filter(|entry| *entry.key() <= last)
+        {
             let (position, events) = entry.remove_entry();
             if checker.borrow().is_committed(position) {
                 session_safety::check_abandoned_writes(self, checker, position, &events);
@@ -83,18 +97,30 @@ impl SessionClientsAndPorts {
     }
 
     /// Checks an accepted connect request.
-    pub(super) fn check_session_opened(&mut self, checker: &SharedChecker<ZabRules>, client: usize, response: &ConnectResponse) {
+    pub(super) fn check_session_opened(
+        &mut self,
+        checker: &SharedChecker<ZabRules>,
+        client: usize,
+        response: &ConnectResponse,
+    ) {
         let session = response.session;
         let is_global = is_global_session(&self.tree_history, response.session);
         let session_client = &mut self.session_clients[client];
-        let Some((member, incarnation, _)) = session_client.connection.as_ref().map(|connection| connection.to) else { return };
+        let Some((member, incarnation, _)) =
+            session_client.connection.as_ref().map(|connection| connection.to)
+        else {
+            return;
+        };
         let is_new = session_client.session == 0;
         if is_new {
             session_client.created_by = (member, incarnation);
         }
         session_client.is_read_only = response.read_only == Some(true);
         if session_client.is_read_only && (!is_new || session_client.tree_client.is_none()) {
-            checker.violate(Invariant::ReadOnlyModeIsSafe, format!("m{} made session {session:x} read-only", member + 1));
+            checker.violate(
+                Invariant::ReadOnlyModeIsSafe,
+                format!("m{} made session {session:x} read-only", member + 1),
+            );
         } else if !is_global && session_client.created_by != (member, incarnation) {
             checker.violate(
                 Invariant::LocalSessionsStayLocal,
@@ -117,17 +143,27 @@ impl SessionClientsAndPorts {
         if session_client.is_read_only {
             self.count_check("read-only replies");
             if !self.read_only.active_at.contains(&(member, zxid)) {
-                return Err((Invariant::ReadOnlyModeIsSafe, format!("read-only session {session:x} is served under a leader")));
+                return Err((
+                    Invariant::ReadOnlyModeIsSafe,
+                    format!("read-only session {session:x} is served under a leader"),
+                ));
             }
         } else if !is_global_session(&self.tree_history, session) {
             self.count_check("replies in local sessions");
             if error.is_some_and(ends_session) {
-                return Err((Invariant::LocalSessionsStayLocal, format!("the leader rejected the local session {session:x}")));
+                return Err((
+                    Invariant::LocalSessionsStayLocal,
+                    format!("the leader rejected the local session {session:x}"),
+                ));
             }
         } else if plan.uses(Feature::LocalSessions) {
             self.count_check("replies in upgraded sessions");
-            if !plan.uses(Feature::SessionUpgrades) || !self.tree_client(client).requested_ephemeral {
-                return Err((Invariant::LocalSessionsStayLocal, format!("session {session:x} became global without cause")));
+            if !plan.uses(Feature::SessionUpgrades) || !self.tree_client(client).requested_ephemeral
+            {
+                return Err((
+                    Invariant::LocalSessionsStayLocal,
+                    format!("session {session:x} became global without cause"),
+                ));
             }
         }
         Ok(())

@@ -2,7 +2,9 @@
 
 use crate::codec::RegisterMapCodec;
 use crate::registers::Command;
-use crate::registers::{Change, RegisterMap, SnapshotContent, SnapshotFormat, SnapshotWriteCursor, restore_error};
+use crate::registers::{
+    Change, RegisterMap, SnapshotContent, SnapshotFormat, SnapshotWriteCursor, restore_error,
+};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{Entry, EntryKind, Position, RestoreError, SmallMap};
 use replica::{Codec, DecodedEntry, RequestId, Undecodable};
@@ -72,9 +74,14 @@ impl SnapshotFormat for RegistersAsZnodesFormat {
                 return Ok(SnapshotContent { applied, digest, registers });
             }
             let data = buffer(&mut rest).filter(|data| data.len() == 8 && rest.len() >= STAT_BYTES);
-            let value = data.ok_or_else(|| restore_error(offset, "a node with eight bytes of data"))?.get_u64();
+            let value = data
+                .ok_or_else(|| restore_error(offset, "a node with eight bytes of data"))?
+                .get_u64();
             rest.advance(STAT_BYTES);
-            match path.strip_prefix(b"/r").and_then(|key| std::str::from_utf8(key).ok()?.parse().ok()) {
+            match path
+                .strip_prefix(b"/r")
+                .and_then(|key| std::str::from_utf8(key).ok()?.parse().ok())
+            {
                 Some(key) => drop(registers.insert(key, value)),
                 None => digest = value,
             }
@@ -120,7 +127,11 @@ pub(super) fn op_of(entry: &Entry) -> u64 {
 /// Decodes the new membership, if the entry is a reconfig.
 pub(super) fn read_membership(entry: &Entry) -> Option<Membership> {
     let list = RegisterMapCodec::read_servers(entry.data.get(HEADER_BYTES..)?)?;
-    Some(Membership { version: entry.position, configuration: list.configuration(), text: Bytes::new() })
+    Some(Membership {
+        version: entry.position,
+        configuration: list.configuration(),
+        text: Bytes::new(),
+    })
 }
 
 impl Codec for RegisterTxnCodec {
@@ -134,7 +145,11 @@ impl Codec for RegisterTxnCodec {
         RegisterMapCodec::write(request)
     }
 
-    fn decode_request(&self, _: EntryKind, data: &Bytes) -> Result<(RequestId, Command), Undecodable> {
+    fn decode_request(
+        &self,
+        _: EntryKind,
+        data: &Bytes,
+    ) -> Result<(RequestId, Command), Undecodable> {
         let command = RegisterMapCodec::read(data)?;
         Ok((RequestId(u128::from(command.op)), command))
     }
@@ -145,7 +160,11 @@ impl Codec for RegisterTxnCodec {
         bytes.put_u32(0);
         bytes.put_u64(command.position.zxid());
         bytes.put_u64(0);
-        bytes.put_u32(if matches!(command.change, Change::Servers(_)) { RECONFIG } else { SET_DATA });
+        bytes.put_u32(if matches!(command.change, Change::Servers(_)) {
+            RECONFIG
+        } else {
+            SET_DATA
+        });
         bytes.extend_from_slice(&request);
         bytes.freeze()
     }
@@ -153,7 +172,10 @@ impl Codec for RegisterTxnCodec {
     fn decode(&self, entry: &Entry) -> Result<DecodedEntry<Command>, Undecodable> {
         let (position, command) = RegisterTxnCodec::read(&entry.data)?;
         if position != entry.position {
-            return Err(Undecodable(format!("transaction at {} has mismatched zxid {position}", entry.position)));
+            return Err(Undecodable(format!(
+                "transaction at {} has mismatched zxid {position}",
+                entry.position
+            )));
         }
         Ok(DecodedEntry { id: Some(RequestId(u128::from(command.op))), command: Some(command) })
     }
@@ -169,19 +191,36 @@ mod tests {
     fn snapshot_round_trips() {
         let mut map = RegisterMap::<RegistersAsZnodesFormat>::new();
         for op in 1..=30 {
-            let command = Command { op, key: op as u16, change: Change::Put(op * 7), padding: 0, position: Position::new(3, op) };
+            let command = Command {
+                op,
+                key: op as u16,
+                change: Change::Put(op * 7),
+                padding: 0,
+                position: Position::new(3, op),
+            };
             map.apply(command.position, command, &mut Vec::new());
         }
         let mut cursor = map.begin_snapshot();
-        let chunks: Vec<Bytes> = std::iter::from_fn(|| map.snapshot_chunk(&mut cursor, 300)).collect();
+        let chunks: Vec<Bytes> =
+            std::iter::from_fn(|| map.snapshot_chunk(&mut cursor, 300)).collect();
         assert!(chunks.len() > 5);
-        let restored = RegisterMap::<RegistersAsZnodesFormat>::restore(&mut chunks.into_iter()).unwrap();
-        assert_eq!((restored.applied(), restored.digest(), restored.read(4)), (map.applied(), map.digest(), map.read(4)));
+        let restored =
+            RegisterMap::<RegistersAsZnodesFormat>::restore(&mut chunks.into_iter()).unwrap();
+        assert_eq!(
+            (restored.applied(), restored.digest(), restored.read(4)),
+            (map.applied(), map.digest(), map.read(4))
+        );
     }
 
     #[test]
     fn decode_rejects_mismatched_zxid() {
-        let command = Command { op: 9, key: 1, change: Change::Put(5), padding: 3, position: Position::new(2, 7) };
+        let command = Command {
+            op: 9,
+            key: 1,
+            change: Change::Put(5),
+            padding: 3,
+            position: Position::new(2, 7),
+        };
         let request = RegisterTxnCodec.encode_request(RequestId(9), &command);
         let entry = |position| Entry {
             position,

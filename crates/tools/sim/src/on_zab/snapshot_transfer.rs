@@ -1,4 +1,5 @@
-//! Sends a snapshot from a leader to a learner, in order with the other packets. Delivery is all-or-nothing.
+//! Sends a snapshot from a leader to a learner, in order with the other packets. Delivery is
+//! all-or-nothing.
 
 use crate::log_thread;
 use crate::on_zab::connections::{EndState, LinkOrClientEvent, Payload};
@@ -11,7 +12,12 @@ use zab::{Message, Packet};
 use zookeeper_storage::SnapshotError;
 
 /// Sends the snapshot identified by `message`.
-pub(super) fn send_snapshot<S: Stack>(world: &mut World<Zab<S>>, from: usize, to: usize, message: Message) {
+pub(super) fn send_snapshot<S: Stack>(
+    world: &mut World<Zab<S>>,
+    from: usize,
+    to: usize,
+    message: Message,
+) {
     let Message::Packet(Packet::Snapshot { position }) = message else {
         return world.violate(
             crate::Invariant::MessagesAreLegal,
@@ -31,7 +37,13 @@ pub(super) fn send_snapshot<S: Stack>(world: &mut World<Zab<S>>, from: usize, to
         {
             let damage = error.damage().filter(|_| world.checker.borrow().is_damaged(from));
             world.process(from).store.report(damage);
-            let sent = LinkOrClientEvent::SnapshotSent { conn, end, member: from, incarnation, delivered: false };
+            let sent = LinkOrClientEvent::SnapshotSent {
+                conn,
+                end,
+                member: from,
+                incarnation,
+                delivered: false,
+            };
             return world.schedule_after(Duration::from_millis(1), SimEvent::Link(sent));
         }
         Err(error) => return read_failed(world, from, &error),
@@ -45,7 +57,13 @@ pub(super) fn send_snapshot<S: Stack>(world: &mut World<Zab<S>>, from: usize, to
     let arrival = world.links.last_arrival(conn, 1 - end).max(world.time.now());
     world.time.schedule_at(
         arrival,
-        SimEvent::Link(LinkOrClientEvent::SnapshotSent { conn, end, member: from, incarnation, delivered: true }),
+        SimEvent::Link(LinkOrClientEvent::SnapshotSent {
+            conn,
+            end,
+            member: from,
+            incarnation,
+            delivered: true,
+        }),
     );
 }
 
@@ -64,7 +82,8 @@ pub(super) fn on_snapshot_sent<S: Stack>(
     }
 }
 
-/// Writes a received snapshot and schedules its sync. Later messages on the connection wait for the sync.
+/// Writes a received snapshot and schedules its sync. Later messages on the connection wait for the
+/// sync.
 pub(super) fn receive_snapshot<S: Stack>(
     world: &mut World<Zab<S>>,
     conn: usize,
@@ -81,7 +100,16 @@ pub(super) fn receive_snapshot<S: Stack>(
     world.links.end_mut(conn, end).syncing_snapshot = true;
     let latency = world.members.sync_latency(member);
     let incarnation = world.members[member].incarnation;
-    world.schedule_after(latency, SimEvent::Link(LinkOrClientEvent::SnapshotSynced { conn, end, member, incarnation, message }));
+    world.schedule_after(
+        latency,
+        SimEvent::Link(LinkOrClientEvent::SnapshotSynced {
+            conn,
+            end,
+            member,
+            incarnation,
+            message,
+        }),
+    );
 }
 
 pub(super) fn on_snapshot_synced<S: Stack>(
@@ -125,10 +153,17 @@ pub(super) fn discard_sealed<S: Stack>(world: &mut World<Zab<S>>, member: usize)
     }
 }
 
-pub(super) fn read_failed<S: Stack>(world: &mut World<Zab<S>>, member: usize, error: &SnapshotError) {
+pub(super) fn read_failed<S: Stack>(
+    world: &mut World<Zab<S>>,
+    member: usize,
+    error: &SnapshotError,
+) {
     match error {
         SnapshotError::Disk(disk_error) => log_thread::disk_failed(world, member, disk_error),
-        other => world.violate(crate::Invariant::SnapshotIntegrity, format!("member {}: {other}", member + 1)),
+        other => world.violate(
+            crate::Invariant::SnapshotIntegrity,
+            format!("member {}: {other}", member + 1),
+        ),
     }
 }
 

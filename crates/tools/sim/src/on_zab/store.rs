@@ -8,14 +8,17 @@ use crate::system_under_test::Store;
 use crate::world::World;
 use bytes::Bytes;
 use checker::{Invariant, RecoveredState};
-use consensus::{Entry, Fetch, Instant, NodeId, Persist, Position, Restore, Snapshot, StateMachine};
+use consensus::{
+    Entry, Fetch, Instant, NodeId, Persist, Position, Restore, Snapshot, StateMachine,
+};
 use replica::{Codec, Undecodable};
 use std::time::Duration;
 use storage::repair::Damage;
 use storage::{DiskError, DiskOperation, FileSystem};
 use zookeeper_storage::{
-    Lock, Log, LogError, LogReader, MergeError, OpenError, PublishedSnapshot, Recovered, RepairPolicy, SnapshotError,
-    SnapshotReceiver, SnapshotWriter, Snapshots, SyncedTemporarySnapshot,
+    Lock, Log, LogError, LogReader, MergeError, OpenError, PublishedSnapshot, Recovered,
+    RepairPolicy, SnapshotError, SnapshotReceiver, SnapshotWriter, Snapshots,
+    SyncedTemporarySnapshot,
 };
 
 /// Marker file with which an operator declares an empty data directory to be a new server.
@@ -54,7 +57,12 @@ impl ZabStore {
     }
 
     /// Writes a snapshot from a leader.
-    pub(super) fn receive(&mut self, from: NodeId, position: Position, bytes: &[u8]) -> Result<(), SnapshotError> {
+    pub(super) fn receive(
+        &mut self,
+        from: NodeId,
+        position: Position,
+        bytes: &[u8],
+    ) -> Result<(), SnapshotError> {
         if let Some(earlier) = self.receiving.take() {
             earlier.discard()?;
         }
@@ -69,7 +77,11 @@ impl ZabStore {
     }
 
     /// Replaces all data with an uploaded snapshot.
-    pub(super) fn replace(&mut self, position: Position, snapshot: &Bytes) -> Result<(), DiskError> {
+    pub(super) fn replace(
+        &mut self,
+        position: Position,
+        snapshot: &Bytes,
+    ) -> Result<(), DiskError> {
         let mut writer = self.snapshots.take(position)?;
         writer.write(snapshot)?;
         self.log.install(writer.finish()?, Position::ZERO).map(drop)
@@ -160,12 +172,18 @@ fn read_all(durable: &PublishedSnapshot) -> Result<Vec<Bytes>, SnapshotError> {
     Ok(chunks)
 }
 
-pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option<(ZabStore, RecoveredState)> {
+pub(super) fn open<S: Stack>(
+    world: &mut World<Zab<S>>,
+    member: usize,
+) -> Option<(ZabStore, RecoveredState)> {
     let disk = world.members[member].disk.clone();
     let options = world.plan.config.storage;
     if !options.autocreate && !world.members[member].has_started {
         // The operator marks this server as new.
-        let marked = disk.create_dir("").and_then(|()| disk.create(INITIALIZE)).and_then(|_| disk.sync_dir(""));
+        let marked = disk
+            .create_dir("")
+            .and_then(|()| disk.create(INITIALIZE))
+            .and_then(|_| disk.sync_dir(""));
         if let Err(error) = marked
             && error.kind() != std::io::ErrorKind::AlreadyExists
         {
@@ -175,12 +193,17 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
     }
     // A millisecond counts as a day, so that the limit on repairs stops no server.
     let now = world.time.now().since(Instant::ZERO) * 86_400_000;
-    let opened =
-        zookeeper_storage::open_and_repair(disk.disk(), disk.disk(), options, RepairPolicy { has_peers: true, now }, || {
+    let opened = zookeeper_storage::open_and_repair(
+        disk.disk(),
+        disk.disk(),
+        options,
+        RepairPolicy { has_peers: true, now },
+        || {
             let mut empty = S::Machine::empty();
             let mut cursor = empty.begin_snapshot();
             std::iter::from_fn(|| empty.snapshot_chunk(&mut cursor, 1 << 10)).collect()
-        });
+        },
+    );
     let store = match opened {
         Ok(store) => store,
         Err(error) => {
@@ -199,9 +222,12 @@ pub(super) fn open<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option
         }
     };
     world.checker.borrow_mut().check_fetched(member, &entries);
-    // If the log begins with the first transaction of an epoch, the base is the last entry before that epoch.
+    // If the log begins with the first transaction of an epoch, the base is the last entry before
+    // that epoch.
     let first = entries.first().map(|entry| entry.position).filter(|_| recovered.base.index == 0);
-    let base = first.and_then(|first| world.checker.borrow().histories.position_before(first)).unwrap_or(recovered.base);
+    let base = first
+        .and_then(|first| world.checker.borrow().histories.position_before(first))
+        .unwrap_or(recovered.base);
     let state = RecoveredState {
         hard_state: recovered.hard_state,
         base,
@@ -233,7 +259,11 @@ fn runs(entries: &[Entry], base: Position) -> Vec<(Position, u64)> {
     let mut runs: Vec<(Position, u64)> = Vec::new();
     for position in entries.iter().map(|entry| entry.position).filter(|&position| position > base) {
         match runs.last_mut() {
-            Some((first, length)) if position == Position::new(first.epoch, first.index + *length) => *length += 1,
+            Some((first, length))
+                if position == Position::new(first.epoch, first.index + *length) =>
+            {
+                *length += 1
+            }
             _ => runs.push((position, 1)),
         }
     }
@@ -244,21 +274,35 @@ fn open_failed<S: Stack>(world: &mut World<Zab<S>>, member: usize, error: &OpenE
     match error {
         OpenError::Disk(disk_error)
         | OpenError::Log(LogError::Disk(disk_error))
-        | OpenError::Snapshot(SnapshotError::Disk(disk_error)) => world.start_failed(member, disk_error),
+        | OpenError::Snapshot(SnapshotError::Disk(disk_error)) => {
+            world.start_failed(member, disk_error)
+        }
         // acceptedEpoch is never damaged, so the server must start.
-        other => world.violate(Invariant::SyncBeforeAck, format!("member {} cannot start: {other}", member + 1)),
+        other => world.violate(
+            Invariant::SyncBeforeAck,
+            format!("member {} cannot start: {other}", member + 1),
+        ),
     }
 }
 
 /// Restores the state machine from the newest snapshot.
-pub(super) fn restore<S: Stack>(world: &mut World<Zab<S>>, member: usize, store: &ZabStore) -> Option<S::Machine> {
-    let Some(newest) = &store.newest else { return Some(world.with_listener(member, S::Machine::empty())) };
+pub(super) fn restore<S: Stack>(
+    world: &mut World<Zab<S>>,
+    member: usize,
+    store: &ZabStore,
+) -> Option<S::Machine> {
+    let Some(newest) = &store.newest else {
+        return Some(world.with_listener(member, S::Machine::empty()));
+    };
     match read_all(newest) {
         Ok(chunks) => log_thread::restore(world, member, chunks),
         Err(error) => {
             match error {
                 SnapshotError::Disk(disk_error) => world.start_failed(member, &disk_error),
-                other => world.violate(Invariant::SnapshotIntegrity, format!("member {}: {other}", member + 1)),
+                other => world.violate(
+                    Invariant::SnapshotIntegrity,
+                    format!("member {}: {other}", member + 1),
+                ),
             }
             None
         }
@@ -277,8 +321,15 @@ pub(super) fn install<S: Stack>(
     let apply = |machine: &mut S::Machine, entry: &Entry| apply::<S>(&codec, machine, entry);
     let common_prefix = world.checker.borrow().synced_prefix(member);
     let store = &mut world.process(member).store;
-    let merged = zookeeper_storage::merge(&store.snapshots, received, entries, |chunks| S::Machine::restore(chunks), apply);
-    let installed = merged.and_then(|(sealed, machine)| Ok((store.log.install(sealed, common_prefix)?, machine)));
+    let merged = zookeeper_storage::merge(
+        &store.snapshots,
+        received,
+        entries,
+        |chunks| S::Machine::restore(chunks),
+        apply,
+    );
+    let installed = merged
+        .and_then(|(sealed, machine)| Ok((store.log.install(sealed, common_prefix)?, machine)));
     match installed {
         Ok((durable, mut machine)) => {
             machine.settle();
@@ -287,7 +338,9 @@ pub(super) fn install<S: Stack>(
             world.checker.borrow_mut().restored(member, machine.applied(), machine.digest());
             Some((Snapshot { position, configuration }, world.with_listener(member, machine)))
         }
-        Err(MergeError::Disk(disk_error) | MergeError::Snapshot(SnapshotError::Disk(disk_error))) => {
+        Err(
+            MergeError::Disk(disk_error) | MergeError::Snapshot(SnapshotError::Disk(disk_error)),
+        ) => {
             log_thread::disk_failed(world, member, &disk_error);
             None
         }
@@ -298,7 +351,11 @@ pub(super) fn install<S: Stack>(
     }
 }
 
-fn apply<S: Stack>(codec: &S::Codec, machine: &mut S::Machine, entry: &Entry) -> Result<(), Undecodable> {
+fn apply<S: Stack>(
+    codec: &S::Codec,
+    machine: &mut S::Machine,
+    entry: &Entry,
+) -> Result<(), Undecodable> {
     match codec.decode(entry)?.command {
         Some(command) => drop(machine.apply(entry.position, command, &mut Vec::new())),
         None => machine.skip(entry.position),

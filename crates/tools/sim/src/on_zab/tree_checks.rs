@@ -1,7 +1,7 @@
 //! Compares the replies and events of [`super::tree_clients`] with the model.
 //!
-//! A reply must match the model at its zxid. By then, the client must have received exactly the events up to that zxid which its
-//! watches and permissions select, in order.
+//! A reply must match the model at its zxid. By then, the client must have received exactly the
+//! events up to that zxid which its watches and permissions select, in order.
 
 use super::Zab;
 use super::checked_tree::ZooKeeperStack;
@@ -27,12 +27,17 @@ type Reply = Result<ReplyBody, i32>;
 /// Waits until all nodes that can expire are gone.
 pub(super) fn await_node_expiry(world: &mut World<Zab<ZooKeeperStack>>, core: &[usize]) {
     for waited in 0.. {
-        let zxid = world.checker.borrow().committed.last().map_or(0, |last| last.position.zxid() as i64);
-        let will_expire = |node: &ModelNode| node.is_due(i64::MAX) || node.stat.ephemeral_owner != 0;
+        let zxid =
+            world.checker.borrow().committed.last().map_or(0, |last| last.position.zxid() as i64);
+        let will_expire =
+            |node: &ModelNode| node.is_due(i64::MAX) || node.stat.ephemeral_owner != 0;
         let nodes = world.clients.tree_history.borrow().model_at(zxid).nodes.clone();
         let Some((path, node)) = nodes.iter().find(|(_, node)| will_expire(node)) else { break };
         if waited == EXPIRY_SECONDS_MAX {
-            return world.violate(Invariant::NodesExpireWhenDue, format!("{path} ({:?}) did not expire", node.mode));
+            return world.violate(
+                Invariant::NodesExpireWhenDue,
+                format!("{path} ({:?}) did not expire", node.mode),
+            );
         }
         if !world.run_until(world.time.now() + Duration::from_secs(1)) {
             return;
@@ -55,33 +60,49 @@ fn last_transaction(checker: &SharedChecker<ZabRules>, zxid: i64) -> i64 {
 
 impl TreeClient {
     /// Checks the events that must precede the reply to `request`.
-    fn check_events(&mut self, history: &TreeHistory, zxid: i64, request: &RequestBody) -> Result<(), CheckError> {
+    fn check_events(
+        &mut self,
+        history: &TreeHistory,
+        zxid: i64,
+        request: &RequestBody,
+    ) -> Result<(), CheckError> {
         let mut expected = match request {
-            RequestBody::SetWatches(restored) => self.missed_events(history.model_at(zxid), restored.relative_zxid),
+            RequestBody::SetWatches(restored) => {
+                self.missed_events(history.model_at(zxid), restored.relative_zxid)
+            }
             _ => Vec::new(),
         };
         let checked = self.connection.checked_zxid.unwrap_or(zxid);
         self.connection.checked_zxid = Some(checked.max(zxid));
         for version in history.versions_between(checked, zxid) {
             let fired = version.triggers.iter().filter(|trigger| self.fire(trigger));
-            expected.extend(fired.map(|trigger| (version.zxid, trigger.kind, trigger.path.clone())));
+            expected
+                .extend(fired.map(|trigger| (version.zxid, trigger.kind, trigger.path.clone())));
         }
         let due = self.connection.events.iter().take_while(|(at, ..)| *at <= zxid).count();
         let received: Vec<WatchEvent> = self.connection.events.drain(..due).collect();
         if received == expected {
             return Ok(());
         }
-        Err((Invariant::WatchesAreReliable, format!("received {received:x?} up to 0x{zxid:x}, expected {expected:x?}")))
+        Err((
+            Invariant::WatchesAreReliable,
+            format!("received {received:x?} up to 0x{zxid:x}, expected {expected:x?}"),
+        ))
     }
 
-    /// Consumes the child watches whose nodes have changed after `zxid`, and are readable. Persistent watches get no missed events.
+    /// Consumes the child watches whose nodes have changed after `zxid`, and are readable.
+    /// Persistent watches get no missed events.
     fn missed_events(&mut self, model: &TreeModel, zxid: i64) -> Vec<WatchEvent> {
         let ids = &self.connection.ids;
         let mut missed = Vec::new();
         self.watches.retain(|(kind, path)| {
             match (kind, model.nodes.get(path)) {
-                (WatchKind::Children, None) => missed.push((-1, WatchEventKind::Deleted, path.clone())),
-                (WatchKind::Children, Some(node)) if node.stat.pzxid > zxid && permits(&node.acl, Permissions::READ, ids) => {
+                (WatchKind::Children, None) => {
+                    missed.push((-1, WatchEventKind::Deleted, path.clone()))
+                }
+                (WatchKind::Children, Some(node))
+                    if node.stat.pzxid > zxid && permits(&node.acl, Permissions::READ, ids) =>
+                {
                     missed.push((-1, WatchEventKind::ChildrenChanged, path.clone()))
                 }
                 _ => return true,
@@ -91,19 +112,24 @@ impl TreeClient {
         missed
     }
 
-    /// Returns whether the client gets an event. A child watch is consumed even without read permission.
+    /// Returns whether the client gets an event. A child watch is consumed even without read
+    /// permission.
     fn fire(&mut self, Trigger { kind, path, acl }: &Trigger) -> bool {
-        let affects_children = matches!(kind, WatchEventKind::ChildrenChanged | WatchEventKind::Deleted);
+        let affects_children =
+            matches!(kind, WatchEventKind::ChildrenChanged | WatchEventKind::Deleted);
         let once = affects_children && self.watches.remove(&(WatchKind::Children, path.clone()));
         let has = |kind, path: &str| self.watches.contains(&(kind, path.to_owned()));
         let mut ancestors = std::iter::successors(Some(path.as_str()), |path| parent(path));
-        let recursive = *kind != WatchEventKind::ChildrenChanged && ancestors.any(|path| has(WatchKind::Recursive, path));
-        (once || recursive || has(WatchKind::Persistent, path)) && permits(acl, Permissions::READ, &self.connection.ids)
+        let recursive = *kind != WatchEventKind::ChildrenChanged
+            && ancestors.any(|path| has(WatchKind::Recursive, path));
+        (once || recursive || has(WatchKind::Persistent, path))
+            && permits(acl, Permissions::READ, &self.connection.ids)
     }
 
     /// Returns the expected reply to a read or a watch request, and updates the watches.
     fn serve(&mut self, model: &TreeModel, request: &RequestBody) -> Result<ReplyBody, ErrorCode> {
-        let kind = |is_recursive| if is_recursive { WatchKind::Recursive } else { WatchKind::Persistent };
+        let kind =
+            |is_recursive| if is_recursive { WatchKind::Recursive } else { WatchKind::Persistent };
         match request {
             RequestBody::Read { op, watch } => {
                 let response = model.read(&self.connection.ids, op)?;
@@ -125,13 +151,23 @@ impl TreeClient {
     }
 }
 
-fn compare(request: &RequestBody, zxid: i64, reply: &Reply, expected: &Reply) -> Result<(), CheckError> {
+fn compare(
+    request: &RequestBody,
+    zxid: i64,
+    reply: &Reply,
+    expected: &Reply,
+) -> Result<(), CheckError> {
     if reply == expected {
         return Ok(());
     }
+    let invariant = if matches!(request, RequestBody::Write(_)) {
+        Invariant::ResponsesAreDurable
+    } else {
+        Invariant::ReadsMatchTheirZxid
+    };
     let invariant =
-        if matches!(request, RequestBody::Write(_)) { Invariant::ResponsesAreDurable } else { Invariant::ReadsMatchTheirZxid };
-    let invariant = permission_invariant([reply, expected].map(|reply| reply.as_ref().err().copied())).unwrap_or(invariant);
+        permission_invariant([reply, expected].map(|reply| reply.as_ref().err().copied()))
+            .unwrap_or(invariant);
     Err((invariant, format!("{request:?} at 0x{zxid:x} returned {reply:?}, expected {expected:?}")))
 }
 
@@ -151,7 +187,12 @@ impl SessionClientsAndPorts {
             }
             FrameFromServer::Reply { zxid, reply, .. } => (last_transaction(checker, zxid), reply),
         };
-        let request = self.tree_client(client).connection.requests.pop_front().expect("the reply's order is already checked");
+        let request = self
+            .tree_client(client)
+            .connection
+            .requests
+            .pop_front()
+            .expect("the reply's order is already checked");
         if matches!(request, RequestBody::Auth { .. }) {
             return compare(&request, zxid, &reply, &Ok(ReplyBody::Done));
         }
@@ -160,7 +201,11 @@ impl SessionClientsAndPorts {
         if error.is_some_and(ends_session) {
             return Ok(());
         }
-        self.count_check(if error == Some(ErrorCode::NoAuth.number()) { "requests denied" } else { "modeled replies" });
+        self.count_check(if error == Some(ErrorCode::NoAuth.number()) {
+            "requests denied"
+        } else {
+            "modeled replies"
+        });
         if let Ok(ReplyBody::Response(OpResponse::Children { children, .. })) = &mut reply {
             children.sort_unstable();
         }
@@ -170,7 +215,9 @@ impl SessionClientsAndPorts {
         let session = session_client.session;
         let rejection = match request {
             RequestBody::Write(_) if session_client.is_read_only => Some(ErrorCode::NotReadOnly),
-            _ if creates_ephemeral(&request) && session_client.lacks_ephemerals => Some(ErrorCode::EphemeralOnLocalSession),
+            _ if creates_ephemeral(&request) && session_client.lacks_ephemerals => {
+                Some(ErrorCode::EphemeralOnLocalSession)
+            }
             _ => None,
         };
         let tree_client = self.tree_client(client);
@@ -179,8 +226,16 @@ impl SessionClientsAndPorts {
             (_, Some(rejection)) => Err(rejection),
             (RequestBody::Write(op), None) => {
                 let sent = (session, op, &tree_client.connection.ids);
-                let write = history.writes.get(&zxid).filter(|(write, _)| (write.session, &write.op, &write.ids) == sent);
-                let missing = || (Invariant::ResponsesAreDurable, format!("{sent:?} is not the write at 0x{zxid:x}: {reply:?}"));
+                let write = history
+                    .writes
+                    .get(&zxid)
+                    .filter(|(write, _)| (write.session, &write.op, &write.ids) == sent);
+                let missing = || {
+                    (
+                        Invariant::ResponsesAreDurable,
+                        format!("{sent:?} is not the write at 0x{zxid:x}: {reply:?}"),
+                    )
+                };
                 write.ok_or_else(missing)?.1.clone().map(ReplyBody::Response)
             }
             _ => tree_client.serve(history.model_at(zxid), &request),

@@ -1,5 +1,6 @@
-//! Session clients that share a few nodes. They list children, change ACLs, create every kind of node, set child, persistent and
-//! recursive watches, and accept read-only servers. [`super::tree_checks`] checks their replies and events.
+//! Session clients that share a few nodes. They list children, change ACLs, create every kind of
+//! node, set child, persistent and recursive watches, and accept read-only servers.
+//! [`super::tree_checks`] checks their replies and events.
 
 use super::checked_tree::ZooKeeperStack;
 use super::session_clients::{PendingRequest, SessionClientsAndPorts, SessionOperation, open_acl};
@@ -14,15 +15,20 @@ use bytes::BytesMut;
 use consensus::{Instant, Rng};
 use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
-use znodes::{Acl, AddMode, CreateMode, Id, Permissions, QueryOp, SetWatches, WatchEventKind, WatcherType, WriteOp};
+use znodes::{
+    Acl, AddMode, CreateMode, Id, Permissions, QueryOp, SetWatches, WatchEventKind, WatcherType,
+    WriteOp,
+};
 use zookeeper_wire::client::{RequestBody, RequestWithHeader, xid};
 use zookeeper_wire::opcode;
 
 /// Number of these clients.
 pub(super) const TREE_CLIENTS: usize = 3;
 /// The credentials and the digest of each user.
-const USERS: [(&str, &str); 2] =
-    [("alice:secret", "alice:aYXlLOpEooaV1cRAvUL1fp9Qt7E="), ("bob:secret", "bob:fyVmFCwVbTJYrznoSu1koqYEYF0=")];
+const USERS: [(&str, &str); 2] = [
+    ("alice:secret", "alice:aYXlLOpEooaV1cRAvUL1fp9Qt7E="),
+    ("bob:secret", "bob:fyVmFCwVbTJYrznoSu1koqYEYF0="),
+];
 
 #[derive(Debug, Default)]
 pub(super) struct TreeClient {
@@ -63,7 +69,13 @@ pub(super) fn send_tree_requests(world: &mut World<Zab<ZooKeeperStack>>, client:
             let mut bytes = BytesMut::new();
             for _ in 0..=world.clients.rng.below(4) {
                 let request = world.clients.random_tree_request(&world.plan, client);
-                world.clients.add_tree_request(&mut world.trace, world.time.now(), client, request, &mut bytes);
+                world.clients.add_tree_request(
+                    &mut world.trace,
+                    world.time.now(),
+                    client,
+                    request,
+                    &mut bytes,
+                );
             }
             session_clients::send_bytes(world, client, bytes);
         }
@@ -75,12 +87,18 @@ fn random_create_mode(plan: &Plan<Zab<ZooKeeperStack>>, rng: &mut Rng) -> (Creat
         0 => (CreateMode::Ephemeral { sequential: false }, opcode::CREATE2),
         1..3 => (CreateMode::Persistent { sequential: false }, opcode::CREATE2),
         3..5 => (CreateMode::Container, opcode::CREATE_CONTAINER),
-        _ => (CreateMode::Ttl { ttl: pick(rng, &[100, 400, 2_000]), sequential: false }, opcode::CREATE_TTL),
+        _ => (
+            CreateMode::Ttl { ttl: pick(rng, &[100, 400, 2_000]), sequential: false },
+            opcode::CREATE_TTL,
+        ),
     }
 }
 
 pub(super) fn creates_ephemeral(request: &RequestBody) -> bool {
-    matches!(request, RequestBody::Write(WriteOp::Create { mode: CreateMode::Ephemeral { .. }, .. }))
+    matches!(
+        request,
+        RequestBody::Write(WriteOp::Create { mode: CreateMode::Ephemeral { .. }, .. })
+    )
 }
 
 fn identity(scheme: &str, id: &str) -> Id {
@@ -100,15 +118,30 @@ impl SessionClientsAndPorts {
         let user = pick(&mut self.rng, &[None, Some(USERS[0]), Some(USERS[0]), Some(USERS[1])]);
         let relative_zxid = self.session_clients[client].last_zxid;
         let tree_client = self.tree_client(client);
-        let ids = [identity("ip", &address.to_string())].into_iter().chain(user.map(|(_, digest)| identity("digest", digest)));
+        let ids = [identity("ip", &address.to_string())]
+            .into_iter()
+            .chain(user.map(|(_, digest)| identity("digest", digest)));
         tree_client.connection = TreeConnection { ids: ids.collect(), ..TreeConnection::default() };
-        let paths =
-            |wanted| tree_client.watches.iter().filter(|(kind, _)| *kind == wanted).map(|(_, path)| path.clone()).collect();
+        let paths = |wanted| {
+            tree_client
+                .watches
+                .iter()
+                .filter(|(kind, _)| *kind == wanted)
+                .map(|(_, path)| path.clone())
+                .collect()
+        };
         let [child, persistent, persistent_recursive] =
             [WatchKind::Children, WatchKind::Persistent, WatchKind::Recursive].map(paths);
         if let Some((credentials, _)) = user {
-            let request = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(credentials.into()) };
-            self.add_tree_request(trace, now, client, RequestWithHeader { xid: xid::AUTH, op: opcode::AUTH, request }, bytes);
+            let request =
+                RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(credentials.into()) };
+            self.add_tree_request(
+                trace,
+                now,
+                client,
+                RequestWithHeader { xid: xid::AUTH, op: opcode::AUTH, request },
+                bytes,
+            );
         }
         let request = RequestBody::SetWatches(SetWatches {
             relative_zxid,
@@ -126,7 +159,11 @@ impl SessionClientsAndPorts {
         );
     }
 
-    fn random_tree_request(&mut self, plan: &Plan<Zab<ZooKeeperStack>>, client: usize) -> RequestWithHeader {
+    fn random_tree_request(
+        &mut self,
+        plan: &Plan<Zab<ZooKeeperStack>>,
+        client: usize,
+    ) -> RequestWithHeader {
         self.session_clients[client].xid += 1;
         let xid = self.session_clients[client].xid;
         let (path, exists) = self.random_path();
@@ -137,22 +174,35 @@ impl SessionClientsAndPorts {
         let version = pick(rng, &[-1, -1, -1, 0, 1]);
         let (mode, watcher_type) = pick(
             rng,
-            &[(AddMode::Persistent, WatcherType::Persistent), (AddMode::PersistentRecursive, WatcherType::PersistentRecursive)],
+            &[
+                (AddMode::Persistent, WatcherType::Persistent),
+                (AddMode::PersistentRecursive, WatcherType::PersistentRecursive),
+            ],
         );
         match (rng.below(24), last_read) {
             (0..9, _) if !exists => {
                 let (mode, op) = random_create_mode(plan, &mut self.rng);
-                RequestWithHeader::write(xid, WriteOp::Create { path, data, acl: self.random_acl(plan), mode, op })
+                RequestWithHeader::write(
+                    xid,
+                    WriteOp::Create { path, data, acl: self.random_acl(plan), mode, op },
+                )
             }
             (0..4, _) => RequestWithHeader::write(xid, WriteOp::Delete { path, version }),
             (4..9, _) => RequestWithHeader::write(xid, WriteOp::SetData { path, data, version }),
-            (9..11, _) => RequestWithHeader::write(xid, WriteOp::SetAcl { path, acl: self.random_acl(plan), version }),
-            (11..13, _) if has_watches => {
-                RequestWithHeader { xid, op: opcode::ADD_WATCH, request: RequestBody::AddWatch { path, mode } }
-            }
-            (13..15, _) if has_watches => {
-                RequestWithHeader { xid, op: opcode::REMOVE_WATCHES, request: RequestBody::RemoveWatches { path, watcher_type } }
-            }
+            (9..11, _) => RequestWithHeader::write(
+                xid,
+                WriteOp::SetAcl { path, acl: self.random_acl(plan), version },
+            ),
+            (11..13, _) if has_watches => RequestWithHeader {
+                xid,
+                op: opcode::ADD_WATCH,
+                request: RequestBody::AddWatch { path, mode },
+            },
+            (13..15, _) if has_watches => RequestWithHeader {
+                xid,
+                op: opcode::REMOVE_WATCHES,
+                request: RequestBody::RemoveWatches { path, watcher_type },
+            },
             (15, _) => RequestWithHeader::read(xid, QueryOp::GetAcl { path }, false),
             (16, _) => RequestWithHeader::read(xid, QueryOp::GetData { path }, false),
             // A client thread can serve a repeated read.
@@ -167,7 +217,9 @@ impl SessionClientsAndPorts {
         let rng = &mut self.rng;
         let nodes = &history.model_at(i64::MAX).nodes;
         let mut path = pick(rng, &PATHS);
-        while let Some(missing) = parent(path).filter(|&parent| !nodes.contains_key(parent) && rng.one_in(7, 8)) {
+        while let Some(missing) =
+            parent(path).filter(|&parent| !nodes.contains_key(parent) && rng.one_in(7, 8))
+        {
             path = missing;
         }
         (path.to_owned(), nodes.contains_key(path) != rng.one_in(1, 10))
@@ -196,7 +248,9 @@ impl SessionClientsAndPorts {
         bytes: &mut BytesMut,
     ) {
         let session_client = &mut self.session_clients[client];
-        trace.record(now, 16, || format!("client {client} in session {:x}: {request:?}", session_client.session));
+        trace.record(now, 16, || {
+            format!("client {client} in session {:x}: {request:?}", session_client.session)
+        });
         request.encode(bytes);
         session_client.pending.push_back(PendingRequest {
             xid: request.xid,
@@ -212,6 +266,9 @@ impl SessionClientsAndPorts {
     }
 
     pub(super) fn tree_client(&mut self, client: usize) -> &mut TreeClient {
-        self.session_clients[client].tree_client.as_mut().expect("the client uses the modeled nodes")
+        self.session_clients[client]
+            .tree_client
+            .as_mut()
+            .expect("the client uses the modeled nodes")
     }
 }

@@ -1,6 +1,7 @@
 //! The state of the [`TreeModel`] at every zxid that a leader has assigned.
 //!
-//! The history branches where a leader's transactions were discarded. A read-only server may serve such a branch.
+//! The history branches where a leader's transactions were discarded. A read-only server may serve
+//! such a branch.
 
 use super::prepared_requests::PreparedRequests;
 use super::session_checks::{CheckError, ends_session};
@@ -56,17 +57,30 @@ impl Default for TreeHistory {
 }
 
 impl TreeHistory {
-    /// Records and checks a transaction of a leader whose tree is at `applied`. `request` is `None` if it is not modeled.
-    pub(super) fn on_prepared(&mut self, applied: Position, request: Option<ClientWriteRequest>, txn: &Txn) {
+    /// Records and checks a transaction of a leader whose tree is at `applied`. `request` is `None`
+    /// if it is not modeled.
+    pub(super) fn on_prepared(
+        &mut self,
+        applied: Position,
+        request: Option<ClientWriteRequest>,
+        txn: &Txn,
+    ) {
         let zxid = txn.header.position.zxid() as i64;
-        let previous = self.version_at(if txn.header.position.index > 1 { zxid - 1 } else { applied.zxid() as i64 });
+        let previous = self.version_at(if txn.header.position.index > 1 {
+            zxid - 1
+        } else {
+            applied.zxid() as i64
+        });
         self.by_zxid.insert(zxid, previous);
         if let Some(earlier) = self.prepared.insert(applied, &txn.header) {
-            let detail = format!("the request of {:?} is already in the history at {earlier}", txn.header);
+            let detail =
+                format!("the request of {:?} is already in the history at {earlier}", txn.header);
             self.violation.get_or_insert((Invariant::AppliedOnce, detail));
         }
         match &txn.change {
-            Change::SetData { path, .. } => self.pending_set_data.insert(txn.header.position, path.clone()),
+            Change::SetData { path, .. } => {
+                self.pending_set_data.insert(txn.header.position, path.clone())
+            }
             _ => self.pending_set_data.remove(&txn.header.position),
         };
         if matches!(txn.change, Change::CreateSession { .. }) {
@@ -80,9 +94,17 @@ impl TreeHistory {
         let expected = response.as_ref().err().map(|error| error.number());
         let is_expiry = matches!(request.op, WriteOp::DeleteContainer { .. });
         if error != expected {
-            let invariant = if is_expiry { Invariant::NodesExpireWhenDue } else { Invariant::StateMachineSafety };
-            let detail = format!("{request:?} at 0x{zxid:x} became {:?}, expected {response:?}", txn.change);
-            self.violation.get_or_insert((permission_invariant([error, expected]).unwrap_or(invariant), detail));
+            let invariant = if is_expiry {
+                Invariant::NodesExpireWhenDue
+            } else {
+                Invariant::StateMachineSafety
+            };
+            let detail =
+                format!("{request:?} at 0x{zxid:x} became {:?}, expected {response:?}", txn.change);
+            self.violation.get_or_insert((
+                permission_invariant([error, expected]).unwrap_or(invariant),
+                detail,
+            ));
         }
         if response.is_ok() {
             self.expired_nodes += u64::from(is_expiry);
@@ -97,9 +119,14 @@ impl TreeHistory {
     }
 
     /// The versions after `from` that lead to `to`, in order.
-    pub(super) fn versions_between(&self, from: i64, to: i64) -> impl Iterator<Item = &TreeVersion> {
+    pub(super) fn versions_between(
+        &self,
+        from: i64,
+        to: i64,
+    ) -> impl Iterator<Item = &TreeVersion> {
         let newest = &self.versions[self.version_at(to)];
-        let ancestors = std::iter::successors(Some(newest), |version| Some(&self.versions[version.previous]));
+        let ancestors =
+            std::iter::successors(Some(newest), |version| Some(&self.versions[version.previous]));
         ancestors.take_while(|version| version.zxid > from).collect::<Vec<_>>().into_iter().rev()
     }
 

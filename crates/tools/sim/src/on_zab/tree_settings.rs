@@ -31,7 +31,11 @@ pub(super) fn settings(member: usize, plan: &Plan<Zab<ZooKeeperStack>>) -> znode
         local_sessions: plan.uses(Feature::LocalSessions),
         upgrade_local_sessions: plan.uses(Feature::SessionUpgrades),
         // Frequent scans and slow deletions, so that clients write in between.
-        container_check_interval: Duration::from_millis(if plan.uses(Feature::ExpiringNodes) { 500 } else { 60_000 }),
+        container_check_interval: Duration::from_millis(if plan.uses(Feature::ExpiringNodes) {
+            500
+        } else {
+            60_000
+        }),
         containers_per_minute: 60,
         ..super::checked_tree::settings()
     }

@@ -69,7 +69,10 @@ impl Copier {
         let existing = visits.iter().filter(|visit| !visit.is_new);
         let mut on_target: Vec<RequestWithHeader> =
             existing.map(|visit| exists(self.target.absolute_path(&visit.path))).collect();
-        let (on_source, on_target) = try_join!(self.source.send_batch(&mut on_source), self.target.send_batch(&mut on_target))?;
+        let (on_source, on_target) = try_join!(
+            self.source.send_batch(&mut on_source),
+            self.target.send_batch(&mut on_target)
+        )?;
         let mut on_target = on_target.into_iter();
         let mut compared = Comparison::default();
         let mut pairs = VecDeque::new();
@@ -77,10 +80,13 @@ impl Copier {
             let on_target = if is_new { None } else { on_target.next() };
             match stats(on_source, on_target) {
                 Err(error) => self.progress.record_failure(&path, &format!("{error:#}")),
-                Ok((Some(source), target)) if !is_ephemeral(&source) => pairs.push_back(NodePair { path, source, target }),
+                Ok((Some(source), target)) if !is_ephemeral(&source) => {
+                    pairs.push_back(NodePair { path, source, target })
+                }
                 Ok((source, target)) => {
                     self.progress.ephemeral += u64::from(source.is_some());
-                    // If the source node is ephemeral, the target may have an unrelated node at that path. Keep it.
+                    // If the source node is ephemeral, the target may have an unrelated node at
+                    // that path. Keep it.
                     if source.is_none() && target.is_some_and(|stat| !is_ephemeral(&stat)) {
                         compared.deleted.push(path);
                     }
@@ -103,10 +109,15 @@ impl Copier {
     }
 
     async fn compare_contents(&mut self, pairs: Vec<NodePair>) -> Result<Vec<PendingParent>> {
-        let mut on_source: Vec<RequestWithHeader> = pairs.iter().flat_map(|pair| read(&self.source, &pair.path)).collect();
+        let mut on_source: Vec<RequestWithHeader> =
+            pairs.iter().flat_map(|pair| read(&self.source, &pair.path)).collect();
         let existing = pairs.iter().filter(|pair| pair.target.is_some());
-        let mut on_target: Vec<RequestWithHeader> = existing.flat_map(|pair| read(&self.target, &pair.path)).collect();
-        let (on_source, on_target) = try_join!(self.source.send_batch(&mut on_source), self.target.send_batch(&mut on_target))?;
+        let mut on_target: Vec<RequestWithHeader> =
+            existing.flat_map(|pair| read(&self.target, &pair.path)).collect();
+        let (on_source, on_target) = try_join!(
+            self.source.send_batch(&mut on_source),
+            self.target.send_batch(&mut on_target)
+        )?;
         let mut on_source = on_source.into_iter();
         let mut on_target = on_target.into_iter();
         let mut parents = Vec::new();
@@ -128,7 +139,8 @@ impl Copier {
             if access::hides_hashes(&desired.acl) {
                 self.progress.record_failure(
                     &path,
-                    "password hashes in the ACL are hidden; use --auth with an identity that has ADMIN permission",
+                    "password hashes in the ACL are hidden; use --auth with an identity that has \
+                     ADMIN permission",
                 );
                 continue;
             }
@@ -136,12 +148,17 @@ impl Copier {
                 None => writes.push(self.creation(&path, &source, desired)),
                 Some((stat, Ok(current))) => {
                     if self.mode != PassMode::Check {
-                        self.progress.record_node_type(&path, source.ephemeral_owner == stat.ephemeral_owner);
+                        self.progress.record_node_type(
+                            &path,
+                            source.ephemeral_owner == stat.ephemeral_owner,
+                        );
                         lagging.extend(self.lagging_counter(&path, &source, stat));
                     }
                     writes.extend(self.changes(&path, stat, desired, current));
                 }
-                Some((_, Err(error))) if error.is(ErrorCode::NoNode) => _ = self.retry_paths.insert(path.clone()),
+                Some((_, Err(error))) if error.is(ErrorCode::NoNode) => {
+                    _ = self.retry_paths.insert(path.clone())
+                }
                 Some((_, Err(error))) => {
                     self.progress.record_failure(&path, &read_error("target", error));
                 }
@@ -149,7 +166,9 @@ impl Copier {
             let is_new = current.is_none();
             let children = current.map_or(0, |(stat, _)| stat.num_children);
             // A subtree that is missing on the target cannot conflict.
-            if (source.num_children > 0 || children > 0) && !(is_new && self.mode == PassMode::Check) {
+            if (source.num_children > 0 || children > 0)
+                && !(is_new && self.mode == PassMode::Check)
+            {
                 parents.push(PendingParent { path, children: source.num_children, is_new });
             }
         }
@@ -162,14 +181,28 @@ impl Copier {
     fn creation(&self, path: &str, source: &Stat, desired: NodeDataAndAcl) -> Write {
         let (mode, op) = match EphemeralOwner::decode(source.ephemeral_owner, true) {
             EphemeralOwner::Container => (CreateMode::Container, opcode::CREATE_CONTAINER),
-            EphemeralOwner::Ttl(ttl) if !self.lacks_ttl => (CreateMode::Ttl { ttl, sequential: false }, opcode::CREATE_TTL),
+            EphemeralOwner::Ttl(ttl) if !self.lacks_ttl => {
+                (CreateMode::Ttl { ttl, sequential: false }, opcode::CREATE_TTL)
+            }
             _ => (CreateMode::Persistent { sequential: false }, opcode::CREATE),
         };
-        let op = WriteOp::Create { path: self.target.absolute_path(path), data: desired.data, acl: desired.acl, mode, op };
+        let op = WriteOp::Create {
+            path: self.target.absolute_path(path),
+            data: desired.data,
+            acl: desired.acl,
+            mode,
+            op,
+        };
         Write { path: path.to_owned(), op }
     }
 
-    fn changes(&self, path: &str, target: &Stat, desired: NodeDataAndAcl, current: &NodeDataAndAcl) -> Vec<Write> {
+    fn changes(
+        &self,
+        path: &str,
+        target: &Stat,
+        desired: NodeDataAndAcl,
+        current: &NodeDataAndAcl,
+    ) -> Vec<Write> {
         // The root always exists. If it was never modified, treat it as absent.
         if self.mode == PassMode::Check && target.mzxid == 0 && target.aversion == 0 {
             return Vec::new();
@@ -177,22 +210,29 @@ impl Copier {
         let mut writes = Vec::new();
         let target_path = self.target.absolute_path(path);
         if desired.data != current.data {
-            let op = WriteOp::SetData { path: target_path.clone(), data: desired.data, version: -1 };
+            let op =
+                WriteOp::SetData { path: target_path.clone(), data: desired.data, version: -1 };
             writes.push(Write { path: path.to_owned(), op });
         }
         if desired.acl != current.acl {
-            writes
-                .push(Write { path: path.to_owned(), op: WriteOp::SetAcl { path: target_path, acl: desired.acl, version: -1 } });
+            writes.push(Write {
+                path: path.to_owned(),
+                op: WriteOp::SetAcl { path: target_path, acl: desired.acl, version: -1 },
+            });
         }
         writes
     }
 
-    /// Performs or reports the writes, depending on the mode. Returns the nodes that could not be created.
+    /// Performs or reports the writes, depending on the mode. Returns the nodes that could not be
+    /// created.
     async fn write(&mut self, mut writes: Vec<Write>) -> Result<Vec<String>> {
         let mut missing = Vec::new();
         match self.mode {
             PassMode::Check => {
-                writes.iter().filter(|write| !is_creation(write)).for_each(|write| self.progress.record_conflict(&write.path));
+                writes
+                    .iter()
+                    .filter(|write| !is_creation(write))
+                    .for_each(|write| self.progress.record_conflict(&write.path));
                 return Ok(missing);
             }
             PassMode::DryRun => {
@@ -216,7 +256,8 @@ impl Copier {
                     continue;
                 };
                 if error.is(ErrorCode::NodeExists) {
-                    // Written by us before a connection was lost, or by another client. Compare it again.
+                    // Written by us before a connection was lost, or by another client. Compare it
+                    // again.
                     self.retry_later(write);
                     continue;
                 }
@@ -226,8 +267,10 @@ impl Copier {
                 if error.is(ErrorCode::NoNode) {
                     self.retry_later(write);
                 } else if error.is(ErrorCode::Unimplemented) && is_container_or_ttl(&write.op) {
-                    // TTL nodes need extendedTypesEnabled on the target, and containers need ZooKeeper 3.5.
-                    self.lacks_ttl |= matches!(write.op, WriteOp::Create { mode: CreateMode::Ttl { .. }, .. });
+                    // TTL nodes need extendedTypesEnabled on the target, and containers need
+                    // ZooKeeper 3.5.
+                    self.lacks_ttl |=
+                        matches!(write.op, WriteOp::Create { mode: CreateMode::Ttl { .. }, .. });
                     make_persistent(&mut write.op);
                     missing.pop();
                     as_persistent.push(write);
@@ -252,7 +295,10 @@ impl Copier {
 }
 
 /// Returns the stats on the source and on the target.
-fn stats(on_source: ServerReply, on_target: Option<ServerReply>) -> Result<(Option<Stat>, Option<Stat>)> {
+fn stats(
+    on_source: ServerReply,
+    on_target: Option<ServerReply>,
+) -> Result<(Option<Stat>, Option<Stat>)> {
     let source = stat(on_source, "source")?;
     let target = match on_target {
         Some(reply) => stat(reply, "target")?,
@@ -276,20 +322,26 @@ fn read_error(side: &str, error: &TreeRequestError) -> String {
 }
 
 fn size(pair: &NodePair) -> i64 {
-    i64::from(pair.source.data_length) + pair.target.map_or(0, |target| i64::from(target.data_length))
+    i64::from(pair.source.data_length)
+        + pair.target.map_or(0, |target| i64::from(target.data_length))
 }
 
 fn read(tree: &TreeClient, path: &str) -> [RequestWithHeader; 2] {
     let path = tree.absolute_path(path);
-    [QueryOp::GetData { path: path.clone() }, QueryOp::GetAcl { path }].map(|op| RequestWithHeader::read(0, op, false))
+    [QueryOp::GetData { path: path.clone() }, QueryOp::GetAcl { path }]
+        .map(|op| RequestWithHeader::read(0, op, false))
 }
 
-fn contents(data: Option<ServerReply>, acl: Option<ServerReply>) -> Result<NodeDataAndAcl, TreeRequestError> {
+fn contents(
+    data: Option<ServerReply>,
+    acl: Option<ServerReply>,
+) -> Result<NodeDataAndAcl, TreeRequestError> {
     let unexpected_reply = || TreeRequestError::ConnectionLost(UNEXPECTED_REPLY.to_owned());
     match (data.ok_or_else(unexpected_reply)??, acl.ok_or_else(unexpected_reply)??) {
-        (ReplyBody::Response(OpResponse::Data { data, .. }), ReplyBody::Response(OpResponse::Acl { acl, .. })) => {
-            Ok(NodeDataAndAcl { data, acl })
-        }
+        (
+            ReplyBody::Response(OpResponse::Data { data, .. }),
+            ReplyBody::Response(OpResponse::Acl { acl, .. }),
+        ) => Ok(NodeDataAndAcl { data, acl }),
         _ => Err(unexpected_reply()),
     }
 }
@@ -315,10 +367,16 @@ fn write_error(op: &WriteOp, error: &TreeRequestError) -> String {
             WriteOp::Create { data: Some(data), .. } | WriteOp::SetData { data: Some(data), .. },
             TreeRequestError::ConnectionLost(write_error),
         ) => {
-            format!("the target did not accept {} bytes of data ({write_error}); try raising its jute.maxbuffer", data.len())
+            format!(
+                "the target did not accept {} bytes of data ({write_error}); try raising its \
+                 jute.maxbuffer",
+                data.len()
+            )
         }
         (_, error) if error.is(ErrorCode::InvalidAcl) => {
-            "the target does not support a scheme in the ACL; configure the same authProvider on its servers".to_owned()
+            "the target does not support a scheme in the ACL; configure the same authProvider on \
+             its servers"
+                .to_owned()
         }
         (_, error) => format!("cannot write to the target: {}", error.message()),
     }

@@ -18,7 +18,8 @@ pub struct CopyArgs {
     /// Overwrite the data and ACLs of target nodes that differ from the source
     #[arg(long)]
     pub(crate) overwrite: bool,
-    /// Permanently delete target nodes that do not exist on the source, except ephemeral nodes and their ancestors
+    /// Permanently delete target nodes that do not exist on the source, except ephemeral nodes and
+    /// their ancestors
     #[arg(long)]
     pub delete: bool,
     /// Keep copying changes until Ctrl-C
@@ -43,7 +44,12 @@ pub struct CopyArgs {
     #[arg(long, value_name = "FILE", help_heading = "Source")]
     from_jaas: Option<PathBuf>,
     /// Like --sasl, for the source only
-    #[arg(long, value_name = "USER:PASSWORD", conflicts_with = "from_jaas", help_heading = "Source")]
+    #[arg(
+        long,
+        value_name = "USER:PASSWORD",
+        conflicts_with = "from_jaas",
+        help_heading = "Source"
+    )]
     from_sasl: Option<String>,
     /// Like --auth, for the source only
     #[arg(long, value_name = "SCHEME:CREDENTIALS", value_parser = identity, help_heading = "Source")]
@@ -63,7 +69,8 @@ pub struct CopyArgs {
 }
 
 impl CopyArgs {
-    /// Loads the settings for the source and the target. An option for one side replaces the shared options of its kind.
+    /// Loads the settings for the source and the target. An option for one side replaces the shared
+    /// options of its kind.
     pub(super) fn connection_args(&self, shared: &ConnectionArgs) -> Result<[ConnectionArgs; 2]> {
         let from = SecurityArgs {
             client_configuration: self.from_configuration.clone(),
@@ -80,11 +87,19 @@ impl CopyArgs {
         let to_properties = to.properties(&shared_properties)?;
         use_krb5_conf(&[&from_properties, &to_properties])?;
         let digest = shared.load_digest()?;
-        let load = |side, own: &SecurityArgs, properties, auth: &[AuthCredentials]| -> Result<ConnectionArgs> {
+        let load = |side,
+                    own: &SecurityArgs,
+                    properties,
+                    auth: &[AuthCredentials]|
+         -> Result<ConnectionArgs> {
             let tls = (self.plain != Some(side)).then_some(&shared.encryption);
             let security = own.load_side(&shared.security_args, tls, properties)?;
             let args = ConnectionArgs { security, digest: digest.clone(), ..shared.clone() };
-            Ok(if auth.is_empty() { args } else { ConnectionArgs { digest: None, auth: auth.to_vec(), ..args } })
+            Ok(if auth.is_empty() {
+                args
+            } else {
+                ConnectionArgs { digest: None, auth: auth.to_vec(), ..args }
+            })
         };
         Ok([
             load(CopySide::From, &from, from_properties, &self.from_auth)?,

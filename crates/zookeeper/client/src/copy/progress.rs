@@ -37,7 +37,12 @@ impl NodeCountWithExamples {
     /// Formats the count and the examples on one line.
     fn line(&self, singular: &str, plural: &str) -> String {
         let names = self.text(", ");
-        format!("{} {}: {}", self.count, if self.count == 1 { singular } else { plural }, names.trim_start_matches(", "))
+        format!(
+            "{} {}: {}",
+            self.count,
+            if self.count == 1 { singular } else { plural },
+            names.trim_start_matches(", ")
+        )
     }
 }
 
@@ -65,7 +70,8 @@ pub(super) struct CopyProgress {
     pub(super) ephemeral: u64,
     /// Nodes that were written.
     pub(super) written: u64,
-    /// Written nodes that no watch had reported. An earlier pass should have written them, if there was one.
+    /// Written nodes that no watch had reported. An earlier pass should have written them, if there
+    /// was one.
     pub(super) stale: u64,
     type_mismatches: NodeCountWithExamples,
     target_only: NodeCountWithExamples,
@@ -85,7 +91,9 @@ impl CopyProgress {
             json,
             started: Instant::now(),
             pass_started: Instant::now(),
-            spinner: spinner.with_style(ProgressStyle::with_template("{spinner} {msg}").expect("valid progress template")),
+            spinner: spinner.with_style(
+                ProgressStyle::with_template("{spinner} {msg}").expect("valid progress template"),
+            ),
             follows: false,
             created: 0,
             bytes: 0,
@@ -111,7 +119,13 @@ impl CopyProgress {
         self.ephemeral = 0;
         self.written = 0;
         self.stale = 0;
-        for nodes in [&mut self.type_mismatches, &mut self.target_only, &mut self.kept, &mut self.differing, &mut self.failed] {
+        for nodes in [
+            &mut self.type_mismatches,
+            &mut self.target_only,
+            &mut self.kept,
+            &mut self.differing,
+            &mut self.failed,
+        ] {
             *nodes = NodeCountWithExamples::default();
         }
     }
@@ -150,7 +164,11 @@ impl CopyProgress {
             WriteOp::Delete { path, .. } => ("delete", path),
             _ => unreachable!("copy issues no other write type"),
         };
-        let line = if self.json { format!("{}\n", json!({ "would": verb, "path": path })) } else { format!("{verb:6} {path}\n") };
+        let line = if self.json {
+            format!("{}\n", json!({ "would": verb, "path": path }))
+        } else {
+            format!("{verb:6} {path}\n")
+        };
         actions::print(&line)
     }
 
@@ -184,7 +202,8 @@ impl CopyProgress {
             return Ok(());
         }
         Err(anyhow!(
-            "nothing was copied because the target has different data or ACLs for {}\nuse --overwrite to replace them",
+            "nothing was copied because the target has different data or ACLs for {}\nuse \
+             --overwrite to replace them",
             self.differing.line("node", "nodes")
         ))
     }
@@ -195,20 +214,28 @@ impl CopyProgress {
 
     pub(super) fn follow(&mut self) {
         self.follows = true;
-        self.spinner.suspend(|| eprintln!("copied {} nodes; following changes until Ctrl-C", self.created));
+        self.spinner
+            .suspend(|| eprintln!("copied {} nodes; following changes until Ctrl-C", self.created));
     }
 
     pub(super) fn show_progress(&self) {
         let speed = self.compared as f64 / self.pass_started.elapsed().as_secs_f64().max(0.001);
-        let state =
-            format!("{} nodes compared, {} copied ({}), {speed:.0} per second", self.compared, self.created, size(self.bytes));
+        let state = format!(
+            "{} nodes compared, {} copied ({}), {speed:.0} per second",
+            self.compared,
+            self.created,
+            size(self.bytes)
+        );
         self.spinner.set_message(state);
         self.spinner.tick();
     }
 
     pub(super) fn interrupted_message(&self) -> String {
         self.spinner.finish_and_clear();
-        format!("interrupted after copying {} nodes; rerun the command to copy the rest", self.created)
+        format!(
+            "interrupted after copying {} nodes; rerun the command to copy the rest",
+            self.created
+        )
     }
 
     /// Formats the final report.
@@ -221,29 +248,47 @@ impl CopyProgress {
         let nodes = |count: u64| format!("{count} {}", if count == 1 { "node" } else { "nodes" });
         let created = nodes(self.created);
         let mut text = if is_dry_run {
-            format!("would create {created}, change {changed} and delete {deleted}; nothing was written\n")
+            format!(
+                "would create {created}, change {changed} and delete {deleted}; nothing was \
+                 written\n"
+            )
         } else {
             let seconds = self.started.elapsed().as_secs_f64();
-            let done =
-                format!("created {created} ({}), changed {changed}, deleted {deleted} in {seconds:.1} s", size(self.bytes));
-            let same = if self.failed.count == 0 { format!("; all {compared} nodes match") } else { String::new() };
+            let done = format!(
+                "created {created} ({}), changed {changed}, deleted {deleted} in {seconds:.1} s",
+                size(self.bytes)
+            );
+            let same = if self.failed.count == 0 {
+                format!("; all {compared} nodes match")
+            } else {
+                String::new()
+            };
             format!("{done}{same}\n")
         };
         if self.quotas > 0 {
             text += &format!("quotas: {}\n", self.quotas);
         }
         if self.ephemeral > 0 {
-            text += &format!("skipped {} (ephemeral; clients recreate them)\n", nodes(self.ephemeral));
+            text +=
+                &format!("skipped {} (ephemeral; clients recreate them)\n", nodes(self.ephemeral));
         }
         if self.type_mismatches.count > 0 {
             let nodes = self.type_mismatches.line("node", "nodes");
-            text += &format!("different node type on the target (persistent, container or TTL): {nodes}\n");
+            text += &format!(
+                "different node type on the target (persistent, container or TTL): {nodes}\n"
+            );
         }
         if self.kept.count > 0 {
-            text += &format!("not deleted because of ephemeral descendants: {}\n", self.kept.line("node", "nodes"));
+            text += &format!(
+                "not deleted because of ephemeral descendants: {}\n",
+                self.kept.line("node", "nodes")
+            );
         }
         if self.target_only.count > 0 {
-            text += &format!("only on the target (use --delete to remove): {}\n", self.target_only.line("node", "nodes"));
+            text += &format!(
+                "only on the target (use --delete to remove): {}\n",
+                self.target_only.line("node", "nodes")
+            );
         }
         text
     }
@@ -268,8 +313,14 @@ impl CopyProgress {
     pub(super) fn failed(&self) -> Result<()> {
         match self.failed.count {
             0 => Ok(()),
-            1 => Err(anyhow!("failed to copy 1 node and its descendants{}", self.failed.text("\n  "))),
-            count => Err(anyhow!("failed to copy {count} nodes and their descendants{}", self.failed.text("\n  "))),
+            1 => Err(anyhow!(
+                "failed to copy 1 node and its descendants{}",
+                self.failed.text("\n  ")
+            )),
+            count => Err(anyhow!(
+                "failed to copy {count} nodes and their descendants{}",
+                self.failed.text("\n  ")
+            )),
         }
     }
 }
@@ -284,7 +335,15 @@ mod tests {
         nodes.add("/a");
         assert_eq!(nodes.line("node", "nodes"), "1 node: /a");
         (0..11).for_each(|n| nodes.add(format!("/{n}")));
-        assert!(nodes.line("node", "nodes").starts_with("12 nodes: /a, /0, "), "{}", nodes.line("node", "nodes"));
-        assert!(nodes.line("node", "nodes").ends_with("/8, and 2 more"), "{}", nodes.line("node", "nodes"));
+        assert!(
+            nodes.line("node", "nodes").starts_with("12 nodes: /a, /0, "),
+            "{}",
+            nodes.line("node", "nodes")
+        );
+        assert!(
+            nodes.line("node", "nodes").ends_with("/8, and 2 more"),
+            "{}",
+            nodes.line("node", "nodes")
+        );
     }
 }

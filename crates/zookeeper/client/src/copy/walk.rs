@@ -1,4 +1,5 @@
-//! Walks the source tree: parents before their children, many nodes at a time, and never all of them in memory.
+//! Walks the source tree: parents before their children, many nodes at a time, and never all of
+//! them in memory.
 
 use super::compare::{NodeToCompare, PendingParent, is_ephemeral};
 use super::{Copier, PassMode};
@@ -44,15 +45,21 @@ impl Copier {
         Ok(())
     }
 
-    /// Lists the children of `parents`. Children that exist only on the target are handled immediately.
+    /// Lists the children of `parents`. Children that exist only on the target are handled
+    /// immediately.
     async fn list(&mut self, parents: Vec<PendingParent>) -> Result<Vec<WalkStep>> {
         let list_request = |path| RequestWithHeader::read(0, QueryOp::GetChildren { path }, false);
-        let mut on_source: Vec<RequestWithHeader> =
-            parents.iter().map(|parent| list_request(self.source.absolute_path(&parent.path))).collect();
+        let mut on_source: Vec<RequestWithHeader> = parents
+            .iter()
+            .map(|parent| list_request(self.source.absolute_path(&parent.path)))
+            .collect();
         let existing = parents.iter().filter(|parent| !parent.is_new);
         let mut on_target: Vec<RequestWithHeader> =
             existing.map(|parent| list_request(self.target.absolute_path(&parent.path))).collect();
-        let (on_source, on_target) = try_join!(self.source.send_batch(&mut on_source), self.target.send_batch(&mut on_target))?;
+        let (on_source, on_target) = try_join!(
+            self.source.send_batch(&mut on_source),
+            self.target.send_batch(&mut on_target)
+        )?;
         self.collect_events();
         let mut on_target = on_target.into_iter();
         let mut steps = Vec::new();
@@ -62,17 +69,28 @@ impl Copier {
             let names = match on_source {
                 Ok(ReplyBody::Response(OpResponse::Children { children, .. })) => children,
                 Err(error) if !error.is(ErrorCode::NoNode) => {
-                    self.progress.record_failure(&path, &format!("cannot list children on the source: {}", error.message()));
+                    self.progress.record_failure(
+                        &path,
+                        &format!("cannot list children on the source: {}", error.message()),
+                    );
                     continue;
                 }
                 _ => continue,
             };
             if let Some(Ok(ReplyBody::Response(OpResponse::Children { children, .. }))) = found {
                 let names: HashSet<&String> = names.iter().collect();
-                let others = children.iter().filter(|name| !names.contains(name)).map(|name| format!("{path}/{name}"));
-                target_only.extend(others.filter(|path| !self.is_reserved(path) && !self.changed.contains(path)));
+                let others = children
+                    .iter()
+                    .filter(|name| !names.contains(name))
+                    .map(|name| format!("{path}/{name}"));
+                target_only.extend(
+                    others.filter(|path| !self.is_reserved(path) && !self.changed.contains(path)),
+                );
             }
-            let names: Vec<String> = names.into_iter().filter(|name| !self.is_reserved(&format!("{path}/{name}"))).collect();
+            let names: Vec<String> = names
+                .into_iter()
+                .filter(|name| !self.is_reserved(&format!("{path}/{name}")))
+                .collect();
             steps.push(WalkStep::Compare { parent: path, names: names.into_iter(), is_new });
         }
         self.handle_target_only(target_only).await?;
@@ -84,13 +102,15 @@ impl Copier {
         path == "/zookeeper" && (self.source.chroot().is_empty() || self.target.chroot().is_empty())
     }
 
-    /// Deletes or reports nodes that exist only on the target. Skips ephemeral nodes, which belong to the target's clients.
+    /// Deletes or reports nodes that exist only on the target. Skips ephemeral nodes, which belong
+    /// to the target's clients.
     async fn handle_target_only(&mut self, target_only: Vec<String>) -> Result<()> {
         if self.mode == PassMode::Check || target_only.is_empty() {
             return Ok(());
         }
         let exists = |path| RequestWithHeader::read(0, QueryOp::Exists { path }, false);
-        let mut calls: Vec<RequestWithHeader> = target_only.iter().map(|path| exists(self.target.absolute_path(path))).collect();
+        let mut calls: Vec<RequestWithHeader> =
+            target_only.iter().map(|path| exists(self.target.absolute_path(path))).collect();
         let reply = self.target.send_batch(&mut calls).await?;
         for (path, reply) in target_only.into_iter().zip(reply) {
             match reply {
@@ -116,20 +136,30 @@ impl Copier {
     /// Deletes target nodes in reverse order. Nodes with ephemeral descendants remain.
     async fn delete(&mut self, paths: Vec<String>, is_stale: bool) -> Result<()> {
         for paths in paths.rchunks(BATCH_NODES_MAX) {
-            let ops: Vec<WriteOp> = paths.iter().rev().map(|path| WriteOp::Delete { path: path.clone(), version: -1 }).collect();
+            let ops: Vec<WriteOp> = paths
+                .iter()
+                .rev()
+                .map(|path| WriteOp::Delete { path: path.clone(), version: -1 })
+                .collect();
             if self.mode == PassMode::DryRun {
                 ops.iter().try_for_each(|op| self.progress.record_dry_run(op))?;
                 continue;
             }
-            let mut calls: Vec<RequestWithHeader> = ops.iter().map(|op| RequestWithHeader::write(0, op.clone())).collect();
+            let mut calls: Vec<RequestWithHeader> =
+                ops.iter().map(|op| RequestWithHeader::write(0, op.clone())).collect();
             let reply = self.target.send_batch(&mut calls).await?;
             for (op, reply) in ops.iter().zip(reply) {
                 match reply {
                     Ok(_) => self.progress.record_write(op, is_stale),
                     Err(error) if error.is(ErrorCode::NoNode) || error.is(ErrorCode::NotEmpty) => {}
                     Err(error) => {
-                        let WriteOp::Delete { path, .. } = op else { unreachable!("all ops are deletes") };
-                        self.progress.record_failure(path, &format!("cannot delete from the target: {}", error.message()));
+                        let WriteOp::Delete { path, .. } = op else {
+                            unreachable!("all ops are deletes")
+                        };
+                        self.progress.record_failure(
+                            path,
+                            &format!("cannot delete from the target: {}", error.message()),
+                        );
                     }
                 }
             }
@@ -145,7 +175,8 @@ impl Copier {
             self.collect_events();
             self.changed.append(&mut self.retry_paths);
             if self.is_reserved("/zookeeper") {
-                self.changed.retain(|path| path != "/zookeeper" && !path.starts_with("/zookeeper/"));
+                self.changed
+                    .retain(|path| path != "/zookeeper" && !path.starts_with("/zookeeper/"));
             }
             if self.changed.is_empty() {
                 break;
@@ -154,15 +185,22 @@ impl Copier {
             let mut paths = mem::take(&mut self.changed).into_iter();
             let mut deleted = Vec::new();
             loop {
-                let visits: Vec<NodeToCompare> =
-                    paths.by_ref().take(BATCH_NODES_MAX).map(|path| NodeToCompare { path, is_new: false }).collect();
+                let visits: Vec<NodeToCompare> = paths
+                    .by_ref()
+                    .take(BATCH_NODES_MAX)
+                    .map(|path| NodeToCompare { path, is_new: false })
+                    .collect();
                 if visits.is_empty() {
                     break;
                 }
                 deleted.extend(self.compare(visits).await?.deleted);
                 self.progress.show_progress();
             }
-            self.delete(deleted.iter().map(|path| self.target.absolute_path(path)).collect(), false).await?;
+            self.delete(
+                deleted.iter().map(|path| self.target.absolute_path(path)).collect(),
+                false,
+            )
+            .await?;
         }
         self.retry_paths = BTreeSet::new();
         Ok(())
@@ -176,7 +214,12 @@ fn deletable_paths(nodes: &[(String, Stat)]) -> Vec<String> {
         kept.insert(path.as_str());
         kept.extend(path.match_indices('/').map(|(end, _)| &path[..end]));
     }
-    nodes.iter().map(|(path, _)| path).filter(|path| !kept.contains(path.as_str())).cloned().collect()
+    nodes
+        .iter()
+        .map(|(path, _)| path)
+        .filter(|path| !kept.contains(path.as_str()))
+        .cloned()
+        .collect()
 }
 
 /// Pops the next batch of parents to list. It is empty unless the next step is a `List`.
@@ -198,7 +241,9 @@ fn next_visits(steps: &mut Vec<WalkStep>) -> Vec<NodeToCompare> {
     let mut visits = Vec::new();
     while let Some(WalkStep::Compare { parent, names, is_new }) = steps.last_mut() {
         let more = names.by_ref().take(BATCH_NODES_MAX - visits.len());
-        visits.extend(more.map(|name| NodeToCompare { path: format!("{parent}/{name}"), is_new: *is_new }));
+        visits.extend(
+            more.map(|name| NodeToCompare { path: format!("{parent}/{name}"), is_new: *is_new }),
+        );
         if visits.len() == BATCH_NODES_MAX {
             break;
         }
@@ -213,7 +258,8 @@ mod tests {
 
     #[test]
     fn every_child_is_visited_once() {
-        let parents = (0..200).map(|n| PendingParent { path: format!("/{n}"), children: 1000, is_new: true });
+        let parents =
+            (0..200).map(|n| PendingParent { path: format!("/{n}"), children: 1000, is_new: true });
         let mut steps: Vec<WalkStep> = parents.map(WalkStep::List).collect();
         let mut seen = HashSet::new();
         while !steps.is_empty() {

@@ -1,4 +1,5 @@
-//! Options of the commands that have their own syntax: `acl`, `quota`, `multi`, `config` and `reconfig`.
+//! Options of the commands that have their own syntax: `acl`, `quota`, `multi`, `config` and
+//! `reconfig`.
 
 use super::{CreateArgs, path};
 use crate::{access, script};
@@ -28,7 +29,8 @@ pub enum AclAction {
         /// Node path
         #[arg(value_parser = path)]
         path: String,
-        /// ACL entries as printed by `acl get`, such as world:anyone:r. The letters cdrwa mean create, delete, read, write, admin
+        /// ACL entries as printed by `acl get`, such as world:anyone:r. The letters cdrwa mean
+        /// create, delete, read, write, admin
         #[arg(value_name = "SCHEME:ID:PERMISSIONS", required = true, value_parser = acl)]
         acl: Vec<AclArg>,
         /// Also apply to all descendants
@@ -120,7 +122,8 @@ pub struct ConfigArgs {
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(["add", "remove", "members", "file"]))]
 pub struct ReconfigArgs {
-    /// Servers to add or update: server.ID=HOST:PORT:PORT;CLIENT_PORT;SECURE_PORT, where the last two are optional
+    /// Servers to add or update: server.ID=HOST:PORT:PORT;CLIENT_PORT;SECURE_PORT, where the last
+    /// two are optional
     #[arg(long, value_name = "SERVER,...", conflicts_with_all = ["members", "file"])]
     pub add: Vec<String>,
     /// IDs of the servers to remove
@@ -181,10 +184,15 @@ pub(crate) fn operation(text: &str) -> Result<MultiOperation> {
     let line = MultiOperationParser::try_parse_from(script::words(text)).map_err(|error| {
         let message = error.to_string();
         let first = message.lines().next().unwrap_or_default();
-        anyhow!("{}; expected create, set, rm or check with a path", first.trim_start_matches("error: "))
+        anyhow!(
+            "{}; expected create, set, rm or check with a path",
+            first.trim_start_matches("error: ")
+        )
     })?;
     match &line.operation {
-        MultiOperation::Create(CreateArgs { parents: true, .. }) => Err(anyhow!("--parents is not supported in multi")),
+        MultiOperation::Create(CreateArgs { parents: true, .. }) => {
+            Err(anyhow!("--parents is not supported in multi"))
+        }
         _ => Ok(line.operation),
     }
 }
@@ -198,10 +206,16 @@ mod tests {
         assert!(
             matches!(operation("create /a 'two words' -s"), Ok(MultiOperation::Create(CreateArgs { data: Some(data), sequential: true, .. })) if data == "two words")
         );
-        assert!(matches!(operation("check /a --version 3"), Ok(MultiOperation::Check { version: 3, .. })));
-        for (invalid, expected) in
-            [("", "expected create"), ("get /a", "'get'"), ("rm a", "must start with /"), ("create /a/b -p", "--parents")]
-        {
+        assert!(matches!(
+            operation("check /a --version 3"),
+            Ok(MultiOperation::Check { version: 3, .. })
+        ));
+        for (invalid, expected) in [
+            ("", "expected create"),
+            ("get /a", "'get'"),
+            ("rm a", "must start with /"),
+            ("create /a/b -p", "--parents"),
+        ] {
             let error = operation(invalid).expect_err(invalid).to_string();
             assert!(error.contains(expected), "{invalid}: {error}");
         }

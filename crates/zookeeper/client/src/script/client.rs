@@ -35,7 +35,12 @@ impl Client {
         let servers = connect_string.servers.clone();
         Client {
             connect_string,
-            connection_args: ConnectionArgs { servers, security, timeout: Some(CONNECT_TIMEOUT), ..ConnectionArgs::default() },
+            connection_args: ConnectionArgs {
+                servers,
+                security,
+                timeout: Some(CONNECT_TIMEOUT),
+                ..ConnectionArgs::default()
+            },
             connection: None,
             session: Session::default(),
             last_zxid: 0,
@@ -65,7 +70,8 @@ impl Client {
         }
     }
 
-    /// Returns the connection, connecting first if needed. `path` is only used in the error message.
+    /// Returns the connection, connecting first if needed. `path` is only used in the error
+    /// message.
     pub(super) async fn connection(&mut self, path: &str) -> Result<&mut Connection, Failure> {
         if self.connection.is_none() {
             let connection = match self.reconnect().await {
@@ -75,7 +81,10 @@ impl Client {
                 }
                 Err(ConnectError::AuthFailed(reason)) => {
                     self.print_state("AuthFailed")?;
-                    return Err(Failure::new(format!("{}: {reason}", show::error(ErrorCode::AuthFailed.number(), path))));
+                    return Err(Failure::new(format!(
+                        "{}: {reason}",
+                        show::error(ErrorCode::AuthFailed.number(), path)
+                    )));
                 }
             };
             self.session = connection.session();
@@ -89,16 +98,27 @@ impl Client {
     }
 
     async fn reconnect(&mut self) -> Result<Connection, ConnectError> {
-        let mut connection = match connect_after(&self.connection_args, SESSION_TIMEOUT, &self.session, self.last_zxid).await {
+        let mut connection = match connect_after(
+            &self.connection_args,
+            SESSION_TIMEOUT,
+            &self.session,
+            self.last_zxid,
+        )
+        .await
+        {
             // The session may have expired.
             Err(ConnectError::Unavailable(_)) if self.session != Session::default() => {
-                connect_after(&self.connection_args, SESSION_TIMEOUT, &Session::default(), 0).await?
+                connect_after(&self.connection_args, SESSION_TIMEOUT, &Session::default(), 0)
+                    .await?
             }
             result => result?,
         };
         if let Some(renewal) = self.watches.renewal(self.last_zxid) {
-            let renewed = connection.request(opcode::SET_WATCHES2, RequestBody::SetWatches(renewal)).await;
-            renewed.map_err(|_| ConnectError::Unavailable("cannot restore watches after reconnecting".to_owned()))?;
+            let renewed =
+                connection.request(opcode::SET_WATCHES2, RequestBody::SetWatches(renewal)).await;
+            renewed.map_err(|_| {
+                ConnectError::Unavailable("cannot restore watches after reconnecting".to_owned())
+            })?;
         }
         Ok(connection)
     }
@@ -122,8 +142,11 @@ impl Client {
 
     /// Prints the events received while waiting for a reply.
     pub(super) fn print_events(&mut self) -> Result<(), Failure> {
-        let events: Vec<WatchNotification> =
-            self.connection.as_mut().map(|connection| connection.drain_events().collect()).unwrap_or_default();
+        let events: Vec<WatchNotification> = self
+            .connection
+            .as_mut()
+            .map(|connection| connection.drain_events().collect())
+            .unwrap_or_default();
         events.iter().try_for_each(|event| self.print(event))
     }
 
@@ -160,11 +183,18 @@ impl Client {
     }
 
     /// Authenticates, and saves the credentials for reconnects.
-    pub(super) async fn authenticate(&mut self, scheme: &str, credentials: &str) -> Result<(), Failure> {
+    pub(super) async fn authenticate(
+        &mut self,
+        scheme: &str,
+        credentials: &str,
+    ) -> Result<(), Failure> {
         let connection = self.connection("/").await?;
         let result = connection.authenticate(scheme, Some(credentials.to_owned().into())).await;
         result.map_err(|error| self.failure(error, "/"))?;
-        self.connection_args.auth.push(AuthCredentials { scheme: scheme.to_owned(), credentials: credentials.to_owned() });
+        self.connection_args.auth.push(AuthCredentials {
+            scheme: scheme.to_owned(),
+            credentials: credentials.to_owned(),
+        });
         Ok(())
     }
 

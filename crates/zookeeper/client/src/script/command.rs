@@ -27,13 +27,19 @@ const COMMANDS: [CommandSyntax; 30] = [
         "addWatch",
         &["m:"],
         (1, 1),
-        "addWatch [-m mode] path # optional mode is one of [PERSISTENT, PERSISTENT_RECURSIVE] - default is PERSISTENT_RECURSIVE",
+        "addWatch [-m mode] path # optional mode is one of [PERSISTENT, PERSISTENT_RECURSIVE] - \
+         default is PERSISTENT_RECURSIVE",
     ),
     syntax("addauth", &[], (1, 2), "addauth scheme auth"),
     syntax("close", &[], (0, 0), "close "),
     syntax("config", &["c", "w", "s"], (0, 0), "config [-c] [-w] [-s]"),
     syntax("connect", &[], (0, 1), "connect host:port"),
-    syntax("create", &["s", "e", "c", "t:"], (1, 3), "create [-s] [-e] [-c] [-t ttl] path [data] [acl]"),
+    syntax(
+        "create",
+        &["s", "e", "c", "t:"],
+        (1, 3),
+        "create [-s] [-e] [-c] [-t ttl] path [data] [acl]",
+    ),
     syntax("delete", &["v:"], (1, 1), "delete [-v version] path"),
     syntax("deleteall", &["b:"], (1, 1), "deleteall path [-b batch size]"),
     syntax("delquota", &["n", "b", "N", "B"], (1, 1), "delquota [-n|-b|-N|-B] path"),
@@ -51,10 +57,17 @@ const COMMANDS: [CommandSyntax; 30] = [
         "reconfig",
         &["s", "v:", "file:", "members:", "add:", "remove:"],
         (0, 0),
-        "reconfig [-s] [-v version] [[-file path] | [-members serverID=host:port1:port2;port3[,...]*]] | [-add serverId=host:port1:port2;port3[,...]]* [-remove serverId[,...]*]",
+        "reconfig [-s] [-v version] [[-file path] | [-members \
+         serverID=host:port1:port2;port3[,...]*]] | [-add serverId=host:port1:port2;port3[,...]]* \
+         [-remove serverId[,...]*]",
     ),
     syntax("redo", &[], (1, 1), "redo cmdno"),
-    syntax("removewatches", &["c", "d", "a", "p", "r", "l"], (1, 1), "removewatches path [-c|-d|-a] [-l]"),
+    syntax(
+        "removewatches",
+        &["c", "d", "a", "p", "r", "l"],
+        (1, 1),
+        "removewatches path [-c|-d|-a] [-l]",
+    ),
     syntax("rmr", &[], (1, 1), "rmr path"),
     syntax("set", &["s", "v:", "b"], (2, 2), "set path data [-s] [-v version] [-b]"),
     syntax("setAcl", &["s", "v:", "R"], (2, 2), "setAcl [-s] [-v version] [-R] path acl"),
@@ -82,7 +95,10 @@ impl Command {
     pub(super) fn parse(args: &[String]) -> Result<Command, Failure> {
         let [name, rest @ ..] = args else { return Err(Failure::new(usage())) };
         let Some(syntax) = COMMANDS.iter().find(|syntax| syntax.name == name) else {
-            return Err(Failure { message: format!("{}Command not found: Command not found {name}", usage()), code: 127 });
+            return Err(Failure {
+                message: format!("{}Command not found: Command not found {name}", usage()),
+                code: 127,
+            });
         };
         let mut command = Command { name: syntax.name, args: Vec::new(), options: BTreeMap::new() };
         let mut rest = rest.iter();
@@ -103,12 +119,19 @@ impl Command {
             return Err(Failure::new(syntax.usage));
         }
         if EXCLUSIVE_OPTIONS.contains(&syntax.name) && command.options.len() > 1 {
-            return Err(Failure::new(format!("only one of -n, -b, -N and -B can be given; expected {}", syntax.usage)));
+            return Err(Failure::new(format!(
+                "only one of -n, -b, -N and -B can be given; expected {}",
+                syntax.usage
+            )));
         }
         match command.args.first() {
             _ if WITHOUT_PATH.contains(&command.name) => Ok(command),
-            Some(path) if !path.starts_with('/') => Err(Failure::new("Path must start with / character")),
-            Some(path) if path.len() > 1 && path.ends_with('/') => Err(Failure::new("Path must not end with / character")),
+            Some(path) if !path.starts_with('/') => {
+                Err(Failure::new("Path must start with / character"))
+            }
+            Some(path) if path.len() > 1 && path.ends_with('/') => {
+                Err(Failure::new("Path must not end with / character"))
+            }
             _ => Ok(command),
         }
     }
@@ -131,12 +154,16 @@ impl Command {
     }
 
     /// Parses an option's value as a number. Returns `default` if the option is absent.
-    pub(super) fn number<T: std::str::FromStr>(&self, option: &str, default: T) -> Result<T, Failure> {
+    pub(super) fn number<T: std::str::FromStr>(
+        &self,
+        option: &str,
+        default: T,
+    ) -> Result<T, Failure> {
         match self.value(option) {
             None => Ok(default),
-            Some(text) => {
-                text.parse().map_err(|_| Failure::new(format!("invalid value for -{option}: {text} is not an integer")))
-            }
+            Some(text) => text.parse().map_err(|_| {
+                Failure::new(format!("invalid value for -{option}: {text} is not an integer"))
+            }),
         }
     }
 
@@ -145,15 +172,23 @@ impl Command {
     }
 }
 
-/// Parses `word` as one option name or several combined letters. Returns `None` for a positional argument.
+/// Parses `word` as one option name or several combined letters. Returns `None` for a positional
+/// argument.
 fn options_in(word: &str, syntax: &CommandSyntax) -> Option<Result<Vec<&'static str>, Failure>> {
-    let name = word.strip_prefix('-').filter(|name| !name.is_empty() && !name.starts_with(|c: char| c.is_ascii_digit()))?;
-    let find = |name: &str| syntax.options.iter().copied().find(|option| option.trim_end_matches(':') == name);
+    let name = word
+        .strip_prefix('-')
+        .filter(|name| !name.is_empty() && !name.starts_with(|c: char| c.is_ascii_digit()))?;
+    let find = |name: &str| {
+        syntax.options.iter().copied().find(|option| option.trim_end_matches(':') == name)
+    };
     if let Some(option) = find(name) {
         return Some(Ok(vec![option]));
     }
-    let letters: Option<Vec<&'static str>> = name.chars().map(|letter| find(letter.encode_utf8(&mut [0; 4]))).collect();
-    Some(letters.ok_or_else(|| Failure::new(format!("Unrecognized option: {word}; expected {}", syntax.usage))))
+    let letters: Option<Vec<&'static str>> =
+        name.chars().map(|letter| find(letter.encode_utf8(&mut [0; 4]))).collect();
+    Some(letters.ok_or_else(|| {
+        Failure::new(format!("Unrecognized option: {word}; expected {}", syntax.usage))
+    }))
 }
 
 /// Returns the usage text of all commands.
@@ -162,8 +197,9 @@ pub(super) fn usage() -> String {
     format!("ZooKeeper -server host:port -client-configuration properties-file cmd args\n{lines}")
 }
 
-/// Splits a line at whitespace. A word that starts with a single or double quote extends to the matching quote. Elsewhere quotes
-/// are literal, as in `{"a":1}` (Java: `ZooKeeperMain.MyCommandOptions`).
+/// Splits a line at whitespace. A word that starts with a single or double quote extends to the
+/// matching quote. Elsewhere quotes are literal, as in `{"a":1}` (Java:
+/// `ZooKeeperMain.MyCommandOptions`).
 pub(crate) fn words(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
@@ -174,7 +210,8 @@ pub(crate) fn words(line: &str) -> Vec<String> {
             // Skip an unmatched quote.
             _ if is_quote => (None, &rest[1..]),
             _ => {
-                let (word, after) = rest.split_at(rest.find(char::is_whitespace).unwrap_or(rest.len()));
+                let (word, after) =
+                    rest.split_at(rest.find(char::is_whitespace).unwrap_or(rest.len()));
                 (Some(word), after)
             }
         };
@@ -206,7 +243,10 @@ mod tests {
         assert_eq!((command.path(), command.args[1].as_str()), ("/a", "two words"));
         assert_eq!((command.has("s"), command.number("v", -1)), (true, Ok(3)));
         let command = parse("reconfig -remove 1,2 -sv 1f").expect("valid command");
-        assert_eq!((command.has("s"), command.value("v"), command.value("remove")), (true, Some("1f"), Some("1,2")));
+        assert_eq!(
+            (command.has("s"), command.value("v"), command.value("remove")),
+            (true, Some("1f"), Some("1,2"))
+        );
         // A negative number is not an option.
         assert_eq!(parse("set /a -1").expect("valid command").args[1], "-1");
     }
@@ -222,7 +262,10 @@ mod tests {
             ("setquota -n 1 -b 2 /a", 1, "only one of"),
         ] {
             let failure = parse(line).expect_err(line);
-            assert!(failure.code == code && failure.message.contains(expected), "{line}: {failure:?}");
+            assert!(
+                failure.code == code && failure.message.contains(expected),
+                "{line}: {failure:?}"
+            );
         }
     }
 }

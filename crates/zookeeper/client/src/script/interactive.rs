@@ -27,7 +27,8 @@ pub(super) async fn run_repl(mut client: Client) -> Result<ExitCode, Failure> {
             }
         };
         let Some(line) = line else { break };
-        let mut line = line.map_err(|error| Failure::new(format!("cannot read standard input: {error}")))?;
+        let mut line =
+            line.map_err(|error| Failure::new(format!("cannot read standard input: {error}")))?;
         if words(&line).is_empty() {
             continue;
         }
@@ -83,5 +84,10 @@ fn lines() -> mpsc::Receiver<std::io::Result<String>> {
 
 fn format_history(history: &[String]) -> String {
     let first = history.len().saturating_sub(HISTORY_LINES + 1);
-    history.iter().enumerate().skip(first).map(|(number, line)| format!("{number} - {line}\n")).collect()
+    history
+        .iter()
+        .enumerate()
+        .skip(first)
+        .map(|(number, line)| format!("{number} - {line}\n"))
+        .collect()
 }

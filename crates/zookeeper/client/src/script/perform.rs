@@ -11,7 +11,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use std::path::Path;
-use znodes::{Acl, AddMode, CreateMode, ErrorCode, OpResponse, QueryOp, Stat, WatcherType, WriteOp};
+use znodes::{
+    Acl, AddMode, CreateMode, ErrorCode, OpResponse, QueryOp, Stat, WatcherType, WriteOp,
+};
 use zookeeper_wire::client::{ReplyBody, RequestBody};
 use zookeeper_wire::opcode;
 
@@ -35,7 +37,10 @@ impl CommandOutput {
     }
 }
 
-pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<CommandOutput, Failure> {
+pub(super) async fn perform(
+    client: &mut Client,
+    command: &Command,
+) -> Result<CommandOutput, Failure> {
     // Commands that are handled before connecting.
     match command.name {
         // A single command has no history. The interactive loop handles these itself.
@@ -53,7 +58,10 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
                 client.prints_events = word == "on";
                 return Ok(CommandOutput::default());
             }
-            return Ok(CommandOutput::new(format!("printwatches is {}\n", if client.prints_events { "on" } else { "off" })));
+            return Ok(CommandOutput::new(format!(
+                "printwatches is {}\n",
+                if client.prints_events { "on" } else { "off" }
+            )));
         }
         "connect" => {
             let connect_string = match command.args.first() {
@@ -76,13 +84,20 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
     let stat_of = |stat: &Stat| if command.has("s") { show::stat(stat) } else { String::new() };
     let result = match command.name {
         "ls" if command.has("R") => return list_recursively(client, client_path, watches).await,
-        "ls" => connection.children(&path, watches).await.map(|(children, stat)| show::names(&children) + &stat_of(&stat)),
+        "ls" => connection
+            .children(&path, watches)
+            .await
+            .map(|(children, stat)| show::names(&children) + &stat_of(&stat)),
         "get" => {
-            let (data, stat) = connection.data(&path, watches).await.map_err(|error| client.failure(error, client_path))?;
+            let (data, stat) = connection
+                .data(&path, watches)
+                .await
+                .map_err(|error| client.failure(error, client_path))?;
             if watches {
                 client.watches.add_data(&path);
             }
-            let stdout = [&format_data(data, command)[..], b"\n", stat_of(&stat).as_bytes()].concat();
+            let stdout =
+                [&format_data(data, command)[..], b"\n", stat_of(&stat).as_bytes()].concat();
             return Ok(CommandOutput { stdout, stderr: String::new() });
         }
         "stat" => match connection.exists(&path, watches).await {
@@ -98,21 +113,34 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
         "create" => {
             let created = connection.create(create_op(path.clone(), command)?).await;
             let created = created.map_err(|error| client.failure(error, client_path))?;
-            return Ok(CommandOutput { stdout: Vec::new(), stderr: format!("Created {}", client.client_path(&created)) });
+            return Ok(CommandOutput {
+                stdout: Vec::new(),
+                stderr: format!("Created {}", client.client_path(&created)),
+            });
         }
         "set" => {
             let data = if command.has("b") {
-                STANDARD.decode(&command.args[1]).map_err(|error| Failure::new(format!("{}: {error}", command.args[1])))?
+                STANDARD
+                    .decode(&command.args[1])
+                    .map_err(|error| Failure::new(format!("{}: {error}", command.args[1])))?
             } else {
                 command.args[1].clone().into_bytes()
             };
-            let op = WriteOp::SetData { path: path.clone(), data: Some(data.into()), version: command.number("v", -1)? };
+            let op = WriteOp::SetData {
+                path: path.clone(),
+                data: Some(data.into()),
+                version: command.number("v", -1)?,
+            };
             connection.set(op).await.map(|stat| stat_of(&stat))
         }
         "setAcl" => {
             let acl = acl(&command.args[1])?;
             let version = command.number("v", -1)?;
-            let paths = if command.has("R") { connection.tree(&path).await } else { Ok(vec![path.clone()]) };
+            let paths = if command.has("R") {
+                connection.tree(&path).await
+            } else {
+                Ok(vec![path.clone()])
+            };
             let mut last = Stat::default();
             for path in paths.map_err(|error| client.failure(error, client_path))? {
                 let connection = client.connection(client_path).await?;
@@ -121,38 +149,50 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
             }
             Ok(if command.has("R") { String::new() } else { stat_of(&last) })
         }
-        "getAcl" => {
-            connection.acl(&path).await.map(|(acl, stat)| acl.iter().map(show::acl).collect::<String>() + &stat_of(&stat))
+        "getAcl" => connection
+            .acl(&path)
+            .await
+            .map(|(acl, stat)| acl.iter().map(show::acl).collect::<String>() + &stat_of(&stat)),
+        "delete" => {
+            connection.delete(&path, command.number("v", -1)?).await.map(|()| String::new())
         }
-        "delete" => connection.delete(&path, command.number("v", -1)?).await.map(|()| String::new()),
         "deleteall" | "rmr" => {
             // Children come after their parents in the list.
-            let paths = connection.tree(&path).await.map_err(|error| client.failure(error, client_path))?;
+            let paths =
+                connection.tree(&path).await.map_err(|error| client.failure(error, client_path))?;
             for path in paths.into_iter().rev() {
                 let deleted = client.connection(client_path).await?.delete(&path, -1).await;
                 deleted.map_err(|error| client.failure(error, client_path))?;
             }
             Ok(String::new())
         }
-        "getAllChildrenNumber" => {
-            connection.read(QueryOp::GetAllChildrenNumber { path: path.clone() }, false).await.map(|reply| match reply {
+        "getAllChildrenNumber" => connection
+            .read(QueryOp::GetAllChildrenNumber { path: path.clone() }, false)
+            .await
+            .map(|reply| match reply {
                 ReplyBody::Response(OpResponse::Count(count)) => format!("{count}\n"),
                 _ => String::new(),
-            })
-        }
-        "getEphemerals" => {
-            connection.read(QueryOp::GetEphemerals { prefix: path.clone() }, false).await.map(|reply| match reply {
+            }),
+        "getEphemerals" => connection
+            .read(QueryOp::GetEphemerals { prefix: path.clone() }, false)
+            .await
+            .map(|reply| match reply {
                 ReplyBody::Response(OpResponse::Paths(paths)) => show::names(&paths),
                 _ => String::new(),
-            })
-        }
-        "sync" => connection.read(QueryOp::Sync { path: Some(path.clone()) }, false).await.map(|_| "Sync is OK\n".to_owned()),
+            }),
+        "sync" => connection
+            .read(QueryOp::Sync { path: Some(path.clone()) }, false)
+            .await
+            .map(|_| "Sync is OK\n".to_owned()),
         "whoami" => connection.who_am_i().await.map(|identities| {
-            let lines: String = identities.iter().map(|info| format!("{}: {}\n", info.scheme, info.user)).collect();
+            let lines: String =
+                identities.iter().map(|info| format!("{}: {}\n", info.scheme, info.user)).collect();
             format!("Auth scheme: User\n{lines}")
         }),
         "addauth" => {
-            client.authenticate(&command.args[0], command.args.get(1).map_or("", String::as_str)).await?;
+            client
+                .authenticate(&command.args[0], command.args.get(1).map_or("", String::as_str))
+                .await?;
             Ok(String::new())
         }
         "config" => connection.data(CONFIG_PATH, watches).await.map(|(data, stat)| {
@@ -163,23 +203,36 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
         "reconfig" => {
             let request = reconfig_request(command)?;
             connection.reconfigure(request).await.map(|(list, stat)| {
-                format!("Committed new configuration:\n{}\n{}", String::from_utf8_lossy(&list), stat_of(&stat))
+                format!(
+                    "Committed new configuration:\n{}\n{}",
+                    String::from_utf8_lossy(&list),
+                    stat_of(&stat)
+                )
             })
         }
         "addWatch" => {
             let mode = mode(command)?;
-            let added = connection.request(opcode::ADD_WATCH, RequestBody::AddWatch { path: path.clone(), mode }).await;
+            let added = connection
+                .request(opcode::ADD_WATCH, RequestBody::AddWatch { path: path.clone(), mode })
+                .await;
             added.map_err(|error| client.failure(error, client_path))?;
             client.watches.add(&path, mode);
             Ok(String::new())
         }
         "removewatches" => {
             let watcher_type = watcher_type(command);
-            let removed =
-                connection.request(opcode::REMOVE_WATCHES, RequestBody::RemoveWatches { path: path.clone(), watcher_type }).await;
+            let removed = connection
+                .request(
+                    opcode::REMOVE_WATCHES,
+                    RequestBody::RemoveWatches { path: path.clone(), watcher_type },
+                )
+                .await;
             removed.map_err(|error| client.failure(error, client_path))?;
-            let events =
-                client.watches.remove(&path, watcher_type).into_iter().map(|kind| show::watched_event(kind, client_path, -1));
+            let events = client
+                .watches
+                .remove(&path, watcher_type)
+                .into_iter()
+                .map(|kind| show::watched_event(kind, client_path, -1));
             Ok(if client.prints_events { events.collect() } else { String::new() })
         }
         other => unreachable!("no handler for command {other}"),
@@ -196,7 +249,11 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
 }
 
 /// Java: `ZKUtil.visitSubTreeDFS`.
-async fn list_recursively(client: &mut Client, client_path: &str, watches: bool) -> Result<CommandOutput, Failure> {
+async fn list_recursively(
+    client: &mut Client,
+    client_path: &str,
+    watches: bool,
+) -> Result<CommandOutput, Failure> {
     let root = client.server_path(client_path);
     if watches {
         let read = client.connection(client_path).await?.data(&root, true).await;
@@ -210,7 +267,9 @@ async fn list_recursively(client: &mut Client, client_path: &str, watches: bool)
     }
     // Java prints all children of a node before their descendants.
     nodes.sort_by(|(one, _), (other, _)| Path::new(one).parent().cmp(&Path::new(other).parent()));
-    Ok(CommandOutput::new(nodes.iter().map(|(path, _)| format!("{}\n", client.client_path(path))).collect()))
+    Ok(CommandOutput::new(
+        nodes.iter().map(|(path, _)| format!("{}\n", client.client_path(path))).collect(),
+    ))
 }
 
 fn format_data(data: Option<Bytes>, command: &Command) -> Bytes {
@@ -229,7 +288,11 @@ fn create_op(path: String, command: &Command) -> Result<WriteOp, Failure> {
         (true, false, false) => CreateMode::Ephemeral { sequential },
         (false, true, false) if !sequential => CreateMode::Container,
         (false, false, true) => CreateMode::Ttl { ttl: command.number("t", 0)?, sequential },
-        _ => return Err(Failure::new("-c cannot be combined with -s or -e, and -t cannot be combined with -c or -e")),
+        _ => {
+            return Err(Failure::new(
+                "-c cannot be combined with -s or -e, and -t cannot be combined with -c or -e",
+            ));
+        }
     };
     let mut op = actions::create_op(&path, Bytes::new(), mode);
     if let WriteOp::Create { data, acl: list, .. } = &mut op {
@@ -260,7 +323,10 @@ fn watcher_type(command: &Command) -> WatcherType {
         ("p", WatcherType::Persistent),
         ("r", WatcherType::PersistentRecursive),
     ];
-    kinds.into_iter().find(|(option, _)| command.has(option)).map_or(WatcherType::Any, |(_, watcher_type)| watcher_type)
+    kinds
+        .into_iter()
+        .find(|(option, _)| command.has(option))
+        .map_or(WatcherType::Any, |(_, watcher_type)| watcher_type)
 }
 
 /// Java: `ReconfigCommand.parse`.
@@ -271,13 +337,22 @@ fn reconfig_request(command: &Command) -> Result<zookeeper_wire::client::Reconfi
         (false, false, false) => command.usage(),
         (true, false, false) | (false, true, false) | (false, false, true) => "",
         (true, _, _) => {
-            "Can't use -file or -members together with -add or -remove (mixing incremental and non-incremental modes is not allowed)"
+            "Can't use -file or -members together with -add or -remove (mixing incremental and \
+             non-incremental modes is not allowed)"
         }
-        (false, true, true) => "Can't use -file and -members together (conflicting non-incremental modes)",
+        (false, true, true) => {
+            "Can't use -file and -members together (conflicting non-incremental modes)"
+        }
     };
     if !error.is_empty() {
         return Err(Failure::new(error));
     }
-    let reconfig = ReconfigRequest { add, remove, members, file: file.as_deref().map(Path::new), version: command.value("v") };
+    let reconfig = ReconfigRequest {
+        add,
+        remove,
+        members,
+        file: file.as_deref().map(Path::new),
+        version: command.value("v"),
+    };
     Ok(reconfig.request()?)
 }

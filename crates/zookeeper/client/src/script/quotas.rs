@@ -8,16 +8,27 @@ use crate::quota;
 use crate::quota::KEYS;
 use znodes::{QuotaValues, limits_of};
 
-pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<CommandOutput, Failure> {
+pub(super) async fn perform(
+    client: &mut Client,
+    command: &Command,
+) -> Result<CommandOutput, Failure> {
     let client_path = command.path();
     let path = client.server_path(client_path);
     match command.name {
         "setquota" => set(client, command, &path).await,
         "delquota" => {
-            let keys: Vec<&str> = KEYS.iter().filter(|(letter, _)| command.has(letter)).map(|(_, key)| *key).collect();
+            let keys: Vec<&str> = KEYS
+                .iter()
+                .filter(|(letter, _)| command.has(letter))
+                .map(|(_, key)| *key)
+                .collect();
             let deleted = quota::delete(client.connection(client_path).await?, &path, &keys).await;
             let deleted = deleted.map_err(|error| client.failure(error, client_path))?;
-            Ok(CommandOutput::new(if deleted { String::new() } else { format!("Quota does not exist for {client_path}\n") }))
+            Ok(CommandOutput::new(if deleted {
+                String::new()
+            } else {
+                format!("Quota does not exist for {client_path}\n")
+            }))
         }
         _ => {
             let read = quota::read(client.connection(client_path).await?, &path).await;
@@ -25,8 +36,11 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
             let path_notice = format!("absolute path is {}", limits_of(client_path));
             Ok(match read {
                 Some((limits, used)) => CommandOutput {
-                    stdout: format!("Output quota for {client_path} {limits}\nOutput stat for {client_path} {used}\n")
-                        .into_bytes(),
+                    stdout: format!(
+                        "Output quota for {client_path} {limits}\nOutput stat for {client_path} \
+                         {used}\n"
+                    )
+                    .into_bytes(),
                     stderr: path_notice,
                 },
                 None => CommandOutput {
@@ -41,7 +55,10 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
 async fn set(client: &mut Client, command: &Command, path: &str) -> Result<CommandOutput, Failure> {
     let client_path = command.path();
     let Some((letter, key)) = KEYS.into_iter().find(|(letter, _)| command.has(letter)) else {
-        return Err(Failure::new(format!("one of -n, -b, -N and -B is required; expected {}", command.usage())));
+        return Err(Failure::new(format!(
+            "one of -n, -b, -N and -B is required; expected {}",
+            command.usage()
+        )));
     };
     // Java also exits with success after these messages.
     let warn = |message: &str| Ok(CommandOutput { stdout: Vec::new(), stderr: message.to_owned() });
@@ -51,20 +68,27 @@ async fn set(client: &mut Client, command: &Command, path: &str) -> Result<Comma
     let counts_nodes = matches!(letter, "n" | "N");
     let limit = match command.value(letter).unwrap_or_default().parse::<i64>() {
         Err(_) => return warn("NumberFormatException happens when parsing the option value"),
-        Ok(limit) if counts_nodes && limit < 1 => return warn("the num quota must be greater than zero"),
-        Ok(limit) if limit < 0 => return warn("the bytes quota must be greater than or equal to zero"),
+        Ok(limit) if counts_nodes && limit < 1 => {
+            return warn("the num quota must be greater than zero");
+        }
+        Ok(limit) if limit < 0 => {
+            return warn("the bytes quota must be greater than or equal to zero");
+        }
         Ok(limit) => limit,
     };
     let mut requested = QuotaValues::default();
     requested.set(key, limit);
-    let (limits, used) = match quota::set(client.connection(client_path).await?, path, &requested).await {
-        Ok(quota) => quota,
-        Err(quota::Failure::Message(message)) => return Err(Failure::new(message)),
-        Err(quota::Failure::Client(error)) => return Err(client.failure(error, client_path)),
-    };
+    let (limits, used) =
+        match quota::set(client.connection(client_path).await?, path, &requested).await {
+            Ok(quota) => quota,
+            Err(quota::Failure::Message(message)) => return Err(Failure::new(message)),
+            Err(quota::Failure::Client(error)) => return Err(client.failure(error, client_path)),
+        };
     let warning = |name: &str, used: i64, keys: [&str; 2]| {
         let is_above = keys.iter().any(|key| (0..used).contains(&limits.get(key)));
-        let text = format!("[Warning]: the {name} quota you create is less than the existing {name}:{used}\n");
+        let text = format!(
+            "[Warning]: the {name} quota you create is less than the existing {name}:{used}\n"
+        );
         if is_above { text } else { String::new() }
     };
     let count = warning("count", used.count(), ["count", "countHardLimit"]);

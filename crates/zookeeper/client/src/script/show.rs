@@ -15,8 +15,9 @@ pub(super) fn acl(acl: &Acl) -> String {
 
 pub(super) fn stat(stat: &Stat) -> String {
     format!(
-        "cZxid = 0x{:x}\nctime = {}\nmZxid = 0x{:x}\nmtime = {}\npZxid = 0x{:x}\ncversion = {}\ndataVersion = {}\naclVersion = {}\n\
-         ephemeralOwner = 0x{:x}\ndataLength = {}\nnumChildren = {}\n",
+        "cZxid = 0x{:x}\nctime = {}\nmZxid = 0x{:x}\nmtime = {}\npZxid = 0x{:x}\ncversion = {}\n\
+         dataVersion = {}\naclVersion = {}\nephemeralOwner = 0x{:x}\ndataLength = {}\nnumChildren \
+         = {}\n",
         stat.czxid,
         time(stat.ctime),
         stat.mzxid,
@@ -33,7 +34,8 @@ pub(super) fn stat(stat: &Stat) -> String {
 
 /// Java's `Date`: `Tue Dec 22 03:57:16 UTC 2026`.
 fn time(milliseconds: i64) -> String {
-    let time = Timestamp::from_millisecond(milliseconds).unwrap_or_default().to_zoned(TimeZone::system());
+    let time =
+        Timestamp::from_millisecond(milliseconds).unwrap_or_default().to_zoned(TimeZone::system());
     time.strftime("%a %b %d %H:%M:%S %Z %Y").to_string()
 }
 
@@ -49,7 +51,9 @@ pub(super) fn event(event: WatchEventKind, path: &str, zxid: i64) -> String {
 }
 
 pub(super) fn watched_event(kind: &str, path: &str, zxid: i64) -> String {
-    format!("\nWATCHER::\n\nWatchedEvent state:SyncConnected type:{kind} path:{path} zxid: {zxid}\n")
+    format!(
+        "\nWATCHER::\n\nWatchedEvent state:SyncConnected type:{kind} path:{path} zxid: {zxid}\n"
+    )
 }
 
 /// Formats a connection state change.
@@ -63,11 +67,16 @@ pub(super) fn hex_dump(data: &[u8]) -> String {
         return String::new();
     }
     let line = "+--------+-------------------------------------------------+----------------+";
-    let mut text =
-        format!("         +{0}+\n         |  0  1  2  3  4  5  6  7  8  9  a  b  c  d  e  f |\n{line}", "-".repeat(49));
+    let mut text = format!(
+        "         +{0}+\n         |  0  1  2  3  4  5  6  7  8  9  a  b  c  d  e  f |\n{line}",
+        "-".repeat(49)
+    );
     for (row, bytes) in data.chunks(16).enumerate() {
         let digits: String = bytes.iter().map(|byte| format!(" {byte:02x}")).collect();
-        let ascii: String = bytes.iter().map(|&byte| if (0x20..0x7f).contains(&byte) { byte as char } else { '.' }).collect();
+        let ascii: String = bytes
+            .iter()
+            .map(|&byte| if (0x20..0x7f).contains(&byte) { byte as char } else { '.' })
+            .collect();
         let _ = write!(text, "\n|{:08x}|{digits:48} |{ascii:16}|", row * 16);
     }
     text + "\n" + line
@@ -88,11 +97,14 @@ pub(super) fn error(code: i32, path: &str) -> String {
         Some(ErrorCode::BadVersion) => "version No is not valid : ",
         Some(ErrorCode::QuotaExceeded) => "Quota has exceeded : ",
         Some(ErrorCode::ReconfigInProgress) => {
-            return "Another reconfiguration is in progress -- concurrent reconfigs not supported (yet)".to_owned();
+            return "Another reconfiguration is in progress -- concurrent reconfigs not supported \
+                 (yet)"
+                .to_owned();
         }
         Some(ErrorCode::NewConfigNoQuorum) => {
-            return "No quorum of new config is connected and up-to-date with the leader of last committed config - try invoking \
-                    reconfiguration after new servers are connected and synced"
+            return "No quorum of new config is connected and up-to-date with the leader of last \
+                 committed config - try invoking reconfiguration after new servers are connected \
+                 and synced"
                 .to_owned();
         }
         _ => {
@@ -103,7 +115,9 @@ pub(super) fn error(code: i32, path: &str) -> String {
                     "Session closed because client failed to authenticate".to_owned()
                 }
                 Some(ErrorCode::SessionMoved) => "Session moved".to_owned(),
-                Some(ErrorCode::EphemeralOnLocalSession) => "Ephemeral node on local session".to_owned(),
+                Some(ErrorCode::EphemeralOnLocalSession) => {
+                    "Ephemeral node on local session".to_owned()
+                }
                 Some(ErrorCode::NoWatcher) => "No such watcher".to_owned(),
                 Some(ErrorCode::ReconfigDisabled) => "Reconfig is disabled".to_owned(),
                 Some(ErrorCode::ThrottledOp) => "Op throttled due to high load".to_owned(),
@@ -123,8 +137,15 @@ mod tests {
 
     #[test]
     fn hex_dump_matches_netty() {
-        let rows: Vec<String> = hex_dump(b"quorate\n0123456789").lines().map(str::to_owned).collect();
-        assert_eq!(rows[3], "|00000000| 71 75 6f 72 61 74 65 0a 30 31 32 33 34 35 36 37 |quorate.01234567|");
-        assert_eq!(rows[4], "|00000010| 38 39                                           |89              |");
+        let rows: Vec<String> =
+            hex_dump(b"quorate\n0123456789").lines().map(str::to_owned).collect();
+        assert_eq!(
+            rows[3],
+            "|00000000| 71 75 6f 72 61 74 65 0a 30 31 32 33 34 35 36 37 |quorate.01234567|"
+        );
+        assert_eq!(
+            rows[4],
+            "|00000010| 38 39                                           |89              |"
+        );
     }
 }

@@ -38,7 +38,9 @@ impl Watches {
     /// Removes the one-shot watches that `event` triggers.
     pub(super) fn fire(&mut self, event: WatchEventKind, path: &str) {
         let triggered: &mut [&mut BTreeSet<String>] = match event {
-            WatchEventKind::Created | WatchEventKind::DataChanged => &mut [&mut self.data, &mut self.exist],
+            WatchEventKind::Created | WatchEventKind::DataChanged => {
+                &mut [&mut self.data, &mut self.exist]
+            }
             WatchEventKind::Deleted => &mut [&mut self.data, &mut self.exist, &mut self.child],
             WatchEventKind::ChildrenChanged => &mut [&mut self.child],
         };
@@ -91,7 +93,10 @@ mod tests {
         watches.add("/a", AddMode::Persistent);
         watches.fire(WatchEventKind::DataChanged, "/a");
         assert_eq!(watches.remove("/a", WatcherType::Data), Vec::<&str>::new());
-        assert_eq!(watches.remove("/a", WatcherType::Any), ["ChildWatchRemoved", "PersistentWatchRemoved"]);
+        assert_eq!(
+            watches.remove("/a", WatcherType::Any),
+            ["ChildWatchRemoved", "PersistentWatchRemoved"]
+        );
         assert_eq!(watches.renewal(7), None);
     }
 }

@@ -17,19 +17,23 @@ const PASSWORD_MODULES: [&str; 3] = [
     "org.apache.kafka.common.security.scram.ScramLoginModule",
 ];
 
-/// Re-executes the process if the Kerberos library needs other krb5.conf files, so it must precede all output. The library merges
-/// the files of both sides of a copy.
+/// Re-executes the process if the Kerberos library needs other krb5.conf files, so it must precede
+/// all output. The library merges the files of both sides of a copy.
 pub(crate) fn use_krb5_conf(sides: &[&ClientProperties]) -> Result<(), ConfigError> {
-    let is_configured =
-        |properties: &&ClientProperties| [KRB5_CONF, krb5_conf::KRB5_REALM].iter().any(|key| properties.get(key).is_some());
+    let is_configured = |properties: &&ClientProperties| {
+        [KRB5_CONF, krb5_conf::KRB5_REALM].iter().any(|key| properties.get(key).is_some())
+    };
     match Krb5Conf::find(sides)? {
-        Some(found) if !sides.iter().any(|properties| properties.is_from_pipe) => match found.apply() {
-            error if sides.iter().any(is_configured) => Err(error),
-            // The host's krb5.conf must not stop a client that may never use Kerberos.
-            _ => Ok(()),
-        },
+        Some(found) if !sides.iter().any(|properties| properties.is_from_pipe) => {
+            match found.apply() {
+                error if sides.iter().any(is_configured) => Err(error),
+                // The host's krb5.conf must not stop a client that may never use Kerberos.
+                _ => Ok(()),
+            }
+        }
         Some(_) if sides.iter().any(is_configured) => Err(ConfigError::Validation(format!(
-            "{KRB5_CONF} cannot be combined with a configuration from a pipe: set KRB5_CONFIG instead"
+            "{KRB5_CONF} cannot be combined with a configuration from a pipe: set KRB5_CONFIG \
+             instead"
         ))),
         _ => Ok(()),
     }
@@ -45,7 +49,11 @@ pub(super) fn sasl(properties: &ClientProperties) -> Result<Option<Sasl>, Config
     let section = properties.get(SASL_SECTION);
     let name = section.unwrap_or(DEFAULT_SECTION);
     let problem = match jaas::read(location, &properties.system()) {
-        Ok(Some(config)) => match config.sections.iter().find(|section| section.name == name && !section.modules.is_empty()) {
+        Ok(Some(config)) => match config
+            .sections
+            .iter()
+            .find(|section| section.name == name && !section.modules.is_empty())
+        {
             Some(section) => return from_modules(&section.modules, properties).map(Some),
             None => format!("{} has no section {name}", config.path.display()),
         },
@@ -58,37 +66,52 @@ pub(super) fn sasl(properties: &ClientProperties) -> Result<Option<Sasl>, Config
         return Err(ConfigError::Validation(format!("cannot authenticate with SASL: {problem}")));
     }
     // JVMFLAGS often names a file that is meant only for the server.
-    warn(&format!("connecting without SASL: {problem}; if that is intended, set -D{SASL_ENABLED}=false"));
+    warn(&format!(
+        "connecting without SASL: {problem}; if that is intended, set -D{SASL_ENABLED}=false"
+    ));
     Ok(None)
 }
 
 /// As in Java, Kerberos takes precedence over a password. `modules` is not empty.
-fn from_modules(modules: &[LoginModule], properties: &ClientProperties) -> Result<Sasl, ConfigError> {
+fn from_modules(
+    modules: &[LoginModule],
+    properties: &ClientProperties,
+) -> Result<Sasl, ConfigError> {
     if let Some(module) = modules.iter().find(|module| module.class == krb5_module::MODULE) {
         return kerberos(module, properties);
     }
-    let Some(module) = modules.iter().find(|module| PASSWORD_MODULES.contains(&module.class.as_str())) else {
+    let Some(module) =
+        modules.iter().find(|module| PASSWORD_MODULES.contains(&module.class.as_str()))
+    else {
         let class = &modules[0].class;
         let digest = PASSWORD_MODULES[0];
         let kerberos = krb5_module::MODULE;
-        return Err(modules[0].error(format!("login module {class} is not supported: use {digest} or {kerberos}")));
+        return Err(modules[0]
+            .error(format!("login module {class} is not supported: use {digest} or {kerberos}")));
     };
     match (module.option("username"), module.option("password")) {
-        (Some(user), Some(password)) => Ok(Sasl::Digest { user: user.to_owned(), password: password.to_owned() }),
-        _ => Err(module.error("a client's login module requires the options username and password")),
+        (Some(user), Some(password)) => {
+            Ok(Sasl::Digest { user: user.to_owned(), password: password.to_owned() })
+        }
+        _ => {
+            Err(module.error("a client's login module requires the options username and password"))
+        }
     }
 }
 
 fn kerberos(module: &LoginModule, properties: &ClientProperties) -> Result<Sasl, ConfigError> {
-    properties
-        .check_resolved(|key| key.starts_with("java.security.krb5.") || key.contains(".sasl.") || key.contains(".server."))?;
+    properties.check_resolved(|key| {
+        key.starts_with("java.security.krb5.") || key.contains(".sasl.") || key.contains(".server.")
+    })?;
     krb5_conf::check_file(properties)?;
     let service = ServicePrincipal {
         fixed: properties.get("zookeeper.server.principal").map(str::to_owned),
         user: properties.get("zookeeper.sasl.client.username").unwrap_or("zookeeper").to_owned(),
         realm: properties.get("zookeeper.server.realm").map(str::to_owned),
-        canonicalizes_host: properties.boolean("zookeeper.sasl.client.canonicalize.hostname", true)?,
-        resolves_address: properties.boolean("zookeeper.sasl.client.allowReverseDnsLookup", false)?,
+        canonicalizes_host: properties
+            .boolean("zookeeper.sasl.client.canonicalize.hostname", true)?,
+        resolves_address: properties
+            .boolean("zookeeper.sasl.client.allowReverseDnsLookup", false)?,
     };
     Ok(Sasl::kerberos(krb5_module::initiator(module)?, service))
 }

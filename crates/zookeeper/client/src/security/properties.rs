@@ -1,4 +1,5 @@
-//! The properties of Java's client: JVM flags, overridden by a configuration file (Java: `ZKClientConfig`).
+//! The properties of Java's client: JVM flags, overridden by a configuration file (Java:
+//! `ZKClientConfig`).
 
 use cli::nearest::nearest;
 use std::collections::BTreeMap;
@@ -70,9 +71,14 @@ pub(crate) struct ClientProperties {
 
 impl ClientProperties {
     pub(crate) fn from_flags(flags: SystemPropertyFlags) -> ClientProperties {
-        let mut properties = ClientProperties { java_home: flags.java_home, warnings: flags.warnings, ..Default::default() };
+        let mut properties = ClientProperties {
+            java_home: flags.java_home,
+            warnings: flags.warnings,
+            ..Default::default()
+        };
         for flag in flags.flags {
-            // Unknown flags are normal, because the server shares JVMFLAGS. A key in the wrong case is not.
+            // Unknown flags are normal, because the server shares JVMFLAGS. A key in the wrong case
+            // is not.
             if KEYS.iter().any(|key| key.eq_ignore_ascii_case(&flag.name)) {
                 properties.check_key(&flag);
             }
@@ -83,7 +89,12 @@ impl ClientProperties {
 
     pub(crate) fn with_file(mut self, path: &Path) -> Result<ClientProperties, ConfigError> {
         for Property { key, value, line } in properties::load(path)? {
-            let flag = SystemPropertyFlag { name: key, value, location: KeySource::Line(path.into(), line), conditional: false };
+            let flag = SystemPropertyFlag {
+                name: key,
+                value,
+                location: KeySource::Line(path.into(), line),
+                conditional: false,
+            };
             self.check_key(&flag);
             self.values.insert(flag.name.clone(), flag);
         }
@@ -115,7 +126,10 @@ impl ClientProperties {
     pub(super) fn set(&mut self, key: &str, value: &str, option: &str) {
         let name = key.to_owned();
         let location = KeySource::Variable(option.to_owned());
-        self.values.insert(key.to_owned(), SystemPropertyFlag { name, value: value.to_owned(), location, conditional: false });
+        self.values.insert(
+            key.to_owned(),
+            SystemPropertyFlag { name, value: value.to_owned(), location, conditional: false },
+        );
     }
 
     /// Returns `None` for an empty value, too.
@@ -148,7 +162,8 @@ impl ClientProperties {
     pub(super) fn inherit_tls(mut self, shared: &ClientProperties) -> ClientProperties {
         let has_settings = KEYS.iter().any(|key| is_tls_setting(key) && self.get(key).is_some());
         for (key, flag) in &shared.values {
-            let is_inherited = key == SECURE || (!has_settings && (is_tls_setting(key) || key == "zookeeper.fips-mode"));
+            let is_inherited = key == SECURE
+                || (!has_settings && (is_tls_setting(key) || key == "zookeeper.fips-mode"));
             if is_inherited && self.get(key).is_none() {
                 self.values.insert(key.clone(), flag.clone());
             }
@@ -157,15 +172,23 @@ impl ClientProperties {
     }
 
     /// Fails if the value of a selected key depends on running java.env.
-    pub(super) fn check_resolved(&self, is_selected: impl Fn(&str) -> bool) -> Result<(), ConfigError> {
-        let mut flags = KEYS.iter().filter(|key| is_selected(key)).filter_map(|key| self.values.get(*key));
-        flags.try_for_each(|flag| flag.resolved_value().map(drop)).map_err(|error| ConfigError::Validation(error.to_string()))
+    pub(super) fn check_resolved(
+        &self,
+        is_selected: impl Fn(&str) -> bool,
+    ) -> Result<(), ConfigError> {
+        let mut flags =
+            KEYS.iter().filter(|key| is_selected(key)).filter_map(|key| self.values.get(*key));
+        flags
+            .try_for_each(|flag| flag.resolved_value().map(drop))
+            .map_err(|error| ConfigError::Validation(error.to_string()))
     }
 
     /// The properties with which JAAS files are found and expanded.
     pub(super) fn system(&self) -> SystemProperties {
         let mut system = SystemProperties::default();
-        self.values.values().for_each(|flag| system.define(flag.name.clone(), flag.resolved_value()));
+        self.values
+            .values()
+            .for_each(|flag| system.define(flag.name.clone(), flag.resolved_value()));
         system.define_jvm_defaults(self.java_home.clone());
         system
     }

@@ -14,14 +14,18 @@ const KEY_FILE: &str = "zookeeper.quorate.ssl.key.file";
 pub(super) fn transport(properties: &ClientProperties) -> Result<Transport, ConfigError> {
     if !properties.boolean(SECURE, false)? {
         if properties.get(SECURE).is_none() && properties.has_tls_keys() {
-            warn(&format!("connecting without TLS: {TLS_PREFIX}* has no effect unless {SECURE}=true"));
+            warn(&format!(
+                "connecting without TLS: {TLS_PREFIX}* has no effect unless {SECURE}=true"
+            ));
         }
         return Ok(Transport::Plaintext);
     }
     properties.check_resolved(is_tls_setting)?;
     check_support(properties)?;
     let (identity, key_store) = client_identity(properties, TLS_PREFIX, KEY_FILE)?.unzip();
-    let (ca_file, trust_store) = store(properties, TLS_PREFIX, "trustStore")?.or_else(|| jvm_trust_store(properties)).unzip();
+    let (ca_file, trust_store) = store(properties, TLS_PREFIX, "trustStore")?
+        .or_else(|| jvm_trust_store(properties))
+        .unzip();
     let mut warnings = Vec::new();
     let settings = Settings {
         policy: Policy::Java,
@@ -42,7 +46,8 @@ pub(super) fn transport(properties: &ClientProperties) -> Result<Transport, Conf
         (true, false) => HostCheck::NameOrAddress,
         (false, _) => HostCheck::Disabled,
     };
-    let connector = Connector::new(settings, None).map_err(|error| ConfigError::Validation(error.to_string()))?;
+    let connector = Connector::new(settings, None)
+        .map_err(|error| ConfigError::Validation(error.to_string()))?;
     Ok(Transport::Tls(connector, check))
 }
 
@@ -50,14 +55,16 @@ pub(super) fn transport(properties: &ClientProperties) -> Result<Transport, Conf
 fn check_support(properties: &ClientProperties) -> Result<(), ConfigError> {
     for key in ["zookeeper.ssl.crl", "zookeeper.ssl.ocsp"] {
         if properties.boolean(key, false)? && properties.get(CRL_FILE).is_none() {
-            return Err(
-                properties.invalid(key, &format!("requires {CRL_FILE}=FILE: revocations are read from a file, not fetched"))
-            );
+            return Err(properties.invalid(
+                key,
+                &format!("requires {CRL_FILE}=FILE: revocations are read from a file, not fetched"),
+            ));
         }
     }
     const SUPPLIER: &str = "zookeeper.ssl.context.supplier.class";
     match properties.get(SUPPLIER) {
-        Some(_) => Err(properties.invalid(SUPPLIER, "is not supported: configure a key store and a trust store")),
+        Some(_) => Err(properties
+            .invalid(SUPPLIER, "is not supported: configure a key store and a trust store")),
         None => Ok(()),
     }
 }

@@ -26,7 +26,8 @@ pub(crate) struct Probe {
     pub(super) address: String,
     pub(super) contact: Contact,
     pub(super) srvr: Result<SrvrOutput>,
-    /// Whether a process accepted the connection, even if it then closed it or failed the TLS handshake.
+    /// Whether a process accepted the connection, even if it then closed it or failed the TLS
+    /// handshake.
     pub(super) is_listening: bool,
     /// `None` from Java, or if the request failed.
     pub(super) report: Option<EnsembleReport>,
@@ -34,7 +35,9 @@ pub(crate) struct Probe {
 
 /// Queries the servers concurrently, so that their zxids are comparable.
 pub(crate) async fn probe_all(addresses: &[String], args: &ConnectionArgs) -> Vec<Probe> {
-    let start = |address: &String| tokio::spawn(Probe::run(address.clone(), args.security.transport.clone(), time_limit(args)));
+    let start = |address: &String| {
+        tokio::spawn(Probe::run(address.clone(), args.security.transport.clone(), time_limit(args)))
+    };
     let mut probes = Vec::new();
     for task in addresses.iter().map(start).collect::<Vec<_>>() {
         probes.push(task.await.expect("a probe does not panic"));
@@ -46,10 +49,17 @@ impl Probe {
     async fn run(address: String, transport: Transport, limit: Duration) -> Probe {
         let response = exchange(&address, &transport, b"srvr", limit).await;
         let failure = response.as_ref().err().map_or(Contact::Unknown, failed_contact);
-        let is_listening = response.as_ref().err().is_none_or(|error| is_closed(error) || tls::is_rejection(error));
-        let is_not_serving = response.as_ref().is_ok_and(|text| text.lines().next() == Some(NOT_SERVING));
+        let is_listening = response
+            .as_ref()
+            .err()
+            .is_none_or(|error| is_closed(error) || tls::is_rejection(error));
+        let is_not_serving =
+            response.as_ref().is_ok_and(|text| text.lines().next() == Some(NOT_SERVING));
         // A TLS server closes a plaintext connection, with or without an alert.
-        let srvr = match response.as_ref().map_or_else(is_closed, |text| text.is_empty() || text.starts_with(TLS_ALERT)) {
+        let srvr = match response
+            .as_ref()
+            .map_or_else(is_closed, |text| text.is_empty() || text.starts_with(TLS_ALERT))
+        {
             true if matches!(transport, Transport::Plaintext) => {
                 Err(anyhow!("{CLOSED}, or require TLS (--tls, --cacert, --cert, --key)"))
             }
@@ -57,9 +67,19 @@ impl Probe {
             false => parse_response(response),
         };
         let may_report = srvr.as_ref().map_or(is_not_serving, |srvr| srvr.is_quorate);
-        let text = if may_report { exchange(&address, &transport, FACTS_REQUEST, limit).await.ok() } else { None };
+        let text = if may_report {
+            exchange(&address, &transport, FACTS_REQUEST, limit).await.ok()
+        } else {
+            None
+        };
         let contact = if may_report || srvr.is_ok() { Contact::Responded } else { failure };
-        Probe { address, contact, srvr, is_listening, report: text.and_then(|text| serde_json::from_str(&text).ok()) }
+        Probe {
+            address,
+            contact,
+            srvr,
+            is_listening,
+            report: text.and_then(|text| serde_json::from_str(&text).ok()),
+        }
     }
 
     /// The table's text for a server that reports no mode.
@@ -71,11 +91,14 @@ impl Probe {
         }
     }
 
-    /// Finds the id and the membership of a server that sends no report. Without further four-letter words, only a session
-    /// reveals them: its id begins with the server's.
+    /// Finds the id and the membership of a server that sends no report. Without further
+    /// four-letter words, only a session reveals them: its id begins with the server's.
     pub(super) async fn identify(&self, args: &ConnectionArgs) -> Option<EnsembleReport> {
         let read_config = async {
-            let mut connection = crate::open(&self.address, args, SESSION_TIMEOUT, &Session::default(), 0).await.ok()?;
+            let mut connection =
+                crate::open(&self.address, args, SESSION_TIMEOUT, &Session::default(), 0)
+                    .await
+                    .ok()?;
             let session = connection.session().id;
             let config = connection.data("/zookeeper/config", false).await;
             connection.close().await;
@@ -89,12 +112,20 @@ impl Probe {
             _ => timeout(time_limit(args), read_config).await.ok()??,
         };
         let cluster = ClusterFacts::new(Product::ZooKeeper, members(&ensemble, id));
-        Some(EnsembleReport { id, membership: ensemble.to_string(), ports: Default::default(), cluster })
+        Some(EnsembleReport {
+            id,
+            membership: ensemble.to_string(),
+            ports: Default::default(),
+            cluster,
+        })
     }
 
     /// Records the result of `srvr`, unless the member has sent its own report.
     pub(super) fn describe(&self, member: &mut Member) {
-        if has_report(member) || self.contact == Contact::Unknown || member.facts.is_some() && self.srvr.is_err() {
+        if has_report(member)
+            || self.contact == Contact::Unknown
+            || member.facts.is_some() && self.srvr.is_err()
+        {
             return;
         }
         member.contact = self.contact;
@@ -112,7 +143,13 @@ impl Probe {
         });
         let term = zxid.unwrap_or(0) >> 32;
         let is_read_only = leader.is_none();
-        member.facts = Some(MemberFacts { leader, term, applied: zxid, is_read_only, ..MemberFacts::default() });
+        member.facts = Some(MemberFacts {
+            leader,
+            term,
+            applied: zxid,
+            is_read_only,
+            ..MemberFacts::default()
+        });
     }
 }
 
@@ -126,7 +163,10 @@ pub(super) fn time_limit(args: &ConnectionArgs) -> Duration {
 }
 
 fn is_closed(error: &io::Error) -> bool {
-    matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof)
+    matches!(
+        error.kind(),
+        ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof
+    )
 }
 
 /// A failed name lookup or TLS handshake says nothing about the server's health.
@@ -138,11 +178,17 @@ pub(super) fn failed_contact(error: &io::Error) -> Contact {
     }
 }
 
-pub(super) async fn exchange(address: &str, transport: &Transport, request: &[u8], limit: Duration) -> io::Result<String> {
+pub(super) async fn exchange(
+    address: &str,
+    transport: &Transport,
+    request: &[u8],
+    limit: Duration,
+) -> io::Result<String> {
     let exchange = async {
         let mut stream = transport.connect(address).await?;
         stream.write_all(request).await?;
-        // As Java's FourLetterWordMain does. A TLS port would otherwise wait for the fifth byte of a record header.
+        // As Java's FourLetterWordMain does. A TLS port would otherwise wait for the fifth byte of
+        // a record header.
         if request == b"srvr" && matches!(transport, Transport::Plaintext) {
             stream.shutdown().await?;
         }
@@ -150,6 +196,8 @@ pub(super) async fn exchange(address: &str, transport: &Transport, request: &[u8
         stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await?;
         Ok(response)
     };
-    let timed_out = |_| io::Error::new(ErrorKind::TimedOut, format!("no response within {} ms", limit.as_millis()));
+    let timed_out = |_| {
+        io::Error::new(ErrorKind::TimedOut, format!("no response within {} ms", limit.as_millis()))
+    };
     timeout(limit, exchange).await.map_err(timed_out)?
 }

@@ -1,7 +1,7 @@
 //! Finds the facts of a whole ensemble, starting from any of its servers.
 //!
-//! A Quorate server reports on itself and its Quorate peers. The remaining members are queried with `srvr`, if their client
-//! address is known.
+//! A Quorate server reports on itself and its Quorate peers. The remaining members are queried with
+//! `srvr`, if their client address is known.
 
 use super::probe::{Probe, failed_contact, has_report, probe_all, time_limit};
 use crate::ConnectionArgs;
@@ -31,14 +31,27 @@ impl Survey {
                 Some(report) => Some(report.clone()),
                 None => probe.identify(args).await,
             };
-            reports.extend(report.map(|report| (probe, report.membership.parse::<Ensemble>().unwrap_or_default(), report)));
+            reports.extend(report.map(|report| {
+                (probe, report.membership.parse::<Ensemble>().unwrap_or_default(), report)
+            }));
         }
-        let newest = reports.iter().rev().max_by_key(|(probe, ensemble, _)| (probe.srvr.is_ok(), ensemble.version));
-        let Some((seed, ensemble, base)) = newest else { return Some(Survey::without_membership(given)) };
-        let mut survey = Survey { cluster: base.cluster.clone(), addresses: BTreeMap::new(), unmatched: Vec::new() };
+        let newest = reports
+            .iter()
+            .rev()
+            .max_by_key(|(probe, ensemble, _)| (probe.srvr.is_ok(), ensemble.version));
+        let Some((seed, ensemble, base)) = newest else {
+            return Some(Survey::without_membership(given));
+        };
+        let mut survey = Survey {
+            cluster: base.cluster.clone(),
+            addresses: BTreeMap::new(),
+            unmatched: Vec::new(),
+        };
         for (probe, other, report) in &reports {
-            let is_related =
-                ensemble.servers.iter().any(|(id, server)| other.servers.get(id).is_some_and(|it| is_same(it, server)));
+            let is_related = ensemble
+                .servers
+                .iter()
+                .any(|(id, server)| other.servers.get(id).is_some_and(|it| is_same(it, server)));
             if is_related || probe.address == seed.address {
                 survey.merge(&report.cluster);
                 survey.record(&report.id.to_string(), probe);
@@ -46,24 +59,38 @@ impl Survey {
         }
         survey.query_others(ensemble, base, seed, given, args).await;
         survey.mark_leaderless();
-        let unmatched = given.iter().filter(|probe| !survey.addresses.values().any(|address| *address == probe.address));
-        survey.unmatched = unmatched.map(|probe| (probe.address.clone(), probe.is_listening)).collect();
+        let unmatched = given
+            .iter()
+            .filter(|probe| !survey.addresses.values().any(|address| *address == probe.address));
+        survey.unmatched =
+            unmatched.map(|probe| (probe.address.clone(), probe.is_listening)).collect();
         Some(survey)
     }
 
     pub(super) fn verdict(mut self) -> Verdict {
-        // An address that fails must not go unreported, but it may be that of a member that is reported already.
-        let is_explained =
-            judge(&self.cluster).members.iter().any(|it| !matches!(it.state, MemberState::Up | MemberState::Unknown));
-        for (address, _) in self.unmatched.iter().filter(|(_, is_listening)| !is_listening && !is_explained) {
-            self.cluster.members.push(Member { id: address.clone(), contact: Contact::Failed, ..Member::default() });
+        // An address that fails must not go unreported, but it may be that of a member that is
+        // reported already.
+        let is_explained = judge(&self.cluster)
+            .members
+            .iter()
+            .any(|it| !matches!(it.state, MemberState::Up | MemberState::Unknown));
+        for (address, _) in
+            self.unmatched.iter().filter(|(_, is_listening)| !is_listening && !is_explained)
+        {
+            self.cluster.members.push(Member {
+                id: address.clone(),
+                contact: Contact::Failed,
+                ..Member::default()
+            });
         }
         let mut verdict = judge(&self.cluster);
         for (address, _) in self.unmatched.iter().filter(|(_, is_listening)| *is_listening) {
             verdict.unknown.push(format!("whether {address} belongs to this ensemble"));
         }
         if verdict.members.iter().any(|member| member.state == MemberState::Unknown) {
-            verdict.unknown.push("a reachable client address of each server: list all of them".to_owned());
+            verdict
+                .unknown
+                .push("a reachable client address of each server: list all of them".to_owned());
         }
         verdict
     }
@@ -78,8 +105,10 @@ impl Survey {
                 ..Member::default()
             }
         };
-        let cluster =
-            ClusterFacts { is_partial: true, ..ClusterFacts::new(Product::ZooKeeper, given.iter().map(member).collect()) };
+        let cluster = ClusterFacts {
+            is_partial: true,
+            ..ClusterFacts::new(Product::ZooKeeper, given.iter().map(member).collect())
+        };
         let mut survey = Survey { cluster, addresses: BTreeMap::new(), unmatched: Vec::new() };
         given.iter().for_each(|probe| survey.record(&probe.address, probe));
         survey.mark_leaderless();
@@ -99,21 +128,34 @@ impl Survey {
         let mut targets = Vec::new();
         let mut addresses = Vec::new();
         for (id, server) in &ensemble.servers {
-            let reported_port = base.ports.get(&id.0).and_then(|ports| if uses_tls { ports.tls } else { ports.plaintext });
+            let reported_port = base
+                .ports
+                .get(&id.0)
+                .and_then(|ports| if uses_tls { ports.tls } else { ports.plaintext });
             let listed = if uses_tls { &server.secure_client } else { &server.client };
             let port = reported_port.or(listed.as_ref().map(|client| client.port));
             let key = id.0.to_string();
             let is_seed = id.0 == base.id;
             let derived = client_address(ensemble, server, port, &seed.address);
             let known = self.addresses.get(&key).cloned();
-            let Some(address) = (if is_seed { derived.or(known) } else { known.or(derived) }) else { continue };
-            if let Some(probe) = given.iter().find(|probe| probe.address == address && probe.srvr.is_err()) {
-                // If the member has reported through its peers, the failure concerns only this address.
-                if probe.contact == Contact::Responded || probe.contact != Contact::Unknown && !self.has_report(&key) {
+            let Some(address) = (if is_seed { derived.or(known) } else { known.or(derived) })
+            else {
+                continue;
+            };
+            if let Some(probe) =
+                given.iter().find(|probe| probe.address == address && probe.srvr.is_err())
+            {
+                // If the member has reported through its peers, the failure concerns only this
+                // address.
+                if probe.contact == Contact::Responded
+                    || probe.contact != Contact::Unknown && !self.has_report(&key)
+                {
                     self.record(&key, probe);
                 }
             } else if self.has_report(&key)
-                && (!is_seed || address == seed.address || self.cluster.members.iter().all(has_report))
+                && (!is_seed
+                    || address == seed.address
+                    || self.cluster.members.iter().all(has_report))
             {
                 self.addresses.entry(key).or_insert(address);
             } else {
@@ -122,19 +164,26 @@ impl Survey {
             }
         }
         let probes: Vec<_> = targets.into_iter().zip(probe_all(&addresses, args).await).collect();
-        // Behind NAT or a tunnel, even the server that has responded is unreachable at its configured address.
-        let is_routable = probes.iter().all(|((id, ..), probe)| *id != base.id || probe.contact == Contact::Responded);
+        // Behind NAT or a tunnel, even the server that has responded is unreachable at its
+        // configured address.
+        let is_routable = probes
+            .iter()
+            .all(|((id, ..), probe)| *id != base.id || probe.contact == Contact::Responded);
         for ((id, server, is_port_assumed), mut probe) in probes {
             if let Some(report) = &mut probe.report {
                 if report.id != id {
                     continue;
                 }
-                // These facts are newer, and would make the members that reported earlier seem to lag.
-                let facts = report.cluster.members.iter_mut().filter_map(|member| member.facts.as_mut());
+                // These facts are newer, and would make the members that reported earlier seem to
+                // lag.
+                let facts =
+                    report.cluster.members.iter_mut().filter_map(|member| member.facts.as_mut());
                 facts.for_each(|facts| facts.committed_earlier = None);
                 self.merge(&report.cluster);
             }
-            if probe.contact == Contact::Responded || is_routable && (!is_port_assumed || is_down(server, &probe, args).await) {
+            if probe.contact == Contact::Responded
+                || is_routable && (!is_port_assumed || is_down(server, &probe, args).await)
+            {
                 self.record(&id.to_string(), &probe);
             }
         }
@@ -163,11 +212,16 @@ impl Survey {
         self.cluster.members.iter().any(|member| member.id == id && has_report(member))
     }
 
-    /// A server that is not serving has no leader, unless it may be the leader itself, with `leaderServes=no`.
+    /// A server that is not serving has no leader, unless it may be the leader itself, with
+    /// `leaderServes=no`.
     fn mark_leaderless(&mut self) {
         let members = &mut self.cluster.members;
-        let leader = members.iter().filter_map(|member| member.facts.as_ref()?.leader.clone()).max();
-        for member in members.iter_mut().filter(|member| member.contact == Contact::Responded && member.facts.is_none()) {
+        let leader =
+            members.iter().filter_map(|member| member.facts.as_ref()?.leader.clone()).max();
+        for member in members
+            .iter_mut()
+            .filter(|member| member.contact == Contact::Responded && member.facts.is_none())
+        {
             if !leader.as_ref().is_some_and(|leader| leader.is_empty() || *leader == member.id) {
                 member.facts = Some(MemberFacts::default());
             }
@@ -177,21 +231,38 @@ impl Survey {
 
 /// Whether two entries can describe the same server. A server's own entry may have a wildcard host.
 fn is_same(one: &Server, other: &Server) -> bool {
-    one.addresses == other.addresses || one.addresses.iter().chain(&other.addresses).any(|address| address.quorum().is_wildcard())
+    one.addresses == other.addresses
+        || one
+            .addresses
+            .iter()
+            .chain(&other.addresses)
+            .any(|address| address.quorum().is_wildcard())
 }
 
-/// Without a known `port`, a server that has its host to itself is assumed to use the same port as the `seed` address.
-fn client_address(ensemble: &Ensemble, server: &Server, port: Option<u16>, seed: &str) -> Option<String> {
+/// Without a known `port`, a server that has its host to itself is assumed to use the same port as
+/// the `seed` address.
+fn client_address(
+    ensemble: &Ensemble,
+    server: &Server,
+    port: Option<u16>,
+    seed: &str,
+) -> Option<String> {
     let peer = server.addresses.first()?.quorum();
     let seed = HostPort::parse(seed)?;
-    let on_host = ensemble.servers.values().filter(|other| other.addresses.iter().any(|address| address.host == peer.host));
+    let on_host = ensemble
+        .servers
+        .values()
+        .filter(|other| other.addresses.iter().any(|address| address.host == peer.host));
     let port = port.or((on_host.count() == 1).then_some(seed.port))?;
-    let listed = server.client_addresses().find(|client| client.port == port).or(server.client.as_ref());
     let listed =
-        listed.cloned().filter(|client| !client.is_wildcard() && (!client.is_machine_local() || peer.is_machine_local()));
+        server.client_addresses().find(|client| client.port == port).or(server.client.as_ref());
+    let listed = listed.cloned().filter(|client| {
+        !client.is_wildcard() && (!client.is_machine_local() || peer.is_machine_local())
+    });
     let address = HostPort { port, ..listed.unwrap_or(peer) };
     // The loopback addresses of a remote ensemble would lead to other servers.
-    (!address.is_wildcard() && (!address.is_machine_local() || seed.is_machine_local())).then(|| address.to_string())
+    (!address.is_wildcard() && (!address.is_machine_local() || seed.is_machine_local()))
+        .then(|| address.to_string())
 }
 
 /// Confirms a failure at an assumed port. Every running server listens on its election port.
@@ -200,6 +271,8 @@ async fn is_down(server: &Server, probe: &Probe, args: &ConnectionArgs) -> bool 
         return probe.contact == Contact::TimedOut;
     }
     let Some(address) = server.addresses.first() else { return false };
-    let attempt = timeout(time_limit(args), Resolver::system().connect(&address.host, address.election_port)).await;
+    let attempt =
+        timeout(time_limit(args), Resolver::system().connect(&address.host, address.election_port))
+            .await;
     matches!(attempt, Ok(Err(error)) if failed_contact(&error) == Contact::Failed)
 }

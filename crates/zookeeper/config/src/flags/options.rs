@@ -1,9 +1,14 @@
-//! Splits text into JVM options as the JDK does. Each option comes with the index of its first character.
+//! Splits text into JVM options as the JDK does. Each option comes with the index of its first
+//! character.
 
 use super::super::error::{ConfigError, KeySource};
 
-/// Splits a JDK variable or a VM options file: quotes group whitespace, and there are no escapes or comments.
-pub(super) fn split(text: &[char], source: impl Fn(usize) -> KeySource) -> Result<Vec<(usize, String)>, ConfigError> {
+/// Splits a JDK variable or a VM options file: quotes group whitespace, and there are no escapes or
+/// comments.
+pub(super) fn split(
+    text: &[char],
+    source: impl Fn(usize) -> KeySource,
+) -> Result<Vec<(usize, String)>, ConfigError> {
     let mut options = Vec::new();
     let mut current = None;
     let mut quote = None;
@@ -25,7 +30,8 @@ pub(super) fn split(text: &[char], source: impl Fn(usize) -> KeySource) -> Resul
     Ok(options)
 }
 
-/// Splits an `@file` of the launcher: `#` starts a comment; quotes allow escapes and line continuations, and end with the line.
+/// Splits an `@file` of the launcher: `#` starts a comment; quotes allow escapes and line
+/// continuations, and end with the line.
 pub(super) fn split_argument_file(text: &[char]) -> Vec<(usize, String)> {
     let mut options = Vec::new();
     let mut current = None;
@@ -39,14 +45,17 @@ pub(super) fn split_argument_file(text: &[char]) -> Vec<(usize, String)> {
                 options.extend(current.take());
             }
             (None, '#') => {
-                // The launcher discards an option that a comment interrupts, so a password is never cut short.
+                // The launcher discards an option that a comment interrupts, so a password is never
+                // cut short.
                 current = None;
                 while chars.next_if(|(_, c)| !matches!(c, '\n' | '\r')).is_some() {}
             }
             (None, '"' | '\'') => quote = Some(c),
             (Some(open), _) if c == open => quote = None,
             (Some(_), '\\') => match chars.next().map(|(_, c)| c) {
-                Some('\n' | '\r') | None => while chars.next_if(|(_, c)| c.is_ascii_whitespace()).is_some() {},
+                Some('\n' | '\r') | None => {
+                    while chars.next_if(|(_, c)| c.is_ascii_whitespace()).is_some() {}
+                }
                 Some('n') => push('\n'),
                 Some('r') => push('\r'),
                 Some('t') => push('\t'),

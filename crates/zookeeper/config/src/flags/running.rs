@@ -10,20 +10,29 @@ use std::path::{Path, PathBuf};
 
 /// The ids of the JVMs that have `config` as an argument, or listen on one of `ports`.
 pub fn find_java_servers(config: &Path, ports: &[u16]) -> BTreeSet<u32> {
-    let listeners: Vec<u32> = ports.iter().filter_map(|&port| cli::processes::listener(port)).collect();
+    let listeners: Vec<u32> =
+        ports.iter().filter_map(|&port| cli::processes::listener(port)).collect();
     let config = config.canonicalize().ok();
 
     let is_server = |&pid: &u32| {
         let arguments = strings(pid, "cmdline").unwrap_or_default();
-        // The ports and the directories of another user's process are not visible, but its arguments are.
+        // The ports and the directories of another user's process are not visible, but its
+        // arguments are.
         let is_config = |argument: &String| {
-            let path = if argument.starts_with('/') { PathBuf::from(argument) } else { locate(pid, Path::new(argument)) };
+            let path = if argument.starts_with('/') {
+                PathBuf::from(argument)
+            } else {
+                locate(pid, Path::new(argument))
+            };
             config.is_some() && path.canonicalize().ok() == config
         };
         is_jvm(pid, &arguments) && (listeners.contains(&pid) || arguments.iter().any(is_config))
     };
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(is_server).collect()
+    processes
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+        .filter(is_server)
+        .collect()
 }
 
 /// The flags of a JVM, in its order. Each source that cannot be read causes a warning.
@@ -31,14 +40,17 @@ pub fn read_from_process(pid: u32) -> SystemPropertyFlags {
     let mut found = SystemPropertyFlags::default();
     let [environment, arguments] = ["environ", "cmdline"].map(|file| {
         strings(pid, file).unwrap_or_else(|error| {
-            found.warnings.push(format!("cannot read /proc/{pid}/{file}: {error}; run this command as the server's user"));
+            found.warnings.push(format!(
+                "cannot read /proc/{pid}/{file}: {error}; run this command as the server's user"
+            ));
             Vec::new()
         })
     });
 
     let mut variable = |name: &str| {
         let location = KeySource::Variable(name.to_owned());
-        let value = environment.iter().find_map(|entry| entry.strip_prefix(name)?.strip_prefix('='));
+        let value =
+            environment.iter().find_map(|entry| entry.strip_prefix(name)?.strip_prefix('='));
         let chars: Vec<char> = value.unwrap_or_default().chars().collect();
         let options = options::split(&chars, |_| location.clone()).unwrap_or_else(|error| {
             found.warnings.push(error.to_string());
@@ -46,12 +58,23 @@ pub fn read_from_process(pid: u32) -> SystemPropertyFlags {
         });
         options.into_iter().map(|(_, text)| (text, location.clone())).collect::<Vec<_>>()
     };
-    let command_line = arguments.into_iter().skip(1).map(|text| (text, KeySource::Variable("its command line".to_owned())));
-    let sources =
-        [variable("JAVA_TOOL_OPTIONS"), variable("JDK_JAVA_OPTIONS"), command_line.collect(), variable("_JAVA_OPTIONS")];
+    let command_line = arguments
+        .into_iter()
+        .skip(1)
+        .map(|text| (text, KeySource::Variable("its command line".to_owned())));
+    let sources = [
+        variable("JAVA_TOOL_OPTIONS"),
+        variable("JDK_JAVA_OPTIONS"),
+        command_line.collect(),
+        variable("_JAVA_OPTIONS"),
+    ];
 
     for (text, location) in sources.into_iter().flatten() {
-        if let Err(error) = found.add(VariableValueWord { text, location, conditional: false }, 0, &|path| locate(pid, path)) {
+        if let Err(error) =
+            found.add(VariableValueWord { text, location, conditional: false }, 0, &|path| {
+                locate(pid, path)
+            })
+        {
             found.warnings.push(error.to_string());
         }
     }

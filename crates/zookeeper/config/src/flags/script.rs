@@ -1,7 +1,8 @@
 //! Evaluates the variable assignments of a shell script without running it.
 //!
-//! Quotes, variable expansion and default values are supported. Command substitution yields [`UNKNOWN`]. Conditional assignments
-//! are applied as if the condition held, and marked as conditional.
+//! Quotes, variable expansion and default values are supported. Command substitution yields
+//! [`UNKNOWN`]. Conditional assignments are applied as if the condition held, and marked as
+//! conditional.
 
 use super::super::error::{ConfigError, KeySource};
 use std::collections::BTreeMap;
@@ -33,7 +34,12 @@ pub(super) struct VariableValueWord {
 
 impl<'a> ShellVariables<'a> {
     pub(super) fn new(environment: &'a dyn Fn(&str) -> Option<String>) -> ShellVariables<'a> {
-        ShellVariables { environment, variables: BTreeMap::new(), locations: Vec::new(), warnings: Vec::new() }
+        ShellVariables {
+            environment,
+            variables: BTreeMap::new(),
+            locations: Vec::new(),
+            warnings: Vec::new(),
+        }
     }
 
     /// Splits a variable into words, like an unquoted `$NAME`.
@@ -42,14 +48,22 @@ impl<'a> ShellVariables<'a> {
         let words = chars.split(|(ch, _)| ch.is_ascii_whitespace()).filter(|word| !word.is_empty());
         let word = |chars: &[CharWithOrigin]| {
             let (location, conditional) = self.locations[chars[0].1].clone();
-            VariableValueWord { text: chars.iter().map(|(ch, _)| ch).collect(), location, conditional }
+            VariableValueWord {
+                text: chars.iter().map(|(ch, _)| ch).collect(),
+                location,
+                conditional,
+            }
         };
         words.map(word).collect()
     }
 
     /// The options in a variable that the JDK splits itself.
-    pub(super) fn jdk_options(&mut self, name: &str) -> Result<Vec<VariableValueWord>, ConfigError> {
-        let (chars, origins): (Vec<char>, Vec<usize>) = self.value(name).unwrap_or_default().into_iter().unzip();
+    pub(super) fn jdk_options(
+        &mut self,
+        name: &str,
+    ) -> Result<Vec<VariableValueWord>, ConfigError> {
+        let (chars, origins): (Vec<char>, Vec<usize>) =
+            self.value(name).unwrap_or_default().into_iter().unzip();
         let origin = |at: usize| self.locations[origins[at]].clone();
         let word = |(at, text)| {
             let (location, conditional) = origin(at);
@@ -142,7 +156,10 @@ impl ShellVariableParser<'_, '_> {
 
     /// Applies a command's effect on the variables.
     fn execute(&mut self, command: Vec<Vec<CharWithOrigin>>) {
-        let mut words = command.into_iter().map(|word| (word.iter().map(|(ch, _)| ch).collect::<String>(), word)).peekable();
+        let mut words = command
+            .into_iter()
+            .map(|word| (word.iter().map(|(ch, _)| ch).collect::<String>(), word))
+            .peekable();
         while let Some((word, _)) = words.next_if(|(word, _)| is_keyword(word)) {
             match word.as_str() {
                 "if" | "while" | "until" | "for" | "case" | "{" | "function" => self.depth += 1,
@@ -164,9 +181,10 @@ impl ShellVariableParser<'_, '_> {
             Some("." | "source") => {
                 let files: Vec<String> = words.skip(1).map(|(word, _)| word).collect();
                 let location = KeySource::Line(self.path.to_owned(), self.line);
-                self.script
-                    .warnings
-                    .push(format!("{location}: variables set by the sourced file {} are ignored", files.join(" ")));
+                self.script.warnings.push(format!(
+                    "{location}: variables set by the sourced file {} are ignored",
+                    files.join(" ")
+                ));
                 return;
             }
             // An assignment that prefixes a command applies only to that command.
@@ -183,8 +201,12 @@ impl ShellVariableParser<'_, '_> {
 
     fn assign(&mut self, name: &str, appends: bool, mut value: Vec<CharWithOrigin>) {
         if self.depth > 0 || self.is_conditional {
-            // A conditional assignment may not run. Keep the old value unless the new one may set system properties.
-            let new = value.iter().filter(|(_, location)| self.script.locations[*location].1).map(|(ch, _)| ch);
+            // A conditional assignment may not run. Keep the old value unless the new one may set
+            // system properties.
+            let new = value
+                .iter()
+                .filter(|(_, location)| self.script.locations[*location].1)
+                .map(|(ch, _)| ch);
             let new: String = new.collect();
             if !["-D", "@", "-XX:VMOptionsFile="].iter().any(|option| new.contains(option)) {
                 return;
@@ -196,7 +218,8 @@ impl ShellVariableParser<'_, '_> {
         self.script.variables.insert(name.to_owned(), Some(value));
     }
 
-    /// Parses a word up to whitespace or a command separator, or all remaining input if `until_eof` is set.
+    /// Parses a word up to whitespace or a command separator, or all remaining input if `until_eof`
+    /// is set.
     fn word(&mut self, until_eof: bool) -> Result<Vec<CharWithOrigin>, ConfigError> {
         let mut word = Vec::new();
         while let Some(ch) = self.peek(0) {
@@ -241,7 +264,12 @@ impl ShellVariableParser<'_, '_> {
     }
 
     /// Consumes one character literally. EOF is reported as an unmatched `quote` on `open_line`.
-    fn literal(&mut self, word: &mut Vec<CharWithOrigin>, open_line: usize, quote: char) -> Result<(), ConfigError> {
+    fn literal(
+        &mut self,
+        word: &mut Vec<CharWithOrigin>,
+        open_line: usize,
+        quote: char,
+    ) -> Result<(), ConfigError> {
         let ch = self.peek(0).ok_or_else(|| self.unmatched(open_line, quote))?;
         let origin = self.origin();
         word.push((ch, origin));
@@ -346,14 +374,15 @@ impl ShellVariableParser<'_, '_> {
         let path = self.path;
         let depth = self.depth;
         let is_conditional = self.is_conditional;
-        ShellVariableParser { script: self.script, path, rest, at: 0, line, depth, is_conditional }.word(true)
+        ShellVariableParser { script: self.script, path, rest, at: 0, line, depth, is_conditional }
+            .word(true)
     }
 }
 
 fn is_keyword(word: &str) -> bool {
     const KEYWORDS: [&str; 17] = [
-        "if", "then", "elif", "else", "fi", "while", "until", "for", "do", "done", "case", "esac", "{", "}", "!", "function",
-        "time",
+        "if", "then", "elif", "else", "fi", "while", "until", "for", "do", "done", "case", "esac",
+        "{", "}", "!", "function", "time",
     ];
     KEYWORDS.contains(&word)
 }
@@ -366,6 +395,8 @@ fn is_name_char(ch: char) -> bool {
 fn assignment(word: &str) -> Option<(&str, bool)> {
     let (name, _) = word.split_once('=')?;
     let (name, appends) = name.strip_suffix('+').map_or((name, false), |name| (name, true));
-    let is_valid = !name.is_empty() && name.chars().all(is_name_char) && !name.starts_with(|ch: char| ch.is_ascii_digit());
+    let is_valid = !name.is_empty()
+        && name.chars().all(is_name_char)
+        && !name.starts_with(|ch: char| ch.is_ascii_digit());
     is_valid.then_some((name, appends))
 }

@@ -14,19 +14,29 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
-const PROVIDERS: [&str; 2] = ["sun.security.provider.ConfigFile", "com.sun.security.auth.login.ConfigFile"];
+const PROVIDERS: [&str; 2] =
+    ["sun.security.provider.ConfigFile", "com.sun.security.auth.login.ConfigFile"];
 
 pub(super) struct JaasFiles {
     pub(super) paths: Vec<PathBuf>,
     pub(super) expands_properties: bool,
 }
 
-pub(super) fn locate(location: Option<&str>, system: &SystemProperties) -> Result<JaasFiles, ConfigError> {
+pub(super) fn locate(
+    location: Option<&str>,
+    system: &SystemProperties,
+) -> Result<JaasFiles, ConfigError> {
     let security = security_properties(system)?;
-    if let Some(class) = security.get("login.configuration.provider").filter(|class| !PROVIDERS.contains(&class.as_str())) {
-        return Err(ConfigError::Validation(format!("login.configuration.provider={class} is not supported: use a JAAS file")));
+    if let Some(class) = security
+        .get("login.configuration.provider")
+        .filter(|class| !PROVIDERS.contains(&class.as_str()))
+    {
+        return Err(ConfigError::Validation(format!(
+            "login.configuration.provider={class} is not supported: use a JAAS file"
+        )));
     }
-    let expands_properties = security.get("policy.expandProperties").is_none_or(|value| value != "false");
+    let expands_properties =
+        security.get("policy.expandProperties").is_none_or(|value| value != "false");
     let mut paths = Vec::new();
     if let Some(location) = location
         && is_enabled(&security, "policy.allowSystemProperty")
@@ -37,17 +47,23 @@ pub(super) fn locate(location: Option<&str>, system: &SystemProperties) -> Resul
             return Ok(JaasFiles { paths, expands_properties });
         }
     }
-    for (name, url) in (1..).map_while(|number| security.get_key_value(&format!("login.config.url.{number}"))) {
+    for (name, url) in
+        (1..).map_while(|number| security.get_key_value(&format!("login.config.url.{number}")))
+    {
         paths.push(resolve(name, url, system)?);
     }
     if paths.is_empty() {
         let home = system.get("user.home")?;
-        paths.extend(home.map(|home| Path::new(&home).join(".java.login.config")).filter(|path| path.exists()));
+        paths.extend(
+            home.map(|home| Path::new(&home).join(".java.login.config"))
+                .filter(|path| path.exists()),
+        );
     }
     Ok(JaasFiles { paths, expands_properties })
 }
 
-/// Reads the JDK's `java.security`, then `-Djava.security.properties`. Like the JDK, this skips missing files.
+/// Reads the JDK's `java.security`, then `-Djava.security.properties`. Like the JDK, this skips
+/// missing files.
 fn security_properties(system: &SystemProperties) -> Result<BTreeMap<String, String>, ConfigError> {
     const OVERRIDES: &str = "java.security.properties";
     let read = |path: PathBuf| -> Result<BTreeMap<String, String>, ConfigError> {
@@ -79,14 +95,18 @@ fn is_enabled(security: &BTreeMap<String, String>, name: &str) -> bool {
 
 /// Converts the path or `file:` URL in the property `name` to a path.
 fn resolve(name: &str, location: &str, system: &SystemProperties) -> Result<PathBuf, ConfigError> {
-    let location = system.expand(location).map_err(|reason| ConfigError::Validation(format!("{name}: {reason}")))?;
-    let not_local = || ConfigError::Validation(format!("{name}: only paths and local file: URLs are supported"));
+    let location = system
+        .expand(location)
+        .map_err(|reason| ConfigError::Validation(format!("{name}: {reason}")))?;
+    let not_local = || {
+        ConfigError::Validation(format!("{name}: only paths and local file: URLs are supported"))
+    };
     let (scheme, rest) = location.split_once(':').unwrap_or_default();
     let path = match (scheme.to_ascii_lowercase().as_str(), rest.strip_prefix("//")) {
         ("file", None) => rest,
-        ("file", Some(rest)) => {
-            Some(rest.strip_prefix("localhost").unwrap_or(rest)).filter(|path| path.starts_with('/')).ok_or_else(not_local)?
-        }
+        ("file", Some(rest)) => Some(rest.strip_prefix("localhost").unwrap_or(rest))
+            .filter(|path| path.starts_with('/'))
+            .ok_or_else(not_local)?,
         ("http" | "https" | "ftp" | "jar", _) => return Err(not_local()),
         _ => return Ok(location.into()),
     };

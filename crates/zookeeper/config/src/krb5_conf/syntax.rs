@@ -23,12 +23,15 @@ pub(super) fn translate<'a>(files: impl Iterator<Item = &'a Path>) -> Translatio
 impl Translation {
     fn add_file(&mut self, path: &Path) {
         // Reading a pipe would leave nothing for the library.
-        let Some(bytes) = (path.is_file() && self.visited.insert(path.to_owned())).then(|| cli::text::read(path).ok()).flatten()
+        let Some(bytes) = (path.is_file() && self.visited.insert(path.to_owned()))
+            .then(|| cli::text::read(path).ok())
+            .flatten()
         else {
             return;
         };
         let text = String::from_utf8_lossy(&bytes).replace("\r\n", "\n");
-        self.is_needed |= text.contains('\r') || path.metadata().is_ok_and(|file| file.len() != bytes.len() as u64);
+        self.is_needed |= text.contains('\r')
+            || path.metadata().is_ok_and(|file| file.len() != bytes.len() as u64);
         let mut section: Option<String> = None;
         for raw in text.split(['\r', '\n']) {
             let line = raw.trim();
@@ -36,7 +39,9 @@ impl Translation {
                 self.is_needed |= raw != raw.trim_start();
                 included.iter().for_each(|file| self.add_file(file));
                 self.text += section.as_deref().unwrap_or_default();
-            } else if let Some((name, rest)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+            } else if let Some((name, rest)) =
+                line.strip_prefix('[').and_then(|rest| rest.split_once(']'))
+            {
                 let header = format!("[{}]{rest}", name.trim().to_lowercase());
                 // The library skips everything before the first header that starts a line.
                 self.is_needed |= header != if section.is_none() { raw.trim_end() } else { line };
@@ -50,17 +55,24 @@ impl Translation {
     fn add_relation(&mut self, line: &str) {
         if let (Some(key), Some(rest)) = (self.open_key.take(), line.strip_prefix('{')) {
             self.text += &format!("{key} = {{\n");
-            return Some(rest.trim()).filter(|rest| !rest.is_empty()).into_iter().for_each(|rest| self.add_relation(rest));
+            return Some(rest.trim())
+                .filter(|rest| !rest.is_empty())
+                .into_iter()
+                .for_each(|rest| self.add_relation(rest));
         }
-        let Some((key, value)) = line.split_once('=').map(|(key, value)| (key.trim(), value.trim())) else {
+        let Some((key, value)) =
+            line.split_once('=').map(|(key, value)| (key.trim(), value.trim()))
+        else {
             self.text += &format!("{line}\n");
             return;
         };
         // Java ignores a value that it cannot use, whereas the library rejects the whole file.
-        let comment = [" #", "\t#", " ;", "\t;"].into_iter().filter_map(|start| value.find(start)).min();
+        let comment =
+            [" #", "\t#", " ;", "\t;"].into_iter().filter_map(|start| value.find(start)).min();
         let comment = if value.starts_with(['"', '\'']) { None } else { comment };
         let value = comment.map_or(value, |start| value[..start].trim_end());
-        let is_unusable = key.is_empty() || key.contains(char::is_whitespace) && value != "{" || value.is_empty();
+        let is_unusable =
+            key.is_empty() || key.contains(char::is_whitespace) && value != "{" || value.is_empty();
         self.is_needed |= comment.is_some() || is_unusable;
         if is_unusable {
             self.open_key = value.is_empty().then(|| key.to_owned());
@@ -69,7 +81,8 @@ impl Translation {
         let unquote = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
         let values: Vec<&str> = match unquote('\'') {
             _ if key == "kdc" => {
-                let hosts = value.split([' ', '\t', ',', '"', '\'']).filter(|host| !host.is_empty());
+                let hosts =
+                    value.split([' ', '\t', ',', '"', '\'']).filter(|host| !host.is_empty());
                 hosts.take_while(|host| !host.starts_with(['#', ';'])).collect()
             }
             Some(unquoted) => vec![unquoted.trim()],
@@ -82,14 +95,22 @@ impl Translation {
 
 /// If the line is a directive: the files that it names.
 fn included_files(line: &str) -> Option<Vec<PathBuf>> {
-    let (directive, path) = line.split_once([' ', '\t']).map(|(directive, path)| (directive, Path::new(path.trim())))?;
+    let (directive, path) = line
+        .split_once([' ', '\t'])
+        .map(|(directive, path)| (directive, Path::new(path.trim())))?;
     if directive != "includedir" {
         return (directive == "include").then(|| vec![path.to_owned()]);
     }
-    let is_plain = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-    let is_included = |name: &str| is_plain(name) || !name.starts_with('.') && name.ends_with(".conf");
-    let entries =
-        path.read_dir().into_iter().flatten().flatten().filter(|entry| is_included(&entry.file_name().to_string_lossy()));
+    let is_plain =
+        |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    let is_included =
+        |name: &str| is_plain(name) || !name.starts_with('.') && name.ends_with(".conf");
+    let entries = path
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter(|entry| is_included(&entry.file_name().to_string_lossy()));
     Some(entries.map(|entry| entry.path()).collect::<BTreeSet<_>>().into_iter().collect())
 }
 
@@ -97,7 +118,8 @@ fn included_files(line: &str) -> Option<Vec<PathBuf>> {
 mod tests {
     use super::*;
 
-    const CLEAN: &str = "[libdefaults]\ndefault_realm = R\n[realms]\nR = {\nkdc = a\nkdc = b:88\n}\n";
+    const CLEAN: &str =
+        "[libdefaults]\ndefault_realm = R\n[realms]\nR = {\nkdc = a\nkdc = b:88\n}\n";
 
     #[test]
     fn only_what_the_library_would_misread_needs_translation() {
@@ -122,7 +144,11 @@ mod tests {
         ] {
             std::fs::write(&file, &text).unwrap();
             let translation = translate([file.as_path()].into_iter());
-            assert_eq!((translation.text.as_str(), translation.is_needed), (CLEAN, is_needed), "{text}");
+            assert_eq!(
+                (translation.text.as_str(), translation.is_needed),
+                (CLEAN, is_needed),
+                "{text}"
+            );
         }
     }
 }

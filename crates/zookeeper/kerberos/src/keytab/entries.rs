@@ -10,7 +10,8 @@ pub(super) struct Entry<'a> {
     bytes: &'a [u8],
 }
 
-/// Returns the entries of a keytab, or `None` if the format is invalid. Like the library, stops at a truncated entry.
+/// Returns the entries of a keytab, or `None` if the format is invalid. Like the library, stops at
+/// a truncated entry.
 pub(super) fn parse(bytes: &[u8]) -> Option<Vec<Entry<'_>>> {
     let mut rest = bytes.strip_prefix(&FILE_HEADER)?;
     let mut found = Vec::new();
@@ -32,7 +33,8 @@ pub(super) fn parse(bytes: &[u8]) -> Option<Vec<Entry<'_>>> {
 
 /// Returns a keytab with these entries.
 pub(super) fn encode<'a>(entries: impl Iterator<Item = Entry<'a>>) -> Vec<u8> {
-    let encode = |entry: Entry<'_>| [&(entry.bytes.len() as u32).to_be_bytes(), entry.bytes].concat();
+    let encode =
+        |entry: Entry<'_>| [&(entry.bytes.len() as u32).to_be_bytes(), entry.bytes].concat();
     FILE_HEADER.into_iter().chain(entries.flat_map(encode)).collect()
 }
 
@@ -48,7 +50,10 @@ fn parse_entry(bytes: &[u8]) -> Option<Entry<'_>> {
     };
     let realm = text()?;
     let parts: Option<Vec<_>> = (0..u16::from_be_bytes(*count)).map(|_| text()).collect();
-    let key_type = rest.get(BYTES_BEFORE_KEY..).and_then(<[u8]>::first_chunk).map(|number| u16::from_be_bytes(*number));
+    let key_type = rest
+        .get(BYTES_BEFORE_KEY..)
+        .and_then(<[u8]>::first_chunk)
+        .map(|number| u16::from_be_bytes(*number));
     Some(Entry { principal: format!("{}@{realm}", parts?.join("/")), key_type, bytes })
 }
 
@@ -63,12 +68,18 @@ mod tests {
         let user = b"\0\0\0\x0a\0\x01\0\x01R\0\x03bob";
         let file = [&[5, 2][..], service, removed, service, user].concat();
         let read = |bytes: &[u8]| {
-            let names = parse(bytes)?.into_iter().map(|entry| entry.principal).collect::<std::collections::BTreeSet<_>>();
+            let names = parse(bytes)?
+                .into_iter()
+                .map(|entry| entry.principal)
+                .collect::<std::collections::BTreeSet<_>>();
             Some(Vec::from_iter(names).join(" "))
         };
         assert_eq!(read(&file).as_deref(), Some("bob@R zk/h@R"));
         for end in 2..file.len() {
-            assert_eq!(read(&file[..end]).as_deref(), Some(if end < 2 + service.len() { "" } else { "zk/h@R" }));
+            assert_eq!(
+                read(&file[..end]).as_deref(),
+                Some(if end < 2 + service.len() { "" } else { "zk/h@R" })
+            );
         }
         assert_eq!(read(b"a text"), None);
     }

@@ -7,7 +7,8 @@ use std::ffi::{CStr, c_char, c_int, c_void};
 pub(super) type Handle = *mut c_void;
 /// An argument that is always null here, to select a default or discard a result.
 type NullArgument = *mut c_void;
-/// An out-pointer for the mechanism's minor status. The function's return value is the major status.
+/// An out-pointer for the mechanism's minor status. The function's return value is the major
+/// status.
 pub(super) type MinorStatus = *mut u32;
 
 /// `gss_buffer_desc`.
@@ -48,8 +49,10 @@ pub(super) struct CredentialStore {
 /// Functions of the Kerberos library that the GSS-API library depends on.
 pub(super) struct Krb5Functions {
     pub(super) init_context: unsafe extern "C" fn(context: *mut Handle) -> i32,
-    pub(super) get_permitted_enctypes: unsafe extern "C" fn(context: Handle, types: *mut *mut i32) -> i32,
-    pub(super) cc_resolve: unsafe extern "C" fn(context: Handle, name: *const c_char, cache: *mut Handle) -> i32,
+    pub(super) get_permitted_enctypes:
+        unsafe extern "C" fn(context: Handle, types: *mut *mut i32) -> i32,
+    pub(super) cc_resolve:
+        unsafe extern "C" fn(context: Handle, name: *const c_char, cache: *mut Handle) -> i32,
     pub(super) cc_destroy: unsafe extern "C" fn(context: Handle, cache: Handle) -> i32,
     pub(super) free_context: unsafe extern "C" fn(context: Handle),
 }
@@ -65,7 +68,8 @@ macro_rules! functions {
         impl Functions {
             /// Loads the library. It is never unloaded, so the function pointers stay valid.
             pub(super) fn load(file: &CStr) -> Result<Functions, KerberosError> {
-                // SAFETY: `file` is NUL-terminated. The library's initializers may run at any time, on any thread.
+                // SAFETY: `file` is NUL-terminated. The library's initializers may run at any time,
+                // on any thread.
                 let library = found(unsafe { libc::dlopen(file.as_ptr(), libc::RTLD_NOW | libc::RTLD_LOCAL) })?;
                 Ok(Functions {
                     // SAFETY: each symbol has this signature in every library with this soname.

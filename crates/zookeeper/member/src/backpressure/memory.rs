@@ -1,10 +1,12 @@
-//! Applies the [overload rule](FairShare) to the memory of all connections: their input, queued requests and output.
+//! Applies the [overload rule](FairShare) to the memory of all connections: their input, queued
+//! requests and output.
 //!
-//! An incomplete request asks for the rest of its buffer before each read, and a reply for its estimated size before it is built. Watch
-//! events cannot wait, so they only count.
+//! An incomplete request asks for the rest of its buffer before each read, and a reply for its
+//! estimated size before it is built. Watch events cannot wait, so they only count.
 //!
-//! Small holders never wait, so thousands of them can fill the limit with the beginnings of large requests. The oldest waiter
-//! that holds little is therefore *exempt* for one request. That also keeps a stream of smaller requests from starving a large one.
+//! Small holders never wait, so thousands of them can fill the limit with the beginnings of large
+//! requests. The oldest waiter that holds little is therefore *exempt* for one request. That also
+//! keeps a stream of smaller requests from starving a large one.
 
 use crate::backpressure::SMALL_BUFFER_BYTES;
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};
@@ -32,43 +34,61 @@ pub(crate) struct SharedMemory {
 }
 
 impl SharedMemory {
-    /// Shares a third of `process_bytes`. The rest is for the tree, the peers, and the memory that the allocator has yet to return.
+    /// Shares a third of `process_bytes`. The rest is for the tree, the peers, and the memory that
+    /// the allocator has yet to return.
     pub(crate) fn new(process_bytes: usize) -> SharedMemory {
-        SharedMemory { limit: BYTES_MAX.min(process_bytes / 3), waiters: VecDeque::new(), exempt: None }
+        SharedMemory {
+            limit: BYTES_MAX.min(process_bytes / 3),
+            waiters: VecDeque::new(),
+            exempt: None,
+        }
     }
 
-    /// Total above which decoded writes are dropped, little is read ahead, and no write overtakes a read. Clients are served
-    /// without these.
+    /// Total above which decoded writes are dropped, little is read ahead, and no write overtakes a
+    /// read. Clients are served without these.
     pub(crate) fn optional_bytes_max(&self) -> usize {
         self.limit / 8
     }
 }
 
 impl Connections {
-    /// Answers a ping that is queued behind a request that waits for memory, or the client would give up its connection. It gets
-    /// a second reply later, which clients ignore.
+    /// Answers a ping that is queued behind a request that waits for memory, or the client would
+    /// give up its connection. It gets a second reply later, which clients ignore.
     pub(crate) fn answer_waiting_ping(&mut self, id: ConnectionId) {
-        let is_ping = |tail: &[u8; 8]| *tail == [reserved::PING.to_be_bytes(), opcode::PING.to_be_bytes()].as_flattened();
-        if self.table.get(id).is_some_and(|it| it.awaits_memory && it.input.last_chunk().is_some_and(is_ping)) {
+        let is_ping = |tail: &[u8; 8]| {
+            *tail == [reserved::PING.to_be_bytes(), opcode::PING.to_be_bytes()].as_flattened()
+        };
+        if self
+            .table
+            .get(id)
+            .is_some_and(|it| it.awaits_memory && it.input.last_chunk().is_some_and(is_ping))
+        {
             self.responder().append(id, |out| encode_header(reserved::PING, 0, 0, out));
         }
     }
 
-    /// Like [`Connections::wants_input`], for use before a read: others may have taken the memory since the last one.
+    /// Like [`Connections::wants_input`], for use before a read: others may have taken the memory
+    /// since the last one.
     pub fn admit_input(&mut self, id: ConnectionId) -> bool {
         self.admit_rest_of_request(id);
         self.wants_input(id)
     }
 
-    /// Counts what a connection holds, and pauses its input if the rest of its next request has no room.
+    /// Counts what a connection holds, and pauses its input if the rest of its next request has no
+    /// room.
     pub(crate) fn account_memory(&mut self, id: ConnectionId) {
         self.table.account_memory(id, self.memory.optional_bytes_max());
         let Some(connection) = self.table.get(id) else { return };
 
-        // Waiting frees neither events nor identities. They may exceed the limit by 3/4, which their largest holder reaches first.
+        // Waiting frees neither events nor identities. They may exceed the limit by 3/4, which
+        // their largest holder reaches first.
         let total = self.table.buffered_bytes();
         let limit = self.memory.limit;
-        let bytes = if total > limit { connection.event_bytes.min(connection.output.len()) + connection.id_bytes() } else { 0 };
+        let bytes = if total > limit {
+            connection.event_bytes.min(connection.output.len()) + connection.id_bytes()
+        } else {
+            0
+        };
         if bytes > SMALL_BUFFER_BYTES && total + bytes > limit + limit / 4 * 3 {
             self.log_event(id, ConnectionEventKind::OutOfMemory { bytes });
             return self.on_connection_lost(id);
@@ -85,19 +105,27 @@ impl Connections {
         }
     }
 
-    /// Whether the request in `frame` may be served now. If not, the connection is resumed when there is memory for its reply.
+    /// Whether the request in `frame` may be served now. If not, the connection is resumed when
+    /// there is memory for its reply.
     pub(crate) fn admit_reply(&mut self, tree: &Tree, id: ConnectionId, frame: &[u8]) -> bool {
-        let Some(connection) = self.table.get(id).filter(|it| self.is_near_limit(it) && !is_for_replica(frame)) else {
+        let Some(connection) =
+            self.table.get(id).filter(|it| self.is_near_limit(it) && !is_for_replica(frame))
+        else {
             return true;
         };
         let call = decode_request(frame, self.settings.frame_bytes_max).ok();
-        call.and_then(|call| reply_bytes(connection, tree, &call.request)).is_none_or(|wanted| self.admit(id, wanted))
+        call.and_then(|call| reply_bytes(connection, tree, &call.request))
+            .is_none_or(|wanted| self.admit(id, wanted))
     }
 
     /// Like [`Self::admit_reply`], for the head of the connection's queue.
     pub(crate) fn admit_queued_reply(&mut self, tree: &Tree, id: ConnectionId) -> bool {
-        let Some(connection) = self.table.get(id).filter(|it| self.is_near_limit(it)) else { return true };
-        let Some(WaitingRequest::Local { request, .. }) = connection.queue.front() else { return true };
+        let Some(connection) = self.table.get(id).filter(|it| self.is_near_limit(it)) else {
+            return true;
+        };
+        let Some(WaitingRequest::Local { request, .. }) = connection.queue.front() else {
+            return true;
+        };
         reply_bytes(connection, tree, &request.request).is_none_or(|wanted| self.admit(id, wanted))
     }
 
@@ -111,7 +139,8 @@ impl Connections {
             )
     }
 
-    /// The total that the rule applies to. The exempt connection must not use up what stays free for small holders.
+    /// The total that the rule applies to. The exempt connection must not use up what stays free
+    /// for small holders.
     fn shared_bytes(&self) -> usize {
         let exempt = self.memory.exempt.and_then(|(id, _)| self.table.get(id));
         self.table.buffered_bytes() - exempt.map_or(0, |connection| connection.buffered_bytes)
@@ -123,8 +152,9 @@ impl Connections {
         let input_bytes = self.table.input_bytes();
         let Some(connection) = self.table.get_mut(id) else { return true };
         let held = connection.buffered_bytes.max(connection.output.len());
-        let is_admitted = connection.share_of(self.memory.limit, input_bytes).admits(total, held, wanted)
-            || self.memory.exempt == Some((id, connection.frame_count()));
+        let is_admitted =
+            connection.share_of(self.memory.limit, input_bytes).admits(total, held, wanted)
+                || self.memory.exempt == Some((id, connection.frame_count()));
 
         match (core::mem::replace(&mut connection.awaits_memory, !is_admitted), is_admitted) {
             (false, false) => self.memory.waiters.push_back((id, wanted)),
@@ -134,19 +164,27 @@ impl Connections {
         is_admitted
     }
 
-    /// Marks the waiters that have room as dirty, and passes on an exemption whose request and reply are gone.
+    /// Marks the waiters that have room as dirty, and passes on an exemption whose request and
+    /// reply are gone.
     pub(crate) fn resume_memory_waiters(&mut self) {
         let mut total = self.shared_bytes();
         let input_bytes = self.table.input_bytes();
         let SharedMemory { limit, waiters, exempt } = &mut self.memory;
-        exempt
-            .take_if(|&mut (id, frames)| self.table.get(id).is_none_or(|it| it.frame_count() != frames && it.output.is_empty()));
+        exempt.take_if(|&mut (id, frames)| {
+            self.table.get(id).is_none_or(|it| it.frame_count() != frames && it.output.is_empty())
+        });
 
         waiters.retain(|&(id, wanted)| {
             let Some(connection) = self.table.get_mut(id) else { return false };
-            if !connection.share_of(*limit, input_bytes).admits(total, connection.buffered_bytes, wanted) {
-                // A client with unread output may be frozen, and one in the middle of a request may be slow.
-                let is_uploading = connection.input.len() > 2 * SMALL_BUFFER_BYTES && missing_bytes(&connection.input) > 0;
+            if !connection.share_of(*limit, input_bytes).admits(
+                total,
+                connection.buffered_bytes,
+                wanted,
+            ) {
+                // A client with unread output may be frozen, and one in the middle of a request may
+                // be slow.
+                let is_uploading = connection.input.len() > 2 * SMALL_BUFFER_BYTES
+                    && missing_bytes(&connection.input) > 0;
                 if exempt.is_some() || !connection.output.is_empty() || is_uploading {
                     return true;
                 }
@@ -161,18 +199,25 @@ impl Connections {
         });
     }
 
-    /// While others wait for memory, disconnects the clients that have left a large output unread for their session timeout. Only
-    /// those that keep sending get this far, and they keep their sessions.
+    /// While others wait for memory, disconnects the clients that have left a large output unread
+    /// for their session timeout. Only those that keep sending get this far, and they keep their
+    /// sessions.
     pub(crate) fn close_frozen_readers(&mut self, now: Instant) {
-        let is_idle_waiter = |&(id, _): &(ConnectionId, usize)| self.table.get(id).is_some_and(|it| it.output.is_empty());
+        let is_idle_waiter = |&(id, _): &(ConnectionId, usize)| {
+            self.table.get(id).is_some_and(|it| it.output.is_empty())
+        };
         if self.is_holding() || !self.memory.waiters.iter().any(is_idle_waiter) {
             return;
         }
 
         for id in self.table.ids() {
-            if let Some(connection) = self.table.get(id).filter(|it| it.stage == ConnectionStage::Open && it.is_socket_full)
+            if let Some(connection) = self
+                .table
+                .get(id)
+                .filter(|it| it.stage == ConnectionStage::Open && it.is_socket_full)
                 && let bytes @ SMALL_BUFFER_BYTES.. = connection.output.len()
-                && now.since(connection.drained_at) > Duration::from_millis(connection.timeout.max(0) as u64)
+                && now.since(connection.drained_at)
+                    > Duration::from_millis(connection.timeout.max(0) as u64)
             {
                 self.log_event(id, ConnectionEventKind::RepliesUnread { bytes });
                 self.reset(id);
@@ -182,17 +227,22 @@ impl Connections {
 }
 
 impl Connection {
-    /// The memory that the connection holds, including the socket's and the relay's buffers during a large transfer.
+    /// The memory that the connection holds, including the socket's and the relay's buffers during
+    /// a large transfer.
     pub(crate) fn held_bytes(&self) -> usize {
         let input = self.input.capacity() + self.decoded.bytes();
-        let output = if self.output.is_empty() { 0 } else { self.output.len().max(self.output_len_max) };
-        let in_transit = usize::from(input >= BUFFER_BYTES) + 2 * usize::from(output >= BUFFER_BYTES);
+        let output =
+            if self.output.is_empty() { 0 } else { self.output.len().max(self.output_len_max) };
+        let in_transit =
+            usize::from(input >= BUFFER_BYTES) + 2 * usize::from(output >= BUFFER_BYTES);
         input + output + in_transit * BUFFER_BYTES + self.queue_bytes + self.id_bytes()
     }
 
-    /// The rule for this connection. The limit is raised for a request that could not otherwise be received.
+    /// The rule for this connection. The limit is raised for a request that could not otherwise be
+    /// received.
     ///
-    /// It is lowered for many uploads, whose total is `input_bytes`: the allocator retains their outgrown buffers for a while.
+    /// It is lowered for many uploads, whose total is `input_bytes`: the allocator retains their
+    /// outgrown buffers for a while.
     fn share_of(&self, limit: usize, input_bytes: usize) -> FairShare {
         let missing = missing_bytes(&self.input);
         let request_bytes = if missing == 0 { 0 } else { self.input.len() + missing };
@@ -212,5 +262,9 @@ impl Connection {
 
 /// The estimated size of the reply, if the request is a read. Other replies are small.
 fn reply_bytes(connection: &Connection, tree: &Tree, request: &RequestBody) -> Option<usize> {
-    if let RequestBody::Read { op, .. } = request { Some(connection.estimate_reply(tree, op)) } else { None }
+    if let RequestBody::Read { op, .. } = request {
+        Some(connection.estimate_reply(tree, op))
+    } else {
+        None
+    }
 }

@@ -33,8 +33,14 @@ impl Harness {
 fn client_with_a_full_socket_lives_while_it_reads_or_pings() {
     let (mut harness, id) = Harness::with_large_node();
     (2..50).for_each(|xid| harness.call(id, &RequestWithHeader::read(xid, get("/large"), false)));
-    assert!(!harness.is_touched_by(|_| {}), "a client that neither reads nor sends must lose its locks");
-    assert!(!harness.is_touched_by(|harness| harness.send(id, &[])), "an empty read is no sign of life");
+    assert!(
+        !harness.is_touched_by(|_| {}),
+        "a client that neither reads nor sends must lose its locks"
+    );
+    assert!(
+        !harness.is_touched_by(|harness| harness.send(id, &[])),
+        "an empty read is no sign of life"
+    );
     assert!(harness.is_touched_by(|harness| harness.read_socket(id)));
     assert!(harness.connections.wants_input(id));
     assert!(harness.is_touched_by(|harness| harness.call(id, &PING)));
@@ -44,7 +50,8 @@ fn client_with_a_full_socket_lives_while_it_reads_or_pings() {
 fn input_behind_a_full_socket_is_bounded() {
     let (mut harness, id) = Harness::with_large_node();
     let mut reads = BytesMut::new();
-    (0..2_000).for_each(|xid| RequestWithHeader::read(xid, get("/large"), false).encode(&mut reads));
+    (0..2_000)
+        .for_each(|xid| RequestWithHeader::read(xid, get("/large"), false).encode(&mut reads));
     for _ in 0..(5 << 20) / reads.len() {
         if harness.connections.wants_input(id) {
             harness.send(id, &reads);
@@ -80,7 +87,12 @@ fn watch_events_do_not_keep_a_session_alive() {
     harness.call(id, &RequestWithHeader::read(2, get("/a"), true));
     let session = harness.session(id);
     assert!(!harness.is_touched_by(|harness| {
-        let _ = harness.apply(ClientWriteRequest { session, cxid: 7, ids: Vec::new(), op: set("/a", "two") });
+        let _ = harness.apply(ClientWriteRequest {
+            session,
+            cxid: 7,
+            ids: Vec::new(),
+            op: set("/a", "two"),
+        });
         harness.finish_iteration();
     }));
     assert_eq!(harness.received(id).len(), 2);
@@ -89,7 +101,12 @@ fn watch_events_do_not_keep_a_session_alive() {
 #[test]
 fn backlog_is_not_delivered_after_the_session_may_have_expired() {
     let expire: fn(&mut Harness, i64) = |harness, session| {
-        let _ = harness.apply(ClientWriteRequest { session, cxid: -9, ids: Vec::new(), op: WriteOp::CloseSession });
+        let _ = harness.apply(ClientWriteRequest {
+            session,
+            cxid: -9,
+            ids: Vec::new(),
+            op: WriteOp::CloseSession,
+        });
         harness.finish_iteration();
     };
     let abandon_hold: fn(&mut Harness, i64) = |harness, _| {
@@ -98,9 +115,13 @@ fn backlog_is_not_delivered_after_the_session_may_have_expired() {
     };
     for end in [expire, |harness, _| harness.advance(6_000), abandon_hold] {
         let (mut harness, id) = Harness::with_large_node();
-        (2..50).for_each(|xid| harness.call(id, &RequestWithHeader::read(xid, get("/large"), false)));
+        (2..50)
+            .for_each(|xid| harness.call(id, &RequestWithHeader::read(xid, get("/large"), false)));
         let session = harness.session(id);
         end(&mut harness, session);
-        assert_eq!(harness.relays.expect("relays are enabled").reset_at.get(&id), Some(&Instant::ZERO));
+        assert_eq!(
+            harness.relays.expect("relays are enabled").reset_at.get(&id),
+            Some(&Instant::ZERO)
+        );
     }
 }

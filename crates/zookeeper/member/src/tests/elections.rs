@@ -7,10 +7,12 @@ use zookeeper_wire::opcode;
 use zookeeper_wire::session::password;
 
 pub(super) const NOTHING: [&str; 0] = [];
-pub(super) const PING: RequestWithHeader = RequestWithHeader { xid: xid::PING, op: opcode::PING, request: RequestBody::Ping };
+pub(super) const PING: RequestWithHeader =
+    RequestWithHeader { xid: xid::PING, op: opcode::PING, request: RequestBody::Ping };
 
 impl Harness {
-    /// Creates a harness with a hold of 1 s, and a client with a timeout of 10 s that has created `/a`.
+    /// Creates a harness with a hold of 1 s, and a client with a timeout of 10 s that has created
+    /// `/a`.
     pub(super) fn holding(local_sessions: bool) -> (Harness, ConnectionId) {
         let mut harness = Harness::with(|settings| {
             settings.election_hold = Duration::from_secs(1);
@@ -89,7 +91,8 @@ fn held_requests_run_in_order_after_revalidation() {
     }
 }
 
-/// Creates a client whose requests 2 and 3 are writes in doubt, and whose request 4 has arrived during the election.
+/// Creates a client whose requests 2 and 3 are writes in doubt, and whose request 4 has arrived
+/// during the election.
 fn with_writes_in_doubt() -> (Harness, ConnectionId) {
     let (mut harness, id) = Harness::holding(false);
     harness.call(id, &RequestWithHeader::write(2, set("/a", "two")));
@@ -142,7 +145,10 @@ fn writes_stay_in_doubt_if_the_next_leader_fails_as_the_hold_ends() {
     harness.advance(0);
     harness.deliver_notes();
     for (token, query) in harness.connections.take_requests().queries {
-        harness.connections.on_response(token, RequestResult::Read(harness.tree.applied(), harness.tree.read(query)));
+        harness.connections.on_response(
+            token,
+            RequestResult::Read(harness.tree.applied(), harness.tree.read(query)),
+        );
     }
     harness.set_serving(false);
     assert_eq!(harness.connections.take_requests().resubmitted, None);
@@ -154,7 +160,9 @@ fn writes_stay_in_doubt_if_the_next_leader_fails_as_the_hold_ends() {
 #[test]
 fn write_that_is_lost_again_and_again_closes_its_connection() {
     let observer = Role::Learner { leader: Some(NodeId(2)) };
-    for (role, new_epochs, losses_max) in [(Role::Leader, 1, 3), (Role::Leader, 0, 1), (observer, 1, 3), (observer, 0, 0)] {
+    for (role, new_epochs, losses_max) in
+        [(Role::Leader, 1, 3), (Role::Leader, 0, 1), (observer, 1, 3), (observer, 0, 0)]
+    {
         let (mut harness, id) = Harness::holding(false);
         harness.role = role;
         harness.find_leader();
@@ -165,7 +173,11 @@ fn write_that_is_lost_again_and_again_closes_its_connection() {
             harness.set_serving(true);
             harness.advance(0);
             harness.run_iteration();
-            assert_eq!(harness.is_closed(id), losses > losses_max, "{role:?}, {new_epochs}, {losses}");
+            assert_eq!(
+                harness.is_closed(id),
+                losses > losses_max,
+                "{role:?}, {new_epochs}, {losses}"
+            );
         }
     }
 }
@@ -207,7 +219,9 @@ fn hold_allows_once_for_slow_syncs_of_a_new_epoch() {
 #[test]
 fn hung_sync_stalls_a_hold_only_once_the_others_have_a_leader() {
     let (mut harness, _) = Harness::holding(false);
-    let is_stalled = |harness: &Harness| [999, 1_000].map(|ms| harness.connections.is_hold_stalled(Duration::from_millis(ms)));
+    let is_stalled = |harness: &Harness| {
+        [999, 1_000].map(|ms| harness.connections.is_hold_stalled(Duration::from_millis(ms)))
+    };
     harness.find_leader();
     harness.lose_leader();
     assert_eq!(is_stalled(&harness), [false, false]);
@@ -284,7 +298,8 @@ fn handshakes_complete_under_the_next_leader() {
     let session = harness.session(first);
     let resuming = harness.connect();
     let new = harness.connect();
-    harness.send(resuming, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
+    harness
+        .send(resuming, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
     harness.lose_leader();
     harness.send(new, &connect_request(0, Bytes::new(), 0));
     harness.find_leader();
@@ -312,7 +327,12 @@ fn session_that_expired_during_the_hold_gets_no_ping_reply() {
     harness.lose_leader();
     harness.call(id, &PING);
     harness.set_serving(true);
-    let expiry = ClientWriteRequest { session: harness.session(id), cxid: -9, ids: Vec::new(), op: WriteOp::CloseSession };
+    let expiry = ClientWriteRequest {
+        session: harness.session(id),
+        cxid: -9,
+        ids: Vec::new(),
+        op: WriteOp::CloseSession,
+    };
     harness.apply(expiry).1.expect("session closes");
     harness.confirm();
     assert!(harness.is_closed(id));
@@ -464,5 +484,8 @@ fn abandoned_hold_keeps_the_activity_since_the_leader_restarted_the_timeouts() {
     harness.now = harness.now + Duration::from_secs(11);
     harness.call(id, &PING);
     harness.connections.abandon_hold();
-    assert_eq!(harness.take_touches().iter().map(|touch| touch.at).collect::<Vec<_>>(), [harness.now]);
+    assert_eq!(
+        harness.take_touches().iter().map(|touch| touch.at).collect::<Vec<_>>(),
+        [harness.now]
+    );
 }

@@ -15,9 +15,13 @@ fn harness(upgrades: bool) -> Harness {
 
 fn ephemeral(path: &str) -> WriteOp {
     match create(path, "") {
-        WriteOp::Create { path, data, acl, op, .. } => {
-            WriteOp::Create { path, data, acl, mode: CreateMode::Ephemeral { sequential: false }, op }
-        }
+        WriteOp::Create { path, data, acl, op, .. } => WriteOp::Create {
+            path,
+            data,
+            acl,
+            mode: CreateMode::Ephemeral { sequential: false },
+            op,
+        },
         op => op,
     }
 }
@@ -47,7 +51,10 @@ fn local_session_does_not_involve_leader() {
     assert!(harness.is_closed(id) && harness.connections.take_requests().is_empty());
     harness.call(reconnected, &RequestWithHeader::write(3, set("/a", "y")));
     harness.call(reconnected, &RequestWithHeader::write(4, WriteOp::CloseSession));
-    assert!(harness.received(reconnected).is_empty(), "closeSession must wait for the earlier write");
+    assert!(
+        harness.received(reconnected).is_empty(),
+        "closeSession must wait for the earlier write"
+    );
     harness.run_iteration();
     assert_eq!(harness.received(reconnected), ["3 ok", "4 ok"]);
     assert!(harness.is_closed(reconnected) && harness.connections.local_sessions().is_empty());
@@ -85,7 +92,11 @@ fn session_is_upgraded_before_ephemeral_create() {
         assert_eq!(harness.received(id), ["1 ok", "2 ok", "3 ok"]);
         assert_eq!(harness.tree.stat("/e").expect("node exists").ephemeral_owner, session);
         assert_eq!(harness.tree.sessions().len(), 1);
-        assert_eq!(harness.take_touches().len(), 1, "an upgraded session is reported to the leader");
+        assert_eq!(
+            harness.take_touches().len(),
+            1,
+            "an upgraded session is reported to the leader"
+        );
         reconnect(&mut harness, session);
         let notes = harness.connections.take_requests().notes;
         assert_eq!(notes, [SessionMessage::Revalidate { session, timeout: 10_000 }]);
@@ -110,11 +121,20 @@ fn ephemeral_create_is_rejected_without_upgrading() {
     let mut harness = harness(false);
     let id = harness.client();
     harness.call(id, &RequestWithHeader::write(1, ephemeral("/e")));
-    harness.call(id, &RequestWithHeader::write(2, WriteOp::Multi(vec![create("/a", ""), ephemeral("/e"), create("/b", "")])));
+    harness.call(
+        id,
+        &RequestWithHeader::write(
+            2,
+            WriteOp::Multi(vec![create("/a", ""), ephemeral("/e"), create("/b", "")]),
+        ),
+    );
     let replies = harness.receive(id);
     let [
         FrameFromServer::Reply { reply: Err(single_error), .. },
-        FrameFromServer::Reply { reply: Ok(ReplyBody::Response(znodes::OpResponse::Multi(multi_results))), .. },
+        FrameFromServer::Reply {
+            reply: Ok(ReplyBody::Response(znodes::OpResponse::Multi(multi_results))),
+            ..
+        },
     ] = replies.as_slice()
     else {
         panic!("{replies:?}");

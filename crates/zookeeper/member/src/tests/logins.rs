@@ -11,12 +11,20 @@ use zookeeper_wire::digest_md5::CLIENTS;
 use zookeeper_wire::opcode;
 
 fn sasl(xid: i32, token: &[u8]) -> RequestWithHeader {
-    RequestWithHeader { xid, op: opcode::SASL, request: RequestBody::Sasl { token: Bytes::copy_from_slice(token) } }
+    RequestWithHeader {
+        xid,
+        op: opcode::SASL,
+        request: RequestBody::Sasl { token: Bytes::copy_from_slice(token) },
+    }
 }
 
 fn logins() -> LoginSettings {
     let users = ["bob", "ann"].map(|user| (user.to_owned(), "secret".to_owned()));
-    LoginSettings { users: Some(BTreeMap::from(users)), super_users: vec!["ann".to_owned()], ..LoginSettings::default() }
+    LoginSettings {
+        users: Some(BTreeMap::from(users)),
+        super_users: vec!["ann".to_owned()],
+        ..LoginSettings::default()
+    }
 }
 
 /// Returns the token of a SASL reply as a string.
@@ -25,10 +33,16 @@ fn token_text(output: &[u8]) -> String {
 }
 
 /// Runs a DIGEST-MD5 exchange and returns the server's final reply.
-fn authenticate(harness: &mut Harness, id: crate::ConnectionId, user: &str, password: &str) -> vec::Vec<u8> {
+fn authenticate(
+    harness: &mut Harness,
+    id: crate::ConnectionId,
+    user: &str,
+    password: &str,
+) -> vec::Vec<u8> {
     harness.call(id, &sasl(1, b""));
     let challenge = token_text(&harness.output(id));
-    let response = CLIENTS.respond(challenge.as_bytes(), "c", user, password).expect("valid challenge");
+    let response =
+        CLIENTS.respond(challenge.as_bytes(), "c", user, password).expect("valid challenge");
     harness.call(id, &sasl(2, &response.text));
     harness.output(id).to_vec()
 }
@@ -76,28 +90,39 @@ fn challenge_is_unique_per_connection() {
 
 #[test]
 fn failed_client_is_disconnected_unless_allowed() {
-    for (allow_failed_clients, required, error) in
-        [(false, "", Some(-115_i32)), (false, "sasl", Some(-124)), (true, "", None), (true, "sasl", Some(-124))]
-    {
-        let required = Some(required.to_owned()).filter(|scheme| !scheme.is_empty()).into_iter().collect();
-        let mut harness =
-            Harness::with(|settings| settings.logins = LoginSettings { allow_failed_clients, required, ..logins() });
+    for (allow_failed_clients, required, error) in [
+        (false, "", Some(-115_i32)),
+        (false, "sasl", Some(-124)),
+        (true, "", None),
+        (true, "sasl", Some(-124)),
+    ] {
+        let required =
+            Some(required.to_owned()).filter(|scheme| !scheme.is_empty()).into_iter().collect();
+        let mut harness = Harness::with(|settings| {
+            settings.logins = LoginSettings { allow_failed_clients, required, ..logins() }
+        });
         let id = harness.client();
         let output = authenticate(&mut harness, id, "bob", "wrong");
         assert_eq!(output[16..20], error.unwrap_or(0).to_be_bytes());
-        assert_eq!((harness.is_closed(id), auth_schemes(&harness, id).contains(&"sasl".to_owned())), (error.is_some(), false));
+        assert_eq!(
+            (harness.is_closed(id), auth_schemes(&harness, id).contains(&"sasl".to_owned())),
+            (error.is_some(), false)
+        );
     }
 }
 
 /// Sets up a server that requires SASL, and a client that has pipelined two tokens and a ping.
 fn pipelining_client() -> (Harness, crate::ConnectionId) {
     let required = vec!["sasl".to_owned()];
-    let mut harness =
-        Harness::with(|settings| settings.logins = LoginSettings { use_kerberos: true, required, ..LoginSettings::default() });
+    let mut harness = Harness::with(|settings| {
+        settings.logins = LoginSettings { use_kerberos: true, required, ..LoginSettings::default() }
+    });
     let id = harness.client();
-    for call in
-        [sasl(1, b"ticket"), sasl(2, b"choice"), RequestWithHeader { xid: -2, op: opcode::PING, request: RequestBody::Ping }]
-    {
+    for call in [
+        sasl(1, b"ticket"),
+        sasl(2, b"choice"),
+        RequestWithHeader { xid: -2, op: opcode::PING, request: RequestBody::Ping },
+    ] {
         harness.call(id, &call);
     }
     assert_eq!(harness.connections.take_tokens(), [(id, Bytes::from_static(b"ticket"))]);
@@ -141,9 +166,14 @@ fn stale_outcome_does_not_apply_to_reused_slot() {
 #[test]
 fn enforced_auth_rejects_anonymous_requests() {
     let required = vec!["digest".to_owned()];
-    let mut harness = Harness::with(|settings| settings.logins = LoginSettings { required, ..LoginSettings::default() });
+    let mut harness = Harness::with(|settings| {
+        settings.logins = LoginSettings { required, ..LoginSettings::default() }
+    });
     let ping = RequestWithHeader { xid: -2, op: opcode::PING, request: RequestBody::Ping };
-    let digest = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from_static(b"bob:secret")) };
+    let digest = RequestBody::Auth {
+        scheme: "digest".to_owned(),
+        auth: Some(Bytes::from_static(b"bob:secret")),
+    };
     let authenticated = harness.client();
     harness.call(authenticated, &RequestWithHeader { xid: -4, op: opcode::AUTH, request: digest });
     harness.call(authenticated, &ping);

@@ -8,7 +8,8 @@ use zookeeper_wire::client::RequestBody;
 const CHUNK_BYTES: usize = 50_000;
 
 impl Harness {
-    /// A server under a memory limit, with the nodes `/large` and `/medium`. Its buffers get a third, and prompt readers half.
+    /// A server under a memory limit, with the nodes `/large` and `/medium`. Its buffers get a
+    /// third, and prompt readers half.
     fn limited(mebibytes: usize) -> Harness {
         let mut harness = Harness::with(|settings| settings.connections_per_address_max = 0);
         harness.connections.limit_memory(mebibytes << 20);
@@ -33,7 +34,9 @@ impl Harness {
     /// Connects clients that request `/large` and do not collect it.
     fn large_readers(&mut self, count: usize) -> Vec<ConnectionId> {
         let readers = Vec::from_iter((0..count).map(|_| self.client()));
-        readers.iter().for_each(|&id| self.call(id, &RequestWithHeader::read(1, get("/large"), false)));
+        readers
+            .iter()
+            .for_each(|&id| self.call(id, &RequestWithHeader::read(1, get("/large"), false)));
         readers
     }
 
@@ -46,9 +49,11 @@ impl Harness {
         self.with_view(Connections::close_idle);
     }
 
-    /// Sends 1,000 small writes at once, and returns how many of them the server submits without a response.
+    /// Sends 1,000 small writes at once, and returns how many of them the server submits without a
+    /// response.
     fn flood(&mut self, id: ConnectionId) -> usize {
-        (0..1_000).for_each(|xid| self.call(id, &RequestWithHeader::write(xid, set("/medium", ""))));
+        (0..1_000)
+            .for_each(|xid| self.call(id, &RequestWithHeader::write(xid, set("/medium", ""))));
         self.connections.table.get(id).expect("connection exists").queue.len()
     }
 }
@@ -65,7 +70,10 @@ fn announced_bytes_delay_nobody() {
     let request = encoded_write("/large", 1_000_000);
     for _ in 0..300 {
         let slow = harness.client();
-        assert!(harness.upload(slow, &request[..100_000]).is_empty() && harness.connections.wants_input(slow));
+        assert!(
+            harness.upload(slow, &request[..100_000]).is_empty()
+                && harness.connections.wants_input(slow)
+        );
     }
 
     let healthy = harness.client();
@@ -79,7 +87,8 @@ fn large_uploads_wait_before_a_smaller_one() {
     let mut harness = Harness::limited(30);
     let request = encoded_write("/large", 1_000_000);
     let slow = [(); 20].map(|()| harness.client());
-    let waiting = slow.iter().filter(|&&id| !harness.upload(id, &request[..500_000]).is_empty()).count();
+    let waiting =
+        slow.iter().filter(|&&id| !harness.upload(id, &request[..500_000]).is_empty()).count();
     assert!(waiting > 0);
 
     let healthy = harness.client();
@@ -177,7 +186,9 @@ fn waiter_for_memory_is_read_and_gets_replies_to_its_pings() {
 
 #[test]
 fn large_maximum_of_a_request_does_not_raise_the_limit_for_replies() {
-    let mut harness = Harness::with(|settings| (settings.frame_bytes_max, settings.connections_per_address_max) = (1 << 27, 0));
+    let mut harness = Harness::with(|settings| {
+        (settings.frame_bytes_max, settings.connections_per_address_max) = (1 << 27, 0)
+    });
     harness.connections.limit_memory(20 << 20);
     let id = harness.client();
     harness.commit_write(id, create("/large", ""));
@@ -196,9 +207,17 @@ fn frozen_reader_is_disconnected_only_after_its_session_timeout_and_if_others_wa
         let slow = readers[1];
         for is_overdue in [false, true] {
             harness.call(frozen, &PING);
-            harness.connections.table.get_mut(slow).expect("connection exists").on_sent(1, harness.now);
+            harness
+                .connections
+                .table
+                .get_mut(slow)
+                .expect("connection exists")
+                .on_sent(1, harness.now);
             harness.pass_seconds(8);
-            assert_eq!([frozen, slow].map(|id| harness.is_closed(id)), [is_overdue && is_contended, false]);
+            assert_eq!(
+                [frozen, slow].map(|id| harness.is_closed(id)),
+                [is_overdue && is_contended, false]
+            );
         }
     }
 }
@@ -210,8 +229,14 @@ fn unread_events_disconnect_only_the_largest_backlog_and_only_beyond_the_limit()
     let paths = ["a", "b"].map(|name| format!("/{}", name.repeat(100_000)));
     paths.iter().for_each(|path| harness.commit_write(writer, create(path, "")));
     for (id, path) in [(all, "/"), (some, &paths[0])] {
-        let request = RequestBody::AddWatch { path: path.to_owned(), mode: znodes::AddMode::PersistentRecursive };
-        harness.call(id, &RequestWithHeader { xid: 1, op: zookeeper_wire::opcode::ADD_WATCH, request });
+        let request = RequestBody::AddWatch {
+            path: path.to_owned(),
+            mode: znodes::AddMode::PersistentRecursive,
+        };
+        harness.call(
+            id,
+            &RequestWithHeader { xid: 1, op: zookeeper_wire::opcode::ADD_WATCH, request },
+        );
     }
 
     for (path, count, is_closed) in [(0, 10, false), (1, 80, false), (1, 40, true)] {
@@ -219,7 +244,9 @@ fn unread_events_disconnect_only_the_largest_backlog_and_only_beyond_the_limit()
         assert_eq!([all, some].map(|id| harness.is_closed(id)), [is_closed, false]);
     }
     let events = harness.connections.take_events();
-    assert!(events.iter().any(|event| matches!(event.reason, ConnectionEventKind::OutOfMemory { .. })));
+    assert!(
+        events.iter().any(|event| matches!(event.reason, ConnectionEventKind::OutOfMemory { .. }))
+    );
     assert_eq!(harness.connections.stalled_watchers(harness.now, Duration::ZERO).count(), 1);
 }
 
@@ -301,7 +328,12 @@ fn output_counts_and_keeps_its_allocation_only_until_most_is_sent() {
     /// Accepts all but this many bytes.
     struct Leaving(usize);
     impl Sockets for Leaving {
-        fn send(&mut self, _: ConnectionId, output: &mut BytesMut, _: Option<ReadPermit>) -> SendResult {
+        fn send(
+            &mut self,
+            _: ConnectionId,
+            output: &mut BytesMut,
+            _: Option<ReadPermit>,
+        ) -> SendResult {
             bytes::Buf::advance(output, output.len() - self.0);
             if output.is_empty() { SendResult::All } else { SendResult::Partial }
         }
@@ -327,7 +359,8 @@ fn buffer_grows_only_to_the_end_of_a_large_request() {
     let id = harness.client();
     let data = Bytes::from_iter((0..300_000).map(|index| (index % 251) as u8));
     let mut request = BytesMut::new();
-    let write = WriteOp::SetData { path: "/large".to_owned(), data: Some(data.clone()), version: -1 };
+    let write =
+        WriteOp::SetData { path: "/large".to_owned(), data: Some(data.clone()), version: -1 };
     RequestWithHeader::write(1, write).encode(&mut request);
     RequestWithHeader::read(2, get("/large"), false).encode(&mut request);
 

@@ -28,7 +28,12 @@ fn pairs_share_a_commit_and_each_read_sees_only_earlier_writes() {
     let mut tokens = Vec::new();
     for (token, request) in harness.connections.take_requests().writes {
         let position = Position::new(1, harness.tree.applied().index + 1 + entries.len() as u64);
-        let data = zookeeper_wire::txn::encode(&harness.tree.prepare(position, WallTime::default(), ME, request));
+        let data = zookeeper_wire::txn::encode(&harness.tree.prepare(
+            position,
+            WallTime::default(),
+            ME,
+            request,
+        ));
         entries.push(consensus::Entry { position, kind: consensus::EntryKind::Command, data });
         tokens.push(token);
     }
@@ -62,7 +67,8 @@ fn write_overtakes_every_kind_of_read_whatever_the_frame_limit() {
         harness.connections.settings.frame_bytes_max = 512 << 20;
         harness.call(id, &RequestWithHeader::write(2, set("/a", "ok")));
         harness.call(id, &RequestWithHeader::read(3, read, false));
-        harness.call(id, &RequestWithHeader::write(4, WriteOp::Delete { path: path(), version: -1 }));
+        harness
+            .call(id, &RequestWithHeader::write(4, WriteOp::Delete { path: path(), version: -1 }));
         assert_eq!(submitted_writes(&harness), 2);
         harness.run_iteration();
         assert_eq!(harness.received(id), ["2 ok", "3 ok", "4 ok"]);
@@ -79,7 +85,12 @@ fn overtaken_sync_covers_the_log_before_the_write() {
     assert_eq!(submitted_writes(&harness), 1);
     harness.finish_iteration();
 
-    let earlier = ClientWriteRequest { session: harness.session(other), cxid: 1, ids: Vec::new(), op: set("/a", "other") };
+    let earlier = ClientWriteRequest {
+        session: harness.session(other),
+        cxid: 1,
+        ids: Vec::new(),
+        op: set("/a", "other"),
+    };
     harness.apply(earlier).1.expect("the write succeeds");
     harness.run_iteration();
     assert_eq!(harness.received(id), ["2 ok", "3 other", "event DataChanged /a", "4 ok"]);

@@ -1,4 +1,5 @@
-//! Tests of the order of a session's requests across its connections, and of the zxids in its replies.
+//! Tests of the order of a session's requests across its connections, and of the zxids in its
+//! replies.
 
 use super::elections::{NOTHING, PING, sync};
 use super::*;
@@ -21,7 +22,11 @@ impl Harness {
     }
 
     fn resume_elsewhere(&mut self, session: i64) {
-        self.tree.on_session_message(self.now, OTHER, SessionMessage::Revalidate { session, timeout: 10_000 });
+        self.tree.on_session_message(
+            self.now,
+            OTHER,
+            SessionMessage::Revalidate { session, timeout: 10_000 },
+        );
         let record = self.tree.take_session_request().expect("the leader records the move");
         let _ = self.apply_from(OTHER, record);
         self.finish_iteration();
@@ -65,7 +70,8 @@ fn lost_revalidation_does_not_block_its_session_after_a_confirmation() {
     let (mut harness, old) = Harness::holding(false);
     let session = harness.session(old);
     let abandoned = harness.connect();
-    harness.send(abandoned, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
+    harness
+        .send(abandoned, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
     harness.connections.take_requests();
 
     harness.advance(1_500);
@@ -108,7 +114,8 @@ fn authentication_does_not_wait_for_the_previous_connection() {
     let (mut harness, old) = Harness::holding(false);
     harness.call(old, &RequestWithHeader::write(2, set("/a", "two")));
     let new = harness.resume(harness.session(old));
-    let request = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from("bob:secret")) };
+    let request =
+        RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from("bob:secret")) };
     harness.call(new, &RequestWithHeader { xid: xid::AUTH, op: opcode::AUTH, request });
     assert_eq!(harness.received(new), ["-4 ok"]);
 }
@@ -184,9 +191,12 @@ fn sync_on_the_leader_waits_for_the_move_record() {
 
 #[test]
 fn held_global_session_does_not_write_after_a_leader_that_may_not_record_moves() {
-    for case @ (is_legacy, skipped_epochs, is_local, can_write) in
-        [(false, 0, false, true), (true, 0, false, false), (false, 1, false, false), (true, 1, true, true)]
-    {
+    for case @ (is_legacy, skipped_epochs, is_local, can_write) in [
+        (false, 0, false, true),
+        (true, 0, false, false),
+        (false, 1, false, false),
+        (true, 1, true, true),
+    ] {
         let (mut harness, id) = Harness::holding(is_local);
         harness.has_legacy_leader = is_legacy;
         harness.role = Role::Follower { leader: Some(OTHER) };
@@ -212,14 +222,23 @@ fn zxids_of_replies_never_decrease() {
     let [(sync_token, query)] = requests.queries.try_into().expect("one sync");
     let (position, response) = harness.apply(write);
     harness.connections.on_response(write_token, RequestResult::Applied(position, response));
-    harness.connections.on_response(sync_token, RequestResult::Read(position, harness.tree.read(query)));
+    harness
+        .connections
+        .on_response(sync_token, RequestResult::Read(position, harness.tree.read(query)));
     let session = harness.session(writer);
-    let (later, _) = harness.apply(ClientWriteRequest { session, cxid: 1, ids: Vec::new(), op: set("/a", "two") });
+    let (later, _) = harness.apply(ClientWriteRequest {
+        session,
+        cxid: 1,
+        ids: Vec::new(),
+        op: set("/a", "two"),
+    });
     harness.finish_iteration();
     let zxids: Vec<u64> = harness
         .receive(id)
         .into_iter()
-        .map(|(FrameFromServer::Reply { zxid, .. } | FrameFromServer::Event { zxid, .. })| zxid as u64)
+        .map(|(FrameFromServer::Reply { zxid, .. } | FrameFromServer::Event { zxid, .. })| {
+            zxid as u64
+        })
         .collect();
     assert_eq!(zxids, [position.zxid(), later.zxid(), later.zxid()]);
 }

@@ -1,5 +1,5 @@
-//! Tests of relayed reads and of writes decoded on the client's thread. The simulator covers interleavings with the server's
-//! steps.
+//! Tests of relayed reads and of writes decoded on the client's thread. The simulator covers
+//! interleavings with the server's steps.
 
 use super::*;
 use crate::published_nodes::{NODES_MAX, PublishedNode, UpdateKind};
@@ -20,8 +20,17 @@ pub(super) struct Relays {
 
 impl Relays {
     /// Feeds `bytes` to the relay and returns the input that it forwards.
-    pub(super) fn forward(&mut self, id: ConnectionId, now: Instant, bytes: &[u8]) -> (Vec<u8>, DecodedWrites) {
-        let decoded = self.decoders.entry(id).or_insert_with(|| WriteDecoder::new(self.published.frame_bytes_max)).decode(bytes);
+    pub(super) fn forward(
+        &mut self,
+        id: ConnectionId,
+        now: Instant,
+        bytes: &[u8],
+    ) -> (Vec<u8>, DecodedWrites) {
+        let decoded = self
+            .decoders
+            .entry(id)
+            .or_insert_with(|| WriteDecoder::new(self.published.frame_bytes_max))
+            .decode(bytes);
         let relay = self.relays.entry(id).or_default();
         self.served += relay.receive(&self.published, now, bytes, decoded);
         (relay.take_input(usize::MAX), relay.take_decoded())
@@ -35,7 +44,12 @@ impl Relays {
 }
 
 impl Sockets for Relays {
-    fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
+    fn send(
+        &mut self,
+        id: ConnectionId,
+        output: &mut BytesMut,
+        permit: Option<ReadPermit>,
+    ) -> SendResult {
         self.relays.entry(id).or_default().deliver(output, permit)
     }
 
@@ -62,8 +76,13 @@ impl Harness {
 
     pub(super) fn enable_relays(&mut self) {
         let published = self.connections.begin_publishing();
-        self.relays =
-            Some(Relays { published, relays: HashMap::new(), decoders: HashMap::new(), served: 0, reset_at: HashMap::new() });
+        self.relays = Some(Relays {
+            published,
+            relays: HashMap::new(),
+            decoders: HashMap::new(),
+            served: 0,
+            reset_at: HashMap::new(),
+        });
     }
 
     pub(super) fn commit_write(&mut self, id: ConnectionId, op: WriteOp) {
@@ -77,7 +96,11 @@ impl Harness {
     }
 
     /// Sends a request. Returns whether the relay served it, and the reply.
-    fn send_via_relay(&mut self, id: ConnectionId, request: &RequestWithHeader) -> (bool, BytesMut) {
+    fn send_via_relay(
+        &mut self,
+        id: ConnectionId,
+        request: &RequestWithHeader,
+    ) -> (bool, BytesMut) {
         let before = self.relayed();
         self.call(id, request);
         (self.relayed() > before, self.output(id))
@@ -95,7 +118,10 @@ impl Harness {
 }
 
 fn auth_request(credentials: &'static str) -> RequestWithHeader {
-    let request = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from_static(credentials.as_bytes())) };
+    let request = RequestBody::Auth {
+        scheme: "digest".to_owned(),
+        auth: Some(Bytes::from_static(credentials.as_bytes())),
+    };
     RequestWithHeader { xid: zookeeper_wire::client::xid::AUTH, op: opcode::AUTH, request }
 }
 
@@ -114,7 +140,11 @@ fn relay_reply_is_identical_to_server_reply() {
         for child in ["/a/x", "/a/y", "/a/z"] {
             let (is_relayed, bytes) = harness.send_via_relay(client, &request);
             assert!(!is_relayed, "{request:?} before {child}");
-            assert_eq!(harness.send_via_relay(client, &request), (true, bytes), "{request:?} before {child}");
+            assert_eq!(
+                harness.send_via_relay(client, &request),
+                (true, bytes),
+                "{request:?} before {child}"
+            );
             harness.commit_write(client, create(child, ""));
         }
     }
@@ -146,7 +176,11 @@ fn node_is_withdrawn_exactly_when_it_changes() {
 fn quota_stats_are_withdrawn_without_watch_event() {
     let (mut harness, client) = Harness::with_relays();
     let stats = "/zookeeper/quota/a/zookeeper_stats";
-    for (path, data) in [("/zookeeper/quota/a", ""), ("/zookeeper/quota/a/zookeeper_limits", "count=9,bytes=-1"), (stats, "")] {
+    for (path, data) in [
+        ("/zookeeper/quota/a", ""),
+        ("/zookeeper/quota/a/zookeeper_limits", "count=9,bytes=-1"),
+        (stats, ""),
+    ] {
         harness.commit_write(client, create(path, data));
     }
     harness.publish(client, stats);
@@ -198,11 +232,17 @@ fn relay_checks_acl_against_client_identities() {
     let (mut harness, owner) = Harness::with_relays();
     let other = harness.client();
     harness.call(owner, &auth_request("ann:secret"));
-    let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "auth".to_owned(), id: String::new() } }];
+    let acl = vec![Acl {
+        permissions: Permissions::ALL,
+        id: Id { scheme: "auth".to_owned(), id: String::new() },
+    }];
     harness.commit_write(owner, WriteOp::SetAcl { path: "/a".to_owned(), acl, version: -1 });
     harness.publish(owner, "/a");
     harness.call(other, &RequestWithHeader::read(2, get("/a"), false));
-    assert_eq!(harness.received(other), [format!("2 error {}", znodes::ErrorCode::NoAuth.number())]);
+    assert_eq!(
+        harness.received(other),
+        [format!("2 error {}", znodes::ErrorCode::NoAuth.number())]
+    );
     harness.call(other, &auth_request("ann:secret"));
     assert!(harness.is_relayed(other, "/a"));
 }
@@ -212,7 +252,10 @@ fn denied_or_large_read_is_not_published() {
     let (mut harness, owner) = Harness::with_relays();
     let other = harness.client();
     harness.call(owner, &auth_request("ann:secret"));
-    let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "auth".to_owned(), id: String::new() } }];
+    let acl = vec![Acl {
+        permissions: Permissions::ALL,
+        id: Id { scheme: "auth".to_owned(), id: String::new() },
+    }];
     harness.commit_write(owner, WriteOp::SetAcl { path: "/a".to_owned(), acl, version: -1 });
     assert!(!harness.is_relayed(other, "/a") && !harness.is_relayed(owner, "/a"));
 
@@ -227,15 +270,17 @@ fn published_node_count_is_bounded() {
     let (mut harness, client) = Harness::with_relays();
     harness.publish(client, "/a");
     let node = harness.tree.share("/a").expect("node exists");
-    let numbered_node =
-        |number| PublishedNode { node: PublishableNode { path: format!("/{number}").into(), ..node.clone() }, children: None };
+    let numbered_node = |number| PublishedNode {
+        node: PublishableNode { path: format!("/{number}").into(), ..node.clone() },
+        children: None,
+    };
     let nodes = (0..NODES_MAX).map(numbered_node).collect();
     let until = Instant::NEVER;
-    harness.relays.as_mut().expect("relays are enabled").update(PublishedUpdate(UpdateKind::Publish {
-        nodes,
-        zxid: 0,
-        valid_until: until,
-    }));
+    harness
+        .relays
+        .as_mut()
+        .expect("relays are enabled")
+        .update(PublishedUpdate(UpdateKind::Publish { nodes, zxid: 0, valid_until: until }));
     assert!(!harness.is_relayed(client, "/a"));
     assert!(harness.is_relayed(client, "/a"), "a read republishes the node");
 }
@@ -268,7 +313,8 @@ fn relay_stops_when_server_stalls_or_stops_serving() {
 fn relay_output_is_bounded_for_slow_client() {
     let (mut harness, client) = Harness::with_relays();
     harness.publish(client, "/a");
-    (0..2_000).for_each(|xid| harness.call(client, &RequestWithHeader::read(xid, get("/a"), false)));
+    (0..2_000)
+        .for_each(|xid| harness.call(client, &RequestWithHeader::read(xid, get("/a"), false)));
     let mut output = harness.output(client);
     assert!(output.len() < crate::relay::BUFFER_BYTES + 100, "{}", output.len());
     // The relay has capacity again, but earlier replies are still queued on the server.
@@ -278,7 +324,8 @@ fn relay_output_is_bounded_for_slow_client() {
         output.extend_from_slice(&harness.output(client));
     }
     for xid in 0..=2_000_i32 {
-        let reply = frame(&mut output, 1 << 10).expect("valid frame").expect("one reply per request");
+        let reply =
+            frame(&mut output, 1 << 10).expect("valid frame").expect("one reply per request");
         assert_eq!(reply[..4], xid.to_be_bytes());
     }
 }
@@ -290,23 +337,42 @@ fn relayed_reads_update_stats_and_touch_session() {
         harness.publish(client, "/a");
         harness.take_touches();
         if !has_relays {
-            harness.relays.as_mut().expect("relays are enabled").relays.values_mut().for_each(ConnectionRelay::revoke_permit);
+            harness
+                .relays
+                .as_mut()
+                .expect("relays are enabled")
+                .relays
+                .values_mut()
+                .for_each(ConnectionRelay::revoke_permit);
         }
         let count = |harness: &mut Harness| {
-            let relay = harness.relays.as_mut().and_then(|relays| relays.relays.get_mut(&client)).expect("client has a relay");
-            relay.take_reads().inspect(|reads| harness.connections.count_relayed(client, reads)).is_some()
+            let relay = harness
+                .relays
+                .as_mut()
+                .and_then(|relays| relays.relays.get_mut(&client))
+                .expect("client has a relay");
+            relay
+                .take_reads()
+                .inspect(|reads| harness.connections.count_relayed(client, reads))
+                .is_some()
         };
         count(&mut harness);
         harness.now = harness.now + Duration::from_millis(5);
         let mut bytes = BytesMut::new();
         (3..8).for_each(|xid| RequestWithHeader::read(xid, get("/a"), false).encode(&mut bytes));
-        RequestWithHeader::read(8, QueryOp::Exists { path: "/a".to_owned() }, false).encode(&mut bytes);
+        RequestWithHeader::read(8, QueryOp::Exists { path: "/a".to_owned() }, false)
+            .encode(&mut bytes);
         harness.send(client, &bytes);
         assert_eq!(count(&mut harness), has_relays);
         let it = &mut harness.connections;
         let touches = it.sessions.take_touches(&mut it.table);
         assert_eq!(touches.iter().map(|touch| touch.at).collect::<Vec<_>>(), [harness.now]);
-        format!("{:?} {:?} {:?}", it.counters(), it.totals(), it.table.get(client).map(|it| (&it.stats, it.last_active)))
+        format!(
+            "{:?} {:?} {:?}",
+            it.counters(),
+            it.totals(),
+            it.table.get(client).map(|it| (&it.stats, it.last_active))
+        )
     };
     assert_eq!(counted(true), counted(false));
 }
@@ -322,7 +388,12 @@ fn predecoded_write_is_not_decoded_again() {
     let (mut harness, client) = Harness::with_relays();
     harness.is_relayed(client, "/a");
     // The relay serves the read, so the server's stream offset differs from the client's.
-    let requests = |data| framed(&[RequestWithHeader::read(2, get("/a"), false), RequestWithHeader::write(3, set("/a", data))]);
+    let requests = |data| {
+        framed(&[
+            RequestWithHeader::read(2, get("/a"), false),
+            RequestWithHeader::write(3, set("/a", data)),
+        ])
+    };
     let relays = harness.relays.as_mut().expect("relays are enabled");
     let relay = relays.relays.entry(client).or_default();
     let decoded = WriteDecoder::new(1000).decode(&requests("decoded"));
@@ -332,7 +403,10 @@ fn predecoded_write_is_not_decoded_again() {
     harness.connections.add_decoded(client, decoded);
     harness.with_view(|connections, view| connections.receive(view, client, &bytes));
     assert_eq!(harness.connections.take_requests().writes[0].1.op, set("/a", "decoded"));
-    assert_eq!(harness.connections.table.get(client).expect("connection exists").decoded.bytes(), 0);
+    assert_eq!(
+        harness.connections.table.get(client).expect("connection exists").decoded.bytes(),
+        0
+    );
 }
 
 #[test]
@@ -349,11 +423,19 @@ fn replies_do_not_depend_on_chunk_size() {
     for chunk in 1..=bytes.len() {
         let (mut harness, client) = Harness::with_relays();
         harness.is_relayed(client, "/a");
-        harness.operations.entry(client).or_default().extend(requests.iter().map(|request| (request.xid, request.op)));
+        harness
+            .operations
+            .entry(client)
+            .or_default()
+            .extend(requests.iter().map(|request| (request.xid, request.op)));
         bytes.chunks(chunk).for_each(|chunk| harness.send(client, chunk));
         harness.run_iteration();
         harness.run_iteration();
-        assert_eq!(harness.received(client), ["2 one", "3 ok", "4 two", "5 ok", "6 error -101", "7 four"], "chunk size {chunk}");
+        assert_eq!(
+            harness.received(client),
+            ["2 one", "3 ok", "4 two", "5 ok", "6 error -101", "7 four"],
+            "chunk size {chunk}"
+        );
     }
 }
 
@@ -374,21 +456,32 @@ fn decoder_resyncs_after_split_frame_and_bounds_memory() {
 fn decoded_writes_are_kept_unless_memory_is_low() {
     for (others_bytes, expected) in [(0, "decoded"), (100 << 20, "the raw")] {
         let (mut harness, client) = Harness::with_relays();
-        let requests = |data| framed(&[3, 4].map(|xid| RequestWithHeader::write(xid, set("/a", data))));
+        let requests =
+            |data| framed(&[3, 4].map(|xid| RequestWithHeader::write(xid, set("/a", data))));
         let relays = harness.relays.as_mut().expect("relays are enabled");
         let relay = relays.relays.entry(client).or_default();
-        relay.receive(&relays.published, harness.now, &requests("the raw"), WriteDecoder::new(1000).decode(&requests("decoded")));
+        relay.receive(
+            &relays.published,
+            harness.now,
+            &requests("the raw"),
+            WriteDecoder::new(1000).decode(&requests("decoded")),
+        );
         let first = relay.take_input(10);
         let decoded = relay.take_decoded();
         let rest = relay.take_input(usize::MAX);
-        let other = harness.connections.connect(([10, 0, 0, 9], 1).into(), harness.now, WallTime::default()).expect("accepted");
-        harness.connections.table.get_mut(other).expect("connection exists").output = BytesMut::zeroed(others_bytes);
+        let other = harness
+            .connections
+            .connect(([10, 0, 0, 9], 1).into(), harness.now, WallTime::default())
+            .expect("accepted");
+        harness.connections.table.get_mut(other).expect("connection exists").output =
+            BytesMut::zeroed(others_bytes);
         harness.connections.account_memory(other);
         harness.connections.add_decoded(client, decoded);
         for bytes in [first, rest] {
             harness.with_view(|connections, view| connections.receive(view, client, &bytes));
         }
-        let writes = harness.connections.take_requests().writes.into_iter().map(|(_, write)| write.op);
+        let writes =
+            harness.connections.take_requests().writes.into_iter().map(|(_, write)| write.op);
         assert_eq!(writes.collect::<Vec<_>>(), [set("/a", expected), set("/a", expected)]);
     }
 }

@@ -12,7 +12,11 @@ fn read_sees_earlier_writes_but_not_later_ones() {
     harness.call(id, &RequestWithHeader::read(3, get("/a"), false));
     harness.call(id, &RequestWithHeader::write(4, set("/a", "two")));
     harness.call(id, &RequestWithHeader::read(5, get("/a"), false));
-    assert_eq!(harness.received(id), ["1 error -101"], "the read before the write is served immediately");
+    assert_eq!(
+        harness.received(id),
+        ["1 error -101"],
+        "the read before the write is served immediately"
+    );
     harness.run_iteration();
     assert_eq!(harness.received(id), ["2 ok", "3 one", "4 ok", "5 two"]);
     assert!(harness.connections.wants_input(id));
@@ -84,7 +88,14 @@ fn malformed_record_fails_without_closing_connection() {
     harness.send(id, &[0, 0, 0, 10, 0, 0, 0, 1, 0, 0, 0, 4, 0xff, 0xff]);
     harness.operations.entry(id).or_default().insert(1, 4);
     assert_eq!(harness.received(id), ["1 error -5"]);
-    harness.call(id, &RequestWithHeader { xid: -2, op: zookeeper_wire::opcode::PING, request: RequestBody::Ping });
+    harness.call(
+        id,
+        &RequestWithHeader {
+            xid: -2,
+            op: zookeeper_wire::opcode::PING,
+            request: RequestBody::Ping,
+        },
+    );
     assert_eq!(harness.received(id), ["-2 ok"]);
 }
 
@@ -133,10 +144,17 @@ fn outstanding_limit_throttles_busy_connections() {
     for xid in 1..=100 {
         harness.call(id, &RequestWithHeader::write(xid, create(&format!("/{xid}"), "")));
     }
-    assert!(harness.connections.submissions.queued.writes.len() <= 12, "{}", harness.connections.submissions.queued.writes.len());
+    assert!(
+        harness.connections.submissions.queued.writes.len() <= 12,
+        "{}",
+        harness.connections.submissions.queued.writes.len()
+    );
     assert!(!harness.connections.wants_input(id));
     let other = harness.connect();
-    assert!(harness.connections.wants_input(other), "a client without pending requests is not throttled");
+    assert!(
+        harness.connections.wants_input(other),
+        "a client without pending requests is not throttled"
+    );
     for _ in 0..20 {
         harness.run_iteration();
     }
@@ -162,7 +180,9 @@ fn pipelining_client_leaves_half_of_window_free() {
     let mut harness = Harness::with(|settings| settings.window_bytes = 4_000);
     let id = harness.client();
     let other = harness.client();
-    (1..=20).for_each(|xid| harness.call(id, &RequestWithHeader::write(xid, create(&format!("/{xid}"), ""))));
+    (1..=20).for_each(|xid| {
+        harness.call(id, &RequestWithHeader::write(xid, create(&format!("/{xid}"), "")))
+    });
     assert_eq!(harness.connections.submissions.queued.writes.len(), 4);
     assert!(!harness.connections.wants_input(id));
     harness.call(other, &RequestWithHeader::write(1, create("/other", "")));
@@ -202,7 +222,8 @@ fn sync_waits_for_replica_and_blocks_later_reads() {
 #[test]
 fn oversized_reply_closes_the_connection_after_the_earlier_replies() {
     for is_queued in [false, true] {
-        let mut harness = Harness::with(|settings| settings.tree.multi_read.response_bytes = usize::MAX);
+        let mut harness =
+            Harness::with(|settings| settings.tree.multi_read.response_bytes = usize::MAX);
         let id = harness.client();
         harness.commit_write(id, create("/big", ""));
         harness.call(id, &RequestWithHeader::write(2, set_zeros("/big", 1_000_000)));
@@ -210,8 +231,12 @@ fn oversized_reply_closes_the_connection_after_the_earlier_replies() {
             harness.run_iteration();
         }
 
-        harness.call(id, &RequestWithHeader::read(3, QueryOp::MultiRead(vec![get("/none")]), false));
-        harness.call(id, &RequestWithHeader::read(4, QueryOp::MultiRead(vec![get("/big"); 300]), false));
+        harness
+            .call(id, &RequestWithHeader::read(3, QueryOp::MultiRead(vec![get("/none")]), false));
+        harness.call(
+            id,
+            &RequestWithHeader::read(4, QueryOp::MultiRead(vec![get("/big"); 300]), false),
+        );
         harness.call(id, &RequestWithHeader::read(5, get("/none"), false));
         harness.run_iteration();
         assert_eq!(harness.received(id), ["2 ok", "3 ok"]);
@@ -221,12 +246,17 @@ fn oversized_reply_closes_the_connection_after_the_earlier_replies() {
 
 #[test]
 fn multi_read_above_a_limit_is_rejected_and_the_connection_stays_open() {
-    let mut harness = Harness::with(|settings| settings.tree.multi_read = znodes::MultiReadLimits { ops: 3, response_bytes: 8 });
+    let mut harness = Harness::with(|settings| {
+        settings.tree.multi_read = znodes::MultiReadLimits { ops: 3, response_bytes: 8 }
+    });
     let id = harness.client();
     harness.commit_write(id, create("/a", "four"));
 
     for (xid, path, count) in [(2, "/none", 3), (3, "/none", 4), (4, "/a", 2), (5, "/a", 3)] {
-        harness.call(id, &RequestWithHeader::read(xid, QueryOp::MultiRead(vec![get(path); count]), false));
+        harness.call(
+            id,
+            &RequestWithHeader::read(xid, QueryOp::MultiRead(vec![get(path); count]), false),
+        );
     }
     harness.run_iteration();
     assert_eq!(harness.received(id), ["2 ok", "3 error -8", "4 ok", "5 error -8"]);
@@ -235,18 +265,29 @@ fn multi_read_above_a_limit_is_rejected_and_the_connection_stays_open() {
 
 #[test]
 fn auth_adds_identities_or_closes_connection() {
-    let mut harness =
-        Harness::with(|settings| settings.tree.super_digest = Some("super:g9oN2HttPfn8MMWJZ2r45Np/LIA=".to_owned()));
+    let mut harness = Harness::with(|settings| {
+        settings.tree.super_digest = Some("super:g9oN2HttPfn8MMWJZ2r45Np/LIA=".to_owned())
+    });
     let auth = |scheme: &str, credentials: &'static str| RequestWithHeader {
         xid: -4,
         op: zookeeper_wire::opcode::AUTH,
-        request: RequestBody::Auth { scheme: scheme.to_owned(), auth: Some(Bytes::from_static(credentials.as_bytes())) },
+        request: RequestBody::Auth {
+            scheme: scheme.to_owned(),
+            auth: Some(Bytes::from_static(credentials.as_bytes())),
+        },
     };
     let id = harness.client();
     harness.call(id, &auth("digest", "super:superpw"));
     assert_eq!(harness.received(id), ["-4 ok"]);
-    let schemes: Vec<&str> =
-        harness.connections.table.get(id).expect("connection exists").ids.iter().map(|id| id.scheme.as_str()).collect();
+    let schemes: Vec<&str> = harness
+        .connections
+        .table
+        .get(id)
+        .expect("connection exists")
+        .ids
+        .iter()
+        .map(|id| id.scheme.as_str())
+        .collect();
     assert_eq!(schemes, ["ip", "super", "digest"]);
     harness.call(id, &auth("kerberos", "me"));
     assert_eq!(harness.received(id), ["-4 error -115"]);
@@ -258,7 +299,10 @@ fn identity_count_and_size_are_limited() {
     let auth = |credentials: String| RequestWithHeader {
         xid: -4,
         op: zookeeper_wire::opcode::AUTH,
-        request: RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from(credentials)) },
+        request: RequestBody::Auth {
+            scheme: "digest".to_owned(),
+            auth: Some(Bytes::from(credentials)),
+        },
     };
     let mut harness = Harness::new();
     let many = harness.client();
@@ -267,7 +311,11 @@ fn identity_count_and_size_are_limited() {
         assert_eq!(harness.received(many), ["-4 ok"]);
     }
     harness.call(many, &auth("user1:password".to_owned()));
-    assert_eq!(harness.received(many), ["-4 ok"], "a duplicate identity does not count toward the limit");
+    assert_eq!(
+        harness.received(many),
+        ["-4 ok"],
+        "a duplicate identity does not count toward the limit"
+    );
     harness.call(many, &auth("user4096:password".to_owned()));
     assert_eq!(harness.received(many), ["-4 error -115"]);
     assert!(harness.is_closed(many));

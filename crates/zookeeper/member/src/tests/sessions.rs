@@ -10,7 +10,8 @@ type ReplicaInput = replica::Event<Tree, ClientWriteRequest, znodes::Query>;
 
 #[test]
 fn new_session_gets_password_and_clamped_timeout() {
-    let mut harness = Harness::with(|settings| settings.tree.session_timeout_max = Duration::from_secs(8));
+    let mut harness =
+        Harness::with(|settings| settings.tree.session_timeout_max = Duration::from_secs(8));
     let id = harness.connect();
     harness.send(id, &connect_request(0, Bytes::new(), 0));
     assert!(harness.frames(id).is_empty(), "no response before the session is committed");
@@ -81,7 +82,12 @@ fn session_expiry_closes_connection() {
     let mut harness = Harness::new();
     let id = harness.client();
     let session = harness.connections.session_of(id).expect("connection is open");
-    let (_, response) = harness.apply(ClientWriteRequest { session, cxid: 0, ids: Vec::new(), op: WriteOp::CloseSession });
+    let (_, response) = harness.apply(ClientWriteRequest {
+        session,
+        cxid: 0,
+        ids: Vec::new(),
+        op: WriteOp::CloseSession,
+    });
     assert!(response.is_ok());
     harness.finish_iteration();
     assert!(harness.is_closed(id));
@@ -101,7 +107,10 @@ fn touch_is_reported_once_with_timestamp() {
     harness.now = harness.now + Duration::from_secs(1);
     assert_eq!(harness.take_touches(), [touch(sent_at)]);
     assert_eq!(
-        (touch(sent_at).remaining_ms(harness.now), touch(sent_at).remaining_ms(sent_at + Duration::from_secs(11))),
+        (
+            touch(sent_at).remaining_ms(harness.now),
+            touch(sent_at).remaining_ms(sent_at + Duration::from_secs(11))
+        ),
         (Some(9_000), None)
     );
 }
@@ -123,7 +132,11 @@ fn touches_are_collected_on_leader_timer_and_follower_ping() {
         touched(7_000),
         "the leader uses the remaining timeout"
     );
-    assert_eq!(harness.connections.before_event(&timer, leader, harness.now), None, "no activity since the last touch");
+    assert_eq!(
+        harness.connections.before_event(&timer, leader, harness.now),
+        None,
+        "no activity since the last touch"
+    );
     harness.call(id, &RequestWithHeader::read(1, get("/"), false));
     assert_eq!(harness.connections.before_event(&ping, follower, harness.now), touched(10_000));
 }
@@ -176,7 +189,10 @@ fn connection_limits_are_enforced() {
     let first = harness.connect_from("10.0.0.1:1").expect("first connection is accepted");
     assert!(harness.connect_from("10.0.0.1:2").is_some());
     assert!(harness.connect_from("10.0.0.1:3").is_none());
-    assert!(harness.connect_from("[::ffff:10.0.0.1]:3").is_none(), "an IPv4-mapped address counts as the same address");
+    assert!(
+        harness.connect_from("[::ffff:10.0.0.1]:3").is_none(),
+        "an IPv4-mapped address counts as the same address"
+    );
     assert!(harness.connect_from("10.0.0.2:1").is_some());
     harness.connections.remove(first);
     assert_eq!(harness.connections.len(), 2);
@@ -184,7 +200,10 @@ fn connection_limits_are_enforced() {
     harness.connections.on_socket_closed("[::ffff:10.0.0.1]:1".parse().expect("valid address"));
     assert!(harness.connect_from("10.0.0.1:3").is_some());
     let mut harness = Harness::with(|settings| settings.connections_max = 1);
-    assert!(harness.connect_from("10.0.0.1:1").is_some() && harness.connect_from("10.0.0.2:1").is_none());
+    assert!(
+        harness.connect_from("10.0.0.1:1").is_some()
+            && harness.connect_from("10.0.0.2:1").is_none()
+    );
 }
 
 #[test]
@@ -201,7 +220,14 @@ fn leaderless_server_serves_read_only_clients() {
 
     let encode_connect = |session: i64, read_only: Option<bool>| {
         let password = Bytes::copy_from_slice(&password(session));
-        let request = ConnectRequest { protocol_version: 0, last_zxid_seen: 0, timeout: 10_000, session, password, read_only };
+        let request = ConnectRequest {
+            protocol_version: 0,
+            last_zxid_seen: 0,
+            timeout: 10_000,
+            session,
+            password,
+            read_only,
+        };
         let mut bytes = BytesMut::new();
         request.encode(&mut bytes);
         bytes

@@ -9,7 +9,12 @@ const THRESHOLD: Duration = Duration::from_millis(100);
 struct OpenSockets;
 
 impl Sockets for OpenSockets {
-    fn send(&mut self, _: ConnectionId, output: &mut BytesMut, _: Option<ReadPermit>) -> SendResult {
+    fn send(
+        &mut self,
+        _: ConnectionId,
+        output: &mut BytesMut,
+        _: Option<ReadPermit>,
+    ) -> SendResult {
         output.clear();
         SendResult::All
     }
@@ -24,7 +29,8 @@ impl Sockets for OpenSockets {
 fn traced_client() -> (Harness, ConnectionId) {
     let mut harness = Harness::new();
     let id = harness.client();
-    let request = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from("bob:secret")) };
+    let request =
+        RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from("bob:secret")) };
     harness.call(id, &RequestWithHeader { xid: -4, op: zookeeper_wire::opcode::AUTH, request });
     harness.connections.enable_tracing(THRESHOLD);
     (harness, id)
@@ -39,7 +45,8 @@ fn slow_requests(harness: &mut Harness, id: ConnectionId) -> Vec<RequestTrace> {
     slow
 }
 
-/// Leaves one request at the replica, one in the queue and one in the input buffer, until they are slow.
+/// Leaves one request at the replica, one in the queue and one in the input buffer, until they are
+/// slow.
 fn stall_three_requests(harness: &mut Harness, id: ConnectionId) {
     harness.connections.settings.outstanding_max = 4;
     harness.call(id, &RequestWithHeader::write(1, create("/a", "")));
@@ -56,8 +63,18 @@ fn each_request_is_timed_from_its_own_arrival() {
     harness.run_iteration();
     harness.run_iteration();
     let slow = slow_requests(&mut harness, id);
-    let found: Vec<_> = slow.iter().map(|it| (it.path.as_str(), it.code, it.started_at.unwrap().since(it.arrived_at))).collect();
-    assert_eq!(found, [("/a", Some(0), Duration::ZERO), ("/b", Some(-101), THRESHOLD), ("/c", Some(0), THRESHOLD)]);
+    let found: Vec<_> = slow
+        .iter()
+        .map(|it| (it.path.as_str(), it.code, it.started_at.unwrap().since(it.arrived_at)))
+        .collect();
+    assert_eq!(
+        found,
+        [
+            ("/a", Some(0), Duration::ZERO),
+            ("/b", Some(-101), THRESHOLD),
+            ("/c", Some(0), THRESHOLD)
+        ]
+    );
 }
 
 #[test]
@@ -77,10 +94,15 @@ fn read_ends_when_the_socket_accepts_its_reply() {
     let (mut harness, id) = traced_client();
     harness.call(id, &RequestWithHeader::read(1, get(&format!("/{}", "é".repeat(5000))), false));
     let replied_at = harness.now;
-    harness.connections.finish_traces(replied_at, replied_at + THRESHOLD, |_| panic!("the reply is unsent"));
+    harness
+        .connections
+        .finish_traces(replied_at, replied_at + THRESHOLD, |_| panic!("the reply is unsent"));
     harness.now = replied_at + THRESHOLD;
     let slow = slow_requests(&mut harness, id);
-    assert!(matches!(&slow[..], [trace] if trace.replied_at == Some(replied_at) && trace.path.len() < 600), "{slow:?}");
+    assert!(
+        matches!(&slow[..], [trace] if trace.replied_at == Some(replied_at) && trace.path.len() < 600),
+        "{slow:?}"
+    );
 }
 
 #[test]
@@ -91,7 +113,10 @@ fn quota_change_in_a_multi_is_reported_without_tracing() {
     harness.call(id, &RequestWithHeader::write(1, WriteOp::Multi(writes)));
     harness.run_iteration();
     let (action, trace) = harness.connections.take_admin_writes().remove(0);
-    assert_eq!((action.as_str(), trace.code), ("set quota /a count=5,bytes=-1,countHardLimit=-1,byteHardLimit=-1", Some(-101)));
+    assert_eq!(
+        (action.as_str(), trace.code),
+        ("set quota /a count=5,bytes=-1,countHardLimit=-1,byteHardLimit=-1", Some(-101))
+    );
 }
 
 #[test]
@@ -99,7 +124,8 @@ fn credentials_without_a_colon_are_not_a_user_name() {
     let mut harness = Harness::new();
     let id = harness.client();
     for (xid, credentials, users) in [(1, "secret", ""), (2, "bob:secret", "bob")] {
-        let request = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from(credentials)) };
+        let request =
+            RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from(credentials)) };
         harness.call(id, &RequestWithHeader { xid: -4, op: zookeeper_wire::opcode::AUTH, request });
         harness.call(id, &RequestWithHeader::write(xid, set(&znodes::limits_of("/a"), "count=5")));
         harness.run_iteration();
@@ -122,9 +148,15 @@ fn rejected_action_is_truncated() {
 fn set_watches_in_several_steps_is_one_request() {
     let (mut harness, id) = traced_client();
     let exist = (0..2_500).map(|number| format!("/{number:04}")).collect();
-    let renewal = znodes::SetWatches { relative_zxid: 1, exist, data: vec!["/gone".to_owned()], ..Default::default() };
+    let renewal = znodes::SetWatches {
+        relative_zxid: 1,
+        exist,
+        data: vec!["/gone".to_owned()],
+        ..Default::default()
+    };
     let request = RequestBody::SetWatches(renewal);
-    harness.call(id, &RequestWithHeader { xid: -8, op: zookeeper_wire::opcode::SET_WATCHES, request });
+    harness
+        .call(id, &RequestWithHeader { xid: -8, op: zookeeper_wire::opcode::SET_WATCHES, request });
     while harness.connections.has_more(id) {
         harness.with_view(|connections, view| connections.resume(view, id));
     }

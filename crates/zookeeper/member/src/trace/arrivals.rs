@@ -3,7 +3,8 @@
 use alloc::vec::Vec;
 use consensus::Instant;
 
-/// Maximum number of socket reads that are remembered. The input of further ones counts as having arrived with the latest.
+/// Maximum number of socket reads that are remembered. The input of further ones counts as having
+/// arrived with the latest.
 const READS_MAX: usize = 32;
 
 #[derive(Default)]
@@ -16,7 +17,8 @@ pub(crate) struct Arrivals {
 }
 
 impl Arrivals {
-    /// Records input that begins at stream offset `offset`, behind `buffered_bytes` of unprocessed input.
+    /// Records input that begins at stream offset `offset`, behind `buffered_bytes` of unprocessed
+    /// input.
     pub(crate) fn record(&mut self, offset: u64, buffered_bytes: usize, now: Instant) {
         self.earlier.retain(|&(end, _)| end + buffered_bytes as u64 > offset);
         if buffered_bytes > 0 && self.earlier.len() < READS_MAX {

@@ -52,9 +52,9 @@ pub(super) fn request_path(request: &RequestBody) -> &str {
     match request {
         RequestBody::Write(write) => write_path(write),
         RequestBody::Read { op, .. } => query_path(op),
-        RequestBody::AddWatch { path, .. } | RequestBody::RemoveWatches { path, .. } | RequestBody::CheckWatches { path, .. } => {
-            path
-        }
+        RequestBody::AddWatch { path, .. }
+        | RequestBody::RemoveWatches { path, .. }
+        | RequestBody::CheckWatches { path, .. } => path,
         _ => "",
     }
 }
@@ -68,7 +68,10 @@ pub(super) fn write_path(write: &WriteOp) -> &str {
         | WriteOp::SetAcl { path, .. }
         | WriteOp::Check { path, .. } => path,
         WriteOp::Multi(writes) => writes.first().map_or("", write_path),
-        WriteOp::CreateSession { .. } | WriteOp::CloseSession | WriteOp::Reconfig(_) | WriteOp::Rejected { .. } => "",
+        WriteOp::CreateSession { .. }
+        | WriteOp::CloseSession
+        | WriteOp::Reconfig(_)
+        | WriteOp::Rejected { .. } => "",
     }
 }
 
@@ -90,8 +93,14 @@ pub(super) fn query_path(query: &QueryOp) -> &str {
 pub(super) fn admin_action(write: &WriteOp) -> Option<String> {
     match write {
         WriteOp::Reconfig(reconfig) => {
-            let lists = [("add", &reconfig.joining), ("remove", &reconfig.leaving), ("members", &reconfig.members)];
-            let lists = lists.into_iter().filter_map(|(name, list)| Some(format!(" {name} {}", truncated(list.as_ref()?))));
+            let lists = [
+                ("add", &reconfig.joining),
+                ("remove", &reconfig.leaving),
+                ("members", &reconfig.members),
+            ];
+            let lists = lists
+                .into_iter()
+                .filter_map(|(name, list)| Some(format!(" {name} {}", truncated(list.as_ref()?))));
             Some(format!("reconfig{}", lists.collect::<String>()))
         }
         WriteOp::Multi(writes) => {
@@ -101,11 +110,16 @@ pub(super) fn admin_action(write: &WriteOp) -> Option<String> {
         WriteOp::Create { path, data, .. } | WriteOp::SetData { path, data, .. } => {
             let target = truncated(limits_target(path)?);
             let values = QuotaValues::parse(data.as_deref().unwrap_or_default());
-            let limits = ["count", "bytes", "countHardLimit", "byteHardLimit"].map(|key| format!("{key}={}", values.get(key)));
+            let limits = ["count", "bytes", "countHardLimit", "byteHardLimit"]
+                .map(|key| format!("{key}={}", values.get(key)));
             Some(format!("set quota {target} {}", limits.join(",")))
         }
-        WriteOp::Delete { path, .. } => Some(format!("delete quota {}", truncated(limits_target(path)?))),
-        WriteOp::SetAcl { path, .. } if matches!(path.split('/').nth(1), Some("" | "zookeeper")) => {
+        WriteOp::Delete { path, .. } => {
+            Some(format!("delete quota {}", truncated(limits_target(path)?)))
+        }
+        WriteOp::SetAcl { path, .. }
+            if matches!(path.split('/').nth(1), Some("" | "zookeeper")) =>
+        {
             Some(format!("setACL {}", truncated(path)))
         }
         _ => None,
@@ -113,7 +127,8 @@ pub(super) fn admin_action(write: &WriteOp) -> Option<String> {
 }
 
 pub(super) fn push_truncated(out: &mut String, text: &str) {
-    let end = (0..=text.len().min(TEXT_BYTES_MAX)).rfind(|&end| text.is_char_boundary(end)).unwrap_or(0);
+    let end =
+        (0..=text.len().min(TEXT_BYTES_MAX)).rfind(|&end| text.is_char_boundary(end)).unwrap_or(0);
     out.push_str(&text[..end]);
     if end < text.len() {
         out.push_str("...");

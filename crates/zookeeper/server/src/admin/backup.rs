@@ -1,5 +1,6 @@
-//! The `snapshot` and `restore` commands, which download and replace all data (Java: `Commands.SnapshotCommand`, `RestoreCommand`). The
-//! caller must pass the client port's login, and needs the same permissions as on that port.
+//! The `snapshot` and `restore` commands, which download and replace all data (Java:
+//! `Commands.SnapshotCommand`, `RestoreCommand`). The caller must pass the client port's login, and
+//! needs the same permissions as on that port.
 
 use super::body::{ResponseBody, text_response};
 use super::caller::Caller;
@@ -42,15 +43,17 @@ pub(super) enum BackupCommand {
 /// The caller may not run the command.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "authenticate as a superuser, or as a user with all permissions on / and access to every node. With \
-     admin.{}.enabled=true in zoo.cfg, all permissions on a restricted / are enough",
+    "authenticate as a superuser, or as a user with all permissions on / and access to every node. \
+     With admin.{}.enabled=true in zoo.cfg, all permissions on a restricted / are enough",
     .0.name()
 )]
 pub(super) struct MissingPermissions(BackupCommand);
 
 /// Each command with its names and HTTP method.
-const COMMANDS: [(BackupCommand, [&str; 2], Method); 2] =
-    [(BackupCommand::Snapshot, ["snapshot", "snap"], Method::GET), (BackupCommand::Restore, ["restore", "rest"], Method::POST)];
+const COMMANDS: [(BackupCommand, [&str; 2], Method); 2] = [
+    (BackupCommand::Snapshot, ["snapshot", "snap"], Method::GET),
+    (BackupCommand::Restore, ["restore", "rest"], Method::POST),
+];
 
 /// When each command was last started.
 #[derive(Default)]
@@ -66,9 +69,14 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
 
 impl BackupCommand {
     /// Returns the command that `request` invokes, if any.
-    pub(super) fn from_request<B>(clients: &Clients, request: &Request<B>) -> Option<BackupCommand> {
+    pub(super) fn from_request<B>(
+        clients: &Clients,
+        request: &Request<B>,
+    ) -> Option<BackupCommand> {
         let name = command_name(clients, request.uri().path())?;
-        let entry = COMMANDS.iter().find(|(_, names, method)| names.contains(&name) && method == request.method());
+        let entry = COMMANDS
+            .iter()
+            .find(|(_, names, method)| names.contains(&name) && method == request.method());
         entry.map(|(command, ..)| *command)
     }
 
@@ -86,13 +94,15 @@ impl BackupCommand {
     ) -> Response<ResponseBody> {
         let from = caller.address;
         let (sender, receiver) = oneshot::channel();
-        let requested_name = command_name(clients, request.uri().path()).unwrap_or_default().to_owned();
+        let requested_name =
+            command_name(clients, request.uri().path()).unwrap_or_default().to_owned();
         let task_clients = clients.clone();
         let last_runs = last_runs.clone();
 
         spawn_local(clients.core().panic_watch.task(async move {
             let (head, mut body) = request.into_parts();
-            // A restore through another server may have just finished, so wait up to a tick for this one to serve again.
+            // A restore through another server may have just finished, so wait up to a tick for
+            // this one to serve again.
             wait_until(task_clients.core().config().tick, || self == BackupCommand::Snapshot || task_clients.core().serving())
                 .await;
 
@@ -125,20 +135,32 @@ impl BackupCommand {
             let _ = sender.send(result);
         }));
 
-        receiver.await.unwrap_or_else(|_| Err(internal_error("server is shutting down"))).unwrap_or_else(|(status, reason)| {
-            // Until the caller is authorized, Java echoes the command name as it was sent.
-            let is_authorized = ![StatusCode::OK, StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&status);
-            text_response(
-                clients,
-                status,
-                "application/json",
-                render_error(if is_authorized { self.name() } else { &requested_name }, reason),
-            )
-        })
+        receiver
+            .await
+            .unwrap_or_else(|_| Err(internal_error("server is shutting down")))
+            .unwrap_or_else(|(status, reason)| {
+                // Until the caller is authorized, Java echoes the command name as it was sent.
+                let is_authorized =
+                    ![StatusCode::OK, StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN]
+                        .contains(&status);
+                text_response(
+                    clients,
+                    status,
+                    "application/json",
+                    render_error(if is_authorized { self.name() } else { &requested_name }, reason),
+                )
+            })
     }
 
-    /// Checks the preconditions in the same order as Java (`Commands.runCommand`). Returns all identities of the caller.
-    fn admit(self, clients: &Clients, caller: &Caller, ids: Option<Vec<Id>>, last_runs: &LastRuns) -> Result<Vec<Id>, Rejection> {
+    /// Checks the preconditions in the same order as Java (`Commands.runCommand`). Returns all
+    /// identities of the caller.
+    fn admit(
+        self,
+        clients: &Clients,
+        caller: &Caller,
+        ids: Option<Vec<Id>>,
+        last_runs: &LastRuns,
+    ) -> Result<Vec<Id>, Rejection> {
         let reject = |status, reason: &str| Err((status, reason.to_owned()));
         if !clients.core().serving() {
             return reject(StatusCode::OK, NOT_SERVING);
@@ -150,7 +172,9 @@ impl BackupCommand {
             return reject(StatusCode::UNAUTHORIZED, "Not authenticated");
         }
 
-        let ids = caller.login(clients, ids).map_err(|missing| (StatusCode::FORBIDDEN, format!("Not authorized: {missing}")))?;
+        let ids = caller
+            .login(clients, ids)
+            .map_err(|missing| (StatusCode::FORBIDDEN, format!("Not authorized: {missing}")))?;
         self.authorize(clients.core(), &ids)?;
         self.check_enabled(clients.core().config())?;
         self.check_rate_limit(clients, last_runs)?;
@@ -162,11 +186,21 @@ impl BackupCommand {
         authorized.map_err(|advice| (StatusCode::FORBIDDEN, format!("Not authorized: {advice}")))
     }
 
-    /// The rule of both ports: the command does only what the caller could do node by node. The error names the alternatives.
-    pub(super) fn check_acls(self, config: &Config, tree: &Tree, ids: &[Id]) -> Result<(), MissingPermissions> {
+    /// The rule of both ports: the command does only what the caller could do node by node. The
+    /// error names the alternatives.
+    pub(super) fn check_acls(
+        self,
+        config: &Config,
+        tree: &Tree,
+        ids: &[Id],
+    ) -> Result<(), MissingPermissions> {
         let is_authorized = match self {
-            BackupCommand::Snapshot => config.root_grants.snapshot && tree.owns_root(ids) || tree.may_read_all(ids),
-            BackupCommand::Restore => config.root_grants.restore && tree.owns_root(ids) || tree.may_replace_all(ids),
+            BackupCommand::Snapshot => {
+                config.root_grants.snapshot && tree.owns_root(ids) || tree.may_read_all(ids)
+            }
+            BackupCommand::Restore => {
+                config.root_grants.restore && tree.owns_root(ids) || tree.may_replace_all(ids)
+            }
         };
         if is_authorized {
             return Ok(());
@@ -175,39 +209,61 @@ impl BackupCommand {
     }
 
     pub(super) fn check_enabled(self, config: &Config) -> Result<(), Rejection> {
-        if !(if self == BackupCommand::Snapshot { config.admin_snapshot } else { config.admin_restore }) {
-            return Err(unavailable(format!("command is disabled: admin.{}.enabled=false in zoo.cfg", self.name())));
+        if !(if self == BackupCommand::Snapshot {
+            config.admin_snapshot
+        } else {
+            config.admin_restore
+        }) {
+            return Err(unavailable(format!(
+                "command is disabled: admin.{}.enabled=false in zoo.cfg",
+                self.name()
+            )));
         }
         Ok(())
     }
 
-    /// Allows each command once per interval (Java: `RateLimiter.allow`), and one restore at a time.
+    /// Allows each command once per interval (Java: `RateLimiter.allow`), and one restore at a
+    /// time.
     fn check_rate_limit(self, clients: &Clients, last: &LastRuns) -> Result<(), Rejection> {
         let core = clients.core();
         let is_restore = self == BackupCommand::Restore;
         let last = if is_restore { &last.restore } else { &last.snapshot };
         let interval = core.config().admin_interval;
-        let remaining = last.get().map_or(Duration::ZERO, |last| interval.saturating_sub(last.elapsed()));
+        let remaining =
+            last.get().map_or(Duration::ZERO, |last| interval.saturating_sub(last.elapsed()));
         let reason = if is_restore && core.shared.is_restoring.load(Ordering::Relaxed) {
             "another restore is in progress".to_owned()
         } else if !remaining.is_zero() {
             let name = self.name();
             let seconds = remaining.as_secs() + 1;
             let interval = interval.as_millis();
-            format!("{name} is limited to once per {interval} ms (admin.rateLimiterIntervalInMS): retry in {seconds} s")
+            format!(
+                "{name} is limited to once per {interval} ms (admin.rateLimiterIntervalInMS): \
+                 retry in {seconds} s"
+            )
         } else {
             last.set(Some(Instant::now()));
             return Ok(());
         };
         let metrics = &mut *core.metrics();
-        *(if is_restore { &mut metrics.restore_rate_limited_count } else { &mut metrics.snapshot_rate_limited_count }) += 1;
+        *(if is_restore {
+            &mut metrics.restore_rate_limited_count
+        } else {
+            &mut metrics.snapshot_rate_limited_count
+        }) += 1;
         Err((StatusCode::TOO_MANY_REQUESTS, reason))
     }
 }
 
 /// Takes a snapshot and streams the file, unless the query disables `streaming`.
-async fn snapshot(clients: &Rc<Clients>, ids: &[Id], query: &str) -> Result<Response<ResponseBody>, Rejection> {
-    sync(clients.core()).await.inspect_err(|_| clients.core().metrics().snapshot_error_count += 1)?;
+async fn snapshot(
+    clients: &Rc<Clients>,
+    ids: &[Id],
+    query: &str,
+) -> Result<Response<ResponseBody>, Rejection> {
+    sync(clients.core())
+        .await
+        .inspect_err(|_| clients.core().metrics().snapshot_error_count += 1)?;
 
     let (sender, receiver) = oneshot::channel();
     clients.core().admin_request(AdminRequest::Snapshot(sender));
@@ -215,18 +271,29 @@ async fn snapshot(clients: &Rc<Clients>, ids: &[Id], query: &str) -> Result<Resp
         .await
         .map_err(|_| internal_error(NOT_SERVING))
         .and_then(|taken| Ok((taken.position(), taken.open().map_err(internal_error)?)));
-    let (position, file) = opened.inspect_err(|_| clients.core().metrics().snapshot_error_count += 1)?;
+    let (position, file) =
+        opened.inspect_err(|_| clients.core().metrics().snapshot_error_count += 1)?;
     // The snapshot may have nodes and ACLs that are newer than the first check.
     BackupCommand::Snapshot.authorize(clients.core(), ids)?;
 
-    let headers = [("last_zxid", format!("0x{:x}", position.zxid())), ("snapshot_size", file.length().to_string())];
+    let headers = [
+        ("last_zxid", format!("0x{:x}", position.zxid())),
+        ("snapshot_size", file.length().to_string()),
+    ];
     let streaming = query.split('&').find_map(|pair| pair.strip_prefix("streaming="));
     let mut response = if streaming.is_none_or(|value| value.eq_ignore_ascii_case("true")) {
         let mut response = Response::new(ResponseBody::file(file));
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+        response
+            .headers_mut()
+            .insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
         response
     } else {
-        text_response(clients, StatusCode::OK, "application/json", render_reply("snapshot", Vec::new()))
+        text_response(
+            clients,
+            StatusCode::OK,
+            "application/json",
+            render_reply("snapshot", Vec::new()),
+        )
     };
     for (name, value) in headers {
         response.headers_mut().insert(name, HeaderValue::from_str(&value).map_err(internal_error)?);
@@ -234,12 +301,16 @@ async fn snapshot(clients: &Rc<Clients>, ids: &[Id], query: &str) -> Result<Resp
     Ok(response)
 }
 
-/// Waits until this server has every acknowledged write. A partitioned server keeps serving its old tree for a while.
+/// Waits until this server has every acknowledged write. A partitioned server keeps serving its old
+/// tree for a while.
 async fn sync(core: &ReplicaThreadState) -> Result<(), Rejection> {
     let query = Query { session: 0, ids: Vec::new(), op: QueryOp::Sync { path: None } };
     match core.own_request(|token| Event::Queries(vec![(token, query)])).await {
         Ok(Outcome::Read(..)) => Ok(()),
-        _ => Err(unavailable("this server cannot reach a leader, so its data may be outdated: retry, or use another server")),
+        _ => Err(unavailable(
+            "this server cannot reach a leader, so its data may be outdated: retry, or use another \
+             server",
+        )),
     }
 }
 
@@ -249,9 +320,13 @@ async fn restore(
     body: &mut Incoming,
     last_runs: &LastRuns,
 ) -> Result<Response<ResponseBody>, Rejection> {
-    let restoring = claim_restore(clients.core()).ok_or_else(|| unavailable("another restore is in progress"))?;
-    // A failed restore does not count for the rate limit: the operator may fix the problem and retry at once.
-    let position = run_restore(clients.core(), restoring, ids, body).await.inspect_err(|_| last_runs.restore.set(None))?;
+    let restoring = claim_restore(clients.core())
+        .ok_or_else(|| unavailable("another restore is in progress"))?;
+    // A failed restore does not count for the rate limit: the operator may fix the problem and
+    // retry at once.
+    let position = run_restore(clients.core(), restoring, ids, body)
+        .await
+        .inspect_err(|_| last_runs.restore.set(None))?;
     let reply = fields([("last_zxid", position.zxid().into())]);
     Ok(text_response(clients, StatusCode::OK, "application/json", render_reply("restore", reply)))
 }
@@ -274,6 +349,8 @@ pub(super) async fn run_restore(
     let restored = restore::restore(core, body, is_authorized).await;
     core.shared.is_restoring.store(false, Ordering::Relaxed);
     let position = restored.inspect_err(|_| core.metrics().restore_error_count += 1)?;
-    core.metrics().restore_time.add(u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX));
+    core.metrics()
+        .restore_time
+        .add(u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX));
     Ok(position)
 }

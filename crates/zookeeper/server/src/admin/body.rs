@@ -1,4 +1,5 @@
-//! HTTP response bodies: a complete text, or one that is generated page by page as the client reads it.
+//! HTTP response bodies: a complete text, or one that is generated page by page as the client reads
+//! it.
 
 use crate::clients::Clients;
 use crate::four_letter_words::{ListSink, PathList, SessionOrPath};
@@ -55,13 +56,18 @@ pub(super) struct PagedBody {
 }
 
 impl ResponseBody {
-    pub(super) fn new(clients: &Rc<Clients>, TextWithList { mut text, list }: TextWithList) -> ResponseBody {
+    pub(super) fn new(
+        clients: &Rc<Clients>,
+        TextWithList { mut text, list }: TextWithList,
+    ) -> ResponseBody {
         let insert_at = list.and_then(|(name, list)| {
             let field = format!("\"{name}\" : {{");
             Some((text.find(&field)? + field.len(), list))
         });
         // The response to a rejected command has no placeholder field.
-        let Some((insert_at, mut list)) = insert_at else { return ResponseBody::Complete(Full::from(text)) };
+        let Some((insert_at, mut list)) = insert_at else {
+            return ResponseBody::Complete(Full::from(text));
+        };
         let suffix = text.split_off(insert_at);
         let mut fields = JsonFieldWriter { text, has_fields: false, has_values: false };
         if list.write_page(clients, &mut fields) {
@@ -97,7 +103,10 @@ impl Body for ResponseBody {
     type Data = Bytes;
     type Error = Infallible;
 
-    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         match self.get_mut() {
             ResponseBody::Complete(text) => Pin::new(text).poll_frame(context),
             ResponseBody::Paged(paged) => {
@@ -106,7 +115,9 @@ impl Body for ResponseBody {
             }
             ResponseBody::File(file) => {
                 let chunk = ready!(file.chunks.poll_recv(context));
-                file.remaining_bytes = file.remaining_bytes.saturating_sub(chunk.as_ref().map_or(0, Bytes::len) as u64);
+                file.remaining_bytes = file
+                    .remaining_bytes
+                    .saturating_sub(chunk.as_ref().map_or(0, Bytes::len) as u64);
                 Poll::Ready(chunk.map(|chunk| Ok(Frame::data(chunk))))
             }
         }
@@ -213,7 +224,11 @@ mod tests {
 
     #[test]
     fn field_writer_matches_json_formatter() {
-        let mut fields = JsonFieldWriter { text: "{\n  \"paths\" : {".to_owned(), has_fields: false, has_values: false };
+        let mut fields = JsonFieldWriter {
+            text: "{\n  \"paths\" : {".to_owned(),
+            has_fields: false,
+            has_values: false,
+        };
         for (path, sessions) in [("/\"a\"\\\u{1}é", vec![1, -2]), ("/b", vec![3])] {
             fields.heading(SessionOrPath::Path(path));
             sessions.into_iter().for_each(|session| fields.line(SessionOrPath::Session(session)));

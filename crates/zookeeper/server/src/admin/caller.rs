@@ -21,12 +21,13 @@ pub(super) struct Caller {
 impl Caller {
     /// The caller under the names `users`, or else under the subject of its certificate.
     pub(super) fn actor<'a>(&'a self, users: &'a str) -> Actor<'a> {
-        let users = if users.is_empty() { self.subject.as_deref().unwrap_or_default() } else { users };
+        let users =
+            if users.is_empty() { self.subject.as_deref().unwrap_or_default() } else { users };
         Actor { address: Some(self.address), session: None, users }
     }
 
-    /// The identities from `Authorization: SCHEME CREDENTIALS`, or `None` without that header. The schemes are those of
-    /// ZooKeeper's clients (`Commands.handleAuthentication`).
+    /// The identities from `Authorization: SCHEME CREDENTIALS`, or `None` without that header. The
+    /// schemes are those of ZooKeeper's clients (`Commands.handleAuthentication`).
     pub(super) fn identify(&self, clients: &Clients, headers: &HeaderMap) -> Option<Vec<Id>> {
         let header = str::from_utf8(headers.get(AUTHORIZATION)?.as_bytes()).unwrap_or_default();
         let mut parts = header.split(' ');
@@ -40,16 +41,20 @@ impl Caller {
             ("x509", Some(subject)) => clients.core().tree().settings().x509_ids(subject.clone()),
             ("x509", None) => {
                 warn!(
-                    "x509 authentication of admin commands requires HTTPS, admin.needClientAuth=true, the x509 provider, \
-                     and a certificate that ssl.trustStore.location trusts"
+                    "x509 authentication of admin commands requires HTTPS, \
+                     admin.needClientAuth=true, the x509 provider, and a certificate that \
+                     ssl.trustStore.location trusts"
                 );
                 Vec::new()
             }
-            _ => clients.connections().identify(self.address, scheme, credentials.map(str::as_bytes)),
+            _ => {
+                clients.connections().identify(self.address, scheme, credentials.map(str::as_bytes))
+            }
         })
     }
 
-    /// Adds the identities of the address and the certificate to `ids`, as the client port does, and applies that port's login.
+    /// Adds the identities of the address and the certificate to `ids`, as the client port does,
+    /// and applies that port's login.
     pub(super) fn login(&self, clients: &Clients, mut ids: Vec<Id>) -> Login {
         ids.extend(clients.connections().identify(self.address, "ip", None));
         if let Some(subject) = &self.subject {

@@ -1,10 +1,13 @@
-//! The AdminServer's commands, with ZooKeeper's names and JSON keys (Java: `org.apache.zookeeper.server.admin.Commands`).
+//! The AdminServer's commands, with ZooKeeper's names and JSON keys (Java:
+//! `org.apache.zookeeper.server.admin.Commands`).
 
 use super::body::TextWithList;
 use super::json::{Fields, Json, fields, to_text};
 use crate::admin_log::Actor;
 use crate::clients::Clients;
-use crate::four_letter_words::{self, NOT_SERVING, PathList, PathListCursor, VERSION, data_dirs, dir_size};
+use crate::four_letter_words::{
+    self, NOT_SERVING, PathList, PathListCursor, VERSION, data_dirs, dir_size,
+};
 use crate::login::Login;
 use crate::metrics::GaugeNumber;
 use crate::replica_state::Mode;
@@ -57,7 +60,8 @@ struct Command {
 }
 
 /// The commands that change the server's state.
-const ACTIONS: [&str; 4] = ["connection_stat_reset", "observer_connection_stat_reset", "set_trace_mask", "stat_reset"];
+const ACTIONS: [&str; 4] =
+    ["connection_stat_reset", "observer_connection_stat_reset", "set_trace_mask", "stat_reset"];
 
 const EPHEMERALS: &str = "session_id_to_ephemeral_paths";
 const WATCHERS: &str = "session_id_to_watched_paths";
@@ -74,12 +78,19 @@ const COMMANDS: [Command; 26] = [
     command(&["dirs"], true, dirs),
     command(&["dump"], true, dump).with_list(EPHEMERALS, || PathListCursor::Ephemerals(None)),
     command(&["environment", "env", "envi"], false, |_, _| {
-        Ok(four_letter_words::environment().into_iter().map(|(key, value)| (key.to_owned(), value.into())).collect())
+        Ok(four_letter_words::environment()
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value.into()))
+            .collect())
     }),
-    command(&["get_trace_mask", "gtmk"], false, |clients, _| Ok(fields([("tracemask", clients.trace_mask().into())]))),
+    command(&["get_trace_mask", "gtmk"], false, |clients, _| {
+        Ok(fields([("tracemask", clients.trace_mask().into())]))
+    }),
     command(&["hash"], true, hash),
     command(&["initial_configuration", "icfg"], true, initial_configuration),
-    command(&["is_read_only", "isro"], true, |clients, _| Ok(fields([("read_only", clients.is_read_only().into())]))),
+    command(&["is_read_only", "isro"], true, |clients, _| {
+        Ok(fields([("read_only", clients.is_read_only().into())]))
+    }),
     command(&["last_snapshot", "lsnp"], true, last_snapshot),
     command(&["leader", "lead"], true, leader),
     command(&["monitor", "mntr"], false, monitor),
@@ -108,7 +119,11 @@ const COMMANDS: [Command; 26] = [
     command(&["zabstate"], false, |clients, _| Ok(zab_state(clients))),
 ];
 
-const fn command(names: &'static [&'static str], needs_server: bool, run: fn(&Clients, &Call<'_>) -> CommandReply) -> Command {
+const fn command(
+    names: &'static [&'static str],
+    needs_server: bool,
+    run: fn(&Clients, &Call<'_>) -> CommandReply,
+) -> Command {
     Command { names, needs_server, run, list: None }
 }
 
@@ -124,16 +139,28 @@ fn empty_object() -> Json {
 
 /// A page of links to all commands.
 pub(super) fn links(base_path: &str, other_names: impl Iterator<Item = &'static str>) -> String {
-    let mut names: Vec<&str> = COMMANDS.iter().map(|command| command.names[0]).chain(other_names).collect();
+    let mut names: Vec<&str> =
+        COMMANDS.iter().map(|command| command.names[0]).chain(other_names).collect();
     names.sort_unstable();
-    names.into_iter().map(|name| format!("<a href=\"{base_path}/{name}\">{name}</a>\n<br/>\n")).collect()
+    names
+        .into_iter()
+        .map(|name| format!("<a href=\"{base_path}/{name}\">{name}</a>\n<br/>\n"))
+        .collect()
 }
 
-pub(super) fn run(clients: &Clients, method: HttpMethod, name: &str, call: &Call<'_>) -> (StatusCode, TextWithList) {
+pub(super) fn run(
+    clients: &Clients,
+    method: HttpMethod,
+    name: &str,
+    call: &Call<'_>,
+) -> (StatusCode, TextWithList) {
     // The status is 200 even if the command fails, because existing scripts expect that.
     let reject = |status, reason: String| (status, render_error(name, reason).into());
-    let found = COMMANDS.iter().find(|command| method == HttpMethod::Get && command.names.contains(&name));
-    let Some(command) = found else { return reject(StatusCode::OK, format!("Unknown command: {name}")) };
+    let found =
+        COMMANDS.iter().find(|command| method == HttpMethod::Get && command.names.contains(&name));
+    let Some(command) = found else {
+        return reject(StatusCode::OK, format!("Unknown command: {name}"));
+    };
     // A leader with `leaderServes=no` counts as serving here.
     if command.needs_server && !clients.core().serving() && !clients.is_read_only() {
         return reject(StatusCode::OK, NOT_SERVING.to_owned());
@@ -141,8 +168,12 @@ pub(super) fn run(clients: &Clients, method: HttpMethod, name: &str, call: &Call
 
     let list = match (command.list, &call.login) {
         (None, _) => None,
-        (Some((field, cursor)), Ok(ids)) => Some((field, PathList { cursor: cursor(), ids: ids.clone() })),
-        (Some(_), Err(missing)) => return reject(StatusCode::FORBIDDEN, format!("Not authorized: {missing}")),
+        (Some((field, cursor)), Ok(ids)) => {
+            Some((field, PathList { cursor: cursor(), ids: ids.clone() }))
+        }
+        (Some(_), Err(missing)) => {
+            return reject(StatusCode::FORBIDDEN, format!("Not authorized: {missing}"));
+        }
     };
 
     let name = command.names[0];
@@ -180,7 +211,15 @@ fn configuration(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let (data, log) = data_dirs(config);
     let millis = |duration: std::time::Duration| Json::from(duration.as_millis() as u64);
     Ok(fields([
-        ("client_port", clients.core().client_address.get().map_or(-1, |address| i64::from(address.port())).into()),
+        (
+            "client_port",
+            clients
+                .core()
+                .client_address
+                .get()
+                .map_or(-1, |address| i64::from(address.port()))
+                .into(),
+        ),
         ("data_dir", data.display().to_string().into()),
         ("data_log_dir", log.display().to_string().into()),
         ("tick_time", millis(config.tick)),
@@ -194,12 +233,15 @@ fn configuration(clients: &Clients, _: &Call<'_>) -> CommandReply {
 
 fn connections(clients: &Clients, brief: bool) -> Fields {
     let connections = clients.connections();
-    let connections = connections.describe().map(|connection| Json::Fields(connection_fields(&connection, brief)));
+    let connections = connections
+        .describe()
+        .map(|connection| Json::Fields(connection_fields(&connection, brief)));
     fields([("connections", connections.collect()), ("secure_connections", Json::List(Vec::new()))])
 }
 
 fn connection_fields(connection: &ConnectionSummary<'_>, brief: bool) -> Fields {
-    let ConnectionSummary { address, session, timeout, outstanding, interest, stats, .. } = connection;
+    let ConnectionSummary { address, session, timeout, outstanding, interest, stats, .. } =
+        connection;
     let mut all = fields([
         ("remote_socket_address", address.to_string().into()),
         ("interest_ops", u64::from(*interest).into()),
@@ -238,7 +280,10 @@ fn dump(clients: &Clients, _: &Call<'_>) -> CommandReply {
         let millis = (wall().0 + at.since(now)).as_millis();
         (millis.to_string(), sessions.into_iter().map(Json::from).collect())
     });
-    Ok(fields([("expiry_time_to_session_ids", Json::Fields(expiries.collect())), (EPHEMERALS, empty_object())]))
+    Ok(fields([
+        ("expiry_time_to_session_ids", Json::Fields(expiries.collect())),
+        (EPHEMERALS, empty_object()),
+    ]))
 }
 
 fn hash(clients: &Clients, _: &Call<'_>) -> CommandReply {
@@ -261,14 +306,21 @@ fn initial_configuration(clients: &Clients, _: &Call<'_>) -> CommandReply {
 /// The zxid of the newest snapshot and its modification time, in Unix seconds.
 fn last_snapshot(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let (data, _) = data_dirs(clients.core().config());
-    let entries = read_dir(&data).map_err(|error| CommandError::List { dir: data.clone(), error })?;
+    let entries =
+        read_dir(&data).map_err(|error| CommandError::List { dir: data.clone(), error })?;
     let zxid = |name: &str| u64::from_str_radix(name.strip_prefix("snapshot.")?, 16).ok();
-    let snapshots = entries.flatten().filter_map(|entry| Some((zxid(entry.file_name().to_str()?)?, entry)));
+    let snapshots =
+        entries.flatten().filter_map(|entry| Some((zxid(entry.file_name().to_str()?)?, entry)));
     let newest = snapshots.max_by_key(|(zxid, _)| *zxid);
     let modified = newest.as_ref().and_then(|(_, entry)| entry.metadata().ok()?.modified().ok());
-    let seconds = modified.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).map_or(-1, |since| since.as_secs() as i64);
+    let seconds = modified
+        .and_then(|at| at.duration_since(UNIX_EPOCH).ok())
+        .map_or(-1, |since| since.as_secs() as i64);
     Ok(fields([
-        ("zxid", newest.map_or("ffffffffffffffff".to_owned(), |(zxid, _)| format!("{zxid:x}")).into()),
+        (
+            "zxid",
+            newest.map_or("ffffffffffffffff".to_owned(), |(zxid, _)| format!("{zxid:x}")).into(),
+        ),
         ("timestamp", seconds.into()),
     ]))
 }
@@ -290,8 +342,13 @@ fn leader(clients: &Clients, _: &Call<'_>) -> CommandReply {
 
 fn monitor(clients: &Clients, call: &Call<'_>) -> CommandReply {
     let mode = clients.core().mode();
-    let mut reply = fields([("version", VERSION.into()), ("server_state", four_letter_words::server_state(clients).into())]);
-    reply.extend(four_letter_words::peer_state(mode).map(|state| ("peer_state".to_owned(), state.into())));
+    let mut reply = fields([
+        ("version", VERSION.into()),
+        ("server_state", four_letter_words::server_state(clients).into()),
+    ]);
+    reply.extend(
+        four_letter_words::peer_state(mode).map(|state| ("peer_state".to_owned(), state.into())),
+    );
     let value = |gauge| match gauge {
         GaugeNumber::Integer(value) => Json::Integer(value),
         GaugeNumber::Float(value) => Json::Float(value),
@@ -305,11 +362,15 @@ fn monitor(clients: &Clients, call: &Call<'_>) -> CommandReply {
 }
 
 fn observers(clients: &Clients, _: &Call<'_>) -> CommandReply {
-    let learners = clients.core().learners().into_iter().filter(|learner| learner.observer && learner.synced);
+    let learners =
+        clients.core().learners().into_iter().filter(|learner| learner.observer && learner.synced);
     let observers: Vec<Json> = learners
         .map(|learner| {
             let address = learner.address.to_string();
-            Json::Fields(fields([("remote_socket_address", address.into()), ("sid", learner.id.0.into())]))
+            Json::Fields(fields([
+                ("remote_socket_address", address.into()),
+                ("sid", learner.id.0.into()),
+            ]))
         })
         .collect();
     Ok(fields([("synced_observers", observers.len().into()), ("observers", Json::List(observers))]))
@@ -351,7 +412,8 @@ fn server_stats(clients: &Clients) -> Fields {
         ("client_response", response),
     ]);
     if core.mode() == Mode::Leader {
-        reply.push(("proposal_stats".to_owned(), sizes(four_letter_words::proposal_sizes(clients))));
+        reply
+            .push(("proposal_stats".to_owned(), sizes(four_letter_words::proposal_sizes(clients))));
     }
     reply.push(("node_count".to_owned(), tree.node_count().into()));
     reply
@@ -384,7 +446,10 @@ fn voting_view(clients: &Clients) -> Fields {
         let server = fields([
             ("server_addresses", addresses(QuorumAndElectionAddress::quorum)),
             ("election_addresses", addresses(QuorumAndElectionAddress::election)),
-            ("client_address", server.client.as_ref().map_or(String::new(), ToString::to_string).into()),
+            (
+                "client_address",
+                server.client.as_ref().map_or(String::new(), ToString::to_string).into(),
+            ),
             ("learner_type", "participant".into()),
         ]);
         (id.0.to_string(), Json::Fields(server))
@@ -393,8 +458,13 @@ fn voting_view(clients: &Clients) -> Fields {
 }
 
 fn watch_summary(clients: &Clients, _: &Call<'_>) -> CommandReply {
-    let znodes::WatchSummary { watchers, paths, watches } = clients.connections().watches().summary();
-    Ok(fields([("num_connections", watchers.into()), ("num_paths", paths.into()), ("num_total_watches", watches.into())]))
+    let znodes::WatchSummary { watchers, paths, watches } =
+        clients.connections().watches().summary();
+    Ok(fields([
+        ("num_connections", watchers.into()),
+        ("num_paths", paths.into()),
+        ("num_total_watches", watches.into()),
+    ]))
 }
 
 fn zab_state(clients: &Clients) -> Fields {
@@ -415,7 +485,10 @@ fn zab_state(clients: &Clients) -> Fields {
         ("is_leader", (core.mode() == Mode::Leader).into()),
         ("quorum_address", first_address(QuorumAndElectionAddress::quorum).into()),
         ("election_address", first_address(QuorumAndElectionAddress::election).into()),
-        ("client_address", core.client_address.get().map_or(String::new(), |address| address.to_string()).into()),
+        (
+            "client_address",
+            core.client_address.get().map_or(String::new(), |address| address.to_string()).into(),
+        ),
         ("voting", (!me.observer).into()),
         ("last_zxid", format!("0x{:x}", last.zxid()).into()),
         ("zab_epoch", last.epoch.into()),

@@ -7,7 +7,8 @@ use std::io::{self, Write};
 /// Formats like Java, with a space on both sides of each colon: scripts grep for `"error" : null`.
 pub(super) fn to_text(value: &impl Serialize) -> String {
     let mut text = Vec::new();
-    let mut serializer = serde_json::Serializer::with_formatter(&mut text, JavaFormatter::default());
+    let mut serializer =
+        serde_json::Serializer::with_formatter(&mut text, JavaFormatter::default());
     // Cannot fail: the writer is a `Vec` and the keys are strings.
     let _ = value.serialize(&mut serializer);
     String::from_utf8(text).unwrap_or_default()
@@ -25,7 +26,11 @@ impl Formatter for JavaFormatter {
         self.0.end_array(writer)
     }
 
-    fn begin_array_value<W: ?Sized + Write>(&mut self, writer: &mut W, first: bool) -> io::Result<()> {
+    fn begin_array_value<W: ?Sized + Write>(
+        &mut self,
+        writer: &mut W,
+        first: bool,
+    ) -> io::Result<()> {
         self.0.begin_array_value(writer, first)
     }
 
@@ -41,7 +46,11 @@ impl Formatter for JavaFormatter {
         self.0.end_object(writer)
     }
 
-    fn begin_object_key<W: ?Sized + Write>(&mut self, writer: &mut W, first: bool) -> io::Result<()> {
+    fn begin_object_key<W: ?Sized + Write>(
+        &mut self,
+        writer: &mut W,
+        first: bool,
+    ) -> io::Result<()> {
         self.0.begin_object_key(writer, first)
     }
 
@@ -140,7 +149,14 @@ mod tests {
 
     #[test]
     fn fields_keep_their_order() {
-        let value = Json::Fields(fields([("b", Json::Integer(1)), ("a", Json::Null), ("c", ["x".into()].into_iter().collect())]));
-        assert_eq!(serde_json::to_string(&value).expect("serialize JSON"), r#"{"b":1,"a":null,"c":["x"]}"#);
+        let value = Json::Fields(fields([
+            ("b", Json::Integer(1)),
+            ("a", Json::Null),
+            ("c", ["x".into()].into_iter().collect()),
+        ]));
+        assert_eq!(
+            serde_json::to_string(&value).expect("serialize JSON"),
+            r#"{"b":1,"a":null,"c":["x"]}"#
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! `/quorate/status`: this server's state and the reasons for its latest decisions. Java has no such page.
+//! `/quorate/status`: this server's state and the reasons for its latest decisions. Java has no
+//! such page.
 
 use crate::clients::Clients;
 use crate::health_facts;

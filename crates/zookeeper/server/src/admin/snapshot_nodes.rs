@@ -1,6 +1,7 @@
 //! `snapshot` and `restore` on the client port; see [`zookeeper_wire::snapshot_nodes`].
 //!
-//! More callers reach this port than the admin server, so it has [further restrictions](crate::config::SuperuserOnly).
+//! More callers reach this port than the admin server, so it has [further
+//! restrictions](crate::config::SuperuserOnly).
 
 use super::backup::{self, BackupCommand, MissingPermissions};
 use crate::admin_log::Actor;
@@ -54,8 +55,8 @@ struct Aborted;
 #[derive(Debug, thiserror::Error)]
 enum BeginError {
     #[error(
-        "not authorized: this server's client port offers the {0} command only to a superuser. Connect as one, or set \
-         admin.{0}.enabled=true in zoo.cfg and restart the server"
+        "not authorized: this server's client port offers the {0} command only to a superuser. \
+         Connect as one, or set admin.{0}.enabled=true in zoo.cfg and restart the server"
     )]
     NeedsSuperuser(&'static str),
     #[error("not authorized: {0}")]
@@ -70,14 +71,27 @@ enum BeginError {
 
 impl SnapshotNodes {
     pub(crate) fn install(clients: &Rc<Clients>) {
-        let nodes = SnapshotNodes { clients: Rc::downgrade(clients), downloads: Rc::default(), upload: Rc::default() };
+        let nodes = SnapshotNodes {
+            clients: Rc::downgrade(clients),
+            downloads: Rc::default(),
+            upload: Rc::default(),
+        };
         clients.update_connections(|connections| connections.set_virtual_nodes(Rc::new(nodes)));
     }
 
-    fn begin(&self, clients: Rc<Clients>, command: BackupCommand, request: &VirtualRequest<'_>) -> Result<String, BeginError> {
+    fn begin(
+        &self,
+        clients: Rc<Clients>,
+        command: BackupCommand,
+        request: &VirtualRequest<'_>,
+    ) -> Result<String, BeginError> {
         let authorized = command.check_acls(clients.core().config(), request.tree, request.ids);
         let superuser_only = clients.core().config().superuser_only;
-        let needs_superuser = if command == BackupCommand::Snapshot { superuser_only.snapshot } else { superuser_only.restore };
+        let needs_superuser = if command == BackupCommand::Snapshot {
+            superuser_only.snapshot
+        } else {
+            superuser_only.restore
+        };
 
         let users = request.ids.iter().filter_map(|id| clients.usage.user_name(id));
         let users = users.collect::<Vec<_>>().join(",");
@@ -91,9 +105,13 @@ impl SnapshotNodes {
         } else if request.is_read_only {
             Err(BeginError::NoQuorum)
         } else {
-            command.check_enabled(clients.core().config()).map_err(|(_, reason)| BeginError::Disabled(reason))
+            command
+                .check_enabled(clients.core().config())
+                .map_err(|(_, reason)| BeginError::Disabled(reason))
         };
-        admitted.inspect_err(|error| clients.rejected_actions.record(actor, command.name(), &error.to_string()))?;
+        admitted.inspect_err(|error| {
+            clients.rejected_actions.record(actor, command.name(), &error.to_string())
+        })?;
 
         let token: String = random_secret().iter().map(|byte| format!("{byte:02x}")).collect();
         if command == BackupCommand::Snapshot {
@@ -107,18 +125,28 @@ impl SnapshotNodes {
         let (pieces, mut receiver) = mpsc::channel(BUFFERED_PIECES_MAX);
         let ids = request.ids.to_vec();
         let deadline = Instant::now() + UPLOAD_GRACE;
-        self.upload.replace(Some(Upload { token: token.clone(), pieces: Some(pieces), deadline, result: None }));
+        self.upload.replace(Some(Upload {
+            token: token.clone(),
+            pieces: Some(pieces),
+            deadline,
+            result: None,
+        }));
         let upload = self.upload.clone();
         let piece_bytes = PIECE_BYTES.min(clients.core().config().jute_max / 2);
 
         spawn_local(clients.core().panic_watch.clone().task(async move {
             let pieces = futures_util::stream::poll_fn(|cx| receiver.poll_recv(cx));
-            let mut body = http_body_util::StreamBody::new(pieces.map(|piece| piece.map(Frame::data)));
-            let restored = backup::run_restore(clients.core(), restoring, &ids, &mut body).await.map_err(|(_, reason)| reason);
+            let mut body =
+                http_body_util::StreamBody::new(pieces.map(|piece| piece.map(Frame::data)));
+            let restored = backup::run_restore(clients.core(), restoring, &ids, &mut body)
+                .await
+                .map_err(|(_, reason)| reason);
             let actor = Actor { address: Some(address), session: None, users: &users };
             actor.log(command.name(), restored.as_ref().map_or_else(String::as_str, |_| "ok"));
             if let Some(upload) = upload.borrow_mut().as_mut() {
-                upload.result.get_or_insert(reply(restored.map(|position| format!("{:#x}", position.zxid()))));
+                upload.result.get_or_insert(reply(
+                    restored.map(|position| format!("{:#x}", position.zxid())),
+                ));
             }
         }));
 
@@ -126,11 +154,14 @@ impl SnapshotNodes {
     }
 
     fn begin_download(&self, token: &str, request: &VirtualRequest<'_>) {
-        self.downloads.borrow_mut().insert(token.to_owned(), (request.tree.frozen_snapshot(PIECE_BYTES), Instant::now()));
+        self.downloads
+            .borrow_mut()
+            .insert(token.to_owned(), (request.tree.frozen_snapshot(PIECE_BYTES), Instant::now()));
         let downloads = self.downloads.clone();
         let token = token.to_owned();
         spawn_local(async move {
-            let deadline = || downloads.borrow().get(&token).map(|(_, used)| *used + DOWNLOAD_IDLE_MAX);
+            let deadline =
+                || downloads.borrow().get(&token).map(|(_, used)| *used + DOWNLOAD_IDLE_MAX);
             while let Some(deadline) = deadline().filter(|deadline| *deadline > Instant::now()) {
                 tokio::time::sleep_until(deadline.into()).await;
             }
@@ -153,17 +184,27 @@ impl VirtualNodes for SnapshotNodes {
     fn read(&self, request: &VirtualRequest<'_>) -> Result<Bytes, ErrorCode> {
         let clients = self.clients.upgrade().ok_or(ErrorCode::NoNode)?;
         match (request.path, request.path.rsplit_once('/')) {
-            (SAVE, _) if self.downloads.borrow().len() >= DOWNLOADS_MAX => Err(ErrorCode::ThrottledOp),
+            (SAVE, _) if self.downloads.borrow().len() >= DOWNLOADS_MAX => {
+                Err(ErrorCode::ThrottledOp)
+            }
             (SAVE, _) => Ok(reply(self.begin(clients, BackupCommand::Snapshot, request)).into()),
             (RESTORE, _) => Ok(reply(self.begin(clients, BackupCommand::Restore, request)).into()),
             (_, Some((SAVE, token))) => self.next_piece(token),
             (_, Some((RESTORE, token))) => match &*self.upload.borrow() {
-                Some(upload) if upload.token == token => Ok(upload.result.clone().unwrap_or_default().into()),
+                Some(upload) if upload.token == token => {
+                    Ok(upload.result.clone().unwrap_or_default().into())
+                }
                 _ => Err(ErrorCode::NoNode),
             },
             _ => clients
                 .usage
-                .read_report(clients.core().config(), request.tree, request.now, request.path, request.ids)
+                .read_report(
+                    clients.core().config(),
+                    request.tree,
+                    request.now,
+                    request.path,
+                    request.ids,
+                )
                 .map(Bytes::from),
         }
     }
@@ -171,16 +212,25 @@ impl VirtualNodes for SnapshotNodes {
     fn write(&self, path: &str, data: &Bytes) -> Option<Result<(), ErrorCode>> {
         let token = path.strip_prefix(RESTORE)?.strip_prefix('/')?;
         let mut upload = self.upload.borrow_mut();
-        Some(upload.as_mut().filter(|upload| upload.token == token).ok_or(ErrorCode::NoNode).and_then(|upload| upload.add(data)))
+        Some(
+            upload
+                .as_mut()
+                .filter(|upload| upload.token == token)
+                .ok_or(ErrorCode::NoNode)
+                .and_then(|upload| upload.add(data)),
+        )
     }
 }
 
 impl Upload {
     fn add(&mut self, data: &Bytes) -> Result<(), ErrorCode> {
-        let permit = self.pieces.clone().ok_or(ErrorCode::BadArguments)?.try_reserve_owned().map_err(|error| match error {
-            TrySendError::Full(_) => ErrorCode::ThrottledOp,
-            TrySendError::Closed(_) => ErrorCode::BadArguments,
-        })?;
+        let permit =
+            self.pieces.clone().ok_or(ErrorCode::BadArguments)?.try_reserve_owned().map_err(
+                |error| match error {
+                    TrySendError::Full(_) => ErrorCode::ThrottledOp,
+                    TrySendError::Closed(_) => ErrorCode::BadArguments,
+                },
+            )?;
         self.deadline += Duration::from_secs_f64(data.len() as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
         if data.is_empty() {
             self.pieces = None;

@@ -1,5 +1,5 @@
-//! `/quorate/`: an HTML status page with this server's view of the ensemble. It shows protocol activity, but no znodes, data or
-//! sessions.
+//! `/quorate/`: an HTML status page with this server's view of the ensemble. It shows protocol
+//! activity, but no znodes, data or sessions.
 
 use super::body::{ResponseBody, text_response};
 use super::page;
@@ -8,18 +8,27 @@ use crate::health_facts::cluster_facts;
 use consensus::{NodeId, Position, Role, SmallMap};
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
-use runtime::page::{ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, displayed_events, route, wall_ms};
+use runtime::page::{
+    ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, displayed_events, route,
+    wall_ms,
+};
 use std::rc::Rc;
 
 /// Returns `None` if the request is not for the status page.
-pub(super) async fn response<B>(clients: &Rc<Clients>, request: &Request<B>) -> Option<Response<ResponseBody>> {
+pub(super) async fn response<B>(
+    clients: &Rc<Clients>,
+    request: &Request<B>,
+) -> Option<Response<ResponseBody>> {
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         return None;
     }
     let resource = route(request.uri().path(), async || view(clients).await).await?;
-    let mut response = text_response(clients, StatusCode::OK, resource.content_type, resource.text.into_owned());
+    let mut response =
+        text_response(clients, StatusCode::OK, resource.content_type, resource.text.into_owned());
     for (name, value) in HEADERS {
-        response.headers_mut().insert(HeaderName::from_static(name), HeaderValue::from_static(value));
+        response
+            .headers_mut()
+            .insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }
     Some(response)
 }
@@ -34,7 +43,8 @@ async fn view(clients: &Clients) -> ClusterView {
     let me = core.config().me();
     let zxid = |position: Position| format!("0x{:x}", position.zxid());
     let is_leader = core.serving() && status.role == Role::Leader;
-    let learners: SmallMap<NodeId, zab::LearnerStatus> = protocol.learners.iter().copied().collect();
+    let learners: SmallMap<NodeId, zab::LearnerStatus> =
+        protocol.learners.iter().copied().collect();
 
     let local = Member {
         id: me.to_string(),
@@ -52,12 +62,19 @@ async fn view(clients: &Clients) -> ClusterView {
     for &id in core.servers().servers.keys().filter(|&&id| id != me) {
         let state = core.shared.links.state_of(id);
         let learner = learners.get(&id);
-        links.push(Link { between: [me.to_string(), id.to_string()], state, heard: core.received_bytes(id) });
+        links.push(Link {
+            between: [me.to_string(), id.to_string()],
+            state,
+            heard: core.received_bytes(id),
+        });
         members.push(Member {
             id: id.to_string(),
             name: id.to_string(),
             role: peer_role(state, learner, status.leader == Some(id)).to_owned(),
-            numbers: [learner.map(|learner| zxid(learner.acked)).unwrap_or_default(), String::new()],
+            numbers: [
+                learner.map(|learner| zxid(learner.acked)).unwrap_or_default(),
+                String::new(),
+            ],
             follows: (is_leader && learner.is_some()).then(|| me.to_string()),
             why: Some(describe_link(state).to_owned()),
             ..Member::default()
@@ -68,7 +85,12 @@ async fn view(clients: &Clients) -> ClusterView {
     let decisions = Vec::from(core.decisions());
     let votes = decisions.iter().filter_map(|decision| {
         let (candidate, granted) = decision.event.vote()?;
-        Some(Vote { at: decision.wall_ms, from: me.to_string(), to: candidate.to_owned(), yes: granted })
+        Some(Vote {
+            at: decision.wall_ms,
+            from: me.to_string(),
+            to: candidate.to_owned(),
+            yes: granted,
+        })
     });
     let events = displayed_events(&decisions).map(|decision| EventText {
         at: decision.wall_ms,
@@ -92,7 +114,11 @@ async fn view(clients: &Clients) -> ClusterView {
 }
 
 /// A peer's role, as far as this server knows.
-fn peer_role(link: LinkState, learner: Option<&zab::LearnerStatus>, is_leader: bool) -> &'static str {
+fn peer_role(
+    link: LinkState,
+    learner: Option<&zab::LearnerStatus>,
+    is_leader: bool,
+) -> &'static str {
     match (learner, link) {
         _ if is_leader => "leader",
         (Some(learner), _) if learner.observer => "observer",

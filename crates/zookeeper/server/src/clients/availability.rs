@@ -1,4 +1,5 @@
-//! Samples this server's state for [`replica::Availability`], and disconnects the clients when it withdraws.
+//! Samples this server's state for [`replica::Availability`], and disconnects the clients when it
+//! withdraws.
 
 use super::Clients;
 use health::{ClusterFacts, Contact, Member, MemberFacts};
@@ -9,7 +10,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 use zookeeper_member::{Connections, disk_impairment};
 
-/// Interval between samples while the server does not serve, and the maximum age of the peers' facts.
+/// Interval between samples while the server does not serve, and the maximum age of the peers'
+/// facts.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// Age of a pending sync from which its server is not relied on.
 const SUSPECT_SYNC_AGE: Duration = Duration::from_secs(1);
@@ -22,7 +24,10 @@ pub(super) async fn monitor(clients: Rc<Clients>) {
     loop {
         let mut peers = PeerAbility::default();
         if impairment(&clients).is_some() || is_hold_stalled() {
-            peers = peer_ability(&core.health.ensemble.get(SAMPLE_INTERVAL).await.cluster, &core.config().id.to_string());
+            peers = peer_ability(
+                &core.health.ensemble.get(SAMPLE_INTERVAL).await.cluster,
+                &core.config().id.to_string(),
+            );
         }
 
         // The server may have recovered while it waited for its peers.
@@ -39,7 +44,8 @@ pub(super) async fn monitor(clients: Rc<Clients>) {
 
 fn impairment(clients: &Clients) -> Option<Impairment> {
     let storage = clients.core.shared.integrity().status();
-    let space = SpaceLevel::ALL.into_iter().rfind(|&level| storage.has_reached(level)).unwrap_or_default();
+    let space =
+        SpaceLevel::ALL.into_iter().rfind(|&level| storage.has_reached(level)).unwrap_or_default();
     disk_impairment(clients.core.serving(), space)
 }
 
@@ -50,14 +56,18 @@ fn sync_age(clients: &Clients) -> Duration {
 /// Java reports no facts, but exits if its disk is full.
 fn peer_ability(cluster: &ClusterFacts, me: &str) -> PeerAbility {
     let is_impaired = |facts: &MemberFacts| {
-        let is_stalled = facts.sync.is_some_and(|sync| Duration::from_micros(sync.pending_us) >= SUSPECT_SYNC_AGE);
+        let is_stalled = facts
+            .sync
+            .is_some_and(|sync| Duration::from_micros(sync.pending_us) >= SUSPECT_SYNC_AGE);
         is_stalled || facts.is_disk_full && facts.leader.is_none()
     };
     let is_able = |member: &&Member| {
-        !matches!(member.contact, Contact::Failed | Contact::TimedOut) && !member.facts.as_ref().is_some_and(is_impaired)
+        !matches!(member.contact, Contact::Failed | Contact::TimedOut)
+            && !member.facts.as_ref().is_some_and(is_impaired)
     };
 
-    let voters = cluster.members.iter().filter(|member| member.is_voter && member.weight != Some(0));
+    let voters =
+        cluster.members.iter().filter(|member| member.is_voter && member.weight != Some(0));
     let able_other_voters = voters.clone().filter(|member| member.id != me).filter(is_able).count();
     PeerAbility { voters: voters.count(), able_other_voters, ..PeerAbility::default() }
 }

@@ -1,4 +1,5 @@
-//! The read and write halves of a client connection on the server's thread. They wrap its socket, or the mailbox that leads to it.
+//! The read and write halves of a client connection on the server's thread. They wrap its socket,
+//! or the mailbox that leads to it.
 
 use super::mailbox::Mailbox;
 use crate::net::encryption::ClientStream;
@@ -13,7 +14,8 @@ use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use zookeeper_member::{ReadPermit, SendResult};
 
-/// The read half. Plain sockets are read without a second call to check for more data. Dropping it closes the socket.
+/// The read half. Plain sockets are read without a second call to check for more data. Dropping it
+/// closes the socket.
 pub(super) enum Reader {
     Plain(OwnedReadHalf),
     Secure(Rc<ClientOrPeerSocket>),
@@ -63,7 +65,11 @@ impl Reader {
 }
 
 impl AsyncRead for Reader {
-    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Reader::Plain(reader) => Pin::new(reader).poll_read(context, buffer),
             Reader::Secure(socket) => Pin::new(&mut &**socket).poll_read(context, buffer),

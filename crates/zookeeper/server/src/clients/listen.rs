@@ -25,21 +25,31 @@ use tokio::task::yield_now;
 use tracing::{error, info, warn};
 use zookeeper_wire::config::HostPort;
 
-/// Maximum connections on a TLS-enabled port that have neither finished the handshake nor sent plaintext.
+/// Maximum connections on a TLS-enabled port that have neither finished the handshake nor sent
+/// plaintext.
 const HANDSHAKES_MAX: usize = 1000;
-/// Maximum bytes that the kernel holds unsent for a client. By default it takes megabytes at once, which hides a slow client's
-/// progress for many seconds, and delivers them long after the session's lease has ended. Bytes in flight are not limited.
+/// Maximum bytes that the kernel holds unsent for a client. By default it takes megabytes at once,
+/// which hides a slow client's progress for many seconds, and delivers them long after the
+/// session's lease has ended. Bytes in flight are not limited.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 64 << 10;
 /// Delay after a failed `accept`.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Accepts clients on the plaintext and TLS ports, and starts the tasks that maintain their connections.
-pub(crate) fn serve(clients: &Rc<Clients>, plain: Vec<ReservedPort>, secure: Vec<ReservedPort>) -> Result<(), StartError> {
+/// Accepts clients on the plaintext and TLS ports, and starts the tasks that maintain their
+/// connections.
+pub(crate) fn serve(
+    clients: &Rc<Clients>,
+    plain: Vec<ReservedPort>,
+    secure: Vec<ReservedPort>,
+) -> Result<(), StartError> {
     let core = &clients.core;
     let panic_watch = &clients.core.panic_watch;
     let tls = &core.config().client_tls;
-    let plain_port_mode = tls.clone().filter(|tls| tls.port_unification).map_or(Encryption::None, Encryption::Optional);
+    let plain_port_mode = tls
+        .clone()
+        .filter(|tls| tls.port_unification)
+        .map_or(Encryption::None, Encryption::Optional);
     if let Some(tls) = tls {
         open(clients, ClientPort::Secure, secure, Encryption::Required(tls.clone()))?;
     }
@@ -52,20 +62,35 @@ pub(crate) fn serve(clients: &Rc<Clients>, plain: Vec<ReservedPort>, secure: Vec
     Ok(())
 }
 
-/// Serves one port, at the addresses that were bound at startup and then at those of later memberships.
-fn open(clients: &Rc<Clients>, port: ClientPort, reserved: Vec<ReservedPort>, encryption: Encryption) -> Result<(), StartError> {
+/// Serves one port, at the addresses that were bound at startup and then at those of later
+/// memberships.
+fn open(
+    clients: &Rc<Clients>,
+    port: ClientPort,
+    reserved: Vec<ReservedPort>,
+    encryption: Encryption,
+) -> Result<(), StartError> {
     let core = &clients.core;
     let backlog = core.config().client_backlog;
     let serve = {
         let clients = clients.clone();
         move |listener: TcpListener| {
             clients.bound_address(port).set(listener.local_addr().ok());
-            spawn_local(clients.core.panic_watch.task(accept(clients.clone(), port, listener, encryption.clone())))
+            spawn_local(clients.core.panic_watch.task(accept(
+                clients.clone(),
+                port,
+                listener,
+                encryption.clone(),
+            )))
         }
     };
 
     let mut movable = MovablePort::new(port.name(), false, backlog, serve);
-    match reserved.into_iter().map(|reserved| reserved.listen(backlog)).collect::<Result<Vec<_>, _>>() {
+    match reserved
+        .into_iter()
+        .map(|reserved| reserved.listen(backlog))
+        .collect::<Result<Vec<_>, _>>()
+    {
         // In reverse, so that the first address is the one that the server reports.
         Ok(listeners) => listeners.into_iter().rev().for_each(|listener| movable.adopt(listener)),
         Err(error) if !core.config().is_reconfigured() => return Err(error),
@@ -77,14 +102,16 @@ fn open(clients: &Rc<Clients>, port: ClientPort, reserved: Vec<ReservedPort>, en
 }
 
 impl Clients {
-    /// Moves a port after a reconfig, and its clients stay connected. Without an endpoint, closes the port and disconnects them.
+    /// Moves a port after a reconfig, and its clients stay connected. Without an endpoint, closes
+    /// the port and disconnects them.
     pub(crate) fn move_port(&self, port: ClientPort, endpoint: Option<HostPort>) {
         if port == ClientPort::Secure && self.core.config().client_tls.is_none() {
             self.core.shared.recorders.set_port_bound(port.name(), endpoint.is_none());
             if let Some(endpoint) = endpoint {
                 error!(
-                    "Error reconfiguring secure client port: cannot serve {endpoint}, because this server has no usable TLS \
-                     settings: set ssl.keyStore.location and ssl.trustStore.location, and restart it"
+                    "Error reconfiguring secure client port: cannot serve {endpoint}, because this \
+                     server has no usable TLS settings: set ssl.keyStore.location and \
+                     ssl.trustStore.location, and restart it"
                 );
             }
             return;
@@ -98,7 +125,8 @@ impl Clients {
         self.endpoints[port as usize].send_replace(Vec::from_iter(endpoint));
     }
 
-    /// Whether a reconfig has removed the port. Its listener and pending handshakes may still deliver a connection.
+    /// Whether a reconfig has removed the port. Its listener and pending handshakes may still
+    /// deliver a connection.
     pub(super) fn is_closed(&self, port: ClientPort) -> bool {
         self.endpoints[port as usize].borrow().is_empty()
     }
@@ -151,7 +179,12 @@ impl Drop for HandshakeCountGuard {
     }
 }
 
-async fn accept(clients: Rc<Clients>, port: ClientPort, mut listener: TcpListener, encryption: Encryption) {
+async fn accept(
+    clients: Rc<Clients>,
+    port: ClientPort,
+    mut listener: TcpListener,
+    encryption: Encryption,
+) {
     if let Ok(address) = listener.local_addr() {
         match encryption {
             Encryption::None => info!(%address, "listening for clients"),
@@ -185,7 +218,9 @@ async fn accept(clients: Rc<Clients>, port: ClientPort, mut listener: TcpListene
         };
 
         match accepted {
-            Ok((stream, address)) if !descriptors.admit(&stream) => clients.on_descriptors_exhausted(address, descriptors),
+            Ok((stream, address)) if !descriptors.admit(&stream) => {
+                clients.on_descriptors_exhausted(address, descriptors)
+            }
             Ok((stream, address)) => {
                 let _ = stream.set_nodelay(true);
                 #[cfg(target_os = "linux")]
@@ -193,19 +228,32 @@ async fn accept(clients: Rc<Clients>, port: ClientPort, mut listener: TcpListene
                 let (tls, is_optional) = match &*encryption {
                     Encryption::None => {
                         let halves = match &clients.threads {
-                            Some(threads) => halves::from_mailbox(threads.serve(stream, address, None)),
+                            Some(threads) => {
+                                halves::from_mailbox(threads.serve(stream, address, None))
+                            }
                             None => halves::from_stream(ClientStream::Plain(stream)),
                         };
-                        spawn_local(socket_task::serve(clients.clone(), port, halves, address, None));
+                        spawn_local(socket_task::serve(
+                            clients.clone(),
+                            port,
+                            halves,
+                            address,
+                            None,
+                        ));
                         continue;
                     }
                     Encryption::Optional(tls) => (tls.clone(), true),
                     Encryption::Required(tls) => (tls.clone(), false),
                 };
 
-                // Limit pending handshakes per address, so that idle connections cannot starve other clients.
+                // Limit pending handshakes per address, so that idle connections cannot starve
+                // other clients.
                 let per_ip_limit = clients.core.config().max_client_connections as usize;
-                let Some(guard) = HandshakeCountGuard::new(&handshakes_per_ip, address.ip(), per_ip_limit) else { continue };
+                let Some(guard) =
+                    HandshakeCountGuard::new(&handshakes_per_ip, address.ip(), per_ip_limit)
+                else {
+                    continue;
+                };
                 let permit = tokio::select! {
                     _ = stopping.wait_for(|&stopping| stopping) => return,
                     permit = handshake_permits.clone().acquire_owned() => permit,
@@ -216,7 +264,9 @@ async fn accept(clients: Rc<Clients>, port: ClientPort, mut listener: TcpListene
                     let result = handshake(&clients, stream, address, tls, is_optional).await;
                     drop((permit, guard));
                     match result {
-                        Ok((halves, certificate)) => socket_task::serve(clients, port, halves, address, certificate).await,
+                        Ok((halves, certificate)) => {
+                            socket_task::serve(clients, port, halves, address, certificate).await
+                        }
                         Err(error) => clients.on_handshake_failed(address, &error),
                     }
                 });
@@ -239,7 +289,8 @@ async fn pause(clients: &Clients, listener: TcpListener) -> TcpListener {
     }
     let _ = clients.withdrawal.subscribe().wait_for(Option::is_none).await;
     drop(reservation);
-    reopen(|| async { ReservedPort::new(address)?.listen(clients.core.config().client_backlog) }).await
+    reopen(|| async { ReservedPort::new(address)?.listen(clients.core.config().client_backlog) })
+        .await
 }
 
 /// Performs the TLS handshake on the thread that will own the socket.
@@ -271,7 +322,8 @@ async fn sweep_watches(clients: Rc<Clients>) {
 
 /// Closes idle connections twice per tick.
 async fn close_idle_connections(clients: Rc<Clients>) {
-    let mut ticks = tokio::time::interval((clients.core.config().tick / 2).max(Duration::from_millis(1)));
+    let mut ticks =
+        tokio::time::interval((clients.core.config().tick / 2).max(Duration::from_millis(1)));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut stopping = clients.stopping.subscribe();
     loop {

@@ -19,9 +19,8 @@ pub(super) fn write(event: &ConnectionEvent) {
     );
     let session = (*session != 0 && !mentions_session).then(|| display(format!("0x{session:x}")));
     let scheme = match reason {
-        ConnectionEventKind::Authenticated { scheme } | ConnectionEventKind::AuthenticationFailed { scheme, .. } => {
-            Some(scheme.as_str())
-        }
+        ConnectionEventKind::Authenticated { scheme }
+        | ConnectionEventKind::AuthenticationFailed { scheme, .. } => Some(scheme.as_str()),
         _ => None,
     };
 

@@ -1,4 +1,5 @@
-//! The state shared by the two threads of a connection: its [`ConnectionRelay`], each side's progress in closing, and the wakers.
+//! The state shared by the two threads of a connection: its [`ConnectionRelay`], each side's
+//! progress in closing, and the wakers.
 
 use bytes::BytesMut;
 use runtime::clock::Clock;
@@ -7,7 +8,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 use std::task::{Context, Poll, Waker};
 use tls::VerifiedPeerCertificate;
 use tokio::io::ReadBuf;
-use zookeeper_member::{ConnectionRelay, DecodedWrites, PublishedNodes, ReadPermit, RelayedReads, SendResult};
+use zookeeper_member::{
+    ConnectionRelay, DecodedWrites, PublishedNodes, ReadPermit, RelayedReads, SendResult,
+};
 
 /// The result of a TLS handshake, with the client's certificate if it presented one.
 pub(super) type HandshakeOutcome = io::Result<Option<VerifiedPeerCertificate>>;
@@ -78,7 +81,11 @@ impl Mailbox {
 
     pub(super) fn poll_writable(&self, context: &Context<'_>) -> Poll<()> {
         let mut state = self.lock();
-        if state.relay.has_output_capacity() || state.has_output_ended { Poll::Ready(()) } else { state.park_server(context) }
+        if state.relay.has_output_capacity() || state.has_output_ended {
+            Poll::Ready(())
+        } else {
+            state.park_server(context)
+        }
     }
 
     pub(super) fn take_reads(&self) -> Option<RelayedReads> {
@@ -94,7 +101,8 @@ impl Mailbox {
         self.set_server_state(ServerSideConnectionState::ShutDown);
     }
 
-    /// Ready once all output queued before [`Mailbox::shutdown`] has been written, or the socket has failed.
+    /// Ready once all output queued before [`Mailbox::shutdown`] has been written, or the socket
+    /// has failed.
     pub(super) fn poll_flushed(&self, context: &Context<'_>) -> Poll<()> {
         let mut state = self.lock();
         if state.has_output_ended { Poll::Ready(()) } else { state.park_server(context) }
@@ -127,10 +135,17 @@ impl Mailbox {
     }
 
     /// Handles bytes read from the socket.
-    pub(super) fn receive(&self, published: &RwLock<PublishedNodes>, clock: Clock, bytes: &[u8], decoded: DecodedWrites) {
+    pub(super) fn receive(
+        &self,
+        published: &RwLock<PublishedNodes>,
+        clock: Clock,
+        bytes: &[u8],
+        decoded: DecodedWrites,
+    ) {
         let published = published.read().unwrap_or_else(PoisonError::into_inner);
         let mut state = self.lock();
-        // Discard input after the disconnect here, so that the client cannot keep the server's thread busy.
+        // Discard input after the disconnect here, so that the client cannot keep the server's
+        // thread busy.
         if state.server == ServerSideConnectionState::Open {
             state.relay.receive(&published, clock.now(), bytes, decoded);
         }
@@ -139,9 +154,13 @@ impl Mailbox {
         wake_server(state, has_input);
     }
 
-    /// Refills `output` if it is empty. Returns the server-side state and whether more input is wanted. Wakes the task when any
-    /// of these changes.
-    pub(super) fn exchange(&self, context: &Context<'_>, output: &mut BytesMut) -> (ServerSideConnectionState, bool) {
+    /// Refills `output` if it is empty. Returns the server-side state and whether more input is
+    /// wanted. Wakes the task when any of these changes.
+    pub(super) fn exchange(
+        &self,
+        context: &Context<'_>,
+        output: &mut BytesMut,
+    ) -> (ServerSideConnectionState, bool) {
         let mut state = self.lock();
         state.client_waker.get_or_insert_with(|| context.waker().clone());
         let frees_capacity = output.is_empty() && !state.relay.has_output_capacity();

@@ -14,7 +14,13 @@ pub(crate) struct SlowRequestLog(RateLimit);
 
 impl SlowRequestLog {
     /// Logs a request that ended at `now`, unless the rate limit is reached.
-    pub(super) fn record(&self, trace: &RequestTrace, timeline: &Timeline, clock: Clock, now: Instant) {
+    pub(super) fn record(
+        &self,
+        trace: &RequestTrace,
+        timeline: &Timeline,
+        clock: Clock,
+        now: Instant,
+    ) {
         let Some(suppressed) = self.0.admit(std::time::Instant::now()) else { return };
         let Phases { queue, fsync, replication, apply, send } = phases(trace, timeline, clock, now);
         let millis = |duration: Duration| duration.as_micros() as f64 / 1000.0;
@@ -47,7 +53,8 @@ impl SlowRequestLog {
 }
 
 pub(super) fn log_admin_write(action: &str, trace: &RequestTrace, rejected: &RejectedActionLog) {
-    let actor = Actor { address: Some(trace.address), session: Some(trace.session), users: &trace.users };
+    let actor =
+        Actor { address: Some(trace.address), session: Some(trace.session), users: &trace.users };
     match trace.code {
         // A write without a known result may still take effect.
         None | Some(0) => actor.log(action, &result(trace)),
@@ -63,20 +70,32 @@ fn phases(trace: &RequestTrace, timeline: &Timeline, clock: Clock, now: Instant)
         phases.apply = replied_at.since(started_at);
     } else if trace.position.is_none() && trace.op == zookeeper_wire::opcode::SYNC {
         phases.replication = replied_at.since(started_at);
-    } else if let [Some(started), Some(replied)] = [started_at, replied_at].map(|at| clock.tokio_deadline(at)) {
-        // The reply is ready as soon as its batch is applied, so the timeline needs no mark for that.
-        phases = timeline.phases(started.into_std(), trace.position.map(Position::zxid), replied.into_std());
+    } else if let [Some(started), Some(replied)] =
+        [started_at, replied_at].map(|at| clock.tokio_deadline(at))
+    {
+        // The reply is ready as soon as its batch is applied, so the timeline needs no mark for
+        // that.
+        phases = timeline.phases(
+            started.into_std(),
+            trace.position.map(Position::zxid),
+            replied.into_std(),
+        );
         if trace.position.is_none() {
             phases.replication += std::mem::take(&mut phases.apply);
         }
     }
-    Phases { queue: started_at.since(trace.arrived_at) + phases.queue, send: now.since(replied_at), ..phases }
+    Phases {
+        queue: started_at.since(trace.arrived_at) + phases.queue,
+        send: now.since(replied_at),
+        ..phases
+    }
 }
 
 fn result(trace: &RequestTrace) -> String {
     match trace.code {
         Some(0) => "ok".to_owned(),
-        Some(code) => ErrorCode::from_number(code).map_or_else(|| code.to_string(), |error| format!("{error:?}")),
+        Some(code) => ErrorCode::from_number(code)
+            .map_or_else(|| code.to_string(), |error| format!("{error:?}")),
         None if trace.started_at.is_none() => "dropped".to_owned(),
         None => "unknown".to_owned(),
     }

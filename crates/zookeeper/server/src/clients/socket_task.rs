@@ -1,7 +1,7 @@
 //! A connection's socket and the task that polls it.
 //!
-//! The code that produces output writes it to the socket immediately. The task only waits: for input, for writability after a
-//! partial write, and for a wake-up when deferred work can continue.
+//! The code that produces output writes it to the socket immediately. The task only waits: for
+//! input, for writability after a partial write, and for a wake-up when deferred work can continue.
 
 use super::Clients;
 use super::halves::{Reader, Writer};
@@ -22,8 +22,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::task::yield_now;
 use zookeeper_member::{ConnectionId, ReadPermit, RelayedReads, SendResult};
 
-/// Timeout for the client to close its side after the server's shutdown. Closing earlier, with unread input, could make the
-/// kernel discard the last reply.
+/// Timeout for the client to close its side after the server's shutdown. Closing earlier, with
+/// unread input, could make the kernel discard the last reply.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the socket thread to flush the remaining output.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,8 +35,8 @@ pub(super) struct SocketWriter {
     /// The port that accepted the connection.
     pub(super) port: ClientPort,
     writer: RefCell<Option<Writer>>,
-    /// Set if the socket is on another thread. Every send must reach the mailbox, even a full one, because that revokes its read
-    /// permit.
+    /// Set if the socket is on another thread. Every send must reach the mailbox, even a full one,
+    /// because that revokes its read permit.
     mailbox: Option<Arc<Mailbox>>,
     /// The last write was partial, and the socket is not writable yet.
     is_full: Cell<bool>,
@@ -158,7 +158,9 @@ pub(super) async fn serve(
     let socket = Rc::new(SocketWriter::new(port, writer, reader.mailbox()));
     let Some(id) = clients.connect(address, &socket, certificate) else { return };
 
-    while std::future::poll_fn(|context| poll(&clients, id, &socket, &mut reader, context)).await == YieldOrEnd::Yield {
+    while std::future::poll_fn(|context| poll(&clients, id, &socket, &mut reader, context)).await
+        == YieldOrEnd::Yield
+    {
         // An immediate self-wake would starve tasks waiting for I/O or timers.
         yield_now().await;
     }
@@ -168,9 +170,11 @@ pub(super) async fn serve(
     let until_reset = || socket.reset_at.get().since(clients.core.clock().now());
     if let Some(mailbox) = &socket.mailbox {
         clients.flushing_count.update(|count| count + 1);
-        let _ =
-            tokio::time::timeout(FLUSH_TIMEOUT.min(until_reset()), std::future::poll_fn(|context| mailbox.poll_flushed(context)))
-                .await;
+        let _ = tokio::time::timeout(
+            FLUSH_TIMEOUT.min(until_reset()),
+            std::future::poll_fn(|context| mailbox.poll_flushed(context)),
+        )
+        .await;
         clients.flushing_count.update(|count| count - 1);
     }
 
@@ -178,7 +182,9 @@ pub(super) async fn serve(
         let mut unread = [0; 4096];
         while reader.read(&mut unread).await.is_ok_and(|read| read > 0) {}
     };
-    if tokio::time::timeout(LINGER_TIMEOUT.min(until_reset()), drain).await.is_err() && until_reset().is_zero() {
+    if tokio::time::timeout(LINGER_TIMEOUT.min(until_reset()), drain).await.is_err()
+        && until_reset().is_zero()
+    {
         reader.reset_on_close();
     }
 
@@ -241,7 +247,11 @@ fn poll_once(
             let mut buffer = ReadBuf::new(scratch);
             ready!(Pin::new(&mut *reader).poll_read(context, &mut buffer))?;
             let bytes = buffer.filled();
-            clients.receive(id, bytes, socket.mailbox.as_deref().map(Mailbox::take_decoded).unwrap_or_default());
+            clients.receive(
+                id,
+                bytes,
+                socket.mailbox.as_deref().map(Mailbox::take_decoded).unwrap_or_default(),
+            );
             Poll::Ready(io::Result::Ok(bytes.len()))
         });
         match ready!(read) {

@@ -6,7 +6,9 @@ use bytes::BytesMut;
 use consensus::Instant;
 use std::rc::Rc;
 use std::sync::{Arc, PoisonError, RwLock};
-use zookeeper_member::{ConnectionId, PublishedNodes, PublishedUpdate, ReadPermit, SendResult, Sockets};
+use zookeeper_member::{
+    ConnectionId, PublishedNodes, PublishedUpdate, ReadPermit, SendResult, Sockets,
+};
 
 /// The sockets of all connections, indexed by the connection's slot.
 pub(super) struct ClientSockets {
@@ -36,7 +38,11 @@ impl ClientSockets {
 
     /// Ends the connections that `port` has accepted.
     pub(super) fn shut_down(&self, port: ClientPort) {
-        self.slots.iter().flatten().filter(|(_, writer)| writer.port == port).for_each(|(_, writer)| writer.shutdown());
+        self.slots
+            .iter()
+            .flatten()
+            .filter(|(_, writer)| writer.port == port)
+            .for_each(|(_, writer)| writer.shutdown());
     }
 
     pub(super) fn ids(&self) -> impl Iterator<Item = ConnectionId> {
@@ -45,7 +51,12 @@ impl ClientSockets {
 }
 
 impl Sockets for ClientSockets {
-    fn send(&mut self, id: ConnectionId, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
+    fn send(
+        &mut self,
+        id: ConnectionId,
+        output: &mut BytesMut,
+        permit: Option<ReadPermit>,
+    ) -> SendResult {
         self.get(id).map_or(SendResult::Broken, |writer| writer.send(output, permit))
     }
 

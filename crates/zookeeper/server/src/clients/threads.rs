@@ -1,5 +1,5 @@
-//! The socket-thread side of a connection: socket I/O, TLS, decoding of writes, and the reads served by its
-//! [relay](zookeeper_member::ConnectionRelay).
+//! The socket-thread side of a connection: socket I/O, TLS, decoding of writes, and the reads
+//! served by its [relay](zookeeper_member::ConnectionRelay).
 
 use super::SCRATCH_BYTES;
 use super::mailbox::{Mailbox, ServerSideConnectionState};
@@ -45,7 +45,12 @@ impl SocketThreads {
         clock: Clock,
         frame_bytes_max: usize,
     ) -> SocketThreads {
-        SocketThreads { threads: ClientThreads::new("zk", count), published, clock, frame_bytes_max }
+        SocketThreads {
+            threads: ClientThreads::new("zk", count),
+            published,
+            clock,
+            frame_bytes_max,
+        }
     }
 
     /// Waits until pending socket input has reached the mailboxes.
@@ -53,9 +58,14 @@ impl SocketThreads {
         self.threads.catch_up().await;
     }
 
-    /// Serves a socket on one of the threads. With `tls` (the settings, and whether TLS is optional), the mailbox first reports
-    /// the handshake result.
-    pub(super) fn serve(&self, socket: TcpStream, address: SocketAddr, tls: Option<(ClientTls, bool)>) -> Arc<Mailbox> {
+    /// Serves a socket on one of the threads. With `tls` (the settings, and whether TLS is
+    /// optional), the mailbox first reports the handshake result.
+    pub(super) fn serve(
+        &self,
+        socket: TcpStream,
+        address: SocketAddr,
+        tls: Option<(ClientTls, bool)>,
+    ) -> Arc<Mailbox> {
         let mailbox = Arc::new(Mailbox::default());
         let mailbox_end = ClientThreadMailboxEnd(mailbox.clone());
         let published = self.published.clone();
@@ -66,13 +76,15 @@ impl SocketThreads {
             Box::pin(async move {
                 let stream = match tls {
                     None => ClientStream::Plain(socket),
-                    Some((tls, is_optional)) => match Box::pin(tls.accept(socket, address, is_optional)).await {
-                        Ok((stream, certificate)) => {
-                            mailbox_end.0.finish_handshake(Ok(certificate));
-                            stream
+                    Some((tls, is_optional)) => {
+                        match Box::pin(tls.accept(socket, address, is_optional)).await {
+                            Ok((stream, certificate)) => {
+                                mailbox_end.0.finish_handshake(Ok(certificate));
+                                stream
+                            }
+                            Err(error) => return mailbox_end.0.finish_handshake(Err(error)),
                         }
-                        Err(error) => return mailbox_end.0.finish_handshake(Err(error)),
-                    },
+                    }
                 };
 
                 let mut connection = ClientThreadSocket {
@@ -92,7 +104,8 @@ impl SocketThreads {
     }
 }
 
-/// The client thread's end of a mailbox. Dropping it signals to the server's thread that the socket is gone.
+/// The client thread's end of a mailbox. Dropping it signals to the server's thread that the socket
+/// is gone.
 struct ClientThreadMailboxEnd(Arc<Mailbox>);
 
 impl Drop for ClientThreadMailboxEnd {
@@ -128,30 +141,44 @@ impl ClientThreadSocket {
         for _ in 0..READS_PER_POLL {
             match self.send(context) {
                 (ServerSideConnectionState::Closed, _) => return Poll::Ready(Ok(())),
-                (ServerSideConnectionState::Reset, _) => return Poll::Ready(self.stream.tcp().set_zero_linger()),
+                (ServerSideConnectionState::Reset, _) => {
+                    return Poll::Ready(self.stream.tcp().set_zero_linger());
+                }
                 (_, false) => return Poll::Pending,
-                (_, true) => ready!(SCRATCH.with_borrow_mut(|scratch| self.poll_receive(context, scratch)))?,
+                (_, true) => {
+                    ready!(SCRATCH.with_borrow_mut(|scratch| self.poll_receive(context, scratch)))?
+                }
             }
         }
         // An immediate self-wake would starve the tasks that wait for I/O.
         pin!(yield_now()).poll(context).map(Ok)
     }
 
-    fn poll_receive(&mut self, context: &mut Context<'_>, scratch: &mut [u8]) -> Poll<io::Result<()>> {
+    fn poll_receive(
+        &mut self,
+        context: &mut Context<'_>,
+        scratch: &mut [u8],
+    ) -> Poll<io::Result<()>> {
         match ready!(self.stream.poll_read(context, scratch))? {
             0 => self.mailbox_end.0.end_input(),
-            read => {
-                self.mailbox_end.0.receive(&self.published, self.clock, &scratch[..read], self.decoder.decode(&scratch[..read]))
-            }
+            read => self.mailbox_end.0.receive(
+                &self.published,
+                self.clock,
+                &scratch[..read],
+                self.decoder.decode(&scratch[..read]),
+            ),
         }
         Poll::Ready(Ok(()))
     }
 
-    /// Writes until the socket would block. Returns the server-side state and whether more input is wanted.
+    /// Writes until the socket would block. Returns the server-side state and whether more input is
+    /// wanted.
     fn send(&mut self, context: &mut Context<'_>) -> (ServerSideConnectionState, bool) {
         loop {
-            let (server_state, wants_input) = self.mailbox_end.0.exchange(context, &mut self.output);
-            // After a write error, the remaining input is still read: it may end with writes and closeSession.
+            let (server_state, wants_input) =
+                self.mailbox_end.0.exchange(context, &mut self.output);
+            // After a write error, the remaining input is still read: it may end with writes and
+            // closeSession.
             if !self.is_shut_down && self.write(context, server_state).is_err() {
                 self.end_output();
             }
@@ -167,7 +194,11 @@ impl ClientThreadSocket {
         }
     }
 
-    fn write(&mut self, context: &mut Context<'_>, server_state: ServerSideConnectionState) -> io::Result<()> {
+    fn write(
+        &mut self,
+        context: &mut Context<'_>,
+        server_state: ServerSideConnectionState,
+    ) -> io::Result<()> {
         if self.output.is_empty() {
             return self.finish(context, server_state);
         }
@@ -181,8 +212,13 @@ impl ClientThreadSocket {
         Ok(())
     }
 
-    /// Called when the mailbox is empty. Flushes the TLS buffer, then shuts down the write side if the server has no more output.
-    fn finish(&mut self, context: &mut Context<'_>, server_state: ServerSideConnectionState) -> io::Result<()> {
+    /// Called when the mailbox is empty. Flushes the TLS buffer, then shuts down the write side if
+    /// the server has no more output.
+    fn finish(
+        &mut self,
+        context: &mut Context<'_>,
+        server_state: ServerSideConnectionState,
+    ) -> io::Result<()> {
         if server_state == ServerSideConnectionState::Open {
             let _ = self.stream.poll_flush(context)?;
         } else if self.stream.poll_shutdown(context)?.is_ready() {
@@ -205,7 +241,11 @@ impl ClientStream {
         }
     }
 
-    fn poll_read(&mut self, context: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
+    fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
         match self {
             ClientStream::Plain(socket) => {
                 let mut buffer = ReadBuf::new(buffer);
@@ -247,7 +287,10 @@ impl ClientStream {
             tls_stream.shutdown_write();
             ready!(tls_stream.poll_write_ready(context))?;
         }
-        Poll::Ready(rustix::net::shutdown(self.tcp(), rustix::net::Shutdown::Write).map_err(io::Error::from))
+        Poll::Ready(
+            rustix::net::shutdown(self.tcp(), rustix::net::Shutdown::Write)
+                .map_err(io::Error::from),
+        )
     }
 }
 

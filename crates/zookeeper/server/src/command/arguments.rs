@@ -42,20 +42,33 @@ pub(super) fn help() -> String {
 pub(super) fn read(arguments: &[String]) -> Result<CommandLine, ConfigError> {
     match arguments {
         [] => Err(ConfigError::Usage("missing argument: the path to zoo.cfg".to_owned())),
-        [argument] if matches!(argument.as_str(), "--help" | "-h" | "help") => Ok(CommandLine::Help),
-        [argument] if matches!(argument.as_str(), "--version" | "version") => Ok(CommandLine::Version),
+        [argument] if matches!(argument.as_str(), "--help" | "-h" | "help") => {
+            Ok(CommandLine::Help)
+        }
+        [argument] if matches!(argument.as_str(), "--version" | "version") => {
+            Ok(CommandLine::Version)
+        }
         [argument, ..] if argument.starts_with('-') => Err(ConfigError::Usage(format!(
-            "unexpected flag {argument}: set KEY=VALUE in zoo.cfg, or -Dzookeeper.KEY=VALUE in JVMFLAGS"
+            "unexpected flag {argument}: set KEY=VALUE in zoo.cfg, or -Dzookeeper.KEY=VALUE in \
+             JVMFLAGS"
         ))),
         [file] => Ok(CommandLine::File(PathBuf::from(file))),
         keys if keys.len() <= 4 => {
             let names = ["clientPort", "dataDir", "tickTime", "maxClientCnxns"];
             let keys = names.into_iter().zip(keys).zip(1..);
             Ok(CommandLine::Keys(
-                keys.map(|((key, value), line)| Property { key: key.into(), value: value.clone(), line }).collect(),
+                keys.map(|((key, value), line)| Property {
+                    key: key.into(),
+                    value: value.clone(),
+                    line,
+                })
+                .collect(),
             ))
         }
-        _ => Err(ConfigError::Usage(format!("too many arguments: got {}, expected at most 4", arguments.len()))),
+        _ => Err(ConfigError::Usage(format!(
+            "too many arguments: got {}, expected at most 4",
+            arguments.len()
+        ))),
     }
 }
 
@@ -70,8 +83,11 @@ mod tests {
     #[test]
     fn accepts_config_file_or_positional_settings() {
         assert_eq!(read(&split_args("conf/zoo.cfg")), Ok(CommandLine::File("conf/zoo.cfg".into())));
-        let Ok(CommandLine::Keys(keys)) = read(&split_args("2181 /data 2000")) else { panic!("keys") };
-        let keys: Vec<(&str, &str)> = keys.iter().map(|key| (key.key.as_str(), key.value.as_str())).collect();
+        let Ok(CommandLine::Keys(keys)) = read(&split_args("2181 /data 2000")) else {
+            panic!("keys")
+        };
+        let keys: Vec<(&str, &str)> =
+            keys.iter().map(|key| (key.key.as_str(), key.value.as_str())).collect();
         assert_eq!(keys, [("clientPort", "2181"), ("dataDir", "/data"), ("tickTime", "2000")]);
         assert_eq!(read(&split_args("--help")), Ok(CommandLine::Help));
         for invalid in ["", "1 2 3 4 5", "-Dzookeeper.snapCount=3 zoo.cfg"] {

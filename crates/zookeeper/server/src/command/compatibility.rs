@@ -7,11 +7,15 @@ use std::fmt::Write;
 pub fn key_table() -> String {
     let mut text = String::new();
     for (heading, keys) in SECTIONS {
-        write!(text, "\n## {heading}\n\n| key | default | support |\n|---|---|---|\n").expect("writing to a String cannot fail");
+        write!(text, "\n## {heading}\n\n| key | default | support |\n|---|---|---|\n")
+            .expect("writing to a String cannot fail");
         for key in keys {
-            let default = if key.default.is_empty() { String::new() } else { format!("`{}`", key.default) };
+            let default =
+                if key.default.is_empty() { String::new() } else { format!("`{}`", key.default) };
             let support = match key.support {
-                KeySupport::Supported if key.name.starts_with("quorate.") => "Quorate only".to_owned(),
+                KeySupport::Supported if key.name.starts_with("quorate.") => {
+                    "Quorate only".to_owned()
+                }
                 KeySupport::Supported => "supported".to_owned(),
                 KeySupport::Partial(description) => format!("partially supported: {description}"),
                 KeySupport::Extension(description) => format!("Quorate only: {description}"),
@@ -21,10 +25,13 @@ pub fn key_table() -> String {
             let lookup_note = match key.lookup {
                 JavaKeyLookup::Both | JavaKeyLookup::File => String::new(),
                 JavaKeyLookup::Flags => format!("; Java reads it only as `-D{}`", key.name),
-                JavaKeyLookup::EnsembleWideFlags => format!("; in an ensemble, applies only as `-D{}`, as in Java", key.name),
+                JavaKeyLookup::EnsembleWideFlags => {
+                    format!("; in an ensemble, applies only as `-D{}`, as in Java", key.name)
+                }
             };
 
-            writeln!(text, "| `{}` | {default} | {support}{lookup_note} |", key.name).expect("writing to a String cannot fail");
+            writeln!(text, "| `{}` | {default} | {support}{lookup_note} |", key.name)
+                .expect("writing to a String cannot fail");
         }
     }
     text

@@ -55,12 +55,21 @@ impl EntrypointFiles {
     pub(super) fn from_env(env_var: &dyn Fn(&str) -> Option<String>) -> Option<EntrypointFiles> {
         env_var("ZOO_DATA_DIR")?;
         let value = |name: &str, default: &str| env_var(name).unwrap_or_else(|| default.to_owned());
-        let words = |name: &str, default: &str| value(name, default).split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-        let mut lines: Vec<String> = KEYS.iter().map(|(key, name, default)| format!("{key}={}", value(name, default))).collect();
+        let words = |name: &str, default: &str| {
+            value(name, default).split_whitespace().map(str::to_owned).collect::<Vec<_>>()
+        };
+        let mut lines: Vec<String> = KEYS
+            .iter()
+            .map(|(key, name, default)| format!("{key}={}", value(name, default)))
+            .collect();
         lines.extend(words("ZOO_SERVERS", STANDALONE_SERVERS));
-        lines.extend(env_var("ZOO_4LW_COMMANDS_WHITELIST").map(|list| format!("4lw.commands.whitelist={list}")));
+        lines.extend(
+            env_var("ZOO_4LW_COMMANDS_WHITELIST")
+                .map(|list| format!("4lw.commands.whitelist={list}")),
+        );
         lines.extend(words("ZOO_CFG_EXTRA", ""));
-        let dirs = [("ZOO_DATA_DIR", "/data"), ("ZOO_DATA_LOG_DIR", "/datalog"), ("ZOO_LOG_DIR", "/logs")];
+        let dirs =
+            [("ZOO_DATA_DIR", "/data"), ("ZOO_DATA_LOG_DIR", "/datalog"), ("ZOO_LOG_DIR", "/logs")];
         Some(EntrypointFiles {
             text: lines.join("\n") + "\n",
             conf: value("ZOO_CONF_DIR", "/conf").into(),
@@ -74,14 +83,18 @@ impl EntrypointFiles {
         self.conf.join("zoo.cfg")
     }
 
-    /// Creates the missing files. If zoo.cfg is not writable, the server reads the variables directly.
+    /// Creates the missing files. If zoo.cfg is not writable, the server reads the variables
+    /// directly.
     pub fn write(&self) -> Result<(), EntrypointWriteError> {
         for dir in &self.dirs {
             let _ = create_data_dir(dir);
         }
         let written = write_if_missing(&self.config_path(), &self.text);
         let is_unwritable = |error: &std::io::Error| {
-            matches!(error.kind(), ErrorKind::ReadOnlyFilesystem | ErrorKind::PermissionDenied | ErrorKind::NotFound)
+            matches!(
+                error.kind(),
+                ErrorKind::ReadOnlyFilesystem | ErrorKind::PermissionDenied | ErrorKind::NotFound
+            )
         };
         match written {
             Err(error) if !is_unwritable(&error) => {
@@ -95,11 +108,13 @@ impl EntrypointFiles {
     /// Writes `myid` unless it exists.
     pub(super) fn write_id(&self) -> Result<(), EntrypointWriteError> {
         let path = self.dirs[0].join("myid");
-        write_if_missing(&path, &format!("{}\n", self.my_id)).map_err(|error| EntrypointWriteError { path, error })
+        write_if_missing(&path, &format!("{}\n", self.my_id))
+            .map_err(|error| EntrypointWriteError { path, error })
     }
 }
 
-/// Missing parents follow the umask, because root may go on to give only the directory itself to the server's user.
+/// Missing parents follow the umask, because root may go on to give only the directory itself to
+/// the server's user.
 pub(super) fn create_data_dir(dir: &Path) -> std::io::Result<()> {
     if let Some(parent) = dir.parent() {
         fs::create_dir_all(parent)?;
@@ -116,15 +131,18 @@ mod tests {
     use super::*;
 
     fn files(variables: &[(&str, &str)]) -> Option<EntrypointFiles> {
-        let find = |name: &str| variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
+        let find = |name: &str| {
+            variables.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned())
+        };
         EntrypointFiles::from_env(&find)
     }
 
     /// The expected text was captured from the zookeeper:3.9 image.
     #[test]
     fn generated_config_matches_official_image() {
-        let text = "dataDir=/data\ndataLogDir=/datalog\ntickTime=2000\ninitLimit=5\nsyncLimit=2\nautopurge.snapRetainCount=3\n\
-                    autopurge.purgeInterval=0\nmaxClientCnxns=60\nstandaloneEnabled=true\nadmin.enableServer=true\n";
+        let text = "dataDir=/data\ndataLogDir=/datalog\ntickTime=2000\ninitLimit=5\nsyncLimit=2\n\
+             autopurge.snapRetainCount=3\nautopurge.purgeInterval=0\nmaxClientCnxns=60\n\
+             standaloneEnabled=true\nadmin.enableServer=true\n";
         let standalone = files(&[("ZOO_DATA_DIR", "/data")]).expect("ZOO_DATA_DIR is set");
         assert_eq!(standalone.text, format!("{text}server.1=localhost:2888:3888;2181\n"));
         assert_eq!((standalone.my_id.as_str(), files(&[("ZOO_MY_ID", "1")])), ("1", None));
@@ -138,7 +156,8 @@ mod tests {
         assert_eq!(
             member.expect("ZOO_DATA_DIR is set").text,
             text.replace("2000", "100")
-                + "server.1=a:1:2;3\nserver.2=b:1:2;3\n4lw.commands.whitelist=srvr, mntr\nsnapCount=5\nquorumListenOnAllIPs=true\n"
+                + "server.1=a:1:2;3\nserver.2=b:1:2;3\n4lw.commands.whitelist=srvr, mntr\n\
+                     snapCount=5\nquorumListenOnAllIPs=true\n"
         );
     }
 
@@ -151,17 +170,21 @@ mod tests {
         fs::create_dir(&conf).expect("create directory");
         let variables = |id| {
             let dirs = [("ZOO_DATA_LOG_DIR", path_of("log")), ("ZOO_LOG_DIR", path_of("logs"))];
-            let all = [("ZOO_DATA_DIR", data.clone()), ("ZOO_CONF_DIR", conf.clone()), ("ZOO_MY_ID", id)];
+            let all =
+                [("ZOO_DATA_DIR", data.clone()), ("ZOO_CONF_DIR", conf.clone()), ("ZOO_MY_ID", id)];
             all.into_iter().chain(dirs).collect::<Vec<_>>()
         };
         for id in ["2", "3"] {
             let all = variables(id.to_owned());
-            let files = files(&all.iter().map(|(name, value)| (*name, value.as_str())).collect::<Vec<_>>());
+            let files =
+                files(&all.iter().map(|(name, value)| (*name, value.as_str())).collect::<Vec<_>>());
             files.expect("ZOO_DATA_DIR is set").write().expect("write entrypoint files");
         }
         assert_eq!(fs::read_to_string(root.path().join("data/myid")).expect("read myid"), "2\n");
         assert!(
-            fs::read_to_string(root.path().join("conf/zoo.cfg")).expect("read zoo.cfg").starts_with(&format!("dataDir={data}\n"))
+            fs::read_to_string(root.path().join("conf/zoo.cfg"))
+                .expect("read zoo.cfg")
+                .starts_with(&format!("dataDir={data}\n"))
         );
     }
 }

@@ -1,11 +1,12 @@
-//! The table of all zoo.cfg keys of ZooKeeper 3.10, which drives both the parser and docs/reference/. Keys that Java turns into
-//! system properties (`snapCount` into `zookeeper.snapCount`) are listed under their zoo.cfg names.
+//! The table of all zoo.cfg keys of ZooKeeper 3.10, which drives both the parser and
+//! docs/reference/. Keys that Java turns into system properties (`snapCount` into
+//! `zookeeper.snapCount`) are listed under their zoo.cfg names.
 //!
 //! - A *supported* key behaves as in Java.
-//! - An *ignored* key is not supported, and ignoring it cannot harm data, access control or other servers, including Java ones.
-//!   It logs one warning.
-//! - A *rejected* key is not supported, and ignoring it could cause such harm. The server fails to start, unless the
-//!   feature that the key belongs to is disabled.
+//! - An *ignored* key is not supported, and ignoring it cannot harm data, access control or other
+//!   servers, including Java ones. It logs one warning.
+//! - A *rejected* key is not supported, and ignoring it could cause such harm. The server fails to
+//!   start, unless the feature that the key belongs to is disabled.
 //!
 //! Warnings and rejections apply only to values that differ from Java's default.
 
@@ -21,7 +22,9 @@ mod tuning;
 
 use super::value::ValueKind;
 pub(super) use observe::PROMETHEUS_PROVIDER;
-pub(super) use security::{BUILT_IN_PROVIDERS, DIGEST_PROVIDER, ENSEMBLE_PROVIDER, SASL_PROVIDER, X509_PROVIDER};
+pub(super) use security::{
+    BUILT_IN_PROVIDERS, DIGEST_PROVIDER, ENSEMBLE_PROVIDER, SASL_PROVIDER, X509_PROVIDER,
+};
 
 /// A key, or a family of keys with a common prefix.
 #[derive(Clone, Copy, Debug)]
@@ -38,14 +41,16 @@ pub(super) struct ZooCfgKey {
 /// The sources from which Java reads a setting.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum JavaKeyLookup {
-    /// zoo.cfg and `-Dzookeeper.KEY`. The file wins, because its value overwrites the system property.
+    /// zoo.cfg and `-Dzookeeper.KEY`. The file wins, because its value overwrites the system
+    /// property.
     Both,
     /// Only zoo.cfg.
     File,
-    /// Only `-DKEY`: Java turns a zoo.cfg entry into `zookeeper.KEY`, which it never reads. Quorate also honors the file.
+    /// Only `-DKEY`: Java turns a zoo.cfg entry into `zookeeper.KEY`, which it never reads. Quorate
+    /// also honors the file.
     Flags,
-    /// Like `Flags`, but Quorate honors the file only in standalone mode. All servers of an ensemble must use the same value, and
-    /// Java servers use the flag.
+    /// Like `Flags`, but Quorate honors the file only in standalone mode. All servers of an
+    /// ensemble must use the same value, and Java servers use the flag.
     EnsembleWideFlags,
 }
 
@@ -90,8 +95,9 @@ impl ZooCfgKey {
         self
     }
 
-    /// Whether an invalid `value` means the default. In Java, it does for numeric system properties. Java also compares yes/no keys
-    /// only against the non-default value, and does not check the range of most counts.
+    /// Whether an invalid `value` means the default. In Java, it does for numeric system
+    /// properties. Java also compares yes/no keys only against the non-default value, and does not
+    /// check the range of most counts.
     pub(super) fn defaults_if_invalid(&self, value: &str) -> bool {
         match self.name {
             _ if self.kind == ValueKind::Bool && self.is_security() => false,
@@ -105,7 +111,8 @@ impl ZooCfgKey {
         }
     }
 
-    /// Whether the lenient parsing of Java's system properties applies. Java sets no precedent for Quorate's own keys.
+    /// Whether the lenient parsing of Java's system properties applies. Java sets no precedent for
+    /// Quorate's own keys.
     pub(super) fn is_system_property(&self) -> bool {
         self.lookup != JavaKeyLookup::File && !self.name.starts_with("quorate.")
     }
@@ -113,7 +120,9 @@ impl ZooCfgKey {
     /// Whether using the default instead of the configured value endangers neither data nor access.
     pub(super) fn is_tuning(&self) -> bool {
         matches!(self.support, KeySupport::Ignored(_))
-            || matches!(self.kind, ValueKind::Number(..)) && self.lookup == JavaKeyLookup::Both && !self.name.starts_with("jute.")
+            || matches!(self.kind, ValueKind::Number(..))
+                && self.lookup == JavaKeyLookup::Both
+                && !self.name.starts_with("jute.")
     }
 
     /// Whether the key decides who has access, or whether traffic is encrypted or audited.
@@ -171,8 +180,13 @@ pub(super) fn all() -> impl Iterator<Item = &'static ZooCfgKey> {
 
 /// Looks up a key by exact name, then by family prefix.
 pub(super) fn find(name: &str) -> Option<&'static ZooCfgKey> {
-    let family =
-        || all().find(|key| key.prefix().is_some_and(|prefix| name.strip_prefix(prefix).is_some_and(|rest| !rest.is_empty())));
+    let family = || {
+        all().find(|key| {
+            key.prefix().is_some_and(|prefix| {
+                name.strip_prefix(prefix).is_some_and(|rest| !rest.is_empty())
+            })
+        })
+    };
     all().find(|key| key.name == name && key.prefix().is_none()).or_else(family)
 }
 
@@ -184,7 +198,13 @@ mod tests {
     #[test]
     fn defaults_are_valid() {
         for key in all().filter(|key| !key.default.is_empty()) {
-            assert_eq!(key.kind.validation_error(key.default), None, "{} defaults to {}", key.name, key.default);
+            assert_eq!(
+                key.kind.validation_error(key.default),
+                None,
+                "{} defaults to {}",
+                key.name,
+                key.default
+            );
         }
     }
 

@@ -9,18 +9,24 @@ use consensus::NodeId;
 use zookeeper_wire::config::Ensemble;
 
 /// Treats a secure port in this server's line like `secureClientPort`.
-pub(super) fn enable(values: &mut ConfiguredValues, me: NodeId, ensemble: &Ensemble, distributed: bool) {
+pub(super) fn enable(
+    values: &mut ConfiguredValues,
+    me: NodeId,
+    ensemble: &Ensemble,
+    distributed: bool,
+) {
     let Some(server) = ensemble.servers.get(&me) else { return };
     let Some(secure) = &server.secure_client else { return };
-    // A reconfig must not keep a server from serving at its other port. Only a running ensemble can take the change back.
+    // A reconfig must not keep a server from serving at its other port. Only a running ensemble can
+    // take the change back.
     let is_optional = is_reconfigured(values, ensemble) && server.client.is_some();
     if !is_optional || load(values, me, secure.port, distributed.then_some(ensemble)).is_ok() {
         values.imply_secure_port(me.0, secure.port);
     }
 }
 
-/// Loads the settings for a secure port that the stored membership has, or that a later one may have. Unusable settings do not
-/// prevent startup, and the port then stays closed.
+/// Loads the settings for a secure port that the stored membership has, or that a later one may
+/// have. Unusable settings do not prevent startup, and the port then stays closed.
 pub(super) fn prepare(values: &ConfiguredValues, config: &mut Config, warnings: &mut Vec<String>) {
     if config.client_tls.is_some() || config.reconfig.is_none() {
         return;
@@ -31,14 +37,22 @@ pub(super) fn prepare(values: &ConfiguredValues, config: &mut Config, warnings: 
         Ok(tls) => config.client_tls = tls,
         Err(error) => {
             if let Some(address) = config.secure_client_address.take() {
-                warnings.push(format!("the secure client port {address} in this server's server.N line stays closed: {error}"));
+                warnings.push(format!(
+                    "the secure client port {address} in this server's server.N line stays closed: \
+                     {error}"
+                ));
             }
         }
     }
 }
 
 /// The settings that `secureClientPort` would enable.
-fn load(values: &ConfiguredValues, me: NodeId, port: u16, ensemble: Option<&Ensemble>) -> Result<Option<ClientTls>, ConfigError> {
+fn load(
+    values: &ConfiguredValues,
+    me: NodeId,
+    port: u16,
+    ensemble: Option<&Ensemble>,
+) -> Result<Option<ClientTls>, ConfigError> {
     let mut values = values.clone();
     values.imply_secure_port(me.0, port);
     let mut warnings = Vec::new();

@@ -1,4 +1,5 @@
-//! Replacements for ZooKeeper's server-side scripts. Their standard output has Java's wording, which init scripts and probes parse.
+//! Replacements for ZooKeeper's server-side scripts. Their standard output has Java's wording,
+//! which init scripts and probes parse.
 
 mod cleanup;
 pub(super) mod daemon;
@@ -14,7 +15,8 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-const USAGE: &str = "[--config <conf-dir>] {start|start-foreground|stop|version|restart|status|print-cmd}";
+const USAGE: &str =
+    "[--config <conf-dir>] {start|start-foreground|stop|version|restart|status|print-cmd}";
 
 /// Runs `zkServer.sh`. `program` is `argv[0]`.
 pub fn run_script(program: &str, arguments: &[String]) -> ExitCode {
@@ -31,19 +33,28 @@ pub fn run_initialize_script(program: &str, arguments: &[String]) -> ExitCode {
     run(program, arguments, initialize::run)
 }
 
-fn run(program: &str, arguments: &[String], script: impl FnOnce(Environment, &[String]) -> anyhow::Result<ExitCode>) -> ExitCode {
+fn run(
+    program: &str,
+    arguments: &[String],
+    script: impl FnOnce(Environment, &[String]) -> anyhow::Result<ExitCode>,
+) -> ExitCode {
     let (config_dir, arguments) = match arguments {
         [flag, dir, rest @ ..] if flag == "--config" => (Some(dir.as_str()), rest),
         _ => (None, arguments),
     };
-    let result = Environment::load(program, config_dir, arguments).and_then(|environment| script(environment, arguments));
+    let result = Environment::load(program, config_dir, arguments)
+        .and_then(|environment| script(environment, arguments));
     result.unwrap_or_else(|error| {
         eprintln!("quorate: {error:#}");
         ExitCode::FAILURE
     })
 }
 
-fn server(program: &str, mut environment: Environment, arguments: &[String]) -> anyhow::Result<ExitCode> {
+fn server(
+    program: &str,
+    mut environment: Environment,
+    arguments: &[String],
+) -> anyhow::Result<ExitCode> {
     let usage = || {
         eprintln!("Usage: {program} {USAGE}");
         Ok(ExitCode::from(2))
@@ -52,15 +63,21 @@ fn server(program: &str, mut environment: Environment, arguments: &[String]) -> 
     let [name, rest @ ..] = arguments else { return usage() };
     let action: fn(&Environment) -> anyhow::Result<ExitCode> = match name.as_str() {
         "start" => daemon::start,
-        "start-foreground" => |environment| Ok(execute(Ok(CommandLine::File(environment.config.clone())))),
+        "start-foreground" => {
+            |environment| Ok(execute(Ok(CommandLine::File(environment.config.clone()))))
+        }
         "stop" => daemon::stop,
-        "restart" => |environment| daemon::stop(environment).and_then(|_| daemon::start(environment)),
+        "restart" => {
+            |environment| daemon::stop(environment).and_then(|_| daemon::start(environment))
+        }
         "status" => status::run,
         "print-cmd" => daemon::print_command,
         "version" => |_| Ok(print_version()),
         _ => {
             return match arguments::read(arguments) {
-                Ok(CommandLine::File(path)) if !path.exists() && path.extension().is_none() => usage(),
+                Ok(CommandLine::File(path)) if !path.exists() && path.extension().is_none() => {
+                    usage()
+                }
                 command_line => Ok(execute(command_line)),
             };
         }
@@ -70,7 +87,10 @@ fn server(program: &str, mut environment: Environment, arguments: &[String]) -> 
         environment.select_config(file);
         // Units often end in `&` or a redirection, which systemd passes as arguments.
         if !extra.is_empty() {
-            eprintln!("quorate: ignoring the arguments after the configuration file: {}", extra.join(" "));
+            eprintln!(
+                "quorate: ignoring the arguments after the configuration file: {}",
+                extra.join(" ")
+            );
         }
     }
 
@@ -83,18 +103,25 @@ fn server(program: &str, mut environment: Environment, arguments: &[String]) -> 
     action(&environment)
 }
 
-/// Executes this binary again with `config` as its last argument, because hooks search the process list for `zoo.cfg`.
-/// Returns on failure, which does not prevent serving.
+/// Executes this binary again with `config` as its last argument, because hooks search the process
+/// list for `zoo.cfg`. Returns on failure, which does not prevent serving.
 fn add_config_to_command_line(program: &str, config: &Path) {
     // The executed path determines the process name.
-    let link = zookeeper_config::zk_env::bin_dir(program).join(Path::new(program).file_name().unwrap_or_default());
+    let link = zookeeper_config::zk_env::bin_dir(program)
+        .join(Path::new(program).file_name().unwrap_or_default());
     let executable = cli::processes::current_executable();
-    let path = if link.canonicalize().is_ok_and(|target| target == executable) { link } else { executable };
+    let path = if link.canonicalize().is_ok_and(|target| target == executable) {
+        link
+    } else {
+        executable
+    };
     let _ = Command::new(path).arg0(program).args(std::env::args_os().skip(1)).arg(config).exec();
 }
 
 fn print_version() -> ExitCode {
-    let (_, build_time) = crate::four_letter_words::VERSION.split_once("built on ").expect("the version has a build time");
+    let (_, build_time) = crate::four_letter_words::VERSION
+        .split_once("built on ")
+        .expect("the version has a build time");
     eprintln!("quorate {}", cli::version::version());
     println!("Apache ZooKeeper, version {} {build_time}", cli::version::ZOOKEEPER);
     ExitCode::SUCCESS

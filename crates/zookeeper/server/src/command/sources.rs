@@ -28,13 +28,15 @@ pub(super) struct ConfiguredValues {
     values: BTreeMap<&'static str, LocatedValue>,
     /// The keys set in the file, with members of a key family listed individually.
     in_file: BTreeSet<String>,
-    /// The known settings of the file, without secrets. Comments and unknown keys may hold passwords too.
+    /// The known settings of the file, without secrets. Comments and unknown keys may hold
+    /// passwords too.
     public_text: String,
     /// `server.N`, `group.N` and `weight.N`, in file order.
     members: Vec<Property>,
     /// Class names of the configured authentication providers.
     providers: BTreeSet<String>,
-    /// The rejected keys that are set, each with its name in the table and the danger of ignoring it.
+    /// The rejected keys that are set, each with its name in the table and the danger of ignoring
+    /// it.
     rejected: Vec<(&'static str, LocatedValue, &'static str)>,
     /// The keys and flags that Java would not read, but that look like security settings.
     unread: Vec<unknown::UnreadSetting>,
@@ -48,7 +50,8 @@ pub(super) struct ConfiguredValues {
     pub(super) notes: Vec<String>,
     /// Warnings to log at startup.
     pub(super) warnings: Vec<String>,
-    /// Whether the values are read only to find a running server. Health probes do that, and must not wait for a KDC.
+    /// Whether the values are read only to find a running server. Health probes do that, and must
+    /// not wait for a KDC.
     pub(super) is_probe: bool,
 }
 
@@ -63,7 +66,10 @@ struct LocatedValue {
 
 impl ConfiguredValues {
     /// Reads the keys from a file, and adds the JVM flags that Java's server would get.
-    pub(super) fn read(path: &Path, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
+    pub(super) fn read(
+        path: &Path,
+        flags: SystemPropertyFlags,
+    ) -> Result<ConfiguredValues, ConfigError> {
         ConfiguredValues::from_properties(path, properties::load(path)?, flags)
     }
 
@@ -73,27 +79,41 @@ impl ConfiguredValues {
         properties: Vec<Property>,
         flags: SystemPropertyFlags,
     ) -> Result<ConfiguredValues, ConfigError> {
-        let values = ConfiguredValues { file: Some(path.to_owned()), ..ConfiguredValues::default() };
+        let values =
+            ConfiguredValues { file: Some(path.to_owned()), ..ConfiguredValues::default() };
         values.with_properties(properties)?.with_flags(flags)
     }
 
-    /// Takes the keys from command-line arguments, and adds the JVM flags that Java's server would get.
-    pub(super) fn from_arguments(arguments: Vec<Property>, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
+    /// Takes the keys from command-line arguments, and adds the JVM flags that Java's server would
+    /// get.
+    pub(super) fn from_arguments(
+        arguments: Vec<Property>,
+        flags: SystemPropertyFlags,
+    ) -> Result<ConfiguredValues, ConfigError> {
         ConfiguredValues::default().with_properties(arguments)?.with_flags(flags)
     }
 
     /// Takes the keys from the container's `ZOO_*` variables instead of a file.
-    pub(super) fn from_container(files: &EntrypointFiles, flags: SystemPropertyFlags) -> Result<ConfiguredValues, ConfigError> {
+    pub(super) fn from_container(
+        files: &EntrypointFiles,
+        flags: SystemPropertyFlags,
+    ) -> Result<ConfiguredValues, ConfigError> {
         let path = PathBuf::from("zoo.cfg generated from ZOO_* variables");
         let properties = properties::parse_file(&path, files.text.as_bytes())?;
-        let values = ConfiguredValues { file: Some(path), ..ConfiguredValues::default() }.with_properties(properties)?;
+        let values = ConfiguredValues { file: Some(path), ..ConfiguredValues::default() }
+            .with_properties(properties)?;
         ConfiguredValues { file: None, ..values }.with_flags(flags)
     }
 
-    fn with_properties(mut self, properties: Vec<Property>) -> Result<ConfiguredValues, ConfigError> {
+    fn with_properties(
+        mut self,
+        properties: Vec<Property>,
+    ) -> Result<ConfiguredValues, ConfigError> {
         for property in without_duplicates(properties, &mut self.warnings) {
-            // Java takes any key with these prefixes for a quorum rule, so a misspelled one must not be skipped.
-            if ["server.", "group", "weight"].iter().any(|prefix| property.key.starts_with(prefix)) {
+            // Java takes any key with these prefixes for a quorum rule, so a misspelled one must
+            // not be skipped.
+            if ["server.", "group", "weight"].iter().any(|prefix| property.key.starts_with(prefix))
+            {
                 self.public_text += &(redacted(&property.key, &property.value) + "\n");
                 self.members.push(property);
                 continue;
@@ -106,7 +126,11 @@ impl ConfiguredValues {
             }
             let Some(key) = key else {
                 self.unknown_keys.push((name.clone(), line));
-                self.record_unread(unknown::unknown_key(LocatedValue { key: name, value, location }));
+                self.record_unread(unknown::unknown_key(LocatedValue {
+                    key: name,
+                    value,
+                    location,
+                }));
                 continue;
             };
             self.public_text += &(redacted(&name, &value) + "\n");
@@ -126,9 +150,11 @@ impl ConfiguredValues {
         Ok(is_usable)
     }
 
-    /// Warns about an unsupported key, or records it for [`Self::check_rejected`] if ignoring it may be unsafe.
+    /// Warns about an unsupported key, or records it for [`Self::check_rejected`] if ignoring it
+    /// may be unsafe.
     fn check_support(&mut self, key: &ZooCfgKey, entry: &LocatedValue) {
-        let is_built_in = key.name == "authProvider.*" && BUILT_IN_PROVIDERS.contains(&entry.value.as_str());
+        let is_built_in =
+            key.name == "authProvider.*" && BUILT_IN_PROVIDERS.contains(&entry.value.as_str());
         if is_built_in {
             self.providers.insert(entry.value.clone());
         }
@@ -136,13 +162,18 @@ impl ConfiguredValues {
             self.super_users.insert(entry.key.clone(), entry.value.clone());
         }
 
-        // Java's TLS requires the Netty factory, so a warning would make every such file fail a strict check.
+        // Java's TLS requires the Netty factory, so a warning would make every such file fail a
+        // strict check.
         let is_standard_factory = key.name == "serverCnxnFactory"
             && matches!(
                 entry.value.strip_prefix("org.apache.zookeeper.server."),
                 Some("NettyServerCnxnFactory" | "NIOServerCnxnFactory")
             );
-        if entry.value.is_empty() || key.kind.is_same(&entry.value, key.default) || is_built_in || is_standard_factory {
+        if entry.value.is_empty()
+            || key.kind.is_same(&entry.value, key.default)
+            || is_built_in
+            || is_standard_factory
+        {
             return;
         }
 
@@ -152,24 +183,36 @@ impl ConfiguredValues {
             KeySupport::Partial(description) => {
                 self.warnings.push(format!("{redacted} is only partially supported: {description}"))
             }
-            KeySupport::Ignored(reason) => self.warnings.push(format!("{redacted} has no effect: {reason}")),
+            KeySupport::Ignored(reason) => {
+                self.warnings.push(format!("{redacted} has no effect: {reason}"))
+            }
             KeySupport::Rejected(reason) => self.rejected.push((key.name, entry.clone(), reason)),
         }
     }
 
-    /// Sets `secureClientPort`, if it is unset, so that a secure port in the line of server `id` enables TLS as the key does.
+    /// Sets `secureClientPort`, if it is unset, so that a secure port in the line of server `id`
+    /// enables TLS as the key does.
     pub(super) fn imply_secure_port(&mut self, id: u64, port: u16) {
         const KEY: &str = "secureClientPort";
         if self.is_set(KEY) {
             return;
         }
         let member = format!("server.{id}");
-        let line = self.members.iter().find(|property| property.key == member).map_or(0, |property| property.line);
-        let location = self.values.get("dynamicConfigFile").map_or_else(|| self.location(line), |entry| entry.location.clone());
-        self.values.insert(KEY, LocatedValue { key: KEY.to_owned(), value: port.to_string(), location });
+        let line = self
+            .members
+            .iter()
+            .find(|property| property.key == member)
+            .map_or(0, |property| property.line);
+        let location = self
+            .values
+            .get("dynamicConfigFile")
+            .map_or_else(|| self.location(line), |entry| entry.location.clone());
+        self.values
+            .insert(KEY, LocatedValue { key: KEY.to_owned(), value: port.to_string(), location });
     }
 
-    /// Warns about a setting that has no effect, or records it for [`Self::check_rejected`] if it concerns security.
+    /// Warns about a setting that has no effect, or records it for [`Self::check_rejected`] if it
+    /// concerns security.
     fn record_unread(&mut self, setting: unknown::UnreadSetting) {
         match setting.risk {
             unknown::Risk::None => self.warnings.push(setting.warning()),
@@ -179,7 +222,10 @@ impl ConfiguredValues {
 
     /// Reads the JAAS files that Java's server would read.
     pub(super) fn jaas(&self) -> Result<Option<JaasConfig>, ConfigError> {
-        jaas::read(self.is_set(jaas::PROPERTY).then(|| self.text(jaas::PROPERTY)), &self.system_properties)
+        jaas::read(
+            self.is_set(jaas::PROPERTY).then(|| self.text(jaas::PROPERTY)),
+            &self.system_properties,
+        )
     }
 
     pub(super) fn file(&self) -> Option<&Path> {
@@ -213,19 +259,31 @@ impl ConfiguredValues {
                 location: entry.location.clone(),
                 message: format!("{} {problem}", entry.redacted()),
             },
-            None => ConfigError::Validation(format!("{name} is not set, and its default {problem}")),
+            None => {
+                ConfigError::Validation(format!("{name} is not set, and its default {problem}"))
+            }
         }
     }
 
-    /// Builds the error for a required key that is not set. Names an unknown key that resembles it, or else gives `advice`.
+    /// Builds the error for a required key that is not set. Names an unknown key that resembles it,
+    /// or else gives `advice`.
     pub(super) fn missing(&self, name: &'static str, advice: &str) -> ConfigError {
         let lowercase = name.to_ascii_lowercase();
-        let resembles = |key: &str| nearest(&key.to_ascii_lowercase(), [lowercase.as_str()].into_iter()).is_some();
+        let resembles = |key: &str| {
+            nearest(&key.to_ascii_lowercase(), [lowercase.as_str()].into_iter()).is_some()
+        };
         let Some((key, line)) = self.unknown_keys.iter().find(|(key, _)| resembles(key)) else {
             return ConfigError::Validation(format!("{name} is not set: {advice}"));
         };
-        let cause = if key.eq_ignore_ascii_case(name) { "; keys are case-sensitive" } else { no_break_space_advice(key) };
-        self.error_at(*line, format!("{name} is not set: correct the unknown key {}{cause}", key.escape_debug()))
+        let cause = if key.eq_ignore_ascii_case(name) {
+            "; keys are case-sensitive"
+        } else {
+            no_break_space_advice(key)
+        };
+        self.error_at(
+            *line,
+            format!("{name} is not set: correct the unknown key {}{cause}", key.escape_debug()),
+        )
     }
 
     /// Whether the key is set to a non-empty value.
@@ -276,25 +334,40 @@ impl ConfiguredValues {
 }
 
 impl LocatedValue {
-    /// Rejects an invalid value, or warns if Java tolerates it. Returns false if the default applies.
-    fn validate(&mut self, key: &ZooCfgKey, warnings: &mut Vec<String>) -> Result<bool, ConfigError> {
+    /// Rejects an invalid value, or warns if Java tolerates it. Returns false if the default
+    /// applies.
+    fn validate(
+        &mut self,
+        key: &ZooCfgKey,
+        warnings: &mut Vec<String>,
+    ) -> Result<bool, ConfigError> {
         if self.value.is_empty() && key.default.is_empty() {
             return Ok(true);
         }
         let Some(expected) = key.kind.validation_error(&self.value) else { return Ok(true) };
         if key.defaults_if_invalid(&self.value) {
             let default = if key.default.is_empty() { "none" } else { key.default };
-            warnings.push(format!("{} must be {expected}: ignored (default: {default})", self.redacted()));
+            warnings.push(format!(
+                "{} must be {expected}: ignored (default: {default})",
+                self.redacted()
+            ));
             return Ok(false);
         }
         if key.kind == ValueKind::Bool && key.is_system_property() && !key.is_security() {
-            warnings.push(format!("{} must be {expected}: the setting is false, as in Java", self.redacted()));
+            warnings.push(format!(
+                "{} must be {expected}: the setting is false, as in Java",
+                self.redacted()
+            ));
             self.value = "false".to_owned();
             return Ok(true);
         }
         Err(ConfigError::InvalidSetting {
             location: self.location.clone(),
-            message: format!("{} must be {expected}{}", self.redacted(), no_break_space_advice(&self.value)),
+            message: format!(
+                "{} must be {expected}{}",
+                self.redacted(),
+                no_break_space_advice(&self.value)
+            ),
         })
     }
 
@@ -305,7 +378,8 @@ impl LocatedValue {
     fn unsupported_error(&self, reason: &str) -> ConfigError {
         let redacted = self.redacted();
         let message = format!(
-            "{redacted} is not supported and cannot be safely ignored: {reason}; remove it, or keep using Java ZooKeeper"
+            "{redacted} is not supported and cannot be safely ignored: {reason}; remove it, or \
+             keep using Java ZooKeeper"
         );
         ConfigError::InvalidSetting { location: self.location.clone(), message }
     }
@@ -318,7 +392,11 @@ impl LocatedValue {
 /// The end of an error message about a key or value. Empty unless `text` has a no-break space.
 fn no_break_space_advice(text: &str) -> &'static str {
     // Its UTF-8 form is read as ISO 8859-1, and trimming may leave only the first character.
-    if text.contains('\u{a0}') || text.ends_with('\u{c2}') { "; remove the no-break space (U+00A0)" } else { "" }
+    if text.contains('\u{a0}') || text.ends_with('\u{c2}') {
+        "; remove the no-break space (U+00A0)"
+    } else {
+        ""
+    }
 }
 
 /// Formats a setting as `KEY=VALUE`, without the value if the key's name suggests a secret.
@@ -329,11 +407,17 @@ fn redacted(key: &str, value: &str) -> String {
 }
 
 /// Keeps the last value of each key. Java never sees the earlier values, so they need not be valid.
-pub(super) fn without_duplicates(mut properties: Vec<Property>, warnings: &mut Vec<String>) -> Vec<Property> {
+pub(super) fn without_duplicates(
+    mut properties: Vec<Property>,
+    warnings: &mut Vec<String>,
+) -> Vec<Property> {
     let mut last_lines = BTreeMap::new();
     for Property { key, line, .. } in &properties {
         if let Some(earlier) = last_lines.insert(key.clone(), *line) {
-            warnings.push(format!("{} is set twice, on lines {earlier} and {line}: using the last value", key.escape_debug()));
+            warnings.push(format!(
+                "{} is set twice, on lines {earlier} and {line}: using the last value",
+                key.escape_debug()
+            ));
         }
     }
     properties.retain(|property| last_lines[&property.key] == property.line);

@@ -34,15 +34,18 @@ impl ValueKind {
             ValueKind::Text => None,
             ValueKind::Bool => parse_bool(text).is_none().then(|| "true or false".to_owned()),
             ValueKind::YesNo => (!matches!(text, "yes" | "no")).then(|| "yes or no".to_owned()),
-            ValueKind::Number(i64::MIN, i64::MAX) => parse_integer(text).is_none().then(|| "an integer".to_owned()),
+            ValueKind::Number(i64::MIN, i64::MAX) => {
+                parse_integer(text).is_none().then(|| "an integer".to_owned())
+            }
             ValueKind::Number(from, to) => {
-                let in_range = parse_integer(text).is_some_and(|number| (from..=to).contains(&number));
+                let in_range =
+                    parse_integer(text).is_some_and(|number| (from..=to).contains(&number));
                 (!in_range).then(|| format!("an integer from {from} to {to}"))
             }
             ValueKind::Float => text.parse::<f64>().is_err().then(|| "a number".to_owned()),
-            ValueKind::Interval => {
-                parse_interval(text).is_none().then(|| "a number of hours, or an integer followed by ms, s, m, h or d".to_owned())
-            }
+            ValueKind::Interval => parse_interval(text).is_none().then(|| {
+                "a number of hours, or an integer followed by ms, s, m, h or d".to_owned()
+            }),
         }
     }
 
@@ -67,7 +70,8 @@ pub(super) fn parse_bool(text: &str) -> Option<bool> {
     }
 }
 
-/// Parses like Java's `Long.parseLong`. Also accepts hex (`0xfffff`), as `Integer.getInteger` does for system properties.
+/// Parses like Java's `Long.parseLong`. Also accepts hex (`0xfffff`), as `Integer.getInteger` does
+/// for system properties.
 pub(super) fn parse_integer(text: &str) -> Option<i64> {
     match text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")) {
         // `from_str_radix` would accept a sign after the prefix.
@@ -77,7 +81,8 @@ pub(super) fn parse_integer(text: &str) -> Option<i64> {
     }
 }
 
-/// Parses an integer with a unit, or a number of hours. A negative interval is zero (Java: `Time.parseTimeInterval`).
+/// Parses an integer with a unit, or a number of hours. A negative interval is zero (Java:
+/// `Time.parseTimeInterval`).
 pub(super) fn parse_interval(text: &str) -> Option<Duration> {
     let number = text.trim_end_matches(|char: char| char.is_ascii_alphabetic());
     let unit_millis = match text[number.len()..].to_ascii_lowercase().as_str() {
@@ -100,7 +105,10 @@ mod tests {
     fn validation_error_describes_expected_value() {
         assert_eq!(PORT.validation_error("2181"), None);
         assert_eq!(PORT.validation_error("70000").as_deref(), Some("an integer from 0 to 65535"));
-        assert_eq!((parse_integer("0xfffff"), parse_integer("0x-1"), parse_integer("-7")), (Some(1_048_575), None, Some(-7)));
+        assert_eq!(
+            (parse_integer("0xfffff"), parse_integer("0x-1"), parse_integer("-7")),
+            (Some(1_048_575), None, Some(-7))
+        );
         assert_eq!(LONG.validation_error("1k").as_deref(), Some("an integer"));
         assert_eq!(ValueKind::Bool.validation_error("TRUE"), None);
         assert_eq!(ValueKind::Bool.validation_error("yes").as_deref(), Some("true or false"));
@@ -130,7 +138,9 @@ mod tests {
     #[test]
     fn values_are_compared_after_parsing() {
         assert!(
-            ValueKind::Bool.is_same("True", "true") && POSITIVE.is_same("+3", "3") && ValueKind::Float.is_same("0.330", "0.33")
+            ValueKind::Bool.is_same("True", "true")
+                && POSITIVE.is_same("+3", "3")
+                && ValueKind::Float.is_same("0.330", "0.33")
         );
         assert!(!ValueKind::Text.is_same("A", "a"));
     }

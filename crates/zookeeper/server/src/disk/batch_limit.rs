@@ -1,8 +1,9 @@
 //! Chooses how much of the log thread's queue shares one sync.
 //!
-//! A disk with a high latency needs large batches to keep up with its peers. On a disk with a low bandwidth, a large batch would
-//! delay every client and look like a stall. The limit therefore is the size that would take a target time if the last batch's whole
-//! duration was due to its size. If even the smallest batch misses the target, the target is raised, so that the limit can grow.
+//! A disk with a high latency needs large batches to keep up with its peers. On a disk with a low
+//! bandwidth, a large batch would delay every client and look like a stall. The limit therefore is
+//! the size that would take a target time if the last batch's whole duration was due to its size.
+//! If even the smallest batch misses the target, the target is raised, so that the limit can grow.
 
 use consensus::Persist;
 use std::time::Duration;
@@ -27,8 +28,8 @@ impl BatchLimit {
         BatchLimit { bytes: bytes_min, bytes_min, bytes_max, target, latency: Duration::ZERO }
     }
 
-    /// Removes the next batch from `queue`, and returns it with its size, which never exceeds the limit. A larger write is a batch by
-    /// itself, and the log syncs it in parts.
+    /// Removes the next batch from `queue`, and returns it with its size, which never exceeds the
+    /// limit. A larger write is a batch by itself, and the log syncs it in parts.
     pub(super) fn take<'a>(&self, queue: &mut &'a [Persist]) -> (&'a [Persist], usize) {
         let mut count = 0;
         let mut bytes = 0;
@@ -56,7 +57,8 @@ impl BatchLimit {
             return;
         }
         let target = (self.latency * 3 / 2).clamp(self.target, self.target * 3);
-        let scaled = usize::try_from(bytes as u128 * target.as_nanos() / elapsed.as_nanos()).unwrap_or(usize::MAX);
+        let scaled = usize::try_from(bytes as u128 * target.as_nanos() / elapsed.as_nanos())
+            .unwrap_or(usize::MAX);
         // A small batch says little about the bandwidth.
         let limit = if elapsed <= target { scaled.max(self.bytes) } else { scaled };
         self.bytes = limit.clamp(self.bytes_min, self.bytes_max);
@@ -70,7 +72,11 @@ mod tests {
 
     /// The durations in milliseconds of the batches in which a disk writes 60 MB.
     fn durations(latency_ms: u64, bytes_per_ms: usize) -> Vec<u64> {
-        let entry = Entry { position: Position::ZERO, kind: EntryKind::Command, data: vec![0; 200_000].into() };
+        let entry = Entry {
+            position: Position::ZERO,
+            kind: EntryKind::Command,
+            data: vec![0; 200_000].into(),
+        };
         let append = Some(Append { after: Position::ZERO, entries: vec![entry] });
         let writes = vec![Persist { ticket: Ticket(1), hard_state: None, append }; 300];
         let mut limit = BatchLimit::new((1 << 20, 64 << 20), Duration::from_secs(2));

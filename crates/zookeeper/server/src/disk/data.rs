@@ -1,6 +1,8 @@
-//! The data thread. It does the disk work that must not delay a log sync: old entries, snapshots, the journal.
+//! The data thread. It does the disk work that must not delay a log sync: old entries, snapshots,
+//! the journal.
 //!
-//! A snapshot is encoded from a point-in-time view of the tree. Meanwhile, the tree copies each page of nodes that it modifies.
+//! A snapshot is encoded from a point-in-time view of the tree. Meanwhile, the tree copies each
+//! page of nodes that it modifies.
 
 use super::event::{DiskEvent, failure_reporter};
 use super::{LogCommand, ReceivedSnapshot};
@@ -25,7 +27,8 @@ const READ_BYTES: usize = 8 << 20;
 pub(crate) enum SnapshotAndFetchCommand {
     /// Read old entries.
     Fetch(Fetch),
-    /// Start a local snapshot. Later commands are interleaved with its chunks; `Merge` and `Replace` cancel it.
+    /// Start a local snapshot. Later commands are interleaved with its chunks; `Merge` and
+    /// `Replace` cancel it.
     Save { position: Position, chunks: DetachedSnapshot },
     /// Merge the leader's snapshot with the entries that followed it, and install the result.
     Merge { received: ReceivedSnapshot, entries: Vec<Entry> },
@@ -44,7 +47,14 @@ pub(crate) fn start(
     events: UnboundedSender<DiskEvent>,
 ) -> std::io::Result<DiskThread<SnapshotAndFetchCommand>> {
     let journal = JournalWriter::new(journal);
-    let mut worker = SnapshotAndFetchWorker { reader, snapshots, journal, active_snapshot: None, log, events: events.clone() };
+    let mut worker = SnapshotAndFetchWorker {
+        reader,
+        snapshots,
+        journal,
+        active_snapshot: None,
+        log,
+        events: events.clone(),
+    };
     DiskThread::start("data".to_owned(), failure_reporter(events.clone()), move |commands| {
         if let Err(error) = paced(|| worker.run(commands)) {
             failure_reporter(events)(Some(error));
@@ -69,7 +79,10 @@ struct SnapshotAndFetchWorker {
 impl SnapshotAndFetchWorker {
     fn run(&mut self, commands: &Receiver<SnapshotAndFetchCommand>) -> Result<(), FatalError> {
         loop {
-            match self.journal.next_before(commands, self.active_snapshot.is_some().then(Instant::now)) {
+            match self
+                .journal
+                .next_before(commands, self.active_snapshot.is_some().then(Instant::now))
+            {
                 Ok(command) => {
                     let event = self.execute(command)?;
                     self.report(event);
@@ -105,7 +118,10 @@ impl SnapshotAndFetchWorker {
         Ok(Some(DiskEvent::Saved(durable)))
     }
 
-    fn execute(&mut self, command: SnapshotAndFetchCommand) -> Result<Option<DiskEvent>, FatalError> {
+    fn execute(
+        &mut self,
+        command: SnapshotAndFetchCommand,
+    ) -> Result<Option<DiskEvent>, FatalError> {
         match command {
             SnapshotAndFetchCommand::Fetch(fetch) => {
                 let (entries, damage) = self.reader.fetch(&fetch)?;
@@ -116,18 +132,30 @@ impl SnapshotAndFetchWorker {
                 self.active_snapshot = Some((chunks, self.snapshots.take(position)?));
                 Ok(None)
             }
-            SnapshotAndFetchCommand::Merge { received: ReceivedSnapshot { sealed, tree }, entries } => {
+            SnapshotAndFetchCommand::Merge {
+                received: ReceivedSnapshot { sealed, tree },
+                entries,
+            } => {
                 self.active_snapshot = None;
                 let merged = merge(&self.snapshots, sealed, &entries, |_| Ok(*tree), apply);
-                let (sealed, mut tree) = merged.map_err(|error| FatalError::Data(error.to_string()))?;
+                let (sealed, mut tree) =
+                    merged.map_err(|error| FatalError::Data(error.to_string()))?;
                 tree.reset_digest_check();
                 let last_common = self.last_common(&tree);
-                let _ = self.log.send(LogCommand::Install { sealed, tree: Box::new(tree), last_common });
+                let _ = self.log.send(LogCommand::Install {
+                    sealed,
+                    tree: Box::new(tree),
+                    last_common,
+                });
                 Ok(None)
             }
             SnapshotAndFetchCommand::Replace(ReceivedSnapshot { sealed, tree }) => {
                 self.active_snapshot = None;
-                let _ = self.log.send(LogCommand::Install { sealed, tree, last_common: Position::ZERO });
+                let _ = self.log.send(LogCommand::Install {
+                    sealed,
+                    tree,
+                    last_common: Position::ZERO,
+                });
                 Ok(None)
             }
             SnapshotAndFetchCommand::Journal(note) => {
@@ -137,8 +165,9 @@ impl SnapshotAndFetchWorker {
         }
     }
 
-    /// The last transaction in the local log whose effect is visible in the leader's `tree`. The histories match up to that
-    /// position. Returns zero if there is none, or if the log cannot be read.
+    /// The last transaction in the local log whose effect is visible in the leader's `tree`. The
+    /// histories match up to that position. Returns zero if there is none, or if the log cannot be
+    /// read.
     fn last_common(&self, tree: &Tree) -> Position {
         let mut last_common = Position::ZERO;
         let mut read = self.reader.base();
@@ -178,9 +207,11 @@ mod tests {
     use znodes::Settings;
     use zookeeper_storage::{Options, open};
 
-    /// Queues a snapshot, an optional other command and 20 fetches. Returns the number of fetches completed before the snapshot
-    /// was saved.
-    fn saved_after(other: impl FnOnce(ReceivedSnapshot) -> Option<SnapshotAndFetchCommand>) -> Option<usize> {
+    /// Queues a snapshot, an optional other command and 20 fetches. Returns the number of fetches
+    /// completed before the snapshot was saved.
+    fn saved_after(
+        other: impl FnOnce(ReceivedSnapshot) -> Option<SnapshotAndFetchCommand>,
+    ) -> Option<usize> {
         let dir = tempfile::tempdir().unwrap();
         let disk = storage::Disk::real(dir.path());
         let tree = |index| {
@@ -188,13 +219,26 @@ mod tests {
             (1..=index).for_each(|index| tree.skip(Position::new(1, index)));
             tree
         };
-        let store = open(disk.clone(), disk, Options::default(), || tree(0).detached_snapshot(1).collect()).unwrap();
+        let store =
+            open(disk.clone(), disk, Options::default(), || tree(0).detached_snapshot(1).collect())
+                .unwrap();
         let mut writer = store.snapshots.take(Position::new(1, 2)).unwrap();
         tree(2).detached_snapshot(1).for_each(|chunk| writer.write(&chunk).unwrap());
-        let received = ReceivedSnapshot { sealed: writer.finish().unwrap(), tree: Box::new(tree(2)) };
+        let received =
+            ReceivedSnapshot { sealed: writer.finish().unwrap(), tree: Box::new(tree(2)) };
 
-        let save = SnapshotAndFetchCommand::Save { position: Position::new(1, 1), chunks: tree(1).detached_snapshot(1) };
-        let fetch = |_| SnapshotAndFetchCommand::Fetch(Fetch { reader: FetchRecipient::Machine, first: 0, last: 1, budget: 1 });
+        let save = SnapshotAndFetchCommand::Save {
+            position: Position::new(1, 1),
+            chunks: tree(1).detached_snapshot(1),
+        };
+        let fetch = |_| {
+            SnapshotAndFetchCommand::Fetch(Fetch {
+                reader: FetchRecipient::Machine,
+                first: 0,
+                last: 1,
+                budget: 1,
+            })
+        };
         let (command_tx, commands) = channel();
         let (events, mut event_rx) = unbounded_channel();
         [save]
@@ -205,10 +249,18 @@ mod tests {
         let reader = store.log.reader();
         let snapshots = store.snapshots;
         let journal = JournalWriter::new(store.journal);
-        SnapshotAndFetchWorker { reader, snapshots, journal, active_snapshot: None, log: channel().0, events }
-            .run(&commands)
-            .unwrap();
-        std::iter::from_fn(|| event_rx.try_recv().ok()).position(|event| matches!(event, DiskEvent::Saved(_)))
+        SnapshotAndFetchWorker {
+            reader,
+            snapshots,
+            journal,
+            active_snapshot: None,
+            log: channel().0,
+            events,
+        }
+        .run(&commands)
+        .unwrap();
+        std::iter::from_fn(|| event_rx.try_recv().ok())
+            .position(|event| matches!(event, DiskEvent::Saved(_)))
     }
 
     #[test]
@@ -219,6 +271,12 @@ mod tests {
     #[test]
     fn merge_and_replace_cancel_snapshot() {
         assert_eq!(saved_after(|received| Some(SnapshotAndFetchCommand::Replace(received))), None);
-        assert_eq!(saved_after(|received| Some(SnapshotAndFetchCommand::Merge { received, entries: Vec::new() })), None);
+        assert_eq!(
+            saved_after(|received| Some(SnapshotAndFetchCommand::Merge {
+                received,
+                entries: Vec::new()
+            })),
+            None
+        );
     }
 }

@@ -34,10 +34,14 @@ pub(crate) enum DiskEvent {
 }
 
 /// Returns a callback that reports a disk thread's error or panic to the protocol loop.
-pub(super) fn failure_reporter(events: UnboundedSender<DiskEvent>) -> impl Fn(Option<FatalError>) + Send {
+pub(super) fn failure_reporter(
+    events: UnboundedSender<DiskEvent>,
+) -> impl Fn(Option<FatalError>) + Send {
     move |error| {
         let error = match error {
-            Some(FatalError::Disk(error)) => read_damage(&error).map_or(FatalError::Disk(error), FatalError::Damaged),
+            Some(FatalError::Disk(error)) => {
+                read_damage(&error).map_or(FatalError::Disk(error), FatalError::Damaged)
+            }
             error => error.unwrap_or(FatalError::Panicked),
         };
         let _ = events.send(DiskEvent::Failed(error));

@@ -21,7 +21,9 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
-use zookeeper_storage::{BackupNeed, Lock, Log, PublishedSnapshot, SetAsideData, SyncedTemporarySnapshot};
+use zookeeper_storage::{
+    BackupNeed, Lock, Log, PublishedSnapshot, SetAsideData, SyncedTemporarySnapshot,
+};
 
 /// Interval between two [`LogCommand::Maintain`] commands.
 pub(crate) const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(5);
@@ -42,18 +44,20 @@ pub(crate) enum LogCommand {
     Purge,
     /// Make later purges keep the log files that this backup needs.
     KeepForBackup(Backup),
-    /// Close the files that zkCleanup.sh has removed, purge if the disk is filling up, and sync the log's summary.
+    /// Close the files that zkCleanup.sh has removed, purge if the disk is filling up, and sync the
+    /// log's summary.
     Maintain,
     /// Set a damaged file aside if `snapshot` covers it, and reply whether it does.
     DiscardDamaged { damage: Damage, snapshot: PublishedSnapshot, reply: oneshot::Sender<bool> },
     /// Run a step of the scrub that needs the log.
     Scrub(Box<dyn FnOnce(&mut Log) + Send>),
-    /// Replace the log with a snapshot of `tree`. It contains the local log up to `last_common`, and may lack later entries.
+    /// Replace the log with a snapshot of `tree`. It contains the local log up to `last_common`,
+    /// and may lack later entries.
     Install { sealed: SyncedTemporarySnapshot, tree: Box<Tree>, last_common: Position },
 }
 
-/// Starts the log thread, which holds the directory `lock` for as long as it can write. A sync that takes `stall_timeout` counts
-/// as a stall.
+/// Starts the log thread, which holds the directory `lock` for as long as it can write. A sync that
+/// takes `stall_timeout` counts as a stall.
 pub(crate) fn start(
     log: Log,
     lock: Lock,
@@ -66,8 +70,18 @@ pub(crate) fn start(
     let on_failure = failure_reporter(events.clone());
     DiskThread::start("log".to_owned(), on_failure, move |commands| {
         let _lock = lock;
-        let batch_limit = BatchLimit::new(log.batch_bytes_range(), stall_timeout / BATCHES_PER_STALL_TIMEOUT);
-        let mut writer = LogWorker { log, batch_limit, events, syncs, timeline, space, backup: None, purge_pending: false };
+        let batch_limit =
+            BatchLimit::new(log.batch_bytes_range(), stall_timeout / BATCHES_PER_STALL_TIMEOUT);
+        let mut writer = LogWorker {
+            log,
+            batch_limit,
+            events,
+            syncs,
+            timeline,
+            space,
+            backup: None,
+            purge_pending: false,
+        };
         write_log(&mut writer, commands).map_err(FatalError::from)?;
         if let Err(error) = writer.log.close() {
             error!(%error, "failed to close the transaction log");
@@ -77,7 +91,11 @@ pub(crate) fn start(
 }
 
 /// Sends a command now and after every `interval`.
-pub(crate) async fn send_periodically(commands: Sender<LogCommand>, command: fn() -> LogCommand, interval: Duration) {
+pub(crate) async fn send_periodically(
+    commands: Sender<LogCommand>,
+    command: fn() -> LogCommand,
+    interval: Duration,
+) {
     while commands.send(command()).is_ok() {
         sleep(interval).await;
     }
@@ -184,17 +202,19 @@ impl LogWorker {
         let removed = self.log.purge();
         let base = self.log.base();
         if needed.is_some_and(|needed| base > needed.max(previous_base)) {
-            let reason = if kept.is_some() { "their log files exceed 1 GiB" } else { "the disk is full" };
+            let reason =
+                if kept.is_some() { "their log files exceed 1 GiB" } else { "the disk is full" };
             warn!(
                 zxid = format_args!("{:x}", base.zxid()),
-                "purging transactions that are not known to be archived, because {reason}. The backup has a gap unless another \
-                 server uploads them"
+                "purging transactions that are not known to be archived, because {reason}. The \
+                 backup has a gap unless another server uploads them"
             );
         }
         removed
     }
 
-    /// Waits before the reserve runs out. A write would wait too, but this thread could then not free any space.
+    /// Waits before the reserve runs out. A write would wait too, but this thread could then not
+    /// free any space.
     fn wait_for_space(&mut self) -> Result<(), DiskError> {
         while self.space.level() == SpaceLevel::Exhausted && !self.space.is_stopped() {
             self.free_space();
@@ -205,7 +225,8 @@ impl LogWorker {
         Ok(())
     }
 
-    /// A purge is brought forward, but removes only what `autopurge` would remove later without a backup.
+    /// A purge is brought forward, but removes only what `autopurge` would remove later without a
+    /// backup.
     fn free_space(&mut self) {
         self.log.close_removed_files();
         self.purge_pending |= self.space.level() >= SpaceLevel::Scarce;
@@ -225,7 +246,11 @@ impl LogWorker {
         if let Some(last) = last_position(batch) {
             self.timeline.record(Stage::Synced, last.zxid(), synced);
         }
-        self.send_event(DiskEvent::Persisted { ticket, duration: synced - started, count: batch.len() });
+        self.send_event(DiskEvent::Persisted {
+            ticket,
+            duration: synced - started,
+            count: batch.len(),
+        });
         Ok(())
     }
 
@@ -237,17 +262,19 @@ impl LogWorker {
                 warn!(
                     %dir,
                     zxid = last,
-                    "the leader's snapshot replaced all local data. The old data may be the only copy and was moved to this \
-                     directory. To recover it, start a standalone server on the directory; otherwise delete it"
+                    "the leader's snapshot replaced all local data. The old data may be the only \
+                     copy and was moved to this directory. To recover it, start a standalone \
+                     server on the directory; otherwise delete it"
                 );
             } else {
                 warn!(
                     %dir,
                     after = format_args!("{:x}", after.zxid()),
                     zxid = last,
-                    "the last transactions in the local log were not found in the leader's tree. They may be the only copy \
-                     and were moved to this directory. Inspect them with ZooKeeper's zkTxnLogToolkit.sh, and delete the \
-                     directory if they are not needed"
+                    "the last transactions in the local log were not found in the leader's tree. \
+                     They may be the only copy and were moved to this directory. Inspect them with \
+                     ZooKeeper's zkTxnLogToolkit.sh, and delete the directory if they are not \
+                     needed"
                 );
             }
         }
@@ -259,8 +286,9 @@ impl LogWorker {
     }
 }
 
-/// The logs that a purge keeps for the backup. They yield only when the server is about to stop for lack of space, after it has
-/// reported `disk_full`: an outage of the archive must not become one of the ensemble.
+/// The logs that a purge keeps for the backup. They yield only when the server is about to stop for
+/// lack of space, after it has reported `disk_full`: an outage of the archive must not become one
+/// of the ensemble.
 pub(crate) fn backup_need(unarchived: Option<Position>, space: SpaceLevel) -> Option<BackupNeed> {
     if space < SpaceLevel::Full { unarchived.map(BackupNeed::new) } else { None }
 }
@@ -271,7 +299,8 @@ mod tests {
 
     #[test]
     fn unarchived_logs_are_kept_until_the_server_would_stop() {
-        let is_kept = SpaceLevel::ALL.map(|space| backup_need(Some(Position::ZERO), space).is_some());
+        let is_kept =
+            SpaceLevel::ALL.map(|space| backup_need(Some(Position::ZERO), space).is_some());
         assert_eq!(is_kept, [true, true, true, false, false]);
     }
 }

@@ -23,8 +23,9 @@ impl TreeFactory {
     pub(crate) fn new(config: &Config, settings: Settings) -> TreeFactory {
         if settings.charset == Charset::Ascii {
             info!(
-                "the charset is ASCII, because of -Dfile.encoding: as on Java 17, new `auth` ACLs ignore the non-ASCII \
-                 characters of a password. Once no such Java server is needed, remove that flag"
+                "the charset is ASCII, because of -Dfile.encoding: as on Java 17, new `auth` ACLs \
+                 ignore the non-ASCII characters of a password. Once no such Java server is \
+                 needed, remove that flag"
             );
         }
 
@@ -58,8 +59,8 @@ impl TreeFactory {
             })
         });
         let tree = Tree::restore_with(Settings::clone(&self.settings), &mut chunks);
-        // Read to the end to verify the checksums. A checksum error takes precedence over a decoding error that it may have
-        // caused.
+        // Read to the end to verify the checksums. A checksum error takes precedence over a
+        // decoding error that it may have caused.
         chunks.by_ref().for_each(drop);
         match read_error {
             Some(error) => Err(FatalError::Data(error.to_string())),

@@ -19,7 +19,9 @@ impl RewriteQueue {
 
     /// Waits for the oldest request, which stays queued until [`RewriteQueue::complete`].
     pub(crate) async fn first(&self) -> Damage {
-        self.0.subscribe().wait_for(|queue| !queue.is_empty()).await.expect("self holds a sender")[0].clone()
+        self.0.subscribe().wait_for(|queue| !queue.is_empty()).await.expect("self holds a sender")
+            [0]
+        .clone()
     }
 
     /// Waits until all requests are complete.

@@ -10,7 +10,9 @@ use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
-use zookeeper_storage::{ReceiveProgress, SnapshotError, SnapshotReceiver, Snapshots, SyncedTemporarySnapshot};
+use zookeeper_storage::{
+    ReceiveProgress, SnapshotError, SnapshotReceiver, Snapshots, SyncedTemporarySnapshot,
+};
 use zookeeper_wire::quorum::snapshot::signature;
 
 /// Maximum number of chunks buffered between the network and the disk.
@@ -24,8 +26,8 @@ pub(crate) struct SnapshotTransfers {
     staged: Arc<Mutex<Option<ReceivedSnapshot>>>,
 }
 
-/// A fully received snapshot from the leader, and the tree built from it. Once installed it is this server's only data, so the tree is
-/// built before any old data is discarded.
+/// A fully received snapshot from the leader, and the tree built from it. Once installed it is this
+/// server's only data, so the tree is built before any old data is discarded.
 pub(crate) struct ReceivedSnapshot {
     pub(crate) sealed: SyncedTemporarySnapshot,
     pub(crate) tree: Box<Tree>,
@@ -75,7 +77,11 @@ impl SnapshotTransfers {
     }
 }
 
-fn read(snapshots: &Snapshots, position: Position, sender: &mpsc::Sender<io::Result<Bytes>>) -> Result<(), SnapshotError> {
+fn read(
+    snapshots: &Snapshots,
+    position: Position,
+    sender: &mpsc::Sender<io::Result<Bytes>>,
+) -> Result<(), SnapshotError> {
     let mut reader = snapshots.open_for_sending(position)?;
     while let Some(chunk) = reader.next_chunk()? {
         if sender.blocking_send(Ok(chunk)).is_err() {
@@ -111,7 +117,11 @@ fn receive(
 }
 
 /// Validates a complete snapshot and stages it, discarding any earlier one that was not installed.
-fn stage(receiver: SnapshotReceiver, factory: &TreeFactory, staged: &Mutex<Option<ReceivedSnapshot>>) -> Result<(), FatalError> {
+fn stage(
+    receiver: SnapshotReceiver,
+    factory: &TreeFactory,
+    staged: &Mutex<Option<ReceivedSnapshot>>,
+) -> Result<(), FatalError> {
     let sealed = receiver.finish()?;
     let tree = match sealed.read() {
         Ok(reader) => factory.read(reader),

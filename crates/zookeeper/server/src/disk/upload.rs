@@ -1,5 +1,5 @@
-//! A snapshot file uploaded by an operator. It is fully read and rewritten before any old data is discarded. This is slow, so it runs on
-//! its own threads.
+//! A snapshot file uploaded by an operator. It is fully read and rewritten before any old data is
+//! discarded. This is slow, so it runs on its own threads.
 
 use super::{ReceivedSnapshot, TreeFactory};
 use crate::engine::Tree;
@@ -9,7 +9,9 @@ use storage::DiskError;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
 use znodes::ConfigZnodeContent;
-use zookeeper_storage::{SnapshotError, SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot};
+use zookeeper_storage::{
+    SnapshotError, SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot,
+};
 
 /// Chunk size for writing the snapshot.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -41,7 +43,10 @@ pub(crate) enum UploadError {
     Invalid(String),
     #[error("invalid snapshot: the /zookeeper node is missing")]
     NoSystemNode,
-    #[error("the snapshot contains the TTL node {0}: start every server with extendedTypesEnabled=true first")]
+    #[error(
+        "the snapshot contains the TTL node {0}: start every server with extendedTypesEnabled=true \
+         first"
+    )]
     TtlNode(String),
 }
 
@@ -51,7 +56,10 @@ impl UploadedSnapshotImporter {
     }
 
     /// Spools `chunks` to a temporary file, then loads and validates it.
-    pub(crate) fn read(&self, chunks: mpsc::Receiver<Bytes>) -> JoinHandle<Result<UploadedTree, UploadError>> {
+    pub(crate) fn read(
+        &self,
+        chunks: mpsc::Receiver<Bytes>,
+    ) -> JoinHandle<Result<UploadedTree, UploadError>> {
         let snapshots = self.snapshots.clone();
         let factory = self.factory.clone();
         spawn_blocking(move || {
@@ -62,7 +70,8 @@ impl UploadedSnapshotImporter {
         })
     }
 
-    /// Writes and syncs the tree, without its sessions, as the snapshot at `position`, without installing it.
+    /// Writes and syncs the tree, without its sessions, as the snapshot at `position`, without
+    /// installing it.
     pub(crate) fn seal(
         &self,
         upload: UploadedTree,
@@ -80,13 +89,19 @@ impl UploadedSnapshotImporter {
     }
 }
 
-fn read(file: &mut UploadedSnapshot, mut chunks: mpsc::Receiver<Bytes>, factory: &TreeFactory) -> Result<Tree, UploadError> {
+fn read(
+    file: &mut UploadedSnapshot,
+    mut chunks: mpsc::Receiver<Bytes>,
+    factory: &TreeFactory,
+) -> Result<Tree, UploadError> {
     while let Some(chunk) = chunks.blocking_recv() {
         file.write(&chunk)?;
     }
     let reader = file.read()?;
     // The temporary file name means nothing to the operator.
-    factory.read_unmodified(reader).map_err(|error| UploadError::Invalid(error.to_string().replace(&file.name(), "the snapshot")))
+    factory.read_unmodified(reader).map_err(|error| {
+        UploadError::Invalid(error.to_string().replace(&file.name(), "the snapshot"))
+    })
 }
 
 /// Rejects a tree that this server could not serve or restart from.
@@ -97,10 +112,17 @@ fn validate(tree: Tree) -> Result<UploadedTree, UploadError> {
     if let Some(path) = tree.unrecognized_ttl() {
         return Err(UploadError::TtlNode(path.to_string()));
     }
-    Ok(UploadedTree { latest: tree.max_zxid(), recorded_floor: tree.recorded_epoch_floor(), tree: Box::new(tree) })
+    Ok(UploadedTree {
+        latest: tree.max_zxid(),
+        recorded_floor: tree.recorded_epoch_floor(),
+        tree: Box::new(tree),
+    })
 }
 
-fn write(tree: &mut Tree, mut writer: SnapshotWriter) -> Result<SyncedTemporarySnapshot, DiskError> {
+fn write(
+    tree: &mut Tree,
+    mut writer: SnapshotWriter,
+) -> Result<SyncedTemporarySnapshot, DiskError> {
     let mut cursor = tree.begin_snapshot();
     while let Some(chunk) = tree.snapshot_chunk(&mut cursor, CHUNK_BYTES) {
         if let Err(error) = writer.write(&chunk) {

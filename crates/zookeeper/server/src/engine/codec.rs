@@ -7,7 +7,8 @@ use std::cell::RefCell;
 use znodes::{ClientWriteRequest, Tree, Txn, TxnOpCode};
 use zookeeper_wire::{Malformed, request, txn};
 
-/// Allocation size of an [`EncodeBuffer`]. A new block is allocated when less than `BLOCK_BYTES_MIN` remains.
+/// Allocation size of an [`EncodeBuffer`]. A new block is allocated when less than
+/// `BLOCK_BYTES_MIN` remains.
 const BLOCK_BYTES: usize = 64 << 10;
 const BLOCK_BYTES_MIN: usize = 2 << 10;
 
@@ -35,10 +36,15 @@ impl EncodeBuffer {
 }
 
 impl ZooKeeperCodec {
-    /// `length_max` limits strings and buffers in forwarded requests. With `close_session_txn`, a close-session transaction lists
-    /// its ephemeral nodes.
+    /// `length_max` limits strings and buffers in forwarded requests. With `close_session_txn`, a
+    /// close-session transaction lists its ephemeral nodes.
     pub(crate) fn new(length_max: usize, close_session_txn: bool) -> ZooKeeperCodec {
-        ZooKeeperCodec { length_max, close_session_txn, requests: EncodeBuffer::default(), transactions: EncodeBuffer::default() }
+        ZooKeeperCodec {
+            length_max,
+            close_session_txn,
+            requests: EncodeBuffer::default(),
+            transactions: EncodeBuffer::default(),
+        }
     }
 }
 
@@ -53,7 +59,11 @@ impl replica::Codec for ZooKeeperCodec {
         self.requests.encode(|out| request::append(request, out))
     }
 
-    fn decode_request(&self, _: EntryKind, data: &Bytes) -> Result<(RequestId, ClientWriteRequest), Undecodable> {
+    fn decode_request(
+        &self,
+        _: EntryKind,
+        data: &Bytes,
+    ) -> Result<(RequestId, ClientWriteRequest), Undecodable> {
         let request = request::decode(data, self.length_max).map_err(undecodable)?;
         Ok((RequestId(request::id(request.session, request.cxid)), request))
     }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 /// Formats Unix milliseconds as `Sun Nov 22 00:31:48 UTC 2026`.
 pub(super) fn date(millis: u64) -> String {
-    let time = Timestamp::UNIX_EPOCH.checked_add(Duration::from_millis(millis)).unwrap_or(Timestamp::MAX);
+    let time =
+        Timestamp::UNIX_EPOCH.checked_add(Duration::from_millis(millis)).unwrap_or(Timestamp::MAX);
     time.strftime("%a %b %d %H:%M:%S UTC %Y").to_string()
 }
 

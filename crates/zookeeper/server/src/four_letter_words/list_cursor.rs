@@ -1,8 +1,9 @@
 //! Paged listings of watches and ephemeral nodes, which may be too large to generate at once.
 //!
-//! The next page is generated once the client has read the previous one, so memory use is bounded by one page, and other tasks
-//! run in between. An item that exists throughout is listed exactly once. An item that is added or removed concurrently may or
-//! may not be listed. Each page omits the paths that the current ACLs hide from the caller.
+//! The next page is generated once the client has read the previous one, so memory use is bounded
+//! by one page, and other tasks run in between. An item that exists throughout is listed exactly
+//! once. An item that is added or removed concurrently may or may not be listed. Each page omits
+//! the paths that the current ACLs hide from the caller.
 
 use crate::clients::Clients;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,17 +58,24 @@ impl PathList {
         let mut page = Page { sink, tree: &tree, ids: &self.ids, hidden_bytes: 0 };
 
         match &mut self.cursor {
-            PathListCursor::Watchers(cursor) => {
-                page.paths(connections.watches().by_watcher(), |paths| paths, cursor, |id| connections.session_of(id))
+            PathListCursor::Watchers(cursor) => page.paths(
+                connections.watches().by_watcher(),
+                |paths| paths,
+                cursor,
+                |id| connections.session_of(id),
+            ),
+            PathListCursor::Ephemerals(cursor) => {
+                page.paths(tree.ephemerals(), |paths| paths, cursor, Some)
             }
-            PathListCursor::Ephemerals(cursor) => page.paths(tree.ephemerals(), |paths| paths, cursor, Some),
             PathListCursor::Watched(cursor) => {
                 let last = cursor.take();
                 for (path, watchers) in connections.watches().by_path(last.as_deref()) {
-                    let mut sessions = watchers.filter_map(|id| connections.session_of(id)).peekable();
+                    let mut sessions =
+                        watchers.filter_map(|id| connections.session_of(id)).peekable();
                     if sessions.peek().is_some() && page.admit(path) {
                         page.sink.heading(SessionOrPath::Path(path));
-                        sessions.for_each(|session| page.sink.line(SessionOrPath::Session(session)));
+                        sessions
+                            .for_each(|session| page.sink.line(SessionOrPath::Session(session)));
                     }
                     if page.is_full() {
                         *cursor = Some(path.clone());

@@ -24,10 +24,17 @@ pub(super) fn connections(clients: &Clients, brief: bool, text: &mut String) {
 }
 
 fn line(connection: &ConnectionSummary<'_>, brief: bool) -> String {
-    let ConnectionSummary { address, session, timeout, outstanding, interest, stats, .. } = connection;
-    let mut line = format!(" /{address}[{interest:x}](queued={outstanding},recved={},sent={}", stats.received, stats.sent);
+    let ConnectionSummary { address, session, timeout, outstanding, interest, stats, .. } =
+        connection;
+    let mut line = format!(
+        " /{address}[{interest:x}](queued={outstanding},recved={},sent={}",
+        stats.received, stats.sent
+    );
     if !brief && *session != 0 {
-        line += &format!(",sid=0x{session:x},lop={},est={},to={timeout}", stats.last_operation, stats.established);
+        line += &format!(
+            ",sid=0x{session:x},lop={},est={},to={timeout}",
+            stats.last_operation, stats.established
+        );
         if stats.last_xid >= 0 {
             line += &format!(",lcxid=0x{:x}", stats.last_xid);
         }
@@ -68,14 +75,20 @@ pub(super) fn dump(clients: &Clients, ids: Vec<Id>) -> (String, Option<Box<dyn P
         }
     }
 
-    text += &format!("ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", tree.ephemerals().len());
+    text += &format!(
+        "ephemeral nodes dump:\nSessions with Ephemerals ({}):\n",
+        tree.ephemerals().len()
+    );
     let list = PathList { cursor: PathListCursor::Ephemerals(None), ids };
-    RemainingOutput { list, heading_suffix: ":", footer: connection_expiries }.first_page(clients, text)
+    RemainingOutput { list, heading_suffix: ":", footer: connection_expiries }
+        .first_page(clients, text)
 }
 
 /// Appends the sessions, grouped by expiry time.
 fn expiries(expiries: BTreeMap<Instant, Vec<i64>>, now: Instant, text: &mut String) {
-    let formatted = expiries.into_iter().map(|(at, ids)| (at, ids.into_iter().map(|id| format!("0x{id:x}")).collect()));
+    let formatted = expiries
+        .into_iter()
+        .map(|(at, ids)| (at, ids.into_iter().map(|id| format!("0x{id:x}")).collect()));
     sets(formatted.collect(), now, text);
 }
 
@@ -83,8 +96,13 @@ fn expiries(expiries: BTreeMap<Instant, Vec<i64>>, now: Instant, text: &mut Stri
 fn connection_expiries(clients: &Clients) -> String {
     let now = clients.core().clock().now();
     let mut connection_expiries: BTreeMap<Instant, Vec<String>> = BTreeMap::new();
-    for ConnectionSummary { address, session, idle_deadline, .. } in clients.connections().describe() {
-        connection_expiries.entry(idle_deadline).or_default().push(format!("ip: /{address} sessionId: 0x{session:x}"));
+    for ConnectionSummary { address, session, idle_deadline, .. } in
+        clients.connections().describe()
+    {
+        connection_expiries
+            .entry(idle_deadline)
+            .or_default()
+            .push(format!("ip: /{address} sessionId: 0x{session:x}"));
     }
     let mut text = "Connections dump:\nConnections ".to_owned();
     sets(connection_expiries, now, &mut text);
@@ -108,12 +126,15 @@ fn sets(sets: BTreeMap<Instant, Vec<String>>, now: Instant, text: &mut String) {
 /// `hash`: digests of the tree (Java: `DigestCommand`).
 pub(super) fn hash(clients: &Clients) -> String {
     let tree = clients.core().tree();
-    tree.digest_log().map(|(position, digest)| format!("{:x}: {}\n", position.zxid(), digest as i64)).collect()
+    tree.digest_log()
+        .map(|(position, digest)| format!("{:x}: {}\n", position.zxid(), digest as i64))
+        .collect()
 }
 
 /// `wchs`: watch totals.
 pub(super) fn wchs(clients: &Clients) -> String {
-    let znodes::WatchSummary { watchers, paths, watches } = clients.connections().watches().summary();
+    let znodes::WatchSummary { watchers, paths, watches } =
+        clients.connections().watches().summary();
     format!("{watchers} connections watching {paths} paths\nTotal watches:{watches}\n")
 }
 
@@ -128,7 +149,8 @@ pub(super) fn wchp(clients: &Clients, ids: Vec<Id>) -> (String, Option<Box<dyn P
 }
 
 fn watches(clients: &Clients, list: PathList) -> (String, Option<Box<dyn PagedResponse>>) {
-    RemainingOutput { list, heading_suffix: "", footer: |_| "\n".to_owned() }.first_page(clients, String::new())
+    RemainingOutput { list, heading_suffix: "", footer: |_| "\n".to_owned() }
+        .first_page(clients, String::new())
 }
 
 /// The remaining pages of a response.
@@ -139,8 +161,13 @@ struct RemainingOutput {
 }
 
 impl RemainingOutput {
-    /// Joins `header` and the first page. Java sends up to 8 KiB in one write, and kazoo's `command` reads only once.
-    fn first_page(mut self, clients: &Clients, header: String) -> (String, Option<Box<dyn PagedResponse>>) {
+    /// Joins `header` and the first page. Java sends up to 8 KiB in one write, and kazoo's
+    /// `command` reads only once.
+    fn first_page(
+        mut self,
+        clients: &Clients,
+        header: String,
+    ) -> (String, Option<Box<dyn PagedResponse>>) {
         let (page, has_more) = self.next(clients);
         (header + &page, if has_more { Some(Box::new(self)) } else { None })
     }

@@ -1,4 +1,5 @@
-//! An activity report for diagnosing hangs. Where a Java server dumps its threads on SIGQUIT, this report shows the queues.
+//! An activity report for diagnosing hangs. Where a Java server dumps its threads on SIGQUIT, this
+//! report shows the queues.
 
 use super::{VERSION, mode_name};
 use crate::clients::Clients;
@@ -17,7 +18,8 @@ const DECISIONS_MAX: usize = 10;
 
 /// Renders the human-readable report.
 pub(crate) fn report(clients: &Clients) -> String {
-    [server(clients), log_state(clients), learners(clients), waiting(clients), decisions(clients)].concat()
+    [server(clients), log_state(clients), learners(clients), waiting(clients), decisions(clients)]
+        .concat()
 }
 
 fn server(clients: &Clients) -> String {
@@ -35,7 +37,10 @@ fn server(clients: &Clients) -> String {
     let accepted = protocol.accepted_epoch;
     let current = protocol.current_epoch;
     let round = protocol.round;
-    format!("server {id}, {version}: {mode}{leader}, epoch {current}, accepted {accepted}, round {round}; {serving}\n")
+    format!(
+        "server {id}, {version}: {mode}{leader}, epoch {current}, accepted {accepted}, round \
+         {round}; {serving}\n"
+    )
 }
 
 fn log_state(clients: &Clients) -> String {
@@ -43,12 +48,18 @@ fn log_state(clients: &Clients) -> String {
     let status = core.status();
     let protocol = core.protocol();
     let [last, synced, committed, applied] =
-        [protocol.last, protocol.synced, status.committed, status.applied].map(|position| position.zxid());
+        [protocol.last, protocol.synced, status.committed, status.applied]
+            .map(|position| position.zxid());
     let disk = match protocol.writes_since {
-        Some(since) => format!("disk write in progress for {}", format_elapsed(since, core.clock().now())),
+        Some(since) => {
+            format!("disk write in progress for {}", format_elapsed(since, core.clock().now()))
+        }
         None => "no pending disk writes".to_owned(),
     };
-    format!("log: last 0x{last:x}, synced 0x{synced:x}, committed 0x{committed:x}, applied 0x{applied:x}; {disk}\n")
+    format!(
+        "log: last 0x{last:x}, synced 0x{synced:x}, committed 0x{committed:x}, applied \
+         0x{applied:x}; {disk}\n"
+    )
 }
 
 fn learners(clients: &Clients) -> String {
@@ -56,15 +67,25 @@ fn learners(clients: &Clients) -> String {
     let protocol = core.protocol();
     let mut text = String::new();
     if core.status().role == Role::Leader {
-        text += &format!("uncommitted proposals: {}\n", protocol.outstanding(core.status().committed));
+        text +=
+            &format!("uncommitted proposals: {}\n", protocol.outstanding(core.status().committed));
     }
-    for (id, LearnerStatus { observer, synced, acked, pending_syncs }) in protocol.learners.iter().copied() {
+    for (id, LearnerStatus { observer, synced, acked, pending_syncs }) in
+        protocol.learners.iter().copied()
+    {
         let kind = if observer { "observer" } else { "follower" };
         let state = if synced { "synced" } else { "synchronizing" };
         let acked = acked.zxid();
-        text += &format!("  {kind} {id}: {state}, acknowledged 0x{acked:x}, pending syncs: {pending_syncs}\n");
+        text += &format!(
+            "  {kind} {id}: {state}, acknowledged 0x{acked:x}, pending syncs: {pending_syncs}\n"
+        );
     }
-    for (peer, bytes) in protocol.traffic.iter().map(|link| (link.peer, link.unsent_bytes)).filter(|&(_, bytes)| bytes > 0) {
+    for (peer, bytes) in protocol
+        .traffic
+        .iter()
+        .map(|link| (link.peer, link.unsent_bytes))
+        .filter(|&(_, bytes)| bytes > 0)
+    {
         text += &format!("  to server {peer}: {bytes} bytes queued\n");
     }
     text
@@ -75,8 +96,8 @@ fn waiting(clients: &Clients) -> String {
     let connections = clients.connections();
     let now = core.clock().now();
     let mut text = format!(
-        "clients: {} connections, {} sessions, {} local sessions, {} watches; outstanding requests: {}, pending in the \
-         ensemble: {}\n",
+        "clients: {} connections, {} sessions, {} local sessions, {} watches; outstanding \
+         requests: {}, pending in the ensemble: {}\n",
         connections.len(),
         core.tree().sessions().len(),
         connections.local_sessions().len(),
@@ -84,11 +105,19 @@ fn waiting(clients: &Clients) -> String {
         connections.outstanding(),
         core.status().pending,
     );
-    let mut waiting: Vec<_> = connections.describe().filter_map(|client| Some((client.oldest_pending?, client))).collect();
+    let mut waiting: Vec<_> = connections
+        .describe()
+        .filter_map(|client| Some((client.oldest_pending?, client)))
+        .collect();
     waiting.sort_by_key(|((_, since), client)| (*since, Reverse(client.outstanding)));
-    for ((op, since), ConnectionSummary { address, session, outstanding, .. }) in waiting.into_iter().take(CLIENTS_MAX) {
+    for ((op, since), ConnectionSummary { address, session, outstanding, .. }) in
+        waiting.into_iter().take(CLIENTS_MAX)
+    {
         let age = format_elapsed(since, now);
-        text += &format!("  /{address}, session 0x{session:x}: {outstanding} outstanding, oldest ({op}) waiting for {age}\n");
+        text += &format!(
+            "  /{address}, session 0x{session:x}: {outstanding} outstanding, oldest ({op}) waiting \
+             for {age}\n"
+        );
     }
     text
 }

@@ -9,9 +9,10 @@ use rustix::process::{Resource, getrlimit};
 use std::path::Path;
 use zookeeper_member::PacketSizes;
 
-/// The version string in the format that clients and monitors parse: the compatible ZooKeeper release with its date, and
-/// Quorate's version as a suffix.
-pub(crate) const VERSION: &str = concat!("3.10.0-quorate-", env!("CARGO_PKG_VERSION"), ", built on 2026-11-10 16:55 UTC");
+/// The version string in the format that clients and monitors parse: the compatible ZooKeeper
+/// release with its date, and Quorate's version as a suffix.
+pub(crate) const VERSION: &str =
+    concat!("3.10.0-quorate-", env!("CARGO_PKG_VERSION"), ", built on 2026-11-10 16:55 UTC");
 
 pub(crate) fn mode_name(mode: Mode) -> &'static str {
     match mode {
@@ -44,7 +45,8 @@ pub(crate) fn proposal_sizes(clients: &Clients) -> PacketSizes {
     clients.core().metrics().proposal_sizes
 }
 
-/// Samples the gauges (Java: `ZooKeeperServer.registerMetrics`, `LeaderZooKeeperServer.registerMetrics`).
+/// Samples the gauges (Java: `ZooKeeperServer.registerMetrics`,
+/// `LeaderZooKeeperServer.registerMetrics`).
 pub(crate) fn gauges(clients: &Clients) -> Gauges {
     let core = clients.core();
     let connections = clients.connections();
@@ -70,7 +72,10 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
         ("global_sessions", size(tree.sessions().len())),
         ("local_sessions", size(connections.local_sessions().len())),
         ("open_file_descriptor_count", integer(open_files().unwrap_or(0))),
-        ("max_file_descriptor_count", integer(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))),
+        (
+            "max_file_descriptor_count",
+            integer(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)),
+        ),
         ("connection_drop_probability", GaugeNumber::Float(0.0)),
         ("last_client_response_size", GaugeNumber::Integer(last)),
         ("min_client_response_size", GaugeNumber::Integer(min)),
@@ -84,12 +89,20 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
     ];
 
     if let Some(tls) = core.active_client_tls() {
-        gauges.push(("quorate_client_certificate_expiry_timestamp_seconds", GaugeNumber::Integer(tls.expiry().expires_at())));
+        gauges.push((
+            "quorate_client_certificate_expiry_timestamp_seconds",
+            GaugeNumber::Integer(tls.expiry().expires_at()),
+        ));
     }
     // The admin server presents the same certificate as the peer ports.
     let admin_expiry = core.config().admin_tls.as_ref().map(|tls| tls.expiry().expires_at());
-    if let Some(expiry) = core.config().peer_tls.as_ref().map(|tls| tls.expiry().expires_at()).or(admin_expiry) {
-        gauges.push(("quorate_peer_certificate_expiry_timestamp_seconds", GaugeNumber::Integer(expiry)));
+    if let Some(expiry) =
+        core.config().peer_tls.as_ref().map(|tls| tls.expiry().expires_at()).or(admin_expiry)
+    {
+        gauges.push((
+            "quorate_peer_certificate_expiry_timestamp_seconds",
+            GaugeNumber::Integer(expiry),
+        ));
     }
 
     let mode = core.mode();
@@ -97,7 +110,10 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
         gauges.push(("quorum_size", size(core.protocol().voters.len())));
     }
     if core.protocol().is_observer_master {
-        gauges.push(("synced_observers", size(core.learners().iter().filter(|observer| observer.synced).count())));
+        gauges.push((
+            "synced_observers",
+            size(core.learners().iter().filter(|observer| observer.synced).count()),
+        ));
     }
     if let (Mode::Observer, Some(master)) = (mode, core.status().role.leader(core.config().me())) {
         gauges.push(("observer_master_id", integer(master.0)));
@@ -105,15 +121,26 @@ pub(crate) fn gauges(clients: &Clients) -> Gauges {
 
     if mode == Mode::Leader {
         let learners = core.learners();
-        let synced =
-            |observer: bool| size(learners.iter().filter(|learner| learner.synced && learner.observer == observer).count());
+        let synced = |observer: bool| {
+            size(
+                learners
+                    .iter()
+                    .filter(|learner| learner.synced && learner.observer == observer)
+                    .count(),
+            )
+        };
         let PacketSizes { last, min, max } = proposal_sizes(clients);
         gauges.extend([
             ("learners", size(learners.len())),
             ("synced_followers", synced(false)),
             ("synced_non_voting_followers", GaugeNumber::Integer(0)),
             ("synced_observers", synced(true)),
-            ("pending_syncs", size(core.protocol().learners.iter().map(|(_, learner)| learner.pending_syncs).sum())),
+            (
+                "pending_syncs",
+                size(
+                    core.protocol().learners.iter().map(|(_, learner)| learner.pending_syncs).sum(),
+                ),
+            ),
             ("leader_uptime", integer(clients.serving_millis())),
             ("last_proposal_size", GaugeNumber::Integer(last)),
             ("min_proposal_size", GaugeNumber::Integer(min)),
@@ -135,7 +162,11 @@ pub(crate) fn dir_size(dir: &Path) -> u64 {
 }
 
 /// Calls `render` with the server's current gauges and counters.
-pub(crate) fn with_metrics<T>(clients: &Clients, login: &Login, render: impl FnOnce(&MetricsInput<'_>) -> T) -> T {
+pub(crate) fn with_metrics<T>(
+    clients: &Clients,
+    login: &Login,
+    render: impl FnOnce(&MetricsInput<'_>) -> T,
+) -> T {
     let gauges = gauges(clients);
     let audit = clients.audit().map(|audit| audit.counts()).unwrap_or_default();
     let storage = clients.core().shared.integrity().status();

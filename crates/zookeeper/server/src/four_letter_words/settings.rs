@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 
 /// The snapshot and transaction log directories (Java: `FileTxnSnapLog`).
 pub(crate) fn data_dirs(config: &Config) -> (PathBuf, PathBuf) {
-    let version_dir = |dir: &Path| std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned()).join("version-2");
+    let version_dir =
+        |dir: &Path| std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned()).join("version-2");
     (version_dir(&config.data_dir), version_dir(&config.data_log_dir))
 }
 
@@ -24,11 +25,13 @@ pub(super) fn conf(clients: &Clients) -> String {
     let config = clients.core().config();
     let (data, log) = data_dirs(config);
     let id = if config.is_standalone() { 0 } else { config.id };
-    let port = |address: Option<SocketAddr>| address.map_or(-1, |address| i32::from(address.port()));
+    let port =
+        |address: Option<SocketAddr>| address.map_or(-1, |address| i32::from(address.port()));
 
     let mut text = format!(
-        "clientPort={}\nsecureClientPort={}\ndataDir={}\ndataDirSize={}\ndataLogDir={}\ndataLogSize={}\ntickTime={}\nmaxClientCnxns={}\n\
-         minSessionTimeout={}\nmaxSessionTimeout={}\nclientPortListenBacklog={}\nserverId={id}\n",
+        "clientPort={}\nsecureClientPort={}\ndataDir={}\ndataDirSize={}\ndataLogDir={}\n\
+         dataLogSize={}\ntickTime={}\nmaxClientCnxns={}\nminSessionTimeout={}\n\
+         maxSessionTimeout={}\nclientPortListenBacklog={}\nserverId={id}\n",
         port(clients.core().client_address.get()),
         port(clients.core().secure_client_address.get()),
         data.display(),
@@ -45,10 +48,15 @@ pub(super) fn conf(clients: &Clients) -> String {
     let servers = clients.core().servers();
     if let Some(me) = servers.servers.get(&config.me()) {
         let ports = |select: fn(&zookeeper_wire::config::QuorumAndElectionAddress) -> u16| {
-            me.addresses.iter().map(|address| select(address).to_string()).collect::<Vec<_>>().join("|")
+            me.addresses
+                .iter()
+                .map(|address| select(address).to_string())
+                .collect::<Vec<_>>()
+                .join("|")
         };
         text += &format!(
-            "initLimit={}\nsyncLimit={}\nelectionAlg=3\nelectionPort={}\nquorumPort={}\npeerType={}\nmembership: \n{}",
+            "initLimit={}\nsyncLimit={}\nelectionAlg=3\nelectionPort={}\nquorumPort={}\n\
+             peerType={}\nmembership: \n{}",
             config.init_limit,
             config.sync_limit,
             ports(|address| address.election_port),
@@ -66,9 +74,15 @@ pub(super) fn envi() -> String {
     std::iter::once("Environment:\n".to_owned()).chain(lines).collect()
 }
 
-/// The environment under Java's property names, without the JVM-specific ones (Java: `Environment.list`).
+/// The environment under Java's property names, without the JVM-specific ones (Java:
+/// `Environment.list`).
 pub(crate) fn environment() -> Vec<(&'static str, String)> {
-    let kernel = |file: &str| read_to_string(Path::new("/proc/sys/kernel").join(file)).unwrap_or_default().trim().to_owned();
+    let kernel = |file: &str| {
+        read_to_string(Path::new("/proc/sys/kernel").join(file))
+            .unwrap_or_default()
+            .trim()
+            .to_owned()
+    };
     let env_var = |name: &str| std::env::var(name).unwrap_or_default();
     let dir = std::env::current_dir().map(|dir| dir.display().to_string()).unwrap_or_default();
     let architecture = match std::env::consts::ARCH {

@@ -28,7 +28,8 @@ pub(super) fn srvr(clients: &Clients, with_clients: bool) -> String {
     let tree = core.tree();
     write!(
         text,
-        "Latency min/avg/max: {}/{:?}/{}\nReceived: {}\nSent: {}\nConnections: {}\nOutstanding: {}\nZxid: 0x{:x}\nMode: {}\nNode count: {}\n",
+        "Latency min/avg/max: {}/{:?}/{}\nReceived: {}\nSent: {}\nConnections: {}\nOutstanding: \
+         {}\nZxid: 0x{:x}\nMode: {}\nNode count: {}\n",
         latency.min(),
         latency.mean(),
         latency.max(),

@@ -18,11 +18,14 @@ use znodes::QuotaResource;
 const FILES_AGE_MAX: Duration = Duration::from_secs(3);
 /// Timeout for reading them, after which the previous ones are reported.
 const FILES_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time for which a rejected write marks its quota as full. The usage of a byte quota rarely equals its limit.
+/// Time for which a rejected write marks its quota as full. The usage of a byte quota rarely equals
+/// its limit.
 const REJECTION_WINDOW: Duration = Duration::from_secs(15);
-/// Time for which a write that has timed out is reported. ZooKeeper has no write without effect that could show the recovery.
+/// Time for which a write that has timed out is reported. ZooKeeper has no write without effect
+/// that could show the recovery.
 const WRITE_TIMEOUT_WINDOW: Duration = Duration::from_secs(60);
-/// Time for which a serving server reports a rejected peer. A peer without a leader repeats its vote at least once per minute.
+/// Time for which a serving server reports a rejected peer. A peer without a leader repeats its
+/// vote at least once per minute.
 const SPLIT_WINDOW: Duration = Duration::from_secs(70);
 /// Minimum silence after which a link counts as down.
 const SILENCE_LIMIT_MIN: Duration = Duration::from_secs(2);
@@ -30,21 +33,32 @@ const SILENCE_LIMIT_MIN: Duration = Duration::from_secs(2);
 pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
     let core = clients.core();
     let files = timeout(FILES_TIMEOUT, core.health.files.get(FILES_AGE_MAX)).await.ok();
-    let (disk, certificates) = files.or_else(|| core.health.files.try_get(Duration::MAX)).as_deref().cloned().unwrap_or_default();
+    let (disk, certificates) = files
+        .or_else(|| core.health.files.try_get(Duration::MAX))
+        .as_deref()
+        .cloned()
+        .unwrap_or_default();
 
     update_windows(core);
-    let unresolved_peers = unresolved_peers(disconnected_hosts(core), |peer| peer.0.to_string()).await;
+    let unresolved_peers =
+        unresolved_peers(disconnected_hosts(core), |peer| peer.0.to_string()).await;
     let status = core.status();
     let storage = core.shared.integrity().status();
     let recorders = &core.shared.recorders;
     let (hard_quotas_reached, soft_quotas_exceeded) = count_quotas(core);
     let withdrawal = *clients.withdrawal.borrow();
     let protocol = core.protocol();
-    let split_peers = protocol.split_peers.iter().filter(|(_, at)| !core.serving() || at.elapsed() < SPLIT_WINDOW);
-    let majorities = protocol.previous_configurations.iter().filter(|previous| previous.hierarchy.is_none());
+    let split_peers = protocol
+        .split_peers
+        .iter()
+        .filter(|(_, at)| !core.serving() || at.elapsed() < SPLIT_WINDOW);
+    let majorities =
+        protocol.previous_configurations.iter().filter(|previous| previous.hierarchy.is_none());
 
     MemberFacts {
-        leader: core.serving().then(|| status.leader.map(|leader| leader.0.to_string()).unwrap_or_default()),
+        leader: core
+            .serving()
+            .then(|| status.leader.map(|leader| leader.0.to_string()).unwrap_or_default()),
         term: status.epoch,
         applied: Some(status.applied.zxid()),
         committed_earlier: recorders.committed_earlier(),
@@ -58,10 +72,14 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         is_disk_full: storage.has_reached(SpaceLevel::Low),
         is_suspended: withdrawal == Some(replica::Impairment::DiskFull),
         is_withdrawn: withdrawal.is_some(),
-        has_stalled_writes: status.write_timed_out_at.is_some_and(|at| core.clock().now().since(at) < WRITE_TIMEOUT_WINDOW),
+        has_stalled_writes: status
+            .write_timed_out_at
+            .is_some_and(|at| core.clock().now().since(at) < WRITE_TIMEOUT_WINDOW),
         unbound_ports: recorders.unbound_ports(),
         certificates,
-        reload_failures: monitors(core).flat_map(|(port, files)| ReloadFailure::of_port(port, files.unusable_files())).collect(),
+        reload_failures: monitors(core)
+            .flat_map(|(port, files)| ReloadFailure::of_port(port, files.unusable_files()))
+            .collect(),
         is_at_connection_limit: recorders.clients.is_at_limit(),
         stalled_watchers: recorders.clients.stalled_watchers(),
         is_repairing: storage.repairing,
@@ -72,7 +90,9 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         is_read_only: clients.is_read_only(),
         has_diverged: protocol.has_diverged,
         split_peers: split_peers.map(|(id, _)| id.0.to_string()).collect(),
-        other_memberships: majorities.map(|previous| previous.voters.iter().map(|id| id.0.to_string()).collect()).collect(),
+        other_memberships: majorities
+            .map(|previous| previous.voters.iter().map(|id| id.0.to_string()).collect())
+            .collect(),
         has_unconfirmed_removal: protocol.has_unconfirmed_removal,
         has_digest_mismatch: core.tree().digest_mismatches().0 > 0,
         hard_quotas_reached,
@@ -108,19 +128,26 @@ pub(super) async fn read_files(core: &ReplicaThreadState) -> (Option<DiskSpace>,
     let directories = [config.data_dir.clone(), config.data_log_dir.clone()];
     let monitors = monitors(core);
     let read = move || {
-        let certificates = monitors.flat_map(|(port, expiry)| Certificate::of_port(port, expiry.current()));
+        let certificates =
+            monitors.flat_map(|(port, expiry)| Certificate::of_port(port, expiry.current()));
         (DiskSpace::of(directories), certificates.collect())
     };
     BlockingPool::new(1).run(read).await.unwrap_or_default()
 }
 
-fn monitors(core: &ReplicaThreadState) -> impl Iterator<Item = (&'static str, ExpiryMonitor)> + use<> {
+fn monitors(
+    core: &ReplicaThreadState,
+) -> impl Iterator<Item = (&'static str, ExpiryMonitor)> + use<> {
     let config = core.config();
     let monitors = [
         core.active_client_tls().map(|tls| ("client", tls.expiry().clone())),
         config.peer_tls.as_ref().map(|tls| ("quorum", tls.expiry().clone())),
         // The admin server presents the same certificate as the peer ports.
-        if config.peer_tls.is_some() { None } else { config.admin_tls.as_ref().map(|tls| ("admin", tls.expiry().clone())) },
+        if config.peer_tls.is_some() {
+            None
+        } else {
+            config.admin_tls.as_ref().map(|tls| ("admin", tls.expiry().clone()))
+        },
     ];
     monitors.into_iter().flatten()
 }
@@ -144,30 +171,47 @@ fn links(core: &ReplicaThreadState) -> Vec<LinkFacts> {
     let is_leader = core.serving() && core.status().role == Role::Leader;
     let tls = &core.shared.recorders.tls;
     let is_expected = |id: &&NodeId| {
-        let connects_to_leader = protocol.voters.contains(id) || config.observer_master_port.is_none();
-        **id != config.me() && (received.contains_key(id) || is_leader && connects_to_leader || tls.reason(id.0).is_some())
+        let connects_to_leader =
+            protocol.voters.contains(id) || config.observer_master_port.is_none();
+        **id != config.me()
+            && (received.contains_key(id)
+                || is_leader && connects_to_leader
+                || tls.reason(id.0).is_some())
     };
     let link = |id: &NodeId| {
-        let learner = protocol.learners.iter().find_map(|(other, learner)| (other == id).then_some(learner));
+        let learner =
+            protocol.learners.iter().find_map(|(other, learner)| (other == id).then_some(learner));
         // A leader pings twice per tick, but a learner does not respond while it synchronizes.
         let is_synchronizing = !core.serving() || learner.is_some_and(|learner| !learner.synced);
-        let is_up = received.get(id).is_some_and(|(_, at)| is_synchronizing || at.elapsed() < config.tick.max(SILENCE_LIMIT_MIN));
+        let is_up = received.get(id).is_some_and(|(_, at)| {
+            is_synchronizing || at.elapsed() < config.tick.max(SILENCE_LIMIT_MIN)
+        });
         // The ACK of NEWLEADER names no transaction, and observers send no further ones.
         let acking = learner.filter(|learner| !learner.observer && learner.acked.index > 0);
         let measured = core.shared.recorders.link(id.0).facts(id.0.to_string(), is_up);
         let tls_failure = if is_up { None } else { tls.reason(id.0) };
-        LinkFacts { acknowledged: acking.map(|learner| learner.acked.zxid()), tls_failure, ..measured }
+        LinkFacts {
+            acknowledged: acking.map(|learner| learner.acked.zxid()),
+            tls_failure,
+            ..measured
+        }
     };
     core.servers().servers.keys().filter(is_expected).map(link).collect()
 }
 
-/// The hosts of the peers whose quorum links are down. A server without a leader needs all of its peers.
+/// The hosts of the peers whose quorum links are down. A server without a leader needs all of its
+/// peers.
 fn disconnected_hosts(core: &ReplicaThreadState) -> Vec<(NodeId, String)> {
     let links = links(core);
-    let is_down = |id: NodeId| !core.serving() || links.iter().any(|link| link.peer == id.0.to_string() && !link.is_up);
+    let is_down = |id: NodeId| {
+        !core.serving() || links.iter().any(|link| link.peer == id.0.to_string() && !link.is_up)
+    };
     let ensemble = core.servers();
-    let peers = ensemble.servers.iter().filter(|(id, _)| **id != core.config().me() && is_down(**id));
-    peers.flat_map(|(id, server)| server.addresses.iter().map(|address| (*id, address.host.clone()))).collect()
+    let peers =
+        ensemble.servers.iter().filter(|(id, _)| **id != core.config().me() && is_down(**id));
+    peers
+        .flat_map(|(id, server)| server.addresses.iter().map(|address| (*id, address.host.clone())))
+        .collect()
 }
 
 /// The number of quotas that reject writes, and of others that are exceeded.
@@ -177,10 +221,18 @@ fn count_quotas(core: &ReplicaThreadState) -> (u64, u64) {
     for (path, limits, usage) in core.tree().quota_values() {
         let mut is_full = false;
         let mut is_exceeded = false;
-        for (resource, used) in [(QuotaResource::Count, usage.count()), (QuotaResource::Bytes, usage.bytes())] {
+        for (resource, used) in
+            [(QuotaResource::Count, usage.count()), (QuotaResource::Bytes, usage.bytes())]
+        {
             let limit = limits.limit(resource);
-            let has_rejected = || rejections.get(&(path.to_owned(), resource)).is_some_and(|(earlier, _)| *earlier == limit);
-            is_full |= limit.is_hard && core.config().enforce_quota && (used >= limit.value || has_rejected());
+            let has_rejected = || {
+                rejections
+                    .get(&(path.to_owned(), resource))
+                    .is_some_and(|(earlier, _)| *earlier == limit)
+            };
+            is_full |= limit.is_hard
+                && core.config().enforce_quota
+                && (used >= limit.value || has_rejected());
             is_exceeded |= (0..used).contains(&limit.value);
         }
         counts = (counts.0 + u64::from(is_full), counts.1 + u64::from(is_exceeded && !is_full));

@@ -1,4 +1,5 @@
-//! Process metrics, as Java's Prometheus provider reports them (io.prometheus.client.hotspot.StandardExports).
+//! Process metrics, as Java's Prometheus provider reports them
+//! (io.prometheus.client.hotspot.StandardExports).
 
 use runtime::open_files::{open_files, open_files_max};
 use runtime::process_usage::ProcessUsage;

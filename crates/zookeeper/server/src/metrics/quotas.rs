@@ -1,4 +1,5 @@
-//! Warnings and metrics for quotas. Metrics are summed by namespace, the first component of a path (Java: `QuotaMetricsUtils`).
+//! Warnings and metrics for quotas. Metrics are summed by namespace, the first component of a path
+//! (Java: `QuotaMetricsUtils`).
 
 use super::MemberCounters;
 use consensus::Instant;
@@ -28,8 +29,16 @@ impl QuotaGauges {
     pub(crate) fn sample(tree: &Tree) -> QuotaGauges {
         let mut gauges = QuotaGauges::default();
         for (path, limits, usage) in tree.quota_values() {
-            add(&mut gauges.quota_count_limit_per_namespace, path, limits.limit(QuotaResource::Count).value);
-            add(&mut gauges.quota_bytes_limit_per_namespace, path, limits.limit(QuotaResource::Bytes).value);
+            add(
+                &mut gauges.quota_count_limit_per_namespace,
+                path,
+                limits.limit(QuotaResource::Count).value,
+            );
+            add(
+                &mut gauges.quota_bytes_limit_per_namespace,
+                path,
+                limits.limit(QuotaResource::Bytes).value,
+            );
             add(&mut gauges.quota_count_usage_per_namespace, path, usage.count());
             add(&mut gauges.quota_bytes_usage_per_namespace, path, usage.bytes());
         }
@@ -53,9 +62,16 @@ impl QuotaWarnings {
         }
         for (key @ (path, resource), QuotaViolation { limit, usage, .. }) in violations {
             if self.warned.insert(key.clone()) {
-                let (unit, name) = if *resource == QuotaResource::Count { ("count", "Count") } else { ("bytes", "Byte") };
+                let (unit, name) = if *resource == QuotaResource::Count {
+                    ("count", "Count")
+                } else {
+                    ("bytes", "Byte")
+                };
                 let kind = if limit.is_hard { "hard" } else { "soft" };
-                warn!("Quota exceeded: {path} [current {unit}={usage}, {kind}{name}Limit={}]", limit.value);
+                warn!(
+                    "Quota exceeded: {path} [current {unit}={usage}, {kind}{name}Limit={}]",
+                    limit.value
+                );
             }
         }
     }
@@ -64,8 +80,13 @@ impl QuotaWarnings {
 impl MemberCounters {
     /// Drops the counters of namespaces that no longer have a quota.
     pub(crate) fn retain_quota_namespaces(&mut self, gauges: &QuotaGauges) {
-        for counter in [&mut self.quota_exceeded_error_per_namespace, &mut self.quorate_quota_exceeded_warning_per_namespace] {
-            counter.retain(|namespace, _| gauges.quota_count_limit_per_namespace.contains_key(namespace));
+        for counter in [
+            &mut self.quota_exceeded_error_per_namespace,
+            &mut self.quorate_quota_exceeded_warning_per_namespace,
+        ] {
+            counter.retain(|namespace, _| {
+                gauges.quota_count_limit_per_namespace.contains_key(namespace)
+            });
         }
     }
 
@@ -86,11 +107,14 @@ impl MemberCounters {
     }
 
     fn quota_label_count(&self) -> usize {
-        self.quota_exceeded_error_per_namespace.len() + self.quorate_quota_exceeded_warning_per_namespace.len()
+        self.quota_exceeded_error_per_namespace.len()
+            + self.quorate_quota_exceeded_warning_per_namespace.len()
     }
 }
 
 fn add(values: &mut ByNamespace, path: &str, amount: i64) {
-    let value = values.entry(storage::escape_controls(path.split('/').nth(1).unwrap_or_default(), &[])).or_default();
+    let value = values
+        .entry(storage::escape_controls(path.split('/').nth(1).unwrap_or_default(), &[]))
+        .or_default();
     *value = value.saturating_add(amount);
 }

@@ -21,17 +21,27 @@ pub(super) enum MetricValueByType<'a> {
 
 const QUANTILES: [(&str, f64); 4] = [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)];
 
-/// Java's Prometheus provider exports the median even for a basic summary (`PrometheusMetricsProvider.PrometheusSummary`).
+/// Java's Prometheus provider exports the median even for a basic summary
+/// (`PrometheusMetricsProvider.PrometheusSummary`).
 const BASIC_QUANTILES: &[f64] = &[0.5];
 const ADVANCED_QUANTILES: &[f64] = &[0.5, 0.9, 0.99];
 
-/// Expands a metric into `mntr` pairs (Java: `AvgMinMaxCounter.values`, `AvgMinMaxPercentileCounter.values`).
-pub(super) fn flatten(name: &str, value: MetricValueByType<'_>, lines: &mut Vec<(String, GaugeNumber)>) {
+/// Expands a metric into `mntr` pairs (Java: `AvgMinMaxCounter.values`,
+/// `AvgMinMaxPercentileCounter.values`).
+pub(super) fn flatten(
+    name: &str,
+    value: MetricValueByType<'_>,
+    lines: &mut Vec<(String, GaugeNumber)>,
+) {
     match value {
         MetricValueByType::Gauge(gauge) => lines.push((name.to_owned(), gauge)),
         MetricValueByType::Counter(count) => lines.push((name.to_owned(), integer(count))),
         MetricValueByType::GaugeSet(values) | MetricValueByType::CounterSet(values) => {
-            lines.extend(values.iter().map(|(key, &value)| (format!("{key}_{name}"), GaugeNumber::Integer(value))));
+            lines.extend(
+                values
+                    .iter()
+                    .map(|(key, &value)| (format!("{key}_{name}"), GaugeNumber::Integer(value))),
+            );
         }
         MetricValueByType::Summary(distribution) => {
             let summary = distribution.summary();
@@ -43,7 +53,11 @@ pub(super) fn flatten(name: &str, value: MetricValueByType<'_>, lines: &mut Vec<
         }
         MetricValueByType::SummarySet(namespaces) => {
             for (key, distribution) in namespaces.iter() {
-                flatten(&format!("{}_{name}", escape_controls(key, &[])), MetricValueByType::Summary(distribution), lines);
+                flatten(
+                    &format!("{}_{name}", escape_controls(key, &[])),
+                    MetricValueByType::Summary(distribution),
+                    lines,
+                );
             }
         }
         MetricValueByType::Distribution(distribution) => {
@@ -59,22 +73,37 @@ fn integer(value: u64) -> GaugeNumber {
     GaugeNumber::Integer(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
-/// Renders the Prometheus text format. Counters have no `_total` suffix, to match ZooKeeper's provider and existing dashboards.
+/// Renders the Prometheus text format. Counters have no `_total` suffix, to match ZooKeeper's
+/// provider and existing dashboards.
 pub(super) fn prometheus(metrics: &MetricsInput<'_>) -> String {
     let mut text = String::new();
     metrics.for_each(&mut |name, value| match value {
-        MetricValueByType::Gauge(gauge) => put(&mut text, format_args!("# TYPE {name} gauge\n{name} {gauge}\n")),
-        MetricValueByType::Counter(count) => put(&mut text, format_args!("# TYPE {name} counter\n{name} {count}\n")),
+        MetricValueByType::Gauge(gauge) => {
+            put(&mut text, format_args!("# TYPE {name} gauge\n{name} {gauge}\n"))
+        }
+        MetricValueByType::Counter(count) => {
+            put(&mut text, format_args!("# TYPE {name} counter\n{name} {count}\n"))
+        }
         MetricValueByType::GaugeSet(values) => labeled(&mut text, name, "gauge", values),
         MetricValueByType::CounterSet(values) => labeled(&mut text, name, "counter", values),
-        MetricValueByType::Summary(distribution) => summary(&mut text, name, distribution, BASIC_QUANTILES),
+        MetricValueByType::Summary(distribution) => {
+            summary(&mut text, name, distribution, BASIC_QUANTILES)
+        }
         MetricValueByType::SummarySet(namespaces) => {
             put(&mut text, format_args!("# TYPE {name} summary\n"));
             for (key, distribution) in namespaces.iter() {
-                summary_samples(&mut text, name, Some(&key_label(&escape_controls(key, &[]))), distribution, BASIC_QUANTILES);
+                summary_samples(
+                    &mut text,
+                    name,
+                    Some(&key_label(&escape_controls(key, &[]))),
+                    distribution,
+                    BASIC_QUANTILES,
+                );
             }
         }
-        MetricValueByType::Distribution(distribution) => summary(&mut text, name, distribution, ADVANCED_QUANTILES),
+        MetricValueByType::Distribution(distribution) => {
+            summary(&mut text, name, distribution, ADVANCED_QUANTILES)
+        }
     });
     text
 }
@@ -95,17 +124,31 @@ fn summary(text: &mut String, name: &str, distribution: &Distribution, quantiles
     summary_samples(text, name, None, distribution, quantiles);
 }
 
-fn summary_samples(text: &mut String, name: &str, label: Option<&str>, distribution: &Distribution, quantiles: &[f64]) {
+fn summary_samples(
+    text: &mut String,
+    name: &str,
+    label: Option<&str>,
+    distribution: &Distribution,
+    quantiles: &[f64],
+) {
     let summary = distribution.summary();
     let first_label = label.map(|label| format!("{label},")).unwrap_or_default();
     for &quantile in quantiles {
         // Quantiles of an empty summary are undefined.
-        let value = if summary.count() == 0 { f64::NAN } else { distribution.quantile(quantile) as f64 };
+        let value =
+            if summary.count() == 0 { f64::NAN } else { distribution.quantile(quantile) as f64 };
         put(text, format_args!("{name}{{{first_label}quantile=\"{quantile}\"}} {value}\n"));
     }
 
     let labels = label.map(|label| format!("{{{label}}}")).unwrap_or_default();
-    put(text, format_args!("{name}_count{labels} {}\n{name}_sum{labels} {}\n", summary.count(), summary.sum()));
+    put(
+        text,
+        format_args!(
+            "{name}_count{labels} {}\n{name}_sum{labels} {}\n",
+            summary.count(),
+            summary.sum()
+        ),
+    );
 }
 
 fn put(text: &mut String, line: fmt::Arguments<'_>) {
@@ -128,7 +171,11 @@ mod tests {
     use super::*;
     use zookeeper_member::MntrCounters;
 
-    fn input<'a>(gauges: Gauges, client_counters: &'a MntrCounters, member_counters: &'a MemberCounters) -> MetricsInput<'a> {
+    fn input<'a>(
+        gauges: Gauges,
+        client_counters: &'a MntrCounters,
+        member_counters: &'a MemberCounters,
+    ) -> MetricsInput<'a> {
         MetricsInput {
             gauges,
             quotas: QuotaGauges::default(),
@@ -147,9 +194,14 @@ mod tests {
         client_counters.readlatency.add(3);
         member_counters.fsynctime.add(2);
         member_counters.fsynctime.add(3);
-        let gauges = vec![("znode_count", GaugeNumber::Integer(5)), ("avg_latency", GaugeNumber::Float(0.0))];
+        let gauges = vec![
+            ("znode_count", GaugeNumber::Integer(5)),
+            ("avg_latency", GaugeNumber::Float(0.0)),
+        ];
         let lines = input(gauges, &client_counters, &member_counters).flat();
-        let value = |key: &str| lines.iter().find(|(name, _)| name == key).map(|(_, value)| value.to_string());
+        let value = |key: &str| {
+            lines.iter().find(|(name, _)| name == key).map(|(_, value)| value.to_string())
+        };
         assert_eq!(value("znode_count").as_deref(), Some("5"));
         assert_eq!(value("avg_latency").as_deref(), Some("0.0"));
         assert_eq!(value("avg_fsynctime").as_deref(), Some("2.5"));

@@ -16,8 +16,14 @@ pub(crate) struct MetricsTransitionTracker {
 }
 
 impl MetricsTransitionTracker {
-    /// Records a role change. If it ends an election, returns the election's duration in milliseconds.
-    pub(crate) fn on_role(&mut self, metrics: &mut MemberCounters, now: Instant, role: Role) -> Option<u64> {
+    /// Records a role change. If it ends an election, returns the election's duration in
+    /// milliseconds.
+    pub(crate) fn on_role(
+        &mut self,
+        metrics: &mut MemberCounters,
+        now: Instant,
+        role: Role,
+    ) -> Option<u64> {
         let is_looking = |role: Role| matches!(role, Role::Candidate | Role::PreCandidate);
         let mut elapsed = None;
         if is_looking(role) && !self.role.is_some_and(is_looking) {
@@ -31,8 +37,15 @@ impl MetricsTransitionTracker {
         elapsed
     }
 
-    /// Called when the server starts or stops serving, and when a member of an ensemble starts (Java: `QuorumPeer.setZabState`).
-    pub(crate) fn on_serving(&mut self, metrics: &mut MemberCounters, now: Instant, role: Role, serving: bool) {
+    /// Called when the server starts or stops serving, and when a member of an ensemble starts
+    /// (Java: `QuorumPeer.setZabState`).
+    pub(crate) fn on_serving(
+        &mut self,
+        metrics: &mut MemberCounters,
+        now: Instant,
+        role: Role,
+        serving: bool,
+    ) {
         self.is_serving = serving;
         if !serving {
             self.unavailable_since.get_or_insert(now);
@@ -56,7 +69,12 @@ impl MetricsTransitionTracker {
     }
 
     /// Records an fsync that covered `count` writes.
-    pub(crate) fn on_synced(&mut self, metrics: &mut MemberCounters, elapsed: Duration, count: usize) {
+    pub(crate) fn on_synced(
+        &mut self,
+        metrics: &mut MemberCounters,
+        elapsed: Duration,
+        count: usize,
+    ) {
         metrics.fsynctime.add(millis(elapsed));
         metrics.sync_processor_batch_size.add(count as u64);
     }
@@ -71,14 +89,22 @@ impl MetricsTransitionTracker {
         }
     }
 
-    /// Counts the commits up to `applied`. Entries applied before serving are replayed history and are not counted.
-    pub(crate) fn on_applied(&mut self, metrics: &mut MemberCounters, role: Role, applied: Position) {
+    /// Counts the commits up to `applied`. Entries applied before serving are replayed history and
+    /// are not counted.
+    pub(crate) fn on_applied(
+        &mut self,
+        metrics: &mut MemberCounters,
+        role: Role,
+        applied: Position,
+    ) {
         let before = std::mem::replace(&mut self.applied, applied);
         let from = if before.epoch == applied.epoch { before.index } else { 0 };
         let count = applied.index.saturating_sub(from);
         match self.is_serving.then_some(role) {
             Some(Role::Leader) => metrics.commit_count += count,
-            Some(Role::Follower { .. } | Role::Learner { .. }) => metrics.learner_commit_received_count += count,
+            Some(Role::Follower { .. } | Role::Learner { .. }) => {
+                metrics.learner_commit_received_count += count
+            }
             _ => {}
         }
     }
@@ -104,7 +130,11 @@ mod tests {
         tracker.on_role(&mut metrics, at(200), Role::Follower { leader: Some(NodeId(1)) });
         tracker.on_serving(&mut metrics, at(250), Role::Follower { leader: Some(NodeId(1)) }, true);
         assert_eq!(
-            (metrics.looking_count, metrics.election_time.summary().sum(), metrics.unavailable_time.summary().sum()),
+            (
+                metrics.looking_count,
+                metrics.election_time.summary().sum(),
+                metrics.unavailable_time.summary().sum()
+            ),
             (1, 200, 250)
         );
     }

@@ -1,15 +1,15 @@
 //! TLS for client, peer and admin connections.
 //!
-//! A port can accept both TLS and plaintext, so that TLS can be enabled without downtime (Java: port unification). The first byte
-//! identifies a TLS handshake unambiguously.
+//! A port can accept both TLS and plaintext, so that TLS can be enabled without downtime (Java:
+//! port unification). The first byte identifies a TLS handshake unambiguously.
 
 use crate::net::socket::ClientOrPeerSocket;
 use std::io::{Error, ErrorKind, Result};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tls::{
-    Acceptor, AllowedNames, ClientTrust, Connector, EncryptedSocket, HandshakeThread, KnownPeers, Settings, Stream,
-    TlsSetupError, VerifiedPeerCertificate,
+    Acceptor, AllowedNames, ClientTrust, Connector, EncryptedSocket, HandshakeThread, KnownPeers,
+    Settings, Stream, TlsSetupError, VerifiedPeerCertificate,
 };
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -71,13 +71,18 @@ impl PeerTls {
     }
 
     /// Loads the certificates for incoming and for outgoing connections.
-    pub fn new(incoming: Settings, outgoing: Settings, options: PeerTlsOptions) -> std::result::Result<PeerTls, TlsSetupError> {
+    pub fn new(
+        incoming: Settings,
+        outgoing: Settings,
+        options: PeerTlsOptions,
+    ) -> std::result::Result<PeerTls, TlsSetupError> {
         let allowed_hosts = match &incoming.allowed {
             AllowedNames::Hosts(hosts) => hosts.clone(),
             AllowedNames::Any | AllowedNames::CommonNames(_) => Vec::new(),
         };
         let known_peers = KnownPeers::default();
-        let with_peers = |settings: Settings| Settings { known_peers: Some(known_peers.clone()), ..settings };
+        let with_peers =
+            |settings: Settings| Settings { known_peers: Some(known_peers.clone()), ..settings };
 
         let thread = start_handshake_thread("tls-servers")?;
         let connector = Connector::new(with_peers(outgoing), Some(thread.clone()))?;
@@ -95,31 +100,48 @@ impl PeerTls {
         self.acceptor.expiry()
     }
 
-    /// Performs the TLS handshake, if enabled, on an outgoing connection to the peer at `endpoints`.
-    pub(crate) async fn connect(&self, socket: TcpStream, endpoints: &[HostPort]) -> Result<ClientOrPeerSocket> {
+    /// Performs the TLS handshake, if enabled, on an outgoing connection to the peer at
+    /// `endpoints`.
+    pub(crate) async fn connect(
+        &self,
+        socket: TcpStream,
+        endpoints: &[HostPort],
+    ) -> Result<ClientOrPeerSocket> {
         if !self.options.outbound_tls {
             return Ok(ClientOrPeerSocket::Plain(socket));
         }
         let hosts: Vec<&str> = endpoints.iter().map(|endpoint| endpoint.host.as_str()).collect();
-        let tls_stream = self.connector.secure(socket, self.options.verify_hostnames.then_some(&hosts)).await?;
+        let tls_stream =
+            self.connector.secure(socket, self.options.verify_hostnames.then_some(&hosts)).await?;
         Ok(ClientOrPeerSocket::secure(tls_stream))
     }
 
     /// Performs the TLS handshake on an incoming connection, or accepts plaintext if allowed.
-    pub(crate) async fn accept(&self, socket: TcpStream, from: SocketAddr) -> Result<ClientOrPeerSocket> {
+    pub(crate) async fn accept(
+        &self,
+        socket: TcpStream,
+        from: SocketAddr,
+    ) -> Result<ClientOrPeerSocket> {
         if self.options.is_optional && !is_tls_handshake(&socket).await? {
             return Ok(ClientOrPeerSocket::Plain(socket));
         }
         let tls_stream = self.acceptor.secure(socket, from.ip()).await;
-        let (tls_stream, _) = tls_stream.map_err(|error| Error::new(ErrorKind::PermissionDenied, error))?;
+        let (tls_stream, _) =
+            tls_stream.map_err(|error| Error::new(ErrorKind::PermissionDenied, error))?;
         Ok(ClientOrPeerSocket::secure(tls_stream))
     }
 }
 
 impl ClientTls {
     /// Loads the certificates.
-    pub fn new(settings: Settings, port_unification: bool) -> std::result::Result<ClientTls, TlsSetupError> {
-        Ok(ClientTls { acceptor: Acceptor::new(settings, start_handshake_thread("tls-clients")?)?, port_unification })
+    pub fn new(
+        settings: Settings,
+        port_unification: bool,
+    ) -> std::result::Result<ClientTls, TlsSetupError> {
+        Ok(ClientTls {
+            acceptor: Acceptor::new(settings, start_handshake_thread("tls-clients")?)?,
+            port_unification,
+        })
     }
 
     pub(crate) fn expiry(&self) -> &tls::ExpiryMonitor {
@@ -130,7 +152,8 @@ impl ClientTls {
         self.acceptor.requires_certificate()
     }
 
-    /// Performs the TLS handshake, or accepts plaintext if `is_optional`. Also returns the client's certificate, if any.
+    /// Performs the TLS handshake, or accepts plaintext if `is_optional`. Also returns the client's
+    /// certificate, if any.
     pub(crate) async fn accept(
         &self,
         socket: TcpStream,
@@ -142,8 +165,9 @@ impl ClientTls {
                 return Ok((ClientStream::Plain(socket), None));
             }
             let (tls_stream, certificate) = self.acceptor.secure(socket, from.ip()).await?;
-            // kazoo and the C client read one frame whenever the socket is readable, so a second frame in a record would wait in
-            // their TLS library until more data arrives. The text of a four-letter word passes as the start of one huge frame.
+            // kazoo and the C client read one frame whenever the socket is readable, so a second
+            // frame in a record would wait in their TLS library until more data arrives. The text
+            // of a four-letter word passes as the start of one huge frame.
             tls_stream.align_records_with_frames();
             Ok((ClientStream::Secure(Box::new(tls_stream)), certificate))
         };
@@ -152,21 +176,31 @@ impl ClientTls {
 }
 
 impl AdminTls {
-    /// Loads the certificates. A caller has an `x509` identity only if `x509_trust` also accepts its certificate.
+    /// Loads the certificates. A caller has an `x509` identity only if `x509_trust` also accepts
+    /// its certificate.
     pub fn new(
         settings: Settings,
         x509_trust: Option<ClientTrust>,
         is_optional: bool,
     ) -> std::result::Result<AdminTls, TlsSetupError> {
-        Ok(AdminTls { acceptor: Acceptor::new(settings, start_handshake_thread("tls-admin")?)?, x509_trust, is_optional })
+        Ok(AdminTls {
+            acceptor: Acceptor::new(settings, start_handshake_thread("tls-admin")?)?,
+            x509_trust,
+            is_optional,
+        })
     }
 
     pub(crate) fn expiry(&self) -> &tls::ExpiryMonitor {
         self.acceptor.expiry()
     }
 
-    /// Performs the TLS handshake, or accepts plaintext if allowed. Also returns the certificate that identifies the caller.
-    pub(crate) async fn accept(&self, socket: TcpStream, from: SocketAddr) -> Result<(Stream, Option<VerifiedPeerCertificate>)> {
+    /// Performs the TLS handshake, or accepts plaintext if allowed. Also returns the certificate
+    /// that identifies the caller.
+    pub(crate) async fn accept(
+        &self,
+        socket: TcpStream,
+        from: SocketAddr,
+    ) -> Result<(Stream, Option<VerifiedPeerCertificate>)> {
         let accept = async {
             if self.is_optional && !is_tls_handshake(&socket).await? {
                 return Ok((Stream::plain(socket), None));
@@ -179,17 +213,22 @@ impl AdminTls {
 
 /// Whether a failed handshake looks like a port probe, which connects and sends nothing.
 pub(crate) fn is_port_probe(error: &Error) -> bool {
-    matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::TimedOut | ErrorKind::UnexpectedEof)
+    matches!(
+        error.kind(),
+        ErrorKind::ConnectionReset | ErrorKind::TimedOut | ErrorKind::UnexpectedEof
+    )
 }
 
-/// Whether the host of a `server.N` line stands for all local addresses, and so identifies no server.
+/// Whether the host of a `server.N` line stands for all local addresses, and so identifies no
+/// server.
 pub(crate) fn is_wildcard(host: &str) -> bool {
     HostPort { host: host.to_owned(), port: 0 }.is_wildcard()
 }
 
 fn start_handshake_thread(name: &str) -> std::result::Result<HandshakeThread, TlsSetupError> {
-    HandshakeThread::start(name)
-        .map_err(|error| TlsSetupError::Settings(format!("failed to start the TLS handshake thread: {error}")))
+    HandshakeThread::start(name).map_err(|error| {
+        TlsSetupError::Settings(format!("failed to start the TLS handshake thread: {error}"))
+    })
 }
 
 /// Peeks at the first byte without consuming it.

@@ -1,7 +1,8 @@
 //! A port that a `reconfig` can move while the server runs. Established connections stay open.
 //!
-//! The membership is already committed, so an address that cannot be bound must not stop the server: only a running ensemble can
-//! take the change back. The server stays at its previous address, and keeps trying the new one.
+//! The membership is already committed, so an address that cannot be bound must not stop the
+//! server: only a running ensemble can take the change back. The server stays at its previous
+//! address, and keeps trying the new one.
 
 use super::address::{ATTEMPTS_PER_WARNING, BIND_RETRY_INTERVAL, ReservedPort, local_addresses};
 use crate::error::StartError;
@@ -18,8 +19,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, info};
 use zookeeper_wire::config::HostPort;
 
-/// Time for which the previous address is released if the new one is in use. Two ports may be exchanging their addresses, and
-/// the other one retries within this time.
+/// Time for which the previous address is released if the new one is in use. Two ports may be
+/// exchanging their addresses, and the other one retries within this time.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Interval between attempts during an exchange.
 const EXCHANGE_RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -52,8 +53,13 @@ impl MovablePort {
         self.tasks.insert(normalize(address), (self.serve)(listener));
     }
 
-    /// Moves the port whenever `endpoints` changes. A port without listeners first binds the current endpoints.
-    pub(crate) async fn follow(mut self, mut endpoints: watch::Receiver<Vec<HostPort>>, recorders: Recorders) {
+    /// Moves the port whenever `endpoints` changes. A port without listeners first binds the
+    /// current endpoints.
+    pub(crate) async fn follow(
+        mut self,
+        mut endpoints: watch::Receiver<Vec<HostPort>>,
+        recorders: Recorders,
+    ) {
         if self.tasks.is_empty() {
             endpoints.mark_changed();
         }
@@ -77,7 +83,8 @@ impl MovablePort {
         }
     }
 
-    /// Like [`Self::move_to`], but also succeeds if the new address is held by a port that waits for the previous one.
+    /// Like [`Self::move_to`], but also succeeds if the new address is held by a port that waits
+    /// for the previous one.
     async fn move_or_exchange(&mut self, target: &[HostPort]) -> Result<(), StartError> {
         let mut result = self.move_to(target).await;
         if !result.as_ref().is_err_and(is_in_use) {
@@ -98,7 +105,8 @@ impl MovablePort {
         result
     }
 
-    /// Listens on as many of the endpoints as possible. Closes the other listeners only if all succeed.
+    /// Listens on as many of the endpoints as possible. Closes the other listeners only if all
+    /// succeed.
     async fn move_to(&mut self, target: &[HostPort]) -> Result<(), StartError> {
         let mut addresses = Vec::new();
         let mut result = Ok(());
@@ -148,8 +156,8 @@ impl MovablePort {
         // The first words are Java's.
         error!(
             ?listening,
-            "Error reconfiguring {} port: {error}. The server keeps running and retries: make the address available, or change it \
-             with another reconfig",
+            "Error reconfiguring {} port: {error}. The server keeps running and retries: make the \
+             address available, or change it with another reconfig",
             self.name
         );
     }
@@ -161,5 +169,9 @@ fn is_in_use(error: &StartError) -> bool {
 
 /// Both wildcards bind the same dual-stack socket.
 fn normalize(address: SocketAddr) -> SocketAddr {
-    if address.ip().is_unspecified() { (Ipv4Addr::UNSPECIFIED, address.port()).into() } else { address }
+    if address.ip().is_unspecified() {
+        (Ipv4Addr::UNSPECIFIED, address.port()).into()
+    } else {
+        address
+    }
 }

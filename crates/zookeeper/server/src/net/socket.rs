@@ -63,7 +63,9 @@ impl ClientOrPeerSocket {
     pub(crate) fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             ClientOrPeerSocket::Plain(socket) => socket.try_write(bytes),
-            ClientOrPeerSocket::Secure(secure) => secure.0.try_write_vectored(&[IoSlice::new(bytes)]),
+            ClientOrPeerSocket::Secure(secure) => {
+                secure.0.try_write_vectored(&[IoSlice::new(bytes)])
+            }
         }
     }
 
@@ -84,14 +86,20 @@ impl ClientOrPeerSocket {
     pub(crate) fn shutdown_write(&self) {
         match self {
             // Ignore the error: the other side may have closed already.
-            ClientOrPeerSocket::Plain(socket) => drop(rustix::net::shutdown(socket, rustix::net::Shutdown::Write)),
+            ClientOrPeerSocket::Plain(socket) => {
+                drop(rustix::net::shutdown(socket, rustix::net::Shutdown::Write))
+            }
             ClientOrPeerSocket::Secure(secure) => secure.0.shutdown_write(),
         }
     }
 }
 
 impl AsyncRead for &ClientOrPeerSocket {
-    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         loop {
             ready!(self.poll_read_ready(context))?;
             match self.try_read(buffer.initialize_unfilled()) {
@@ -107,7 +115,11 @@ impl AsyncRead for &ClientOrPeerSocket {
 }
 
 impl AsyncWrite for &ClientOrPeerSocket {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         loop {
             ready!(self.poll_write_ready(context))?;
             match self.try_write(bytes) {

@@ -1,14 +1,16 @@
 //! The election port (3888), where servers exchange their votes (`QuorumCnxManager`).
 //!
-//! Each pair of servers shares one connection, opened by the server with the higher id (`init` is the `InitialMessage`):
+//! Each pair of servers shares one connection, opened by the server with the higher id (`init` is
+//! the `InitialMessage`):
 //!
 //! ```text
 //!   1 sends to 3:   1 ── init ──▶ 3, closed     1 ◀── init ── 3 connects back     1 ◀─── votes ───▶ 3
 //!   3 sends to 1:   3 ── init ──▶ 1             1 ◀─── votes ───▶ 3
 //! ```
 //!
-//! Only the newest vote is queued for each peer. If none is queued when a connection is established, the last one is resent,
-//! because it may have been lost with the previous connection. A poll is queued separately, so that it never replaces a vote.
+//! Only the newest vote is queued for each peer. If none is queued when a connection is
+//! established, the last one is resent, because it may have been lost with the previous connection.
+//! A poll is queued separately, so that it never replaces a vote.
 
 mod claims;
 mod connection;
@@ -55,7 +57,8 @@ use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server};
 
 /// Maximum number of concurrent peers that are not in the configuration.
 const UNCONFIGURED_PEERS_MAX: usize = 32;
-/// Initial redial delay, doubled on each attempt. It is short so that a starting peer is found quickly.
+/// Initial redial delay, doubled on each attempt. It is short so that a starting peer is found
+/// quickly.
 const REDIAL_DELAY_MIN: Duration = Duration::from_millis(25);
 /// Maximum number of redials per notification.
 const REDIALS_MAX: u32 = 8;
@@ -72,7 +75,8 @@ pub(crate) struct ElectionTransport {
     configuration: RefCell<Bytes>,
     /// Also sent with each notification.
     priority: Cell<PriorityAnnouncement>,
-    /// Added when a notification is sent, because a peer that has restarted needs the present state.
+    /// Added when a notification is sent, because a peer that has restarted needs the present
+    /// state.
     report: RefCell<Option<PeerReport>>,
     connect_timeout: Duration,
     handshake_timeout: Duration,
@@ -84,8 +88,8 @@ pub(crate) struct ElectionTransport {
     panic_watch: PanicWatch,
     reports: Arc<ReportExchange>,
     peers: RefCell<SmallMap<i64, Peer>>,
-    /// The local address of the last connection to each peer. Detects self-connections, because this server may have taken over a
-    /// former peer's address.
+    /// The local address of the last connection to each peer. Detects self-connections, because
+    /// this server may have taken over a former peer's address.
     local_addresses: RefCell<SmallMap<i64, SocketAddr>>,
 }
 
@@ -93,9 +97,11 @@ pub(crate) struct ElectionTransport {
 struct Peer {
     /// Empty if the peer is not configured and has not advertised an address.
     endpoints: Vec<HostPort>,
-    /// The peer's last source address, if it is not in `endpoints`. The peer may have moved without this server knowing yet.
+    /// The peer's last source address, if it is not in `endpoints`. The peer may have moved without
+    /// this server knowing yet.
     source_endpoint: Option<HostPort>,
-    /// Whether to try `source_endpoint` first. Each stranger reverses the order, because it hides the other addresses.
+    /// Whether to try `source_endpoint` first. Each stranger reverses the order, because it hides
+    /// the other addresses.
     prefers_source: bool,
     configured: bool,
     /// The next vote to send.
@@ -107,7 +113,8 @@ struct Peer {
     /// The dial task, until its TCP connection is established.
     connecting: Option<AbortHandle>,
     dial_back: DialBackWait,
-    /// Number of redials since the last stable connection, or the last notification that found no connection.
+    /// Number of redials since the last stable connection, or the last notification that found no
+    /// connection.
     redials: u32,
     redial_scheduled: bool,
     /// Whether the warning about an outdated release was logged.
@@ -126,7 +133,8 @@ impl Peer {
     }
 }
 
-/// A notification and the state that it was made in. The claim is added when it is sent, because an earlier one may say less.
+/// A notification and the state that it was made in. The claim is added when it is sent, because an
+/// earlier one may say less.
 #[derive(Clone)]
 struct Outgoing {
     notification: Notification,
@@ -149,20 +157,31 @@ impl ElectionTransport {
         panic_watch: PanicWatch,
         reports: Arc<ReportExchange>,
     ) -> Rc<ElectionTransport> {
-        let endpoints = |server: &Server| server.addresses.iter().map(QuorumAndElectionAddress::election).collect::<Vec<_>>();
+        let endpoints = |server: &Server| {
+            server.addresses.iter().map(QuorumAndElectionAddress::election).collect::<Vec<_>>()
+        };
         let others = memberships.servers().filter(|&(id, _)| id != config.me());
         // Configured ids are validated to fit a Java `long`.
-        let peers =
-            others.map(|(id, server)| (id.0 as i64, Peer { endpoints: endpoints(&server), configured: true, ..Peer::default() }));
+        let peers = others.map(|(id, server)| {
+            (
+                id.0 as i64,
+                Peer { endpoints: endpoints(&server), configured: true, ..Peer::default() },
+            )
+        });
 
         config.peer_tls.iter().for_each(|tls| tls.set_hosts(memberships.hosts()));
-        config.peer_logins.iter().for_each(|logins| logins.update_memberships(config.me(), memberships));
+        config
+            .peer_logins
+            .iter()
+            .for_each(|logins| logins.update_memberships(config.me(), memberships));
         identities.borrow_mut().update_memberships(memberships);
 
         Rc::new(ElectionTransport {
             me: config.id as i64,
             identities,
-            address: RefCell::new(config.own_server().and_then(|server| endpoints(server).into_iter().next())),
+            address: RefCell::new(
+                config.own_server().and_then(|server| endpoints(server).into_iter().next()),
+            ),
             configuration: RefCell::new(memberships.encode()),
             priority: Cell::new(PriorityAnnouncement::not_ready(config.leader_priority)),
             report: RefCell::default(),
@@ -179,7 +198,8 @@ impl ElectionTransport {
         })
     }
 
-    /// Applies changed memberships. They are sent with each notification, and their servers take part in elections.
+    /// Applies changed memberships. They are sent with each notification, and their servers take
+    /// part in elections.
     pub(crate) fn update_memberships(&self, memberships: &Memberships) {
         *self.configuration.borrow_mut() = memberships.encode();
         self.identities.borrow_mut().update_memberships(memberships);
@@ -188,12 +208,17 @@ impl ElectionTransport {
         let mut peers = self.peers.borrow_mut();
         for (id, server) in memberships.servers().filter(|(id, _)| id.0 as i64 != self.me) {
             let peer = peers.get_or_default(id.0 as i64);
-            let endpoints: Vec<HostPort> = server.addresses.iter().map(QuorumAndElectionAddress::election).collect();
+            let endpoints: Vec<HostPort> =
+                server.addresses.iter().map(QuorumAndElectionAddress::election).collect();
             if peer.configured {
                 peer.endpoints = endpoints;
             } else {
-                // Drop the connection: the peer's votes on it were ignored while it was unconfigured.
-                let previous = std::mem::replace(peer, Peer { endpoints, configured: true, ..Peer::default() });
+                // Drop the connection: the peer's votes on it were ignored while it was
+                // unconfigured.
+                let previous = std::mem::replace(
+                    peer,
+                    Peer { endpoints, configured: true, ..Peer::default() },
+                );
                 if let Some(connection) = previous.connection {
                     connection.task.abort();
                 }
@@ -201,11 +226,14 @@ impl ElectionTransport {
         }
     }
 
-    /// Gives the queued and the last notifications the latest memberships. A removed server that returns would otherwise be told
-    /// that this server still requires it.
+    /// Gives the queued and the last notifications the latest memberships. A removed server that
+    /// returns would otherwise be told that this server still requires it.
     pub(crate) fn refresh_notifications(&self) {
         for peer in self.peers.borrow_mut().values_mut() {
-            for outgoing in [&mut peer.pending, &mut peer.pending_poll, &mut peer.last_sent].into_iter().flatten() {
+            for outgoing in [&mut peer.pending, &mut peer.pending_poll, &mut peer.last_sent]
+                .into_iter()
+                .flatten()
+            {
                 outgoing.configuration = self.configuration.borrow().clone();
             }
         }
@@ -225,7 +253,10 @@ impl ElectionTransport {
     }
 
     /// Accepts connections until the returned task is aborted.
-    pub(crate) fn open(self: &Rc<ElectionTransport>, listener: TcpListener) -> tokio::task::JoinHandle<()> {
+    pub(crate) fn open(
+        self: &Rc<ElectionTransport>,
+        listener: TcpListener,
+    ) -> tokio::task::JoinHandle<()> {
         spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener)))
     }
 
@@ -239,7 +270,10 @@ impl ElectionTransport {
     /// Warns once for each configured peer.
     fn warn_of_outdated_peer(&self, sid: i64) {
         let mut peers = self.peers.borrow_mut();
-        let Some(peer) = peers.get_mut(&sid).filter(|peer| peer.configured && !peer.has_warned) else { return };
+        let Some(peer) = peers.get_mut(&sid).filter(|peer| peer.configured && !peer.has_warned)
+        else {
+            return;
+        };
         peer.has_warned = true;
         warn!(peer = sid, "{}", outdated_peer::WARNING);
     }
@@ -273,20 +307,28 @@ impl ElectionTransport {
     /// Opens a connection unless a dial is in progress in either direction.
     fn dial(self: &Rc<ElectionTransport>, to: i64) {
         let mut peers = self.peers.borrow_mut();
-        let Some(peer) = peers.get_mut(&to).filter(|peer| !peer.dialing && !peer.endpoints.is_empty()) else { return };
+        let Some(peer) =
+            peers.get_mut(&to).filter(|peer| !peer.dialing && !peer.endpoints.is_empty())
+        else {
+            return;
+        };
         if !peer.dial_back.remaining(Instant::now()).is_zero() {
             return self.schedule_redial(to, peer);
         }
         peer.dialing = true;
-        let mut endpoints: Vec<HostPort> = candidates(&peer.endpoints, peer.source_endpoint.as_ref()).cloned().collect();
+        let mut endpoints: Vec<HostPort> =
+            candidates(&peer.endpoints, peer.source_endpoint.as_ref()).cloned().collect();
         if peer.prefers_source {
             endpoints.reverse();
         }
-        peer.connecting = Some(spawn_local(self.panic_watch.task(dial::dial(self.clone(), to, endpoints))).abort_handle());
+        peer.connecting = Some(
+            spawn_local(self.panic_watch.task(dial::dial(self.clone(), to, endpoints)))
+                .abort_handle(),
+        );
     }
 
-    /// Handles a failed connection attempt. A refused one is retried soon: the election treats a refusing peer as dead and does not wait
-    /// for it, but the peer may only have been starting.
+    /// Handles a failed connection attempt. A refused one is retried soon: the election treats a
+    /// refusing peer as dead and does not wait for it, but the peer may only have been starting.
     fn on_unreachable(self: &Rc<ElectionTransport>, sid: i64, loss: LinkLoss) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
@@ -311,7 +353,10 @@ impl ElectionTransport {
         if peer.pending.is_none() || peer.redials >= REDIALS_MAX || peer.redial_scheduled {
             return;
         }
-        let delay = peer.dial_back.remaining(Instant::now()).max(REDIAL_DELAY_MIN * 2_u32.pow(peer.redials));
+        let delay = peer
+            .dial_back
+            .remaining(Instant::now())
+            .max(REDIAL_DELAY_MIN * 2_u32.pow(peer.redials));
         peer.redials += 1;
         peer.redial_scheduled = true;
         let election = self.clone();
@@ -331,8 +376,8 @@ impl ElectionTransport {
         }
     }
 
-    /// The peer with the higher id should now connect back. Schedules a redial in case it was exiting and never accepted the
-    /// connection.
+    /// The peer with the higher id should now connect back. Schedules a redial in case it was
+    /// exiting and never accepted the connection.
     fn on_dial_back_requested(self: &Rc<ElectionTransport>, sid: i64, dial_time: Duration) {
         if let Some(peer) = self.peers.borrow_mut().get_mut(&sid) {
             peer.dial_back.on_request(Instant::now(), dial_time);
@@ -344,7 +389,12 @@ impl ElectionTransport {
     }
 
     /// Registers an established connection, replacing any existing one.
-    fn on_connection(self: &Rc<ElectionTransport>, sid: i64, stream: ClientOrPeerSocket, unread: BytesMut) {
+    fn on_connection(
+        self: &Rc<ElectionTransport>,
+        sid: i64,
+        stream: ClientOrPeerSocket,
+        unread: BytesMut,
+    ) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
 
@@ -361,24 +411,33 @@ impl ElectionTransport {
         wake.notify_one();
 
         if peer.configured {
-            self.inbox.put(PeerEvent::Connected { peer: node(sid), link: LinkKind::Election, connection: id });
+            self.inbox.put(PeerEvent::Connected {
+                peer: node(sid),
+                link: LinkKind::Election,
+                connection: id,
+            });
         }
 
         let is_unconfigured = !peer.configured;
         let future = connection::run(self.clone(), sid, is_unconfigured, id, stream, unread, wake);
         let task = spawn_local(self.panic_watch.task(future)).abort_handle();
-        if let Some(previous) = peer.connection.replace(Connection { id, since: Instant::now(), task }) {
+        if let Some(previous) =
+            peer.connection.replace(Connection { id, since: Instant::now(), task })
+        {
             previous.task.abort();
             peer.dial_back.on_close(Instant::now(), previous.since.elapsed());
         }
     }
 
-    /// Handles a peer with a lower id that requests a connection: drops any existing one as stale, and dials back. `endpoint`
-    /// uses the peer's source IP; the host that it advertises is not trusted.
+    /// Handles a peer with a lower id that requests a connection: drops any existing one as stale,
+    /// and dials back. `endpoint` uses the peer's source IP; the host that it advertises is not
+    /// trusted.
     fn dial_back(self: &Rc<ElectionTransport>, sid: i64, endpoint: Option<HostPort>) {
         let mut peers = self.peers.borrow_mut();
         let unconfigured = peers.values().filter(|peer| !peer.configured).count();
-        if !peers.contains_key(&sid) && (unconfigured >= UNCONFIGURED_PEERS_MAX || endpoint.is_none()) {
+        if !peers.contains_key(&sid)
+            && (unconfigured >= UNCONFIGURED_PEERS_MAX || endpoint.is_none())
+        {
             return;
         }
 
@@ -386,9 +445,11 @@ impl ElectionTransport {
         if !peer.configured {
             peer.endpoints = endpoint.into_iter().collect();
         } else if let Some(endpoint) = endpoint {
-            let source_endpoint = Some(endpoint).filter(|endpoint| !peer.endpoints.contains(endpoint));
+            let source_endpoint =
+                Some(endpoint).filter(|endpoint| !peer.endpoints.contains(endpoint));
             if peer.source_endpoint != source_endpoint {
-                // The peer may have moved, and a dial to its former address would take until the timeout.
+                // The peer may have moved, and a dial to its former address would take until the
+                // timeout.
                 peer.cancel_connect();
                 peer.source_endpoint = source_endpoint;
             }
@@ -400,7 +461,12 @@ impl ElectionTransport {
                 let peer = node(sid);
                 let link = LinkKind::Election;
                 let connection = previous.id;
-                self.inbox.put(PeerEvent::Disconnected { peer, link, connection, loss: LinkLoss::Lost });
+                self.inbox.put(PeerEvent::Disconnected {
+                    peer,
+                    link,
+                    connection,
+                    loss: LinkLoss::Lost,
+                });
             }
         }
 
@@ -409,7 +475,8 @@ impl ElectionTransport {
         self.dial(sid);
     }
 
-    /// Registers an incoming peer with a higher id. Returns false if there are too many unconfigured peers.
+    /// Registers an incoming peer with a higher id. Returns false if there are too many
+    /// unconfigured peers.
     fn try_admit(&self, sid: i64) -> bool {
         let mut peers = self.peers.borrow_mut();
         let unconfigured = peers.values().filter(|peer| !peer.configured).count();
@@ -423,19 +490,30 @@ impl ElectionTransport {
     /// Allocates a negative id for a peer without one (Java: `observerCounter`).
     fn allocate_id(&self) -> i64 {
         let peers = self.peers.borrow();
-        (1..).map(|number: i64| -number).find(|sid| !peers.contains_key(sid)).expect("unconfigured peers are bounded")
+        (1..)
+            .map(|number: i64| -number)
+            .find(|sid| !peers.contains_key(sid))
+            .expect("unconfigured peers are bounded")
     }
 
-    /// Handles a closed connection. A long-lived one is redialed immediately: a refusal reveals that the peer has died, so an
-    /// ongoing election need not wait for it.
-    fn on_closed(self: &Rc<ElectionTransport>, sid: i64, connection: PeerConnectionId, error: &std::io::Error) {
+    /// Handles a closed connection. A long-lived one is redialed immediately: a refusal reveals
+    /// that the peer has died, so an ongoing election need not wait for it.
+    fn on_closed(
+        self: &Rc<ElectionTransport>,
+        sid: i64,
+        connection: PeerConnectionId,
+        error: &std::io::Error,
+    ) {
         debug!(sid, %error, "election connection closed");
         self.note_error(error);
 
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
-        let Some(ended) = peer.connection.take_if(|current| current.id == connection) else { return };
-        peer.prefers_source = !peer.prefers_source && error.get_ref().is_some_and(|cause| cause.is::<identity::Stranger>());
+        let Some(ended) = peer.connection.take_if(|current| current.id == connection) else {
+            return;
+        };
+        peer.prefers_source = !peer.prefers_source
+            && error.get_ref().is_some_and(|cause| cause.is::<identity::Stranger>());
 
         if peer.configured {
             self.inbox.put(PeerEvent::Disconnected {
@@ -469,7 +547,9 @@ impl ElectionTransport {
         let outgoing = peer.pending.take().or_else(|| peer.pending_poll.take())?;
 
         let mut claim = self.identities.borrow().claim(sid).encode();
-        claim.extend(self.report.borrow().iter().map(|report| format!(" {}", peer_report::encode(report))));
+        claim.extend(
+            self.report.borrow().iter().map(|report| format!(" {}", peer_report::encode(report))),
+        );
         let text = priority::prepend(outgoing.priority, &claim, &outgoing.configuration);
         Some(zookeeper_wire::election::encode(&outgoing.notification, &text))
     }

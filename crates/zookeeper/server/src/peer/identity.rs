@@ -26,19 +26,23 @@ pub(crate) struct PeerIdentities {
     leader_branch: Option<Branch>,
     /// The current membership.
     configuration: Configuration,
-    /// The servers that were rejected although they list this one, with the time of the latest rejection.
+    /// The servers that were rejected although they list this one, with the time of the latest
+    /// rejection.
     split_peers: SmallMap<NodeId, Instant>,
     founding: Founding,
-    /// Whether this server has written as a standalone server, and has neither led nor served since.
+    /// Whether this server has written as a standalone server, and has neither led nor served
+    /// since.
     is_returning: bool,
     /// The hosts in each server's addresses.
     hosts: SmallMap<NodeId, Vec<String>>,
-    /// The peers whose latest notification had a claim. At their quorum address, a process without one is a stranger.
+    /// The peers whose latest notification had a claim. At their quorum address, a process without
+    /// one is a stranger.
     claiming: SmallSet<NodeId>,
     warned_at: Option<Instant>,
 }
 
-/// The part of the stored identity that still applies. A server without founders takes those of its next leader.
+/// The part of the stored identity that still applies. A server without founders takes those of its
+/// next leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Retained {
     Everything,
@@ -59,7 +63,8 @@ pub(crate) struct StandaloneData {
 impl Retained {
     /// Must be called before the start rewrites the data directory.
     pub(crate) fn inspect(config: &Config) -> Retained {
-        let was_member = stored_memberships(&config.data_dir).is_ok_and(|stored| !stored.all.is_empty());
+        let was_member =
+            stored_memberships(&config.data_dir).is_ok_and(|stored| !stored.all.is_empty());
         if was_member && !was_used_by_java(&config.data_dir, &config.data_log_dir) {
             Retained::Everything
         } else {
@@ -89,14 +94,26 @@ impl PeerIdentities {
         }
     }
 
-    /// Reads the stored identity, and durably replaces the parts that are not `retained`. The history ends at `end`.
-    pub(crate) fn load(&mut self, retained: Retained, end: Position) -> Result<(), storage::DiskError> {
-        // A server that has never served keeps its id, or its peers would take a restart for the loss of its disk.
-        let applies = |stored: &Claim| retained != Retained::Nothing || !stored.sender.history.is_founded();
-        let stored = read_identity(&self.disk)?.and_then(|text| Claim::decode(&text)).filter(applies);
-        self.own.dir_id = stored.as_ref().and_then(|stored| stored.dir_id).or_else(|| DirId::new(random_u64()));
+    /// Reads the stored identity, and durably replaces the parts that are not `retained`. The
+    /// history ends at `end`.
+    pub(crate) fn load(
+        &mut self,
+        retained: Retained,
+        end: Position,
+    ) -> Result<(), storage::DiskError> {
+        // A server that has never served keeps its id, or its peers would take a restart for the
+        // loss of its disk.
+        let applies =
+            |stored: &Claim| retained != Retained::Nothing || !stored.sender.history.is_founded();
+        let stored =
+            read_identity(&self.disk)?.and_then(|text| Claim::decode(&text)).filter(applies);
+        self.own.dir_id =
+            stored.as_ref().and_then(|stored| stored.dir_id).or_else(|| DirId::new(random_u64()));
         let stored = if retained == Retained::Everything { stored } else { None };
-        self.branch = stored.as_ref().and_then(|stored| stored.branch.clone()).unwrap_or_else(|| Branch::unknown(end));
+        self.branch = stored
+            .as_ref()
+            .and_then(|stored| stored.branch.clone())
+            .unwrap_or_else(|| Branch::unknown(end));
         self.branch.clamp(end);
         match stored {
             Some(stored) => self.own.sender.history.founders = stored.sender.history.founders,
@@ -105,11 +122,17 @@ impl PeerIdentities {
         Ok(())
     }
 
-    /// Durably marks the data as that of a standalone server, unless it has added nothing to the data of an ensemble.
-    pub(crate) fn mark_standalone(&mut self, data: StandaloneData) -> Result<(), storage::DiskError> {
+    /// Durably marks the data as that of a standalone server, unless it has added nothing to the
+    /// data of an ensemble.
+    pub(crate) fn mark_standalone(
+        &mut self,
+        data: StandaloneData,
+    ) -> Result<(), storage::DiskError> {
         let history = &mut self.own.sender.history;
-        // Earlier releases do not record where they have left the ensemble, but store the new epoch at once.
-        let has_written = self.branch.leaving().map_or(data.last.epoch == data.epoch, |end| data.last > end);
+        // Earlier releases do not record where they have left the ensemble, but store the new epoch
+        // at once.
+        let has_written =
+            self.branch.leaving().map_or(data.last.epoch == data.epoch, |end| data.last > end);
         if !has_written && (history.is_founded() || self.branch.leaving().is_some()) {
             return Ok(());
         }
@@ -123,15 +146,20 @@ impl PeerIdentities {
         self.store()
     }
 
-    /// Durably records the `end` of the history with which this server leaves its previous voters, or that it returns to them.
+    /// Durably records the `end` of the history with which this server leaves its previous voters,
+    /// or that it returns to them.
     pub(crate) fn set_leaving(&mut self, end: Option<Position>) -> Result<(), storage::DiskError> {
         self.branch.set_leaving(end);
         self.store()
     }
 
-    /// Handles a history that ends at `end`, if this release has served it only up to `recorded`. An earlier release may have
-    /// continued it in between, beyond forks that it has not stored.
-    pub(crate) fn check_rollback(&mut self, recorded: Position, end: Position) -> Result<(), storage::DiskError> {
+    /// Handles a history that ends at `end`, if this release has served it only up to `recorded`.
+    /// An earlier release may have continued it in between, beyond forks that it has not stored.
+    pub(crate) fn check_rollback(
+        &mut self,
+        recorded: Position,
+        end: Position,
+    ) -> Result<(), storage::DiskError> {
         if recorded.epoch >= end.epoch {
             return Ok(());
         }
@@ -139,7 +167,8 @@ impl PeerIdentities {
         self.store()
     }
 
-    /// Records the `last` transaction, and the position up to which this server has `served` its present history, if known.
+    /// Records the `last` transaction, and the position up to which this server has `served` its
+    /// present history, if known.
     pub(crate) fn on_progress(&mut self, served: Option<Position>, last: Position) {
         if let Some(served) = served {
             self.branch.advance(served, last);
@@ -151,18 +180,21 @@ impl PeerIdentities {
         &self.split_peers
     }
 
-    /// Handles the claim of a peer that reports itself as the leader. Must precede its verification.
+    /// Handles the claim of a peer that reports itself as the leader. Must precede its
+    /// verification.
     pub(crate) fn on_elected_peer(&mut self, leader: &Claim) {
         if !self.is_returning || !self.own.sender.history.separate_from(&leader.sender.history) {
             return;
         }
 
         warn!(
-            "not rejoining the ensemble, which has elected a leader without what this server wrote as a standalone server. \
-             Empty the data directories of the side that you give up; see docs/zookeeper/membership.md"
+            "not rejoining the ensemble, which has elected a leader without what this server wrote \
+             as a standalone server. Empty the data directories of the side that you give up; see \
+             docs/zookeeper/membership.md"
         );
         if let Err(error) = self.store() {
-            warn!(%error, "failed to store the identity: after a restart, this server's data or the ensemble's replaces the other");
+            warn!(%error, "failed to store the identity: after a restart, this server's data or the \
+                 ensemble's replaces the other");
         }
     }
 
@@ -172,8 +204,9 @@ impl PeerIdentities {
     }
 
     pub(crate) fn update_memberships(&mut self, memberships: &Memberships) {
-        let hosts =
-            memberships.servers().map(|(id, server)| (id, server.addresses.into_iter().map(|address| address.host).collect()));
+        let hosts = memberships.servers().map(|(id, server)| {
+            (id, server.addresses.into_iter().map(|address| address.host).collect())
+        });
         self.hosts = hosts.collect();
         self.configuration = memberships.configuration();
     }
@@ -187,7 +220,8 @@ impl PeerIdentities {
 
     /// The claim in LEADERINFO.
     pub(crate) fn leader_claim(&self, learner: NodeId) -> Claim {
-        let mut claim = Claim { branch: Some(self.branch_as_leader()), ..self.claim(learner.0 as i64) };
+        let mut claim =
+            Claim { branch: Some(self.branch_as_leader()), ..self.claim(learner.0 as i64) };
         if let Some(founders) = self.founding.proposed() {
             claim.sender.history.founders = founders.clone();
         }
@@ -195,11 +229,12 @@ impl PeerIdentities {
     }
 
     fn branch_as_leader(&self) -> Branch {
-        self.branch.as_leader(self.configuration.voters.first().copied().unwrap_or(self.own.sender.member))
+        self.branch
+            .as_leader(self.configuration.voters.first().copied().unwrap_or(self.own.sender.member))
     }
 
-    /// Checks a frame on the election port. One without a claim is judged by its membership. If a frame has no membership, its
-    /// branch counts only if it `is_rejection`.
+    /// Checks a frame on the election port. One without a claim is judged by its membership. If a
+    /// frame has no membership, its branch counts only if it `is_rejection`.
     pub(crate) fn verify_voter(
         &mut self,
         sid: i64,
@@ -212,13 +247,19 @@ impl PeerIdentities {
         if let Some(claim) = claim {
             let theirs = Memberships::decode(membership).into_iter().next();
             let verified = self.verify(peer, claim, |own| match &theirs {
-                Some(theirs) => !Branch::are_configured_apart((me, own), (peer, &theirs.configuration())),
+                Some(theirs) => {
+                    !Branch::are_configured_apart((me, own), (peer, &theirs.configuration()))
+                }
                 None => is_rejection,
             });
 
             // A stranger at a reused address has other server lines. Pods have their lineage.
-            let is_configured_peer = theirs.is_some_and(|theirs| self.has_same_hosts(&theirs, [me, peer]));
-            if verified == Err(Stranger::OtherCluster) && is_configured_peer && self.own.sender.history.lineage.is_none() {
+            let is_configured_peer =
+                theirs.is_some_and(|theirs| self.has_same_hosts(&theirs, [me, peer]));
+            if verified == Err(Stranger::OtherCluster)
+                && is_configured_peer
+                && self.own.sender.history.lineage.is_none()
+            {
                 self.split_peers.insert(peer, Instant::now());
             }
             verified?;
@@ -239,7 +280,9 @@ impl PeerIdentities {
     fn has_same_hosts(&self, ensemble: &Ensemble, servers: [NodeId; 2]) -> bool {
         servers.iter().all(|id| {
             let lines = ensemble.servers.get(id).zip(self.hosts.get(id));
-            lines.is_some_and(|(theirs, own)| theirs.addresses.iter().any(|address| own.contains(&address.host)))
+            lines.is_some_and(|(theirs, own)| {
+                theirs.addresses.iter().any(|address| own.contains(&address.host))
+            })
         })
     }
 
@@ -252,16 +295,25 @@ impl PeerIdentities {
         }
     }
 
-    /// `counts_branch` is given this server's membership, and decides whether conflicting branches reject the peer.
-    fn verify(&mut self, peer: NodeId, claim: &Claim, counts_branch: impl Fn(&Configuration) -> bool) -> Result<(), Stranger> {
-        let hosts: Vec<&str> = self.hosts.get(&peer).into_iter().flatten().map(String::as_str).collect();
+    /// `counts_branch` is given this server's membership, and decides whether conflicting branches
+    /// reject the peer.
+    fn verify(
+        &mut self,
+        peer: NodeId,
+        claim: &Claim,
+        counts_branch: impl Fn(&Configuration) -> bool,
+    ) -> Result<(), Stranger> {
+        let hosts: Vec<&str> =
+            self.hosts.get(&peer).into_iter().flatten().map(String::as_str).collect();
         let own = &self.own.sender.history;
         let theirs = &claim.sender.history;
         let verified = self.own.sender.verify(claim, peer, &hosts);
 
-        // A server without founders may have got its data from a leader that it has not served under. Pods have their lineage.
+        // A server without founders may have got its data from a leader that it has not served
+        // under. Pods have their lineage.
         let is_comparable = own.is_founded() && theirs.is_founded() && own.lineage.is_none();
-        let conflicts = is_comparable && claim.branch.as_ref().is_some_and(|branch| branch.conflicts_with(&self.branch));
+        let conflicts = is_comparable
+            && claim.branch.as_ref().is_some_and(|branch| branch.conflicts_with(&self.branch));
         let is_split = match verified {
             Ok(()) => conflicts && counts_branch(&self.configuration),
             Err(Stranger::OtherCluster) => own.has_only_mark() || theirs.has_only_mark(),
@@ -277,12 +329,20 @@ impl PeerIdentities {
     }
 
     /// Logs a rejection, and returns the error that closes the connection.
-    pub(crate) fn reject(&mut self, sid: i64, address: Option<SocketAddr>, stranger: Stranger) -> io::Error {
+    pub(crate) fn reject(
+        &mut self,
+        sid: i64,
+        address: Option<SocketAddr>,
+        stranger: Stranger,
+    ) -> io::Error {
         if self.warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) {
             self.warned_at = Some(Instant::now());
-            let host = address.map_or("an unknown address".to_owned(), |address| address.ip().to_canonical().to_string());
+            let host = address.map_or("an unknown address".to_owned(), |address| {
+                address.ip().to_canonical().to_string()
+            });
             warn!(
-                "rejected the process at {host} as server {sid}: {stranger}. Check DNS and the server lines; see docs/identity.md"
+                "rejected the process at {host} as server {sid}: {stranger}. Check DNS and the \
+                 server lines; see docs/identity.md"
             );
         }
         io::Error::other(stranger)
@@ -308,7 +368,8 @@ impl PeerIdentities {
 
     /// Handles the start of service as a learner in `epoch`.
     pub(crate) fn on_following(&mut self, epoch: u64) {
-        let branch = self.leader_branch.clone().unwrap_or_else(|| Branch::unknown(Position::new(epoch, 0)));
+        let branch =
+            self.leader_branch.clone().unwrap_or_else(|| Branch::unknown(Position::new(epoch, 0)));
         self.on_serving(&branch);
     }
 
@@ -321,15 +382,21 @@ impl PeerIdentities {
         let mut has_changed = self.branch.follow(leader);
         self.is_returning = false;
         let history = &mut self.own.sender.history;
-        // Beside Java, no founders may be chosen. The mark alone would then reject those that a later leader chooses.
-        let founders = self.founding.proposed().cloned().or_else(|| history.has_only_mark().then(DirIds::default));
+        // Beside Java, no founders may be chosen. The mark alone would then reject those that a
+        // later leader chooses.
+        let founders = self
+            .founding
+            .proposed()
+            .cloned()
+            .or_else(|| history.has_only_mark().then(DirIds::default));
         if let Some(founders) = founders.filter(|founders| *founders != history.founders) {
             info!(%founders, "recording the identity of the ensemble");
             history.founders = founders;
             has_changed = true;
         }
         if has_changed && let Err(error) = self.store() {
-            warn!(%error, "failed to store the identity of the ensemble: after a restart, this server takes its next leader's");
+            warn!(%error, "failed to store the identity of the ensemble: after a restart, this server takes \
+                 its next leader's");
         }
     }
 

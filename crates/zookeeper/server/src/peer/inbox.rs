@@ -11,14 +11,16 @@ use zab::{Message, PeerReport};
 use zookeeper_wire::config::{Ensemble, UnreadableMembership};
 use zookeeper_wire::quorum::PacketExtras;
 
-/// Maximum bytes queued for the member per connection. At the limit the reader pauses, which applies TCP backpressure.
+/// Maximum bytes queued for the member per connection. At the limit the reader pauses, which
+/// applies TCP backpressure.
 const UNREAD_BYTES_MAX: usize = 16 << 20;
 
 /// A unique id of a connection. It is never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct PeerConnectionId(u64);
 
-/// An event from the election or quorum transport. The member drops events from a connection that has been replaced.
+/// An event from the election or quorum transport. The member drops events from a connection that
+/// has been replaced.
 #[derive(Debug)]
 pub(crate) enum PeerEvent {
     /// A connection was established, replacing any previous one on that link.

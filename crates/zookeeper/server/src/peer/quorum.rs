@@ -1,7 +1,9 @@
-//! The quorum port (2888), which connects a leader and its learners (`Leader`, `LearnerHandler`, `Learner`).
+//! The quorum port (2888), which connects a leader and its learners (`Leader`, `LearnerHandler`,
+//! `Learner`).
 //!
-//! The port is always open (DESIGN: quorum port), because a learner may know the election result before the leader does. The
-//! first packet of an incoming connection identifies the learner. There is at most one link per peer, in either direction.
+//! The port is always open (DESIGN: quorum port), because a learner may know the election result
+//! before the leader does. The first packet of an incoming connection identifies the learner. There
+//! is at most one link per peer, in either direction.
 //!
 //! ```text
 //!   protocol loop ── send ──▶ outbox ── flush: one write per iteration ──▶ socket
@@ -52,7 +54,9 @@ use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 use zab::{Packet, ReconfigInfo};
-use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server, ensemble_from_membership};
+use zookeeper_wire::config::{
+    HostPort, QuorumAndElectionAddress, Server, ensemble_from_membership,
+};
 use zookeeper_wire::quorum::{ReceivedPacket, SenderInfo};
 
 /// Maximum number of connections that have not sent their first packet.
@@ -139,7 +143,10 @@ impl QuorumTransport {
     }
 
     /// Starts accepting learners.
-    pub(crate) fn open(self: &Rc<QuorumTransport>, listener: TcpListener) -> tokio::task::JoinHandle<()> {
+    pub(crate) fn open(
+        self: &Rc<QuorumTransport>,
+        listener: TcpListener,
+    ) -> tokio::task::JoinHandle<()> {
         spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener, PortKind::Quorum)))
     }
 
@@ -153,17 +160,28 @@ impl QuorumTransport {
         self.close(peer);
         let known = self.endpoints.borrow();
         let Some(endpoints) = known.get(&peer) else { return };
-        let at_port = |endpoint: &HostPort| HostPort { host: endpoint.host.clone(), port: port.unwrap_or(endpoint.port) };
+        let at_port = |endpoint: &HostPort| HostPort {
+            host: endpoint.host.clone(),
+            port: port.unwrap_or(endpoint.port),
+        };
         let fallback = self.fallback_endpoints.borrow().get(&peer).cloned();
         let endpoints = candidates(endpoints, fallback.as_ref()).map(at_port).collect();
-        let task =
-            spawn_local(self.panic_watch.task(dial::dial(self.clone(), peer, endpoints, fallback.is_some()))).abort_handle();
+        let task = spawn_local(self.panic_watch.task(dial::dial(
+            self.clone(),
+            peer,
+            endpoints,
+            fallback.is_some(),
+        )))
+        .abort_handle();
         self.dialing.borrow_mut().insert(peer, task);
     }
 
     /// Probes the leader's host for the failure detector.
     pub(crate) fn probe_host(&self, probe: HostProbe) {
-        let Some(link) = self.links.borrow().get(&probe.peer).map(|handle| handle.link.clone()) else { return };
+        let Some(link) = self.links.borrow().get(&probe.peer).map(|handle| handle.link.clone())
+        else {
+            return;
+        };
         let Some(address) = link.address() else { return };
         // The probe must not keep the socket of a closed link open.
         let inbox = self.inbox.clone();
@@ -178,11 +196,16 @@ impl QuorumTransport {
     pub(crate) async fn addresses(&self, peer: NodeId) -> Vec<SocketAddr> {
         let endpoints = self.endpoints.borrow().get(&peer).cloned().unwrap_or_default();
         // The fallback may bypass the route that failed.
-        let fallback =
-            if endpoints.iter().any(HostPort::is_wildcard) { self.fallback_endpoints.borrow().get(&peer).cloned() } else { None };
+        let fallback = if endpoints.iter().any(HostPort::is_wildcard) {
+            self.fallback_endpoints.borrow().get(&peer).cloned()
+        } else {
+            None
+        };
         let mut addresses = Vec::new();
         for endpoint in candidates(&endpoints, fallback.as_ref()) {
-            addresses.extend(Resolver::system().lookup(&endpoint.host, endpoint.port).await.unwrap_or_default());
+            addresses.extend(
+                Resolver::system().lookup(&endpoint.host, endpoint.port).await.unwrap_or_default(),
+            );
         }
         addresses
     }
@@ -192,11 +215,21 @@ impl QuorumTransport {
         *self.endpoints.borrow_mut() = endpoints(memberships, self.me);
     }
 
-    /// Records a peer's source IP and advertised quorum port as a fallback for its configured addresses.
+    /// Records a peer's source IP and advertised quorum port as a fallback for its configured
+    /// addresses.
     pub(crate) fn record_peer_address(&self, peer: NodeId, from: IpAddr, server: &Server) {
-        let Some(endpoint) = server.addresses.first().map(QuorumAndElectionAddress::quorum) else { return };
-        if self.endpoints.borrow().get(&peer).is_some_and(|endpoints| endpoint.is_wildcard() || !endpoints.contains(&endpoint)) {
-            self.fallback_endpoints.borrow_mut().insert(peer, HostPort { host: from.to_string(), port: endpoint.port });
+        let Some(endpoint) = server.addresses.first().map(QuorumAndElectionAddress::quorum) else {
+            return;
+        };
+        if self
+            .endpoints
+            .borrow()
+            .get(&peer)
+            .is_some_and(|endpoints| endpoint.is_wildcard() || !endpoints.contains(&endpoint))
+        {
+            self.fallback_endpoints
+                .borrow_mut()
+                .insert(peer, HostPort { host: from.to_string(), port: endpoint.port });
         } else {
             self.fallback_endpoints.borrow_mut().remove(&peer);
         }
@@ -218,16 +251,22 @@ impl QuorumTransport {
         let Some(handle) = links.get_mut(&to) else { return };
         handle.dirty = true;
         match packet {
-            Packet::Proposal { entry } | Packet::Inform { entry } if entry.data.len() > outbox::COPIED_MAX => {
+            Packet::Proposal { entry } | Packet::Inform { entry }
+                if entry.data.len() > outbox::COPIED_MAX =>
+            {
                 handle.link.push(self.encode_once(packet, entry.position));
             }
             Packet::LearnerInfo { .. } => {
                 let claim = self.identities.borrow().claim(to.0 as i64);
-                handle.link.push(self.sender_info.encode_with_claim(packet, claim.encode().as_bytes()));
+                handle
+                    .link
+                    .push(self.sender_info.encode_with_claim(packet, claim.encode().as_bytes()));
             }
             Packet::LeaderInfo { .. } => {
                 let claim = self.identities.borrow().leader_claim(to);
-                handle.link.push(self.sender_info.encode_with_claim(packet, claim.encode().as_bytes()));
+                handle
+                    .link
+                    .push(self.sender_info.encode_with_claim(packet, claim.encode().as_bytes()));
             }
             Packet::Request(bytes) => handle.link.push(bytes.clone()),
             _ => handle.link.push_packet(&self.sender_info, packet),
@@ -237,13 +276,19 @@ impl QuorumTransport {
     /// Like `send`, for a packet that also carries [`ReconfigInfo`].
     pub(crate) fn send_with_reconfig(&self, to: NodeId, packet: &Packet, reconfig: &ReconfigInfo) {
         let bytes = match reconfig {
-            ReconfigInfo { successor: Some(successor), .. } => self.sender_info.encode_activate(packet, *successor),
-            ReconfigInfo { membership: Some(membership), .. } => match ensemble_from_membership(membership) {
-                Ok(ensemble) => {
-                    SenderInfo { sid: self.sender_info.sid, configuration: ensemble.to_string().into() }.encode(packet)
+            ReconfigInfo { successor: Some(successor), .. } => {
+                self.sender_info.encode_activate(packet, *successor)
+            }
+            ReconfigInfo { membership: Some(membership), .. } => {
+                match ensemble_from_membership(membership) {
+                    Ok(ensemble) => SenderInfo {
+                        sid: self.sender_info.sid,
+                        configuration: ensemble.to_string().into(),
+                    }
+                    .encode(packet),
+                    Err(_) => unreachable!("membership was already parsed"),
                 }
-                Err(_) => unreachable!("membership was already parsed"),
-            },
+            }
             _ => return self.send(to, packet),
         };
         if let Some(handle) = self.links.borrow_mut().get_mut(&to) {
@@ -265,7 +310,8 @@ impl QuorumTransport {
     pub(crate) fn flush(&self) {
         self.encoded.borrow_mut().clear();
         let mut overflowed = Vec::new();
-        for (&peer, handle) in self.links.borrow_mut().iter_mut().filter(|(_, handle)| handle.dirty) {
+        for (&peer, handle) in self.links.borrow_mut().iter_mut().filter(|(_, handle)| handle.dirty)
+        {
             handle.dirty = false;
             if !handle.link.flush() {
                 overflowed.push((peer, handle.link.id));
@@ -277,11 +323,17 @@ impl QuorumTransport {
         for (peer, connection) in overflowed {
             info!(%peer, "closing quorum link: the peer is not reading and its send queue is full");
             self.close(peer);
-            self.inbox.put(PeerEvent::Disconnected { peer, link: LinkKind::Quorum, connection, loss: LinkLoss::Lost });
+            self.inbox.put(PeerEvent::Disconnected {
+                peer,
+                link: LinkKind::Quorum,
+                connection,
+                loss: LinkLoss::Lost,
+            });
         }
     }
 
-    /// Whether a peer's outbox is nearly empty. If it is not, `PeerEvent::Drained` follows when it is.
+    /// Whether a peer's outbox is nearly empty. If it is not, `PeerEvent::Drained` follows when it
+    /// is.
     pub(crate) fn is_drained(&self, peer: NodeId) -> bool {
         self.links.borrow().get(&peer).is_none_or(|handle| handle.link.is_drained())
     }
@@ -289,18 +341,23 @@ impl QuorumTransport {
     /// Replaces `all` with the statistics of each link.
     pub(crate) fn traffic(&self, all: &mut Vec<LinkStats>) {
         all.clear();
-        all.extend(self.links.borrow().iter().map(|(&peer, LinkTaskHandle { link, .. })| LinkStats {
-            peer,
-            address: link.address(),
-            received_bytes: link.received_bytes(),
-            unsent_bytes: link.unsent_bytes(),
+        all.extend(self.links.borrow().iter().map(|(&peer, LinkTaskHandle { link, .. })| {
+            LinkStats {
+                peer,
+                address: link.address(),
+                received_bytes: link.received_bytes(),
+                unsent_bytes: link.unsent_bytes(),
+            }
         }));
     }
 
     /// The local and remote address of the link to a member.
     pub(crate) fn socket_addresses(&self, peer: NodeId) -> Option<(SocketAddr, SocketAddr)> {
         self.endpoints.borrow().get(&peer)?;
-        self.links.borrow().get(&peer).and_then(|handle| handle.link.local_address().zip(handle.link.address()))
+        self.links
+            .borrow()
+            .get(&peer)
+            .and_then(|handle| handle.link.local_address().zip(handle.link.address()))
     }
 
     /// The most recent connection to any peer.
@@ -315,13 +372,23 @@ impl QuorumTransport {
     /// All learners share the bytes of a large transaction's packet.
     fn encode_once(&self, packet: &Packet, position: Position) -> Bytes {
         let key = (matches!(packet, Packet::Inform { .. }), position);
-        self.encoded.borrow_mut().get_or_insert_with(key, || self.sender_info.encode(packet)).clone()
+        self.encoded
+            .borrow_mut()
+            .get_or_insert_with(key, || self.sender_info.encode(packet))
+            .clone()
     }
 
     /// Checks the claim in a link's first packet.
-    fn verify(&self, peer: NodeId, address: Option<SocketAddr>, claim: &[u8]) -> std::io::Result<()> {
+    fn verify(
+        &self,
+        peer: NodeId,
+        address: Option<SocketAddr>,
+        claim: &[u8],
+    ) -> std::io::Result<()> {
         let mut identities = self.identities.borrow_mut();
-        identities.verify_link(peer, claim).map_err(|stranger| identities.reject(peer.0 as i64, address, stranger))
+        identities
+            .verify_link(peer, claim)
+            .map_err(|stranger| identities.reject(peer.0 as i64, address, stranger))
     }
 
     fn on_dialed(self: &Rc<QuorumTransport>, peer: NodeId, stream: PartitionableSocket) {
@@ -342,15 +409,19 @@ impl QuorumTransport {
         unread: BytesMut,
         first: ReceivedPacket,
     ) {
-        let is_following =
-            self.dialing.borrow().contains_key(&peer) || self.links.borrow().get(&peer).is_some_and(|handle| handle.outgoing);
+        let is_following = self.dialing.borrow().contains_key(&peer)
+            || self.links.borrow().get(&peer).is_some_and(|handle| handle.outgoing);
         let is_listed = |peer: &NodeId| self.endpoints.borrow().contains_key(peer);
         let unlisted = self.links.borrow().keys().filter(|peer| !is_listed(peer)).count();
 
         if peer == self.me {
             warn!(%peer, "rejected learner: it uses this server's id");
-        } else if !is_listed(&peer) && unlisted >= UNLISTED_MAX && !self.links.borrow().contains_key(&peer) {
-            warn!(%peer, "rejected learner: it is not in the membership, and {UNLISTED_MAX} such learners are already connected");
+        } else if !is_listed(&peer)
+            && unlisted >= UNLISTED_MAX
+            && !self.links.borrow().contains_key(&peer)
+        {
+            warn!(%peer, "rejected learner: it is not in the membership, and {UNLISTED_MAX} such learners \
+                 are already connected");
         } else if is_following {
             // Two servers cannot follow each other. Keep this server's choice of leader.
             debug!(%peer, "rejected learner: this server is trying to follow it");
@@ -359,10 +430,12 @@ impl QuorumTransport {
         }
     }
 
-    /// The address of another process of `peer` that still responds to this leader. Its link wins, because a clone's
-    /// acknowledgements would be attributed to the original. A server that has moved leaves only a silent link behind.
+    /// The address of another process of `peer` that still responds to this leader. Its link wins,
+    /// because a clone's acknowledgements would be attributed to the original. A server that has
+    /// moved leaves only a silent link behind.
     async fn find_rival(&self, peer: NodeId, from: SocketAddr) -> Option<SocketAddr> {
-        let link = Rc::downgrade(&self.links.borrow().get(&peer).filter(|handle| !handle.outgoing)?.link);
+        let link =
+            Rc::downgrade(&self.links.borrow().get(&peer).filter(|handle| !handle.outgoing)?.link);
         let address = link.upgrade()?.address().filter(|address| address.ip() != from.ip())?;
         let before = link.upgrade()?.received_bytes();
         // A leader pings twice per tick.
@@ -401,5 +474,9 @@ impl QuorumTransport {
 /// The quorum addresses of all peers.
 fn endpoints(memberships: &Memberships, me: NodeId) -> SmallMap<NodeId, Vec<HostPort>> {
     let others = memberships.servers().filter(|&(id, _)| id != me);
-    others.map(|(id, server)| (id, server.addresses.iter().map(QuorumAndElectionAddress::quorum).collect())).collect()
+    others
+        .map(|(id, server)| {
+            (id, server.addresses.iter().map(QuorumAndElectionAddress::quorum).collect())
+        })
+        .collect()
 }

@@ -1,4 +1,5 @@
-//! Kerberos authentication between servers. Tokens are sent with `IN_PROGRESS`; the final `SUCCESS` packet is empty.
+//! Kerberos authentication between servers. Tokens are sent with `IN_PROGRESS`; the final `SUCCESS`
+//! packet is empty.
 
 use super::ticket_renewal::TicketRenewal;
 use super::{IN_PROGRESS, SUCCESS, read_packet, read_packet_unbuffered, write_packet};
@@ -45,7 +46,12 @@ pub struct PeerAcceptor {
 impl PeerInitiator {
     /// Requests tickets for `service`, in which `_HOST` expands to the peer's host name.
     pub fn new(initiator: Initiator, service: String) -> PeerInitiator {
-        PeerInitiator { initiator: Arc::new(initiator), service, pool: BlockingPool::new(1), renewal: Mutex::default() }
+        PeerInitiator {
+            initiator: Arc::new(initiator),
+            service,
+            pool: BlockingPool::new(1),
+            renewal: Mutex::default(),
+        }
     }
 
     /// This server's principal, or `None` if the ticket cache determines it.
@@ -61,11 +67,15 @@ impl PeerInitiator {
     /// Keeps valid tickets for the peers at `hosts`.
     pub(super) fn set_hosts(&self, hosts: impl Iterator<Item = String>) {
         let services = hosts.map(|host| self.service_principal(&host)).collect();
-        self.renewal.lock().unwrap_or_else(PoisonError::into_inner).set_services(&self.initiator, services);
+        self.renewal
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .set_services(&self.initiator, services);
     }
 
     pub(super) async fn authenticate(&self, socket: &ClientOrPeerSocket, host: &str) -> Result<()> {
-        let auth_error = |reason: String| denied(format!("failed to authenticate to the peer: {reason}"));
+        let auth_error =
+            |reason: String| denied(format!("failed to authenticate to the peer: {reason}"));
         let initiator = self.initiator.clone();
         let service = self.service_principal(host);
         let rejected = format!("the ticket for {service} was rejected; see the peer's log");
@@ -75,7 +85,10 @@ impl PeerInitiator {
             Ok(started) => started?,
             Err(_) => {
                 // Log the cause here, because the caller reports only a timeout.
-                warn!("still waiting for the KDC to issue a ticket for {}", self.service_principal(host));
+                warn!(
+                    "still waiting for the KDC to issue a ticket for {}",
+                    self.service_principal(host)
+                );
                 ticket_request.await?
             }
         };
@@ -86,11 +99,16 @@ impl PeerInitiator {
             write_packet(socket, IN_PROGRESS, &token).await?;
             let packet = read_packet_unbuffered(socket).await?;
             (handshake, token) = match (packet.status, handshake) {
-                (IN_PROGRESS, Some(handshake)) => handshake.step(&packet.token).map_err(|error| auth_error(error.to_string()))?,
+                (IN_PROGRESS, Some(handshake)) => {
+                    handshake.step(&packet.token).map_err(|error| auth_error(error.to_string()))?
+                }
                 // Accept success only after the peer has authenticated itself.
                 (SUCCESS, None) => return Ok(()),
                 _ => {
-                    self.renewal.lock().unwrap_or_else(PoisonError::into_inner).on_ticket_rejected();
+                    self.renewal
+                        .lock()
+                        .unwrap_or_else(PoisonError::into_inner)
+                        .on_ticket_rejected();
                     return Err(auth_error(rejected));
                 }
             };
@@ -101,7 +119,12 @@ impl PeerInitiator {
 impl PeerAcceptor {
     /// Accepts `NAME/HOST@REALM` if `services` contains `NAME@REALM`, and a member has that host.
     pub fn new(acceptor: Acceptor, services: BTreeSet<String>) -> PeerAcceptor {
-        PeerAcceptor { acceptor, services, hosts: Mutex::default(), pool: BlockingPool::new(THREADS) }
+        PeerAcceptor {
+            acceptor,
+            services,
+            hosts: Mutex::default(),
+            pool: BlockingPool::new(THREADS),
+        }
     }
 
     /// The service principal for which peers must present tickets.
@@ -110,11 +133,17 @@ impl PeerAcceptor {
     }
 
     pub(super) fn set_hosts<'a>(&self, hosts: impl Iterator<Item = &'a str>) {
-        *self.hosts.lock().unwrap_or_else(PoisonError::into_inner) = hosts.map(str::to_lowercase).collect();
+        *self.hosts.lock().unwrap_or_else(PoisonError::into_inner) =
+            hosts.map(str::to_lowercase).collect();
     }
 
     /// Completes the handshake that starts with `token`.
-    pub(super) async fn verify(&self, socket: &ClientOrPeerSocket, unread: &mut BytesMut, mut token: Vec<u8>) -> Result<()> {
+    pub(super) async fn verify(
+        &self,
+        socket: &ClientOrPeerSocket,
+        unread: &mut BytesMut,
+        mut token: Vec<u8>,
+    ) -> Result<()> {
         let mut handshake = None;
         loop {
             let acceptor = self.acceptor.clone();
@@ -124,8 +153,12 @@ impl PeerAcceptor {
                     (handshake, token) = (Some(next), read_packet(socket, unread).await?.token);
                 }
                 HandshakeStep::Authenticated(identity) => {
-                    authorize_peer(&identity, &self.services, &self.hosts.lock().unwrap_or_else(PoisonError::into_inner))
-                        .map_err(denied)?;
+                    authorize_peer(
+                        &identity,
+                        &self.services,
+                        &self.hosts.lock().unwrap_or_else(PoisonError::into_inner),
+                    )
+                    .map_err(denied)?;
                     return write_packet(socket, SUCCESS, b"").await;
                 }
             }
@@ -136,7 +169,9 @@ impl PeerAcceptor {
 /// Java: `SecurityUtils.getServerPrincipal`.
 fn service_principal(service: &str, host: &str) -> String {
     match service.split_once("/_HOST") {
-        Some((name, realm)) if realm.is_empty() || realm.starts_with('@') => format!("{name}/{}{realm}", host.to_lowercase()),
+        Some((name, realm)) if realm.is_empty() || realm.starts_with('@') => {
+            format!("{name}/{}{realm}", host.to_lowercase())
+        }
         _ => service.to_owned(),
     }
 }
@@ -145,17 +180,21 @@ fn service_principal(service: &str, host: &str) -> String {
 enum UnauthorizedPeer {
     #[error("{principal} requested a different authorization identity")]
     Impersonation { principal: String },
-    #[error("principal {principal} is not authorized: expected NAME/HOST@REALM with a host from the server.N lines: {hosts}")]
+    #[error(
+        "principal {principal} is not authorized: expected NAME/HOST@REALM with a host from the \
+         server.N lines: {hosts}"
+    )]
     UnknownHost { principal: String, hosts: String },
     #[error(
-        "principal {principal} is not authorized: its service name or realm differs from this server's; if it is a peer, add \
-         {service} to quorate.quorum.auth.kerberos.allowedServices"
+        "principal {principal} is not authorized: its service name or realm differs from this \
+         server's; if it is a peer, add {service} to quorate.quorum.auth.kerberos.allowedServices"
     )]
     UnknownService { principal: String, service: String },
 }
 
-/// Any principal in the realm can obtain a service ticket, so accept only those of a member's host (Java:
-/// `SaslQuorumServerCallbackHandler.handleAuthorizeCallback`). Java also accepts the host's other services, such as `HTTP`.
+/// Any principal in the realm can obtain a service ticket, so accept only those of a member's host
+/// (Java: `SaslQuorumServerCallbackHandler.handleAuthorizeCallback`). Java also accepts the host's
+/// other services, such as `HTTP`.
 fn authorize_peer(
     identity: &Authenticated,
     services: &BTreeSet<String>,
@@ -166,7 +205,8 @@ fn authorize_peer(
         return Err(UnauthorizedPeer::Impersonation { principal: principal.clone() });
     }
 
-    let has_member_host = |name: &Principal<'_>| name.host.is_some_and(|host| hosts.contains(&host.to_lowercase()));
+    let has_member_host =
+        |name: &Principal<'_>| name.host.is_some_and(|host| hosts.contains(&host.to_lowercase()));
     let Some(name) = Principal::parse(principal).filter(has_member_host) else {
         let hosts = hosts.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         return Err(UnauthorizedPeer::UnknownHost { principal: principal.clone(), hosts });
@@ -189,9 +229,12 @@ mod tests {
 
     #[test]
     fn host_placeholder_expands_to_peer_host() {
-        for (service, expected) in
-            [("zk/_HOST", "zk/one"), ("zk/_HOST@R", "zk/one@R"), ("zk/_HOSTS", "zk/_HOSTS"), ("zk/all", "zk/all")]
-        {
+        for (service, expected) in [
+            ("zk/_HOST", "zk/one"),
+            ("zk/_HOST@R", "zk/one@R"),
+            ("zk/_HOSTS", "zk/_HOSTS"),
+            ("zk/all", "zk/all"),
+        ] {
             assert_eq!(service_principal(service, "One"), expected);
         }
     }
@@ -202,7 +245,10 @@ mod tests {
         let hosts = SmallSet::from(["one".to_owned()]);
         let is_authorized = |name: &str, impersonates| {
             authorize_peer(
-                &Authenticated { principal: name.to_owned(), requests_other_identity: impersonates },
+                &Authenticated {
+                    principal: name.to_owned(),
+                    requests_other_identity: impersonates,
+                },
                 &services,
                 &hosts,
             )
@@ -210,7 +256,15 @@ mod tests {
         };
         assert!(is_authorized("zk/One@R", false));
         assert!(!is_authorized("zk/one@R", true));
-        for name in ["zk/two@R", "HTTP/one@R", "zk/one@OTHER", "one@R", "zk@one", "zk/one/more@R", "zk\\/one@R"] {
+        for name in [
+            "zk/two@R",
+            "HTTP/one@R",
+            "zk/one@OTHER",
+            "one@R",
+            "zk@one",
+            "zk/one/more@R",
+            "zk\\/one@R",
+        ] {
             assert!(!is_authorized(name, false), "{name}");
         }
     }

@@ -1,5 +1,5 @@
-//! Renews the Kerberos tickets for all peers in the background (Java: `Login`). Connections outlive tickets, so an election after a
-//! stable period would otherwise need the KDC.
+//! Renews the Kerberos tickets for all peers in the background (Java: `Login`). Connections outlive
+//! tickets, so an election after a stable period would otherwise need the KDC.
 
 use kerberos::{Initiator, Renewal};
 use std::sync::Arc;
@@ -9,14 +9,16 @@ use tracing::warn;
 
 /// Minimum interval between scheduled renewals.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// Maximum interval between renewals. A service ticket may expire before the ticket-granting ticket, which sets the interval.
+/// Maximum interval between renewals. A service ticket may expire before the ticket-granting
+/// ticket, which sets the interval.
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
 /// Maximum interval after a failed renewal.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// Minimum interval between renewals that rejected tickets cause.
 const REJECTION_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
-/// Controls the renewal thread, which starts with the first peer and exits after this value is dropped.
+/// Controls the renewal thread, which starts with the first peer and exits after this value is
+/// dropped.
 #[derive(Debug, Default)]
 pub(super) struct TicketRenewal {
     services: Vec<String>,
@@ -51,7 +53,8 @@ fn spawn(initiator: Arc<Initiator>) -> Sender<Vec<String>> {
     let (sender, updates) = channel();
     let thread = std::thread::Builder::new().name("zk-tickets".to_owned());
     if let Err(error) = thread.spawn(move || run(&initiator, &updates)) {
-        warn!(%error, "failed to start the renewal of Kerberos tickets: elections may need the KDC until this server restarts");
+        warn!(%error, "failed to start the renewal of Kerberos tickets: elections may need the KDC until \
+             this server restarts");
     }
     sender
 }
@@ -60,7 +63,9 @@ fn run(initiator: &Initiator, updates: &Receiver<Vec<String>>) {
     let Ok(mut services) = updates.recv() else { return };
     let mut interval = INTERVAL_MAX;
     loop {
-        let renewal = initiator.renew(&services).unwrap_or_else(|error| Renewal { interval, errors: vec![error] });
+        let renewal = initiator
+            .renew(&services)
+            .unwrap_or_else(|error| Renewal { interval, errors: vec![error] });
         for error in &renewal.errors {
             warn!("failed to renew a Kerberos ticket, will retry: {error}");
         }

@@ -30,8 +30,7 @@ impl Contacts {
 impl ZooKeeperProtocolIo {
     pub(super) fn note_contact(&mut self, peer: NodeId, link: LinkKind, messages: &[Message]) {
         let role = self.protocol.role();
-        let is_looking =
-            |message: &Message| matches!(message, Message::Notification(it) if it.state == State::Looking && !it.is_poll());
+        let is_looking = |message: &Message| matches!(message, Message::Notification(it) if it.state == State::Looking && !it.is_poll());
         if link == LinkKind::Quorum {
             self.contacts.tracker.on_message(self.protocol.now(), peer, role);
             if role == Role::Leader {
@@ -39,13 +38,18 @@ impl ZooKeeperProtocolIo {
             }
         } else if messages.iter().any(is_looking) && self.contacts.recent_learners.remove(&peer) {
             let event = Event::PeerReachable { peer: peer.0.to_string() };
-            self.journal.record_throttled(event, &format!("received an election notification from {}", peer.0));
+            self.journal.record_throttled(
+                event,
+                &format!("received an election notification from {}", peer.0),
+            );
         }
     }
 
     pub(super) fn record_contacts(&mut self, reads_peers: bool) {
         self.contacts.tracker.note_tls_failures(&self.status.recorders.tls);
-        for action in self.contacts.tracker.poll(self.protocol.now(), self.protocol.role(), reads_peers) {
+        for action in
+            self.contacts.tracker.poll(self.protocol.now(), self.protocol.role(), reads_peers)
+        {
             let journal = self.journal.clone();
             let record = move |event, text: String| {
                 info!("{text}");

@@ -1,4 +1,5 @@
-//! Sends the protocol's storage operations to the disk threads. A thread that has exited reports its error itself.
+//! Sends the protocol's storage operations to the disk threads. A thread that has exited reports
+//! its error itself.
 
 use crate::disk::{LogCommand, RewriteQueue, SnapshotAndFetchCommand, SnapshotTransfers};
 use crate::error::FatalError;
@@ -35,14 +36,27 @@ impl DiskThreads {
     }
 
     /// Starts reading the snapshot at `position` for a learner.
-    pub(super) fn open_snapshot(&self, position: Position, rewrites: RewriteQueue) -> OutgoingSnapshot {
+    pub(super) fn open_snapshot(
+        &self,
+        position: Position,
+        rewrites: RewriteQueue,
+    ) -> OutgoingSnapshot {
         self.transfers.send(position, rewrites)
     }
 
-    pub(super) fn install_snapshot(&self, position: Position, entries: Vec<Entry>) -> Result<(), FatalError> {
-        // The protocol installs each received snapshot at most once, and before the next one arrives.
-        let Some(received) = self.transfers.take_staged().filter(|staged| staged.sealed.position() == position) else {
-            return Err(FatalError::Data(format!("cannot install the snapshot at {position}: it is no longer staged")));
+    pub(super) fn install_snapshot(
+        &self,
+        position: Position,
+        entries: Vec<Entry>,
+    ) -> Result<(), FatalError> {
+        // The protocol installs each received snapshot at most once, and before the next one
+        // arrives.
+        let Some(received) =
+            self.transfers.take_staged().filter(|staged| staged.sealed.position() == position)
+        else {
+            return Err(FatalError::Data(format!(
+                "cannot install the snapshot at {position}: it is no longer staged"
+            )));
         };
         self.send_to_data_thread(SnapshotAndFetchCommand::Merge { received, entries });
         Ok(())

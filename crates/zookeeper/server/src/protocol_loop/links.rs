@@ -7,7 +7,8 @@ use consensus::{Fetch, LinkKind, NodeId, SmallMap};
 pub(super) struct Links {
     /// The current connection of each link. Events from any other connection are ignored.
     connections: SmallMap<(NodeId, LinkKind), PeerConnectionId>,
-    /// The highest connection id when each peer's link was last closed. Queued events up to that id are stale.
+    /// The highest connection id when each peer's link was last closed. Queued events up to that id
+    /// are stale.
     closed_through: SmallMap<NodeId, PeerConnectionId>,
     /// Log reads for peers, deferred until their outboxes drain.
     deferred_fetches: SmallMap<NodeId, Fetch>,
@@ -31,7 +32,12 @@ impl Links {
         self.connections.contains_key(&(peer, link))
     }
 
-    pub(super) fn is_current(&self, peer: NodeId, link: LinkKind, connection: PeerConnectionId) -> bool {
+    pub(super) fn is_current(
+        &self,
+        peer: NodeId,
+        link: LinkKind,
+        connection: PeerConnectionId,
+    ) -> bool {
         self.connections.get(&(peer, link)) == Some(&connection)
     }
 

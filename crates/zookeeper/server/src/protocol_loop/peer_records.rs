@@ -1,5 +1,5 @@
-//! The I/O of the rule for [a server that has forgotten](consensus::PeerRecords): `version-2/quorate.peers`, the reports to peers, and
-//! the operator's acceptance of a loss.
+//! The I/O of the rule for [a server that has forgotten](consensus::PeerRecords):
+//! `version-2/quorate.peers`, the reports to peers, and the operator's acceptance of a loss.
 
 use super::ZooKeeperProtocolIo;
 use crate::admin_log::Actor;
@@ -29,8 +29,14 @@ pub(crate) struct StoredRecords {
 }
 
 impl StoredRecords {
-    /// Reads the records if they are `retained`, and otherwise removes them. Also returns the thread that writes them.
-    pub(crate) fn open(disk: Disk, dir_id: DirId, retained: bool, accepts_loss: bool) -> io::Result<(Self, JoinHandle<()>)> {
+    /// Reads the records if they are `retained`, and otherwise removes them. Also returns the
+    /// thread that writes them.
+    pub(crate) fn open(
+        disk: Disk,
+        dir_id: DirId,
+        retained: bool,
+        accepts_loss: bool,
+    ) -> io::Result<(Self, JoinHandle<()>)> {
         if !retained
             && let Err(error) = disk.remove(RECORDS_FILE)
             && error.kind() != ErrorKind::NotFound
@@ -43,7 +49,18 @@ impl StoredRecords {
         let records = PeerRecords::parse(records).unwrap_or_default();
         let epochs = EpochHistory::parse(epochs).unwrap_or_default();
         let (file, thread) = LazyFile::start(disk.clone(), RECORDS_FILE, ())?;
-        Ok((StoredRecords { disk, file, dir_id, records, epochs, accepts_loss, may_lack_commits: false }, thread))
+        Ok((
+            StoredRecords {
+                disk,
+                file,
+                dir_id,
+                records,
+                epochs,
+                accepts_loss,
+                may_lack_commits: false,
+            },
+            thread,
+        ))
     }
 
     /// The position up to which `member` is known to have served.
@@ -65,7 +82,9 @@ impl StoredRecords {
 impl ZooKeeperProtocolIo {
     /// Passes the records to a protocol that has taken no step yet.
     pub(super) fn enable_records(&mut self) {
-        let (Some(stored), zab) = (&mut self.records, self.protocol.consensus_mut()) else { return };
+        let (Some(stored), zab) = (&mut self.records, self.protocol.consensus_mut()) else {
+            return;
+        };
         zab.enable_peer_records(stored.dir_id, stored.records.clone());
         zab.restore_epochs(stored.epochs.clone());
         if std::mem::take(&mut stored.accepts_loss) {
@@ -75,11 +94,15 @@ impl ZooKeeperProtocolIo {
         self.store_records();
     }
 
-    /// Passes this server's progress to its claims. Its record describes its log only if it serves, or `has_started` just now.
+    /// Passes this server's progress to its claims. Its record describes its log only if it serves,
+    /// or `has_started` just now.
     pub(super) fn update_branch(&self, has_started: bool) {
         let zab = self.protocol.consensus();
-        let record =
-            if has_started || zab.serving() { zab.peer_records().and_then(|records| records.get(zab.id())) } else { None };
+        let record = if has_started || zab.serving() {
+            zab.peer_records().and_then(|records| records.get(zab.id()))
+        } else {
+            None
+        };
         let served = record.map(|record| record.position.min(self.history_end()));
         self.identities.borrow_mut().on_progress(served, zab.last());
     }
@@ -92,7 +115,10 @@ impl ZooKeeperProtocolIo {
 
     /// Stores changed records, and updates the report that goes with the notifications.
     pub(super) fn store_records(&mut self) {
-        let Some((stored, report)) = self.records.as_mut().zip(self.protocol.consensus().report()) else { return };
+        let Some((stored, report)) = self.records.as_mut().zip(self.protocol.consensus().report())
+        else {
+            return;
+        };
         if stored.records != report.records || stored.epochs != report.epochs {
             stored.records.clone_from(&report.records);
             stored.epochs.clone_from(&report.epochs);
@@ -101,7 +127,10 @@ impl ZooKeeperProtocolIo {
 
         // This server may be the next leader itself.
         let was_known = std::mem::replace(&mut stored.may_lack_commits, report.may_lack_commits);
-        if report.may_lack_commits && !was_known && self.protocol.consensus().state() == State::Looking {
+        if report.may_lack_commits
+            && !was_known
+            && self.protocol.consensus().state() == State::Looking
+        {
             self.continue_as_restored();
         }
         self.election.set_report(report);
@@ -110,7 +139,8 @@ impl ZooKeeperProtocolIo {
     /// Consumes the operator's marker, if this server waits for one.
     pub(super) fn poll_accepted_loss(&mut self) {
         let zab = self.protocol.consensus();
-        let is_waiting = zab.state() == State::Looking && (zab.has_forgotten() || zab.has_diverged());
+        let is_waiting =
+            zab.state() == State::Looking && (zab.has_forgotten() || zab.has_diverged());
         if !is_waiting {
             return;
         }
@@ -121,7 +151,8 @@ impl ZooKeeperProtocolIo {
 
         // If a crash undoes the removal, the next start accepts the same loss.
         let _ = stored.disk.sync_dir("");
-        Actor::default().log(&format!("accept the loss of data, as {ACCEPT_LOSS} requests"), "started");
+        Actor::default()
+            .log(&format!("accept the loss of data, as {ACCEPT_LOSS} requests"), "started");
         if self.protocol.consensus().has_forgotten() {
             self.continue_as_restored();
         }
@@ -130,17 +161,20 @@ impl ZooKeeperProtocolIo {
     }
 
     pub(super) fn on_report(&mut self, report: Option<PeerReport>) {
-        if report.as_ref().is_some_and(|report| report.may_lack_commits) && self.protocol.consensus().state() == State::Looking {
+        if report.as_ref().is_some_and(|report| report.may_lack_commits)
+            && self.protocol.consensus().state() == State::Looking
+        {
             self.continue_as_restored();
         }
         self.protocol.consensus_mut().receive_report(report);
     }
 
-    /// Clients may have seen the lost transactions. So if this server wins the election, it skips their epochs and expires all
-    /// sessions (DESIGN: restore).
+    /// Clients may have seen the lost transactions. So if this server wins the election, it skips
+    /// their epochs and expires all sessions (DESIGN: restore).
     fn continue_as_restored(&mut self) {
         let peers = &self.status.peer_infos;
-        let is_outdated = |&id: &NodeId| peers.is_quorate(id).is_some() && !peers.accepts_clock_epochs(id);
+        let is_outdated =
+            |&id: &NodeId| peers.is_quorate(id).is_some() && !peers.accepts_clock_epochs(id);
         if !self.status.peers(self.config.me()).iter().any(is_outdated) {
             let zab = self.protocol.consensus_mut();
             zab.set_epoch_floor(znodes::epoch_floor(zab.accepted_epoch(), wall()));

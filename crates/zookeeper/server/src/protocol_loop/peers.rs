@@ -11,7 +11,8 @@ use zookeeper_wire::quorum::PacketExtras;
 impl ZooKeeperProtocolIo {
     pub(super) fn on_peer_event(&mut self, event: PeerEvent) {
         match event {
-            PeerEvent::Connected { peer, link: LinkKind::Quorum, connection } if self.links.is_stale(peer, connection) => {}
+            PeerEvent::Connected { peer, link: LinkKind::Quorum, connection }
+                if self.links.is_stale(peer, connection) => {}
             PeerEvent::Connected { peer, link, connection } => {
                 self.remove_connection(peer, link, LinkLoss::Lost);
                 info!(%peer, ?link, "connected");
@@ -25,7 +26,8 @@ impl ZooKeeperProtocolIo {
 
                 self.handle(Input::Connected { peer, link, incarnation: 0 });
                 if link == LinkKind::Election {
-                    // Quorate identifies itself in a membership report before its first vote. Java 3.4 sends no report.
+                    // Quorate identifies itself in a membership report before its first vote. Java
+                    // 3.4 sends no report.
                     self.protocol.consensus_mut().set_peer_is_java(peer, true);
                 }
             }
@@ -36,7 +38,8 @@ impl ZooKeeperProtocolIo {
                 }
             }
             // A newer attempt is already in progress.
-            PeerEvent::Unreachable { peer, link: LinkKind::Quorum, .. } if self.quorum.is_dialing(peer) => {}
+            PeerEvent::Unreachable { peer, link: LinkKind::Quorum, .. }
+                if self.quorum.is_dialing(peer) => {}
             PeerEvent::Unreachable { peer, link, loss } => {
                 self.status.links.mark_down(peer, link, loss);
                 self.handle(Input::Disconnected { peer, link, cause: loss });
@@ -49,7 +52,9 @@ impl ZooKeeperProtocolIo {
                 for (index, mut message) in messages.into_iter().enumerate() {
                     let extras = extras.next_if(|&(at, _)| at == index).map(|(_, extras)| extras);
                     // Recheck for each message: an earlier one may have closed the connection.
-                    if self.links.is_current(peer, link, connection) && !self.on_transfer_request(peer, &message) {
+                    if self.links.is_current(peer, link, connection)
+                        && !self.on_transfer_request(peer, &message)
+                    {
                         self.on_claim(&message, extras.as_ref());
                         self.on_packet_extras(peer, &mut message, extras);
                         self.handle(Input::Receive { from: peer, message });
@@ -57,8 +62,8 @@ impl ZooKeeperProtocolIo {
                 }
             }
             PeerEvent::SnapshotProgress { peer, connection } => {
-                // The transfer may outlast the leader timeout. A synthetic PING, which gets no reply in this phase, signals that
-                // the leader is alive.
+                // The transfer may outlast the leader timeout. A synthetic PING, which gets no
+                // reply in this phase, signals that the leader is alive.
                 if self.links.is_current(peer, LinkKind::Quorum, connection) {
                     self.note_contact(peer, LinkKind::Quorum, &[]);
                     let ping = Packet::Ping { last: Position::ZERO, touched: Vec::new() };
@@ -82,7 +87,13 @@ impl ZooKeeperProtocolIo {
                     self.disk.send_to_data_thread(SnapshotAndFetchCommand::Fetch(fetch));
                 }
             }
-            PeerEvent::MembershipReport { peer, memberships, from, is_quorate, accepts_clock_epochs } => {
+            PeerEvent::MembershipReport {
+                peer,
+                memberships,
+                from,
+                is_quorate,
+                accepts_clock_epochs,
+            } => {
                 if !accepts_clock_epochs {
                     // That peer could never follow this server above the floor.
                     self.protocol.consensus_mut().set_epoch_floor(0);
@@ -90,18 +101,29 @@ impl ZooKeeperProtocolIo {
                 self.on_membership_report(peer, &memberships, from);
                 if self.links.is_connected(peer, LinkKind::Election) {
                     self.protocol.consensus_mut().set_peer_is_java(peer, !is_quorate);
-                    self.status.peer_infos.record(peer, is_quorate, accepts_clock_epochs, memberships);
+                    self.status.peer_infos.record(
+                        peer,
+                        is_quorate,
+                        accepts_clock_epochs,
+                        memberships,
+                    );
                 }
             }
             PeerEvent::UnreadableMembership(error) => self.unreadable_membership = Some(error),
-            PeerEvent::Priority { peer, announcement } => self.protocol.on_peer_priority(peer, announcement),
+            PeerEvent::Priority { peer, announcement } => {
+                self.protocol.on_peer_priority(peer, announcement)
+            }
             PeerEvent::Report(report) => self.on_report(report),
             PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(probe, outcome),
             PeerEvent::UnconfiguredVote { sid, permit } => {
                 drop(permit);
                 let notification = {
                     let protocol = self.protocol.consensus();
-                    Notification { state: protocol.state(), vote: protocol.vote(), round: protocol.round() }
+                    Notification {
+                        state: protocol.state(),
+                        vote: protocol.vote(),
+                        round: protocol.round(),
+                    }
                 };
                 self.election.send(sid, &notification);
             }
@@ -112,7 +134,9 @@ impl ZooKeeperProtocolIo {
     fn on_claim(&self, message: &Message, extras: Option<&PacketExtras>) {
         let claim = if let Some(PacketExtras::Claim(claim)) = extras { &claim[..] } else { &[] };
         match message {
-            Message::Packet(Packet::LeaderInfo { .. }) => self.identities.borrow_mut().on_leader(claim),
+            Message::Packet(Packet::LeaderInfo { .. }) => {
+                self.identities.borrow_mut().on_leader(claim)
+            }
             Message::Packet(Packet::LearnerInfo { .. }) => self.on_learner_claim(claim),
             _ => {}
         }
@@ -137,9 +161,11 @@ impl ZooKeeperProtocolIo {
             if link == LinkKind::Election {
                 self.membership_state.forget_peer(peer);
             }
-            let fetch = if link == LinkKind::Quorum { self.links.take_deferred_fetch(peer) } else { None };
+            let fetch =
+                if link == LinkKind::Quorum { self.links.take_deferred_fetch(peer) } else { None };
             self.handle(Input::Disconnected { peer, link, cause: loss });
-            // Complete the deferred fetch, or the protocol would never issue another for this peer, even after it reconnects.
+            // Complete the deferred fetch, or the protocol would never issue another for this peer,
+            // even after it reconnects.
             if let Some(consensus::Fetch { reader, .. }) = fetch {
                 self.handle(Input::Fetched { reader, entries: Vec::new() });
             }

@@ -1,4 +1,5 @@
-//! Keeps this server's ports at the addresses in its line of the membership (Java: `QuorumPeer.processReconfig`).
+//! Keeps this server's ports at the addresses in its line of the membership (Java:
+//! `QuorumPeer.processReconfig`).
 
 use crate::config::{ClientPort, Config};
 use crate::net::address::PEER_BACKLOG;
@@ -30,13 +31,20 @@ pub(super) struct OwnPorts {
 }
 
 impl OwnPorts {
-    pub(super) fn new(config: &Config, election: Rc<ElectionTransport>, quorum: Rc<QuorumTransport>) -> OwnPorts {
+    pub(super) fn new(
+        config: &Config,
+        election: Rc<ElectionTransport>,
+        quorum: Rc<QuorumTransport>,
+    ) -> OwnPorts {
         let local = if config.is_standalone() { None } else { config.own_server() };
-        let channel = |select| watch::Sender::new(local.map(|local| endpoints(local, select)).unwrap_or_default());
+        let channel = |select| {
+            watch::Sender::new(local.map(|local| endpoints(local, select)).unwrap_or_default())
+        };
         OwnPorts {
             me: config.me(),
             local: local.cloned(),
-            client_ports: ClientPort::ALL.map(|port| port.configured(config).map(|address| address.port())),
+            client_ports: ClientPort::ALL
+                .map(|port| port.configured(config).map(|address| address.port())),
             is_tls_only: config.is_tls_only(),
             election,
             quorum,
@@ -55,9 +63,13 @@ impl OwnPorts {
         panic_watch: &PanicWatch,
     ) -> std::io::Result<()> {
         let election = self.election.clone();
-        let election_port = MovablePort::new("election", all_ips, PEER_BACKLOG, move |listener| election.open(listener));
+        let election_port = MovablePort::new("election", all_ips, PEER_BACKLOG, move |listener| {
+            election.open(listener)
+        });
         let quorum = self.quorum.clone();
-        let quorum_port = MovablePort::new("quorum", all_ips, PEER_BACKLOG, move |listener| quorum.open(listener));
+        let quorum_port = MovablePort::new("quorum", all_ips, PEER_BACKLOG, move |listener| {
+            quorum.open(listener)
+        });
 
         for (mut port, listeners, endpoints) in [
             (election_port, election_listeners, &self.election_endpoints),
@@ -71,15 +83,21 @@ impl OwnPorts {
         Ok(())
     }
 
-    /// Moves the peer ports to their addresses in `membership`. Returns the client ports that move, open or close.
-    pub(super) fn on_membership(&mut self, membership: &Ensemble) -> Vec<(ClientPort, Option<HostPort>)> {
-        let (Some(previous), Some(listed)) = (&self.local, membership.servers.get(&self.me)) else { return Vec::new() };
+    /// Moves the peer ports to their addresses in `membership`. Returns the client ports that move,
+    /// open or close.
+    pub(super) fn on_membership(
+        &mut self,
+        membership: &Ensemble,
+    ) -> Vec<(ClientPort, Option<HostPort>)> {
+        let (Some(previous), Some(listed)) = (&self.local, membership.servers.get(&self.me)) else {
+            return Vec::new();
+        };
         let local = listed.for_listening(previous, self.is_tls_only);
         if let (Some(address), None) = (&listed.client, &local.client) {
             warn!(
-                "not opening the plaintext client port {address} of the membership, because this server accepts only TLS: remove \
-                 the address with a reconfig, or, to admit plaintext clients, set clientPort in zoo.cfg, restart, and repeat \
-                 the reconfig"
+                "not opening the plaintext client port {address} of the membership, because this \
+                 server accepts only TLS: remove the address with a reconfig, or, to admit \
+                 plaintext clients, set clientPort in zoo.cfg, restart, and repeat the reconfig"
             );
         }
 
@@ -87,11 +105,13 @@ impl OwnPorts {
         if has_moved {
             self.election.set_own_server(&local);
             self.quorum.set_own_server(&local);
-            self.election_endpoints.send_replace(endpoints(&local, QuorumAndElectionAddress::election));
+            self.election_endpoints
+                .send_replace(endpoints(&local, QuorumAndElectionAddress::election));
             self.quorum_endpoints.send_replace(endpoints(&local, QuorumAndElectionAddress::quorum));
         }
 
-        // Without a reconfig, the membership is the first leader's template, which may spell this server's client host differently.
+        // Without a reconfig, the membership is the first leader's template, which may spell this
+        // server's client host differently.
         let is_reconfigured = Position::from_zxid(membership.version).index > 0;
         let mut moves = Vec::new();
         for (port, number) in ClientPort::ALL.into_iter().zip(&mut self.client_ports) {
@@ -100,7 +120,9 @@ impl OwnPorts {
             // A port that only zoo.cfg sets is not part of the membership.
             let is_listed = before.is_some() || after.is_some();
             let new_number = after.map(|address| address.port);
-            if is_listed && (has_moved || is_reconfigured && before != after || *number != new_number) {
+            if is_listed
+                && (has_moved || is_reconfigured && before != after || *number != new_number)
+            {
                 *number = new_number;
                 moves.push((port, after.cloned()));
             }

@@ -18,8 +18,9 @@ impl ZooKeeperProtocolIo {
         });
     }
 
-    /// Sends the announcement with the notification that this server would send in reply to a vote, which a peer must tolerate at
-    /// any time. This also reopens lost election links and reveals silently broken ones. During an election, the votes carry it.
+    /// Sends the announcement with the notification that this server would send in reply to a vote,
+    /// which a peer must tolerate at any time. This also reopens lost election links and reveals
+    /// silently broken ones. During an election, the votes carry it.
     pub(super) fn announce_priority(&self, announcement: PriorityAnnouncement) {
         self.election.set_priority(announcement);
         let zab = self.protocol.consensus();

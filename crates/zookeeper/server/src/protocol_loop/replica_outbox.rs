@@ -36,7 +36,8 @@ impl ReplicaOutbox {
         }
     }
 
-    /// Reports the error that has ended the loop. The messages of the failed iteration are never sent.
+    /// Reports the error that has ended the loop. The messages of the failed iteration are never
+    /// sent.
     pub(super) fn stop(&self, error: FatalError) {
         let _ = self.sender.send(MessageFromProtocol::Stopped(error));
     }

@@ -54,14 +54,24 @@ impl ZooKeeperProtocolIo {
     /// Returns whether `message` is a leadership request.
     pub(super) fn on_transfer_request(&mut self, peer: NodeId, message: &Message) -> bool {
         let is_restoring = self.status.is_restoring.load(Ordering::Relaxed);
-        let Some(is_granted) = restore::grants_leadership(self.protocol.consensus(), peer, message, is_restoring) else {
+        let Some(is_granted) =
+            restore::grants_leadership(self.protocol.consensus(), peer, message, is_restoring)
+        else {
             return false;
         };
         if is_granted {
-            Actor::default()
-                .log(&format!("transfer leadership to server {}, which requested it for a restore", peer.0), "started");
+            Actor::default().log(
+                &format!(
+                    "transfer leadership to server {}, which requested it for a restore",
+                    peer.0
+                ),
+                "started",
+            );
             let event = Event::YieldedForRestore { peer: peer.0.to_string() };
-            self.journal.record(event, format!("is transferring leadership to {peer} for a snapshot restore"));
+            self.journal.record(
+                event,
+                format!("is transferring leadership to {peer} for a snapshot restore"),
+            );
             self.handle(Input::TransferLeadership { to: Some(peer) });
         }
         true
@@ -79,17 +89,29 @@ impl ZooKeeperProtocolIo {
         }
     }
 
-    fn check_restore(&self, prepared: &PreparedRestore, membership_version: i64) -> Result<(), RestoreObstacle> {
+    fn check_restore(
+        &self,
+        prepared: &PreparedRestore,
+        membership_version: i64,
+    ) -> Result<(), RestoreObstacle> {
         self.status.check_restore_allowed(self.config.me())?;
         // A reconfig may have been committed since the replica checked the snapshot's membership.
-        let versions = self.config.reconfig.as_ref().map(|_| (membership_version, self.status.servers().version as i64));
-        let may_install =
-            restore::may_install(self.protocol.consensus(), prepared.leader_epoch, prepared.snapshot.sealed.position(), versions);
+        let versions = self
+            .config
+            .reconfig
+            .as_ref()
+            .map(|_| (membership_version, self.status.servers().version as i64));
+        let may_install = restore::may_install(
+            self.protocol.consensus(),
+            prepared.leader_epoch,
+            prepared.snapshot.sealed.position(),
+            versions,
+        );
         if may_install { Ok(()) } else { Err(RestoreObstacle::Outdated) }
     }
 
-    /// Installs the snapshot between two iterations. The followers stay connected and wait: if disconnected earlier, they would
-    /// elect another leader.
+    /// Installs the snapshot between two iterations. The followers stay connected and wait: if
+    /// disconnected earlier, they would elect another leader.
     pub(super) async fn finish_restore(
         &mut self,
         restore: PreparedRestore,
@@ -104,7 +126,8 @@ impl ZooKeeperProtocolIo {
         }]));
         self.disk.send_to_data_thread(SnapshotAndFetchCommand::Replace(snapshot));
 
-        // The snapshot passes through both disk threads, so all their events for the old replica arrive first.
+        // The snapshot passes through both disk threads, so all their events for the old replica
+        // arrive first.
         let (position, tree) = loop {
             let Ok(event) = timeout(HEARTBEAT_INTERVAL, disk.recv()).await else {
                 self.send_heartbeats();
@@ -117,9 +140,13 @@ impl ZooKeeperProtocolIo {
             }
         };
 
-        let text = format!("restored an uploaded snapshot as zxid 0x{:x}, replacing its data", position.zxid());
+        let text = format!(
+            "restored an uploaded snapshot as zxid 0x{:x}, replacing its data",
+            position.zxid()
+        );
         warn!("{text}");
-        self.journal.record(Event::SnapshotRestored { zxid: format!("{:#x}", position.zxid()) }, text);
+        self.journal
+            .record(Event::SnapshotRestored { zxid: format!("{:#x}", position.zxid()) }, text);
 
         let replica = Box::new(self.restart(hard_state, position, *tree));
         self.publish();
@@ -128,17 +155,23 @@ impl ZooKeeperProtocolIo {
         Ok(())
     }
 
-    /// Keeps the learners from considering this leader hung during the installation, for up to `syncLimit`.
+    /// Keeps the learners from considering this leader hung during the installation, for up to
+    /// `syncLimit`.
     fn send_heartbeats(&self) {
-        if self.config.failure_detector && self.clock.now().since(self.protocol.now()) < self.config.sync_timeout() {
-            for (peer, _) in self.protocol.consensus().learners().filter(|(_, learner)| learner.synced) {
+        if self.config.failure_detector
+            && self.clock.now().since(self.protocol.now()) < self.config.sync_timeout()
+        {
+            for (peer, _) in
+                self.protocol.consensus().learners().filter(|(_, learner)| learner.synced)
+            {
                 self.quorum.send(peer, &Packet::HEARTBEAT);
             }
             self.quorum.flush();
         }
     }
 
-    /// Rebuilds the protocol as a restart on the current data directory would, and returns the new replica.
+    /// Rebuilds the protocol as a restart on the current data directory would, and returns the new
+    /// replica.
     fn restart(&mut self, hard_state: HardState, at: Position, tree: Tree) -> Replica {
         let recovered = Recovered {
             hard_state,
@@ -154,12 +187,14 @@ impl ZooKeeperProtocolIo {
         };
 
         // A reconfig may have changed the membership since startup.
-        let mut config = Config { ensemble: Ensemble::clone(&self.status.servers()), ..self.config.clone() };
+        let mut config =
+            Config { ensemble: Ensemble::clone(&self.status.servers()), ..self.config.clone() };
         if let Some(reconfig) = &mut config.reconfig {
             reconfig.pending.clear();
         }
 
-        let (protocol, replica) = assemble::member(&config, &self.memberships, recovered, tree, self.clock);
+        let (protocol, replica) =
+            assemble::member(&config, &self.memberships, recovered, tree, self.clock);
         self.protocol.restart(protocol);
         self.enable_records();
 
@@ -172,8 +207,13 @@ impl ZooKeeperProtocolIo {
                 self.status.links.mark_down(peer, link, LinkLoss::Lost);
             } else {
                 // Replay the peer's memberships, which are reported only once per connection.
-                let configurations: Vec<_> =
-                    self.status.peer_infos.memberships_of(peer).iter().map(Ensemble::configuration).collect();
+                let configurations: Vec<_> = self
+                    .status
+                    .peer_infos
+                    .memberships_of(peer)
+                    .iter()
+                    .map(Ensemble::configuration)
+                    .collect();
                 self.protocol.consensus_mut().record_peer_configurations(peer, &configurations);
             }
         }

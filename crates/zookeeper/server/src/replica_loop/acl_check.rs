@@ -1,4 +1,5 @@
-//! Logs the nodes that have lost their ACL. The tree digest does not cover ACLs, so nothing else reveals them.
+//! Logs the nodes that have lost their ACL. The tree digest does not cover ACLs, so nothing else
+//! reveals them.
 
 use crate::engine::Tree;
 use tracing::warn;
@@ -23,14 +24,17 @@ impl MissingAclReporter {
         let mut paths = tree.nodes_without_acl();
         for path in paths.by_ref().take(PATHS_MAX) {
             warn!(
-                "node {path} has no ACL, and denies all access. Unless a client has set world:anyone without permissions, the ACL \
-                 was missing from a Java snapshot: set it again as the superuser"
+                "node {path} has no ACL, and denies all access. Unless a client has set \
+                 world:anyone without permissions, the ACL was missing from a Java snapshot: set \
+                 it again as the superuser"
             );
         }
 
         let remaining = paths.count();
         if remaining > 0 {
-            warn!("{remaining} more nodes have no ACL: list them with `quorate zk snapshot save FILE`");
+            warn!(
+                "{remaining} more nodes have no ACL: list them with `quorate zk snapshot save FILE`"
+            );
         }
     }
 }

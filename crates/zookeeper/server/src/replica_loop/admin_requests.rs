@@ -46,12 +46,15 @@ impl ReplicaLoop {
             match request {
                 AdminRequest::Snapshot(reply) => self.admin_requests.waiting.push(reply),
                 AdminRequest::RepairSnapshot(reply) => self.admin_requests.repair = Some(reply),
-                AdminRequest::AcquireLeadership => self.send_to_protocol(MessageFromReplica::AcquireLeadership),
+                AdminRequest::AcquireLeadership => {
+                    self.send_to_protocol(MessageFromReplica::AcquireLeadership)
+                }
                 AdminRequest::Replace(replacement) => self.begin_restore(replacement),
             }
         }
 
-        let is_requested = !self.admin_requests.waiting.is_empty() || self.admin_requests.repair.is_some();
+        let is_requested =
+            !self.admin_requests.waiting.is_empty() || self.admin_requests.repair.is_some();
         if !is_requested || self.core.replica.borrow().is_snapshotting() {
             return;
         }
@@ -71,7 +74,8 @@ impl ReplicaLoop {
         }
     }
 
-    /// Checks that the snapshot has the current tree's membership, and passes it to the protocol loop for the remaining checks.
+    /// Checks that the snapshot has the current tree's membership, and passes it to the protocol
+    /// loop for the remaining checks.
     fn begin_restore(&self, restore: PreparedRestore) {
         let tree = self.core.tree();
         if tree.config_node() == restore.snapshot.tree.config_node() {

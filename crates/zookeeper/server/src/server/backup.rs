@@ -6,7 +6,10 @@ use crate::engine::{Event, Tree};
 use crate::error::StartError;
 use crate::replica_state::ReplicaThreadState;
 use crate::status::SharedStatus;
-use archive::{Backup, BackupGuard, BaseSnapshot, LogLookup, MemberDirs, Product, ProductError, Source, StateHash};
+use archive::{
+    Backup, BackupGuard, BaseSnapshot, LogLookup, MemberDirs, Product, ProductError, Source,
+    StateHash,
+};
 use consensus::{Entry, Position, StateMachine};
 use identity::{Claim, History, Lineage};
 use runtime::own_pod;
@@ -50,7 +53,11 @@ struct Site {
     namespace: Option<String>,
 }
 
-pub(super) fn start(backup: &Backup, core: &Rc<ReplicaThreadState>, log: LogReader) -> io::Result<BackupGuard> {
+pub(super) fn start(
+    backup: &Backup,
+    core: &Rc<ReplicaThreadState>,
+    log: LogReader,
+) -> io::Result<BackupGuard> {
     let (replica, mut requests) = mpsc::unbounded_channel::<ReplicaRequest>();
     let task_core = core.clone();
     let facts = backup.clone();
@@ -79,21 +86,33 @@ pub(super) fn start(backup: &Backup, core: &Rc<ReplicaThreadState>, log: LogRead
     backup.start(source, MemberDirs { state_file: config.data_dir.join(BACKUP_STATE_FILE), data })
 }
 
-/// Keeps a server without transactions from starting an empty history, if its archive has one of its ensemble. The server then waits
-/// for a leader that has data, as after the corruption of its own.
-pub(super) async fn guard_empty_start(config: &Config, recovered: &mut Recovered) -> Result<(), StartError> {
+/// Keeps a server without transactions from starting an empty history, if its archive has one of
+/// its ensemble. The server then waits for a leader that has data, as after the corruption of its
+/// own.
+pub(super) async fn guard_empty_start(
+    config: &Config,
+    recovered: &mut Recovered,
+) -> Result<(), StartError> {
     let is_empty = recovered.last == Position::ZERO && recovered.repair_bound.is_none();
     if !is_empty {
         return Ok(());
     }
     let Some(backup) = &config.backup else { return Ok(()) };
-    let Some(owner) = archive::find_owner(&backup.location, Product::ZooKeeper).await else { return Ok(()) };
-    if !owner.has_address(&Site::new(config).map_err(StartError::Thread)?.addresses(&config.ensemble)) {
+    let Some(owner) = archive::find_owner(&backup.location, Product::ZooKeeper).await else {
+        return Ok(());
+    };
+    if !owner
+        .has_address(&Site::new(config).map_err(StartError::Thread)?.addresses(&config.ensemble))
+    {
         return Ok(());
     }
 
-    let problem = format!("this server has no data, but the backup archive {} has data of its ensemble", backup.location);
-    let advice = "run `quorate backup restore`, or create quorate.accept-loss in dataDir and restart to start EMPTY";
+    let problem = format!(
+        "this server has no data, but the backup archive {} has data of its ensemble",
+        backup.location
+    );
+    let advice = "run `quorate backup restore`, or create quorate.accept-loss in dataDir and restart to \
+         start EMPTY";
     if !repair_policy(config).has_peers {
         return Err(StartError::Data(format!("{problem}; {advice}")));
     }
@@ -104,13 +123,25 @@ pub(super) async fn guard_empty_start(config: &Config, recovered: &mut Recovered
 
 impl BackupSource {
     /// Returns `None` if the server does not serve.
-    fn with_tree<T: Send + 'static>(&self, read: impl FnOnce(&mut Tree) -> T + Send + 'static) -> Option<T> {
+    fn with_tree<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&mut Tree) -> T + Send + 'static,
+    ) -> Option<T> {
         let (sender, result) = oneshot::channel();
-        self.replica.send(Box::new(move |core| drop(sender.send(read(core.replica.borrow_mut().machine_mut()))))).ok()?;
+        self.replica
+            .send(Box::new(move |core| {
+                drop(sender.send(read(core.replica.borrow_mut().machine_mut())))
+            }))
+            .ok()?;
         result.blocking_recv().ok()
     }
 
-    fn entries(&self, first: Position, last: Position, bytes: usize) -> Result<Vec<Entry>, ProductError> {
+    fn entries(
+        &self,
+        first: Position,
+        last: Position,
+        bytes: usize,
+    ) -> Result<Vec<Entry>, ProductError> {
         self.log.read(first.zxid(), last.zxid(), bytes).map_err(ProductError::from)
     }
 }
@@ -157,7 +188,10 @@ impl Source for BackupSource {
 
     fn history(&self) -> History {
         let stored = read_identity(&self.data).ok().flatten().and_then(|text| Claim::decode(&text));
-        History { lineage: self.lineage, ..stored.map(|claim| claim.sender.history).unwrap_or_default() }
+        History {
+            lineage: self.lineage,
+            ..stored.map(|claim| claim.sender.history).unwrap_or_default()
+        }
     }
 
     fn started_with_data(&self) -> bool {
@@ -165,7 +199,8 @@ impl Source for BackupSource {
     }
 
     fn find(&self, position: Position) -> Result<LogLookup, ProductError> {
-        // No transaction has the zxid that starts an epoch, so only a later one shows that the log has passed it.
+        // No transaction has the zxid that starts an epoch, so only a later one shows that the log
+        // has passed it.
         let last = if position.index == 0 { Position::from_zxid(u64::MAX) } else { position };
         let mut entries = self.entries(position, last, 0)?;
         let is_passed = entries.pop_if(|entry| entry.position > position).is_some();
@@ -177,9 +212,15 @@ impl Source for BackupSource {
         })
     }
 
-    fn read(&self, after: Position, last: Position, bytes: usize) -> Result<Vec<Entry>, ProductError> {
+    fn read(
+        &self,
+        after: Position,
+        last: Position,
+        bytes: usize,
+    ) -> Result<Vec<Entry>, ProductError> {
         let mut entries = self.entries(after, last, bytes)?;
-        let is_in_log = after.index == 0 || entries.first().is_some_and(|entry| entry.position == after);
+        let is_in_log =
+            after.index == 0 || entries.first().is_some_and(|entry| entry.position == after);
         // A snapshot may have replaced the log meanwhile.
         let base = self.log.base();
         let is_continuous = base == after || base < after && is_in_log;
@@ -194,7 +235,13 @@ impl Source for BackupSource {
     }
 
     fn hash(&self) -> Option<StateHash> {
-        self.with_tree(|tree| Some(StateHash { point: tree.applied().zxid(), compacted: 0, value: tree.tree_digest()?.value }))?
+        self.with_tree(|tree| {
+            Some(StateHash {
+                point: tree.applied().zxid(),
+                compacted: 0,
+                value: tree.tree_digest()?.value,
+            })
+        })?
     }
 }
 
@@ -215,14 +262,17 @@ impl Site {
     fn addresses(&self, membership: &Ensemble) -> Vec<String> {
         let members: Vec<String> = membership.servers.values().flat_map(quorum_addresses).collect();
         let addresses = if members.is_empty() { &self.standalone } else { &members };
-        let suffix = self.namespace.as_ref().map(|namespace| format!(" {namespace}")).unwrap_or_default();
+        let suffix =
+            self.namespace.as_ref().map(|namespace| format!(" {namespace}")).unwrap_or_default();
         addresses.iter().map(|address| format!("{address}{suffix}")).collect()
     }
 }
 
 fn quorum_addresses(server: &Server) -> impl Iterator<Item = String> {
     let addresses = server.addresses.iter().map(|address| address.quorum());
-    addresses.filter(|address| !address.is_wildcard()).map(|address| address.to_string().to_lowercase())
+    addresses
+        .filter(|address| !address.is_wildcard())
+        .map(|address| address.to_string().to_lowercase())
 }
 
 #[cfg(test)]
@@ -233,15 +283,28 @@ mod tests {
 
     fn membership(hosts: &[&str]) -> Ensemble {
         let servers = (1..).zip(hosts).map(|(id, &host)| {
-            let address = QuorumAndElectionAddress { host: host.to_owned(), quorum_port: 2888, election_port: 3888 };
-            (NodeId(id), Server { addresses: vec![address], observer: false, client: None, secure_client: None })
+            let address = QuorumAndElectionAddress {
+                host: host.to_owned(),
+                quorum_port: 2888,
+                election_port: 3888,
+            };
+            (
+                NodeId(id),
+                Server {
+                    addresses: vec![address],
+                    observer: false,
+                    client: None,
+                    secure_client: None,
+                },
+            )
         });
         Ensemble { servers: servers.collect(), ..Ensemble::default() }
     }
 
     #[test]
     fn wildcard_hosts_identify_no_site() {
-        let site = Site { standalone: vec!["/data".to_owned()], namespace: Some("test".to_owned()) };
+        let site =
+            Site { standalone: vec!["/data".to_owned()], namespace: Some("test".to_owned()) };
         assert_eq!(site.addresses(&membership(&["0.0.0.0", "ZK-2", "::"])), ["zk-2:2888 test"]);
         assert_eq!(site.addresses(&membership(&["0.0.0.0"])), ["/data test"]);
     }

@@ -94,7 +94,8 @@ pub(super) async fn run(config: Config, control: Control) -> Exit {
     let id = config.id;
     let audit = config.audit.as_ref().map(AuditLog::open).transpose()?.map(Rc::new);
     let local = LocalSet::new();
-    let result = local.run_until(start_and_serve(data, log, space, config, control, audit.as_ref())).await;
+    let result =
+        local.run_until(start_and_serve(data, log, space, config, control, audit.as_ref())).await;
     // Closes all sockets and drops the disk threads' senders, which makes those threads exit.
     drop(local);
 
@@ -127,7 +128,8 @@ async fn start_and_serve(
     audit: Option<&Rc<AuditLog>>,
 ) -> Result<StopResultAndThreads, StartError> {
     let Control { mut started, ready, stop, reports } = control;
-    // Bind the ports first: if two servers are configured with the same ports, the conflict shows before either touches its data.
+    // Bind the ports first: if two servers are configured with the same ports, the conflict shows
+    // before either touches its data.
     let ports = tokio::select! {
         ports = Ports::bind(&config) => ports?,
         // Binding may retry indefinitely, so give up if the caller cancels the start.
@@ -147,19 +149,25 @@ async fn start_and_serve(
     let is_restored = zookeeper_storage::is_restored(&config.data_dir);
     let activity = format!("reading the log in {}", config.data_log_dir.display());
     let store = log_if_slow(activity, || {
-        open_and_repair(data, log, storage_options(&config), repair_policy(&config), || factory.initial_snapshot())
+        open_and_repair(data, log, storage_options(&config), repair_policy(&config), || {
+            factory.initial_snapshot()
+        })
     });
     let mut store = store?;
     for warning in &store.warnings {
         warn!("{warning}");
     }
     let log_dir = Some(&config.data_log_dir).filter(|&dir| *dir != config.data_dir);
-    for loose in log_dir.into_iter().chain([&config.data_dir]).flat_map(|dir| zookeeper_storage::restrict_permissions(dir)) {
+    for loose in log_dir
+        .into_iter()
+        .chain([&config.data_dir])
+        .flat_map(|dir| zookeeper_storage::restrict_permissions(dir))
+    {
         warn!("{loose}");
     }
 
-    let has_history =
-        store.recovered.repair_bound.unwrap_or(store.recovered.last) > Position::ZERO || store.recovered.hard_state.epoch > 0;
+    let has_history = store.recovered.repair_bound.unwrap_or(store.recovered.last) > Position::ZERO
+        || store.recovered.hard_state.epoch > 0;
     let epoch_floor = if is_restored && has_history {
         Some(begin_on_restored_data(&data_disk, store.recovered.hard_state.epoch).await?)
     } else {
@@ -169,28 +177,50 @@ async fn start_and_serve(
 
     // Java leaves the stored membership as it is, even if it makes a standalone server a member.
     let may_have_been_standalone = !config.is_standalone() && !was_java_member;
-    let standalone_data = if may_have_been_standalone { former_standalone::inspect(&data_disk, &store.recovered)? } else { None };
+    let standalone_data = if may_have_been_standalone {
+        former_standalone::inspect(&data_disk, &store.recovered)?
+    } else {
+        None
+    };
 
     let end = store.recovered.last.max(Position::new(store.recovered.hard_state.current, 0));
     let mut identities = PeerIdentities::new(&config, data_disk.clone());
     if let Some(data) = standalone_data {
-        // A former member keeps its founders, so that it can return to peers that have waited for it.
+        // A former member keeps its founders, so that it can return to peers that have waited for
+        // it.
         identities.load(Retained::Everything, end)?;
         identities.mark_standalone(data)?;
     } else if !config.is_standalone() {
         identities.load(if has_history { retained } else { Retained::Nothing }, end)?;
-        if has_history && membership::splits_off(&data_disk, &config.configuration(), config.reconfig.is_some())? {
+        if has_history
+            && membership::splits_off(
+                &data_disk,
+                &config.configuration(),
+                config.reconfig.is_some(),
+            )?
+        {
             identities.set_leaving(Some(end))?;
         }
-    } else if has_history && former_standalone::leaves_ensemble(&data_disk, &store.recovered, is_restored)? {
+    } else if has_history
+        && former_standalone::leaves_ensemble(&data_disk, &store.recovered, is_restored)?
+    {
         identities.load(Retained::Everything, end)?;
         identities.set_leaving(Some(end))?;
     }
 
-    let accepts_loss = store.warnings.iter().any(|warning| matches!(warning, Warning::LossAccepted));
-    let open_records = |dir_id| StoredRecords::open(data_disk.clone(), dir_id, retained == Retained::Everything, accepts_loss);
+    let accepts_loss =
+        store.warnings.iter().any(|warning| matches!(warning, Warning::LossAccepted));
+    let open_records = |dir_id| {
+        StoredRecords::open(
+            data_disk.clone(),
+            dir_id,
+            retained == Retained::Everything,
+            accepts_loss,
+        )
+    };
     let dir_id = if config.is_standalone() { None } else { identities.dir_id() };
-    let (mut records, records_thread) = dir_id.map(open_records).transpose().map_err(StartError::Thread)?.unzip();
+    let (mut records, records_thread) =
+        dir_id.map(open_records).transpose().map_err(StartError::Thread)?.unzip();
     if is_restored && let Some(records) = &mut records {
         records.end_divergence();
     }
@@ -198,7 +228,12 @@ async fn start_and_serve(
         identities.check_rollback(recorded, end)?;
     }
 
-    let mut memberships = Memberships::open(data_disk.clone(), config.ensemble.clone(), has_history, config.reconfig.is_some())?;
+    let mut memberships = Memberships::open(
+        data_disk.clone(),
+        config.ensemble.clone(),
+        has_history,
+        config.reconfig.is_some(),
+    )?;
     if standalone_data.is_some() {
         identities.set_leaving(None)?;
     }
@@ -207,7 +242,11 @@ async fn start_and_serve(
     }
     if config.reconfig.is_none() && !has_history {
         for id in standalone_peers::find(&config).await {
-            warn!("server {} runs standalone: to keep its data, no leader is elected until it restarts as a member", id.0);
+            warn!(
+                "server {} runs standalone: to keep its data, no leader is elected until it \
+                 restarts as a member",
+                id.0
+            );
             memberships.require_former_standalone(id)?;
         }
     } else if config.reconfig.is_none() && standalone_data.is_some() {
@@ -240,7 +279,8 @@ async fn start_and_serve(
         reports,
     )?;
     threads.extend(records_thread);
-    let _scrub = scrub::start(&core, mirror, log_commands, journal.clone()).map_err(StartError::Thread)?;
+    let _scrub =
+        scrub::start(&core, mirror, log_commands, journal.clone()).map_err(StartError::Thread)?;
 
     if let Some(audit) = audit {
         info!("ZooKeeper audit is enabled.");
@@ -252,14 +292,22 @@ async fn start_and_serve(
         warn!("{text}");
         journal.record(event, text);
     };
-    let space_guard = space.start(core.shared.integrity().space_reporter(), record.clone()).map_err(StartError::Thread)?;
+    let space_guard = space
+        .start(core.shared.integrity().space_reporter(), record.clone())
+        .map_err(StartError::Thread)?;
 
     let _ = started.send(client_addresses);
     spawn_local(core.panic_watch.task(managed::run(core.clone())));
     if !config.is_standalone() {
-        spawn_local(core.panic_watch.task(super::unused_marker::discard(core.clone(), data_disk.clone())));
+        spawn_local(
+            core.panic_watch.task(super::unused_marker::discard(core.clone(), data_disk.clone())),
+        );
     }
-    spawn_local(core.shared.integrity().clone().monitor(data_disk.clone(), repairs, record.clone()));
+    spawn_local(core.shared.integrity().clone().monitor(
+        data_disk.clone(),
+        repairs,
+        record.clone(),
+    ));
 
     // Run until a task fails, or until the server is told to stop.
     let mut replica_loop = tokio::task::spawn_local(replica_loop);
@@ -312,7 +360,8 @@ async fn begin_on_restored_data(data: &Disk, accepted_epoch: u64) -> Result<u64,
     zookeeper_storage::mark_restored(data)?;
     let floor = disk::origin::next_epoch_floor(accepted_epoch).await;
     info!(
-        "the data was restored or copied: unless this server finds a leader, it expires all sessions and skips to epoch {floor}"
+        "the data was restored or copied: unless this server finds a leader, it expires all \
+         sessions and skips to epoch {floor}"
     );
     Ok(floor)
 }
@@ -342,8 +391,8 @@ fn assemble(
 ) -> Result<RunningServerParts<impl Future<Output = FatalError> + use<>>, StartError> {
     let clock = Clock::new();
     let activity = format!("reading the newest snapshot in {}", config.data_dir.display());
-    let mut tree =
-        log_if_slow(activity, || assemble::load_tree(&store, &factory)).map_err(|error| StartError::Data(error.to_string()))?;
+    let mut tree = log_if_slow(activity, || assemble::load_tree(&store, &factory))
+        .map_err(|error| StartError::Data(error.to_string()))?;
     let OpenedStoreParts { recovered, log, newest, snapshots, journal, lock, .. } = store;
     crate::reconfig::check_recovered(config, &recovered, &tree)?;
 
@@ -362,8 +411,11 @@ fn assemble(
     let (disk_events, disk) = mpsc::unbounded_channel();
     let reader = log.reader();
     let backup = config.backup.clone().map(Backup::new);
-    let backup_guard =
-        backup.as_ref().map(|backup| backup::start(backup, &core, reader.clone())).transpose().map_err(StartError::Thread)?;
+    let backup_guard = backup
+        .as_ref()
+        .map(|backup| backup::start(backup, &core, reader.clone()))
+        .transpose()
+        .map_err(StartError::Thread)?;
 
     let log = disk::log::start(
         log,
@@ -381,7 +433,11 @@ fn assemble(
     }
 
     let schedule = |command: fn() -> disk::log::LogCommand, interval| {
-        spawn_local(core.panic_watch.task(disk::log::send_periodically(log.commands.clone(), command, interval)));
+        spawn_local(core.panic_watch.task(disk::log::send_periodically(
+            log.commands.clone(),
+            command,
+            interval,
+        )));
     };
     schedule(|| disk::log::LogCommand::Maintain, disk::log::MAINTENANCE_INTERVAL);
     spawn_local(core.panic_watch.task(rewrite::run(core.clone(), log.commands.clone())));
@@ -390,10 +446,14 @@ fn assemble(
     }
 
     let data =
-        disk::data::start(reader, snapshots.clone(), journal, log.commands.clone(), disk_events).map_err(StartError::Thread)?;
+        disk::data::start(reader, snapshots.clone(), journal, log.commands.clone(), disk_events)
+            .map_err(StartError::Thread)?;
 
-    // A socket is registered with the runtime that created it, and the protocol loop may run on another.
-    let detach = |ports: Vec<TcpListener>| ports.into_iter().map(TcpListener::into_std).collect::<Result<Vec<_>, _>>();
+    // A socket is registered with the runtime that created it, and the protocol loop may run on
+    // another.
+    let detach = |ports: Vec<TcpListener>| {
+        ports.into_iter().map(TcpListener::into_std).collect::<Result<Vec<_>, _>>()
+    };
     let election_ports = detach(listen(ports.election)?).map_err(StartError::Thread)?;
     let quorum_ports = detach(ports.quorum).map_err(StartError::Thread)?;
 
@@ -433,8 +493,11 @@ fn assemble(
 
     let run = |parts: ProtocolLoopParts| parts.panic_watch.clone().task(protocol_loop::run(parts));
     let protocol = if loops_have_own_threads(config.threads) {
-        SpawnedLoopHandle::on_thread("zk-protocol".to_owned(), Box::new(move || Box::pin(run(parts))))
-            .map_err(StartError::Thread)?
+        SpawnedLoopHandle::on_thread(
+            "zk-protocol".to_owned(),
+            Box::new(move || Box::pin(run(parts))),
+        )
+        .map_err(StartError::Thread)?
     } else {
         SpawnedLoopHandle::from_task(&spawn_local(run(parts)))
     };
@@ -471,7 +534,8 @@ async fn serve_activity_reports(clients: Rc<Clients>, mut requests: ActivityRepo
     }
 }
 
-/// Transfers leadership and flushes pending replies, so that neither peers nor clients have to time out.
+/// Transfers leadership and flushes pending replies, so that neither peers nor clients have to time
+/// out.
 async fn shut_down_gracefully(core: &ReplicaThreadState, clients: &Clients) {
     let execute = |step| async move {
         match step {
@@ -490,5 +554,10 @@ async fn shut_down_gracefully(core: &ReplicaThreadState, clients: &Clients) {
             ShutdownStep::Flush | ShutdownStep::Exit => {}
         }
     };
-    runtime::shutdown::run(shutdown_plan(core.config().is_standalone(), core.config().tick), || core.status(), execute).await;
+    runtime::shutdown::run(
+        shutdown_plan(core.config().is_standalone(), core.config().tick),
+        || core.status(),
+        execute,
+    )
+    .await;
 }

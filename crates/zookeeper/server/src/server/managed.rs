@@ -1,4 +1,5 @@
-//! Serves the requests of `quorate pod`. They come from this process, so they need neither a session nor authentication.
+//! Serves the requests of `quorate pod`. They come from this process, so they need neither a
+//! session nor authentication.
 
 use crate::engine::Event;
 use crate::membership::stored_memberships;
@@ -59,7 +60,8 @@ impl ManagedServer for ManagedZooKeeper {
         let core = &self.core;
         let epoch = || (core.mode() == Mode::Leader).then(|| core.status().epoch);
         let before = epoch();
-        // The sync confirms leadership only if this server leads the same epoch before and after it.
+        // The sync confirms leadership only if this server leads the same epoch before and after
+        // it.
         let is_confirmed = confirm && before.is_some() && self.sync().await && epoch() == before;
 
         let me = core.config().me();
@@ -78,7 +80,11 @@ impl ManagedServer for ManagedZooKeeper {
         let stored = stored.map(|stored| stored.all).unwrap_or_default();
 
         Some(ServerState {
-            pending: stored.iter().skip(1).map(|pending| pending.servers.iter().map(describe).collect()).collect(),
+            pending: stored
+                .iter()
+                .skip(1)
+                .map(|pending| pending.servers.iter().map(describe).collect())
+                .collect(),
             id: me.0,
             cluster: 0,
             members: ensemble.servers.iter().map(describe).collect(),
@@ -93,17 +99,25 @@ impl ManagedServer for ManagedZooKeeper {
     async fn change(&mut self, change: Change, version: u64) -> Result<(), ChangeError> {
         let core = &self.core;
         let me = self.core.config().me();
-        // A follower would forward the request, and a later leader could apply it to a pod that has lost its volume since.
+        // A follower would forward the request, and a later leader could apply it to a pod that has
+        // lost its volume since.
         if core.mode() != Mode::Leader {
             return Err(ChangeError::NotLeader);
         }
-        if let Some(id) = core.shared.peers(me).into_iter().find(|&id| core.shared.peer_infos.is_quorate(id) == Some(false)) {
+        if let Some(id) = core
+            .shared
+            .peers(me)
+            .into_iter()
+            .find(|&id| core.shared.peer_infos.is_quorate(id) == Some(false))
+        {
             return Err(ChangeError::JavaServer(id.0));
         }
 
         let mut ensemble = Ensemble { version: 0, ..Ensemble::clone(&core.servers()) };
         match change {
-            Change::Add { id, .. } if !self.is_synced(NodeId(id)) => return Err(ChangeError::NotSynced),
+            Change::Add { id, .. } if !self.is_synced(NodeId(id)) => {
+                return Err(ChangeError::NotSynced);
+            }
             Change::Add { id, host } => {
                 let own = core.config().own_server().ok_or(ChangeError::NoServerLine)?;
                 ensemble.servers.insert(NodeId(id), server_at(own, &host))
@@ -113,8 +127,17 @@ impl ManagedServer for ManagedZooKeeper {
             Change::Leave { .. } => ensemble.servers.remove(&me),
         };
 
-        let members = ensemble.servers.iter().map(|(id, server)| format!("server.{}={server}", id.0)).collect::<Vec<_>>();
-        let reconfig = Reconfig { joining: None, leaving: None, members: Some(members.join(",")), from_version: version as i64 };
+        let members = ensemble
+            .servers
+            .iter()
+            .map(|(id, server)| format!("server.{}={server}", id.0))
+            .collect::<Vec<_>>();
+        let reconfig = Reconfig {
+            joining: None,
+            leaving: None,
+            members: Some(members.join(",")),
+            from_version: version as i64,
+        };
         self.changes += 1;
         let request = ClientWriteRequest::own_reconfig(self.changes, reconfig);
 
@@ -124,7 +147,9 @@ impl ManagedServer for ManagedZooKeeper {
         )
         .await
         {
-            Ok(Ok(RequestResult::Applied(_, response))) => response.map(drop).map_err(ChangeError::Failed),
+            Ok(Ok(RequestResult::Applied(_, response))) => {
+                response.map(drop).map_err(ChangeError::Failed)
+            }
             _ => Err(ChangeError::UnknownOutcome),
         }
     }

@@ -16,10 +16,11 @@ use zookeeper_wire::config::QuorumAndElectionAddress;
 const HTTP_BACKLOG: u32 = 64;
 
 pub(super) struct Ports {
-    /// Not listening until this server can vote: peers wait for a connected server that does not vote, but not for one that
-    /// refuses connections.
+    /// Not listening until this server can vote: peers wait for a connected server that does not
+    /// vote, but not for one that refuses connections.
     pub(super) election: Vec<ReservedPort>,
-    /// Empty after a reconfig: the protocol loop then binds the port, and the server follows and votes even if that fails.
+    /// Empty after a reconfig: the protocol loop then binds the port, and the server follows and
+    /// votes even if that fails.
     pub(super) quorum: Vec<TcpListener>,
     pub(super) clients: ReservedClientHttpPorts,
 }
@@ -32,13 +33,20 @@ impl Ports {
         }
 
         let me = config.own_server().ok_or(StartError::NotAMember { id: config.id })?;
-        let endpoints = |port: fn(&QuorumAndElectionAddress) -> _| me.addresses.iter().map(port).collect::<Vec<_>>();
-        let bind =
-            async |endpoints: Vec<_>| bind_with_retry(&endpoints, config.quorum_listen_on_all_ips, config.bind_attempts).await;
-        // Java takes no lock on the data directory. A conflict on this port is the only sign that it still runs there.
+        let endpoints = |port: fn(&QuorumAndElectionAddress) -> _| {
+            me.addresses.iter().map(port).collect::<Vec<_>>()
+        };
+        let bind = async |endpoints: Vec<_>| {
+            bind_with_retry(&endpoints, config.quorum_listen_on_all_ips, config.bind_attempts).await
+        };
+        // Java takes no lock on the data directory. A conflict on this port is the only sign that
+        // it still runs there.
         let election = bind(endpoints(QuorumAndElectionAddress::election)).await?;
-        let quorum =
-            if config.is_reconfigured() { Vec::new() } else { listen(bind(endpoints(QuorumAndElectionAddress::quorum)).await?)? };
+        let quorum = if config.is_reconfigured() {
+            Vec::new()
+        } else {
+            listen(bind(endpoints(QuorumAndElectionAddress::quorum)).await?)?
+        };
         Ok(Ports { election, quorum, clients })
     }
 }
@@ -55,7 +63,13 @@ pub(super) struct ReservedClientHttpPorts {
 impl ReservedClientHttpPorts {
     /// Binds the configured ports.
     fn bind(config: &Config) -> Result<ReservedClientHttpPorts, StartError> {
-        let bind = |first| config.listen_addresses(first).into_iter().map(ReservedPort::new).collect::<Result<Vec<_>, _>>();
+        let bind = |first| {
+            config
+                .listen_addresses(first)
+                .into_iter()
+                .map(ReservedPort::new)
+                .collect::<Result<Vec<_>, _>>()
+        };
         let admin = match bind(config.admin_address) {
             // Java ensemble members also continue without the admin server.
             Err(error) if !config.is_standalone() => {
@@ -73,21 +87,42 @@ impl ReservedClientHttpPorts {
         let clients = bind_client_port(config.client_address)?;
         let secure_clients = bind_client_port(config.secure_client_address)?;
 
-        // New servers query each other's client ports before they serve, and a pod opens its ports only after a comparison.
-        let has_data = std::fs::read_dir(config.data_dir.join("version-2")).is_ok_and(|mut files| files.next().is_some());
+        // New servers query each other's client ports before they serve, and a pod opens its ports
+        // only after a comparison.
+        let has_data = std::fs::read_dir(config.data_dir.join("version-2"))
+            .is_ok_and(|mut files| files.next().is_some());
         if has_data && config.management.is_none() {
-            clients.iter().chain(&secure_clients).for_each(|port| port.queue_connections(config.client_backlog));
+            clients
+                .iter()
+                .chain(&secure_clients)
+                .for_each(|port| port.queue_connections(config.client_backlog));
         }
-        Ok(ReservedClientHttpPorts { clients, secure_clients, admin, metrics: bind(config.metrics_address)? })
+        Ok(ReservedClientHttpPorts {
+            clients,
+            secure_clients,
+            admin,
+            metrics: bind(config.metrics_address)?,
+        })
     }
 
-    /// Starts serving on the ports, and returns the bound client addresses. Must run on a [`tokio::task::LocalSet`].
+    /// Starts serving on the ports, and returns the bound client addresses. Must run on a
+    /// [`tokio::task::LocalSet`].
     pub(super) fn open(self, clients: &Rc<Clients>) -> Result<Vec<SocketAddr>, StartError> {
-        let addresses = self.clients.iter().chain(&self.secure_clients).map(ReservedPort::address).collect();
-        for (ports, service) in [(self.admin, HttpServiceKind::Commands), (self.metrics, HttpServiceKind::Metrics)] {
+        let addresses =
+            self.clients.iter().chain(&self.secure_clients).map(ReservedPort::address).collect();
+        for (ports, service) in
+            [(self.admin, HttpServiceKind::Commands), (self.metrics, HttpServiceKind::Metrics)]
+        {
             if !ports.is_empty() {
-                let listeners = ports.into_iter().map(|port| port.listen(HTTP_BACKLOG)).collect::<Result<_, _>>()?;
-                spawn_local(clients.core().panic_watch.task(admin::serve(clients.clone(), listeners, service)));
+                let listeners = ports
+                    .into_iter()
+                    .map(|port| port.listen(HTTP_BACKLOG))
+                    .collect::<Result<_, _>>()?;
+                spawn_local(clients.core().panic_watch.task(admin::serve(
+                    clients.clone(),
+                    listeners,
+                    service,
+                )));
             }
         }
         // Last, because a reconfig may have given the client port the address of another port.
@@ -125,10 +160,10 @@ mod tests {
         let mut config = Config::new("unused");
         config.admin_address = Some(other.local_addr().unwrap());
         assert!(ReservedClientHttpPorts::bind(&config).is_err());
-        config
-            .ensemble
-            .servers
-            .insert(config.me(), Server { addresses: Vec::new(), observer: false, client: None, secure_client: None });
+        config.ensemble.servers.insert(
+            config.me(),
+            Server { addresses: Vec::new(), observer: false, client: None, secure_client: None },
+        );
         assert!(ReservedClientHttpPorts::bind(&config).is_ok_and(|ports| ports.admin.is_empty()));
     }
 }

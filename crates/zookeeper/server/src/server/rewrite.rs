@@ -1,4 +1,5 @@
-//! Repairs damage without a restart: the tree in memory is intact, so a new snapshot makes the damaged file obsolete.
+//! Repairs damage without a restart: the tree in memory is intact, so a new snapshot makes the
+//! damaged file obsolete.
 
 use crate::disk::LogCommand;
 use crate::messages::AdminRequest;
@@ -31,7 +32,8 @@ async fn rewrite(core: &ReplicaThreadState, log: &Sender<LogCommand>, damage: &D
     for _ in 0..ATTEMPTS_MAX {
         if let Some(snapshot) = verified_snapshot(core).await {
             let (reply, is_repaired) = oneshot::channel();
-            let _ = log.send(LogCommand::DiscardDamaged { damage: damage.clone(), snapshot, reply });
+            let _ =
+                log.send(LogCommand::DiscardDamaged { damage: damage.clone(), snapshot, reply });
             if is_repaired.await == Ok(true) {
                 return true;
             }
@@ -40,7 +42,8 @@ async fn rewrite(core: &ReplicaThreadState, log: &Sender<LogCommand>, damage: &D
     false
 }
 
-/// Returns `None` if a leader's snapshot intervened, or if the disk has damaged the new snapshot too.
+/// Returns `None` if a leader's snapshot intervened, or if the disk has damaged the new snapshot
+/// too.
 async fn verified_snapshot(core: &ReplicaThreadState) -> Option<PublishedSnapshot> {
     let (reply, snapshot) = oneshot::channel();
     core.admin_request(AdminRequest::RepairSnapshot(reply));

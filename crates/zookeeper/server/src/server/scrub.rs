@@ -1,4 +1,5 @@
-//! The background scrub. The tree is in memory, so a new snapshot replaces a corrupt snapshot or log file without a restart.
+//! The background scrub. The tree is in memory, so a new snapshot replaces a corrupt snapshot or
+//! log file without a restart.
 
 use crate::disk::LogCommand;
 use crate::journal::DecisionLog;
@@ -54,7 +55,9 @@ pub(super) fn start(
         info!("{text}");
         journal.record(event, text);
     };
-    runtime::scrub::start(core.config().scrub, integrity, record, move |scrubber| files.scrub(scrubber))
+    runtime::scrub::start(core.config().scrub, integrity, record, move |scrubber| {
+        files.scrub(scrubber)
+    })
 }
 
 struct ServerFiles {
@@ -86,13 +89,17 @@ impl ServerFiles {
 
     fn replace(&self, target: ScrubTarget, damage: &Damage) -> Result<(), ScrubError> {
         self.mirror.check_in_place()?;
-        let Some(position) = self.on_log_thread(move |log| log.confirm(&target))? else { return Ok(()) };
+        let Some(position) = self.on_log_thread(move |log| log.confirm(&target))? else {
+            return Ok(());
+        };
         let (repaired, is_repaired) = channel();
         let _ = self.findings.send(Finding { damage: damage.clone(), position, repaired });
         if is_repaired.recv().map_err(|_| ScrubError::Stopped)? {
             return Ok(());
         }
-        Err(ScrubError::Incomplete(format!("{damage}. Keep this server running: it replaces the file once it has a leader")))
+        Err(ScrubError::Incomplete(format!(
+            "{damage}. Keep this server running: it replaces the file once it has a leader"
+        )))
     }
 
     fn on_log_thread<T: Send + 'static>(
@@ -105,8 +112,12 @@ impl ServerFiles {
     }
 }
 
-/// Queues a rewrite only once a snapshot suffices. A failed rewrite restarts the server, which discards the intact copy in memory.
-async fn request_rewrites(core: Rc<ReplicaThreadState>, mut findings: mpsc::UnboundedReceiver<Finding>) {
+/// Queues a rewrite only once a snapshot suffices. A failed rewrite restarts the server, which
+/// discards the intact copy in memory.
+async fn request_rewrites(
+    core: Rc<ReplicaThreadState>,
+    mut findings: mpsc::UnboundedReceiver<Finding>,
+) {
     while let Some(Finding { damage, position, repaired }) = findings.recv().await {
         let applied = async {
             while !core.serving() || core.status().applied < position {

@@ -1,7 +1,8 @@
 //! Finds configured peers that still run as standalone servers.
 //!
-//! A chart that scales from one server to three starts the new servers before it restarts the first. They form a quorum, and
-//! would replace its data with an empty tree. A standalone server has no election port, so they query its client port instead.
+//! A chart that scales from one server to three starts the new servers before it restarts the
+//! first. They form a quorum, and would replace its data with an empty tree. A standalone server
+//! has no election port, so they query its client port instead.
 
 use crate::config::Config;
 use crate::net::address::connect;
@@ -12,7 +13,8 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use zookeeper_wire::config::{HostPort, Server};
 
-/// Minimum timeout for a query, including name resolution. An unreachable peer delays a server's first start by this time.
+/// Minimum timeout for a query, including name resolution. An unreachable peer delays a server's
+/// first start by this time.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum size of a response to `srvr`.
 const RESPONSE_BYTES_MAX: u64 = 4096;
@@ -21,10 +23,17 @@ const RESPONSE_BYTES_MAX: u64 = 4096;
 pub(super) async fn find(config: &Config) -> Vec<NodeId> {
     let query_timeout = QUERY_TIMEOUT.max(config.tick);
     let mut queries = JoinSet::new();
-    for (&id, server) in config.ensemble.servers.iter().filter(|&(&id, server)| id != config.me() && !server.observer) {
+    for (&id, server) in config
+        .ensemble
+        .servers
+        .iter()
+        .filter(|&(&id, server)| id != config.me() && !server.observer)
+    {
         if let Some(endpoint) = client_endpoint(config, server) {
             queries.spawn(async move {
-                (timeout(query_timeout, is_standalone(endpoint, query_timeout)).await == Ok(Some(true))).then_some(id)
+                (timeout(query_timeout, is_standalone(endpoint, query_timeout)).await
+                    == Ok(Some(true)))
+                .then_some(id)
             });
         }
     }
@@ -33,7 +42,11 @@ pub(super) async fn find(config: &Config) -> Vec<NodeId> {
 
 /// A peer whose line has no client port is assumed to use the same port as this server.
 fn client_endpoint(config: &Config, server: &Server) -> Option<HostPort> {
-    let port = server.client.as_ref().map(|client| client.port).or(config.client_address.map(|address| address.port()))?;
+    let port = server
+        .client
+        .as_ref()
+        .map(|client| client.port)
+        .or(config.client_address.map(|address| address.port()))?;
     Some(HostPort { host: server.addresses.first()?.host.clone(), port })
 }
 

@@ -10,7 +10,8 @@ use zookeeper_storage::ACCEPT_LOSS;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Removes the operator's marker while the server serves. A later start would take it for a restore, and accept any loss.
+/// Removes the operator's marker while the server serves. A later start would take it for a
+/// restore, and accept any loss.
 pub(super) async fn discard(core: Rc<ReplicaThreadState>, data: Disk) {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -20,9 +21,14 @@ pub(super) async fn discard(core: Rc<ReplicaThreadState>, data: Disk) {
 
         let data = data.clone();
         let marker = core.config().data_dir.join(ACCEPT_LOSS);
-        let remove = move || marker.exists() && data.remove(ACCEPT_LOSS).is_ok() && data.sync_dir("").is_ok();
+        let remove = move || {
+            marker.exists() && data.remove(ACCEPT_LOSS).is_ok() && data.sync_dir("").is_ok()
+        };
         if spawn_blocking(remove).await.unwrap_or(false) {
-            warn!("removed {ACCEPT_LOSS} without effect, because this server is serving and has no loss to accept");
+            warn!(
+                "removed {ACCEPT_LOSS} without effect, because this server is serving and has no \
+                 loss to accept"
+            );
         }
     }
 }

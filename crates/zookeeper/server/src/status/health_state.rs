@@ -23,7 +23,9 @@ pub(crate) struct HealthState {
 impl HealthState {
     pub(crate) fn record_quota_violations(&self, violations: QuotaViolations) {
         let rejections = violations.into_iter().filter(|(_, violation)| violation.is_rejected);
-        self.quota_rejections.borrow_mut().extend(rejections.map(|(key, violation)| (key, (violation.limit, Instant::now()))));
+        self.quota_rejections
+            .borrow_mut()
+            .extend(rejections.map(|(key, violation)| (key, (violation.limit, Instant::now()))));
     }
 }
 

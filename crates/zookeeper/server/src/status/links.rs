@@ -5,8 +5,8 @@ use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
 use runtime::page::LinkState;
 use std::sync::Mutex;
 
-/// The last known state of each connection: one election connection per peer, and a quorum connection between the leader and each
-/// learner.
+/// The last known state of each connection: one election connection per peer, and a quorum
+/// connection between the leader and each learner.
 #[derive(Default)]
 pub(crate) struct LinkStates(Mutex<SmallMap<(NodeId, LinkKind), LinkState>>);
 
@@ -24,8 +24,13 @@ impl LinkStates {
     /// The combined state of a peer's connections: `Up` if any of them is.
     pub(crate) fn state_of(&self, peer: NodeId) -> LinkState {
         let links = lock(&self.0);
-        let states: Vec<LinkState> = links.iter().filter(|((id, _), _)| *id == peer).map(|(_, &state)| state).collect();
-        if states.contains(&LinkState::Up) { LinkState::Up } else { states.into_iter().max().unwrap_or(LinkState::New) }
+        let states: Vec<LinkState> =
+            links.iter().filter(|((id, _), _)| *id == peer).map(|(_, &state)| state).collect();
+        if states.contains(&LinkState::Up) {
+            LinkState::Up
+        } else {
+            states.into_iter().max().unwrap_or(LinkState::New)
+        }
     }
 
     /// The combined state of every peer that was ever connected or dialed.

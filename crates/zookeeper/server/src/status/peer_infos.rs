@@ -1,7 +1,8 @@
 //! Tracks which peers run Quorate. A restore is safe only if all of them do.
 //!
-//! A Java server keeps its old log when it receives a snapshot. If it later becomes the leader, it syncs followers from that log
-//! (`LearnerHandler.syncFollower`), which has no record of the restore. A server that missed the restore would keep the old tree.
+//! A Java server keeps its old log when it receives a snapshot. If it later becomes the leader, it
+//! syncs followers from that log (`LearnerHandler.syncFollower`), which has no record of the
+//! restore. A server that missed the restore would keep the old tree.
 //!
 //! Quorate servers identify themselves with a comment in their election notifications.
 
@@ -22,7 +23,13 @@ struct PeerInfo {
 
 impl PeerImplementationTable {
     /// Records the information in a peer's notification.
-    pub(crate) fn record(&self, peer: NodeId, is_quorate: bool, accepts_clock_epochs: bool, memberships: Vec<Ensemble>) {
+    pub(crate) fn record(
+        &self,
+        peer: NodeId,
+        is_quorate: bool,
+        accepts_clock_epochs: bool,
+        memberships: Vec<Ensemble>,
+    ) {
         lock(&self.0).insert(peer, PeerInfo { is_quorate, accepts_clock_epochs, memberships });
     }
 

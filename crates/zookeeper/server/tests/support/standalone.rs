@@ -21,7 +21,8 @@ pub(crate) struct Standalone {
 impl Standalone {
     pub(crate) fn start(configure: impl FnOnce(&mut Config)) -> Standalone {
         let dir = tempdir().expect("create temp dir");
-        let [clients, admin, metrics] = [(); 3].map(|()| SocketAddr::from((Ipv4Addr::LOCALHOST, free_port())));
+        let [clients, admin, metrics] =
+            [(); 3].map(|()| SocketAddr::from((Ipv4Addr::LOCALHOST, free_port())));
         let mut config = Config::new(dir.path());
         config.client_address = Some(clients);
         config.admin_address = Some(admin);
@@ -40,7 +41,10 @@ impl Standalone {
     }
 
     pub(crate) fn get(address: SocketAddr, path: &str) -> String {
-        round_trip(address, format!("GET {path} HTTP/1.1\r\nHost: here\r\nConnection: close\r\n\r\n").as_bytes())
+        round_trip(
+            address,
+            format!("GET {path} HTTP/1.1\r\nHost: here\r\nConnection: close\r\n\r\n").as_bytes(),
+        )
     }
 }
 

@@ -1,6 +1,7 @@
 //! Checks the epoch files, which have no checksum, and marks a directory that is being repaired.
 //!
-//! During a repair, currentEpoch holds a marker instead of a number, so Java and earlier releases refuse to start:
+//! During a repair, currentEpoch holds a marker instead of a number, so Java and earlier releases
+//! refuse to start:
 //!
 //! ```text
 //!   repair <currentEpoch> <bound> <1 once files are being replaced, else 0> <CRC-32C of the preceding text>      all in hex
@@ -31,22 +32,31 @@ impl RepairMarker {
     pub(super) fn read(disk: &Disk) -> Result<Option<RepairMarker>, DiskError> {
         match read_small(disk, &path(CURRENT), 64) {
             Err(error) if is_damage(&error) => Ok(None),
-            read => Ok(read?.and_then(|bytes| RepairMarker::parse(&String::from_utf8_lossy(&bytes)))),
+            read => {
+                Ok(read?.and_then(|bytes| RepairMarker::parse(&String::from_utf8_lossy(&bytes))))
+            }
         }
     }
 
     fn parse(text: &str) -> Option<RepairMarker> {
-        let mut fields = text.split(' ').skip(1).map_while(|field| u64::from_str_radix(field, 16).ok());
+        let mut fields =
+            text.split(' ').skip(1).map_while(|field| u64::from_str_radix(field, 16).ok());
         let current = fields.next()?;
         let bound = Position::from_zxid(fields.next()?);
         let is_replacing = fields.next()? == 1;
-        Some(RepairMarker { current, bound, is_replacing }).filter(|marker| marker.to_string() == text)
+        Some(RepairMarker { current, bound, is_replacing })
+            .filter(|marker| marker.to_string() == text)
     }
 }
 
 impl fmt::Display for RepairMarker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = format!("repair {:x} {:x} {}", self.current, self.bound.zxid(), u8::from(self.is_replacing));
+        let text = format!(
+            "repair {:x} {:x} {}",
+            self.current,
+            self.bound.zxid(),
+            u8::from(self.is_replacing)
+        );
         write!(f, "{text} {:08x}", crc32c::crc32c(text.as_bytes()))
     }
 }
@@ -73,20 +83,28 @@ impl StoredEpochs {
         Ok(StoredEpochs { accepted, current, pending: read_or(PENDING, accepted)?, marker })
     }
 
-    /// Compares the files with the values that this server wrote. Another implementation may have raised them since.
+    /// Compares the files with the values that this server wrote. Another implementation may have
+    /// raised them since.
     pub(crate) fn verify(&self, disk: &Disk, log_disk: &Disk, head: Head) -> Result<(), OpenError> {
         let Some(accepted) = self.accepted.filter(|&accepted| accepted >= head.accepted) else {
-            return Err(OpenError::LostVote { file: disk.describe(&path(ACCEPTED)), marker: disk.describe(ACCEPT_LOSS) });
+            return Err(OpenError::LostVote {
+                file: disk.describe(&path(ACCEPTED)),
+                marker: disk.describe(ACCEPT_LOSS),
+            });
         };
         let current_max = if accepted == head.accepted { head.next_current } else { accepted };
-        if self.marker.is_some() || self.current.is_some_and(|current| (head.current..=current_max).contains(&current)) {
+        if self.marker.is_some()
+            || self.current.is_some_and(|current| (head.current..=current_max).contains(&current))
+        {
             return Ok(());
         }
 
-        // Another implementation may have entered the accepted epoch. A transaction of that epoch proves it.
+        // Another implementation may have entered the accepted epoch. A transaction of that epoch
+        // proves it.
         if self.current == self.accepted {
             let snapshot = Snapshots::new(disk).search()?.newest.map(|newest| newest.position());
-            if upper_bound(log_disk, None)?.max(snapshot).is_some_and(|last| last.epoch == accepted) {
+            if upper_bound(log_disk, None)?.max(snapshot).is_some_and(|last| last.epoch == accepted)
+            {
                 return Ok(());
             }
         }
@@ -107,8 +125,14 @@ impl Epochs {
         pending: Option<u64>,
         marker: RepairMarker,
     ) -> Result<Epochs, DiskError> {
-        let mut epochs =
-            Epochs { disk: disk.clone(), accepted, current: marker.current, pending, marker: None, standalone: false };
+        let mut epochs = Epochs {
+            disk: disk.clone(),
+            accepted,
+            current: marker.current,
+            pending,
+            marker: None,
+            standalone: false,
+        };
         epochs.set_marker(marker)?;
         Ok(epochs)
     }

@@ -1,7 +1,8 @@
 //! Appends to the current log file.
 //!
-//! The file is extended sparsely, following Java's padding rule (FilePadding). While syncs are small, zeros are also physically
-//! written ahead of the records ([`ZeroFill`]). The header is durable before the first record is written.
+//! The file is extended sparsely, following Java's padding rule (FilePadding). While syncs are
+//! small, zeros are also physically written ahead of the records ([`ZeroFill`]). The header is
+//! durable before the first record is written.
 
 use super::mark::{self, MARK_BYTES, SECTOR};
 use super::record::{FILE_HEADER_BYTES, OVERHEAD, RECORD_HEADER_BYTES, encode, file_header};
@@ -48,7 +49,11 @@ pub(super) struct WrittenRecord {
 
 impl Appender {
     /// Creates the file whose first record will be `first`, and syncs its header.
-    pub(super) fn create(disk: &Disk, options: Options, first: Position) -> Result<Appender, DiskError> {
+    pub(super) fn create(
+        disk: &Disk,
+        options: Options,
+        first: Position,
+    ) -> Result<Appender, DiskError> {
         let number = first.zxid();
         let path = log_path(number);
         // A file with this name may remain from a truncation before its first record.
@@ -109,17 +114,22 @@ impl Appender {
         self.preallocate(end)?;
         self.zero_fill.record_write(end - self.written);
 
-        // The length field after the last record must read as zero. Zeroing the sync mark's sector now saves a write.
+        // The length field after the last record must read as zero. Zeroing the sync mark's sector
+        // now saves a write.
         let reserved_end = mark::offset_after(end) + SECTOR;
         let mut zero_end = end;
         if reserved_end > self.zeroed {
             zero_end = self.zero_fill.end(reserved_end).min(self.length.max(reserved_end));
-        } else if self.mark_end > end && self.mark_end - (MARK_BYTES as u64) < end + RECORD_HEADER_BYTES as u64 {
+        } else if self.mark_end > end
+            && self.mark_end - (MARK_BYTES as u64) < end + RECORD_HEADER_BYTES as u64
+        {
             zero_end = self.mark_end;
         }
 
         self.buffer.resize((zero_end - self.written) as usize, 0);
-        self.file.write_at(self.written, &self.buffer).map_err(self.file_error(DiskOperation::Write))?;
+        self.file
+            .write_at(self.written, &self.buffer)
+            .map_err(self.file_error(DiskOperation::Write))?;
         self.zeroed = self.zeroed.max(zero_end);
         self.length = self.length.max(zero_end);
         self.written = end;
@@ -173,7 +183,8 @@ impl Appender {
     }
 }
 
-/// The padded length of a file whose records end at `end` (FilePadding.calculateFileSizeWithPadding).
+/// The padded length of a file whose records end at `end`
+/// (FilePadding.calculateFileSizeWithPadding).
 fn padded_length(end: u64, length: u64, step: u64) -> u64 {
     if step == 0 || end + PADDING_THRESHOLD < length {
         length

@@ -1,10 +1,12 @@
 //! Finds an upper bound of a damaged history.
 //!
-//! The summary alone is only a lower bound after a power failure. The end of the history is known in three cases:
+//! The summary alone is only a lower bound after a power failure. The end of the history is known
+//! in three cases:
 //!
 //! - The summary saw the last file closed, and no later file exists.
 //! - The last record is valid, and recovery would accept the rest of its file as a torn tail.
-//! - The last record is corrupt, but its end and the sync mark after it are intact, where the summary expects them.
+//! - The last record is corrupt, but its end and the sync mark after it are intact, where the
+//!   summary expects them.
 
 use super::mark;
 use super::record::{self, FILE_HEADER_BYTES, TERMINATOR, WrittenBy};
@@ -24,7 +26,8 @@ enum FileEnd {
     Unknown,
 }
 
-/// Returns a position at or beyond every transaction that was durable in the log, or `None` if the damage hides the end.
+/// Returns a position at or beyond every transaction that was durable in the log, or `None` if the
+/// damage hides the end.
 pub(crate) fn upper_bound(disk: &Disk, head: Option<Head>) -> Result<Option<Position>, DiskError> {
     let numbers = file_zxids(disk)?;
     let synced = head.map_or(Position::ZERO, |head| head.last);

@@ -37,8 +37,8 @@ pub(super) struct LogFileRange<F = File> {
 /// The index points of a log and the files that they refer to.
 #[derive(Debug)]
 pub(super) struct Index<F = File> {
-    /// The position preceding the first entry. Zxids alone cannot reveal a gap before it, because the counter restarts in each
-    /// epoch.
+    /// The position preceding the first entry. Zxids alone cannot reveal a gap before it, because
+    /// the counter restarts in each epoch.
     base: Position,
     files: SmallMap<u64, FileWithWrittenEnd<F>>,
     points: VecDeque<IndexPoint>,
@@ -113,8 +113,8 @@ impl<F> Index<F> {
         self.points.get(after.saturating_sub(1)).copied()
     }
 
-    /// Returns the ranges to read, starting at or before `first`. Empty if the log starts later, because the caller assumes that
-    /// the result has no gap.
+    /// Returns the ranges to read, starting at or before `first`. Empty if the log starts later,
+    /// because the caller assumes that the result has no gap.
     pub(super) fn plan(&self, first: Position) -> Vec<LogFileRange<F>> {
         if first < self.base {
             return Vec::new();

@@ -1,4 +1,5 @@
-//! Sync marks, which record how much of a file is durable. A mark is written into the padding after the last record.
+//! Sync marks, which record how much of a file is durable. A mark is written into the padding after
+//! the last record.
 //!
 //! ```text
 //!   │ record │ record │ zeros  │ mark: magic, file u64, upto u64, CRC-32C u32 │ zeros …
@@ -6,8 +7,9 @@
 //!                     upto     the next sector that leaves room for a record's length
 //! ```
 //!
-//! A mark is written after each sync but is not itself synced, and later records overwrite it. Marks are invisible to Java, which
-//! stops reading at a zero record length and never appends to existing files.
+//! A mark is written after each sync but is not itself synced, and later records overwrite it.
+//! Marks are invisible to Java, which stops reading at a zero record length and never appends to
+//! existing files.
 
 use super::record::RECORD_HEADER_BYTES;
 

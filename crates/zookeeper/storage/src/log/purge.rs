@@ -1,8 +1,9 @@
 //! Purges old snapshots and the log files that only they need (`PurgeTxnLog`).
 //!
-//! A power failure may undo any subset of unsynced removals, and zxids cannot reveal a gap between two epochs. Files are
-//! therefore removed oldest first, with a sync after each, so a contiguous suffix of the history always remains. Snapshots are
-//! removed before log files, because they show where a leader's snapshot covered a gap in the log.
+//! A power failure may undo any subset of unsynced removals, and zxids cannot reveal a gap between
+//! two epochs. Files are therefore removed oldest first, with a sync after each, so a contiguous
+//! suffix of the history always remains. Snapshots are removed before log files, because they show
+//! where a leader's snapshot covered a gap in the log.
 
 use super::recovery::allocated_bytes;
 use super::{Log, LogFile, file_zxids};
@@ -12,13 +13,16 @@ use crate::snapshot::{SnapshotError, Snapshots};
 use consensus::Position;
 use storage::{Disk, DiskError, DiskOperation, disk_error};
 
-/// Purges the directories of a server that may be running, and calls `on_remove` with each path before removing the file.
+/// Purges the directories of a server that may be running, and calls `on_remove` with each path
+/// before removing the file.
 ///
-/// `backup` may be left over from a backup that was turned off, so it applies only if all its log files exist and fit its limit.
+/// `backup` may be left over from a backup that was turned off, so it applies only if all its log
+/// files exist and fit its limit.
 ///
 /// # Errors
 ///
-/// Removes nothing if all snapshots are corrupt. Stops at the first file that cannot be removed, so that no gap results.
+/// Removes nothing if all snapshots are corrupt. Stops at the first file that cannot be removed, so
+/// that no gap results.
 pub fn purge_unlocked(
     data: &Disk,
     log: &Disk,
@@ -27,7 +31,8 @@ pub fn purge_unlocked(
     mut on_remove: impl FnMut(&str),
 ) -> Result<(), SnapshotError> {
     let snapshots = Snapshots::new(data);
-    // List the files first: the server may meanwhile install a leader's history, whose zxids can be lower.
+    // List the files first: the server may meanwhile install a leader's history, whose zxids can be
+    // lower.
     let zxids = file_zxids(log)?;
     let snapshot_files = snapshots.files()?;
     let Some(&(first, _)) = snapshot_files.first() else { return Ok(()) };
@@ -42,7 +47,10 @@ pub fn purge_unlocked(
         (*zxids.get(first)? <= backup.from.zxid().saturating_add(1)).then_some(first)
     });
 
-    let old_snapshots = snapshot_files.into_iter().filter(|(position, _)| *position < oldest).map(|(_, path)| (data, path));
+    let old_snapshots = snapshot_files
+        .into_iter()
+        .filter(|(position, _)| *position < oldest)
+        .map(|(_, path)| (data, path));
     let old_logs = zxids[..kept.unwrap_or(needed)].iter().map(|&zxid| (log, log_path(zxid)));
     for (disk, path) in old_snapshots.chain(old_logs) {
         on_remove(&disk.describe(&path));
@@ -58,13 +66,18 @@ impl Log {
         self.options.backup = backup;
     }
 
-    /// Durably removes the oldest obsolete file and returns its path. Returns `None` if there is none or purging is disabled.
+    /// Durably removes the oldest obsolete file and returns its path. Returns `None` if there is
+    /// none or purging is disabled.
     ///
     /// The log remains usable if a file cannot be removed.
     pub fn purge(&mut self) -> Result<Option<String>, DiskError> {
         let Some(retain_count) = self.options.snapshot_retain_count else { return Ok(None) };
-        let Some(oldest) = self.snapshots.oldest_retained(retain_count, &self.corrupt_snapshots)? else { return Ok(None) };
-        // The trailer check can miss corruption, so always retain the last snapshot that this server loaded or wrote.
+        let Some(oldest) = self.snapshots.oldest_retained(retain_count, &self.corrupt_snapshots)?
+        else {
+            return Ok(None);
+        };
+        // The trailer check can miss corruption, so always retain the last snapshot that this
+        // server loaded or wrote.
         let oldest = oldest.min(self.valid_snapshot);
         if let Some(path) = self.snapshots.first_before(oldest)? {
             return self.remove_old(&self.snapshots.disk().clone(), &path).map(Some);
@@ -82,9 +95,11 @@ impl Log {
         self.remove_old(&self.disk.clone(), &log_path(zxids[0])).map(Some)
     }
 
-    /// Closes the files that another process has purged. Their disk space is not freed while they are open.
+    /// Closes the files that another process has purged. Their disk space is not freed while they
+    /// are open.
     pub fn close_removed_files(&mut self) {
-        // During a restore, operators move all files away. Keep reading those that no snapshot covers.
+        // During a restore, operators move all files away. Keep reading those that no snapshot
+        // covers.
         if let Some(&first) = file_zxids(&self.disk).unwrap_or_default().first()
             && Position::from_zxid(first) <= self.valid_snapshot
             && self.files.iter().skip(1).any(|file| file.number == first)
@@ -115,8 +130,14 @@ impl Log {
     }
 }
 
-/// The index of the first log file to keep for `backup`, if the snapshots need the files from the index `needed` on.
-pub(super) fn first_for_backup(disk: &Disk, zxids: &[u64], needed: usize, backup: BackupNeed) -> usize {
+/// The index of the first log file to keep for `backup`, if the snapshots need the files from the
+/// index `needed` on.
+pub(super) fn first_for_backup(
+    disk: &Disk,
+    zxids: &[u64],
+    needed: usize,
+    backup: BackupNeed,
+) -> usize {
     let wanted = first_needed(zxids, backup.from).min(needed);
     let mut bytes = 0;
     for (index, &number) in zxids.iter().enumerate().take(needed).skip(wanted).rev() {
@@ -129,7 +150,8 @@ pub(super) fn first_for_backup(disk: &Disk, zxids: &[u64], needed: usize, backup
     wanted
 }
 
-/// The index of the last log file that starts at or before `snapshot`. That file may contain later transactions.
+/// The index of the last log file that starts at or before `snapshot`. That file may contain later
+/// transactions.
 pub(super) fn first_needed(zxids: &[u64], snapshot: Position) -> usize {
     zxids.iter().rposition(|&number| Position::from_zxid(number) <= snapshot).unwrap_or(0)
 }

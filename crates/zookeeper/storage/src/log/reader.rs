@@ -16,8 +16,8 @@ const WINDOW: usize = 2 * POINT_BYTES as usize;
 
 /// A cloneable handle that reads entries concurrently with the writer.
 ///
-/// Reads verify checksums and include unsynced entries. Each result reflects the log at a single instant during the call, so
-/// entries removed before the call are never returned.
+/// Reads verify checksums and include unsynced entries. Each result reflects the log at a single
+/// instant during the call, so entries removed before the call are never returned.
 pub struct LogReader {
     disk: Disk,
     index: Arc<Mutex<Index>>,
@@ -39,7 +39,8 @@ impl LogReader {
         self.index.lock().expect("index lock poisoned").base()
     }
 
-    /// Executes a fetch. If the entries for a learner are damaged, returns none of them, so that the learner gets a snapshot.
+    /// Executes a fetch. If the entries for a learner are damaged, returns none of them, so that
+    /// the learner gets a snapshot.
     pub fn fetch(&self, fetch: &Fetch) -> Result<(Vec<Entry>, Option<Damage>), DiskError> {
         let read = self.read(fetch.first, fetch.last, fetch.budget);
         match (fetch.reader, read.as_ref().err().and_then(read_damage)) {
@@ -50,10 +51,11 @@ impl LogReader {
 
     /// Reads the entries from zxid `first` to zxid `last`, as [`consensus::Fetch`] requires.
     ///
-    /// The result starts with the last entry at or before `first`, or with the log's first entry if that directly follows
-    /// `first`. Entries after `first` are limited to `budget` bytes of data, but the first of them is always included, so a
-    /// caller that resumes from the last returned entry makes progress. The result is empty if the range has no entries, or if
-    /// the log starts too late to rule out a gap.
+    /// The result starts with the last entry at or before `first`, or with the log's first entry if
+    /// that directly follows `first`. Entries after `first` are limited to `budget` bytes of data,
+    /// but the first of them is always included, so a caller that resumes from the last returned
+    /// entry makes progress. The result is empty if the range has no entries, or if the log starts
+    /// too late to rule out a gap.
     ///
     /// # Errors
     ///
@@ -71,7 +73,8 @@ impl LogReader {
             remaining_bytes: budget,
             full: false,
         };
-        // The planned records are never overwritten, so the result reflects the log at planning time.
+        // The planned records are never overwritten, so the result reflects the log at planning
+        // time.
         for range in &plan {
             collector.read(range).map_err(|source| {
                 let path = self.disk.describe(&log_path(range.number));
@@ -105,10 +108,16 @@ impl EntryCollector {
         while offset < range.end && !self.full {
             let record = record::read_at(&mut window, offset, range.end, Position::ZERO)?;
             // A misplaced block can contain valid records.
-            let leaves_gap = |position| self.newest.is_some_and(|newest| newest < position && !newest.precedes_zxid(position));
-            let record = record
-                .filter(|record| !leaves_gap(record.position))
-                .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("corrupt record at byte {offset}")))?;
+            let leaves_gap = |position| {
+                self.newest
+                    .is_some_and(|newest| newest < position && !newest.precedes_zxid(position))
+            };
+            let record = record.filter(|record| !leaves_gap(record.position)).ok_or_else(|| {
+                io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    format!("corrupt record at byte {offset}"),
+                )
+            })?;
             offset += record.size();
             self.push(record.position, record.payload);
         }
@@ -126,7 +135,8 @@ impl EntryCollector {
         }
         self.newest = Some(position);
         if position <= self.first {
-            // Keep only the last such entry. It anchors the result and does not count against the budget.
+            // Keep only the last such entry. It anchors the result and does not count against the
+            // budget.
             self.entries.clear();
         } else if payload.len() > self.remaining_bytes && self.progress {
             self.full = true;

@@ -8,8 +8,9 @@
 //!   payload   session i64, cxid i32, zxid i64, time i64, type i32, …       opaque here, except for the zxid
 //! ```
 //!
-//! Integers are big-endian. Java treats a zero length as EOF. It writes 0 as the dbid and never reads it, so Quorate uses that
-//! field to tag its own files: recovery needs to know which implementation wrote a tail ([`super::recovery`]).
+//! Integers are big-endian. Java treats a zero length as EOF. It writes 0 as the dbid and never
+//! reads it, so Quorate uses that field to tag its own files: recovery needs to know which
+//! implementation wrote a tail ([`super::recovery`]).
 
 use bytes::Buf;
 use consensus::Position;
@@ -68,7 +69,8 @@ pub(super) fn written_by(header: &[u8]) -> Option<WrittenBy> {
 
 /// Returns the header's version if it is unsupported. Version 0 indicates a torn header instead.
 pub(super) fn unsupported_version(header: &[u8]) -> Option<i32> {
-    let version = header.strip_prefix(b"ZKLG")?.first_chunk().map(|bytes| i32::from_be_bytes(*bytes))?;
+    let version =
+        header.strip_prefix(b"ZKLG")?.first_chunk().map(|bytes| i32::from_be_bytes(*bytes))?;
     (version != 2 && version != 0).then_some(version)
 }
 
@@ -91,7 +93,8 @@ pub(super) fn is_error_txn(payload: &[u8]) -> bool {
     payload.get(28..PAYLOAD_MIN) == Some(&(-1i32).to_be_bytes())
 }
 
-/// Whether two payloads are the same transaction, ignoring the trailing digest that only some Java servers log.
+/// Whether two payloads are the same transaction, ignoring the trailing digest that only some Java
+/// servers log.
 pub(super) fn is_same_txn(left: &[u8], right: &[u8]) -> bool {
     let (short, long) = if left.len() <= right.len() { (left, right) } else { (right, left) };
     long.strip_prefix(short).is_some_and(|digest| matches!(digest.len(), 0 | DIGEST_BYTES))
@@ -111,8 +114,8 @@ impl Record<'_> {
     }
 }
 
-/// Reads the record at `offset`, if it is valid, ends within `length` and has a zxid above `floor`. When scanning unknown bytes,
-/// `floor` rejects candidates cheaply.
+/// Reads the record at `offset`, if it is valid, ends within `length` and has a zxid above `floor`.
+/// When scanning unknown bytes, `floor` rejects candidates cheaply.
 pub(super) fn read_at<'a>(
     window: &'a mut ReadBuffer<'_>,
     offset: u64,
@@ -120,14 +123,19 @@ pub(super) fn read_at<'a>(
     floor: Position,
 ) -> io::Result<Option<Record<'a>>> {
     let header = window.at(offset, ZXID_END)?;
-    let Some(size) = plausible_size(header, floor).filter(|&size| offset + size <= length) else { return Ok(None) };
-    // A sync mark resembles the header of a 5 MB record. Checking the terminator first avoids that read.
+    let Some(size) = plausible_size(header, floor).filter(|&size| offset + size <= length) else {
+        return Ok(None);
+    };
+    // A sync mark resembles the header of a 5 MB record. Checking the terminator first avoids that
+    // read.
     if size > LARGE_RECORD_BYTES && window.byte(offset + size - 1)? != Some(TERMINATOR) {
         return Ok(None);
     }
     let record = window.at(offset, size as usize)?;
     // The file may have shrunk since its length was read.
-    let (Some((header, rest)), true) = (record.split_at_checked(RECORD_HEADER_BYTES), record.len() as u64 == size) else {
+    let (Some((header, rest)), true) =
+        (record.split_at_checked(RECORD_HEADER_BYTES), record.len() as u64 == size)
+    else {
         return Ok(None);
     };
     let (payload, end) = rest.split_at(rest.len() - 1);
@@ -138,20 +146,26 @@ pub(super) fn read_at<'a>(
     Ok(position(payload).map(|position| Record { position, payload }))
 }
 
-/// Whether the bytes at `offset` have a length field and a matching terminator. If [`read_at`] still rejects the record, Java
-/// treats it as corrupt, whereas a record without a terminator is a torn write (`FileTxnIterator.next`).
+/// Whether the bytes at `offset` have a length field and a matching terminator. If [`read_at`]
+/// still rejects the record, Java treats it as corrupt, whereas a record without a terminator is a
+/// torn write (`FileTxnIterator.next`).
 pub(super) fn has_terminator(file: &File, offset: u64, length: u64) -> io::Result<bool> {
     let mut window = ReadBuffer::with_capacity(file, RECORD_HEADER_BYTES);
-    let payload =
-        window.at(offset, RECORD_HEADER_BYTES)?.get(8..).and_then(|bytes| bytes.try_into().ok()).map_or(0, i32::from_be_bytes);
+    let payload = window
+        .at(offset, RECORD_HEADER_BYTES)?
+        .get(8..)
+        .and_then(|bytes| bytes.try_into().ok())
+        .map_or(0, i32::from_be_bytes);
     let end = offset + RECORD_HEADER_BYTES as u64 + u64::try_from(payload).unwrap_or(0);
     Ok(payload > 0 && end < length && window.byte(end)? == Some(TERMINATOR))
 }
 
-/// The end of the record at `offset` according to its length field. Returns `None` if there is no such field.
+/// The end of the record at `offset` according to its length field. Returns `None` if there is no
+/// such field.
 pub(super) fn declared_end(file: &File, offset: u64) -> io::Result<Option<u64>> {
     // A single set bit is damaged padding.
-    let header = checksum_and_length(file, offset)?.filter(|(checksum, length)| checksum.count_ones() + length.count_ones() > 1);
+    let header = checksum_and_length(file, offset)?
+        .filter(|(checksum, length)| checksum.count_ones() + length.count_ones() > 1);
     Ok(header.map(|(_, length)| offset + OVERHEAD as u64 + u64::from(length)))
 }
 

@@ -12,32 +12,35 @@
 //!
 //! # Files written by Java
 //!
-//! After a restart, Java starts a new file and leaves the torn tail in the old one; Quorate also starts a new file, but erases
-//! the tail. A Java learner keeps appending to the same file after receiving a snapshot, so a file may contain a gap. If the gap
-//! is between two epochs, only that snapshot reveals it. TRUNC truncates a file at a record boundary, including its padding.
+//! After a restart, Java starts a new file and leaves the torn tail in the old one; Quorate also
+//! starts a new file, but erases the tail. A Java learner keeps appending to the same file after
+//! receiving a snapshot, so a file may contain a gap. If the gap is between two epochs, only that
+//! snapshot reveals it. TRUNC truncates a file at a record boundary, including its padding.
 //!
 //! # Torn tail or corruption
 //!
-//! The format has per-record checksums but does not record which records were durable. An invalid record counts as corruption if:
+//! The format has per-record checksums but does not record which records were durable. An invalid
+//! record counts as corruption if:
 //!
 //! - the summary ([`crate::summary`]) names a later transaction;
 //! - a later sync mark ([`super::mark`]) covers it;
 //! - the next file does not continue at the next zxid, since zxids are contiguous within an epoch;
-//! - in a Quorate file, a valid record starts more than [`Options::batch_bytes`] later, the limit on unsynced data, or
-//!   more than the higher limit in the summary;
+//! - in a Quorate file, a valid record starts more than [`Options::batch_bytes`] later, the limit
+//!   on unsynced data, or more than the higher limit in the summary;
 //! - in Quorate's last file, all of the record's sectors were written, so it is not torn;
-//! - in a Java file, whose batches are unbounded, any valid record follows (Java also rejects this, unless the invalid record
-//!   looks like EOF), or the record has a terminator but a wrong checksum, as in Java;
+//! - in a Java file, whose batches are unbounded, any valid record follows (Java also rejects this,
+//!   unless the invalid record looks like EOF), or the record has a terminator but a wrong
+//!   checksum, as in Java;
 //! - the file has data but no header, since the header is synced before the first record.
 //!
 //! # Limitations
 //!
 //! These cases are indistinguishable from a torn tail, and are truncated with a warning:
 //!
-//! - in a Java file, corruption that destroys the last record's terminator, if the file is the last one or the next starts a new
-//!   epoch;
-//! - in a Quorate file, corruption of a last transaction that has a sector of zeros, if power failed before the summary and the
-//!   sync mark reached the disk.
+//! - in a Java file, corruption that destroys the last record's terminator, if the file is the last
+//!   one or the next starts a new epoch;
+//! - in a Quorate file, corruption of a last transaction that has a sector of zeros, if power
+//!   failed before the summary and the sync mark reached the disk.
 
 use super::LogFile;
 use super::bound::upper_bound;
@@ -57,7 +60,9 @@ use consensus::{Entry, Position};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex};
-use storage::{Disk, DiskError, DiskOperation, File, ReadBuffer, disk_error, rewrite_range, write_zeros};
+use storage::{
+    Disk, DiskError, DiskOperation, File, ReadBuffer, disk_error, rewrite_range, write_zeros,
+};
 
 /// Read buffer size. Most files of a frequently restarted server are smaller.
 const WINDOW: usize = 256 << 10;
@@ -119,10 +124,12 @@ pub(crate) fn has_log_files(disk: &Disk) -> Result<bool, DiskError> {
 
 /// Whether all log files are known to be Java's. [`recover`] reports a file that cannot be read.
 pub(crate) fn has_only_java_files(disk: &Disk) -> bool {
-    list(disk).is_ok_and(|files| files.iter().all(|file| file.written_by != Some(WrittenBy::Quorate)))
+    list(disk)
+        .is_ok_and(|files| files.iter().all(|file| file.written_by != Some(WrittenBy::Quorate)))
 }
 
-/// Recovers the log and repairs the effects of a crash. `newest` is the newest valid one of `snapshots`.
+/// Recovers the log and repairs the effects of a crash. `newest` is the newest valid one of
+/// `snapshots`.
 pub(super) fn recover(
     disk: &Disk,
     snapshots: &[Position],
@@ -135,7 +142,12 @@ pub(super) fn recover(
     let mut first = first_file_to_read(disk, &segments, newest, options.tail_bytes as u64)?;
     if let Some(backup) = options.backup {
         let zxids: Vec<u64> = segments.iter().map(|file| file.number).collect();
-        let retained = snapshots.iter().rev().take(options.snapshot_retain_count.unwrap_or(1)).min().unwrap_or(&newest);
+        let retained = snapshots
+            .iter()
+            .rev()
+            .take(options.snapshot_retain_count.unwrap_or(1))
+            .min()
+            .unwrap_or(&newest);
         first = first.min(first_for_backup(disk, &zxids, first_needed(&zxids, *retained), backup));
     }
 
@@ -158,13 +170,20 @@ pub(super) fn recover(
             ends.push(None);
         } else {
             let start = suffix_start(&file.file, file.number, newest);
-            let start = start.map_err(disk_error(disk, DiskOperation::Read, &log_path(file.number)))?;
+            let start =
+                start.map_err(disk_error(disk, DiskOperation::Read, &log_path(file.number)))?;
             let Some(start) = start else { return Err(error) };
             if file.version.is_some() && evidence.head.is_none() {
                 return Err(error);
             }
             let written_by = file.written_by.or(Some(WrittenBy::Other));
-            let suffix = SegmentFile { file: Arc::clone(&file.file), start, written_by, version: None, ..*file };
+            let suffix = SegmentFile {
+                file: Arc::clone(&file.file),
+                start,
+                written_by,
+                version: None,
+                ..*file
+            };
             ends.push(Some(read(&mut scanner, &suffix, later, batch_bytes)?));
         }
         warnings.push(Warning::LogSkipped(error));
@@ -179,15 +198,28 @@ pub(super) fn recover(
             Some(file) if !ends_at_mark => file.number,
             _ => last.zxid() + 1,
         };
-        return Err(LogError::Truncated { file: disk.describe(&log_path(number)), last, synced: head.last });
+        return Err(LogError::Truncated {
+            file: disk.describe(&log_path(number)),
+            last,
+            synced: head.last,
+        });
     }
     repair(disk, &segments, &ends, &mut warnings)?;
     let LogScanner { files, index, base, last, before, tail, reconfigs, .. } = scanner;
-    Ok(RecoveredLog { files, index, base, last: last.unwrap_or(base), before, tail: tail.into(), reconfigs, warnings })
+    Ok(RecoveredLog {
+        files,
+        index,
+        base,
+        last: last.unwrap_or(base),
+        before,
+        tail: tail.into(),
+        reconfigs,
+        warnings,
+    })
 }
 
-/// Whether the log was copied from a running server, before its summary. The open file then ends between two records, which a lost
-/// sector cannot explain.
+/// Whether the log was copied from a running server, before its summary. The open file then ends
+/// between two records, which a lost sector cannot explain.
 fn is_earlier_copy(
     disk: &Disk,
     segments: &[SegmentFile],
@@ -199,18 +231,28 @@ fn is_earlier_copy(
     else {
         return Ok(false);
     };
-    let was_open = evidence.head.and_then(|head| head.open_file).is_some_and(|(open, _)| open == *number);
+    let was_open =
+        evidence.head.and_then(|head| head.open_file).is_some_and(|(open, _)| open == *number);
     if !evidence.is_live_copy || !was_open || *offset <= FILE_HEADER_BYTES {
         return Ok(false);
     }
     let header_end = offset + record::RECORD_HEADER_BYTES as u64;
     let shares_sector = header_end <= offset.next_multiple_of(mark::SECTOR).min(*length);
-    let is_unwritten = is_zeroed(file, *offset, header_end).map_err(disk_error(disk, DiskOperation::Read, &log_path(*number)))?;
+    let is_unwritten = is_zeroed(file, *offset, header_end).map_err(disk_error(
+        disk,
+        DiskOperation::Read,
+        &log_path(*number),
+    ))?;
     Ok(scan.synced_end == *offset || shares_sector && is_unwritten)
 }
 
 /// Whether `snapshot` covers all of the file before `next`, or of the last file.
-fn is_covered(disk: &Disk, next: Option<&SegmentFile>, snapshot: Position, evidence: &Evidence) -> Result<bool, DiskError> {
+fn is_covered(
+    disk: &Disk,
+    next: Option<&SegmentFile>,
+    snapshot: Position,
+    evidence: &Evidence,
+) -> Result<bool, DiskError> {
     let last = match next {
         // Java does not even open such a file (FileTxnIterator.init).
         Some(next) if next.number <= snapshot.zxid() + 1 => return Ok(true),
@@ -220,9 +262,15 @@ fn is_covered(disk: &Disk, next: Option<&SegmentFile>, snapshot: Position, evide
     Ok(last.is_some_and(|last| last <= snapshot))
 }
 
-/// Returns the index of the first file to read. Files covered by the newest snapshot are needed only by lagging followers, and a
-/// follower that is far behind gets a snapshot, so only about `bytes` of them are included.
-fn first_file_to_read(disk: &Disk, segments: &[SegmentFile], newest: Position, bytes: u64) -> Result<usize, DiskError> {
+/// Returns the index of the first file to read. Files covered by the newest snapshot are needed
+/// only by lagging followers, and a follower that is far behind gets a snapshot, so only about
+/// `bytes` of them are included.
+fn first_file_to_read(
+    disk: &Disk,
+    segments: &[SegmentFile],
+    newest: Position,
+    bytes: u64,
+) -> Result<usize, DiskError> {
     let mut first = segments.iter().rposition(|file| file.number <= newest.zxid() + 1).unwrap_or(0);
     // Trailing files that a crash left empty will be removed, so start at a file that has records.
     while first > 0 && first_position(disk, &segments[first..])?.is_none() {
@@ -232,7 +280,11 @@ fn first_file_to_read(disk: &Disk, segments: &[SegmentFile], newest: Position, b
     while first > 0 && older_bytes < bytes {
         first -= 1;
         let SegmentFile { number, file, .. } = &segments[first];
-        older_bytes += allocated_bytes(file).map_err(disk_error(disk, DiskOperation::Read, &log_path(*number)))?;
+        older_bytes += allocated_bytes(file).map_err(disk_error(
+            disk,
+            DiskOperation::Read,
+            &log_path(*number),
+        ))?;
     }
     Ok(first)
 }
@@ -263,7 +315,11 @@ fn read(
         return Err(LogError::Version { file: disk.describe(&log_path(file.number)), version });
     }
     let offset = scanner.read(file)?;
-    let proof_offset = if file.written_by == Some(WrittenBy::Quorate) { offset.saturating_add(batch_bytes) } else { offset };
+    let proof_offset = if file.written_by == Some(WrittenBy::Quorate) {
+        offset.saturating_add(batch_bytes)
+    } else {
+        offset
+    };
     let floor = scanner.last.unwrap_or_default();
     let scan = scan_tail(&file.file, file.number, offset, file.length, floor, proof_offset);
     let scan = scan.map_err(disk_error(disk, DiskOperation::Read, &log_path(file.number)))?;
@@ -277,8 +333,15 @@ fn read(
     let next = first_position(disk, later)?;
     let was_complete = file.written_by == Some(WrittenBy::Quorate)
         && next.is_none()
-        && !is_torn(&file.file, file.number, offset).map_err(disk_error(disk, DiskOperation::Read, &log_path(file.number)))?;
-    if was_durable(file, offset, proof_offset, &scan, scanner.last, next) || has_terminator || was_complete {
+        && !is_torn(&file.file, file.number, offset).map_err(disk_error(
+            disk,
+            DiskOperation::Read,
+            &log_path(file.number),
+        ))?;
+    if was_durable(file, offset, proof_offset, &scan, scanner.last, next)
+        || has_terminator
+        || was_complete
+    {
         return Err(LogError::Corrupt { file: disk.describe(&log_path(file.number)), offset });
     }
     Ok(EndOfRecords { offset, scan })
@@ -290,20 +353,31 @@ fn list(disk: &Disk) -> Result<Vec<SegmentFile>, DiskError> {
         let file = disk.open(&path).map_err(disk_error(disk, DiskOperation::Open, &path))?;
         let length = file.len().map_err(disk_error(disk, DiskOperation::Read, &path))?;
         let mut header = [0; FILE_HEADER_BYTES as usize];
-        let count = file.read_at(0, &mut header).map_err(disk_error(disk, DiskOperation::Read, &path))?;
+        let count =
+            file.read_at(0, &mut header).map_err(disk_error(disk, DiskOperation::Read, &path))?;
         let written_by = record::written_by(&header[..count]);
         let version = record::unsupported_version(&header[..count]);
-        Ok(SegmentFile { number, file: Arc::new(file), start: FILE_HEADER_BYTES, length, written_by, version })
+        Ok(SegmentFile {
+            number,
+            file: Arc::new(file),
+            start: FILE_HEADER_BYTES,
+            length,
+            written_by,
+            version,
+        })
     };
     file_zxids(disk)?.into_iter().map(open).collect()
 }
 
 /// Returns the starting zxids of all log files in ascending order, including obsolete files.
 pub(crate) fn file_zxids(disk: &Disk) -> Result<Vec<u64>, DiskError> {
-    let names = disk.list(VERSION_DIR).map_err(disk_error(disk, DiskOperation::List, VERSION_DIR))?;
+    let names =
+        disk.list(VERSION_DIR).map_err(disk_error(disk, DiskOperation::List, VERSION_DIR))?;
     let mut file_zxids: Vec<u64> = names
         .iter()
-        .filter_map(|name| directory::log_zxid(name).filter(|number| directory::path(name) == log_path(*number)))
+        .filter_map(|name| {
+            directory::log_zxid(name).filter(|number| directory::path(name) == log_path(*number))
+        })
         // Ignore non-canonical names.
         .collect();
     file_zxids.sort_unstable();
@@ -316,7 +390,9 @@ fn first_position(disk: &Disk, files: &[SegmentFile]) -> Result<Option<Position>
         if written_by.is_some() {
             let mut window = ReadBuffer::with_capacity(file, 1 << 10);
             let first = record::read_at(&mut window, FILE_HEADER_BYTES, *length, Position::ZERO);
-            if let Some(first) = first.map_err(disk_error(disk, DiskOperation::Read, &log_path(*number)))? {
+            if let Some(first) =
+                first.map_err(disk_error(disk, DiskOperation::Read, &log_path(*number)))?
+            {
                 return Ok(Some(first.position));
             }
         }
@@ -337,10 +413,16 @@ fn was_durable(
         _ if scan.synced_end > end => true,
         // The next file continues without a gap, so nothing is lost.
         (Some(last), Some(next)) if next.zxid() <= last.zxid() + 1 => false,
-        // The process that started the next file marked the end of this one. A torn write may lie between the end and the mark.
-        (_, Some(_)) if end > 0 && scan.synced_end == end && scan.last_record < mark::offset_after(end) => false,
+        // The process that started the next file marked the end of this one. A torn write may lie
+        // between the end and the mark.
+        (_, Some(_))
+            if end > 0 && scan.synced_end == end && scan.last_record < mark::offset_after(end) =>
+        {
+            false
+        }
         (_, Some(_)) => scan.last_record > 0,
-        // Quorate syncs the header before the first record. Java also rejects a file without a header.
+        // Quorate syncs the header before the first record. Java also rejects a file without a
+        // header.
         (_, None) if file.written_by.is_none() => scan.data_end > 0,
         (_, None) => scan.last_record >= proof_offset && scan.last_record > 0,
     }
@@ -367,12 +449,19 @@ struct LogScanner<'a> {
     bytes: usize,
     /// Whether a backup needs the log before the oldest snapshot.
     has_backup: bool,
-    /// Whether transactions may be missing between two epochs after `base`, where only a snapshot would reveal it.
+    /// Whether transactions may be missing between two epochs after `base`, where only a snapshot
+    /// would reveal it.
     may_have_gap: bool,
 }
 
 impl<'a> LogScanner<'a> {
-    fn new(disk: &'a Disk, snapshots: &'a [Position], links: &'a Links, newest: Position, options: Options) -> LogScanner<'a> {
+    fn new(
+        disk: &'a Disk,
+        snapshots: &'a [Position],
+        links: &'a Links,
+        newest: Position,
+        options: Options,
+    ) -> LogScanner<'a> {
         LogScanner {
             disk,
             snapshots,
@@ -401,11 +490,9 @@ impl<'a> LogScanner<'a> {
         let path = log_path(*number);
         let mut window = ReadBuffer::with_capacity(file, WINDOW);
         let mut offset = segment.start;
-        while let Some(record) = record::read_at(&mut window, offset, *length, Position::ZERO).map_err(disk_error(
-            self.disk,
-            DiskOperation::Read,
-            &path,
-        ))? {
+        while let Some(record) = record::read_at(&mut window, offset, *length, Position::ZERO)
+            .map_err(disk_error(self.disk, DiskOperation::Read, &path))?
+        {
             let end = offset + record.size();
             self.replay_record(record.position, record.payload, segment, offset, end)?;
             offset = end;
@@ -427,27 +514,35 @@ impl<'a> LogScanner<'a> {
         }
         let preceding = position.before_zxid();
         let missing = |before| Err(LogError::Missing { file: describe(), before, after: position });
-        // Find the last snapshot before this transaction. If the log does not reach it, it came from a leader and covers
-        // transactions that were never logged here.
-        let prior_snapshot = self.snapshots.partition_point(|snapshot| *snapshot < position).checked_sub(1);
+        // Find the last snapshot before this transaction. If the log does not reach it, it came
+        // from a leader and covers transactions that were never logged here.
+        let prior_snapshot =
+            self.snapshots.partition_point(|snapshot| *snapshot < position).checked_sub(1);
         let prior_snapshot = prior_snapshot.map(|number| self.snapshots[number]);
         let lost = self.links.get(&position).copied().filter(|&linked| Some(linked) > self.last);
         if self.last.is_some_and(|last| last.epoch < position.epoch) {
-            // Quorate leaves no gap within a file, and links each file that starts an epoch to the preceding transaction.
-            let is_within_file = segment.written_by == Some(WrittenBy::Quorate) && offset > segment.start;
+            // Quorate leaves no gap within a file, and links each file that starts an epoch to the
+            // preceding transaction.
+            let is_within_file =
+                segment.written_by == Some(WrittenBy::Quorate) && offset > segment.start;
             self.may_have_gap |= !is_within_file && self.links.get(&position).copied() != self.last;
         }
         match self.last {
             last if lost > Some(self.newest) => return missing(last.unwrap_or(self.newest)),
-            _ if lost.is_some() => self.restart(if self.newest < position { self.newest } else { preceding }),
-            // Java may log a transaction twice, and logs an error with the previous zxid for a request that it cannot parse
-            // (PrepRequestProcessor.pRequestHelper). It only warns about this, both at run time and at startup.
+            _ if lost.is_some() => {
+                self.restart(if self.newest < position { self.newest } else { preceding })
+            }
+            // Java may log a transaction twice, and logs an error with the previous zxid for a
+            // request that it cannot parse (PrepRequestProcessor.pRequestHelper). It only warns
+            // about this, both at run time and at startup.
             Some(last) if position <= last => {
                 if !record::is_error_txn(payload) && !self.contains(position, payload)? {
                     return Err(LogError::Inconsistent { file: describe(), offset });
                 }
             }
-            Some(last) if last.precedes_zxid(position) => match prior_snapshot.filter(|prior_snapshot| *prior_snapshot > last) {
+            Some(last) if last.precedes_zxid(position) => match prior_snapshot
+                .filter(|prior_snapshot| *prior_snapshot > last)
+            {
                 Some(prior_snapshot) if prior_snapshot > self.newest => return missing(last),
                 Some(prior_snapshot) => self.restart(self.choose_base(prior_snapshot, preceding)),
                 None if self.has_backup && !self.may_have_gap => {}
@@ -462,7 +557,9 @@ impl<'a> LogScanner<'a> {
                 self.restart(preceding);
             }
             last => match prior_snapshot {
-                Some(prior_snapshot) if prior_snapshot > self.newest => return missing(last.unwrap_or(self.newest)),
+                Some(prior_snapshot) if prior_snapshot > self.newest => {
+                    return missing(last.unwrap_or(self.newest));
+                }
                 Some(prior_snapshot) => self.restart(self.choose_base(prior_snapshot, preceding)),
                 None => self.restart(preceding),
             },
@@ -471,14 +568,27 @@ impl<'a> LogScanner<'a> {
         Ok(())
     }
 
-    fn add(&mut self, position: Position, payload: &[u8], segment: &SegmentFile, offset: u64, end: u64) {
+    fn add(
+        &mut self,
+        position: Position,
+        payload: &[u8],
+        segment: &SegmentFile,
+        offset: u64,
+        end: u64,
+    ) {
         let mut index = self.index.lock().expect("index lock poisoned");
         match self.files.last_mut() {
             Some(file) if file.number == segment.number => file.last = file.last.max(position),
             _ => {
                 let file = Arc::clone(&segment.file);
                 index.add_file(segment.number, Arc::clone(&file));
-                self.files.push(LogFile { number: segment.number, file, start: offset, first: position, last: position });
+                self.files.push(LogFile {
+                    number: segment.number,
+                    file,
+                    start: offset,
+                    first: position,
+                    last: position,
+                });
             }
         }
         if self.last.is_some_and(|last| position <= last) {
@@ -499,8 +609,9 @@ impl<'a> LogScanner<'a> {
         }
     }
 
-    /// Returns the base of a log that starts with the first transaction of an epoch. The preceding snapshot qualifies only if
-    /// recovery uses it, because part of the log after an older snapshot may have been removed.
+    /// Returns the base of a log that starts with the first transaction of an epoch. The preceding
+    /// snapshot qualifies only if recovery uses it, because part of the log after an older snapshot
+    /// may have been removed.
     fn choose_base(&self, snapshot: Position, preceding: Position) -> Position {
         if snapshot == self.newest { snapshot } else { preceding }
     }
@@ -518,7 +629,8 @@ impl<'a> LogScanner<'a> {
         self.last = None;
     }
 
-    /// Ends the scan. A log that ends before the snapshot is obsolete, because the snapshot came from a leader.
+    /// Ends the scan. A log that ends before the snapshot is obsolete, because the snapshot came
+    /// from a leader.
     fn finish(&mut self) {
         if self.last.is_none_or(|last| last < self.newest) {
             self.restart(self.newest);
@@ -529,7 +641,9 @@ impl<'a> LogScanner<'a> {
     fn contains(&self, position: Position, payload: &[u8]) -> Result<bool, DiskError> {
         let reader = LogReader::new(self.disk.clone(), Arc::clone(&self.index));
         let found = reader.read(position.zxid(), position.zxid(), 0)?;
-        Ok(found.last().is_some_and(|found| found.position == position && record::is_same_txn(&found.data, payload)))
+        Ok(found.last().is_some_and(|found| {
+            found.position == position && record::is_same_txn(&found.data, payload)
+        }))
     }
 }
 
@@ -540,10 +654,11 @@ fn repair(
     ends: &[Option<EndOfRecords>],
     warnings: &mut Vec<Warning>,
 ) -> Result<(), DiskError> {
-    // Remove trailing files that a crash left without a record, in reverse order to avoid gaps. Keep one that follows a skipped
-    // file: its name proves that the skipped file is obsolete.
+    // Remove trailing files that a crash left without a record, in reverse order to avoid gaps.
+    // Keep one that follows a skipped file: its name proves that the skipped file is obsolete.
     let mut count = segments.len();
-    let is_empty = |index: usize| ends[index].as_ref().is_some_and(|end| end.offset <= FILE_HEADER_BYTES);
+    let is_empty =
+        |index: usize| ends[index].as_ref().is_some_and(|end| end.offset <= FILE_HEADER_BYTES);
     let follows_skipped = |index: usize| index > 0 && ends[index - 1].is_none();
     while count > 0 && is_empty(count - 1) && !follows_skipped(count - 1) {
         count -= 1;
@@ -551,8 +666,11 @@ fn repair(
         let path = log_path(*number);
         let data_end = ends[count].as_ref().map_or(0, |end| end.scan.data_end);
         // Java cannot start with a file that ends within its first transaction.
-        let set_aside_dir =
-            if data_end > FILE_HEADER_BYTES { Some(set_unreadable_aside(disk, *number, file, data_end)?) } else { None };
+        let set_aside_dir = if data_end > FILE_HEADER_BYTES {
+            Some(set_unreadable_aside(disk, *number, file, data_end)?)
+        } else {
+            None
+        };
         directory::remove(disk, &path)?;
         directory::sync_version_dir(disk)?;
         let file = disk.describe(&path);
@@ -562,30 +680,55 @@ fn repair(
         });
     }
     let last = count.checked_sub(1).map(|last| (&segments[last], &ends[last]));
-    let Some((SegmentFile { number, file, length, .. }, Some(EndOfRecords { offset, scan }))) = last else { return Ok(()) };
+    let Some((SegmentFile { number, file, length, .. }, Some(EndOfRecords { offset, scan }))) =
+        last
+    else {
+        return Ok(());
+    };
     let path = log_path(*number);
     let mark_offset = mark::offset_after(*offset);
     let is_clean = scan.synced_end == *offset
         && scan.data_end <= mark_offset + MARK_BYTES as u64
-        && is_zeroed(file, *offset, mark_offset).map_err(disk_error(disk, DiskOperation::Read, &path))?;
+        && is_zeroed(file, *offset, mark_offset).map_err(disk_error(
+            disk,
+            DiskOperation::Read,
+            &path,
+        ))?;
     if !is_clean {
         // The tail may be only a stale sync mark, which needs no warning.
-        let has_partial_record = !is_zeroed(file, *offset, offset + 12).map_err(disk_error(disk, DiskOperation::Read, &path))?;
+        let has_partial_record = !is_zeroed(file, *offset, offset + 12).map_err(disk_error(
+            disk,
+            DiskOperation::Read,
+            &path,
+        ))?;
         if has_partial_record && scan.data_end > offset + MARK_BYTES as u64 {
             let file = disk.describe(&path);
             let bytes = scan.data_end - offset;
             warnings.push(Warning::LogTruncated { file, offset: *offset, bytes });
         }
-        // After a process crash or failed sync, records may exist only in the page cache, marked clean. A sync persists them only
-        // if they are rewritten.
-        rewrite_range(file, scan.synced_end, *offset).map_err(disk_error(disk, DiskOperation::Write, &path))?;
-        write_zeros(file, *offset, scan.data_end).map_err(disk_error(disk, DiskOperation::Write, &path))?;
+        // After a process crash or failed sync, records may exist only in the page cache, marked
+        // clean. A sync persists them only if they are rewritten.
+        rewrite_range(file, scan.synced_end, *offset).map_err(disk_error(
+            disk,
+            DiskOperation::Write,
+            &path,
+        ))?;
+        write_zeros(file, *offset, scan.data_end).map_err(disk_error(
+            disk,
+            DiskOperation::Write,
+            &path,
+        ))?;
     }
     file.sync().map_err(disk_error(disk, DiskOperation::Sync, &path))?;
     directory::sync_version_dir(disk)?;
     if !is_clean && mark_offset + MARK_BYTES as u64 <= *length {
-        file.write_at(mark_offset, &mark::encode(*number, *offset)).map_err(disk_error(disk, DiskOperation::Write, &path))?;
-        // Sync the mark: once the next file exists, recovery relies on it to find the end of this one.
+        file.write_at(mark_offset, &mark::encode(*number, *offset)).map_err(disk_error(
+            disk,
+            DiskOperation::Write,
+            &path,
+        ))?;
+        // Sync the mark: once the next file exists, recovery relies on it to find the end of this
+        // one.
         file.sync().map_err(disk_error(disk, DiskOperation::Sync, &path))?;
     }
     Ok(())

@@ -25,22 +25,33 @@ pub(super) enum RepairStage {
 
 impl Log {
     /// Creates a log that ignores the files on `disk`.
-    pub(crate) fn awaiting_leader(disk: &Disk, options: Options, snapshots: Snapshots, epochs: Epochs, damage: Damage) -> Log {
-        let (log, _) = Log::new(disk, options, snapshots, epochs, Position::ZERO, RecoveredLog::empty());
+    pub(crate) fn awaiting_leader(
+        disk: &Disk,
+        options: Options,
+        snapshots: Snapshots,
+        epochs: Epochs,
+        damage: Damage,
+    ) -> Log {
+        let (log, _) =
+            Log::new(disk, options, snapshots, epochs, Position::ZERO, RecoveredLog::empty());
         Log { repair: Some(RepairStage::Waiting(damage)), ..log }
     }
 
     /// Prepares a repair's install of the snapshot at `position`.
     pub(super) fn begin_replacing(&mut self, position: Position) -> Result<(), DiskError> {
         let Some(marker) = self.epochs.marker() else { return Ok(()) };
-        // The leader may lack part of the history, after a restore or if this server was standalone (DESIGN: replaced history).
-        let is_superseded = marker.current > 0 && position.epoch == marker.bound.epoch && position >= marker.bound;
+        // The leader may lack part of the history, after a restore or if this server was standalone
+        // (DESIGN: replaced history).
+        let is_superseded =
+            marker.current > 0 && position.epoch == marker.bound.epoch && position >= marker.bound;
         if !marker.is_replacing && !is_superseded {
             self.set_damaged_history_aside()?;
         }
         self.epochs.set_marker(RepairMarker { is_replacing: true, ..marker })?;
         match self.repair.replace(RepairStage::Installed) {
-            Some(RepairStage::Waiting(Damage { component: Component::Log, file, .. })) => repair::set_aside(&self.disk, &file),
+            Some(RepairStage::Waiting(Damage { component: Component::Log, file, .. })) => {
+                repair::set_aside(&self.disk, &file)
+            }
             Some(RepairStage::Waiting(Damage { component: Component::Snapshot, file, .. })) => {
                 repair::set_aside(self.snapshots.disk(), &file)
             }
@@ -50,7 +61,9 @@ impl Log {
 
     /// Only NEWLEADER writes two equal epochs.
     pub(super) fn track_repair(&mut self, hard_state: HardState) {
-        if matches!(self.repair, Some(RepairStage::Installed)) && hard_state.current == hard_state.epoch {
+        if matches!(self.repair, Some(RepairStage::Installed))
+            && hard_state.current == hard_state.epoch
+        {
             self.repair = Some(RepairStage::Synchronized);
         }
     }
@@ -67,6 +80,8 @@ impl Log {
     /// Closes all reports and repairs in the repair history.
     pub(crate) fn record_intact(&self) -> Result<(), DiskError> {
         let components = [Component::Log, Component::Snapshot, Component::Metadata];
-        components.into_iter().try_for_each(|component| repair::finish(self.snapshots.disk(), component))
+        components
+            .into_iter()
+            .try_for_each(|component| repair::finish(self.snapshots.disk(), component))
     }
 }

@@ -1,4 +1,5 @@
-//! Preserves local data that a leader's history replaces, because this server cannot know whether another copy exists.
+//! Preserves local data that a leader's history replaces, because this server cannot know whether
+//! another copy exists.
 //!
 //! ```text
 //!   dataDir/quorate.set-aside.<last zxid>/        also in dataLogDir, if that is separate
@@ -10,8 +11,8 @@
 //!
 //! If the common prefix of the two histories is known, only the divergent suffix is preserved.
 //!
-//! Different ensembles assign the same zxids, so a zxid does not prove that a transaction exists elsewhere. Transactions that are
-//! evidently in the leader's tree are not preserved.
+//! Different ensembles assign the same zxids, so a zxid does not prove that a transaction exists
+//! elsewhere. Transactions that are evidently in the leader's tree are not preserved.
 
 use super::record::{self, FILE_HEADER_BYTES};
 use super::truncate::{self, TruncationPoint};
@@ -25,24 +26,24 @@ use storage::{Disk, DiskError, DiskOperation, File, ReadBuffer, disk_error, list
 const README_FILE: &str = "why.txt";
 const COPY_BUFFER_BYTES: usize = 1 << 18;
 
-const README_FULL_STATE: &str = "This directory contains all data that the server had before the leader's snapshot replaced it. \
-    It may be the only copy.\n\
-    To read it, start a standalone server (no server.N lines, an unused port) with this directory as dataDir. If the server had \
-    a separate dataLogDir, set dataLogDir to the directory of the same name there.\n\
-    Delete this directory if the data is not needed.\n";
+const README_FULL_STATE: &str = "This directory contains all data that the server had before the leader's snapshot replaced \
+     it. It may be the only copy.\nTo read it, start a standalone server (no server.N lines, an \
+     unused port) with this directory as dataDir. If the server had a separate dataLogDir, set \
+     dataLogDir to the directory of the same name there.\nDelete this directory if the data is not \
+     needed.\n";
 
-const README_REPAIR: &str = "This directory contains the damaged data that the leader's snapshot replaced in a repair. \
-    If the ensemble was restored from a backup, it may have the only copy of later transactions: read it with quorate salvage.\n\
-    A later repair may overwrite this directory. Delete it if the data is not needed.\n";
+const README_REPAIR: &str = "This directory contains the damaged data that the leader's snapshot replaced in a repair. If \
+     the ensemble was restored from a backup, it may have the only copy of later transactions: \
+     read it with quorate salvage.\nA later repair may overwrite this directory. Delete it if the \
+     data is not needed.\n";
 
-const README_TRUNCATED: &str = "This directory contains transactions that the server had logged but the leader may not have had. \
-    They may be the only copy.\n\
-    Inspect them with ZooKeeper's zkTxnLogToolkit.sh.\n\
-    Delete this directory if they are not needed.\n";
+const README_TRUNCATED: &str = "This directory contains transactions that the server had logged but the leader may not have \
+     had. They may be the only copy.\nInspect them with ZooKeeper's zkTxnLogToolkit.sh.\nDelete \
+     this directory if they are not needed.\n";
 
-const README_UNREADABLE: &str = "This directory contains the server's last transaction log file, as found at startup. It has no \
-    complete transaction: either the server crashed while writing the first one, or the file is corrupt.\n\
-    Delete this directory if no data is missing.\n";
+const README_UNREADABLE: &str = "This directory contains the server's last transaction log file, as found at startup. It has \
+     no complete transaction: either the server crashed while writing the first one, or the file \
+     is corrupt.\nDelete this directory if no data is missing.\n";
 
 /// Data that was set aside.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -104,7 +105,11 @@ impl Log {
         let dir = unused_dir_name(&disk, self.last)?;
         prepare_dir(&disk, &dir)?;
         for file in self.files.iter().filter(|file| file.last > after) {
-            let from = if file.first > after { file.start } else { truncate::find_point(&disk, file, after)?.end };
+            let from = if file.first > after {
+                file.start
+            } else {
+                truncate::find_point(&disk, file, after)?.end
+            };
             copy_records(&disk, file, from, &dir)?;
         }
         commit_dir(&disk, &dir, README_TRUNCATED)?;
@@ -118,7 +123,12 @@ impl Log {
 }
 
 /// Sets aside the first `length` bytes of a log file and returns the destination directory.
-pub(super) fn set_unreadable_aside(disk: &Disk, number: u64, file: &File, length: u64) -> Result<String, DiskError> {
+pub(super) fn set_unreadable_aside(
+    disk: &Disk,
+    number: u64,
+    file: &File,
+    length: u64,
+) -> Result<String, DiskError> {
     let dir = unused_dir_name(disk, Position::from_zxid(number))?;
     prepare_dir(disk, &dir)?;
     let target = format!("{dir}/{}", log_path(number));
@@ -174,10 +184,18 @@ fn copy_records(disk: &Disk, file: &LogFile, from: u64, dir: &str) -> Result<(),
     let TruncationPoint { end, .. } = truncate::find_point(disk, file, file.last)?;
     let target = format!("{dir}/{}", log_path(first.zxid()));
     let copy = directory::recreate_file(disk, &target)?;
-    copy.write_at(0, &record::file_header()).map_err(disk_error(disk, DiskOperation::Write, &target))?;
+    copy.write_at(0, &record::file_header()).map_err(disk_error(
+        disk,
+        DiskOperation::Write,
+        &target,
+    ))?;
     copy_bytes(disk, (file.number, &file.file), from..end, (&target, &copy), FILE_HEADER_BYTES)?;
     // A length of zero ends a log.
-    copy.write_at(FILE_HEADER_BYTES + end - from, &[0; 16]).map_err(disk_error(disk, DiskOperation::Write, &target))?;
+    copy.write_at(FILE_HEADER_BYTES + end - from, &[0; 16]).map_err(disk_error(
+        disk,
+        DiskOperation::Write,
+        &target,
+    ))?;
     copy.sync().map_err(disk_error(disk, DiskOperation::Sync, &target))
 }
 
@@ -189,21 +207,19 @@ pub(super) fn copy_bytes(
     (path, copy): (&str, &File),
     target_offset: u64,
 ) -> Result<(), DiskError> {
-    let read_error = |error: io::Error| disk_error(disk, DiskOperation::Read, &log_path(number))(error);
+    let read_error =
+        |error: io::Error| disk_error(disk, DiskOperation::Read, &log_path(number))(error);
     let mut buffer = vec![0; COPY_BUFFER_BYTES];
     let mut offset = range.start;
     while offset < range.end {
-        let chunk_len =
-            usize::try_from(range.end - offset).map_or(COPY_BUFFER_BYTES, |remaining| remaining.min(COPY_BUFFER_BYTES));
+        let chunk_len = usize::try_from(range.end - offset)
+            .map_or(COPY_BUFFER_BYTES, |remaining| remaining.min(COPY_BUFFER_BYTES));
         let count = file.read_at(offset, &mut buffer[..chunk_len]).map_err(read_error)?;
         if count == 0 {
             return Err(read_error(io::ErrorKind::UnexpectedEof.into()));
         }
-        copy.write_at(target_offset + offset - range.start, &buffer[..count]).map_err(disk_error(
-            disk,
-            DiskOperation::Write,
-            path,
-        ))?;
+        copy.write_at(target_offset + offset - range.start, &buffer[..count])
+            .map_err(disk_error(disk, DiskOperation::Write, path))?;
         offset += count as u64;
     }
     Ok(())

@@ -37,20 +37,41 @@ pub struct CorruptRange {
 }
 
 impl LogSurvey {
-    /// The log is known to have been durable up to `synced`. `batch_bytes` is the summary's limit on unsynced data.
-    pub(crate) fn read(disk: &Disk, snapshot: Position, synced: Position, batch_bytes: u64) -> Result<LogSurvey, DiskError> {
-        let numbers = if list_dir(disk, VERSION_DIR)?.is_some() { file_zxids(disk)? } else { Vec::new() };
-        let mut reader = Reader { survey: LogSurvey::default(), snapshot, synced, batch_bytes, last: Position::ZERO };
+    /// The log is known to have been durable up to `synced`. `batch_bytes` is the summary's limit
+    /// on unsynced data.
+    pub(crate) fn read(
+        disk: &Disk,
+        snapshot: Position,
+        synced: Position,
+        batch_bytes: u64,
+    ) -> Result<LogSurvey, DiskError> {
+        let numbers =
+            if list_dir(disk, VERSION_DIR)?.is_some() { file_zxids(disk)? } else { Vec::new() };
+        let mut reader = Reader {
+            survey: LogSurvey::default(),
+            snapshot,
+            synced,
+            batch_bytes,
+            last: Position::ZERO,
+        };
         for (index, &number) in numbers.iter().enumerate() {
-            let read =
-                reader.read_file(disk, &log_path(number), number, numbers.get(index + 1).copied().map(Position::from_zxid));
+            let read = reader.read_file(
+                disk,
+                &log_path(number),
+                number,
+                numbers.get(index + 1).copied().map(Position::from_zxid),
+            );
             read.map_err(disk_error(disk, DiskOperation::Read, &log_path(number)))?;
         }
         Ok(reader.survey)
     }
 
-    /// Reads the files that repairs have set aside. A leader may have replaced some of their transactions.
-    pub(crate) fn read_set_aside(disk: &Disk, snapshot: Position) -> Result<BTreeMap<Position, Bytes>, DiskError> {
+    /// Reads the files that repairs have set aside. A leader may have replaced some of their
+    /// transactions.
+    pub(crate) fn read_set_aside(
+        disk: &Disk,
+        snapshot: Position,
+    ) -> Result<BTreeMap<Position, Bytes>, DiskError> {
         // The files are known to be corrupt, so no invalid record counts as a torn write.
         let mut reader = Reader {
             survey: LogSurvey::default(),
@@ -61,7 +82,11 @@ impl LogSurvey {
         };
         for (original, path) in set_aside_files(disk, VERSION_DIR)? {
             if let Some(number) = log_zxid(&original) {
-                reader.read_file(disk, &path, number, None).map_err(disk_error(disk, DiskOperation::Read, &path))?;
+                reader.read_file(disk, &path, number, None).map_err(disk_error(
+                    disk,
+                    DiskOperation::Read,
+                    &path,
+                ))?;
             }
         }
         Ok(reader.survey.transactions)
@@ -77,7 +102,13 @@ struct Reader {
 }
 
 impl Reader {
-    fn read_file(&mut self, disk: &Disk, path: &str, number: u64, next_file: Option<Position>) -> io::Result<()> {
+    fn read_file(
+        &mut self,
+        disk: &Disk,
+        path: &str,
+        number: u64,
+        next_file: Option<Position>,
+    ) -> io::Result<()> {
         let file = disk.open(path)?;
         let length = file.len()?;
         let mut window = ReadBuffer::new(&file, length);
@@ -100,11 +131,14 @@ impl Reader {
                     (_, None) => {
                         self.last.max(self.snapshot) < self.synced
                             || scan.last_record
-                                >= offset.saturating_add(self.batch_bytes.max(Options::default().batch_bytes as u64))
+                                >= offset.saturating_add(
+                                    self.batch_bytes.max(Options::default().batch_bytes as u64),
+                                )
                     }
                 };
             if !was_durable {
-                self.survey.has_invalid_end = scan.synced_end < offset && scan.data_end > offset + MARK_BYTES as u64;
+                self.survey.has_invalid_end =
+                    scan.synced_end < offset && scan.data_end > offset + MARK_BYTES as u64;
                 return Ok(());
             }
             // Skip a framed record as a whole, because a client's data may look like records.
@@ -113,13 +147,22 @@ impl Reader {
                 _ => 0,
             };
             let mut end = offset + 1 + framed_bytes;
-            while end < scan.last_record && record::read_at(&mut window, end, length, Position::ZERO)?.is_none() {
+            while end < scan.last_record
+                && record::read_at(&mut window, end, length, Position::ZERO)?.is_none()
+            {
                 end += 1;
             }
             let is_tail = end > scan.last_record;
             let size = if is_tail { scan.data_end } else { end } - offset;
-            let bytes = Bytes::copy_from_slice(window.at(offset, size.min(CORRUPT_BYTES_MAX) as usize)?);
-            self.survey.corrupt.push(CorruptRange { file: disk.describe(path), offset, bytes, after: self.last, before: None });
+            let bytes =
+                Bytes::copy_from_slice(window.at(offset, size.min(CORRUPT_BYTES_MAX) as usize)?);
+            self.survey.corrupt.push(CorruptRange {
+                file: disk.describe(path),
+                offset,
+                bytes,
+                after: self.last,
+                before: None,
+            });
             if is_tail {
                 return Ok(());
             }
@@ -129,12 +172,16 @@ impl Reader {
 
     /// Java may log a zxid twice. The first record applies.
     fn add(&mut self, position: Position, payload: &[u8]) {
-        for range in self.survey.corrupt.iter_mut().rev().take_while(|range| range.before.is_none()) {
+        for range in self.survey.corrupt.iter_mut().rev().take_while(|range| range.before.is_none())
+        {
             range.before = Some(position);
         }
         self.last = position;
         if position > self.snapshot {
-            self.survey.transactions.entry(position).or_insert_with(|| Bytes::copy_from_slice(payload));
+            self.survey
+                .transactions
+                .entry(position)
+                .or_insert_with(|| Bytes::copy_from_slice(payload));
         }
     }
 }

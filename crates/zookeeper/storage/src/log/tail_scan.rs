@@ -25,8 +25,9 @@ pub(super) struct TailScan {
     pub(super) data_end: u64,
 }
 
-/// Scans file `number` from offset `from` for sync marks and for records after `floor`. Stops at the first record at or past
-/// `proof_offset`, which is conclusive. Skips holes, which make up most of a file's 64 MiB preallocation.
+/// Scans file `number` from offset `from` for sync marks and for records after `floor`. Stops at
+/// the first record at or past `proof_offset`, which is conclusive. Skips holes, which make up most
+/// of a file's 64 MiB preallocation.
 pub(super) fn scan_tail(
     file: &File,
     number: u64,
@@ -73,7 +74,8 @@ pub(super) fn scan_tail(
                     && let Some(record) = record::read_at(&mut records, candidate, length, floor)?
                 {
                     scan.last_record = candidate;
-                    scan.newest = scan.newest.max(Some((record.position, candidate + record.size())));
+                    scan.newest =
+                        scan.newest.max(Some((record.position, candidate + record.size())));
                     if candidate >= proof_offset {
                         return Ok(scan);
                     }
@@ -88,7 +90,8 @@ pub(super) fn scan_tail(
                 } else {
                     offset += 1;
                     if offset > last {
-                        // The rest is zeros, so a record can start here only if its length field is in the next stride.
+                        // The rest is zeros, so a record can start here only if its length field is
+                        // in the next stride.
                         offset = offset.max(stride.len().saturating_sub(RECORD_HEADER_BYTES));
                     }
                 }
@@ -99,12 +102,14 @@ pub(super) fn scan_tail(
     Ok(scan)
 }
 
-/// Whether the bytes at `offset`, after the valid records of Quorate's file `number`, are no record or a torn one.
+/// Whether the bytes at `offset`, after the valid records of Quorate's file `number`, are no record
+/// or a torn one.
 pub(super) fn is_torn(file: &File, number: u64, offset: u64) -> io::Result<bool> {
     let Some(end) = record::declared_end(file, offset)? else { return Ok(true) };
     let is_mark = |_, sector: &[u8]| mark::decode(number, sector).is_some();
     // The first four bytes of every record are zeros.
-    Ok(has_unwritten_sector(file, offset + 4..end, MARK_BYTES, is_mark)? && !record::has_flipped_length(file, offset)?)
+    Ok(has_unwritten_sector(file, offset + 4..end, MARK_BYTES, is_mark)?
+        && !record::has_flipped_length(file, offset)?)
 }
 
 /// A cheap filter for record headers: a 32-bit checksum in a 64-bit field, followed by a length.

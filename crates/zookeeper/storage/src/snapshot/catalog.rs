@@ -67,11 +67,15 @@ impl Snapshots {
         Ok(newest)
     }
 
-    /// Opens the body of the snapshot at `position`, which a leader sends after SNAP. The caller must send the closing
-    /// "BenWasHere" signature only after the reader returns `None`, when the checksums have been verified.
+    /// Opens the body of the snapshot at `position`, which a leader sends after SNAP. The caller
+    /// must send the closing "BenWasHere" signature only after the reader returns `None`, when the
+    /// checksums have been verified.
     pub fn open_for_sending(&self, position: Position) -> Result<SnapshotReader, SnapshotError> {
         let entry = self.list()?.into_iter().find(|entry| entry.position == position);
-        SnapshotReader::open(entry.ok_or(SnapshotError::NotFound { position })?, ReadPurpose::Learner)
+        SnapshotReader::open(
+            entry.ok_or(SnapshotError::NotFound { position })?,
+            ReadPurpose::Learner,
+        )
     }
 
     /// Verifies snapshots, newest first, until one is valid. Like Java, gives up after 100.
@@ -91,12 +95,17 @@ impl Snapshots {
         Ok(result)
     }
 
-    /// Returns the oldest of the `retain_count` newest snapshots that have a valid trailer and are not in `corrupt`, or `None` if
-    /// there are fewer.
-    pub(crate) fn oldest_retained(&self, retain_count: usize, corrupt: &[Position]) -> Result<Option<Position>, DiskError> {
+    /// Returns the oldest of the `retain_count` newest snapshots that have a valid trailer and are
+    /// not in `corrupt`, or `None` if there are fewer.
+    pub(crate) fn oldest_retained(
+        &self,
+        retain_count: usize,
+        corrupt: &[Position],
+    ) -> Result<Option<Position>, DiskError> {
         let mut remaining = retain_count.max(1);
         for entry in self.list()? {
-            remaining -= usize::from(!corrupt.contains(&entry.position) && has_valid_trailer(&entry));
+            remaining -=
+                usize::from(!corrupt.contains(&entry.position) && has_valid_trailer(&entry));
             if remaining == 0 {
                 return Ok(Some(entry.position));
             }
@@ -109,14 +118,16 @@ impl Snapshots {
         Ok(self.list()?.pop().filter(|oldest| oldest.position < position).map(|oldest| oldest.path))
     }
 
-    /// Removes the snapshots newer than `position`, which a durable snapshot at `position` supersedes.
+    /// Removes the snapshots newer than `position`, which a durable snapshot at `position`
+    /// supersedes.
     pub(crate) fn remove_newer(&self, position: Position) -> Result<(), DiskError> {
-        let newer: Vec<CatalogEntry> = self.list()?.into_iter().filter(|entry| entry.position > position).collect();
+        let newer: Vec<CatalogEntry> =
+            self.list()?.into_iter().filter(|entry| entry.position > position).collect();
         if newer.is_empty() {
             return Ok(());
         }
-        // Remove newest first, with a single sync. After a crash, recovery finds either one of these or the snapshot at
-        // `position`.
+        // Remove newest first, with a single sync. After a crash, recovery finds either one of
+        // these or the snapshot at `position`.
         newer.iter().try_for_each(CatalogEntry::remove)?;
         directory::sync_version_dir(&self.disk)
     }
@@ -124,7 +135,12 @@ impl Snapshots {
     pub(super) fn temp_entry(&self, name: &str, position: Position) -> CatalogEntry {
         let number = self.temp_counter.fetch_add(1, Ordering::Relaxed);
         let path = directory::temp_path(&format!("{name}-{number}"));
-        CatalogEntry { disk: self.disk.clone(), path, compression: SnapshotCompression::Plain, position }
+        CatalogEntry {
+            disk: self.disk.clone(),
+            path,
+            compression: SnapshotCompression::Plain,
+            position,
+        }
     }
 
     /// The positions of all snapshots, valid or not, oldest first.
@@ -139,7 +155,11 @@ impl Snapshots {
 
     /// All snapshots, newest first.
     pub(super) fn list(&self) -> Result<Vec<CatalogEntry>, DiskError> {
-        let names = self.disk.list(VERSION_DIR).map_err(disk_error(&self.disk, DiskOperation::List, VERSION_DIR))?;
+        let names = self.disk.list(VERSION_DIR).map_err(disk_error(
+            &self.disk,
+            DiskOperation::List,
+            VERSION_DIR,
+        ))?;
         let entry = |name: &String| {
             let (zxid, compression) = directory::snapshot_zxid(name)?;
             Some(CatalogEntry {
@@ -162,8 +182,8 @@ pub(super) fn verify(entry: CatalogEntry) -> Result<(), SnapshotError> {
     Ok(())
 }
 
-/// Whether a snapshot is readable and ends with a seal (FileSnap.findNValidSnapshots). Compressed snapshots are assumed to be
-/// valid.
+/// Whether a snapshot is readable and ends with a seal (FileSnap.findNValidSnapshots). Compressed
+/// snapshots are assumed to be valid.
 fn has_valid_trailer(entry: &CatalogEntry) -> bool {
     if entry.compression != SnapshotCompression::Plain {
         return true;
@@ -212,7 +232,8 @@ impl SyncedTemporarySnapshot {
         SnapshotReader::open(self.entry.clone(), ReadPurpose::Machine)
     }
 
-    /// Durably renames a local snapshot to its final name. Use [`Log::install`](crate::Log::install) for a leader's snapshot.
+    /// Durably renames a local snapshot to its final name. Use
+    /// [`Log::install`](crate::Log::install) for a leader's snapshot.
     pub fn publish(self) -> Result<PublishedSnapshot, DiskError> {
         let CatalogEntry { disk, path, position, .. } = &self.entry;
         let name = directory::snapshot_path(position.zxid());

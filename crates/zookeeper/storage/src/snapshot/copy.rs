@@ -26,8 +26,13 @@ impl PublishedSnapshot {
     /// Opens the raw file for a backup.
     pub fn open(&self) -> Result<SnapshotBackupReader, DiskError> {
         let entry = self.entry().clone();
-        let file = entry.disk.open(&entry.path).map_err(disk_error(&entry.disk, DiskOperation::Open, &entry.path))?;
-        let length = file.len().map_err(disk_error(&entry.disk, DiskOperation::Read, &entry.path))?;
+        let file = entry.disk.open(&entry.path).map_err(disk_error(
+            &entry.disk,
+            DiskOperation::Open,
+            &entry.path,
+        ))?;
+        let length =
+            file.len().map_err(disk_error(&entry.disk, DiskOperation::Read, &entry.path))?;
         Ok(SnapshotBackupReader { entry, file, length, offset: 0 })
     }
 }
@@ -42,7 +47,11 @@ impl SnapshotBackupReader {
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>, DiskError> {
         let CatalogEntry { disk, path, .. } = &self.entry;
         let mut chunk = vec![0; CHUNK_BYTES];
-        let count = self.file.read_at(self.offset, &mut chunk).map_err(disk_error(disk, DiskOperation::Read, path))?;
+        let count = self.file.read_at(self.offset, &mut chunk).map_err(disk_error(
+            disk,
+            DiskOperation::Read,
+            path,
+        ))?;
         chunk.truncate(count);
         self.offset += count as u64;
         Ok((count > 0).then(|| chunk.into()))
@@ -50,7 +59,8 @@ impl SnapshotBackupReader {
 }
 
 impl SnapshotReader {
-    /// Opens a snapshot file of any name for restoring a state machine. The zxid is unknown and is reported as zero.
+    /// Opens a snapshot file of any name for restoring a state machine. The zxid is unknown and is
+    /// reported as zero.
     pub fn open_file(path: &Path) -> Result<SnapshotReader, SnapshotError> {
         let disk = Disk::read_only(path.parent().unwrap_or(Path::new("")));
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -70,7 +80,8 @@ impl SnapshotReader {
     }
 }
 
-/// Writes a state machine's snapshot as a private, synced file in the `version-2` of `data_dir`, and returns its path.
+/// Writes a state machine's snapshot as a private, synced file in the `version-2` of `data_dir`,
+/// and returns its path.
 pub fn write_snapshot(
     data_dir: &Path,
     position: Position,
@@ -83,7 +94,8 @@ pub fn write_snapshot(
     Ok(data_dir.join(&writer.finish()?.publish()?.entry().path))
 }
 
-/// A temporary snapshot file uploaded by an operator. If dropped, the file remains until the next startup.
+/// A temporary snapshot file uploaded by an operator. If dropped, the file remains until the next
+/// startup.
 pub struct UploadedSnapshot {
     entry: CatalogEntry,
     file: File,
@@ -95,7 +107,11 @@ impl Snapshots {
     pub fn upload(&self) -> Result<UploadedSnapshot, DiskError> {
         directory::ensure_version_dir(self.disk())?;
         let entry = self.temp_entry("uploaded", Position::ZERO);
-        let file = entry.disk.create(&entry.path).map_err(disk_error(&entry.disk, DiskOperation::Create, &entry.path))?;
+        let file = entry.disk.create(&entry.path).map_err(disk_error(
+            &entry.disk,
+            DiskOperation::Create,
+            &entry.path,
+        ))?;
         Ok(UploadedSnapshot { entry, file, length: 0 })
     }
 }
@@ -104,7 +120,11 @@ impl UploadedSnapshot {
     /// Appends the next bytes.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), DiskError> {
         let CatalogEntry { disk, path, .. } = &self.entry;
-        self.file.write_at(self.length, bytes).map_err(disk_error(disk, DiskOperation::Write, path))?;
+        self.file.write_at(self.length, bytes).map_err(disk_error(
+            disk,
+            DiskOperation::Write,
+            path,
+        ))?;
         let before = self.length;
         self.length += bytes.len() as u64;
         if self.length / SYNC_BYTES > before / SYNC_BYTES {
@@ -118,7 +138,8 @@ impl UploadedSnapshot {
         self.entry.disk.describe(&self.entry.path)
     }
 
-    /// Opens the snapshot for restoring a state machine. The zxid is unknown and is reported as zero.
+    /// Opens the snapshot for restoring a state machine. The zxid is unknown and is reported as
+    /// zero.
     pub fn read(&self) -> Result<SnapshotReader, SnapshotError> {
         SnapshotReader::open(self.entry.clone(), ReadPurpose::Machine)
     }

@@ -20,7 +20,8 @@ pub(super) enum ReadPurpose {
     Learner,
 }
 
-/// Reads a snapshot in chunks. The checksums come last, so the data is verified only once `None` is returned.
+/// Reads a snapshot in chunks. The checksums come last, so the data is verified only once `None` is
+/// returned.
 pub struct SnapshotReader {
     entry: CatalogEntry,
     purpose: ReadPurpose,
@@ -40,10 +41,15 @@ enum State {
 }
 
 impl SnapshotReader {
-    pub(super) fn open(entry: CatalogEntry, purpose: ReadPurpose) -> Result<SnapshotReader, SnapshotError> {
+    pub(super) fn open(
+        entry: CatalogEntry,
+        purpose: ReadPurpose,
+    ) -> Result<SnapshotReader, SnapshotError> {
         let CatalogEntry { disk, path, position, .. } = &entry;
         let file = match disk.open(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(SnapshotError::NotFound { position: *position }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(SnapshotError::NotFound { position: *position });
+            }
             opened => opened.map_err(disk_error(disk, DiskOperation::Open, path))?,
         };
         Ok(SnapshotReader::new(file, entry, purpose))
@@ -95,18 +101,18 @@ impl SnapshotReader {
         if chunk.is_empty() {
             return Err(self.corruption_error(self.offset, "more data"));
         }
-        let consumed = self
-            .scanner
-            .feed(&chunk)
-            .map_err(|error| self.corruption_error(HEADER.len() as u64 + error.offset, error.expected))?;
+        let consumed = self.scanner.feed(&chunk).map_err(|error| {
+            self.corruption_error(HEADER.len() as u64 + error.offset, error.expected)
+        })?;
         self.checksum.update(&chunk[..consumed]);
         self.offset += consumed as u64;
         if self.scanner.is_complete() {
             let mut trailer = chunk.split_off(consumed);
             trailer.extend(self.fill(TRAILER_BYTES_MAX)?);
             let checksum = std::mem::replace(&mut self.checksum, RunningChecksum::new());
-            let digest =
-                checksum.check(&trailer).map_err(|(offset, expected)| self.corruption_error(self.offset + offset, expected))?;
+            let digest = checksum.check(&trailer).map_err(|(offset, expected)| {
+                self.corruption_error(self.offset + offset, expected)
+            })?;
             self.state = match digest {
                 Some(digest) if self.purpose == ReadPurpose::Machine => State::Digest(digest),
                 _ => State::Done,
@@ -123,12 +129,21 @@ impl SnapshotReader {
                 buffer.truncate(count);
                 Ok(buffer)
             }
-            Err(error) if is_corruption(&error) => Err(self.corruption_error(self.offset, "valid compressed data")),
-            Err(error) => Err(disk_error(&self.entry.disk, DiskOperation::Read, &self.entry.path)(error).into()),
+            Err(error) if is_corruption(&error) => {
+                Err(self.corruption_error(self.offset, "valid compressed data"))
+            }
+            Err(error) => {
+                Err(disk_error(&self.entry.disk, DiskOperation::Read, &self.entry.path)(error)
+                    .into())
+            }
         }
     }
 
     fn corruption_error(&self, offset: u64, expected: &'static str) -> SnapshotError {
-        SnapshotError::Corrupt { file: self.entry.disk.describe(&self.entry.path), offset, expected }
+        SnapshotError::Corrupt {
+            file: self.entry.disk.describe(&self.entry.path),
+            offset,
+            expected,
+        }
     }
 }

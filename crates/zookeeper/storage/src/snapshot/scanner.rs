@@ -7,8 +7,8 @@
 //!   end        path "/"                                (the root itself has the path "")
 //! ```
 //!
-//! Strings and buffers have an i32 length prefix, which is −1 for null. Integers are big-endian. The scanner interprets only
-//! lengths, and buffers only an integer that spans two chunks.
+//! Strings and buffers have an i32 length prefix, which is −1 for null. Integers are big-endian.
+//! The scanner interprets only lengths, and buffers only an integer that spans two chunks.
 
 /// The error for invalid content at some offset of a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -66,7 +66,15 @@ pub(super) struct BodyScanner {
 
 impl BodyScanner {
     pub(super) fn new() -> BodyScanner {
-        BodyScanner { next: NextField::SessionCount, skip: 0, field: [0; 8], buffered: 0, lists: 0, acls: 0, offset: 0 }
+        BodyScanner {
+            next: NextField::SessionCount,
+            skip: 0,
+            field: [0; 8],
+            buffered: 0,
+            lists: 0,
+            acls: 0,
+            offset: 0,
+        }
     }
 
     /// Whether the end of the body has been reached.
@@ -74,17 +82,20 @@ impl BodyScanner {
         self.next == NextField::End
     }
 
-    /// Scans `bytes` and returns how many belong to the body: all of them, unless the body ends there.
+    /// Scans `bytes` and returns how many belong to the body: all of them, unless the body ends
+    /// there.
     pub(super) fn feed(&mut self, bytes: &[u8]) -> Result<usize, FormatError> {
         let mut at = 0;
         while !self.is_complete() {
-            let skipped = usize::try_from(self.skip).map_or(bytes.len() - at, |skip| skip.min(bytes.len() - at));
+            let skipped = usize::try_from(self.skip)
+                .map_or(bytes.len() - at, |skip| skip.min(bytes.len() - at));
             self.skip -= skipped as u64;
             at += skipped;
             let field_size = self.next.size();
             let part = (field_size - self.buffered).min(bytes.len() - at);
             if self.skip == 0 {
-                self.field[self.buffered..self.buffered + part].copy_from_slice(&bytes[at..at + part]);
+                self.field[self.buffered..self.buffered + part]
+                    .copy_from_slice(&bytes[at..at + part]);
                 self.buffered += part;
                 at += part;
             }
@@ -92,7 +103,10 @@ impl BodyScanner {
                 break;
             }
             self.buffered = 0;
-            self.step().map_err(|expected| FormatError { offset: self.offset + at as u64 - field_size as u64, expected })?;
+            self.step().map_err(|expected| FormatError {
+                offset: self.offset + at as u64 - field_size as u64,
+                expected,
+            })?;
         }
         self.offset += at as u64;
         Ok(at)
@@ -222,7 +236,10 @@ mod tests {
         let offset = body.len() - 5 - 68 - 4;
         body[offset] = 0x80;
         let error = BodyScanner::new().feed(&body).unwrap_err();
-        assert_eq!(error, FormatError { offset: offset as u64, expected: "the length of a node's data" });
+        assert_eq!(
+            error,
+            FormatError { offset: offset as u64, expected: "the length of a node's data" }
+        );
         // The error must not depend on chunk boundaries.
         let mut scanner = BodyScanner::new();
         let bytewise_error = body.chunks(1).find_map(|chunk| scanner.feed(chunk).err());

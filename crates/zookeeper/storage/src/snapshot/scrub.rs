@@ -10,11 +10,25 @@ use storage::repair::{Component, Damage};
 use storage::scrub::{ScrubError, Scrubber};
 
 /// Reads a snapshot in full from the disk.
-pub(crate) fn verify_uncached(scrubber: &mut Scrubber<'_>, disk: &Disk, path: &str) -> Result<(), ScrubError> {
+pub(crate) fn verify_uncached(
+    scrubber: &mut Scrubber<'_>,
+    disk: &Disk,
+    path: &str,
+) -> Result<(), ScrubError> {
     let unreadable = |error| ScrubError::of_read(Component::Snapshot, disk, path, error);
-    let (zxid, compression) = path.rsplit('/').next().and_then(snapshot_zxid).expect("the path names a snapshot");
-    let entry = CatalogEntry { disk: disk.clone(), path: path.to_owned(), compression, position: Position::from_zxid(zxid) };
-    let mut reader = SnapshotReader::new(scrubber.open(disk, path).map_err(unreadable)?, entry, ReadPurpose::Learner);
+    let (zxid, compression) =
+        path.rsplit('/').next().and_then(snapshot_zxid).expect("the path names a snapshot");
+    let entry = CatalogEntry {
+        disk: disk.clone(),
+        path: path.to_owned(),
+        compression,
+        position: Position::from_zxid(zxid),
+    };
+    let mut reader = SnapshotReader::new(
+        scrubber.open(disk, path).map_err(unreadable)?,
+        entry,
+        ReadPurpose::Learner,
+    );
     loop {
         match reader.next_chunk() {
             Ok(Some(_)) => scrubber.pause()?,

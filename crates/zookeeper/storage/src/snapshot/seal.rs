@@ -10,8 +10,8 @@
 //!   seal                                           ┘
 //! ```
 //!
-//! The checksum is cumulative over the whole file, including earlier seals (SnapStream.sealStream). Before digest version 2, the
-//! value was a string.
+//! The checksum is cumulative over the whole file, including earlier seals (SnapStream.sealStream).
+//! Before digest version 2, the value was a string.
 
 use simd_adler32::Adler32;
 
@@ -50,8 +50,8 @@ impl RunningChecksum {
         seal
     }
 
-    /// Encodes the trailer. Without a digest it is a single seal, because older servers would parse any further bytes as a
-    /// digest.
+    /// Encodes the trailer. Without a digest it is a single seal, because older servers would parse
+    /// any further bytes as a digest.
     pub(super) fn trailer(mut self, digest: Option<&[u8; DIGEST_BYTES]>, zxid: u64) -> Vec<u8> {
         let mut trailer = self.seal().to_vec();
         self.update(&trailer);
@@ -72,7 +72,10 @@ impl RunningChecksum {
     /// # Errors
     ///
     /// Returns the offset within the trailer and a description of the expected field.
-    pub(super) fn check(mut self, trailer: &[u8]) -> Result<Option<[u8; DIGEST_BYTES]>, (u64, &'static str)> {
+    pub(super) fn check(
+        mut self,
+        trailer: &[u8],
+    ) -> Result<Option<[u8; DIGEST_BYTES]>, (u64, &'static str)> {
         let mut rest = self.check_seal(trailer, trailer.len())?;
         let mut digest = None;
         // The optional parts are untagged, but each combination has a distinct length.
@@ -89,10 +92,18 @@ impl RunningChecksum {
             self.update(part);
             rest = self.check_seal(after, trailer.len())?;
         }
-        if rest.is_empty() { Ok(digest) } else { Err(((trailer.len() - rest.len()) as u64, "end of file")) }
+        if rest.is_empty() {
+            Ok(digest)
+        } else {
+            Err(((trailer.len() - rest.len()) as u64, "end of file"))
+        }
     }
 
-    fn check_seal<'a>(&mut self, rest: &'a [u8], trailer_len: usize) -> Result<&'a [u8], (u64, &'static str)> {
+    fn check_seal<'a>(
+        &mut self,
+        rest: &'a [u8],
+        trailer_len: usize,
+    ) -> Result<&'a [u8], (u64, &'static str)> {
         let mismatch = ((trailer_len - rest.len()) as u64, "a matching checksum");
         let (seal, after) = rest.split_at_checked(SEAL_BYTES).ok_or(mismatch)?;
         if seal != self.seal() {
@@ -105,7 +116,11 @@ impl RunningChecksum {
 
 fn digest_length(rest: &[u8]) -> Option<usize> {
     let field = |at: usize| Some(i32::from_be_bytes(rest.get(at..at + 4)?.try_into().ok()?));
-    let length = if field(8)? < DIGEST_VERSION { 16 + usize::try_from(field(12)?.max(0)).ok()? } else { DIGEST_BYTES };
+    let length = if field(8)? < DIGEST_VERSION {
+        16 + usize::try_from(field(12)?.max(0)).ok()?
+    } else {
+        DIGEST_BYTES
+    };
     (length <= rest.len()).then_some(length)
 }
 
@@ -145,7 +160,11 @@ mod tests {
         }
         for length in 0..trailer.len() {
             // Older servers write shorter trailers, which are also valid.
-            assert_eq!(checksum().check(&trailer[..length]).is_ok(), [13, 46].contains(&length), "{length} bytes");
+            assert_eq!(
+                checksum().check(&trailer[..length]).is_ok(),
+                [13, 46].contains(&length),
+                "{length} bytes"
+            );
         }
     }
 

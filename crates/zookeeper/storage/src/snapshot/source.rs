@@ -24,7 +24,9 @@ impl DecompressingReader {
         let file = FileReader { file, offset: 0 };
         match compression {
             SnapshotCompression::Plain => DecompressingReader::Plain(file),
-            SnapshotCompression::Gzip => DecompressingReader::Gzip(Box::new(MultiGzDecoder::new(BufReader::new(file)))),
+            SnapshotCompression::Gzip => {
+                DecompressingReader::Gzip(Box::new(MultiGzDecoder::new(BufReader::new(file))))
+            }
             SnapshotCompression::Snappy => DecompressingReader::Snappy(SnappyDecoder {
                 inner: BufReader::new(file),
                 seen_header: false,
@@ -57,7 +59,10 @@ impl DecompressingReader {
 
 /// Whether `error` indicates malformed data rather than a disk failure.
 pub(super) fn is_corruption(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput | io::ErrorKind::UnexpectedEof)
+    matches!(
+        error.kind(),
+        io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput | io::ErrorKind::UnexpectedEof
+    )
 }
 
 /// Reads a file sequentially.
@@ -74,8 +79,8 @@ impl Read for FileReader {
     }
 }
 
-/// Decodes snappy-java's SnappyOutputStream format: a header, then blocks prefixed with their compressed length (i32,
-/// big-endian). Concatenated streams have further headers between blocks.
+/// Decodes snappy-java's SnappyOutputStream format: a header, then blocks prefixed with their
+/// compressed length (i32, big-endian). Concatenated streams have further headers between blocks.
 pub(super) struct SnappyDecoder<R> {
     inner: R,
     seen_header: bool,
@@ -86,12 +91,17 @@ pub(super) struct SnappyDecoder<R> {
 impl<R: Read> SnappyDecoder<R> {
     /// Decompresses the next block. Returns `false` at EOF.
     fn next_block(&mut self) -> io::Result<bool> {
-        let invalid = |message: &str| io::Error::new(io::ErrorKind::InvalidData, message.to_owned());
+        let invalid =
+            |message: &str| io::Error::new(io::ErrorKind::InvalidData, message.to_owned());
         let mut header = [0; SNAPPY_HEADER_BYTES];
         loop {
             let mut length = [0; 4];
             if !read_exact_or_eof(&mut self.inner, &mut length)? {
-                return if self.seen_header { Ok(false) } else { Err(invalid("empty snappy stream")) };
+                return if self.seen_header {
+                    Ok(false)
+                } else {
+                    Err(invalid("empty snappy stream"))
+                };
             }
             if length == SNAPPY_MAGIC[..4] {
                 header[..4].copy_from_slice(&length);
@@ -108,10 +118,16 @@ impl<R: Read> SnappyDecoder<R> {
             }
             let mut compressed = Vec::new();
             let read = (&mut self.inner).take(length as u64).read_to_end(&mut compressed)?;
-            if read < length || snap::raw::decompress_len(&compressed).map_err(|error| invalid(&error.to_string()))? > BLOCK_MAX {
+            if read < length
+                || snap::raw::decompress_len(&compressed)
+                    .map_err(|error| invalid(&error.to_string()))?
+                    > BLOCK_MAX
+            {
                 return Err(invalid("truncated or oversized snappy block"));
             }
-            self.block = snap::raw::Decoder::new().decompress_vec(&compressed).map_err(|error| invalid(&error.to_string()))?;
+            self.block = snap::raw::Decoder::new()
+                .decompress_vec(&compressed)
+                .map_err(|error| invalid(&error.to_string()))?;
             self.position = 0;
             if !self.block.is_empty() {
                 return Ok(true);

@@ -8,7 +8,8 @@ use storage::{DiskError, DiskOperation, File, disk_error};
 
 /// Bytes written between syncs. One multi-gigabyte sync at the end would stall the log's syncs.
 pub(super) const SYNC_BYTES: u64 = 8 << 20;
-/// Local snapshots sync more often: they are not urgent, and shorter syncs add less latency to client writes.
+/// Local snapshots sync more often: they are not urgent, and shorter syncs add less latency to
+/// client writes.
 const LOCAL_SYNC_BYTES: u64 = 1 << 20;
 
 /// Write buffer size.
@@ -56,7 +57,10 @@ impl TempSnapshotFile {
         Ok(())
     }
 
-    fn seal(mut self, digest: Option<&[u8; DIGEST_BYTES]>) -> Result<SyncedTemporarySnapshot, DiskError> {
+    fn seal(
+        mut self,
+        digest: Option<&[u8; DIGEST_BYTES]>,
+    ) -> Result<SyncedTemporarySnapshot, DiskError> {
         assert!(self.scanner.is_complete(), "cannot seal an incomplete snapshot");
         let checksum = std::mem::replace(&mut self.checksum, RunningChecksum::new());
         let trailer = checksum.trailer(digest, self.entry.position.zxid());
@@ -68,7 +72,11 @@ impl TempSnapshotFile {
 
     fn flush(&mut self) -> Result<(), DiskError> {
         let CatalogEntry { disk, path, .. } = &self.entry;
-        self.file.write_at(self.offset, &self.buffer).map_err(disk_error(disk, DiskOperation::Write, path))?;
+        self.file.write_at(self.offset, &self.buffer).map_err(disk_error(
+            disk,
+            DiskOperation::Write,
+            path,
+        ))?;
         self.offset += self.buffer.len() as u64;
         self.buffer.clear();
         Ok(())
@@ -82,7 +90,8 @@ impl TempSnapshotFile {
     }
 }
 
-/// Writes a local snapshot in chunks to a temporary file. If dropped, the file remains until the next startup.
+/// Writes a local snapshot in chunks to a temporary file. If dropped, the file remains until the
+/// next startup.
 pub struct SnapshotWriter {
     sink: TempSnapshotFile,
     /// The bytes of the zxid received so far.
@@ -93,18 +102,25 @@ pub struct SnapshotWriter {
 
 impl SnapshotWriter {
     pub(super) fn create(entry: CatalogEntry) -> Result<SnapshotWriter, DiskError> {
-        Ok(SnapshotWriter { sink: TempSnapshotFile::create(entry, LOCAL_SYNC_BYTES)?, zxid: Vec::new(), digest: Vec::new() })
+        Ok(SnapshotWriter {
+            sink: TempSnapshotFile::create(entry, LOCAL_SYNC_BYTES)?,
+            zxid: Vec::new(),
+            digest: Vec::new(),
+        })
     }
 
-    /// Appends a chunk of the state machine's output: the zxid (8 bytes), the body, and an optional digest (20 bytes). Chunk
-    /// boundaries are arbitrary.
+    /// Appends a chunk of the state machine's output: the zxid (8 bytes), the body, and an optional
+    /// digest (20 bytes). Chunk boundaries are arbitrary.
     pub fn write(&mut self, chunk: &[u8]) -> Result<(), DiskError> {
         let (zxid, chunk) = chunk.split_at(chunk.len().min(8 - self.zxid.len()));
         self.zxid.extend_from_slice(zxid);
         let consumed = match self.sink.scanner.feed(chunk) {
             Ok(consumed) => consumed,
             Err(error) => {
-                panic!("state machine produced an invalid snapshot at byte {}: expected {}", error.offset, error.expected)
+                panic!(
+                    "state machine produced an invalid snapshot at byte {}: expected {}",
+                    error.offset, error.expected
+                )
             }
         };
         let (body, digest) = chunk.split_at(consumed);
@@ -114,7 +130,11 @@ impl SnapshotWriter {
 
     /// Seals and syncs the file. All chunks must have been written.
     pub fn finish(self) -> Result<SyncedTemporarySnapshot, DiskError> {
-        assert_eq!(self.zxid, self.sink.entry.position.zxid().to_be_bytes(), "snapshot zxid does not match its position");
+        assert_eq!(
+            self.zxid,
+            self.sink.entry.position.zxid().to_be_bytes(),
+            "snapshot zxid does not match its position"
+        );
         if self.digest.is_empty() {
             return self.sink.seal(None);
         }
@@ -128,7 +148,8 @@ impl SnapshotWriter {
     }
 }
 
-/// Receives a leader's snapshot into a temporary file. If dropped, the file remains until the next startup.
+/// Receives a leader's snapshot into a temporary file. If dropped, the file remains until the next
+/// startup.
 pub struct SnapshotReceiver {
     sink: TempSnapshotFile,
 }
@@ -138,7 +159,8 @@ impl SnapshotReceiver {
         Ok(SnapshotReceiver { sink: TempSnapshotFile::create(entry, SYNC_BYTES)? })
     }
 
-    /// Consumes bytes from the connection. The format is self-delimiting, so bytes after the snapshot are not consumed.
+    /// Consumes bytes from the connection. The format is self-delimiting, so bytes after the
+    /// snapshot are not consumed.
     ///
     /// # Errors
     ///

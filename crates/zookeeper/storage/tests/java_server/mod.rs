@@ -34,14 +34,19 @@ impl Java {
         let java = peer("java/bin/java")?;
         let dir = peer(bundle)?;
         let jars = fs::read_to_string(dir.join("classpath")).expect("read classpath");
-        let classpath: Vec<String> = jars.lines().map(|jar| dir.join(jar).display().to_string()).collect();
+        let classpath: Vec<String> =
+            jars.lines().map(|jar| dir.join(jar).display().to_string()).collect();
         Some(Java { java, classpath: classpath.join(":"), archive: dir.join("classes.jsa") })
     }
 
     fn command(&self, class: &str) -> Command {
         let mut command = Command::new(&self.java);
         command.args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]);
-        command.arg(format!("-XX:SharedArchiveFile={}", self.archive.display())).args(["-cp", &self.classpath, class]);
+        command.arg(format!("-XX:SharedArchiveFile={}", self.archive.display())).args([
+            "-cp",
+            &self.classpath,
+            class,
+        ]);
         command
     }
 
@@ -49,11 +54,16 @@ impl Java {
     pub(crate) fn run_tool(&self, class: &str, arguments: &[&str]) -> String {
         let output = self.command(class).args(arguments).output().expect("run java");
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(output.status.success(), "{class}: {text}\n{}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{class}: {text}\n{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         text
     }
 
-    /// Starts a standalone server on `data` with extra configuration `lines`, and waits until it is ready.
+    /// Starts a standalone server on `data` with extra configuration `lines`, and waits until it is
+    /// ready.
     pub(crate) fn serve(&self, data: &Path, lines: &[&str]) -> Server<'_> {
         let port = ports::free_ports(1)[0];
         let mut config = format!(
@@ -93,7 +103,11 @@ impl Server<'_> {
         let start = Instant::now();
         while !self.four_letter_word("srvr").is_some_and(|response| response.contains("Mode:")) {
             let exited = self.child.try_wait().expect("poll server process").is_some();
-            assert!(!exited && start.elapsed() < Duration::from_secs(60), "server did not become ready:\n{}", self.log());
+            assert!(
+                !exited && start.elapsed() < Duration::from_secs(60),
+                "server did not become ready:\n{}",
+                self.log()
+            );
             std::thread::sleep(Duration::from_millis(50));
         }
     }

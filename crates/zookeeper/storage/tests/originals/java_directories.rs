@@ -1,5 +1,5 @@
-//! Unusual data directories that Java can produce and start from. If Java is installed, each test confirms that it accepts the
-//! directory.
+//! Unusual data directories that Java can produce and start from. If Java is installed, each test
+//! confirms that it accepts the directory.
 
 use crate::java_server::Java;
 use crate::trees::{exists, open, open_with, restore, tree};
@@ -112,7 +112,13 @@ impl JavaDir {
 }
 
 fn payload(zxid: u64, kind: TxnOpCode, change: Change) -> Vec<u8> {
-    let header = Header { session: 7, cxid: 3, position: Position::from_zxid(zxid), time: 1_700_000_000_000, kind };
+    let header = Header {
+        session: 7,
+        cxid: 3,
+        position: Position::from_zxid(zxid),
+        time: 1_700_000_000_000,
+        kind,
+    };
     zookeeper_wire::txn::encode(&Txn { header, change, digest: None }).to_vec()
 }
 
@@ -121,8 +127,18 @@ fn create(zxid: u64, path: &str) -> Vec<u8> {
 }
 
 fn create_for(zxid: u64, path: &str, scheme: &str, id: &str) -> Vec<u8> {
-    let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: scheme.into(), id: id.into() } }];
-    let change = Change::Create { path: path.into(), data: None, acl, ephemeral: false, parent_cversion: zxid as i32, ttl: None };
+    let acl = vec![Acl {
+        permissions: Permissions::ALL,
+        id: Id { scheme: scheme.into(), id: id.into() },
+    }];
+    let change = Change::Create {
+        path: path.into(),
+        data: None,
+        acl,
+        ephemeral: false,
+        parent_cversion: zxid as i32,
+        ttl: None,
+    };
     payload(zxid, TxnOpCode::CREATE, change)
 }
 
@@ -154,7 +170,11 @@ fn marshalling_error_may_repeat_previous_zxid() {
 #[test]
 fn marshalling_error_may_start_an_epoch() {
     let dir = JavaDir::new(0);
-    dir.log(&[create(0x4_0000_0001, "/one"), marshalling_error(0x5_0000_0000), create(0x5_0000_0001, "/two")]);
+    dir.log(&[
+        create(0x4_0000_0001, "/one"),
+        marshalling_error(0x5_0000_0000),
+        create(0x5_0000_0001, "/two"),
+    ]);
     dir.assert_java_starts(&[]);
     dir.assert_contains(&["/one", "/two"]);
     // This also applies if the older log file was purged.
@@ -167,7 +187,12 @@ fn marshalling_error_may_start_an_epoch() {
 #[test]
 fn standalone_counter_overflows_into_epoch() {
     let dir = JavaDir::new(0xffff_fffd);
-    dir.log(&[create(0xffff_fffe, "/a"), create(0xffff_ffff, "/b"), create(0x1_0000_0000, "/c"), create(0x1_0000_0001, "/d")]);
+    dir.log(&[
+        create(0xffff_fffe, "/a"),
+        create(0xffff_ffff, "/b"),
+        create(0x1_0000_0000, "/c"),
+        create(0x1_0000_0001, "/d"),
+    ]);
     dir.log(&[create(0x1_0000_0002, "/e")]);
     // Epoch files left over from an ensemble.
     fs::write(dir.file("currentEpoch"), "0").unwrap();
@@ -193,7 +218,11 @@ fn corrupt_log_covered_by_snapshot_is_skipped() {
     // Java reads one file more than it needs.
     flip_bit(&dir.file(&middle), 60);
     let store = open(&dir.data());
-    assert!(matches!(store.warnings[..], [Warning::LogSkipped(_), Warning::LogSkipped(_)]), "{:?}", store.warnings);
+    assert!(
+        matches!(store.warnings[..], [Warning::LogSkipped(_), Warning::LogSkipped(_)]),
+        "{:?}",
+        store.warnings
+    );
     assert!(store.warnings[0].to_string().contains("log.1 is corrupt"), "{}", store.warnings[0]);
     assert_eq!(store.recovered.base, Position::from_zxid(4));
     drop(store);
@@ -220,7 +249,10 @@ fn surrogate_pair_in_acl_id_is_decoded() {
     let surrogates = b"\xed\xa1\x82\xed\xbe\xb7:aGFzaA==";
     let mut payload = create_for(1, "/one", "digest", name);
     let at = payload.windows(name.len()).position(|bytes| bytes == name.as_bytes()).unwrap();
-    payload.splice(at - 4..at + name.len(), (surrogates.len() as u32).to_be_bytes().into_iter().chain(*surrogates));
+    payload.splice(
+        at - 4..at + name.len(),
+        (surrogates.len() as u32).to_be_bytes().into_iter().chain(*surrogates),
+    );
     let dir = JavaDir::new(0);
     dir.log(&[payload]);
     dir.assert_java_starts(&[]);
@@ -236,8 +268,14 @@ fn trust_empty_is_needed_only_once() {
     dir.remove("snapshot.0");
     dir.log(&[create(1, "/one"), create(2, "/two")]);
     dir.assert_java_starts(&["snapshot.trust.empty=true"]);
-    assert!(matches!(open_with(&dir.data(), Options::default()), Err(OpenError::NoSnapshot { .. })));
-    drop(open_with(&dir.data(), Options { trust_empty_snapshot: true, ..Options::default() }).unwrap());
+    assert!(matches!(
+        open_with(&dir.data(), Options::default()),
+        Err(OpenError::NoSnapshot { .. })
+    ));
+    drop(
+        open_with(&dir.data(), Options { trust_empty_snapshot: true, ..Options::default() })
+            .unwrap(),
+    );
     dir.assert_contains(&["/one", "/two"]);
 }
 
@@ -248,7 +286,8 @@ fn unacknowledged_partial_snapshot_is_removed() {
     dir.log(std::slice::from_ref(&one));
     fs::write(dir.file("currentEpoch"), "1").unwrap();
     fs::write(dir.file("acceptedEpoch"), "3").unwrap();
-    // Java was killed while writing this snapshot. currentEpoch shows that it was never acknowledged.
+    // Java was killed while writing this snapshot. currentEpoch shows that it was never
+    // acknowledged.
     dir.snapshot(0x2_0000_0009, &[one]);
     let bytes = fs::read(dir.file("snapshot.200000009")).unwrap();
     fs::write(dir.file("snapshot.200000009"), &bytes[..bytes.len() / 2]).unwrap();

@@ -17,8 +17,8 @@ pub struct ConnectRequest {
     pub session: i64,
     /// The password of the session to resume.
     pub password: Bytes,
-    /// Whether the client accepts a server without a leader. `None`: a client older than 3.4, which does not send this flag and must not
-    /// get it in the response.
+    /// Whether the client accepts a server without a leader. `None`: a client older than 3.4, which
+    /// does not send this flag and must not get it in the response.
     pub read_only: Option<bool>,
 }
 
@@ -31,7 +31,8 @@ pub struct ConnectResponse {
     pub session: i64,
     /// The session password.
     pub password: [u8; 16],
-    /// Whether the server is in read-only mode. `None` omits the field, for clients that do not support it.
+    /// Whether the server is in read-only mode. `None` omits the field, for clients that do not
+    /// support it.
     pub read_only: Option<bool>,
 }
 
@@ -65,7 +66,8 @@ impl ConnectRequest {
 }
 
 impl ConnectResponse {
-    /// The response for an expired or unknown session. The server closes the connection after sending it.
+    /// The response for an expired or unknown session. The server closes the connection after
+    /// sending it.
     pub fn rejection(read_only: Option<bool>) -> ConnectResponse {
         ConnectResponse { timeout: 0, session: 0, password: [0; 16], read_only }
     }
@@ -77,7 +79,9 @@ impl ConnectResponse {
         let timeout = reader.int()?;
         let session = reader.long()?;
         let password = reader.buffer()?.unwrap_or_default();
-        let Ok(password) = <[u8; 16]>::try_from(&password[..]) else { return reader.fail("a 16-byte password") };
+        let Ok(password) = <[u8; 16]>::try_from(&password[..]) else {
+            return reader.fail("a 16-byte password");
+        };
         Ok(ConnectResponse { timeout, session, password, read_only: reader.bool().ok() })
     }
 

@@ -35,14 +35,18 @@ pub enum FrameFromServer {
 pub enum ReplyBody {
     /// Success without a payload: ping, setWatches, removeWatches, …
     Done,
-    /// The result of an operation. The Stat is all zeros if the reply has none (create, getChildren).
+    /// The result of an operation. The Stat is all zeros if the reply has none (create,
+    /// getChildren).
     Response(OpResponse),
     /// The server's SASL token.
     Sasl(Option<Bytes>),
 }
 
 /// Decodes a frame. Replies do not carry their opcode, so `opcode_of` must look it up by xid.
-pub fn decode(frame: &Bytes, opcode_of: impl FnOnce(i32) -> Option<i32>) -> Result<FrameFromServer, Malformed> {
+pub fn decode(
+    frame: &Bytes,
+    opcode_of: impl FnOnce(i32) -> Option<i32>,
+) -> Result<FrameFromServer, Malformed> {
     let mut reader = Reader::new(frame, frame.len());
     let xid = reader.int()?;
     let zxid = reader.long()?;
@@ -84,16 +88,24 @@ fn reply(op: i32, reader: &mut Reader<'_>) -> Result<ReplyBody, Malformed> {
 /// `None`: the operation has no record in its reply.
 fn response(op: i32, reader: &mut Reader<'_>) -> Result<Option<OpResponse>, Malformed> {
     Ok(Some(match op {
-        opcode::CREATE => OpResponse::Created { path: reader.required_string("a path")?, stat: Stat::default() },
+        opcode::CREATE => {
+            OpResponse::Created { path: reader.required_string("a path")?, stat: Stat::default() }
+        }
         opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL => {
             OpResponse::Created { path: reader.required_string("a path")?, stat: reader.stat()? }
         }
         opcode::DELETE | opcode::DELETE_CONTAINER => OpResponse::Deleted,
         opcode::SET_DATA | opcode::SET_ACL | opcode::EXISTS => OpResponse::Stat(reader.stat()?),
-        opcode::GET_DATA | opcode::RECONFIG => OpResponse::Data { data: reader.buffer()?, stat: reader.stat()? },
+        opcode::GET_DATA | opcode::RECONFIG => {
+            OpResponse::Data { data: reader.buffer()?, stat: reader.stat()? }
+        }
         opcode::GET_ACL => OpResponse::Acl { acl: reader.acl()?, stat: reader.stat()? },
-        opcode::GET_CHILDREN => OpResponse::Children { children: reader.strings("a name")?, stat: Stat::default() },
-        opcode::GET_CHILDREN2 => OpResponse::Children { children: reader.strings("a name")?, stat: reader.stat()? },
+        opcode::GET_CHILDREN => {
+            OpResponse::Children { children: reader.strings("a name")?, stat: Stat::default() }
+        }
+        opcode::GET_CHILDREN2 => {
+            OpResponse::Children { children: reader.strings("a name")?, stat: reader.stat()? }
+        }
         opcode::GET_ALL_CHILDREN_NUMBER => OpResponse::Count(reader.int()?),
         opcode::GET_EPHEMERALS => OpResponse::Paths(reader.strings("a path")?),
         opcode::WHO_AM_I => OpResponse::WhoAmI(reader.vector(client_info)?.unwrap_or_default()),
@@ -118,11 +130,21 @@ fn multi(reader: &mut Reader<'_>) -> Result<Vec<MultiOpResult>, Malformed> {
         }
         results.push(match header.kind {
             opcode::ERROR => MultiOpResult::Failed { code: reader.int()? },
-            opcode::CHECK => MultiOpResult::Done { kind: opcode::CHECK, response: OpResponse::Deleted },
-            opcode::MULTI | opcode::MULTI_READ => return Err(Malformed::at(offset, "a result other than a nested multi")),
+            opcode::CHECK => {
+                MultiOpResult::Done { kind: opcode::CHECK, response: OpResponse::Deleted }
+            }
+            opcode::MULTI | opcode::MULTI_READ => {
+                return Err(Malformed::at(offset, "a result other than a nested multi"));
+            }
             kind => match response(kind, reader)? {
                 Some(response) => MultiOpResult::Done { kind, response },
-                None => return Err(Malformed::number(offset, "the result of an operation", kind.into())),
+                None => {
+                    return Err(Malformed::number(
+                        offset,
+                        "the result of an operation",
+                        kind.into(),
+                    ));
+                }
             },
         });
     }

@@ -10,12 +10,14 @@ use znodes::{MultiOpResult, OpResponse, Response, Stat, WatchEventKind};
 /// The connection state in events: SyncConnected (Java: `KeeperState`).
 const CONNECTED: i32 = 3;
 
-/// Encodes a header-only reply, for ping, setWatches, removeWatches and errors. `err` is 0 or an error code.
+/// Encodes a header-only reply, for ping, setWatches, removeWatches and errors. `err` is 0 or an
+/// error code.
 pub fn encode_header(xid: i32, zxid: i64, err: i32, out: &mut BytesMut) {
     reply(xid, zxid, err, out, |_| {});
 }
 
-/// Encodes the reply to a write or read. `op` is the opcode of the request: it decides which record the reply has.
+/// Encodes the reply to a write or read. `op` is the opcode of the request: it decides which record
+/// the reply has.
 pub fn encode_reply(xid: i32, zxid: i64, op: i32, response: &Response, out: &mut BytesMut) {
     match response {
         Ok(body) => reply(xid, zxid, 0, out, |writer| record(op, body, writer)),
@@ -36,8 +38,16 @@ pub fn encode_data(xid: i32, zxid: i64, data: Option<&[u8]>, stat: &Stat, out: &
     });
 }
 
-/// Encodes a getChildren or getChildren2 reply from an iterator. `stat` supplies the number of names.
-pub fn encode_children<'a>(xid: i32, zxid: i64, op: i32, names: impl Iterator<Item = &'a str>, stat: &Stat, out: &mut BytesMut) {
+/// Encodes a getChildren or getChildren2 reply from an iterator. `stat` supplies the number of
+/// names.
+pub fn encode_children<'a>(
+    xid: i32,
+    zxid: i64,
+    op: i32,
+    names: impl Iterator<Item = &'a str>,
+    stat: &Stat,
+    out: &mut BytesMut,
+) {
     reply(xid, zxid, 0, out, |writer| {
         writer.int(stat.num_children);
         names.for_each(|name| writer.string(name));
@@ -122,7 +132,8 @@ fn multi(results: &[MultiOpResult], writer: &mut Writer) {
     for result in results {
         match result {
             MultiOpResult::Done { kind, response: body } => {
-                // Every create that returns a Stat is reported as create2, and deleteContainer as delete.
+                // Every create that returns a Stat is reported as create2, and deleteContainer as
+                // delete.
                 let kind = match *kind {
                     opcode::CREATE_CONTAINER | opcode::CREATE_TTL => opcode::CREATE2,
                     opcode::DELETE_CONTAINER => opcode::DELETE,

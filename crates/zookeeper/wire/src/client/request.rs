@@ -1,7 +1,10 @@
 //! Requests: a header, then the record of the operation.
 
 use crate::jute::{Reader, Writer};
-use crate::operation::{opcode_of, query_opcode, read_query, read_reconfig, try_write, write_query, write_reconfig, write_write};
+use crate::operation::{
+    opcode_of, query_opcode, read_query, read_reconfig, try_write, write_query, write_reconfig,
+    write_write,
+};
 use crate::{Malformed, opcode};
 use bytes::{Bytes, BytesMut};
 use znodes::{AddMode, ErrorCode, QueryOp, Reconfig, SetWatches, WatcherType, WriteOp};
@@ -68,7 +71,8 @@ pub enum RequestBody {
     },
     /// reconfig.
     Reconfig(Reconfig),
-    /// A request with an invalid record or an unknown operation. The server that received it replies with this error, in request order.
+    /// A request with an invalid record or an unknown operation. The server that received it
+    /// replies with this error, in request order.
     Rejected(ErrorCode),
 }
 
@@ -80,11 +84,16 @@ impl RequestWithHeader {
 
     /// Creates a read request. Child listings use getChildren2, which also returns the Stat.
     pub fn read(xid: i32, op: QueryOp, watch: bool) -> RequestWithHeader {
-        RequestWithHeader { xid, op: query_opcode(&op, true), request: RequestBody::Read { op, watch } }
+        RequestWithHeader {
+            xid,
+            op: query_opcode(&op, true),
+            request: RequestBody::Read { op, watch },
+        }
     }
 
-    /// Decodes a frame. On error, the caller must close the connection. Invalid requests that get an error reply decode to
-    /// [`RequestBody::Rejected`] or [`WriteOp::Rejected`] instead. `limit` is [`crate::jute::length_limit`].
+    /// Decodes a frame. On error, the caller must close the connection. Invalid requests that get
+    /// an error reply decode to [`RequestBody::Rejected`] or [`WriteOp::Rejected`] instead. `limit`
+    /// is [`crate::jute::length_limit`].
     pub fn decode(frame: &Bytes, limit: usize) -> Result<RequestWithHeader, Malformed> {
         let mut reader = Reader::new(frame, limit);
         let xid = reader.int()?;
@@ -123,12 +132,15 @@ impl RequestWithHeader {
                 writer.buffer(auth.as_deref());
             }
             RequestBody::Sasl { token } => writer.buffer(Some(token)),
-            RequestBody::SetWatches(watches) => write_watches(watches, self.op == opcode::SET_WATCHES2, writer),
+            RequestBody::SetWatches(watches) => {
+                write_watches(watches, self.op == opcode::SET_WATCHES2, writer)
+            }
             RequestBody::AddWatch { path, mode } => {
                 writer.string(path);
                 writer.int(mode_code(*mode));
             }
-            RequestBody::RemoveWatches { path, watcher_type } | RequestBody::CheckWatches { path, watcher_type } => {
+            RequestBody::RemoveWatches { path, watcher_type }
+            | RequestBody::CheckWatches { path, watcher_type } => {
                 writer.string(path);
                 writer.int(watcher_type_code(*watcher_type));
             }
@@ -145,25 +157,28 @@ fn auth(reader: &mut Reader<'_>) -> Result<RequestBody, Malformed> {
 /// Decodes a request that gets a reply even if its record is malformed.
 fn decode_or_reject(op: i32, mut reader: Reader<'_>, limit: usize) -> RequestBody {
     let decoded = match op {
-        opcode::SET_WATCHES | opcode::SET_WATCHES2 => watches(op, &mut reader).map(RequestBody::SetWatches),
+        opcode::SET_WATCHES | opcode::SET_WATCHES2 => {
+            watches(op, &mut reader).map(RequestBody::SetWatches)
+        }
         opcode::ADD_WATCH => add_watch(&mut reader),
-        opcode::REMOVE_WATCHES => {
-            read_path_and_type(&mut reader).map(|(path, watcher_type)| RequestBody::RemoveWatches { path, watcher_type })
-        }
-        opcode::CHECK_WATCHES => {
-            read_path_and_type(&mut reader).map(|(path, watcher_type)| RequestBody::CheckWatches { path, watcher_type })
-        }
+        opcode::REMOVE_WATCHES => read_path_and_type(&mut reader)
+            .map(|(path, watcher_type)| RequestBody::RemoveWatches { path, watcher_type }),
+        opcode::CHECK_WATCHES => read_path_and_type(&mut reader)
+            .map(|(path, watcher_type)| RequestBody::CheckWatches { path, watcher_type }),
         opcode::RECONFIG => read_reconfig(&mut reader).map(RequestBody::Reconfig),
-        // Sessions are created by ConnectRequest, and only the leader deletes containers. Java checks permissions for neither
-        // operation.
-        opcode::CREATE_SESSION | opcode::DELETE_CONTAINER => Ok(RequestBody::Rejected(ErrorCode::Unimplemented)),
+        // Sessions are created by ConnectRequest, and only the leader deletes containers. Java
+        // checks permissions for neither operation.
+        opcode::CREATE_SESSION | opcode::DELETE_CONTAINER => {
+            Ok(RequestBody::Rejected(ErrorCode::Unimplemented))
+        }
         _ => match read_query(op, &mut reader) {
             Some(query) => query.map(|(op, watch)| RequestBody::Read { op, watch }),
             None => match try_write(op, &reader.rest(), limit) {
                 // A multi is assigned its zxid before it is parsed (Java: `PrepRequestProcessor`).
-                Some(Err(_)) if op == opcode::MULTI => {
-                    Ok(RequestBody::Write(WriteOp::Rejected { op, error: ErrorCode::MarshallingError }))
-                }
+                Some(Err(_)) if op == opcode::MULTI => Ok(RequestBody::Write(WriteOp::Rejected {
+                    op,
+                    error: ErrorCode::MarshallingError,
+                })),
                 Some(op) => op.map(RequestBody::Write),
                 // Java: UnimplementedRequestProcessor.
                 None => Ok(RequestBody::Rejected(ErrorCode::Unimplemented)),

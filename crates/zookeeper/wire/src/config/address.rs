@@ -3,7 +3,8 @@
 use std::fmt;
 use std::net::IpAddr;
 
-/// A host, by name or address, and a port. The connecting server resolves the name again on every attempt.
+/// A host, by name or address, and a port. The connecting server resolves the name again on every
+/// attempt.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct HostPort {
     /// The host; an IPv6 address without its brackets.
@@ -24,7 +25,8 @@ impl HostPort {
         self.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
     }
 
-    /// Whether it is a wildcard or loopback address, which means a different socket on each machine.
+    /// Whether it is a wildcard or loopback address, which means a different socket on each
+    /// machine.
     pub fn is_machine_local(&self) -> bool {
         let is_loopback = self.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
         self.is_wildcard() || is_loopback || self.host.eq_ignore_ascii_case("localhost")
@@ -41,7 +43,8 @@ impl fmt::Display for HostPort {
     }
 }
 
-/// Splits `text` into the host, without brackets, and the remainder after the next colon (Java: `ConfigUtils.getHostAndPort`).
+/// Splits `text` into the host, without brackets, and the remainder after the next colon (Java:
+/// `ConfigUtils.getHostAndPort`).
 pub(super) fn host_and_rest(text: &str) -> Option<(&str, Option<&str>)> {
     let (host, rest) = match text.strip_prefix('[') {
         Some(bracketed) => {

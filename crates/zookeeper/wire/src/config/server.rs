@@ -37,7 +37,9 @@ pub struct QuorumAndElectionAddress {
 /// An invalid value of a `server.N` line. Each variant has the invalid text.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ServerError {
-    #[error("{0}: expected at most two ';', before the client address and the secure client address")]
+    #[error(
+        "{0}: expected at most two ';', before the client address and the secure client address"
+    )]
     TooManyFields(String),
     #[error("{0}: expected host:port:port, optionally followed by :participant or :observer")]
     InvalidAddress(String),
@@ -84,7 +86,9 @@ impl Server {
                 return Err(ServerError::DuplicateAddress(text.to_owned()));
             }
             addresses.push(address);
-            if observer.is_some_and(|observer| declared_observer.is_some_and(|declared| declared != observer)) {
+            if observer.is_some_and(|observer| {
+                declared_observer.is_some_and(|declared| declared != observer)
+            }) {
                 return Err(ServerError::ConflictingRoles(text.to_owned()));
             }
             observer = observer.or(declared_observer);
@@ -105,7 +109,9 @@ fn parse_address(text: &str) -> Result<(QuorumAndElectionAddress, Option<bool>),
     let invalid = || ServerError::InvalidAddress(text.to_owned());
     let Some((host, Some(rest))) = host_and_rest(text) else { return Err(invalid()) };
     let mut parts = rest.split(':');
-    let (Some(quorum), Some(election), role, None) = (parts.next(), parts.next(), parts.next(), parts.next()) else {
+    let (Some(quorum), Some(election), role, None) =
+        (parts.next(), parts.next(), parts.next(), parts.next())
+    else {
         return Err(invalid());
     };
     let quorum_port = port(quorum)?;
@@ -126,7 +132,9 @@ fn parse_address(text: &str) -> Result<(QuorumAndElectionAddress, Option<bool>),
 fn parse_client(field: Option<&str>) -> Result<Option<HostPort>, ServerError> {
     let Some(text) = field.map(str::trim).filter(|text| !text.is_empty()) else { return Ok(None) };
     match host_and_rest(text) {
-        Some((host, Some(port_text))) => Ok(Some(HostPort { host: host.to_owned(), port: port(port_text)? })),
+        Some((host, Some(port_text))) => {
+            Ok(Some(HostPort { host: host.to_owned(), port: port(port_text)? }))
+        }
         _ => Ok(Some(HostPort { host: "0.0.0.0".to_owned(), port: port(text)? })),
     }
 }

@@ -18,9 +18,14 @@ pub enum EnsembleError {
     InvalidVersion(String),
     #[error(transparent)]
     Server(#[from] ServerError),
-    #[error("server.{0} is in no group: with groups or weights, each voter must be in exactly one group")]
+    #[error(
+        "server.{0} is in no group: with groups or weights, each voter must be in exactly one group"
+    )]
     NoGroup(u64),
-    #[error("server.{0} is in several groups: with groups or weights, each voter must be in exactly one group")]
+    #[error(
+        "server.{0} is in several groups: with groups or weights, each voter must be in exactly \
+         one group"
+    )]
     SeveralGroups(u64),
 }
 
@@ -36,15 +41,17 @@ impl FromStr for Ensemble {
                 continue;
             }
             let result = match line.split_once('=') {
-                Some((key, value)) => {
-                    ensemble.add_line(key.trim(), value.trim()).map_err(|reason| format!("{}: {reason}", key.trim()))
-                }
+                Some((key, value)) => ensemble
+                    .add_line(key.trim(), value.trim())
+                    .map_err(|reason| format!("{}: {reason}", key.trim())),
                 None => Err(format!("{line}: expected key=value")),
             };
             result.map_err(|reason| BadLine { line: index + 1, reason })?;
             lines.push(line);
         }
-        ensemble.check().map_err(|reason| BadLine { line: lines.len(), reason: reason.to_string() })?;
+        ensemble
+            .check()
+            .map_err(|reason| BadLine { line: lines.len(), reason: reason.to_string() })?;
         Ok(ensemble)
     }
 }
@@ -59,7 +66,10 @@ impl Ensemble {
                 return Err(EnsembleError::DuplicateKey);
             }
         } else if let Some(group) = key.strip_prefix("group.") {
-            let members = value.split(':').map(|id| number(id.trim()).map(NodeId)).collect::<Result<_, _>>()?;
+            let members = value
+                .split(':')
+                .map(|id| number(id.trim()).map(NodeId))
+                .collect::<Result<_, _>>()?;
             if self.groups.insert(number(group)?, members).is_some() {
                 return Err(EnsembleError::DuplicateKey);
             }
@@ -68,16 +78,19 @@ impl Ensemble {
                 return Err(EnsembleError::DuplicateKey);
             }
         } else if key == "version" {
-            let version = u64::from_str_radix(value, 16).ok().filter(|&version| i64::try_from(version).is_ok());
-            self.version = version.ok_or_else(|| EnsembleError::InvalidVersion(value.to_owned()))?;
+            let version = u64::from_str_radix(value, 16)
+                .ok()
+                .filter(|&version| i64::try_from(version).is_ok());
+            self.version =
+                version.ok_or_else(|| EnsembleError::InvalidVersion(value.to_owned()))?;
         } else {
             return Err(EnsembleError::UnknownKey);
         }
         Ok(())
     }
 
-    /// Validates the whole configuration: with hierarchical quorums, each voter must be in exactly one group (Java:
-    /// `QuorumHierarchical.parse`).
+    /// Validates the whole configuration: with hierarchical quorums, each voter must be in exactly
+    /// one group (Java: `QuorumHierarchical.parse`).
     pub fn check(&self) -> Result<(), EnsembleError> {
         if !self.is_hierarchical() {
             return Ok(());
@@ -137,7 +150,8 @@ mod tests {
 
     #[test]
     fn groups_and_weights_round_trip() {
-        let text = "server.1=a:1:2:participant\nserver.2=b:1:2:participant\ngroup.1=1:2\nweight.1=3\nversion=0";
+        let text = "server.1=a:1:2:participant\nserver.2=b:1:2:participant\ngroup.1=1:2\nweight.1=3\n\
+             version=0";
         let ensemble: Ensemble = text.parse().unwrap();
         let hierarchy = ensemble.configuration().hierarchy.unwrap();
         assert_eq!((hierarchy.groups[&NodeId(2)], hierarchy.weights[&NodeId(1)]), (1, 3));
@@ -154,7 +168,10 @@ mod tests {
             ("server.1=a:1:2\nserver.1=a:1:2", "line 2: server.1: duplicate key"),
             ("server.1=a:1:1", "line 1: server.1: a:1:1: the quorum port and the election port"),
             ("server.1=a:1:70000", "line 1: server.1: invalid port 70000"),
-            ("server.1=a:1:2:voter", "line 1: server.1: invalid role voter: expected participant or observer"),
+            (
+                "server.1=a:1:2:voter",
+                "line 1: server.1: invalid role voter: expected participant or observer",
+            ),
             ("server.1=a:1:2;3;4;5", "line 1: server.1: a:1:2;3;4;5: expected at most two ';'"),
             ("server.1=a:1:2;;tls", "line 1: server.1: invalid port tls"),
             ("tickTime=3", "line 1: tickTime: unknown key: expected server.N"),

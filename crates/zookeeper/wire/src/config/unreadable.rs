@@ -1,7 +1,9 @@
-//! Detects a membership that this server cannot parse, such as one with the syntax of a later release (`reconfigEnabled`).
+//! Detects a membership that this server cannot parse, such as one with the syntax of a later
+//! release (`reconfigEnabled`).
 //!
-//! Such a server must stop. With its previous membership, it would count the wrong quorums, and miss the servers that were added.
-//! A proposal only closes the link, since it may never commit. If it stays in the leader's history, the next NEWLEADER has it.
+//! Such a server must stop. With its previous membership, it would count the wrong quorums, and
+//! miss the servers that were added. A proposal only closes the link, since it may never commit. If
+//! it stays in the leader's history, the next NEWLEADER has it.
 
 use super::ensemble_from_txn;
 use super::membership::{MembershipError, parse};
@@ -25,7 +27,9 @@ enum Origin {
 
 /// Checks the membership in a leader's NEWLEADER.
 pub fn check_announced(leader: NodeId, text: &[u8]) -> Result<(), UnreadableMembership> {
-    parse(text).map(drop).map_err(|reason| UnreadableMembership { origin: Origin::Leader(leader), reason })
+    parse(text)
+        .map(drop)
+        .map_err(|reason| UnreadableMembership { origin: Origin::Leader(leader), reason })
 }
 
 /// Checks a log entry, unless this server's membership, of version `known`, supersedes it.
@@ -34,16 +38,19 @@ pub fn check_logged(entry: &Entry, known: u64) -> Result<(), UnreadableMembershi
     if version <= known {
         return Ok(());
     }
-    ensemble_from_txn(&entry.data).map(drop).map_err(|reason| UnreadableMembership { origin: Origin::Log { version }, reason })
+    ensemble_from_txn(&entry.data)
+        .map(drop)
+        .map_err(|reason| UnreadableMembership { origin: Origin::Log { version }, reason })
 }
 
-/// Checks the tree of a snapshot, unless this server's membership, of version `known`, supersedes the one in it.
+/// Checks the tree of a snapshot, unless this server's membership, of version `known`, supersedes
+/// the one in it.
 pub fn check_snapshot(tree: &Tree, known: u64) -> Result<(), UnreadableMembership> {
     let version = u64::try_from(tree.configuration_version()).unwrap_or(0);
     match tree.configuration_text() {
-        Some(text) if version > known => {
-            parse(text).map(drop).map_err(|reason| UnreadableMembership { origin: Origin::Snapshot { version }, reason })
-        }
+        Some(text) if version > known => parse(text).map(drop).map_err(|reason| {
+            UnreadableMembership { origin: Origin::Snapshot { version }, reason }
+        }),
         _ => Ok(()),
     }
 }
@@ -51,19 +58,29 @@ pub fn check_snapshot(tree: &Tree, known: u64) -> Result<(), UnreadableMembershi
 impl fmt::Display for UnreadableMembership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.origin {
-            Origin::Leader(NodeId(leader)) => write!(f, "cannot read the membership that server {leader} announced")?,
-            Origin::Log { version } => write!(f, "cannot read the membership in the transaction log (version {version:x})")?,
-            Origin::Snapshot { version } => write!(f, "cannot read the membership in the snapshot (version {version:x})")?,
+            Origin::Leader(NodeId(leader)) => {
+                write!(f, "cannot read the membership that server {leader} announced")?
+            }
+            Origin::Log { version } => write!(
+                f,
+                "cannot read the membership in the transaction log (version {version:x})"
+            )?,
+            Origin::Snapshot { version } => {
+                write!(f, "cannot read the membership in the snapshot (version {version:x})")?
+            }
         }
 
         let remedy = match self.origin {
             Origin::Leader(_) => "restart this server",
-            Origin::Log { .. } | Origin::Snapshot { .. } => "point dynamicConfigFile at a copy of that server's new file",
+            Origin::Log { .. } | Origin::Snapshot { .. } => {
+                "point dynamicConfigFile at a copy of that server's new file"
+            }
         };
         write!(
             f,
-            ": {}. This server's own membership may be outdated, so it must not vote or serve. Upgrade Quorate, or run Java \
-             ZooKeeper on this data directory. Or correct the line with a reconfig at another server, and then {remedy}",
+            ": {}. This server's own membership may be outdated, so it must not vote or serve. \
+             Upgrade Quorate, or run Java ZooKeeper on this data directory. Or correct the line \
+             with a reconfig at another server, and then {remedy}",
             self.reason
         )
     }
@@ -84,14 +101,25 @@ mod tests {
     fn entry(kind: TxnOpCode, text: &'static str) -> Entry {
         let position = Position::from_zxid(VERSION);
         let header = Header { session: 7, cxid: 1, position, time: 0, kind };
-        let change = Change::SetData { path: "/zookeeper/config".to_owned(), data: Some(text.into()), version: -1 };
-        Entry { position, kind: EntryKind::Command, data: crate::txn::encode(&Txn { header, change, digest: None }) }
+        let change = Change::SetData {
+            path: "/zookeeper/config".to_owned(),
+            data: Some(text.into()),
+            version: -1,
+        };
+        Entry {
+            position,
+            kind: EntryKind::Command,
+            data: crate::txn::encode(&Txn { header, change, digest: None }),
+        }
     }
 
     #[test]
     fn logged_membership_must_be_readable_unless_superseded() {
         let error = check_logged(&entry(TxnOpCode::RECONFIG, UNREADABLE), VERSION - 1).unwrap_err();
-        assert!(error.to_string().contains("transaction log (version 100000002): line 1"), "{error}");
+        assert!(
+            error.to_string().contains("transaction log (version 100000002): line 1"),
+            "{error}"
+        );
         assert_eq!(check_logged(&entry(TxnOpCode::RECONFIG, UNREADABLE), VERSION), Ok(()));
         assert_eq!(check_logged(&entry(TxnOpCode::RECONFIG, READABLE), 0), Ok(()));
         assert_eq!(check_logged(&entry(TxnOpCode::SET_DATA, UNREADABLE), 0), Ok(()));

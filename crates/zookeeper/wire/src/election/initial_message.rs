@@ -21,13 +21,14 @@ const VERSION_2: i64 = -65535;
 pub struct InitialMessage {
     /// The sender's `myid`, or [`i64::MAX`] for an observer without a fixed id.
     pub sid: i64,
-    /// The sender's election addresses, for connecting back. The configured address is used instead if this is empty (before 3.5)
-    /// or a wildcard ([`HostPort::is_wildcard`]).
+    /// The sender's election addresses, for connecting back. The configured address is used instead
+    /// if this is empty (before 3.5) or a wildcard ([`HostPort::is_wildcard`]).
     pub addresses: Vec<HostPort>,
 }
 
 impl InitialMessage {
-    /// Encodes the message. Every version since 3.5 accepts a single address; multiple addresses require `multiAddress.enabled`.
+    /// Encodes the message. Every version since 3.5 accepts a single address; multiple addresses
+    /// require `multiAddress.enabled`.
     pub fn encode(&self) -> Bytes {
         let addresses: Vec<String> = self.addresses.iter().map(HostPort::to_string).collect();
         let mut writer = Writer::with_capacity(64);
@@ -37,10 +38,12 @@ impl InitialMessage {
         writer.finish()
     }
 
-    /// Consumes a complete message from `buffer`, or returns `None` if more bytes are needed. On error, the caller must close the
-    /// connection.
+    /// Consumes a complete message from `buffer`, or returns `None` if more bytes are needed. On
+    /// error, the caller must close the connection.
     pub fn decode(buffer: &mut BytesMut) -> Result<Option<InitialMessage>, Malformed> {
-        let Some(first) = buffer.first_chunk().map(|first| i64::from_be_bytes(*first)) else { return Ok(None) };
+        let Some(first) = buffer.first_chunk().map(|first| i64::from_be_bytes(*first)) else {
+            return Ok(None);
+        };
         if first >= 0 {
             buffer.advance(8);
             return Ok(Some(InitialMessage { sid: first, addresses: Vec::new() }));
@@ -50,7 +53,9 @@ impl InitialMessage {
         }
         let Some(header) = buffer.first_chunk::<20>() else { return Ok(None) };
         let length = i32::from_be_bytes(*header.last_chunk().expect("header has 20 bytes"));
-        let Some(length) = usize::try_from(length).ok().filter(|length| (1..=ADDRESSES_LIMIT).contains(length)) else {
+        let Some(length) =
+            usize::try_from(length).ok().filter(|length| (1..=ADDRESSES_LIMIT).contains(length))
+        else {
             return Err(Malformed::number(16, "an address length from 1 to 2048", length.into()));
         };
         if buffer.len() < 20 + length {
@@ -61,7 +66,8 @@ impl InitialMessage {
         let addresses = String::from_utf8_lossy(&message[20..]);
         let addresses = addresses.split('|').map(|address| HostPort::parse(address).ok_or(()));
         let addresses = addresses.collect::<Result<_, ()>>();
-        let addresses = addresses.map_err(|()| Malformed::at(20, "host:port addresses separated by |"))?;
+        let addresses =
+            addresses.map_err(|()| Malformed::at(20, "host:port addresses separated by |"))?;
         Ok(Some(InitialMessage { sid, addresses }))
     }
 }

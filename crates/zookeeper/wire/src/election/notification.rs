@@ -46,11 +46,15 @@ pub fn encode(notification: &Notification, configuration: &[u8]) -> Bytes {
     writer.finish()
 }
 
-/// Splits a complete frame off `buffer`, or returns `None` if more bytes are needed. On error, the caller must close the
-/// connection.
+/// Splits a complete frame off `buffer`, or returns `None` if more bytes are needed. On error, the
+/// caller must close the connection.
 pub fn frame(buffer: &mut BytesMut) -> Result<Option<Bytes>, Malformed> {
-    let Some(length) = buffer.first_chunk().map(|length| i32::from_be_bytes(*length)) else { return Ok(None) };
-    let Some(frame_len) = usize::try_from(length).ok().filter(|frame_len| (1..=FRAME_LIMIT).contains(frame_len)) else {
+    let Some(length) = buffer.first_chunk().map(|length| i32::from_be_bytes(*length)) else {
+        return Ok(None);
+    };
+    let Some(frame_len) =
+        usize::try_from(length).ok().filter(|frame_len| (1..=FRAME_LIMIT).contains(frame_len))
+    else {
         return Err(Malformed::number(0, "a frame length from 1 to 524288", length.into()));
     };
     if buffer.len() < 4 + frame_len {
@@ -60,7 +64,8 @@ pub fn frame(buffer: &mut BytesMut) -> Result<Option<Bytes>, Malformed> {
     Ok(Some(buffer.split_to(frame_len).freeze()))
 }
 
-/// Decodes a frame. On error, the caller must ignore the frame and keep the connection, as Java does.
+/// Decodes a frame. On error, the caller must ignore the frame and keep the connection, as Java
+/// does.
 pub fn notification(frame: &Bytes) -> Result<ReceivedNotification, Malformed> {
     let mut reader = Reader::new(frame, frame.len());
     let state = match reader.int()? {
@@ -75,7 +80,8 @@ pub fn notification(frame: &Bytes) -> Result<ReceivedNotification, Malformed> {
     let round = reader.long()?;
     // Before ZooKeeper 3.3.3 there was no epoch field, so derive it from the zxid.
     let epoch = if frame.len() == 28 { zxid >> 32 } else { reader.long()? };
-    // The version field was added in 3.4.6. Earlier frames had 40 bytes, of which the last four were padding.
+    // The version field was added in 3.4.6. Earlier frames had 40 bytes, of which the last four
+    // were padding.
     let version = if matches!(frame.len(), 28 | 40) { 0 } else { reader.int()? };
     let configuration = if version > 1 {
         match reader.buffer()? {

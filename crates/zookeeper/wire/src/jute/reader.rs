@@ -1,4 +1,5 @@
-//! Decodes jute. All input is validated, and length and count fields are never trusted for allocation.
+//! Decodes jute. All input is validated, and length and count fields are never trusted for
+//! allocation.
 
 use crate::Malformed;
 use bytes::Bytes;
@@ -6,8 +7,9 @@ use bytes::Bytes;
 /// Default maximum length of a string or buffer: the [`length_limit`] for Java's defaults.
 pub const DEFAULT_LIMIT: usize = length_limit(0xf_ffff, 0xf_ffff);
 
-/// Maximum length of a string or buffer, given `jute.maxbuffer` and `zookeeper.jute.maxbuffer.extrasize`. The extra size is at
-/// least 1024 bytes (Java: `BinaryInputArchive.checkLength`).
+/// Maximum length of a string or buffer, given `jute.maxbuffer` and
+/// `zookeeper.jute.maxbuffer.extrasize`. The extra size is at least 1024 bytes (Java:
+/// `BinaryInputArchive.checkLength`).
 pub const fn length_limit(max_buffer: usize, extra: usize) -> usize {
     let limit = max_buffer.saturating_add(if extra < 1024 { 1024 } else { extra });
     if limit > i32::MAX as usize { i32::MAX as usize } else { limit }
@@ -70,8 +72,8 @@ impl<'a> Reader<'a> {
         Ok(Some(self.bytes.slice(start..self.offset)))
     }
 
-    /// Reads a nullable string in UTF-8 or Java's encoding. Invalid sequences are replaced as in Java; path validation rejects
-    /// the replacement character later.
+    /// Reads a nullable string in UTF-8 or Java's encoding. Invalid sequences are replaced as in
+    /// Java; path validation rejects the replacement character later.
     pub fn string(&mut self) -> Result<Option<String>, Malformed> {
         let Some(length) = self.length()? else { return Ok(None) };
         let start = self.offset;
@@ -91,14 +93,21 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a nullable vector. Each item must occupy at least one byte.
-    pub fn vector<T>(&mut self, mut item: impl FnMut(&mut Self) -> Result<T, Malformed>) -> Result<Option<Vec<T>>, Malformed> {
+    pub fn vector<T>(
+        &mut self,
+        mut item: impl FnMut(&mut Self) -> Result<T, Malformed>,
+    ) -> Result<Option<Vec<T>>, Malformed> {
         let offset = self.offset;
         let count = self.int()?;
         if count == -1 {
             return Ok(None);
         }
         if count < 0 || count as usize > self.remaining() {
-            return Err(Malformed::number(offset, "an item count that fits in the remaining input", count.into()));
+            return Err(Malformed::number(
+                offset,
+                "an item count that fits in the remaining input",
+                count.into(),
+            ));
         }
         let mut items = Vec::new();
         for _ in 0..count {
@@ -131,7 +140,11 @@ impl<'a> Reader<'a> {
         }
         let valid_len = usize::try_from(length).ok().filter(|&length| length <= self.limit);
         let Some(valid_len) = valid_len else {
-            return Err(Malformed::number(offset, format!("a length of at most {}", self.limit), length.into()));
+            return Err(Malformed::number(
+                offset,
+                format!("a length of at most {}", self.limit),
+                length.into(),
+            ));
         };
         if valid_len > self.remaining() {
             return Err(Malformed::number(
@@ -175,7 +188,10 @@ mod tests {
     fn forged_count_does_not_allocate() {
         let bytes = bytes(&[0x7f, 0xff, 0xff, 0xff, 0, 0]);
         let mut reader = Reader::new(&bytes, DEFAULT_LIMIT);
-        assert_eq!(reader.vector(|reader| reader.required_string("a path")).unwrap_err().found, Some(i64::from(i32::MAX)));
+        assert_eq!(
+            reader.vector(|reader| reader.required_string("a path")).unwrap_err().found,
+            Some(i64::from(i32::MAX))
+        );
     }
 
     #[test]

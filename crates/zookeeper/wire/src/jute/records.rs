@@ -17,7 +17,9 @@ impl Reader<'_> {
 
     /// Reads an ACL. Null is treated as empty.
     pub fn acl(&mut self) -> Result<Vec<Acl>, Malformed> {
-        let entry = |reader: &mut Self| Ok(Acl { permissions: Permissions(reader.int()?), id: reader.id()? });
+        let entry = |reader: &mut Self| {
+            Ok(Acl { permissions: Permissions(reader.int()?), id: reader.id()? })
+        };
         Ok(self.vector(entry)?.unwrap_or_default())
     }
 

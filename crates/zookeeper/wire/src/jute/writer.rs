@@ -108,7 +108,8 @@ impl Writer {
         self.out[start..start + 4].copy_from_slice(&length.to_be_bytes());
     }
 
-    /// Writes a length or count. It cannot reach 2 GiB, because all data arrived over connections with lower limits.
+    /// Writes a length or count. It cannot reach 2 GiB, because all data arrived over connections
+    /// with lower limits.
     fn count(&mut self, count: usize) {
         self.int(i32::try_from(count).expect("length fits in i32"));
     }

@@ -37,7 +37,8 @@ impl MultiHeader {
     }
 }
 
-/// Reads the operations of a multi. A disallowed operation fails the whole request (Java: `MultiOperationRecord.deserialize`).
+/// Reads the operations of a multi. A disallowed operation fails the whole request (Java:
+/// `MultiOperationRecord.deserialize`).
 pub(super) fn read_writes(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
     let ops = read_ops(reader, |kind, reader| match kind {
         opcode::CREATE
@@ -58,7 +59,9 @@ pub(super) fn read_writes(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
 /// Reads the operations of a multiRead.
 pub(super) fn read_queries(reader: &mut Reader<'_>) -> DecodeResult<QueryOp> {
     let ops = read_ops(reader, |kind, reader| match kind {
-        opcode::GET_DATA | opcode::GET_CHILDREN => Some(query::single(kind, reader)?.map(|(op, _watch)| op)),
+        opcode::GET_DATA | opcode::GET_CHILDREN => {
+            Some(query::single(kind, reader)?.map(|(op, _watch)| op))
+        }
         _ => None,
     })?;
     Ok(QueryOp::MultiRead(ops))
@@ -94,7 +97,13 @@ fn read_ops<T>(
         }
         match read_op(header.kind, reader) {
             Some(op) => ops.push(op?),
-            None => return Err(Malformed::number(offset, "an operation that is allowed in this multi", header.kind.into())),
+            None => {
+                return Err(Malformed::number(
+                    offset,
+                    "an operation that is allowed in this multi",
+                    header.kind.into(),
+                ));
+            }
         }
     }
 }

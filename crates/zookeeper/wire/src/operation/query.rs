@@ -6,7 +6,10 @@ use crate::opcode;
 use znodes::QueryOp;
 
 /// Decodes a read and its watch flag. Returns `None` if `op_code` is not a read.
-pub(crate) fn read_query(op_code: i32, reader: &mut Reader<'_>) -> Option<DecodeResult<(QueryOp, bool)>> {
+pub(crate) fn read_query(
+    op_code: i32,
+    reader: &mut Reader<'_>,
+) -> Option<DecodeResult<(QueryOp, bool)>> {
     match op_code {
         opcode::MULTI_READ => Some(multi::read_queries(reader).map(|op| (op, false))),
         _ => single(op_code, reader),
@@ -14,18 +17,25 @@ pub(crate) fn read_query(op_code: i32, reader: &mut Reader<'_>) -> Option<Decode
 }
 
 /// Decodes a read other than multiRead.
-pub(super) fn single(op_code: i32, reader: &mut Reader<'_>) -> Option<DecodeResult<(QueryOp, bool)>> {
+pub(super) fn single(
+    op_code: i32,
+    reader: &mut Reader<'_>,
+) -> Option<DecodeResult<(QueryOp, bool)>> {
     Some(match op_code {
         opcode::EXISTS => watchable(reader, |path| QueryOp::Exists { path }),
         opcode::GET_DATA => watchable(reader, |path| QueryOp::GetData { path }),
-        opcode::GET_CHILDREN | opcode::GET_CHILDREN2 => watchable(reader, |path| QueryOp::GetChildren { path }),
+        opcode::GET_CHILDREN | opcode::GET_CHILDREN2 => {
+            watchable(reader, |path| QueryOp::GetChildren { path })
+        }
         opcode::GET_ACL => plain(reader, |path| QueryOp::GetAcl { path }),
-        opcode::GET_ALL_CHILDREN_NUMBER => plain(reader, |path| QueryOp::GetAllChildrenNumber { path }),
+        opcode::GET_ALL_CHILDREN_NUMBER => {
+            plain(reader, |path| QueryOp::GetAllChildrenNumber { path })
+        }
         opcode::SYNC => reader.string().map(|path| (QueryOp::Sync { path }, false)),
         // A null prefix matches every path.
-        opcode::GET_EPHEMERALS => {
-            reader.string().map(|prefix| (QueryOp::GetEphemerals { prefix: prefix.unwrap_or_default() }, false))
-        }
+        opcode::GET_EPHEMERALS => reader
+            .string()
+            .map(|prefix| (QueryOp::GetEphemerals { prefix: prefix.unwrap_or_default() }, false)),
         opcode::WHO_AM_I => Ok((QueryOp::WhoAmI, false)),
         _ => return None,
     })
@@ -62,10 +72,16 @@ pub(crate) fn write_query(op: &QueryOp, watch: bool, writer: &mut Writer) {
     }
 }
 
-fn watchable(reader: &mut Reader<'_>, op: impl FnOnce(String) -> QueryOp) -> DecodeResult<(QueryOp, bool)> {
+fn watchable(
+    reader: &mut Reader<'_>,
+    op: impl FnOnce(String) -> QueryOp,
+) -> DecodeResult<(QueryOp, bool)> {
     Ok((op(reader.required_string("a path")?), reader.bool()?))
 }
 
-fn plain(reader: &mut Reader<'_>, op: impl FnOnce(String) -> QueryOp) -> DecodeResult<(QueryOp, bool)> {
+fn plain(
+    reader: &mut Reader<'_>,
+    op: impl FnOnce(String) -> QueryOp,
+) -> DecodeResult<(QueryOp, bool)> {
     Ok((op(reader.required_string("a path")?), false))
 }

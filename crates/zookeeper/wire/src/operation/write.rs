@@ -8,15 +8,19 @@ use znodes::{Acl, CreateMode, ErrorCode, Id, Permissions, Reconfig, WriteOp};
 
 /// Decodes a write forwarded by another server. Returns `None` if `op_code` is not a write.
 ///
-/// A malformed record decodes to [`WriteOp::Rejected`], which is logged as an error transaction (Java:
-/// `PrepRequestProcessor.pRequestHelper`).
+/// A malformed record decodes to [`WriteOp::Rejected`], which is logged as an error transaction
+/// (Java: `PrepRequestProcessor.pRequestHelper`).
 pub(crate) fn read_write(op_code: i32, record: &Bytes, limit: usize) -> Option<WriteOp> {
     let read = try_write(op_code, record, limit)?;
     Some(read.unwrap_or_else(|_| WriteOp::Rejected { op: op_code, error: rejection_code(record) }))
 }
 
 /// Decodes a write. Returns `None` if `op_code` is not a write.
-pub(crate) fn try_write(op_code: i32, record: &Bytes, limit: usize) -> Option<DecodeResult<WriteOp>> {
+pub(crate) fn try_write(
+    op_code: i32,
+    record: &Bytes,
+    limit: usize,
+) -> Option<DecodeResult<WriteOp>> {
     let mut reader = Reader::new(record, limit);
     Some(match op_code {
         opcode::CREATE_SESSION => reader.int().map(|timeout| WriteOp::CreateSession { timeout }),
@@ -39,14 +43,27 @@ pub(super) enum OpContext {
 }
 
 /// Decodes a single-node write, standalone or in a multi. Returns `None` for other opcodes.
-pub(super) fn single(op_code: i32, context: OpContext, reader: &mut Reader<'_>) -> Option<DecodeResult<WriteOp>> {
+pub(super) fn single(
+    op_code: i32,
+    context: OpContext,
+    reader: &mut Reader<'_>,
+) -> Option<DecodeResult<WriteOp>> {
     Some(match op_code {
-        opcode::CREATE | opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL => create(op_code, context, reader),
-        opcode::DELETE => read_path_and_version(op_code, reader, |path, version| WriteOp::Delete { path, version }),
-        opcode::DELETE_CONTAINER => reader.string_or_empty().map(|path| WriteOp::DeleteContainer { path }),
+        opcode::CREATE | opcode::CREATE2 | opcode::CREATE_CONTAINER | opcode::CREATE_TTL => {
+            create(op_code, context, reader)
+        }
+        opcode::DELETE => read_path_and_version(op_code, reader, |path, version| WriteOp::Delete {
+            path,
+            version,
+        }),
+        opcode::DELETE_CONTAINER => {
+            reader.string_or_empty().map(|path| WriteOp::DeleteContainer { path })
+        }
         opcode::SET_DATA => set_data(context, reader),
         opcode::SET_ACL => set_acl(reader),
-        opcode::CHECK => read_path_and_version(op_code, reader, |path, version| WriteOp::Check { path, version }),
+        opcode::CHECK => {
+            read_path_and_version(op_code, reader, |path, version| WriteOp::Check { path, version })
+        }
         _ => return None,
     })
 }
@@ -116,9 +133,9 @@ pub(crate) fn read_reconfig(reader: &mut Reader<'_>) -> DecodeResult<Reconfig> {
     Ok(Reconfig { joining, leaving, members, from_version: reader.long()? })
 }
 
-/// Writes a record that the receiving server rejects with `error`. The record is complete where possible, because a Java leader
-/// assigns no zxid to an unparsable request, and its followers then send no reply. (Only a multi gets its zxid before it is
-/// parsed.)
+/// Writes a record that the receiving server rejects with `error`. The record is complete where
+/// possible, because a Java leader assigns no zxid to an unparsable request, and its followers then
+/// send no reply. (Only a multi gets its zxid before it is parsed.)
 fn write_rejected(op: i32, error: ErrorCode, writer: &mut Writer) {
     match (op, error) {
         (
@@ -174,11 +191,14 @@ fn create(op_code: i32, context: OpContext, reader: &mut Reader<'_>) -> DecodeRe
         // Java: `PrepRequestProcessor.validatePathForCreate` requires a non-null path.
         (_, None) => rejected(ErrorCode::MarshallingError),
         _ if acl.is_malformed(op_code, context) => rejected(ErrorCode::MarshallingError),
-        (Some(mode), Some(path)) => Ok(WriteOp::Create { path, data, acl: acl.entries, mode, op: op_code }),
+        (Some(mode), Some(path)) => {
+            Ok(WriteOp::Create { path, data, acl: acl.entries, mode, op: op_code })
+        }
     }
 }
 
-/// Reads a path and a version. The path must not be null (Java: `PrepRequestProcessor.getParentPathAndValidate`).
+/// Reads a path and a version. The path must not be null (Java:
+/// `PrepRequestProcessor.getParentPathAndValidate`).
 fn read_path_and_version(
     op_code: i32,
     reader: &mut Reader<'_>,
@@ -186,7 +206,9 @@ fn read_path_and_version(
 ) -> DecodeResult<WriteOp> {
     let path = reader.string()?;
     let version = reader.int()?;
-    Ok(path.map_or(WriteOp::Rejected { op: op_code, error: ErrorCode::MarshallingError }, |path| op(path, version)))
+    Ok(path.map_or(WriteOp::Rejected { op: op_code, error: ErrorCode::MarshallingError }, |path| {
+        op(path, version)
+    }))
 }
 
 fn set_data(context: OpContext, reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
@@ -227,10 +249,15 @@ impl RequestedAclList {
             lacks_id |= id.is_none() && matches!(scheme.as_str(), "world" | "digest" | "ip");
             Ok(Acl { permissions, id: Id { scheme, id: id.unwrap_or_default() } })
         })?;
-        Ok(RequestedAclList { is_null: entries.is_none(), entries: entries.unwrap_or_default(), lacks_id })
+        Ok(RequestedAclList {
+            is_null: entries.is_none(),
+            entries: entries.unwrap_or_default(),
+            lacks_id,
+        })
     }
 
-    /// Whether Java throws on this ACL in this operation (`PrepRequestProcessor.fixupACL`, `CreateOptions`).
+    /// Whether Java throws on this ACL in this operation (`PrepRequestProcessor.fixupACL`,
+    /// `CreateOptions`).
     fn is_malformed(&self, op: i32, context: OpContext) -> bool {
         self.lacks_id || self.is_null && context == OpContext::InMulti && op != opcode::CREATE_TTL
     }

@@ -10,10 +10,11 @@ use zab::Packet;
 /// Bytes before a packet's data: type, zxid, and the data's length.
 const HEADER_BYTES: usize = 16;
 
-/// Maximum size of a transaction from the leader, regardless of `jute.maxbuffer`. A learner that cannot log one of the leader's
-/// transactions can never rejoin. A Quorate leader enforces a lower limit, but closeSession lists all of a session's ephemeral
-/// nodes (ZOOKEEPER-4306), and a log may predate that limit. The value is half of a peer link's queue limit. Memory is allocated
-/// as the bytes arrive.
+/// Maximum size of a transaction from the leader, regardless of `jute.maxbuffer`. A learner that
+/// cannot log one of the leader's transactions can never rejoin. A Quorate leader enforces a lower
+/// limit, but closeSession lists all of a session's ephemeral nodes (ZOOKEEPER-4306), and a log may
+/// predate that limit. The value is half of a peer link's queue limit. Memory is allocated as the
+/// bytes arrive.
 pub const TXN_MAX: usize = 64 << 20;
 
 /// Maximum total size of a client's identities (unlimited in Java).
@@ -37,8 +38,8 @@ pub enum PacketExtras {
     Learner {
         /// The sender's server id. `None` only for versions before 3.3.
         sid: Option<i64>,
-        /// The learner's protocol version. Versions below [`super::PROTOCOL_VERSION`] lack LEADERINFO and ACKEPOCH, and are not
-        /// supported.
+        /// The learner's protocol version. Versions below [`super::PROTOCOL_VERSION`] lack
+        /// LEADERINFO and ACKEPOCH, and are not supported.
         protocol: i32,
         /// The bytes after Java's fields: a Quorate server's claim of its identity.
         claim: Bytes,
@@ -51,8 +52,8 @@ pub enum PacketExtras {
     Successor(NodeId),
 }
 
-/// Consumes a complete packet from `buffer`, or returns `None` if more bytes are needed. On error, the caller must close the
-/// connection. `limit` is [`crate::jute::length_limit`].
+/// Consumes a complete packet from `buffer`, or returns `None` if more bytes are needed. On error,
+/// the caller must close the connection. `limit` is [`crate::jute::length_limit`].
 ///
 /// Never consumes bytes past the packet, because SNAP is followed by the snapshot.
 pub fn decode(buffer: &mut BytesMut, limit: usize) -> Result<Option<ReceivedPacket>, Malformed> {
@@ -60,11 +61,18 @@ pub fn decode(buffer: &mut BytesMut, limit: usize) -> Result<Option<ReceivedPack
 }
 
 /// Like [`decode`], but accepts transactions of up to [`TXN_MAX`] bytes.
-pub fn decode_from_leader(buffer: &mut BytesMut, limit: usize) -> Result<Option<ReceivedPacket>, Malformed> {
+pub fn decode_from_leader(
+    buffer: &mut BytesMut,
+    limit: usize,
+) -> Result<Option<ReceivedPacket>, Malformed> {
     decode_with_limits(buffer, limit, limit.max(TXN_MAX))
 }
 
-fn decode_with_limits(buffer: &mut BytesMut, limit: usize, txn_limit: usize) -> Result<Option<ReceivedPacket>, Malformed> {
+fn decode_with_limits(
+    buffer: &mut BytesMut,
+    limit: usize,
+    txn_limit: usize,
+) -> Result<Option<ReceivedPacket>, Malformed> {
     let limit = match buffer.first_chunk().map(|kind| i32::from_be_bytes(*kind)) {
         Some(packet_type::PROPOSAL | packet_type::INFORM) => txn_limit,
         _ => limit,
@@ -75,7 +83,8 @@ fn decode_with_limits(buffer: &mut BytesMut, limit: usize, txn_limit: usize) -> 
     }
 }
 
-/// Consumes a packet of `length` bytes. On the hot path (ACK, COMMIT, PROPOSAL), only retained bytes are split off.
+/// Consumes a packet of `length` bytes. On the hot path (ACK, COMMIT, PROPOSAL), only retained
+/// bytes are split off.
 fn decode_complete(buffer: &mut BytesMut, length: usize) -> Result<ReceivedPacket, Malformed> {
     let zxid = i64::from_be_bytes(*buffer[4..].first_chunk().expect("header is complete"));
     let (packet, rest) = match int(buffer) {
@@ -84,7 +93,10 @@ fn decode_complete(buffer: &mut BytesMut, length: usize) -> Result<ReceivedPacke
         packet_type::PROPOSAL => {
             let data = usize::try_from(int(&buffer[12..])).unwrap_or(0);
             buffer.advance(HEADER_BYTES);
-            (Packet::Proposal { entry: entry(zxid, buffer.split_to(data).freeze())? }, length - HEADER_BYTES - data)
+            (
+                Packet::Proposal { entry: entry(zxid, buffer.split_to(data).freeze())? },
+                length - HEADER_BYTES - data,
+            )
         }
         _ => return parse_packet(&buffer.split_to(length).freeze()),
     };
@@ -133,14 +145,23 @@ fn parse_packet(bytes: &Bytes) -> Result<ReceivedPacket, Malformed> {
     let zxid = reader.long()?;
     let data = reader.buffer()?.unwrap_or_default();
     let packet = match kind {
-        packet_type::FOLLOWER_INFO | packet_type::OBSERVER_INFO => return learner_info(kind, zxid, &data),
+        packet_type::FOLLOWER_INFO | packet_type::OBSERVER_INFO => {
+            return learner_info(kind, zxid, &data);
+        }
         packet_type::NEW_LEADER => {
             let packet = Packet::NewLeader { epoch: position(zxid)?.epoch };
             return Ok(ReceivedPacket { packet, extras: PacketExtras::Configuration(data) });
         }
         packet_type::LEADER_INFO => {
-            let extras = if data.len() > 4 { PacketExtras::Claim(data.slice(4..)) } else { PacketExtras::Nothing };
-            return Ok(ReceivedPacket { packet: Packet::LeaderInfo { epoch: position(zxid)?.epoch }, extras });
+            let extras = if data.len() > 4 {
+                PacketExtras::Claim(data.slice(4..))
+            } else {
+                PacketExtras::Nothing
+            };
+            return Ok(ReceivedPacket {
+                packet: Packet::LeaderInfo { epoch: position(zxid)?.epoch },
+                extras,
+            });
         }
         packet_type::ACK_EPOCH => ack_epoch(zxid, &data)?,
         packet_type::DIFF => Packet::Diff { upto: position(zxid)? },
@@ -153,10 +174,17 @@ fn parse_packet(bytes: &Bytes) -> Result<ReceivedPacket, Malformed> {
         packet_type::REQUEST => match request::operation_of(&data) {
             Some(opcode::SYNC) => Packet::SyncRequest,
             Some(_) => Packet::Request(bytes.clone()),
-            None => return Err(Malformed::at(HEADER_BYTES, "the session, cxid and opcode of a request")),
+            None => {
+                return Err(Malformed::at(
+                    HEADER_BYTES,
+                    "the session, cxid and opcode of a request",
+                ));
+            }
         },
         packet_type::SYNC => Packet::Sync,
-        packet_type::COMMIT_AND_ACTIVATE | packet_type::INFORM_AND_ACTIVATE => return decode_activate(kind, zxid, &data),
+        packet_type::COMMIT_AND_ACTIVATE | packet_type::INFORM_AND_ACTIVATE => {
+            return decode_activate(kind, zxid, &data);
+        }
         _ => return Err(Malformed::number(0, "a known packet type", kind.into())),
     };
     Ok(ReceivedPacket { packet, extras: PacketExtras::Nothing })
@@ -184,34 +212,51 @@ fn position(zxid: i64) -> Result<Position, Malformed> {
 fn entry(zxid: i64, data: Bytes) -> Result<Entry, Malformed> {
     let position = position(zxid)?;
     if txn::position_of(&data) != Some(position) {
-        return Err(Malformed::number(HEADER_BYTES, "a transaction with the zxid of its packet", zxid));
+        return Err(Malformed::number(
+            HEADER_BYTES,
+            "a transaction with the zxid of its packet",
+            zxid,
+        ));
     }
     Ok(Entry { position, kind: EntryKind::Command, data })
 }
 
-/// Decodes a learner's first packet. Older versions omit trailing fields (Java: `LearnerHandler.run`).
+/// Decodes a learner's first packet. Older versions omit trailing fields (Java:
+/// `LearnerHandler.run`).
 fn learner_info(kind: i32, zxid: i64, data: &Bytes) -> Result<ReceivedPacket, Malformed> {
     let mut reader = Reader::new(data, data.len());
     let sid = if reader.remaining() >= 8 { Some(reader.long()?) } else { None };
     let protocol = if reader.remaining() >= 4 { reader.int()? } else { 0 };
     let config_version = if reader.remaining() >= 8 { reader.long()? } else { 0 };
     let Ok(config_version) = u64::try_from(config_version) else {
-        return Err(Malformed::number(HEADER_BYTES + 12, "a configuration version", config_version));
+        return Err(Malformed::number(
+            HEADER_BYTES + 12,
+            "a configuration version",
+            config_version,
+        ));
     };
     let observer = kind == packet_type::OBSERVER_INFO;
-    // A Java server that does not trust its empty database has the zxid -1, and takes its epoch from that (`QuorumPeer.loadDataBase`).
+    // A Java server that does not trust its empty database has the zxid -1, and takes its epoch
+    // from that (`QuorumPeer.loadDataBase`).
     let accepted = if zxid == -1 << 32 { 0 } else { position(zxid)?.epoch };
     let packet = Packet::LearnerInfo { accepted, observer, config_version };
     Ok(ReceivedPacket {
         packet,
-        extras: PacketExtras::Learner { sid, protocol, claim: data.slice(data.len() - reader.remaining()..) },
+        extras: PacketExtras::Learner {
+            sid,
+            protocol,
+            claim: data.slice(data.len() - reader.remaining()..),
+        },
     })
 }
 
 fn ack_epoch(zxid: i64, data: &Bytes) -> Result<Packet, Malformed> {
     let current = match Reader::new(data, data.len()).int()? {
         -1 => None,
-        epoch => Some(u64::try_from(epoch).map_err(|_| Malformed::number(HEADER_BYTES, "an epoch or -1", epoch.into()))?),
+        epoch => Some(
+            u64::try_from(epoch)
+                .map_err(|_| Malformed::number(HEADER_BYTES, "an epoch or -1", epoch.into()))?,
+        ),
     };
     let last = if zxid == -1 { None } else { Some(position(zxid)?) };
     Ok(Packet::AckEpoch { current, last })

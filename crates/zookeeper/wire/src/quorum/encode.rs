@@ -22,12 +22,16 @@ impl SenderInfo {
         let successor = successor.0 as i64;
         match packet {
             Packet::Activate { position } => {
-                data_packet(packet_type::COMMIT_AND_ACTIVATE, zxid(*position), |writer| writer.long(successor))
+                data_packet(packet_type::COMMIT_AND_ACTIVATE, zxid(*position), |writer| {
+                    writer.long(successor)
+                })
             }
-            Packet::Inform { entry } => data_packet(packet_type::INFORM_AND_ACTIVATE, zxid(entry.position), |writer| {
-                writer.long(successor);
-                writer.raw(&entry.data);
-            }),
+            Packet::Inform { entry } => {
+                data_packet(packet_type::INFORM_AND_ACTIVATE, zxid(entry.position), |writer| {
+                    writer.long(successor);
+                    writer.raw(&entry.data);
+                })
+            }
             _ => self.encode(packet),
         }
     }
@@ -36,25 +40,33 @@ impl SenderInfo {
     pub fn append(&self, packet: &Packet, out: &mut BytesMut) {
         match packet {
             Packet::Ack { position } => append_packet(packet_type::ACK, zxid(*position), None, out),
-            Packet::Commit { position } => append_packet(packet_type::COMMIT, zxid(*position), None, out),
-            Packet::Proposal { entry } => append_packet(packet_type::PROPOSAL, zxid(entry.position), Some(&entry.data), out),
-            Packet::Inform { entry } => append_packet(packet_type::INFORM, zxid(entry.position), Some(&entry.data), out),
+            Packet::Commit { position } => {
+                append_packet(packet_type::COMMIT, zxid(*position), None, out)
+            }
+            Packet::Proposal { entry } => {
+                append_packet(packet_type::PROPOSAL, zxid(entry.position), Some(&entry.data), out)
+            }
+            Packet::Inform { entry } => {
+                append_packet(packet_type::INFORM, zxid(entry.position), Some(&entry.data), out)
+            }
             Packet::Request(bytes) => out.extend_from_slice(bytes),
             _ => out.extend_from_slice(&self.encode(packet)),
         }
     }
 
-    /// Encodes a packet. The bytes depend only on the packet and, for three types, on the sender, so all learners can share one
-    /// encoding.
+    /// Encodes a packet. The bytes depend only on the packet and, for three types, on the sender,
+    /// so all learners can share one encoding.
     pub fn encode(&self, packet: &Packet) -> Bytes {
         self.encode_with_claim(packet, &[])
     }
 
-    /// Appends `claim` to the first packet of either side. Java ignores it (`LearnerHandler.run`, `Learner.registerWithLeader`).
+    /// Appends `claim` to the first packet of either side. Java ignores it (`LearnerHandler.run`,
+    /// `Learner.registerWithLeader`).
     pub fn encode_with_claim(&self, packet: &Packet, claim: &[u8]) -> Bytes {
         match packet {
             Packet::LearnerInfo { accepted, observer, config_version } => {
-                let kind = if *observer { packet_type::OBSERVER_INFO } else { packet_type::FOLLOWER_INFO };
+                let kind =
+                    if *observer { packet_type::OBSERVER_INFO } else { packet_type::FOLLOWER_INFO };
                 data_packet(kind, epoch(*accepted), |writer| {
                     writer.long(self.sid);
                     writer.int(PROTOCOL_VERSION);
@@ -62,28 +74,41 @@ impl SenderInfo {
                     writer.raw(claim);
                 })
             }
-            Packet::LeaderInfo { epoch: new } => data_packet(packet_type::LEADER_INFO, epoch(*new), |writer| {
-                writer.int(PROTOCOL_VERSION);
-                writer.raw(claim);
-            }),
+            Packet::LeaderInfo { epoch: new } => {
+                data_packet(packet_type::LEADER_INFO, epoch(*new), |writer| {
+                    writer.int(PROTOCOL_VERSION);
+                    writer.raw(claim);
+                })
+            }
             Packet::AckEpoch { current, last } => {
                 let current = current.map_or(-1, |epoch| epoch as i32);
-                data_packet(packet_type::ACK_EPOCH, last.map_or(-1, zxid), |writer| writer.int(current))
+                data_packet(packet_type::ACK_EPOCH, last.map_or(-1, zxid), |writer| {
+                    writer.int(current)
+                })
             }
             Packet::Diff { upto } => empty_packet(packet_type::DIFF, zxid(*upto)),
             Packet::Truncate { to } => empty_packet(packet_type::TRUNC, zxid(*to)),
             Packet::Snapshot { position } => empty_packet(packet_type::SNAP, zxid(*position)),
             Packet::NewLeader { epoch: new } => {
-                data_packet(packet_type::NEW_LEADER, epoch(*new), |writer| writer.raw(&self.configuration))
+                data_packet(packet_type::NEW_LEADER, epoch(*new), |writer| {
+                    writer.raw(&self.configuration)
+                })
             }
             Packet::UpToDate => empty_packet(packet_type::UP_TO_DATE, -1),
             Packet::Ack { position } => empty_packet(packet_type::ACK, zxid(*position)),
             Packet::Proposal { entry } => {
-                data_packet(packet_type::PROPOSAL, zxid(entry.position), |writer| writer.raw(&entry.data))
+                data_packet(packet_type::PROPOSAL, zxid(entry.position), |writer| {
+                    writer.raw(&entry.data)
+                })
             }
             Packet::Commit { position } => empty_packet(packet_type::COMMIT, zxid(*position)),
-            Packet::Inform { entry } => data_packet(packet_type::INFORM, zxid(entry.position), |writer| writer.raw(&entry.data)),
-            // Unlike in a Java leader's pings, the data is never null: a Java leader fails on a response without data.
+            Packet::Inform { entry } => {
+                data_packet(packet_type::INFORM, zxid(entry.position), |writer| {
+                    writer.raw(&entry.data)
+                })
+            }
+            // Unlike in a Java leader's pings, the data is never null: a Java leader fails on a
+            // response without data.
             Packet::Ping { last, touched } => {
                 data_packet(packet_type::PING, zxid(*last), |writer| write_touched(touched, writer))
             }
@@ -92,7 +117,9 @@ impl SenderInfo {
             Packet::SyncRequest => request::sync(),
             Packet::Sync => empty_packet(packet_type::SYNC, 0),
             Packet::Activate { position } => {
-                data_packet(packet_type::COMMIT_AND_ACTIVATE, zxid(*position), |writer| writer.long(self.sid))
+                data_packet(packet_type::COMMIT_AND_ACTIVATE, zxid(*position), |writer| {
+                    writer.long(self.sid)
+                })
             }
         }
     }
@@ -131,19 +158,25 @@ fn data_packet(kind: i32, zxid: i64, data: impl FnOnce(&mut Writer)) -> Bytes {
     writer.finish()
 }
 
-/// Encodes a session message. A REVALIDATE request has 12 bytes, and a response has 9. Touches are sent as a PING response, which
-/// a leader accepts at any time.
+/// Encodes a session message. A REVALIDATE request has 12 bytes, and a response has 9. Touches are
+/// sent as a PING response, which a leader accepts at any time.
 fn revalidate(note: &SessionMessage) -> Bytes {
     match note {
-        SessionMessage::Touched(touched) => data_packet(packet_type::PING, 0, |writer| write_touched(touched, writer)),
-        SessionMessage::Revalidate { session, timeout } => data_packet(packet_type::REVALIDATE, -1, |writer| {
-            writer.long(*session);
-            writer.int(*timeout);
-        }),
-        SessionMessage::Revalidated { session, valid } => data_packet(packet_type::REVALIDATE, -1, |writer| {
-            writer.long(*session);
-            writer.bool(*valid);
-        }),
+        SessionMessage::Touched(touched) => {
+            data_packet(packet_type::PING, 0, |writer| write_touched(touched, writer))
+        }
+        SessionMessage::Revalidate { session, timeout } => {
+            data_packet(packet_type::REVALIDATE, -1, |writer| {
+                writer.long(*session);
+                writer.int(*timeout);
+            })
+        }
+        SessionMessage::Revalidated { session, valid } => {
+            data_packet(packet_type::REVALIDATE, -1, |writer| {
+                writer.long(*session);
+                writer.bool(*valid);
+            })
+        }
     }
 }
 

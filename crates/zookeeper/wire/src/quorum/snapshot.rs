@@ -1,11 +1,13 @@
-//! Finds the end of a snapshot on the wire. The length is not sent, so the stream is parsed incrementally.
+//! Finds the end of a snapshot on the wire. The length is not sent, so the stream is parsed
+//! incrementally.
 //!
 //! ```text
 //! │ count │ session: long, timeout: int │ … │ count │ key: long, ACL │ … │ path │ data │ key: long │ 60 bytes │ … │ "/" │ "BenWasHere" │
 //! └─────────────── sessions ────────────────┴─────────── ACLs ───────────┴──────────────── nodes ─────────────────┘ end    signature
 //! ```
 //!
-//! The body, including the end marker, is identical to the part of a snapshot file between its header and its first seal.
+//! The body, including the end marker, is identical to the part of a snapshot file between its
+//! header and its first seal.
 
 use crate::Malformed;
 use bytes::Bytes;
@@ -74,7 +76,13 @@ impl State {
 impl SnapshotEndFinder {
     /// Creates a scanner at the start of a snapshot. `limit` is [`crate::jute::length_limit`].
     pub fn new(limit: usize) -> SnapshotEndFinder {
-        SnapshotEndFinder { limit, state: State::SessionCount, skip: 0, field: Vec::new(), offset: 0 }
+        SnapshotEndFinder {
+            limit,
+            state: State::SessionCount,
+            skip: 0,
+            field: Vec::new(),
+            offset: 0,
+        }
     }
 
     /// Scans the next chunk. On error, the caller must close the connection.
@@ -159,7 +167,11 @@ impl SnapshotEndFinder {
 
     /// Builds an error at the offset just after the current field.
     fn error(&self, expected: &'static str, found: Option<i32>) -> Malformed {
-        Malformed { offset: self.offset as usize, expected: expected.into(), found: found.map(i64::from) }
+        Malformed {
+            offset: self.offset as usize,
+            expected: expected.into(),
+            found: found.map(i64::from),
+        }
     }
 }
 

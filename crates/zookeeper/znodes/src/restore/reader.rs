@@ -56,7 +56,9 @@ impl<'a> SnapshotFieldReader<'a> {
         let start = self.offset;
         match self.i32(expected)? {
             -1 => Ok(0),
-            count => u32::try_from(count).map_err(|_| SnapshotFieldReader::error_at(start, expected)),
+            count => {
+                u32::try_from(count).map_err(|_| SnapshotFieldReader::error_at(start, expected))
+            }
         }
     }
 
@@ -65,8 +67,12 @@ impl<'a> SnapshotFieldReader<'a> {
         let start = self.offset;
         let len = match self.i32(expected)? {
             -1 => return Ok(None),
-            len => usize::try_from(len)
-                .map_err(|_| SnapshotFieldReader::error_at(start, &format!("{expected}, found invalid length {len}")))?,
+            len => usize::try_from(len).map_err(|_| {
+                SnapshotFieldReader::error_at(
+                    start,
+                    &format!("{expected}, found invalid length {len}"),
+                )
+            })?,
         };
         let mut bytes = Vec::with_capacity(len.min(PREALLOC_BYTES_MAX));
         while bytes.len() < len {
@@ -83,7 +89,8 @@ impl<'a> SnapshotFieldReader<'a> {
     /// Reads a non-null string.
     pub(super) fn string(&mut self, expected: &str) -> Result<String, RestoreError> {
         let start = self.offset;
-        let bytes = self.buffer(expected)?.ok_or_else(|| SnapshotFieldReader::error_at(start, expected))?;
+        let bytes =
+            self.buffer(expected)?.ok_or_else(|| SnapshotFieldReader::error_at(start, expected))?;
         Ok(crate::text(&bytes))
     }
 

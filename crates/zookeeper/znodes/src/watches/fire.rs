@@ -67,23 +67,36 @@ impl SetWatches {
     }
 
     fn lists(&self) -> impl Iterator<Item = &Vec<String>> {
-        [&self.data, &self.exist, &self.child, &self.persistent, &self.persistent_recursive].into_iter()
+        [&self.data, &self.exist, &self.child, &self.persistent, &self.persistent_recursive]
+            .into_iter()
     }
 }
 
 impl<W: Ord + Copy> Watches<W> {
-    /// Fires the watches for `event`, and returns the notifications in send order. They carry the transaction's zxid. A watcher
-    /// that fails the ACL check `may_read` is not notified, but its watch is still consumed (CVE-2024-23944).
-    pub fn fire(&mut self, event: &Event, mut may_read: impl FnMut(W, &str, &[Acl]) -> bool) -> Vec<FiredWatch<W>> {
+    /// Fires the watches for `event`, and returns the notifications in send order. They carry the
+    /// transaction's zxid. A watcher that fails the ACL check `may_read` is not notified, but its
+    /// watch is still consumed (CVE-2024-23944).
+    pub fn fire(
+        &mut self,
+        event: &Event,
+        mut may_read: impl FnMut(W, &str, &[Acl]) -> bool,
+    ) -> Vec<FiredWatch<W>> {
         let Event::Node { path, kind, acl, parent_acl, .. } = event else { return Vec::new() };
         let mut fired = Vec::new();
-        let mut notify = |watchers: BTreeSet<W>, event: WatchEventKind, path: &Arc<str>, acl: &[Acl]| {
+        let mut notify = |watchers: BTreeSet<W>,
+                          event: WatchEventKind,
+                          path: &Arc<str>,
+                          acl: &[Acl]| {
             let readers = watchers.into_iter().filter(|&watcher| may_read(watcher, path, acl));
             fired.extend(readers.map(|watcher| FiredWatch { watcher, event, path: path.clone() }));
         };
         match kind {
-            NodeEventKind::DataChanged => notify(self.data.trigger(path), WatchEventKind::DataChanged, path, acl),
-            NodeEventKind::Created => notify(self.data.trigger(path), WatchEventKind::Created, path, acl),
+            NodeEventKind::DataChanged => {
+                notify(self.data.trigger(path), WatchEventKind::DataChanged, path, acl)
+            }
+            NodeEventKind::Created => {
+                notify(self.data.trigger(path), WatchEventKind::Created, path, acl)
+            }
             NodeEventKind::Deleted => {
                 let data_watchers = self.data.trigger(path);
                 let mut child_watchers = self.children.trigger(path);
@@ -104,17 +117,28 @@ impl<W: Ord + Copy> Watches<W> {
         fired
     }
 
-    /// Restores up to `limit` watches of a reconnected client, removing them from `pending` (Java: `DataTree.setWatches`).
+    /// Restores up to `limit` watches of a reconnected client, removing them from `pending` (Java:
+    /// `DataTree.setWatches`).
     ///
-    /// Returns the events that the client missed, which consume their watches. Send them immediately, before the reply, with zxid
-    /// −1. All other watches are registered again. A change between two batches is detected by the later batch, because it is
-    /// newer than the client's last seen zxid.
+    /// Returns the events that the client missed, which consume their watches. Send them
+    /// immediately, before the reply, with zxid −1. All other watches are registered again. A
+    /// change between two batches is detected by the later batch, because it is newer than the
+    /// client's last seen zxid.
     ///
-    /// A client whose identities `ids` may not read a node gets no event for it. Its watch is registered whether or not the node has
-    /// changed, or checkWatches would reveal the node's zxids.
-    pub fn restore(&mut self, tree: &Tree, watcher: W, ids: &[Id], pending: &mut SetWatches, limit: usize) -> Vec<FiredWatch<W>> {
+    /// A client whose identities `ids` may not read a node gets no event for it. Its watch is
+    /// registered whether or not the node has changed, or checkWatches would reveal the node's
+    /// zxids.
+    pub fn restore(
+        &mut self,
+        tree: &Tree,
+        watcher: W,
+        ids: &[Id],
+        pending: &mut SetWatches,
+        limit: usize,
+    ) -> Vec<FiredWatch<W>> {
         let mut fired = Vec::new();
-        let mut notify = |event, path: &str| fired.push(FiredWatch { watcher, event, path: path.into() });
+        let mut notify =
+            |event, path: &str| fired.push(FiredWatch { watcher, event, path: path.into() });
         let relative_zxid = pending.relative_zxid;
         let mut remaining = limit;
         let mut next = |paths: &mut Vec<String>| {
@@ -127,7 +151,9 @@ impl<W: Ord + Copy> Watches<W> {
         for path in next(&mut pending.data) {
             match stat(&path) {
                 Err(ErrorCode::NoNode) => notify(WatchEventKind::Deleted, &path),
-                Ok(stat) if stat.mzxid > relative_zxid => notify(WatchEventKind::DataChanged, &path),
+                Ok(stat) if stat.mzxid > relative_zxid => {
+                    notify(WatchEventKind::DataChanged, &path)
+                }
                 _ => self.watch_data(&path, watcher),
             }
         }
@@ -140,7 +166,9 @@ impl<W: Ord + Copy> Watches<W> {
         for path in next(&mut pending.child) {
             match stat(&path) {
                 Err(ErrorCode::NoNode) => notify(WatchEventKind::Deleted, &path),
-                Ok(stat) if stat.pzxid > relative_zxid => notify(WatchEventKind::ChildrenChanged, &path),
+                Ok(stat) if stat.pzxid > relative_zxid => {
+                    notify(WatchEventKind::ChildrenChanged, &path)
+                }
                 _ => self.watch_children(&path, watcher),
             }
         }

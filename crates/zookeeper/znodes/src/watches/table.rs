@@ -14,7 +14,8 @@ pub(super) enum WatchMode {
     PersistentRecursive = 4,
 }
 
-/// A set of modes. A watcher may watch one path in several modes, but is notified once per change (Java: `WatchStats`).
+/// A set of modes. A watcher may watch one path in several modes, but is notified once per change
+/// (Java: `WatchStats`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct WatchModes(u8);
 
@@ -44,7 +45,12 @@ pub(super) struct WatchTable<W: Ord + Copy> {
 
 impl<W: Ord + Copy> WatchTable<W> {
     pub(super) fn new() -> WatchTable<W> {
-        WatchTable { by_path: BTreeMap::new(), by_watcher: BTreeMap::new(), watches: 0, recursive: 0 }
+        WatchTable {
+            by_path: BTreeMap::new(),
+            by_watcher: BTreeMap::new(),
+            watches: 0,
+            recursive: 0,
+        }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -59,9 +65,14 @@ impl<W: Ord + Copy> WatchTable<W> {
         &self.by_watcher
     }
 
-    pub(super) fn by_path(&self, after: Option<&str>) -> impl Iterator<Item = (&Arc<str>, impl Iterator<Item = W> + '_)> + '_ {
+    pub(super) fn by_path(
+        &self,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = (&Arc<str>, impl Iterator<Item = W> + '_)> + '_ {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        self.by_path.range::<str, _>((from, Bound::Unbounded)).map(|(path, watchers)| (path, watchers.keys().copied()))
+        self.by_path
+            .range::<str, _>((from, Bound::Unbounded))
+            .map(|(path, watchers)| (path, watchers.keys().copied()))
     }
 
     pub(super) fn add(&mut self, path: &str, watcher: W, mode: WatchMode) {
@@ -69,7 +80,8 @@ impl<W: Ord + Copy> WatchTable<W> {
             Some((path, _)) => path.clone(),
             None => path.into(),
         };
-        let modes = self.by_path.entry(path.clone()).or_default().entry(watcher).or_insert(WatchModes(0));
+        let modes =
+            self.by_path.entry(path.clone()).or_default().entry(watcher).or_insert(WatchModes(0));
         if modes.0 == 0 {
             self.watches += 1;
             self.by_watcher.entry(watcher).or_default().insert(path);
@@ -95,7 +107,8 @@ impl<W: Ord + Copy> WatchTable<W> {
         let before = *modes;
         *modes = mode.map_or(WatchModes(0), |mode| before.without(mode));
         let after = *modes;
-        if before.has(WatchMode::PersistentRecursive) && !after.has(WatchMode::PersistentRecursive) {
+        if before.has(WatchMode::PersistentRecursive) && !after.has(WatchMode::PersistentRecursive)
+        {
             self.recursive -= 1;
         }
         if after.0 == 0 {
@@ -147,8 +160,8 @@ impl<W: Ord + Copy> WatchTable<W> {
         removed
     }
 
-    /// Returns the watchers of `path` and the recursive watchers of its ancestors, without duplicates. Consumes the standard
-    /// watches on `path` (Java: `WatchManager.triggerWatch`).
+    /// Returns the watchers of `path` and the recursive watchers of its ancestors, without
+    /// duplicates. Consumes the standard watches on `path` (Java: `WatchManager.triggerWatch`).
     pub(super) fn trigger(&mut self, path: &str) -> BTreeSet<W> {
         let mut triggered = BTreeSet::new();
         let mut consumed = BTreeSet::new();
@@ -168,8 +181,11 @@ impl<W: Ord + Copy> WatchTable<W> {
             let mut ancestor = crate::path::parent(path);
             while let Some(path) = ancestor {
                 let watchers = self.by_path.get(path).into_iter().flatten();
-                triggered
-                    .extend(watchers.filter(|(_, modes)| modes.has(WatchMode::PersistentRecursive)).map(|(&watcher, _)| watcher));
+                triggered.extend(
+                    watchers
+                        .filter(|(_, modes)| modes.has(WatchMode::PersistentRecursive))
+                        .map(|(&watcher, _)| watcher),
+                );
                 ancestor = crate::path::parent(path);
             }
         }

@@ -5,8 +5,8 @@ pub(crate) mod model;
 use consensus::{Instant, NodeId, Position, SessionMessage, StateMachine, WallTime};
 use core::time::Duration;
 use znodes::{
-    Acl, ClientWriteRequest, CreateMode, Event, Id, OpResponse, Permissions, Query, QueryOp, Response, Settings, Stat, Tree, Txn,
-    WriteOp,
+    Acl, ClientWriteRequest, CreateMode, Event, Id, OpResponse, Permissions, Query, QueryOp,
+    Response, Settings, Stat, Tree, Txn, WriteOp,
 };
 
 pub(crate) const ME: NodeId = NodeId(1);
@@ -100,7 +100,11 @@ impl Leader {
         responses
     }
 
-    pub(crate) fn on_session_note(&mut self, from: NodeId, note: SessionMessage) -> Option<SessionMessage> {
+    pub(crate) fn on_session_note(
+        &mut self,
+        from: NodeId,
+        note: SessionMessage,
+    ) -> Option<SessionMessage> {
         self.tree.on_session_message(self.now, from, note)
     }
 
@@ -118,7 +122,9 @@ impl Leader {
 
     pub(crate) fn data(&self, path: &str) -> String {
         match self.read_as(&[id("super", "")], QueryOp::GetData { path: path.into() }) {
-            Ok(OpResponse::Data { data, .. }) => String::from_utf8(data.unwrap_or_default().to_vec()).unwrap(),
+            Ok(OpResponse::Data { data, .. }) => {
+                String::from_utf8(data.unwrap_or_default().to_vec()).unwrap()
+            }
             other => panic!("{path}: {other:?}"),
         }
     }
@@ -160,7 +166,13 @@ pub(crate) fn create_as(path: &str, data: &str, mode: CreateMode) -> WriteOp {
         CreateMode::Ttl { .. } => 21,
         _ => 15,
     };
-    WriteOp::Create { path: path.into(), data: Some(data.to_owned().into()), acl: open_acl(), mode, op }
+    WriteOp::Create {
+        path: path.into(),
+        data: Some(data.to_owned().into()),
+        acl: open_acl(),
+        mode,
+        op,
+    }
 }
 
 pub(crate) fn create(path: &str, data: &str) -> WriteOp {

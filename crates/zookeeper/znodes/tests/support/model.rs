@@ -30,9 +30,12 @@ const ADMIN: i32 = 16;
 impl Model {
     pub(crate) fn new() -> Model {
         let mut model = Model::default();
-        for (path, allowed, aversion) in
-            [("/", 31, 0), ("/zookeeper", 31, 0), ("/zookeeper/quota", 31, 0), ("/zookeeper/config", 1, -1)]
-        {
+        for (path, allowed, aversion) in [
+            ("/", 31, 0),
+            ("/zookeeper", 31, 0),
+            ("/zookeeper/quota", 31, 0),
+            ("/zookeeper/config", 1, -1),
+        ] {
             let stat = Stat { aversion, ..Stat::default() };
             model.nodes.insert(path.into(), Node { allowed, stat, ..Node::default() });
         }
@@ -68,7 +71,9 @@ impl Model {
                                 }
                             };
                             return Ok(OpResponse::Multi(
-                                (0..ops.len()).map(|index| MultiOpResult::Failed { code: code(index) }).collect(),
+                                (0..ops.len())
+                                    .map(|index| MultiOpResult::Failed { code: code(index) })
+                                    .collect(),
                             ));
                         }
                     }
@@ -81,7 +86,8 @@ impl Model {
             }
             WriteOp::CloseSession => {
                 self.sessions.remove(&session);
-                let owned = self.nodes.iter().filter(|(_, node)| node.stat.ephemeral_owner == session);
+                let owned =
+                    self.nodes.iter().filter(|(_, node)| node.stat.ephemeral_owner == session);
                 for path in owned.map(|(path, _)| path.clone()).collect::<Vec<_>>() {
                     self.nodes.remove(&path);
                     self.parent(&path).stat.pzxid = zxid;
@@ -89,7 +95,9 @@ impl Model {
                 Ok(OpResponse::SessionClosed)
             }
             _ if !self.sessions.contains(&session) => Err(ErrorCode::SessionExpired),
-            WriteOp::Create { path, data, acl, mode, .. } => self.create(zxid, time, session, path, data.as_deref(), acl, *mode),
+            WriteOp::Create { path, data, acl, mode, .. } => {
+                self.create(zxid, time, session, path, data.as_deref(), acl, *mode)
+            }
             WriteOp::Delete { path, version } => {
                 let parent = self.nodes.get(parent(path)).ok_or(ErrorCode::NoNode)?;
                 check_acl(parent, DELETE)?;
@@ -149,7 +157,11 @@ impl Model {
             CreateMode::Container => (false, i64::MIN),
             CreateMode::Ttl { .. } => panic!("the model does not support TTL nodes"),
         };
-        let path = if sequential { format!("{path}{:010}", parent_node.creations) } else { path.to_string() };
+        let path = if sequential {
+            format!("{path}{:010}", parent_node.creations)
+        } else {
+            path.to_string()
+        };
         if self.nodes.contains_key(&path) {
             return Err(ErrorCode::NodeExists);
         }
@@ -160,9 +172,20 @@ impl Model {
         parent.creations += 1;
         parent.stat.pzxid = zxid;
         let ephemeral_owner = if owner == i64::MIN { 0 } else { owner };
-        let stat = Stat { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime: time, mtime: time, ephemeral_owner, ..Stat::default() };
+        let stat = Stat {
+            czxid: zxid,
+            mzxid: zxid,
+            pzxid: zxid,
+            ctime: time,
+            mtime: time,
+            ephemeral_owner,
+            ..Stat::default()
+        };
         let data = data.unwrap_or(&[]).to_vec();
-        self.nodes.insert(path.clone(), Node { data, allowed: acl[0].permissions.0, stat, creations: 0, owner });
+        self.nodes.insert(
+            path.clone(),
+            Node { data, allowed: acl[0].permissions.0, stat, creations: 0, owner },
+        );
         Ok(OpResponse::Created { stat: self.stat(&path).unwrap(), path })
     }
 
@@ -227,6 +250,8 @@ fn check_version(current: i32, expected: i32) -> Result<(), ErrorCode> {
 /// Bitwise reference implementation.
 fn crc32(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(u32::MAX, |crc, &byte| {
-        (0..8).fold(crc ^ u32::from(byte), |crc, _| if crc & 1 == 1 { crc >> 1 ^ 0xedb8_8320 } else { crc >> 1 })
+        (0..8).fold(crc ^ u32::from(byte), |crc, _| {
+            if crc & 1 == 1 { crc >> 1 ^ 0xedb8_8320 } else { crc >> 1 }
+        })
     })
 }

@@ -1,6 +1,7 @@
 //! A log that is read from memory, and written by a thread with group commit.
 //!
-//! Like `raft-node`'s WAL, the file is checksummed, preallocated with zeros, and synced with `fdatasync`. It is never compacted.
+//! Like `raft-node`'s WAL, the file is checksummed, preallocated with zeros, and synced with
+//! `fdatasync`. It is never compacted.
 
 use super::types::{Entry, LogId, Types, Vote};
 use openraft::storage::{IOFlushed, RaftLogStorage};
@@ -51,7 +52,9 @@ impl Log {
     }
 
     fn enqueue(&self, record: Record, callback: IOFlushed<Types>) -> io::Result<()> {
-        self.writer.send((record, callback)).map_err(|_| io::Error::other("the log's thread has failed"))
+        self.writer
+            .send((record, callback))
+            .map_err(|_| io::Error::other("the log's thread has failed"))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -62,12 +65,18 @@ impl Log {
 impl State {
     /// The number of entries below `index`.
     fn offset(&self, index: u64) -> usize {
-        self.entries.front().map_or(0, |first| index.saturating_sub(first.log_id.index) as usize).min(self.entries.len())
+        self.entries
+            .front()
+            .map_or(0, |first| index.saturating_sub(first.log_id.index) as usize)
+            .min(self.entries.len())
     }
 }
 
 impl RaftLogReader<Types> for Log {
-    async fn try_get_log_entries<R: RangeBounds<u64>>(&mut self, range: R) -> io::Result<Vec<Entry>> {
+    async fn try_get_log_entries<R: RangeBounds<u64>>(
+        &mut self,
+        range: R,
+    ) -> io::Result<Vec<Entry>> {
         let state = self.state();
         let start = match range.start_bound() {
             Bound::Included(&index) => index,
@@ -79,7 +88,11 @@ impl RaftLogReader<Types> for Log {
             Bound::Excluded(&index) => index,
             Bound::Unbounded => u64::MAX,
         };
-        Ok(state.entries.range(state.offset(start)..state.offset(end.max(start))).cloned().collect())
+        Ok(state
+            .entries
+            .range(state.offset(start)..state.offset(end.max(start)))
+            .cloned()
+            .collect())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -107,7 +120,11 @@ impl RaftLogStorage<Types> for Log {
         synced.await.map_err(io::Error::other)?
     }
 
-    async fn append<I: IntoIterator<Item = Entry>>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()> {
+    async fn append<I: IntoIterator<Item = Entry>>(
+        &mut self,
+        entries: I,
+        callback: IOFlushed<Types>,
+    ) -> io::Result<()> {
         let entries: Vec<Entry> = entries.into_iter().collect();
         self.state().entries.extend(entries.iter().cloned());
         self.enqueue(Record::Entries(entries), callback)
@@ -135,7 +152,8 @@ fn write_batches(file: &File, queue: &Receiver<(Record, IOFlushed<Types>)>) -> a
     let mut end = 0;
     let mut allocated = 0;
     while let Ok(first) = queue.recv() {
-        let (records, callbacks): (Vec<_>, Vec<_>) = std::iter::once(first).chain(queue.try_iter()).unzip();
+        let (records, callbacks): (Vec<_>, Vec<_>) =
+            std::iter::once(first).chain(queue.try_iter()).unzip();
         buffer.clear();
         postcard::to_io(&records, &mut buffer)?;
         buffer.extend(crc32c::crc32c(&buffer).to_le_bytes());
@@ -146,7 +164,9 @@ fn write_batches(file: &File, queue: &Receiver<(Record, IOFlushed<Types>)>) -> a
             allocated = end.next_multiple_of(PREALLOCATE_BYTES);
             let aligned = end.next_multiple_of(ZEROS.len() as u64);
             file.write_all_at(&ZEROS[..(aligned - end) as usize], end)?;
-            (aligned..allocated).step_by(ZEROS.len()).try_for_each(|offset| file.write_all_at(&ZEROS, offset))?;
+            (aligned..allocated)
+                .step_by(ZEROS.len())
+                .try_for_each(|offset| file.write_all_at(&ZEROS, offset))?;
         }
 
         file.sync_data()?;

@@ -46,13 +46,18 @@ impl RaftStateMachine<Types> for Machine {
         Ok((self.applied.last_log_id, self.applied.last_membership.clone()))
     }
 
-    async fn apply<S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin>(&mut self, mut entries: S) -> io::Result<()> {
+    async fn apply<S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin>(
+        &mut self,
+        mut entries: S,
+    ) -> io::Result<()> {
         while let Some((entry, responder)) = entries.try_next().await? {
             self.applied.last_log_id = Some(entry.log_id);
             match entry.payload {
                 EntryPayload::Blank => {}
                 EntryPayload::Normal(command) => self.slots.store(&command.0),
-                EntryPayload::Membership(members) => self.applied.last_membership = Membership::new(Some(entry.log_id), members),
+                EntryPayload::Membership(members) => {
+                    self.applied.last_membership = Membership::new(Some(entry.log_id), members)
+                }
             }
             if let Some(responder) = responder {
                 responder.send(());
@@ -62,7 +67,8 @@ impl RaftStateMachine<Types> for Machine {
     }
 
     async fn get_snapshot_builder(&mut self) -> CapturedSnapshot {
-        let snapshot = Snapshot { meta: self.applied.clone(), snapshot: self.slots.0.clone().into() };
+        let snapshot =
+            Snapshot { meta: self.applied.clone(), snapshot: self.slots.0.clone().into() };
         CapturedSnapshot { snapshot, store: self.store.clone() }
     }
 
@@ -89,9 +95,15 @@ impl RaftSnapshotBuilder<Types> for CapturedSnapshot {
 impl SnapshotStore {
     async fn save(&self, snapshot: Snapshot) -> io::Result<()> {
         let mut current = self.current.lock().await;
-        if current.as_ref().is_none_or(|current| current.meta.last_log_id < snapshot.meta.last_log_id) {
+        if current
+            .as_ref()
+            .is_none_or(|current| current.meta.last_log_id < snapshot.meta.last_log_id)
+        {
             let dir = self.dir.clone();
-            *current = Some(tokio::task::spawn_blocking(move || write(&dir, &snapshot).map(|()| snapshot)).await??);
+            *current = Some(
+                tokio::task::spawn_blocking(move || write(&dir, &snapshot).map(|()| snapshot))
+                    .await??,
+            );
         }
         Ok(())
     }
@@ -100,7 +112,9 @@ impl SnapshotStore {
 fn write(dir: &Path, Snapshot { meta, snapshot }: &Snapshot) -> io::Result<()> {
     let temporary = dir.join("snapshot.new");
     let mut file = File::create(&temporary)?;
-    file.write_all(&postcard::to_stdvec(&(meta, crc32c::crc32c(snapshot))).map_err(io::Error::other)?)?;
+    file.write_all(
+        &postcard::to_stdvec(&(meta, crc32c::crc32c(snapshot))).map_err(io::Error::other)?,
+    )?;
     file.write_all(snapshot)?;
     file.sync_data()?;
 

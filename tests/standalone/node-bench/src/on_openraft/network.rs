@@ -1,7 +1,7 @@
 //! Length-prefixed postcard messages over TCP with `TCP_NODELAY`.
 //!
-//! Appends are pipelined on persistent connections, and messages that are ready together share one write. A vote or a snapshot has
-//! its own connection.
+//! Appends are pipelined on persistent connections, and messages that are ready together share one
+//! write. A vote or a snapshot has its own connection.
 
 use super::machine::Raft;
 use super::types::{Snapshot, SnapshotMeta, Types, Vote};
@@ -12,7 +12,10 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{SinkExt, Stream, StreamExt};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
-use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendResult, VoteRequest, VoteResponse};
+use openraft::raft::{
+    AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendResult, VoteRequest,
+    VoteResponse,
+};
 use openraft::{AnyError, BasicNode, RaftNetworkFactory, RaftNetworkV2};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -71,14 +74,20 @@ async fn serve(socket: TcpStream, raft: Raft) -> Result<()> {
     match reader.receive().await? {
         Request::Vote(request) => writer.send(&[raft.vote(request).await?]).await,
         Request::Snapshot(vote, meta, snapshot) => {
-            writer.send(&[raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await?]).await
+            writer
+                .send(&[raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await?])
+                .await
         }
         Request::Appends => {
-            let requests = stream::unfold(reader, |mut reader| async { Some((reader.receive().await.ok()?, reader)) });
+            let requests = stream::unfold(reader, |mut reader| async {
+                Some((reader.receive().await.ok()?, reader))
+            });
             let mut batches = pin!(raft.stream_append(requests).ready_chunks(BATCH_MAX));
             while let Some(batch) = batches.next().await {
-                let responses: Vec<StreamAppendResult<Types>> =
-                    batch.into_iter().map(|result| Ok(result?.map_err(Into::into))).collect::<Result<_>>()?;
+                let responses: Vec<StreamAppendResult<Types>> = batch
+                    .into_iter()
+                    .map(|result| Ok(result?.map_err(Into::into)))
+                    .collect::<Result<_>>()?;
                 writer.send(&responses).await?;
             }
             Ok(())
@@ -111,7 +120,8 @@ impl RaftNetworkV2<Types> for Peer {
                 None => self.connect(Request::Appends).await.map_err(unreachable)?,
             };
             let batches = input.ready_chunks(BATCH_MAX).fuse();
-            let pipeline = Pipeline { peer: self, batches, reader, writer, in_flight: 0, was_rejected: false };
+            let pipeline =
+                Pipeline { peer: self, batches, reader, writer, in_flight: 0, was_rejected: false };
             Ok(stream::try_unfold(pipeline, Pipeline::next_response).boxed())
         })
     }
@@ -121,11 +131,16 @@ impl RaftNetworkV2<Types> for Peer {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> RpcResult<AppendResult<Types>> {
-        let mut responses: Vec<_> = self.stream_append(stream::iter([request]), option).await?.collect().await;
+        let mut responses: Vec<_> =
+            self.stream_append(stream::iter([request]), option).await?.collect().await;
         responses.remove(0)
     }
 
-    async fn vote(&mut self, request: VoteRequest<Types>, _: RPCOption) -> RpcResult<VoteResponse<Types>> {
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        _: RPCOption,
+    ) -> RpcResult<VoteResponse<Types>> {
         Ok(self.call(Request::Vote(request)).await.map_err(unreachable)?)
     }
 
@@ -204,7 +219,10 @@ fn split(socket: TcpStream) -> Result<(Reader, Writer)> {
     let (input, output) = socket.into_split();
     let mut writer = FramedWrite::new(output, LengthDelimitedCodec::new());
     writer.set_backpressure_boundary(BUFFER_BYTES);
-    Ok((Reader(FramedRead::with_capacity(input, LengthDelimitedCodec::new(), BUFFER_BYTES)), Writer(writer)))
+    Ok((
+        Reader(FramedRead::with_capacity(input, LengthDelimitedCodec::new(), BUFFER_BYTES)),
+        Writer(writer),
+    ))
 }
 
 fn unreachable(error: anyhow::Error) -> Unreachable<Types> {

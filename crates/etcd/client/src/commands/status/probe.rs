@@ -18,20 +18,31 @@ pub(super) struct Probe {
     pub(super) started: Instant,
     pub(super) session: Option<Session>,
     pub(super) status: anyhow::Result<StatusResponse>,
-    /// `/quorate/status`, or null. Unlike the Status RPC it needs no token, which only a voter with a quorum can issue.
+    /// `/quorate/status`, or null. Unlike the Status RPC it needs no token, which only a voter with
+    /// a quorum can issue.
     report: Value,
     /// `/metrics` of a Go member, or empty.
     metrics: String,
 }
 
 impl Probe {
-    pub(super) async fn run(ctx: &Context, client: &Client, endpoint: &Endpoint, timeout: Duration) -> Probe {
+    pub(super) async fn run(
+        ctx: &Context,
+        client: &Client,
+        endpoint: &Endpoint,
+        timeout: Duration,
+    ) -> Probe {
         let started = Instant::now();
-        let (result, report) = tokio::join!(client.probe(endpoint, timeout), endpoint.get_json("/quorate/status", timeout));
+        let (result, report) = tokio::join!(
+            client.probe(endpoint, timeout),
+            endpoint.get_json("/quorate/status", timeout)
+        );
         let report = report.unwrap_or_default();
         let (session, status) = match result {
             Ok((session, status)) => (Some(session), Ok(status)),
-            Err(error) if report["not_ready"].is_string() => (None, public_status(&report).ok_or(error)),
+            Err(error) if report["not_ready"].is_string() => {
+                (None, public_status(&report).ok_or(error))
+            }
             Err(error) => (None, Err(error)),
         };
         let mut metrics = String::new();
@@ -39,7 +50,8 @@ impl Probe {
             && report.is_null()
             && let Ok(tls) = http_connector(&ctx.connection.tls)
         {
-            metrics = StatusClient::new(tls).metrics(&endpoint.url, timeout).await.unwrap_or_default();
+            metrics =
+                StatusClient::new(tls).metrics(&endpoint.url, timeout).await.unwrap_or_default();
         }
         Probe { endpoint: endpoint.clone(), started, session, status, report, metrics }
     }
@@ -48,8 +60,10 @@ impl Probe {
     pub(super) fn is_usable(&self) -> bool {
         let Err(error) = &self.status else { return true };
         let reason = format!("{error:#}");
-        let rejections = [KnownError::UserEmpty, KnownError::AuthFailed, KnownError::InvalidAuthToken];
-        public_status(&self.report).is_some() && !rejections.iter().any(|error| reason.contains(error.text()))
+        let rejections =
+            [KnownError::UserEmpty, KnownError::AuthFailed, KnownError::InvalidAuthToken];
+        public_status(&self.report).is_some()
+            && !rejections.iter().any(|error| reason.contains(error.text()))
     }
 
     pub(super) fn row(&self) -> EndpointRow {
@@ -72,11 +86,21 @@ impl Probe {
         };
         let facts = facts.unwrap_or_else(|| {
             let peers = members.iter().filter(|peer| peer.id != id);
-            MemberFacts { links: peers.filter_map(|peer| self.link(&id, &peer.id)).collect(), ..self.basic_facts(&status) }
+            MemberFacts {
+                links: peers.filter_map(|peer| self.link(&id, &peer.id)).collect(),
+                ..self.basic_facts(&status)
+            }
         });
         let version = Some(version);
         let facts = Some(facts);
-        Some(Member { id, is_voter: !status.is_learner, contact: Contact::Responded, version, facts, ..Member::default() })
+        Some(Member {
+            id,
+            is_voter: !status.is_learner,
+            contact: Contact::Responded,
+            version,
+            facts,
+            ..Member::default()
+        })
     }
 
     fn basic_facts(&self, status: &StatusResponse) -> MemberFacts {
@@ -88,7 +112,8 @@ impl Probe {
             alarms: status.errors.iter().filter_map(|error| alarm(error)).collect(),
             size_bytes: bytes(status.db_size),
             // The Status RPC has the quota since etcd 3.6.
-            quota_bytes: bytes(status.db_size_quota).or_else(|| bytes(self.metric("etcd_server_quota_backend_bytes")? as i64)),
+            quota_bytes: bytes(status.db_size_quota)
+                .or_else(|| bytes(self.metric("etcd_server_quota_backend_bytes")? as i64)),
             ..MemberFacts::default()
         }
     }
@@ -96,7 +121,8 @@ impl Probe {
     fn link(&self, id: &str, peer: &str) -> Option<LinkFacts> {
         // Only Go etcd has the first metric. It omits the second for a peer that never connected.
         self.metric("go_goroutines")?;
-        let active = self.metric(&format!(r#"etcd_network_active_peers{{Local="{id}",Remote="{peer}"}}"#));
+        let active =
+            self.metric(&format!(r#"etcd_network_active_peers{{Local="{id}",Remote="{peer}"}}"#));
         // A frozen peer still counts as active, so the metric can only prove that a link is down.
         if active.is_some_and(|count| count > 0.0) {
             return None;
@@ -105,7 +131,9 @@ impl Probe {
     }
 
     fn metric(&self, series: &str) -> Option<f64> {
-        self.metrics.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
+        self.metrics
+            .lines()
+            .find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
     }
 }
 
@@ -114,7 +142,11 @@ fn public_status(report: &Value) -> Option<StatusResponse> {
     let id = |field: &str| u64::from_str_radix(report[field].as_str()?, 16).ok();
     let raft_term = report["term"].as_u64()?;
     Some(StatusResponse {
-        header: Some(ResponseHeader { member_id: id("id")?, raft_term, ..ResponseHeader::default() }),
+        header: Some(ResponseHeader {
+            member_id: id("id")?,
+            raft_term,
+            ..ResponseHeader::default()
+        }),
         leader: id("leader").unwrap_or(0),
         raft_term,
         raft_index: report["commit"].as_u64()?,
@@ -125,7 +157,8 @@ fn public_status(report: &Value) -> Option<StatusResponse> {
     })
 }
 
-/// Parses etcd's `memberID:1 alarm:NOSPACE`. The Alarm RPC would need a quorum, and would append to the log.
+/// Parses etcd's `memberID:1 alarm:NOSPACE`. The Alarm RPC would need a quorum, and would append to
+/// the log.
 fn alarm(error: &str) -> Option<Alarm> {
     let field = |name: &str| error.split_whitespace().find_map(|word| word.strip_prefix(name));
     let member: u64 = field("memberID:").map_or(Ok(0), str::parse).ok()?;

@@ -15,9 +15,13 @@ fn keys(method: &str, public: Option<&[u8]>, private: Option<&[u8]>) -> Result<J
 #[test]
 fn public_key_verifies_but_cannot_sign() {
     let rsa = |method: &'static str| (method, RSA, RSA_PUBLIC);
-    let others: [(&str, &[u8], &[u8]); 2] =
-        [("ES256", EC, include_bytes!("keys/ec.pub")), ("EdDSA", ED, include_bytes!("keys/ed.pub"))];
-    for (method, private, public) in ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"].map(rsa).into_iter().chain(others) {
+    let others: [(&str, &[u8], &[u8]); 2] = [
+        ("ES256", EC, include_bytes!("keys/ec.pub")),
+        ("EdDSA", ED, include_bytes!("keys/ed.pub")),
+    ];
+    for (method, private, public) in
+        ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"].map(rsa).into_iter().chain(others)
+    {
         let signer = keys(method, Some(public), Some(private)).unwrap();
         let token = signer.token("alice", 7, "").unwrap();
         let verifier = keys(method, Some(public), None).unwrap();
@@ -35,7 +39,8 @@ fn public_key_verifies_but_cannot_sign() {
 /// `keys/tokens.txt` has a line for each method, with a token that PyJWT signed.
 #[test]
 fn agrees_with_another_implementation_on_every_method() {
-    let lines: Vec<_> = include_str!("keys/tokens.txt").lines().filter_map(|line| line.split_once(' ')).collect();
+    let lines: Vec<_> =
+        include_str!("keys/tokens.txt").lines().filter_map(|line| line.split_once(' ')).collect();
     assert_eq!(lines.len(), 13);
     for (method, token) in lines {
         let private: &[u8] = match method {
@@ -56,7 +61,11 @@ fn agrees_with_another_implementation_on_every_method() {
             let ours = keys.keys.sign(message).unwrap();
             assert!(keys.keys.verifies(message, &ours), "{method}");
             assert_eq!(ours.len(), signature.len(), "{method}");
-            assert_eq!(ours == signature, !method.starts_with("PS") && !method.starts_with("ES"), "{method}");
+            assert_eq!(
+                ours == signature,
+                !method.starts_with("PS") && !method.starts_with("ES"),
+                "{method}"
+            );
         }
         let zeros = vec![0; signature.len()];
         let longer = [&signature[..], &[0]].concat();
@@ -69,7 +78,10 @@ fn agrees_with_another_implementation_on_every_method() {
 
 #[test]
 fn accepts_pkcs8_keys_and_certificates() {
-    let token = keys("RS256", None, Some(include_bytes!("keys/rsa.pkcs8"))).unwrap().token("alice", 7, "").unwrap();
+    let token = keys("RS256", None, Some(include_bytes!("keys/rsa.pkcs8")))
+        .unwrap()
+        .token("alice", 7, "")
+        .unwrap();
     let verifier = keys("RS256", Some(include_bytes!("keys/rsa.crt")), None).unwrap();
     assert_eq!(verifier.user_of(&token), Some(("alice".into(), 7)));
 }
@@ -79,7 +91,10 @@ fn hmac_secret_is_used_verbatim() {
     for method in ["HS256", "HS384", "HS512"] {
         let signer = keys(method, None, Some(b"secret")).unwrap();
         let token = signer.token("bob", 1, "").unwrap();
-        assert_eq!(keys(method, None, Some(b"secret")).unwrap().user_of(&token), Some(("bob".into(), 1)));
+        assert_eq!(
+            keys(method, None, Some(b"secret")).unwrap().user_of(&token),
+            Some(("bob".into(), 1))
+        );
         assert_eq!(keys(method, None, Some(b"secret\n")).unwrap().user_of(&token), None);
     }
 }
@@ -95,7 +110,11 @@ fn claims_of_the_wrong_type_are_rejected() {
     assert!(parses(header, &format!("{{{user}}}")));
     for name in ["exp", "iat", "nbf"] {
         for value in ["1", "null", "\"1\"", "true", "[]", "{}"] {
-            assert_eq!(parses(header, &format!("{{{user},\"{name}\":{value}}}")), value == "1", "{name}: {value}");
+            assert_eq!(
+                parses(header, &format!("{{{user},\"{name}\":{value}}}")),
+                value == "1",
+                "{name}: {value}"
+            );
         }
     }
     assert!(!parses(header, r#"[1,1,1,1,"root"]"#));
@@ -115,16 +134,34 @@ fn exp_and_nbf_bound_token_validity() {
 
 #[test]
 fn errors_identify_the_invalid_key() {
-    let error = |method: &str, public: Option<&[u8]>, private: Option<&[u8]>| keys(method, public, private).unwrap_err();
+    let error = |method: &str, public: Option<&[u8]>, private: Option<&[u8]>| {
+        keys(method, public, private).unwrap_err()
+    };
     assert!(error("ES128", None, Some(EC)).contains("unsupported sign-method \"ES128\""));
-    assert!(error("ES512", None, Some(EC)).contains("the priv-key file contains no PEM key for ES512"));
+    assert!(
+        error("ES512", None, Some(EC)).contains("the priv-key file contains no PEM key for ES512")
+    );
     assert_eq!(error("RS256", None, None), "jwt requires priv-key or pub-key=FILE");
     assert_eq!(error("HS256", Some(RSA_PUBLIC), None), "jwt requires priv-key=FILE");
-    assert!(error("ES256", None, Some(include_bytes!("keys/ec-mismatched.key"))).contains("no PEM key for ES256"));
-    assert!(error("ES256", None, Some(RSA)).contains("the priv-key file contains no PEM key for ES256"));
-    assert!(error("RS256", Some(include_bytes!("keys/ec.pub")), None).contains("the pub-key file contains no PEM key for RS256"));
-    assert!(error("ES256", Some(b"-----BEGIN PUBLIC KEY-----\nMAA=\n-----END PUBLIC KEY-----"), None).contains("pub-key"));
-    assert_eq!(error("ES256", Some(&unrelated_certificate()), Some(EC)), "pub-key does not match priv-key");
+    assert!(
+        error("ES256", None, Some(include_bytes!("keys/ec-mismatched.key")))
+            .contains("no PEM key for ES256")
+    );
+    assert!(
+        error("ES256", None, Some(RSA)).contains("the priv-key file contains no PEM key for ES256")
+    );
+    assert!(
+        error("RS256", Some(include_bytes!("keys/ec.pub")), None)
+            .contains("the pub-key file contains no PEM key for RS256")
+    );
+    assert!(
+        error("ES256", Some(b"-----BEGIN PUBLIC KEY-----\nMAA=\n-----END PUBLIC KEY-----"), None)
+            .contains("pub-key")
+    );
+    assert_eq!(
+        error("ES256", Some(&unrelated_certificate()), Some(EC)),
+        "pub-key does not match priv-key"
+    );
 }
 
 /// A certificate with an unrelated P-256 key.

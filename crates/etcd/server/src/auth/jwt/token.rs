@@ -29,15 +29,23 @@ pub(super) struct Header {
 
 impl ParsedClaims {
     pub(super) fn is_valid_at(&self, now: f64) -> bool {
-        self.exp.is_none_or(|expiry| now <= expiry) && [self.iat, self.nbf].into_iter().flatten().all(|start| start <= now)
+        self.exp.is_none_or(|expiry| now <= expiry)
+            && [self.iat, self.nbf].into_iter().flatten().all(|start| start <= now)
     }
 }
 
-/// Returns the claims if the token uses `algorithm`, and `verify` accepts its message and signature.
-pub(super) fn parse(token: &str, algorithm: &str, verify: impl FnOnce(&[u8], &[u8]) -> bool) -> Option<ParsedClaims> {
+/// Returns the claims if the token uses `algorithm`, and `verify` accepts its message and
+/// signature.
+pub(super) fn parse(
+    token: &str,
+    algorithm: &str,
+    verify: impl FnOnce(&[u8], &[u8]) -> bool,
+) -> Option<ParsedClaims> {
     let (message, signature) = token.rsplit_once('.')?;
     let (header, claims) = message.split_once('.')?;
-    if decode::<Header>(header)?.alg != algorithm || !verify(message.as_bytes(), &URL_SAFE_NO_PAD.decode(signature).ok()?) {
+    if decode::<Header>(header)?.alg != algorithm
+        || !verify(message.as_bytes(), &URL_SAFE_NO_PAD.decode(signature).ok()?)
+    {
         return None;
     }
     decode(claims)
@@ -45,7 +53,10 @@ pub(super) fn parse(token: &str, algorithm: &str, verify: impl FnOnce(&[u8], &[u
 
 fn decode<T: DeserializeOwned>(part: &str) -> Option<T> {
     // serde would also fill a struct from an array.
-    let json = URL_SAFE_NO_PAD.decode(part).ok().filter(|json| json.trim_ascii_start().starts_with(b"{"))?;
+    let json = URL_SAFE_NO_PAD
+        .decode(part)
+        .ok()
+        .filter(|json| json.trim_ascii_start().starts_with(b"{"))?;
     serde_json::from_slice(&json).ok()
 }
 

@@ -1,7 +1,8 @@
 //! Groups concurrent lease renewals into batches.
 //!
-//! A renewal never joins a batch that has been sent, so leadership is always confirmed after the renewal arrived. Renewals collect
-//! while the previous batch is in flight, but only briefly: neither a hung connection nor a distant leader blocks the next batch.
+//! A renewal never joins a batch that has been sent, so leadership is always confirmed after the
+//! renewal arrived. Renewals collect while the previous batch is in flight, but only briefly:
+//! neither a hung connection nor a distant leader blocks the next batch.
 
 use crate::peer::lease::BATCH_LEASES_MAX;
 use consensus::RoundPacer;
@@ -18,7 +19,8 @@ use tokio::time::{sleep, timeout};
 const QUEUED_MAX: usize = 4 * BATCH_LEASES_MAX;
 /// A batch in flight delays the next by at most its timeout divided by this number.
 const DELAYS_PER_TIMEOUT: u32 = 64;
-/// Minimum of that delay for each renewal in the batch, so that a busy member sends few and large batches.
+/// Minimum of that delay for each renewal in the batch, so that a busy member sends few and large
+/// batches.
 const DELAY_PER_RENEWAL: Duration = Duration::from_micros(200);
 /// Minimum pause between batches: the resolution of timers.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
@@ -39,7 +41,10 @@ pub(super) struct RenewalBatcher {
 
 impl RenewalBatcher {
     /// `send` renews a batch of lease ids, and returns their TTLs in order.
-    pub(super) fn start<F>(batch_timeout: Duration, send: impl Fn(Vec<i64>) -> F + Send + 'static) -> RenewalBatcher
+    pub(super) fn start<F>(
+        batch_timeout: Duration,
+        send: impl Fn(Vec<i64>) -> F + Send + 'static,
+    ) -> RenewalBatcher
     where
         F: Future<Output = Option<Vec<i64>>> + Send + 'static,
     {
@@ -88,11 +93,16 @@ async fn send_batches<F>(
         pacer.retain(|task| !task.is_finished());
         pacer.start(started, in_flight.abort_handle());
         let delay = pacer.next_start().since(started).max(DELAY_PER_RENEWAL * count as u32);
-        let is_complete = timeout(delay.min(batch_timeout / DELAYS_PER_TIMEOUT), in_flight).await.is_ok();
+        let is_complete =
+            timeout(delay.min(batch_timeout / DELAYS_PER_TIMEOUT), in_flight).await.is_ok();
 
-        // A batch costs as much CPU time as dozens of its renewals. The slower batches are, the more renewals should share one.
+        // A batch costs as much CPU time as dozens of its renewals. The slower batches are, the
+        // more renewals should share one.
         let pause = (2 * clock.now().since(started)).min(PAUSE_MAX);
-        if is_complete && (PAUSE_RENEWALS_MIN..BATCH_LEASES_MAX).contains(&count) && pause >= PAUSE_MIN {
+        if is_complete
+            && (PAUSE_RENEWALS_MIN..BATCH_LEASES_MAX).contains(&count)
+            && pause >= PAUSE_MIN
+        {
             sleep(pause).await;
         }
         is_busy.store(false, Ordering::Relaxed);
@@ -122,7 +132,10 @@ mod tests {
         let (ids, ttls_tx) = batches.recv().await.unwrap();
         assert_eq!(ids, [1, 2]);
         ttls_tx.send(vec![10, 20]).unwrap();
-        assert_eq!((again.await.unwrap(), other.await.unwrap(), first.is_finished()), (Some(10), Some(20), false));
+        assert_eq!(
+            (again.await.unwrap(), other.await.unwrap(), first.is_finished()),
+            (Some(10), Some(20), false)
+        );
         drop(hung);
         assert_eq!(first.await.unwrap(), None);
     }

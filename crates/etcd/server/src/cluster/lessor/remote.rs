@@ -1,7 +1,9 @@
-//! Sends a follower's batches of renewals to the leader, and confirms them with a local read ([`etcd_member::RenewedBatch`]).
+//! Sends a follower's batches of renewals to the leader, and confirms them with a local read
+//! ([`etcd_member::RenewedBatch`]).
 //!
-//! That read waits for this member's state machine, and a lagging member must not cost its clients their leases. If the read is
-//! late, the leader is therefore asked to confirm the batch itself, and the first result counts.
+//! That read waits for this member's state machine, and a lagging member must not cost its clients
+//! their leases. If the read is late, the leader is therefore asked to confirm the batch itself,
+//! and the first result counts.
 
 use crate::peer::lease::{self, BatchError, BatchReply, ConfirmedBy};
 use crate::peer::{Peer, Transport};
@@ -16,7 +18,8 @@ use tokio::time::{Instant, sleep};
 
 /// Minimum time to wait for the local read after the leader's reply.
 const READ_GRACE_MIN: Duration = Duration::from_millis(5);
-/// Time for which the leader confirms all batches after a local read was late, unless that read still finishes first.
+/// Time for which the leader confirms all batches after a local read was late, unless that read
+/// still finishes first.
 const LEADER_CONFIRMS_PERIOD: Duration = Duration::from_secs(5);
 
 /// Renews batches at another member.
@@ -44,13 +47,16 @@ impl RemoteRenewer {
         // The first poll queues the read, which then runs beside the request.
         let mut read = pin!(maybe_done(self.read_granted_ttls(ids)));
         read.as_mut().now_or_never();
-        let batch = match lease::renew_batch(&self.transport.shared, &leader, ids, ConfirmedBy::Follower).await? {
-            BatchReply::Unconfirmed(batch) => batch,
-            BatchReply::Confirmed(ttls) => {
-                self.suspend_local_reads();
-                return Ok(ttls);
-            }
-        };
+        let batch =
+            match lease::renew_batch(&self.transport.shared, &leader, ids, ConfirmedBy::Follower)
+                .await?
+            {
+                BatchReply::Unconfirmed(batch) => batch,
+                BatchReply::Confirmed(ttls) => {
+                    self.suspend_local_reads();
+                    return Ok(ttls);
+                }
+            };
 
         let confirmed_here = async {
             read.as_mut().await;
@@ -86,7 +92,9 @@ impl RemoteRenewer {
 
     async fn read_granted_ttls(&self, ids: &[i64]) -> Option<(Position, Vec<Option<i64>>)> {
         match self.handle.outcome(Operation::Read(Query::LeaseTtls(ids.to_vec()))).await {
-            Ok(RequestOutcome::Read(position, Ok(KeyspaceResponse::LeaseTtls(ttls)))) => Some((position, ttls)),
+            Ok(RequestOutcome::Read(position, Ok(KeyspaceResponse::LeaseTtls(ttls)))) => {
+                Some((position, ttls))
+            }
             _ => None,
         }
     }

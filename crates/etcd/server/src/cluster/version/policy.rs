@@ -1,8 +1,9 @@
 //! The rules for changing the cluster version.
 //!
-//! As in etcd, the leader raises the cluster version to the lowest version that the members report on their peer ports. A Go
-//! member reports its release. A Quorate member supports several cluster versions, and reports the one that the operator has
-//! agreed to: its *offer*. No leader, Go or Quorate, therefore prevents a rollback on its own.
+//! As in etcd, the leader raises the cluster version to the lowest version that the members report
+//! on their peer ports. A Go member reports its release. A Quorate member supports several cluster
+//! versions, and reports the one that the operator has agreed to: its *offer*. No leader, Go or
+//! Quorate, therefore prevents a rollback on its own.
 
 use etcd_wire::error::KnownError;
 use etcd_wire::json::Versions;
@@ -42,17 +43,22 @@ pub(super) struct PeerVersion {
     pub(super) offer: Version,
     /// The highest cluster version that the peer supports.
     pub(super) max: Version,
-    /// Whether the offer is simply the peer's release, as with Go etcd and earlier releases of Quorate.
+    /// Whether the offer is simply the peer's release, as with Go etcd and earlier releases of
+    /// Quorate.
     pub(super) is_fixed: bool,
     pub(super) has_cluster_version: bool,
     is_new: bool,
 }
 
 impl PeerVersion {
-    pub(super) fn parse(Versions { server, cluster, quorate, .. }: Versions) -> Option<PeerVersion> {
+    pub(super) fn parse(
+        Versions { server, cluster, quorate, .. }: Versions,
+    ) -> Option<PeerVersion> {
         Some(PeerVersion {
             offer: Version::parse_cluster(&server)?,
-            max: Version::parse_cluster(quorate.as_ref().map_or(&server, |support| &support.max_cluster))?,
+            max: Version::parse_cluster(
+                quorate.as_ref().map_or(&server, |support| &support.max_cluster),
+            )?,
             is_fixed: quorate.is_none(),
             has_cluster_version: Version::parse(&cluster).is_some(),
             is_new: quorate.is_some_and(|support| support.is_new),
@@ -93,8 +99,10 @@ impl VersionState {
 impl VersionPolicy {
     /// The version that this member reports to its peers.
     pub(super) fn offer(self, state: VersionState) -> Version {
-        // Until its snapshot arrives, a joining member does not know whether the cluster is still at 3.5.
-        let initial = if self.is_joining && state.cluster.is_none() { Version::V3_5 } else { Version::V3_6 };
+        // Until its snapshot arrives, a joining member does not know whether the cluster is still
+        // at 3.5.
+        let initial =
+            if self.is_joining && state.cluster.is_none() { Version::V3_5 } else { Version::V3_6 };
         let Some(cluster) = state.negotiated() else { return self.target.unwrap_or(initial) };
         let floor = match state.downgrade {
             Downgrade::None => Version::V3_5,
@@ -106,8 +114,13 @@ impl VersionPolicy {
         cluster.max(floor).max(self.target.unwrap_or(cluster)).min(MAX_CLUSTER)
     }
 
-    /// The cluster version that the leader must propose, if any. A peer is `None` if it did not respond.
-    pub(super) fn next_version(self, state: VersionState, peers: &[Option<PeerVersion>]) -> Option<Version> {
+    /// The cluster version that the leader must propose, if any. A peer is `None` if it did not
+    /// respond.
+    pub(super) fn next_version(
+        self,
+        state: VersionState,
+        peers: &[Option<PeerVersion>],
+    ) -> Option<Version> {
         if let Downgrade::Enabled(target) = state.downgrade {
             return state.can_lower_to(target).then_some(target);
         }
@@ -128,7 +141,11 @@ impl VersionPolicy {
     }
 
     /// Whether a downgrade is enabled and no member is newer than its target.
-    pub(super) fn is_downgrade_complete(self, state: VersionState, peers: &[Option<PeerVersion>]) -> bool {
+    pub(super) fn is_downgrade_complete(
+        self,
+        state: VersionState,
+        peers: &[Option<PeerVersion>],
+    ) -> bool {
         matches!(state.downgrade, Downgrade::Enabled(target)
             if self.offer(state) == target && peers.iter().all(|peer| peer.is_some_and(|peer| peer.offer <= target)))
     }
@@ -143,10 +160,14 @@ mod tests {
     const GO_3_6: &str = r#"{"etcdserver":"3.6.14","etcdcluster":"3.6.0","storage":"3.6.0"}"#;
     const GO_3_7: &str = r#"{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}"#;
     const UNREACHABLE: &str = "";
-    const RESTARTED: VersionPolicy = VersionPolicy { target: None, is_new: false, is_joining: false };
+    const RESTARTED: VersionPolicy =
+        VersionPolicy { target: None, is_new: false, is_joining: false };
 
     fn peers(responses: &[&str]) -> Vec<Option<PeerVersion>> {
-        responses.iter().map(|response| PeerVersion::parse(serde_json::from_str(response).ok()?)).collect()
+        responses
+            .iter()
+            .map(|response| PeerVersion::parse(serde_json::from_str(response).ok()?))
+            .collect()
     }
 
     fn state(cluster: &str, downgrade: Downgrade) -> VersionState {
@@ -183,14 +204,19 @@ mod tests {
             (RESTARTED, "3.5", ended, &[], ""),
         ] {
             let next = policy.next_version(state(cluster, downgrade), &peers(responses));
-            assert_eq!(next, Version::parse_cluster(expected), "{policy:?} {cluster} {downgrade:?} {responses:?}");
+            assert_eq!(
+                next,
+                Version::parse_cluster(expected),
+                "{policy:?} {cluster} {downgrade:?} {responses:?}"
+            );
         }
     }
 
     #[test]
     fn joining_member_offers_no_upgrade_before_it_knows_the_version() {
         let joining = VersionPolicy { is_new: true, is_joining: true, ..RESTARTED };
-        let offers = ["", "3.5", "3.6"].map(|cluster| joining.offer(state(cluster, Downgrade::None)));
+        let offers =
+            ["", "3.5", "3.6"].map(|cluster| joining.offer(state(cluster, Downgrade::None)));
         assert_eq!(offers, [Version::V3_5, Version::V3_5, Version::V3_6]);
     }
 
@@ -204,7 +230,11 @@ mod tests {
             ("3.5", Version::V3_5, GO_3_5, false),
         ] {
             let state = state(cluster, Downgrade::Enabled(target));
-            assert_eq!(RESTARTED.is_downgrade_complete(state, &peers(&[peer])), expected, "{state:?} {peer}");
+            assert_eq!(
+                RESTARTED.is_downgrade_complete(state, &peers(&[peer])),
+                expected,
+                "{state:?} {peer}"
+            );
         }
     }
 }

@@ -18,40 +18,67 @@ enum GateSupport {
 /// Each gate, with the gate that sets its whole stage.
 const GATES: [(&str, &str, GateSupport); 9] = [
     ("CompactHashCheck", ALPHA, GateSupport::Fixed(true, "compaction hashes are always compared")),
-    ("FastLeaseKeepAlive", BETA, GateSupport::Fixed(true, "Quorate has only one way to renew a lease")),
+    (
+        "FastLeaseKeepAlive",
+        BETA,
+        GateSupport::Fixed(true, "Quorate has only one way to renew a lease"),
+    ),
     ("InitialCorruptCheck", ALPHA, GateSupport::Supported),
     ("LeaseCheckpoint", ALPHA, GateSupport::Supported),
-    ("LeaseCheckpointPersist", ALPHA, GateSupport::Fixed(true, "lease checkpoints are always persisted")),
-    ("PriorityRequest", ALPHA, GateSupport::Fixed(false, "the overload limits are the same for all client writes")),
+    (
+        "LeaseCheckpointPersist",
+        ALPHA,
+        GateSupport::Fixed(true, "lease checkpoints are always persisted"),
+    ),
+    (
+        "PriorityRequest",
+        ALPHA,
+        GateSupport::Fixed(false, "the overload limits are the same for all client writes"),
+    ),
     ("SetMemberLocalAddr", ALPHA, GateSupport::Supported),
-    ("StopGRPCServiceOnDefrag", ALPHA, GateSupport::Fixed(false, "Quorate does not need defragmentation")),
+    (
+        "StopGRPCServiceOnDefrag",
+        ALPHA,
+        GateSupport::Fixed(false, "Quorate does not need defragmentation"),
+    ),
     ("TxnModeWriteWithSharedBuffer", BETA, GateSupport::Fixed(true, "Quorate does not use bbolt")),
 ];
 
 /// The flags of etcd 3.5 that became supported gates.
-const LEGACY_FLAGS: [(&str, &str); 2] =
-    [("experimental-initial-corrupt-check", "InitialCorruptCheck"), ("experimental-enable-lease-checkpoint", "LeaseCheckpoint")];
+const LEGACY_FLAGS: [(&str, &str); 2] = [
+    ("experimental-initial-corrupt-check", "InitialCorruptCheck"),
+    ("experimental-enable-lease-checkpoint", "LeaseCheckpoint"),
+];
 
 /// The gates that are set.
 pub(super) struct FeatureGates(BTreeMap<&'static str, bool>);
 
 impl FeatureGates {
     /// Adds a warning for each gate that has no effect.
-    pub(super) fn read(values: &FlagValues, warnings: &mut Vec<String>) -> Result<FeatureGates, ConfigError> {
+    pub(super) fn read(
+        values: &FlagValues,
+        warnings: &mut Vec<String>,
+    ) -> Result<FeatureGates, ConfigError> {
         // Start with the legacy flags, so that `--feature-gates` overrides them.
         let legacy = LEGACY_FLAGS.into_iter().filter(|(flag, _)| values.is_set(flag));
-        let mut gates: BTreeMap<_, _> = legacy.map(|(flag, gate)| (gate, values.bool(flag))).collect();
+        let mut gates: BTreeMap<_, _> =
+            legacy.map(|(flag, gate)| (gate, values.bool(flag))).collect();
 
-        let known: Vec<&'static str> = [ALPHA, BETA].into_iter().chain(GATES.map(|(name, ..)| name)).collect();
+        let known: Vec<&'static str> =
+            [ALPHA, BETA].into_iter().chain(GATES.map(|(name, ..)| name)).collect();
         for item in values.list("feature-gates").iter().filter(|item| !item.is_empty()) {
             let (name, value) = item.split_once('=').unwrap_or((item, ""));
             let Some(enabled) = parse_bool(&value.trim().to_lowercase()) else {
                 return invalid(format!(
-                    "--feature-gates: invalid item {item}: expected name=true or name=false, such as InitialCorruptCheck=true"
+                    "--feature-gates: invalid item {item}: expected name=true or name=false, such \
+                     as InitialCorruptCheck=true"
                 ));
             };
             let Some(&name) = known.iter().find(|known| **known == name.trim()) else {
-                return invalid(format!("--feature-gates: unrecognized feature gate: {name}; etcd has {}", known.join(", ")));
+                return invalid(format!(
+                    "--feature-gates: unrecognized feature gate: {name}; etcd has {}",
+                    known.join(", ")
+                ));
             };
             gates.insert(name, enabled);
         }
@@ -71,7 +98,10 @@ impl FeatureGates {
 
     /// The name, stage and effective value of each gate.
     pub(super) fn effective(&self) -> Vec<(&'static str, &'static str, bool)> {
-        let gates = [ALPHA, BETA].map(|stage| (stage, stage, GateSupport::Supported)).into_iter().chain(GATES);
+        let gates = [ALPHA, BETA]
+            .map(|stage| (stage, stage, GateSupport::Supported))
+            .into_iter()
+            .chain(GATES);
         let effective = gates.map(|(name, stage, support)| {
             let enabled = match support {
                 GateSupport::Fixed(value, _) => value,

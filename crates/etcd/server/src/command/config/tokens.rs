@@ -15,7 +15,9 @@ pub(super) struct TokenSettings {
 
 pub(super) fn read(values: &FlagValues) -> Result<TokenSettings, ConfigError> {
     let parse_duration = |text: &str| match ParsedFlagValue::parse(FlagKind::Duration, text) {
-        Ok(ParsedFlagValue::Duration(nanoseconds)) => u64::try_from(nanoseconds).ok().map(Duration::from_nanos),
+        Ok(ParsedFlagValue::Duration(nanoseconds)) => {
+            u64::try_from(nanoseconds).ok().map(Duration::from_nanos)
+        }
         _ => None,
     };
 

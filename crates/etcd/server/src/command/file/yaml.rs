@@ -2,7 +2,9 @@
 //!
 //! [`Node`] replaces the library's `Value`, which rejects the duplicate keys that etcd accepts.
 
-use serde::de::{Deserialize, Deserializer, EnumAccess, IgnoredAny, MapAccess, SeqAccess, VariantAccess, Visitor};
+use serde::de::{
+    Deserialize, Deserializer, EnumAccess, IgnoredAny, MapAccess, SeqAccess, VariantAccess, Visitor,
+};
 use std::fmt;
 
 /// A YAML value, without its tag.
@@ -47,7 +49,9 @@ fn describe(error: &yaml_serde::Error, text: &str) -> String {
     let line = location.line();
     match text.get(location.index()..).and_then(|rest| rest.chars().next()) {
         Some('\t') => format!("{error}; replace the tab in line {line} with spaces"),
-        Some(reserved @ ('`' | '@' | '%')) => format!("{error}; remove the {reserved} in line {line}, or quote the value"),
+        Some(reserved @ ('`' | '@' | '%')) => {
+            format!("{error}; remove the {reserved} in line {line}, or quote the value")
+        }
         _ => error.to_string(),
     }
 }
@@ -111,7 +115,8 @@ impl<'de> Visitor<'de> for NodeVisitor {
     }
 }
 
-/// Expands the merge key, `<<`. As in etcd, later entries replace earlier ones, and the first mapping in a list wins.
+/// Expands the merge key, `<<`. As in etcd, later entries replace earlier ones, and the first
+/// mapping in a list wins.
 fn insert(mapping: &mut Mapping, key: &str, node: Node) {
     match (key, node) {
         ("<<", Node::Mapping(base)) => {

@@ -32,7 +32,9 @@ struct Remote {
 
 impl Proxy {
     pub(super) fn new(records: Vec<Record>, retry_delay: Duration) -> Arc<Proxy> {
-        let remotes = records.into_iter().map(|record| Arc::new(Remote { record, has_failed: false.into(), credit: 0.into() }));
+        let remotes = records
+            .into_iter()
+            .map(|record| Arc::new(Remote { record, has_failed: false.into(), credit: 0.into() }));
         Arc::new(Proxy { remotes: remotes.collect(), retry_delay })
     }
 
@@ -64,7 +66,8 @@ impl Proxy {
     }
 }
 
-/// Returns the index of the next endpoint. Failed endpoints are the last resort, so a restarted cluster is reachable at once.
+/// Returns the index of the next endpoint. Failed endpoints are the last resort, so a restarted
+/// cluster is reachable at once.
 fn pick(remotes: &[Arc<Remote>]) -> Option<usize> {
     let rank = |remote: &Arc<Remote>| (remote.has_failed.load(Relaxed), remote.record.priority);
     let best = remotes.iter().map(rank).min()?;
@@ -95,7 +98,9 @@ impl Remote {
         let result = connect(&self.record).await;
         match (&result, self.has_failed.swap(result.is_err(), Relaxed)) {
             (Ok(_), true) => info!(address = address(&self.record), "activated"),
-            (Err(error), false) => warn!(address = address(&self.record), %error, "deactivated endpoint"),
+            (Err(error), false) => {
+                warn!(address = address(&self.record), %error, "deactivated endpoint")
+            }
             _ => {}
         }
         result.ok()
@@ -116,14 +121,25 @@ mod tests {
 
     #[test]
     fn connections_follow_health_then_priority_then_weight() {
-        let record = |(priority, weight)| Record { host: String::new(), port: 0, priority, weight, is_secure: false };
+        let record = |(priority, weight)| Record {
+            host: String::new(),
+            port: 0,
+            priority,
+            weight,
+            is_secure: false,
+        };
         let proxy = Proxy::new([(1, 3), (1, 1), (2, 0), (2, 0)].map(record).into(), Duration::ZERO);
         let shares = |failed: usize| {
-            proxy.remotes[..failed].iter().for_each(|remote| remote.has_failed.store(true, Relaxed));
+            proxy.remotes[..failed]
+                .iter()
+                .for_each(|remote| remote.has_failed.store(true, Relaxed));
             let mut counts = [0; 4];
             (0..8).for_each(|_| counts[pick(&proxy.remotes).unwrap()] += 1);
             counts
         };
-        assert_eq!([0, 1, 2, 4].map(shares), [[6, 2, 0, 0], [0, 8, 0, 0], [0, 0, 4, 4], [6, 2, 0, 0]]);
+        assert_eq!(
+            [0, 1, 2, 4].map(shares),
+            [[6, 2, 0, 0], [0, 8, 0, 0], [0, 0, 4, 4], [6, 2, 0, 0]]
+        );
     }
 }

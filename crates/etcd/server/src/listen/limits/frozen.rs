@@ -1,17 +1,24 @@
-//! The last resort against clients that have stopped reading. The rule bounds each of them, but many can fill the memory for good.
+//! The last resort against clients that have stopped reading. The rule bounds each of them, but
+//! many can fill the memory for good.
 
 use crate::budget::Budget;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Minimum time in which a client has transferred nothing before it loses memory that others wait for.
+/// Minimum time in which a client has transferred nothing before it loses memory that others wait
+/// for.
 pub(crate) const FROZEN_TIME: Duration = Duration::from_secs(30);
 /// Interval between checks. Every waiter asks at least once in this time.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Completes once a connection has held response memory for `frozen_time` without accepting a byte, and a connection that holds
-/// little is waiting. `idle_time` is the time since the client last accepted one.
-pub(crate) async fn harms_others(responses: &Budget, frozen_time: Duration, idle_time: impl Fn() -> Duration) {
+/// Completes once a connection has held response memory for `frozen_time` without accepting a byte,
+/// and a connection that holds little is waiting. `idle_time` is the time since the client last
+/// accepted one.
+pub(crate) async fn harms_others(
+    responses: &Budget,
+    frozen_time: Duration,
+    idle_time: impl Fn() -> Duration,
+) {
     loop {
         responses.grown().await;
         let since = Instant::now();

@@ -1,7 +1,8 @@
 //! Turns a reached limit into a wait, and never into an error that clients treat as final.
 //!
-//! A step that finds a queue of the replica full fails with [`overloaded`] before it has any effect, and its call repeats it after a
-//! [`Backoff`]. The error reaches the client only if there is no memory to receive the request or to let it wait.
+//! A step that finds a queue of the replica full fails with [`overloaded`] before it has any
+//! effect, and its call repeats it after a [`Backoff`]. The error reaches the client only if there
+//! is no memory to receive the request or to let it wait.
 //!
 //! | Error | What Go's clientv3 does |
 //! |---|---|
@@ -21,7 +22,8 @@ use std::task::{Context, Poll, ready};
 use tokio::time::{Instant, Sleep, sleep};
 use tonic::Status;
 
-/// The message by which clientv3 recognizes a call that is safe to repeat (`isSafeRetryMutableRPC`).
+/// The message by which clientv3 recognizes a call that is safe to repeat
+/// (`isSafeRetryMutableRPC`).
 const CLIENTV3_RETRY_MESSAGE: &str = "there is no connection available";
 
 /// The source of a status after which the call may be repeated.
@@ -95,7 +97,12 @@ impl Backoff {
 
     fn poll_wait(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let since = *self.since.get_or_insert_with(Instant::now);
-        ready!(self.timer.get_or_insert_with(|| Box::pin(sleep(overload_retry_delay(since.elapsed())))).as_mut().poll(cx));
+        ready!(
+            self.timer
+                .get_or_insert_with(|| Box::pin(sleep(overload_retry_delay(since.elapsed()))))
+                .as_mut()
+                .poll(cx)
+        );
         self.timer = None;
         Poll::Ready(())
     }

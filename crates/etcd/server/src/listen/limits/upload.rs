@@ -1,4 +1,5 @@
-//! Receives request messages. A large one waits for memory while flow control keeps its data at the client.
+//! Receives request messages. A large one waits for memory while flow control keeps its data at the
+//! client.
 
 use super::frozen::{CHECK_INTERVAL, FROZEN_TIME};
 use super::retry::overloaded;
@@ -13,10 +14,11 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Status;
 use tonic::body::Body;
 
-/// Time for which the bytes that an admitted message still lacks count as in transit. Otherwise all messages of a burst would begin
-/// at once, and fill the memory with fragments.
+/// Time for which the bytes that an admitted message still lacks count as in transit. Otherwise all
+/// messages of a burst would begin at once, and fill the memory with fragments.
 const TRANSIT_TIME: Duration = Duration::from_secs(1);
-/// Memory per byte of a complete message: a write is copied into its log entry and into the buffer of the WAL.
+/// Memory per byte of a complete message: a write is copied into its log entry and into the buffer
+/// of the WAL.
 pub(super) const COPIES: usize = 3;
 /// Maximum size of a stream's buffer that is not counted.
 const UNCOUNTED_BYTES: usize = 1 << 10;
@@ -32,11 +34,15 @@ impl Upload {
     /// Waits until a message of at most `bytes_max` is admitted.
     pub(crate) async fn begin(requests: &Budget, bytes_max: usize) -> Upload {
         let reservation = requests.reserve(COPIES * bytes_max).await;
-        Upload { requests: requests.clone(), reservation, in_transit_until: Instant::now() + TRANSIT_TIME }
+        Upload {
+            requests: requests.clone(),
+            reservation,
+            in_transit_until: Instant::now() + TRANSIT_TIME,
+        }
     }
 
-    /// Awaits the chunk that follows `received` bytes. A slow message holds only what has arrived, and takes a chunk when all its rest
-    /// would fit.
+    /// Awaits the chunk that follows `received` bytes. A slow message holds only what has arrived,
+    /// and takes a chunk when all its rest would fit.
     pub(crate) async fn receive(
         &mut self,
         received: usize,
@@ -56,14 +62,18 @@ impl Upload {
             let starvations = self.requests.starvations();
             match timeout(CHECK_INTERVAL, &mut chunk).await {
                 Ok(chunk) => break chunk?,
-                Err(_) if since.elapsed() >= FROZEN_TIME && self.requests.starvations() != starvations => {
+                Err(_)
+                    if since.elapsed() >= FROZEN_TIME
+                        && self.requests.starvations() != starvations =>
+                {
                     return Err(overloaded());
                 }
                 Err(_) => {}
             }
         };
         if let Some(chunk) = &chunk {
-            self.reservation.merge(self.requests.reserve((COPIES * bytes_max).saturating_sub(received)).await);
+            self.reservation
+                .merge(self.requests.reserve((COPIES * bytes_max).saturating_sub(received)).await);
             self.reservation.resize(received + chunk.len());
         }
         Ok(chunk)
@@ -76,7 +86,8 @@ impl Upload {
     }
 }
 
-/// Appends to a message of at most `bytes_max`. The buffer grows in few steps, because the allocator retains each outgrown one for a while.
+/// Appends to a message of at most `bytes_max`. The buffer grows in few steps, because the
+/// allocator retains each outgrown one for a while.
 pub(crate) fn append(buffer: &mut Vec<u8>, chunk: &[u8], bytes_max: usize) {
     let needed = buffer.len() + chunk.len();
     if needed > buffer.capacity() && needed <= bytes_max {
@@ -85,7 +96,8 @@ pub(crate) fn append(buffer: &mut Vec<u8>, chunk: &[u8], bytes_max: usize) {
     buffer.extend_from_slice(chunk);
 }
 
-/// Collects a request body until a message is complete. It frees its memory as messages are consumed.
+/// Collects a request body until a message is complete. It frees its memory as messages are
+/// consumed.
 pub(crate) struct RequestBuffer {
     body: Body,
     bytes: Vec<u8>,
@@ -109,14 +121,22 @@ impl RequestBuffer {
         &self.bytes[self.start..]
     }
 
-    /// Appends the next chunk of a message that has at most `bytes_max`. Returns false at the end of the body.
+    /// Appends the next chunk of a message that has at most `bytes_max`. Returns false at the end
+    /// of the body.
     pub(crate) async fn fill(&mut self, bytes_max: usize) -> Result<bool, Status> {
         if self.upload.is_none() && bytes_max > SMALL_MESSAGE_BYTES {
             self.upload = Some(Box::new(Upload::begin(&self.requests, bytes_max).await));
             (self.buffered)(0);
         }
         let received = self.unread().len();
-        let chunk = async { Ok(self.body.frame().await.transpose()?.map(|frame| frame.into_data().unwrap_or_default())) };
+        let chunk = async {
+            Ok(self
+                .body
+                .frame()
+                .await
+                .transpose()?
+                .map(|frame| frame.into_data().unwrap_or_default()))
+        };
         let chunk = match &mut self.upload {
             Some(upload) => Box::pin(upload.receive(received, bytes_max, chunk)).await,
             None => chunk.await,

@@ -1,5 +1,5 @@
-//! Encodes large responses one key at a time, so that a worker can yield the CPU between keys. The output is identical to
-//! prost's.
+//! Encodes large responses one key at a time, so that a worker can yield the CPU between keys. The
+//! output is identical to prost's.
 
 use crate::listen::context::unexpected_response;
 use etcd_wire::grpc::{Message as _, PREFIX_BYTES};
@@ -31,10 +31,17 @@ pub(super) enum KvResponse {
 }
 
 impl KvResponse {
-    pub(super) fn new(header: ResponseHeaderWithoutRevision, response: KeyspaceResponse) -> Result<KvResponse, Status> {
+    pub(super) fn new(
+        header: ResponseHeaderWithoutRevision,
+        response: KeyspaceResponse,
+    ) -> Result<KvResponse, Status> {
         match response {
-            KeyspaceResponse::Range(range) => Ok(KvResponse::Range(kv::range_response(header, range))),
-            KeyspaceResponse::DeleteRange(deletion) => Ok(KvResponse::Deletion(kv::delete_range_response(header, deletion))),
+            KeyspaceResponse::Range(range) => {
+                Ok(KvResponse::Range(kv::range_response(header, range)))
+            }
+            KeyspaceResponse::DeleteRange(deletion) => {
+                Ok(KvResponse::Deletion(kv::delete_range_response(header, deletion)))
+            }
             KeyspaceResponse::Txn(txn) => Ok(KvResponse::Txn(kv::txn_response(header, txn))),
             other => Err(unexpected_response(&other)),
         }
@@ -58,7 +65,8 @@ impl KvResponse {
     }
 }
 
-/// Encodes a range response as a gRPC message. The caller must ensure that the length fits in a `u32`.
+/// Encodes a range response as a gRPC message. The caller must ensure that the length fits in a
+/// `u32`.
 fn framed_range(range: RangeResponse) -> Vec<u8> {
     if range.kvs.len() <= 1 {
         return range.framed();
@@ -102,13 +110,20 @@ fn encode_txn(mut txn: TxnResponse, out: &mut Vec<u8>) {
 fn encode_op(op: ResponseOp, out: &mut Vec<u8>) {
     match op.response {
         Some(Response::ResponseRange(range)) => encode_field(RANGE, range, encode_range, out),
-        Some(Response::ResponseDeleteRange(deletion)) => encode_field(DELETION, deletion, encode_deletion, out),
+        Some(Response::ResponseDeleteRange(deletion)) => {
+            encode_field(DELETION, deletion, encode_deletion, out)
+        }
         Some(Response::ResponseTxn(txn)) => encode_field(TXN, txn, encode_txn, out),
         Some(Response::ResponsePut(_)) | None => op.encode_raw(out),
     }
 }
 
-fn encode_field<M: Message>(field: u32, message: M, encode: fn(M, &mut Vec<u8>), out: &mut Vec<u8>) {
+fn encode_field<M: Message>(
+    field: u32,
+    message: M,
+    encode: fn(M, &mut Vec<u8>),
+    out: &mut Vec<u8>,
+) {
     encode_key(field, WireType::LengthDelimited, out);
     encode_varint(message.encoded_len() as u64, out);
     encode(message, out);
@@ -116,7 +131,8 @@ fn encode_field<M: Message>(field: u32, message: M, encode: fn(M, &mut Vec<u8>),
 
 /// The encoded size of an element of `kvs` or `prev_kvs` with a value of `value_bytes` bytes.
 pub(super) fn encoded_kv_bytes(without_value: KeyValue, value_bytes: usize) -> usize {
-    let field = |number, length: usize| key_len(number) + encoded_len_varint(length as u64) + length;
+    let field =
+        |number, length: usize| key_len(number) + encoded_len_varint(length as u64) + length;
     // proto3 omits empty values.
     let value = if value_bytes == 0 { 0 } else { field(VALUE, value_bytes) };
     field(KVS, mvccpb::KeyValue::from(without_value).encoded_len() + value)
@@ -136,15 +152,28 @@ mod tests {
 
     #[test]
     fn encoding_matches_prost() {
-        let bare =
-            KeyValue { key: "key".into(), create_revision: 2, mod_revision: 300, version: 4, lease: -1, ..Default::default() };
+        let bare = KeyValue {
+            key: "key".into(),
+            create_revision: 2,
+            mod_revision: 300,
+            version: 4,
+            lease: -1,
+            ..Default::default()
+        };
         let header = || Some(ResponseHeader { revision: 300, ..Default::default() });
         for bytes in (0..200).chain(16_300..16_400) {
-            let kv = mvccpb::KeyValue::from(KeyValue { value: vec![7; bytes].into(), ..bare.clone() });
+            let kv =
+                mvccpb::KeyValue::from(KeyValue { value: vec![7; bytes].into(), ..bare.clone() });
             assert_eq!(encoded_kv_bytes(bare.clone(), bytes), message::encoded_len(KVS, &kv));
-            let range = RangeResponse { header: header(), kvs: vec![kv.clone(); bytes % 4], more: true, count: 9 };
+            let range = RangeResponse {
+                header: header(),
+                kvs: vec![kv.clone(); bytes % 4],
+                more: true,
+                count: 9,
+            };
             assert_eq!(range.framed(), framed_range(range.clone()));
-            let deletion = DeleteRangeResponse { header: header(), deleted: 2, prev_kvs: vec![kv; 2] };
+            let deletion =
+                DeleteRangeResponse { header: header(), deleted: 2, prev_kvs: vec![kv; 2] };
             let mut out = Vec::new();
             encode_deletion(deletion.clone(), &mut out);
             assert_eq!(out, deletion.encode_to_vec());
@@ -153,8 +182,10 @@ mod tests {
                 succeeded: true,
                 responses: responses.map(|response| ResponseOp { response: Some(response) }).into(),
             };
-            let inner = txn([Response::ResponseRange(range), Response::ResponsePut(Default::default())]);
-            let outer = txn([Response::ResponseTxn(inner), Response::ResponseDeleteRange(deletion)]);
+            let inner =
+                txn([Response::ResponseRange(range), Response::ResponsePut(Default::default())]);
+            let outer =
+                txn([Response::ResponseTxn(inner), Response::ResponseDeleteRange(deletion)]);
             assert_eq!(outer.framed(), framed(outer, encode_txn));
         }
     }

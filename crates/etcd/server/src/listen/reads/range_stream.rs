@@ -1,7 +1,8 @@
 //! `KV.RangeStream`: streams a range in chunks, all at one revision.
 //!
-//! Each chunk is read from the newest view, once the client has received the previous chunk. Merging the chunks yields the
-//! `KV.Range` response: the last one carries the header, `more` and `count` (etcd 3.7: `EtcdServer.rangeStream`).
+//! Each chunk is read from the newest view, once the client has received the previous chunk.
+//! Merging the chunks yields the `KV.Range` response: the last one carries the header, `more` and
+//! `count` (etcd 3.7: `EtcdServer.rangeStream`).
 
 use super::check_read;
 use super::streamed::{self, ReadAccess};
@@ -12,7 +13,10 @@ use crate::listen::limits::retry::wait_for_capacity;
 use etcd_wire::kv;
 use etcd_wire::pb::etcdserverpb as pb;
 use futures_util::stream::{self, StreamExt};
-use keyspace::{KeyValue, KeyspaceResponse, Query, RangeCursor, RangeRequest, RangeResult, SortOrder, SortTarget};
+use keyspace::{
+    KeyValue, KeyspaceResponse, Query, RangeCursor, RangeRequest, RangeResult, SortOrder,
+    SortTarget,
+};
 use std::mem::take;
 use std::time::Instant;
 use tonic::Status;
@@ -22,7 +26,10 @@ use tonic::codegen::BoxStream;
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// Starts the stream. An unsupported request fails the call before any chunk is sent.
-pub(crate) async fn begin(ctx: CallerContext, request: RangeRequest) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
+pub(crate) async fn begin(
+    ctx: CallerContext,
+    request: RangeRequest,
+) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
     check(&request)?;
     ctx.metrics.range();
     // Only the first chunk needs a read index: it determines the revision.
@@ -36,23 +43,36 @@ pub(crate) async fn begin(ctx: CallerContext, request: RangeRequest) -> Result<B
     ctx.metrics.record_range_duration(started.elapsed(), read.is_ok());
     let (response, reservation, mut rest) = read?;
     let access = rest.as_mut().and_then(|rest| rest.access.take());
-    let KeyspaceResponse::Range(mut summary) = response else { return Err(unexpected_response(&response)) };
-    let (cursor, reservation) = rest.map_or((None, reservation), |mut rest| (rest.cursors.pop(), Some(rest.reservation)));
+    let KeyspaceResponse::Range(mut summary) = response else {
+        return Err(unexpected_response(&response));
+    };
+    let (cursor, reservation) =
+        rest.map_or((None, reservation), |mut rest| (rest.cursors.pop(), Some(rest.reservation)));
     let reservation = reservation.expect("a read is charged");
 
     let kvs = take(&mut summary.kvs);
     let chunks = RangeStream { ctx, access, cursor, summary, reservation };
     let first = chunks.chunk(kvs);
-    let rest = stream::try_unfold(chunks, async |mut chunks: RangeStream| Ok(chunks.next().await?.map(|chunk| (chunk, chunks))));
+    let rest = stream::try_unfold(chunks, async |mut chunks: RangeStream| {
+        Ok(chunks.next().await?.map(|chunk| (chunk, chunks)))
+    });
     Ok(Box::pin(stream::iter([Ok(first)]).chain(rest)))
 }
 
 fn check(request: &RangeRequest) -> Result<(), Status> {
     // A sort target without an order is accepted, although it sorts (etcd: IsDefaultOrdering).
-    if !matches!((request.sort_order, request.sort_target), (SortOrder::None, _) | (SortOrder::Ascend, SortTarget::Key)) {
+    if !matches!(
+        (request.sort_order, request.sort_target),
+        (SortOrder::None, _) | (SortOrder::Ascend, SortTarget::Key)
+    ) {
         return Err(Status::unimplemented("RangeStream does not support custom sort orders"));
     }
-    let filters = [request.min_mod_revision, request.max_mod_revision, request.min_create_revision, request.max_create_revision];
+    let filters = [
+        request.min_mod_revision,
+        request.max_mod_revision,
+        request.min_create_revision,
+        request.max_create_revision,
+    ];
     if filters != [0; 4] {
         return Err(Status::unimplemented("RangeStream does not support revision filters"));
     }
@@ -97,7 +117,10 @@ impl RangeStream {
 
     fn chunk(&self, kvs: Vec<KeyValue>) -> pb::RangeStreamResponse {
         let response = match self.cursor {
-            Some(_) => pb::RangeResponse { kvs: kvs.into_iter().map(Into::into).collect(), ..Default::default() },
+            Some(_) => pb::RangeResponse {
+                kvs: kvs.into_iter().map(Into::into).collect(),
+                ..Default::default()
+            },
             None => kv::range_response(self.ctx.header(), RangeResult { kvs, ..self.summary }),
         };
         pb::RangeStreamResponse { range_response: Some(response) }

@@ -1,4 +1,5 @@
-//! Builds the reply to a range, a deletion or a transaction: complete if all of its keys have been read, otherwise streamed.
+//! Builds the reply to a range, a deletion or a transaction: complete if all of its keys have been
+//! read, otherwise streamed.
 
 use super::encoding::KvResponse;
 use super::streamed::{PartialResponse, StartedResponse, try_reserve_response};
@@ -46,16 +47,22 @@ impl Reply {
             KeyspaceResponse::DeleteRange(deletion) => deletion.prev_kvs.len(),
             _ => 0,
         };
-        // The closures own the reservation, because they run to completion even if the client disconnects. Offloading
-        // is boxed to keep this future small.
+        // The closures own the reservation, because they run to completion even if the client
+        // disconnects. Offloading is boxed to keep this future small.
         let header = ctx.header();
-        let reservation = match reservation.or_else(|| try_reserve_response(&ctx.budgets.responses, result.bytes())) {
+        let reservation = match reservation
+            .or_else(|| try_reserve_response(&ctx.budgets.responses, result.bytes()))
+        {
             Some(reservation) => reservation,
             None => ctx.budgets.responses.reserve(result.bytes()).await,
         };
-        let convert = move || KvResponse::new(header, result).map(|response| (response, reservation));
-        let (response, mut reservation) =
-            if keys > INLINE_KEYS_MAX { Box::pin(offload_if(true, convert)).await } else { convert() }?;
+        let convert =
+            move || KvResponse::new(header, result).map(|response| (response, reservation));
+        let (response, mut reservation) = if keys > INLINE_KEYS_MAX {
+            Box::pin(offload_if(true, convert)).await
+        } else {
+            convert()
+        }?;
 
         let bytes = response.encoded_len();
         reservation.resize(bytes);

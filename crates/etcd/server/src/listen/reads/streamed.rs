@@ -1,7 +1,8 @@
-//! Streams a response with any number of keys through a bounded buffer, for reads and writes and on every transport.
+//! Streams a response with any number of keys through a bounded buffer, for reads and writes and on
+//! every transport.
 //!
-//! Up to 8 MiB of keys are read at once. The rest is read in chunks, on background threads, as the client receives it. A transport
-//! chooses the [`Format`] and provides the [`ChunkSink`].
+//! Up to 8 MiB of keys are read at once. The rest is read in chunks, on background threads, as the
+//! client receives it. A transport chooses the [`Format`] and provides the [`ChunkSink`].
 
 mod json;
 mod protobuf;
@@ -28,7 +29,8 @@ pub(crate) const FIRST_BYTES: usize = 8 << 20;
 const CHUNK_BYTES: usize = 512 << 10;
 /// Size of a chunk while memory is scarce.
 const SCARCE_CHUNK_BYTES: usize = 32 << 10;
-/// How long a response keeps its old view after it finds its revision compacted. Meanwhile the data file cannot reuse freed pages.
+/// How long a response keeps its old view after it finds its revision compacted. Meanwhile the data
+/// file cannot reuse freed pages.
 const STALE_VIEW_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A response with its first keys. If more remain, `UnreadKeys` holds the reservation.
@@ -74,7 +76,8 @@ pub(crate) enum Format {
 
 /// The destination of a streamed response.
 pub(crate) trait ChunkSink {
-    /// Waits until the transport has accepted the chunk. Returns false if the client has disconnected.
+    /// Waits until the transport has accepted the chunk. Returns false if the client has
+    /// disconnected.
     fn send_chunk(&mut self, chunk: Bytes) -> impl Future<Output = bool> + Send;
 }
 
@@ -105,16 +108,26 @@ pub(crate) struct StreamedResponse {
 
 /// Runs a query against local state, reading about `first_bytes` of its keys.
 ///
-/// Only the read reveals the size of its response. If that is not admitted, the keys are dropped, and read again when it is.
-pub(crate) async fn begin(ctx: &CallerContext, query: Query, first_bytes: usize) -> Result<StartedResponse, Status> {
+/// Only the read reveals the size of its response. If that is not admitted, the keys are dropped,
+/// and read again when it is.
+pub(crate) async fn begin(
+    ctx: &CallerContext,
+    query: Query,
+    first_bytes: usize,
+) -> Result<StartedResponse, Status> {
     let query = ctx.query_with_identity(query).await?;
     let mut admitted = None;
     let mut first = loop {
         let responses = ctx.budgets.responses.clone();
         let attempt = ctx.read_on_worker(query.clone(), move |view, query| {
-            let (response, cursors) = check_read(&view, view.begin_chunked(query, limit_read_bytes(first_bytes, &responses)))?;
-            let reservation = reserve_response(&responses, admitted, started_bytes(&response, &cursors));
-            Ok(reservation.map(|reservation| started_response(response, cursors, view, reservation, false)))
+            let (response, cursors) = check_read(
+                &view,
+                view.begin_chunked(query, limit_read_bytes(first_bytes, &responses)),
+            )?;
+            let reservation =
+                reserve_response(&responses, admitted, started_bytes(&response, &cursors));
+            Ok(reservation
+                .map(|reservation| started_response(response, cursors, view, reservation, false)))
         });
         match attempt.await? {
             Ok(first) => break first,
@@ -132,9 +145,15 @@ pub(crate) async fn begin(ctx: &CallerContext, query: Query, first_bytes: usize)
     Ok(first)
 }
 
-/// The reservation for a response of `bytes` that has been read, or else the bytes to wait for. A second attempt is `admitted`.
-pub(crate) fn reserve_response(responses: &Budget, admitted: Option<Reservation>, bytes: usize) -> Result<Reservation, usize> {
-    let mut reservation = admitted.or_else(|| try_reserve_response(responses, bytes)).ok_or(bytes)?;
+/// The reservation for a response of `bytes` that has been read, or else the bytes to wait for. A
+/// second attempt is `admitted`.
+pub(crate) fn reserve_response(
+    responses: &Budget,
+    admitted: Option<Reservation>,
+    bytes: usize,
+) -> Result<Reservation, usize> {
+    let mut reservation =
+        admitted.or_else(|| try_reserve_response(responses, bytes)).ok_or(bytes)?;
     reservation.resize(bytes);
     Ok(reservation)
 }
@@ -145,15 +164,21 @@ pub(super) fn try_reserve_response(responses: &Budget, bytes: usize) -> Option<R
     responses.admits_with_headroom(bytes, headroom).then(|| responses.charge(bytes))
 }
 
-/// Lowers the bytes to read at once as the memory fills, so that slow clients leave room for responses that cannot be divided.
+/// Lowers the bytes to read at once as the memory fills, so that slow clients leave room for
+/// responses that cannot be divided.
 pub(super) fn limit_read_bytes(bytes: usize, responses: &Budget) -> usize {
     let room = responses.room();
-    bytes.min(if room > responses.limit() / 8 { CHUNK_BYTES.max(room / 32) } else { SCARCE_CHUNK_BYTES })
+    bytes.min(if room > responses.limit() / 8 {
+        CHUNK_BYTES.max(room / 32)
+    } else {
+        SCARCE_CHUNK_BYTES
+    })
 }
 
 /// The memory of a response with its first keys.
 pub(super) fn started_bytes(response: &KeyspaceResponse, cursors: &[RangeCursor]) -> usize {
-    response.bytes() + cursors.iter().filter(|cursor| !cursor.is_done()).map(RangeCursor::bytes).sum::<usize>()
+    response.bytes()
+        + cursors.iter().filter(|cursor| !cursor.is_done()).map(RangeCursor::bytes).sum::<usize>()
 }
 
 /// Retains the view if keys remain.
@@ -170,15 +195,22 @@ pub(super) fn started_response(
     (response, None, Some(UnreadKeys { view, cursors, reservation, is_write, access: None }))
 }
 
-/// The error for an applied write whose response cannot be completed. A standard etcd error would imply that the write was
-/// rejected.
+/// The error for an applied write whose response cannot be completed. A standard etcd error would
+/// imply that the write was rejected.
 pub(crate) fn incomplete_response(cause: &Status) -> Status {
-    Status::unknown(format!("quorate: the request was applied, but its response is incomplete ({})", cause.message()))
+    Status::unknown(format!(
+        "quorate: the request was applied, but its response is incomplete ({})",
+        cause.message()
+    ))
 }
 
 impl PartialResponse {
     /// Encodes everything except the unread keys.
-    pub(crate) async fn encode(self, ctx: &ClientServiceContext, format: Format) -> Result<StreamedResponse, Status> {
+    pub(crate) async fn encode(
+        self,
+        ctx: &ClientServiceContext,
+        format: Format,
+    ) -> Result<StreamedResponse, Status> {
         let is_write = self.rest.is_write;
         let header = ctx.header();
         let response = match format {
@@ -191,7 +223,12 @@ impl PartialResponse {
 
 impl StreamedResponse {
     /// `rest.cursors` is ignored: `parts` holds them.
-    fn new(rest: UnreadKeys, parts: Vec<ResponsePart>, encode: EncodeKeys, message_bytes: usize) -> Self {
+    fn new(
+        rest: UnreadKeys,
+        parts: Vec<ResponsePart>,
+        encode: EncodeKeys,
+        message_bytes: usize,
+    ) -> Self {
         let UnreadKeys { view, reservation, is_write, access, .. } = rest;
         StreamedResponse {
             message_bytes,
@@ -207,11 +244,20 @@ impl StreamedResponse {
     }
 
     /// Sends all chunks. After an error the response is incomplete.
-    pub(crate) async fn send(mut self, ctx: &ClientServiceContext, sink: &mut impl ChunkSink) -> Result<(), Status> {
-        while let Some(chunk) =
-            self.read_next(ctx).await.map_err(|error| if self.is_write { incomplete_response(&error) } else { error })?
+    pub(crate) async fn send(
+        mut self,
+        ctx: &ClientServiceContext,
+        sink: &mut impl ChunkSink,
+    ) -> Result<(), Status> {
+        while let Some(chunk) = self
+            .read_next(ctx)
+            .await
+            .map_err(|error| if self.is_write { incomplete_response(&error) } else { error })?
         {
-            if !self.wait_for_client(ctx.config.response_stall_timeout, sink.send_chunk(chunk)).await {
+            if !self
+                .wait_for_client(ctx.config.response_stall_timeout, sink.send_chunk(chunk))
+                .await
+            {
                 break;
             }
         }
@@ -223,7 +269,8 @@ impl StreamedResponse {
             access.check()?;
         }
 
-        // The remainder of a split part pins the whole allocation, and the next chunk takes the place of the previous one.
+        // The remainder of a split part pins the whole allocation, and the next chunk takes the
+        // place of the previous one.
         let is_split = std::mem::take(&mut self.is_split);
         if !is_split && matches!(self.parts.front(), Some(ResponsePart::Encoded(_))) {
             self.reservation.resize(self.parts_bytes());
@@ -232,7 +279,8 @@ impl StreamedResponse {
         let mut cursor = match self.parts.pop_front() {
             None => return Ok(None),
             Some(ResponsePart::Encoded(mut bytes)) => {
-                // The stall timeout is per chunk, so never give a slow client more than one chunk at a time.
+                // The stall timeout is per chunk, so never give a slow client more than one chunk
+                // at a time.
                 self.is_split = bytes.len() > CHUNK_BYTES;
                 if self.is_split {
                     self.parts.push_front(ResponsePart::Encoded(bytes.split_off(CHUNK_BYTES)));
@@ -272,17 +320,29 @@ impl StreamedResponse {
         sent.await
     }
 
-    /// The view for the next chunk. Prefers the newest view if it has all needed revisions, so that older views are released.
-    async fn view_for(&mut self, ctx: &ClientServiceContext, cursor: &RangeCursor) -> Result<Arc<ReadView>, Status> {
+    /// The view for the next chunk. Prefers the newest view if it has all needed revisions, so that
+    /// older views are released.
+    async fn view_for(
+        &mut self,
+        ctx: &ClientServiceContext,
+        cursor: &RangeCursor,
+    ) -> Result<Arc<ReadView>, Status> {
         // Later ranges of a transaction may be at older revisions.
         let has_all = |view: &ReadView| {
             view.can_resume(cursor)
-                && self.parts.iter().all(|part| !matches!(part, ResponsePart::Keys(later) if !view.can_resume(later)))
+                && self.parts.iter().all(
+                    |part| !matches!(part, ResponsePart::Keys(later) if !view.can_resume(later)),
+                )
         };
         let view = match (ctx.views.get().map(BorrowedView::into_owned), self.view.take()) {
             (Some(newest), _) if has_all(&newest) => newest,
             (None, Some(current)) => current,
-            (_, Some(current)) if self.outdated_since.get_or_insert_with(Instant::now).elapsed() < STALE_VIEW_TIMEOUT => current,
+            (_, Some(current))
+                if self.outdated_since.get_or_insert_with(Instant::now).elapsed()
+                    < STALE_VIEW_TIMEOUT =>
+            {
+                current
+            }
             _ => ctx.view().await?.into_owned(),
         };
         Ok(self.view.insert(view).clone())
@@ -308,14 +368,22 @@ mod tests {
     fn small_response_passes_the_stalled_stream_of_its_connection() {
         let responses = Budget::new(FairShare::bytes(64 << 20, 0));
         let _unread = [responses.charge(1 << 20), responses.for_new_connection().charge(69 << 20)];
-        assert!(try_reserve_response(&responses, 100).is_some() && try_reserve_response(&responses, 100_000).is_none());
+        assert!(
+            try_reserve_response(&responses, 100).is_some()
+                && try_reserve_response(&responses, 100_000).is_none()
+        );
     }
 
     #[test]
     fn slow_readers_of_ranges_leave_room_for_a_large_value() {
-        assert_eq!(limit_read_bytes(FIRST_BYTES, &Budget::new(FairShare::bytes(512 << 20, 0))), FIRST_BYTES);
+        assert_eq!(
+            limit_read_bytes(FIRST_BYTES, &Budget::new(FairShare::bytes(512 << 20, 0))),
+            FIRST_BYTES
+        );
         let responses = Budget::new(FairShare::bytes(64 << 20, 0));
-        let _unread = [(); 300].map(|()| responses.for_new_connection().charge(limit_read_bytes(FIRST_BYTES, &responses)));
+        let _unread = [(); 300].map(|()| {
+            responses.for_new_connection().charge(limit_read_bytes(FIRST_BYTES, &responses))
+        });
         assert!(responses.admits(2 << 20));
     }
 }

@@ -1,6 +1,8 @@
-//! Runs queries without attaching an identity. Handlers use [`CallerContext`] instead, unless the result needs no permission.
+//! Runs queries without attaching an identity. Handlers use [`CallerContext`] instead, unless the
+//! result needs no permission.
 //!
-//! These are functions, so that a method call on a [`CallerContext`] can never resolve to one of them.
+//! These are functions, so that a method call on a [`CallerContext`] can never resolve to one of
+//! them.
 //!
 //! [`CallerContext`]: crate::listen::caller::CallerContext
 
@@ -12,7 +14,11 @@ use keyspace::{KeyspaceResponse, Query};
 use tonic::Status;
 
 /// Runs a serializable or linearizable query.
-pub(crate) async fn read(ctx: &ClientServiceContext, query: Query, serializable: bool) -> Result<KeyspaceResponse, Status> {
+pub(crate) async fn read(
+    ctx: &ClientServiceContext,
+    query: Query,
+    serializable: bool,
+) -> Result<KeyspaceResponse, Status> {
     if !query.is_kv_read() {
         return request(ctx, read_operation(query, serializable)).await;
     }
@@ -25,8 +31,12 @@ pub(crate) async fn read(ctx: &ClientServiceContext, query: Query, serializable:
     Box::pin(ctx.read_on_worker(query, |view, query| check_read(&view, view.read(query)))).await
 }
 
-/// Runs a key query on the current thread against local state. Returns `None` if it is too expensive.
-pub(crate) async fn try_read_inline(ctx: &ClientServiceContext, query: &Query) -> Result<Option<KeyspaceResponse>, Status> {
+/// Runs a key query on the current thread against local state. Returns `None` if it is too
+/// expensive.
+pub(crate) async fn try_read_inline(
+    ctx: &ClientServiceContext,
+    query: &Query,
+) -> Result<Option<KeyspaceResponse>, Status> {
     let view = ctx.view().await?;
     view.try_quick_read(query).map(|read| check_read(&view, read)).transpose()
 }
@@ -40,13 +50,23 @@ pub(crate) async fn read_on_replica(
     request(ctx, read_operation(query, serializable)).await
 }
 
-pub(crate) async fn checksum(ctx: &ClientServiceContext, scope: ChecksumScope) -> Result<KeyspaceResponse, Status> {
+pub(crate) async fn checksum(
+    ctx: &ClientServiceContext,
+    scope: ChecksumScope,
+) -> Result<KeyspaceResponse, Status> {
     request(ctx, Operation::Checksum(scope)).await
 }
 
-async fn request(ctx: &ClientServiceContext, operation: Operation) -> Result<KeyspaceResponse, Status> {
+async fn request(
+    ctx: &ClientServiceContext,
+    operation: Operation,
+) -> Result<KeyspaceResponse, Status> {
     let is_read = matches!(operation, Operation::Read(_) | Operation::LocalRead(_));
-    let result = ctx.handle.request(operation).await.map_err(|reason| replica_error_status(reason, is_read))?;
+    let result = ctx
+        .handle
+        .request(operation)
+        .await
+        .map_err(|reason| replica_error_status(reason, is_read))?;
     result.map_err(keyspace_error_status)
 }
 

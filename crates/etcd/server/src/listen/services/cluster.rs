@@ -3,7 +3,8 @@
 use crate::cluster::membership::MembershipRejection;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{
-    ClientServiceContext, VoterRequirement, keyspace_error_status, known_error, replica_error_status, unexpected_response,
+    ClientServiceContext, VoterRequirement, keyspace_error_status, known_error,
+    replica_error_status, unexpected_response,
 };
 use crate::listen::reads::unchecked;
 use etcd_wire::pb::etcdserverpb as pb;
@@ -24,23 +25,38 @@ impl ClusterService {
 }
 
 impl Cluster for ClusterService {
-    async fn member_list(&self, request: Request<pb::MemberListRequest>) -> Result<Response<pb::MemberListResponse>, Status> {
+    async fn member_list(
+        &self,
+        request: Request<pb::MemberListRequest>,
+    ) -> Result<Response<pb::MemberListResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let serializable = !request.get_ref().linearizable;
-        let KeyspaceResponse::Members(response) = unchecked::read_on_replica(ctx, Query::Members, serializable).await? else {
+        let KeyspaceResponse::Members(response) =
+            unchecked::read_on_replica(ctx, Query::Members, serializable).await?
+        else {
             return Err(unexpected_response(&KeyspaceResponse::Done));
         };
         ctx.require_cluster_info("MemberList").await?;
-        Ok(Response::new(pb::MemberListResponse { header: self.header(), members: members_to_proto(response) }))
+        Ok(Response::new(pb::MemberListResponse {
+            header: self.header(),
+            members: members_to_proto(response),
+        }))
     }
 
-    async fn member_add(&self, request: Request<pb::MemberAddRequest>) -> Result<Response<pb::MemberAddResponse>, Status> {
+    async fn member_add(
+        &self,
+        request: Request<pb::MemberAddRequest>,
+    ) -> Result<Response<pb::MemberAddResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Root).await?;
         let pb::MemberAddRequest { peer_ur_ls, is_learner } = request.into_inner();
-        let (id, response) = ctx.membership.add(&peer_ur_ls, is_learner, ctx.origin()).await.map_err(membership_error_status)?;
+        let (id, response) = ctx
+            .membership
+            .add(&peer_ur_ls, is_learner, ctx.origin())
+            .await
+            .map_err(membership_error_status)?;
         let members = members_to_proto(response);
         let member = members.iter().find(|member| member.id == id).cloned();
         Ok(Response::new(pb::MemberAddResponse { header: self.header(), member, members }))
@@ -53,8 +69,15 @@ impl Cluster for ClusterService {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Root).await?;
-        let response = ctx.membership.remove(request.into_inner().id, ctx.origin()).await.map_err(membership_error_status)?;
-        Ok(Response::new(pb::MemberRemoveResponse { header: self.header(), members: members_to_proto(response) }))
+        let response = ctx
+            .membership
+            .remove(request.into_inner().id, ctx.origin())
+            .await
+            .map_err(membership_error_status)?;
+        Ok(Response::new(pb::MemberRemoveResponse {
+            header: self.header(),
+            members: members_to_proto(response),
+        }))
     }
 
     async fn member_update(
@@ -65,8 +88,15 @@ impl Cluster for ClusterService {
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Root).await?;
         let pb::MemberUpdateRequest { id, peer_ur_ls } = request.into_inner();
-        let response = ctx.membership.update(id, &peer_ur_ls, ctx.origin()).await.map_err(membership_error_status)?;
-        Ok(Response::new(pb::MemberUpdateResponse { header: self.header(), members: members_to_proto(response) }))
+        let response = ctx
+            .membership
+            .update(id, &peer_ur_ls, ctx.origin())
+            .await
+            .map_err(membership_error_status)?;
+        Ok(Response::new(pb::MemberUpdateResponse {
+            header: self.header(),
+            members: members_to_proto(response),
+        }))
     }
 
     async fn member_promote(
@@ -76,8 +106,15 @@ impl Cluster for ClusterService {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Root).await?;
-        let response = ctx.membership.promote(request.into_inner().id, ctx.origin()).await.map_err(membership_error_status)?;
-        Ok(Response::new(pb::MemberPromoteResponse { header: self.header(), members: members_to_proto(response) }))
+        let response = ctx
+            .membership
+            .promote(request.into_inner().id, ctx.origin())
+            .await
+            .map_err(membership_error_status)?;
+        Ok(Response::new(pb::MemberPromoteResponse {
+            header: self.header(),
+            members: members_to_proto(response),
+        }))
     }
 }
 

@@ -1,6 +1,9 @@
 //! v3electionpb.Election: see [`super::campaign`].
 
-use super::campaign::{LocalWatch, LockOrElectionHandle, if_created, lease, range, range_when_admitted, step_error, unknown};
+use super::campaign::{
+    LocalWatch, LockOrElectionHandle, if_created, lease, range, range_when_admitted, step_error,
+    unknown,
+};
 use super::leaderless::require_leader;
 use crate::listen::access::OngoingAccess;
 use crate::listen::caller::CallerContext;
@@ -25,7 +28,10 @@ pub(super) struct ElectionService {
 }
 
 impl ElectionService {
-    pub(super) fn new(ctx: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIdGenerator>>) -> ElectionService {
+    pub(super) fn new(
+        ctx: Arc<ClientServiceContext>,
+        ids: Arc<Mutex<RequestIdGenerator>>,
+    ) -> ElectionService {
         ElectionService { ctx, ids }
     }
 
@@ -35,30 +41,54 @@ impl ElectionService {
 }
 
 /// Updates the leader key's value if the caller still owns the key. Returns the revision.
-async fn proclaim_value(ctx: &CallerContext, key: &Bytes, created: i64, lease: i64, value: Bytes) -> Result<i64, Status> {
+async fn proclaim_value(
+    ctx: &CallerContext,
+    key: &Bytes,
+    created: i64,
+    lease: i64,
+    value: Bytes,
+) -> Result<i64, Status> {
     let put = Op::Put(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() });
     let txn = if_created(ctx, key, created, vec![put]).await?;
     if txn.succeeded { Ok(txn.revision) } else { Err(unknown("election: not leader")) }
 }
 
 async fn delete_leader_key(ctx: &CallerContext, key: Bytes, created: i64) -> Result<i64, Status> {
-    let delete = Op::DeleteRange(DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() });
+    let delete =
+        Op::DeleteRange(DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() });
     Ok(if_created(ctx, &key, created, vec![delete]).await?.revision)
 }
 
 impl Election for ElectionService {
-    async fn campaign(&self, request: Request<pb::CampaignRequest>) -> Result<Response<pb::CampaignResponse>, Status> {
+    async fn campaign(
+        &self,
+        request: Request<pb::CampaignRequest>,
+    ) -> Result<Response<pb::CampaignResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.ctx, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::CampaignRequest { name, lease: requested, value } = request.into_inner();
         let campaign = LockOrElectionHandle::new(ctx, &name);
         let lease = lease(ctx, &self.ids, requested).await?;
-        let ownership = campaign.acquire(lease, Some(value)).await?.ok_or_else(|| unknown("election: not leader"))?;
-        let leader = Some(pb::LeaderKey { name, key: ownership.key, rev: ownership.candidate.created, lease });
-        Ok(Response::new(pb::CampaignResponse { header: self.header(ownership.candidate.enqueued), leader }))
+        let ownership = campaign
+            .acquire(lease, Some(value))
+            .await?
+            .ok_or_else(|| unknown("election: not leader"))?;
+        let leader = Some(pb::LeaderKey {
+            name,
+            key: ownership.key,
+            rev: ownership.candidate.created,
+            lease,
+        });
+        Ok(Response::new(pb::CampaignResponse {
+            header: self.header(ownership.candidate.enqueued),
+            leader,
+        }))
     }
 
-    async fn proclaim(&self, request: Request<pb::ProclaimRequest>) -> Result<Response<pb::ProclaimResponse>, Status> {
+    async fn proclaim(
+        &self,
+        request: Request<pb::ProclaimRequest>,
+    ) -> Result<Response<pb::ProclaimResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.ctx, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::ProclaimRequest { leader, value } = request.into_inner();
@@ -68,7 +98,10 @@ impl Election for ElectionService {
         Ok(Response::new(pb::ProclaimResponse { header: self.header(revision) }))
     }
 
-    async fn leader(&self, request: Request<pb::LeaderRequest>) -> Result<Response<pb::LeaderResponse>, Status> {
+    async fn leader(
+        &self,
+        request: Request<pb::LeaderRequest>,
+    ) -> Result<Response<pb::LeaderResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.ctx, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let campaign = LockOrElectionHandle::new(ctx, &request.into_inner().name);
@@ -82,7 +115,10 @@ impl Election for ElectionService {
         }
     }
 
-    async fn observe(&self, request: Request<pb::LeaderRequest>) -> Result<Response<BoxStream<pb::LeaderResponse>>, Status> {
+    async fn observe(
+        &self,
+        request: Request<pb::LeaderRequest>,
+    ) -> Result<Response<BoxStream<pb::LeaderResponse>>, Status> {
         let needs_leader = self.ctx.admit_stream(request.metadata())?;
         let ctx = CallerContext::for_request(&self.ctx, &request);
         let budgets = ctx.budgets.clone();
@@ -90,28 +126,43 @@ impl Election for ElectionService {
         let access = OngoingAccess::new(&campaign.ctx);
         let observer = ObserveStream { campaign, leader: None };
         let service = self.clone();
-        let responses = stream::try_unfold((observer, access), move |(mut observer, mut access)| {
-            let service = service.clone();
-            let budgets = budgets.clone();
-            async move {
-                let permission = Query::Range(observer.campaign.oldest());
-                let (revision, kv) = access.while_permitted(&permission, observer.next()).await.map_err(step_error)??;
+        let responses =
+            stream::try_unfold((observer, access), move |(mut observer, mut access)| {
+                let service = service.clone();
+                let budgets = budgets.clone();
+                async move {
+                    let permission = Query::Range(observer.campaign.oldest());
+                    let (revision, kv) = access
+                        .while_permitted(&permission, observer.next())
+                        .await
+                        .map_err(step_error)??;
 
-                let mut backoff = Backoff::default();
-                while !budgets.may_stream(kv.key.len() + kv.value.len()) {
-                    backoff.wait().await;
+                    let mut backoff = Backoff::default();
+                    while !budgets.may_stream(kv.key.len() + kv.value.len()) {
+                        backoff.wait().await;
+                    }
+                    let response = pb::LeaderResponse {
+                        header: service.header(revision),
+                        kv: Some(kv.into()),
+                    };
+                    Ok(Some((response, (observer, access))))
                 }
-                let response = pb::LeaderResponse { header: service.header(revision), kv: Some(kv.into()) };
-                Ok(Some((response, (observer, access))))
-            }
-        });
-        Ok(Response::new(if needs_leader { require_leader(&self.ctx, responses) } else { Box::pin(responses) }))
+            });
+        Ok(Response::new(if needs_leader {
+            require_leader(&self.ctx, responses)
+        } else {
+            Box::pin(responses)
+        }))
     }
 
-    async fn resign(&self, request: Request<pb::ResignRequest>) -> Result<Response<pb::ResignResponse>, Status> {
+    async fn resign(
+        &self,
+        request: Request<pb::ResignRequest>,
+    ) -> Result<Response<pb::ResignResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.ctx, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
-        let pb::LeaderKey { key, rev, .. } = request.into_inner().leader.ok_or_else(no_leader_key)?;
+        let pb::LeaderKey { key, rev, .. } =
+            request.into_inner().leader.ok_or_else(no_leader_key)?;
         let revision = delete_leader_key(ctx, key, rev).await?;
         Ok(Response::new(pb::ResignResponse { header: self.header(revision) }))
     }
@@ -121,7 +172,8 @@ fn no_leader_key() -> Status {
     unknown("\"leader\" field must be provided")
 }
 
-/// The stream of an election's leaders and their values. It may skip some, but always delivers the latest.
+/// The stream of an election's leaders and their values. It may skip some, but always delivers the
+/// latest.
 struct ObserveStream {
     campaign: LockOrElectionHandle,
     /// Watches the current leader's key.
@@ -155,7 +207,8 @@ impl ObserveStream {
             }
         };
 
-        self.leader = Some(LocalWatch::open(ctx, kv.key.clone(), Bytes::new(), revision + 1).await?);
+        self.leader =
+            Some(LocalWatch::open(ctx, kv.key.clone(), Bytes::new(), revision + 1).await?);
         Ok((revision, kv))
     }
 }

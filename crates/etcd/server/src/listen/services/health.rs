@@ -1,5 +1,6 @@
-//! grpc.health.v1.Health. As in etcd, only overall server health is reported. It is always SERVING, because even `Defragment` blocks
-//! no request. A learner rejects the call, as does a leaderless member if the client requires a leader.
+//! grpc.health.v1.Health. As in etcd, only overall server health is reported. It is always SERVING,
+//! because even `Defragment` blocks no request. A learner rejects the call, as does a leaderless
+//! member if the client requires a leader.
 
 use super::leaderless::require_leader;
 use crate::listen::context::{ClientServiceContext, VoterRequirement};
@@ -16,7 +17,10 @@ use tonic::{Request, Response, Status};
 pub(super) struct HealthService(pub(super) Arc<ClientServiceContext>);
 
 impl Health for HealthService {
-    async fn check(&self, request: Request<HealthCheckRequest>) -> HandlerResult<HealthCheckResponse> {
+    async fn check(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> HandlerResult<HealthCheckResponse> {
         self.0.admit(request.metadata(), VoterRequirement::Voter)?;
         match status(&request) {
             ServingStatus::ServiceUnknown => Err(Status::not_found("unknown service")),
@@ -25,17 +29,28 @@ impl Health for HealthService {
     }
 
     /// Sends the current status and keeps the stream open. The status never changes.
-    async fn watch(&self, request: Request<HealthCheckRequest>) -> HandlerResult<BoxStream<HealthCheckResponse>> {
+    async fn watch(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> HandlerResult<BoxStream<HealthCheckResponse>> {
         let needs_leader = self.0.admit_stream(request.metadata())?;
         let first = Ok(health_response(status(&request)));
         let responses = stream::once(async { first }).chain(stream::pending());
-        Ok(Response::new(if needs_leader { require_leader(&self.0, responses) } else { Box::pin(responses) }))
+        Ok(Response::new(if needs_leader {
+            require_leader(&self.0, responses)
+        } else {
+            Box::pin(responses)
+        }))
     }
 }
 
 /// An empty service name means the whole server.
 fn status(request: &Request<HealthCheckRequest>) -> ServingStatus {
-    if request.get_ref().service.is_empty() { ServingStatus::Serving } else { ServingStatus::ServiceUnknown }
+    if request.get_ref().service.is_empty() {
+        ServingStatus::Serving
+    } else {
+        ServingStatus::ServiceUnknown
+    }
 }
 
 fn health_response(status: ServingStatus) -> HealthCheckResponse {

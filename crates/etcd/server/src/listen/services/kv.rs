@@ -1,10 +1,12 @@
 //! etcdserverpb.KV.
 //!
-//! The dispatcher calls `Range`, `Put`, `DeleteRange` and `Txn` directly: the generated [`Kv`] trait cannot return a partial response.
+//! The dispatcher calls `Range`, `Put`, `DeleteRange` and `Txn` directly: the generated [`Kv`]
+//! trait cannot return a partial response.
 
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{
-    ClientServiceContext, VoterRequirement, keyspace_error_status, known_error, replica_error_status, unexpected_response,
+    ClientServiceContext, VoterRequirement, keyspace_error_status, known_error,
+    replica_error_status, unexpected_response,
 };
 use crate::listen::reads::reply::Reply;
 use crate::listen::reads::streamed::{self, FIRST_BYTES, StartedResponse, reserve_response};
@@ -22,8 +24,8 @@ use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::kv_server::Kv;
 use etcd_wire::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
 use keyspace::{
-    Command, CompactRequest, DeleteRangeRequest, KeyspaceResponse, PermissionQuery, PutRequest, Query, RangeRequest, TxnRequest,
-    check_delete_range, check_put, check_range, check_txn,
+    Command, CompactRequest, DeleteRangeRequest, KeyspaceResponse, PermissionQuery, PutRequest,
+    Query, RangeRequest, TxnRequest, check_delete_range, check_put, check_range, check_txn,
 };
 use prost::Message;
 use prost::encoding::encoded_len_varint;
@@ -32,7 +34,8 @@ use std::time::Instant;
 use tonic::codegen::BoxStream;
 use tonic::{Code, Request, Response, Status};
 
-/// Kubernetes' API server compacts only after a transaction on this key, which is outside its prefix.
+/// Kubernetes' API server compacts only after a transaction on this key, which is outside its
+/// prefix.
 const KUBERNETES_COMPACTION_KEY: &str = "compact_rev_key";
 
 /// The KV service.
@@ -40,11 +43,17 @@ const KUBERNETES_COMPACTION_KEY: &str = "compact_rev_key";
 pub(super) struct KvService(pub(super) Arc<ClientServiceContext>);
 
 /// `KV.Range`.
-pub(super) async fn range(ctx: &Arc<ClientServiceContext>, request: &Request<Bytes>) -> Result<Reply, Status> {
+pub(super) async fn range(
+    ctx: &Arc<ClientServiceContext>,
+    request: &Request<Bytes>,
+) -> Result<Reply, Status> {
     let message: pb::RangeRequest = decode_message(request)?;
     let ctx = &CallerContext::new(ctx, request, None);
     let serializable = message.serializable;
-    ctx.admit(request.metadata(), if serializable { VoterRequirement::AnyMember } else { VoterRequirement::Voter })?;
+    ctx.admit(
+        request.metadata(),
+        if serializable { VoterRequirement::AnyMember } else { VoterRequirement::Voter },
+    )?;
     let request = validated_range(message)?;
 
     ctx.metrics.range();
@@ -53,7 +62,8 @@ pub(super) async fn range(ctx: &Arc<ClientServiceContext>, request: &Request<Byt
         ctx.wait_read_index().await?;
     }
 
-    let started = progress::with(|progress| progress.confirmed).flatten().unwrap_or_else(Instant::now);
+    let started =
+        progress::with(|progress| progress.confirmed).flatten().unwrap_or_else(Instant::now);
     let record = |success| ctx.metrics.record_range_duration(started.elapsed(), success);
     let response = read_local(ctx, Query::Range(request)).await.inspect_err(|_| record(false))?;
     record(true);
@@ -68,7 +78,8 @@ fn validated_range(request: pb::RangeRequest) -> Result<RangeRequest, Status> {
     sort_options.map(|()| request).map_err(known_error)
 }
 
-/// Runs before the conversion from protobuf, which tolerates undefined values because etcd 3.5 writes them to the log.
+/// Runs before the conversion from protobuf, which tolerates undefined values because etcd 3.5
+/// writes them to the log.
 fn check_sort_options(range: &pb::RangeRequest) -> Result<(), KnownError> {
     let is_valid = SortOrder::is_valid(range.sort_order) && SortTarget::is_valid(range.sort_target);
     if is_valid { Ok(()) } else { Err(KnownError::InvalidSortOption) }
@@ -82,7 +93,8 @@ fn check_txn_sort_options(txn: &pb::TxnRequest) -> Result<(), KnownError> {
     })
 }
 
-/// Reads keys from local state. Like [`streamed::begin`], it drops a response that has to wait for memory.
+/// Reads keys from local state. Like [`streamed::begin`], it drops a response that has to wait for
+/// memory.
 async fn read_local(ctx: &CallerContext, query: Query) -> Result<StartedResponse, Status> {
     let mut admitted = None;
     while let Some(response) = ctx.try_read_inline(&query).await? {
@@ -114,7 +126,9 @@ pub(super) async fn put(
     check_size(ctx, size)?;
 
     match ctx.write(Command::Put(request), None).await? {
-        KeyspaceResponse::Put(response) => Ok(Reply::Complete(kv::put_response(ctx.header(), response).framed(), None)),
+        KeyspaceResponse::Put(response) => {
+            Ok(Reply::Complete(kv::put_response(ctx.header(), response).framed(), None))
+        }
         other => Err(unexpected_response(&other)),
     }
 }
@@ -156,7 +170,8 @@ pub(super) async fn txn(
     // Read-only transactions bypass the log.
     if !request.is_read_only() {
         check_size(ctx, size)?;
-        let precedes_compaction = request.compare.first().is_some_and(|compare| compare.key == KUBERNETES_COMPACTION_KEY);
+        let precedes_compaction =
+            request.compare.first().is_some_and(|compare| compare.key == KUBERNETES_COMPACTION_KEY);
         let response = deferred::write_txn(ctx, request, Some(FIRST_BYTES)).await;
         if precedes_compaction && let Err(status) = &response {
             record_denied_compaction(ctx, status);
@@ -179,22 +194,39 @@ impl Kv for KvService {
         request: Request<pb::RangeRequest>,
     ) -> Result<Response<BoxStream<pb::RangeStreamResponse>>, Status> {
         let ctx = CallerContext::for_request(&self.0, &request);
-        let requirement = if request.get_ref().serializable { VoterRequirement::AnyMember } else { VoterRequirement::Voter };
+        let requirement = if request.get_ref().serializable {
+            VoterRequirement::AnyMember
+        } else {
+            VoterRequirement::Voter
+        };
         ctx.admit_finite_stream(request.metadata(), requirement)?;
         range_stream::begin(ctx, validated_range(request.into_inner())?).await.map(Response::new)
     }
 
-    async fn compact(&self, request: Request<pb::CompactionRequest>) -> Result<Response<pb::CompactionResponse>, Status> {
+    async fn compact(
+        &self,
+        request: Request<pb::CompactionRequest>,
+    ) -> Result<Response<pb::CompactionResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.0, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
-        ctx.require(PermissionQuery::Root).await.inspect_err(|status| record_denied_compaction(ctx, status))?;
+        ctx.require(PermissionQuery::Root)
+            .await
+            .inspect_err(|status| record_denied_compaction(ctx, status))?;
 
         let request = CompactRequest::from(request.into_inner());
         let physical = request.physical;
         let response = ctx.submit(Command::Compact(request)).await;
         // As in etcd, wait for physical removal even if the revision was already compacted.
-        if physical && response.as_ref().err().is_none_or(|status| status.message() == KnownError::Compacted.text()) {
-            ctx.handle.wait_for_sweep().await.map_err(|reason| replica_error_status(reason, false))?;
+        if physical
+            && response
+                .as_ref()
+                .err()
+                .is_none_or(|status| status.message() == KnownError::Compacted.text())
+        {
+            ctx.handle
+                .wait_for_sweep()
+                .await
+                .map_err(|reason| replica_error_status(reason, false))?;
         }
 
         match response? {
@@ -214,9 +246,14 @@ fn record_denied_compaction(ctx: &ClientServiceContext, status: &Status) {
     }
 }
 
-/// Checks the request size as etcd measures it: as a log entry, including the envelope and the header with the request id.
+/// Checks the request size as etcd measures it: as a log entry, including the envelope and the
+/// header with the request id.
 fn check_size(ctx: &ClientServiceContext, size: usize) -> Result<(), Status> {
     const HEADER: usize = 2 + 1 + 1 + 10;
     let envelope = HEADER + 1 + encoded_len_varint(size as u64) + size;
-    if envelope > ctx.config.max_request_bytes { Err(known_error(KnownError::RequestTooLarge)) } else { Ok(()) }
+    if envelope > ctx.config.max_request_bytes {
+        Err(known_error(KnownError::RequestTooLarge))
+    } else {
+        Ok(())
+    }
 }

@@ -15,7 +15,8 @@ pub(super) fn require_leader<T>(
     ctx: &ClientServiceContext,
     responses: impl Stream<Item = Result<T, Status>> + Send + 'static,
 ) -> BoxStream<T> {
-    let mut leaderless_timeout = Box::pin(leaderless_timeout(ctx.status.clone(), ctx.config.election_timeout));
+    let mut leaderless_timeout =
+        Box::pin(leaderless_timeout(ctx.status.clone(), ctx.config.election_timeout));
     let mut responses = Box::pin(responses);
     Box::pin(stream::poll_fn(move |cx| {
         if leaderless_timeout.as_mut().poll(cx).is_ready() {
@@ -29,12 +30,17 @@ pub(super) fn require_leader<T>(
 async fn leaderless_timeout(status: SharedStatus, election_timeout: Duration) {
     let mut leadership = status.leadership();
     loop {
-        let current = leadership.wait_for(|state| state.leaderless_since.is_some()).await.map(|state| *state);
-        let Some(deadline) = current.ok().and_then(|current| deadline(&current, election_timeout)) else {
+        let current =
+            leadership.wait_for(|state| state.leaderless_since.is_some()).await.map(|state| *state);
+        let Some(deadline) = current.ok().and_then(|current| deadline(&current, election_timeout))
+        else {
             // The member is shutting down, which will close the connection.
             return std::future::pending().await;
         };
-        if timeout_at(deadline.into(), leadership.wait_for(|state| state.leader.is_some())).await.is_err() {
+        if timeout_at(deadline.into(), leadership.wait_for(|state| state.leader.is_some()))
+            .await
+            .is_err()
+        {
             return;
         }
     }

@@ -17,23 +17,38 @@ pub(super) struct LockService {
 }
 
 impl LockService {
-    pub(super) fn new(ctx: Arc<ClientServiceContext>, ids: Arc<Mutex<RequestIdGenerator>>) -> LockService {
+    pub(super) fn new(
+        ctx: Arc<ClientServiceContext>,
+        ids: Arc<Mutex<RequestIdGenerator>>,
+    ) -> LockService {
         LockService { ctx, ids }
     }
 }
 
 impl Lock for LockService {
-    async fn lock(&self, request: Request<pb::LockRequest>) -> Result<Response<pb::LockResponse>, Status> {
+    async fn lock(
+        &self,
+        request: Request<pb::LockRequest>,
+    ) -> Result<Response<pb::LockResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.ctx, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let pb::LockRequest { name, lease: requested } = request.into_inner();
         let campaign = LockOrElectionHandle::new(ctx, &name);
         let lease = lease(ctx, &self.ids, requested).await?;
-        let ownership = campaign.acquire(lease, None).await?.ok_or_else(|| unknown("mutex: session is expired"))?;
-        Ok(Response::new(pb::LockResponse { header: Some(ctx.header().at(ownership.revision)), key: ownership.key }))
+        let ownership = campaign
+            .acquire(lease, None)
+            .await?
+            .ok_or_else(|| unknown("mutex: session is expired"))?;
+        Ok(Response::new(pb::LockResponse {
+            header: Some(ctx.header().at(ownership.revision)),
+            key: ownership.key,
+        }))
     }
 
-    async fn unlock(&self, request: Request<pb::UnlockRequest>) -> Result<Response<pb::UnlockResponse>, Status> {
+    async fn unlock(
+        &self,
+        request: Request<pb::UnlockRequest>,
+    ) -> Result<Response<pb::UnlockResponse>, Status> {
         let ctx = &CallerContext::for_request(&self.ctx, &request);
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         let key = request.into_inner().key;

@@ -7,7 +7,8 @@ use etcd_wire::transcode::{MethodDescriptor, to_redacted_text};
 use std::sync::Arc;
 use tonic::Status;
 
-/// Bytes by which a message may exceed `--max-request-bytes` and still be read, so that its handler rejects it with etcd's error.
+/// Bytes by which a message may exceed `--max-request-bytes` and still be read, so that its handler
+/// rejects it with etcd's error.
 const OVERHEAD_BYTES: usize = 512 << 10;
 /// Maximum size of a request to the Lease service, which holds at most two numbers.
 const LEASE_BYTES_MAX: usize = 4 << 10;
@@ -16,7 +17,8 @@ const UNARY: &str = "unary";
 const SERVER_STREAM: &str = "server_stream";
 const BIDI_STREAM: &str = "bidi_stream";
 
-/// The gRPC path, the type, and the gateway paths below `/v3/`, as in etcd's .proto files. The most frequent calls come first.
+/// The gRPC path, the type, and the gateway paths below `/v3/`, as in etcd's .proto files. The most
+/// frequent calls come first.
 const METHODS: [(&str, &str, &[&str]); 51] = [
     ("/etcdserverpb.KV/Range", UNARY, &["kv/range"]),
     ("/etcdserverpb.KV/Put", UNARY, &["kv/put"]),
@@ -99,11 +101,18 @@ pub(super) enum MethodClass {
 impl MethodClass {
     fn of(method: &str) -> MethodClass {
         match method {
-            "Put" | "DeleteRange" | "Txn" | "LeaseGrant" | "LeaseRevoke" | "Authenticate" | "Lock" | "Unlock" | "Campaign"
-            | "Proclaim" | "Resign" => MethodClass::Write,
-            "Compact" | "Alarm" | "Defragment" | "MoveLeader" | "Snapshot" | "Downgrade" => MethodClass::Administrative,
-            "MemberList" | "AuthStatus" | "UserGet" | "UserList" | "RoleGet" | "RoleList" => MethodClass::Read,
-            _ if ["Member", "Auth", "User", "Role"].iter().any(|prefix| method.starts_with(prefix)) => {
+            "Put" | "DeleteRange" | "Txn" | "LeaseGrant" | "LeaseRevoke" | "Authenticate"
+            | "Lock" | "Unlock" | "Campaign" | "Proclaim" | "Resign" => MethodClass::Write,
+            "Compact" | "Alarm" | "Defragment" | "MoveLeader" | "Snapshot" | "Downgrade" => {
+                MethodClass::Administrative
+            }
+            "MemberList" | "AuthStatus" | "UserGet" | "UserList" | "RoleGet" | "RoleList" => {
+                MethodClass::Read
+            }
+            _ if ["Member", "Auth", "User", "Role"]
+                .iter()
+                .any(|prefix| method.starts_with(prefix)) =>
+            {
                 MethodClass::Administrative
             }
             _ => MethodClass::Read,
@@ -114,7 +123,8 @@ impl MethodClass {
 impl MethodTable {
     pub(super) fn new(metrics: &Arc<Metrics>, max_request_bytes: usize) -> MethodTable {
         let methods = METHODS.iter().map(|&(path, grpc_type, _)| {
-            let (grpc_service, grpc_method) = path[1..].split_once('/').expect("path has a service and a method");
+            let (grpc_service, grpc_method) =
+                path[1..].split_once('/').expect("path has a service and a method");
             let name = RpcMethodLabels { grpc_method, grpc_service, grpc_type };
             let is_lease = grpc_service == "etcdserverpb.Lease";
             Arc::new(Method {
@@ -122,7 +132,11 @@ impl MethodTable {
                 name,
                 class: MethodClass::of(grpc_method),
                 descriptor: MethodDescriptor::by_path(&path[1..]),
-                message_bytes_max: if is_lease { LEASE_BYTES_MAX } else { message_bytes_max(max_request_bytes) },
+                message_bytes_max: if is_lease {
+                    LEASE_BYTES_MAX
+                } else {
+                    message_bytes_max(max_request_bytes)
+                },
                 metrics: Arc::new(MethodMetrics::new(metrics, name)),
             })
         });
@@ -160,7 +174,9 @@ pub(crate) fn message_bytes_max(max_request_bytes: usize) -> usize {
 pub(crate) fn unknown_method(path: &str) -> Status {
     Status::unimplemented(match path.strip_prefix('/').and_then(|path| path.rsplit_once('/')) {
         None => format!("malformed method name: \"{path:.128}\""),
-        Some((service, name)) if METHODS.iter().any(|(known, ..)| known.split('/').nth(1) == Some(service)) => {
+        Some((service, name))
+            if METHODS.iter().any(|(known, ..)| known.split('/').nth(1) == Some(service)) =>
+        {
             format!("unknown method {name:.128} for service {service}")
         }
         Some((service, _)) => format!("unknown service {service:.128}"),
@@ -170,7 +186,9 @@ pub(crate) fn unknown_method(path: &str) -> Status {
 impl Method {
     /// A request message for the log, without values and passwords.
     pub(super) fn request_text(&self, message: &[u8]) -> String {
-        self.descriptor.map(|descriptor| to_redacted_text(descriptor.input, message)).unwrap_or_default()
+        self.descriptor
+            .map(|descriptor| to_redacted_text(descriptor.input, message))
+            .unwrap_or_default()
     }
 
     pub(crate) fn is_unary(&self) -> bool {
@@ -220,7 +238,8 @@ mod tests {
                     "{path}"
                 );
                 assert_eq!(
-                    ["v3", "v3beta"].map(|version| gateway_index(&format!("/{version}/{gateway_path}"))),
+                    ["v3", "v3beta"]
+                        .map(|version| gateway_index(&format!("/{version}/{gateway_path}"))),
                     [Some(index); 2]
                 );
             }

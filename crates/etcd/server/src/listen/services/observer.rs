@@ -1,6 +1,8 @@
-//! Observes a call from its request message until its response is sent or the call is canceled, on every transport.
+//! Observes a call from its request message until its response is sent or the call is canceled, on
+//! every transport.
 //!
-//! A fast call costs two clock reads. The key, the user and the phases are worked out only for a call that is logged or sampled.
+//! A fast call costs two clock reads. The key, the user and the phases are worked out only for a
+//! call that is logged or sampled.
 
 mod load;
 mod slow;
@@ -71,16 +73,32 @@ struct RequestSummary {
 }
 
 impl<'a> CallObserver<'a> {
-    pub(crate) fn borrowing(ctx: &'a Arc<ClientServiceContext>, method: &'a Arc<Method>, client: &'a Client) -> Self {
+    pub(crate) fn borrowing(
+        ctx: &'a Arc<ClientServiceContext>,
+        method: &'a Arc<Method>,
+        client: &'a Client,
+    ) -> Self {
         CallObserver::new(Cow::Borrowed(ctx), Cow::Borrowed(method), Cow::Borrowed(client))
     }
 
     /// An observer that can move into a response body.
-    pub(crate) fn owning(ctx: &Arc<ClientServiceContext>, method: &Arc<Method>, client: &Client) -> Box<Self> {
-        Box::new(CallObserver::new(Cow::Owned(ctx.clone()), Cow::Owned(method.clone()), Cow::Owned(client.clone())))
+    pub(crate) fn owning(
+        ctx: &Arc<ClientServiceContext>,
+        method: &Arc<Method>,
+        client: &Client,
+    ) -> Box<Self> {
+        Box::new(CallObserver::new(
+            Cow::Owned(ctx.clone()),
+            Cow::Owned(method.clone()),
+            Cow::Owned(client.clone()),
+        ))
     }
 
-    fn new(ctx: Cow<'a, Arc<ClientServiceContext>>, method: Cow<'a, Arc<Method>>, client: Cow<'a, Client>) -> Self {
+    fn new(
+        ctx: Cow<'a, Arc<ClientServiceContext>>,
+        method: Cow<'a, Arc<Method>>,
+        client: Cow<'a, Client>,
+    ) -> Self {
         CallObserver {
             ctx,
             method,
@@ -128,11 +146,15 @@ impl<'a> CallObserver<'a> {
     }
 
     /// Runs the call's handler.
-    pub(super) fn track<F: Future>(&mut self, handler: Pin<&mut F>) -> impl Future<Output = F::Output> {
+    pub(super) fn track<F: Future>(
+        &mut self,
+        handler: Pin<&mut F>,
+    ) -> impl Future<Output = F::Output> {
         progress::track(&mut self.progress, handler)
     }
 
-    /// Records that the handler has returned, and that the client may take arbitrarily long to read the response.
+    /// Records that the handler has returned, and that the client may take arbitrarily long to read
+    /// the response.
     pub(crate) fn begin_sending(&mut self) {
         self.sending_since = Some(Instant::now());
         self.summarize(true);
@@ -161,9 +183,13 @@ impl<'a> CallObserver<'a> {
         );
     }
 
-    /// Writes the administrative line, and the audit records that no applied entry has produced. Only the first call has an effect.
+    /// Writes the administrative line, and the audit records that no applied entry has produced.
+    /// Only the first call has an effect.
     pub(super) fn record(&mut self, error: Option<&Status>) {
-        if std::mem::replace(&mut self.is_recorded, true) || !self.may_be_recorded() || self.progress.is_none() {
+        if std::mem::replace(&mut self.is_recorded, true)
+            || !self.may_be_recorded()
+            || self.progress.is_none()
+        {
             return;
         }
 
@@ -171,7 +197,8 @@ impl<'a> CallObserver<'a> {
         let is_administrative = self.method.class == MethodClass::Administrative;
         // The entries of a lock or a campaign do not show whether it was won.
         let is_audited =
-            origin.as_ref().is_some_and(|origin| origin.is_recorded.load(Ordering::Relaxed)) && !self.method.is_long_lived();
+            origin.as_ref().is_some_and(|origin| origin.is_recorded.load(Ordering::Relaxed))
+                && !self.method.is_long_lived();
         if is_audited && !is_administrative {
             return;
         }
@@ -194,11 +221,19 @@ impl<'a> CallObserver<'a> {
             && !is_audited
             && !changes.is_empty()
         {
-            let origin = origin.unwrap_or_else(|| audit.origin(self.name(), self.client.address, None));
+            let origin =
+                origin.unwrap_or_else(|| audit.origin(self.name(), self.client.address, None));
             let user = self.user();
             let error = error.map(Status::message);
             audit.record(
-                &AuditEvent { origin: Some(&origin), user: user.as_ref(), outcome, error, index: None, revision: None },
+                &AuditEvent {
+                    origin: Some(&origin),
+                    user: user.as_ref(),
+                    outcome,
+                    error,
+                    index: None,
+                    revision: None,
+                },
                 changes,
             );
         }
@@ -219,15 +254,23 @@ impl<'a> CallObserver<'a> {
             return info!(target: ADMINISTRATIVE, method, request, %remote, user, result, "administrative request");
         }
         let is_anonymous = user.is_none() && self.ctx.authenticator.is_enabled();
-        let admitted = if is_anonymous { self.ctx.metrics.request_log.anonymous.admit(Instant::now()) } else { Some(0) };
+        let admitted = if is_anonymous {
+            self.ctx.metrics.request_log.anonymous.admit(Instant::now())
+        } else {
+            Some(0)
+        };
         if let Some(suppressed) = admitted {
             warn!(target: ADMINISTRATIVE, method, request, %remote, user, result, error, suppressed, "administrative request failed");
         }
     }
 
     fn log_failed_authentication(&self, error: &Status) {
-        let Some(suppressed) = self.ctx.metrics.request_log.authentication.admit(Instant::now()) else { return };
-        let request: AuthenticateRequest = prost::Message::decode(self.message.clone()).unwrap_or_default();
+        let Some(suppressed) = self.ctx.metrics.request_log.authentication.admit(Instant::now())
+        else {
+            return;
+        };
+        let request: AuthenticateRequest =
+            prost::Message::decode(self.message.clone()).unwrap_or_default();
         let user = admin::text(request.name.as_bytes());
         let remote = self.client.address;
         warn!(user, %remote, error = error.message(), suppressed, "invalid authentication was requested");
@@ -241,7 +284,8 @@ impl<'a> CallObserver<'a> {
             let message = std::mem::take(&mut self.message);
             let message = if may_decode { message } else { Bytes::new() };
             let is_needed = !self.is_recorded && self.may_be_recorded();
-            let attempted = if is_needed { attempts::attempted(self.name(), &message) } else { Vec::new() };
+            let attempted =
+                if is_needed { attempts::attempted(self.name(), &message) } else { Vec::new() };
             let read = is_needed.then(|| attempts::read(self.name(), &message));
             self.summary = Some(Box::new(RequestSummary { text, key, attempted, read }));
         }
@@ -252,13 +296,18 @@ impl<'a> CallObserver<'a> {
     }
 
     fn request_text(&self) -> String {
-        self.summary.as_ref().map_or_else(|| self.method.request_text(&self.message), |summary| summary.text.clone())
+        self.summary
+            .as_ref()
+            .map_or_else(|| self.method.request_text(&self.message), |summary| summary.text.clone())
     }
 
-    /// The token's user. Without a token, the name in the client certificate, even while auth is disabled.
+    /// The token's user. Without a token, the name in the client certificate, even while auth is
+    /// disabled.
     fn user(&self) -> Option<Bytes> {
         self.user.clone().or_else(|| {
-            let Some(token) = &self.token else { return self.client.certificate_user.as_ref().map(|user| user.0.clone()) };
+            let Some(token) = &self.token else {
+                return self.client.certificate_user.as_ref().map(|user| user.0.clone());
+            };
             let token = token.to_str().ok()?;
             match self.ctx.authenticator.lookup(token.strip_prefix("Bearer ").unwrap_or(token)) {
                 TokenLookup::User { name, .. } => Some(name),

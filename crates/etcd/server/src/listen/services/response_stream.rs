@@ -23,10 +23,12 @@ pub(super) type Reservations = (Reservation, Option<Reservation>);
 pub(crate) struct ResponseStream {
     /// Becomes `Err` with the call's final status after the last message.
     pub(super) messages: Result<BoxStream<OutgoingMessage>, Status>,
-    /// Messages that were encoded together with the one that [`ResponseStream::next`] returned last.
+    /// Messages that were encoded together with the one that [`ResponseStream::next`] returned
+    /// last.
     pub(super) rest: Bytes,
     pub(super) call: CallMetricsGuard<Arc<MethodMetrics>>,
-    /// Counts the unread responses of a subscription. Other methods reserve memory before they read.
+    /// Counts the unread responses of a subscription. Other methods reserve memory before they
+    /// read.
     pub(super) budgets: Option<Arc<Budgets>>,
     /// Present for a snapshot or a range.
     pub(super) observer: Option<Box<CallObserver<'static>>>,
@@ -51,7 +53,11 @@ impl ResponseStream {
         Ok(bytes.map(|bytes| self.rest.split_to(bytes).slice(PREFIX_BYTES..)))
     }
 
-    fn poll_batch(&mut self, cx: &mut Context<'_>, batch_bytes: usize) -> Poll<Result<Option<Bytes>, Status>> {
+    fn poll_batch(
+        &mut self,
+        cx: &mut Context<'_>,
+        batch_bytes: usize,
+    ) -> Poll<Result<Option<Bytes>, Status>> {
         let mut batch = Vec::new();
         while batch.len() < batch_bytes
             && let Ok(messages) = &mut self.messages
@@ -65,7 +71,8 @@ impl ResponseStream {
             }
         }
 
-        // Send the messages that are ready before the final status, which waits in `self.messages` for the next poll.
+        // Send the messages that are ready before the final status, which waits in `self.messages`
+        // for the next poll.
         if !batch.is_empty() {
             self.call.sent(message_sizes(&batch).count(), batch.len());
             self.sent_bytes += batch.len();
@@ -81,14 +88,20 @@ impl ResponseStream {
         let Err(status) = &self.messages else { return Poll::Pending };
         self.call.finish(status.code());
         if let Some(mut observer) = self.observer.take() {
-            observer.finish(if status.code() == Code::Ok { Ok(self.sent_bytes) } else { Err(status) });
+            observer.finish(if status.code() == Code::Ok {
+                Ok(self.sent_bytes)
+            } else {
+                Err(status)
+            });
         }
         Poll::Ready(if status.code() == Code::Ok { Ok(None) } else { Err(status.clone()) })
     }
 }
 
 fn encode(message: OutgoingMessage) -> Result<Vec<u8>, Status> {
-    Some(message.into_framed()).filter(|bytes| u32::try_from(bytes.len()).is_ok()).ok_or_else(response_too_large)
+    Some(message.into_framed())
+        .filter(|bytes| u32::try_from(bytes.len()).is_ok())
+        .ok_or_else(response_too_large)
 }
 
 /// The size of each message in `batch`, including its prefix.

@@ -1,13 +1,16 @@
 //! etcdserverpb.Watch.
 //!
-//! Each stream is a state machine that HTTP/2 polls only when flow control allows another message. A poll first reads the
-//! client's requests, then takes the next responses. This provides backpressure: if a client stops reading, its requests are not
-//! read either, and the stream stalls.
+//! Each stream is a state machine that HTTP/2 polls only when flow control allows another message.
+//! A poll first reads the client's requests, then takes the next responses. This provides
+//! backpressure: if a client stops reading, its requests are not read either, and the stream
+//! stalls.
 //!
-//! At a memory limit, a new watcher or a large response waits. Clients treat a canceled watcher as final.
+//! At a memory limit, a new watcher or a large response waits. Clients treat a canceled watcher as
+//! final.
 //!
-//! A watcher whose user loses the permission is canceled. If the login ends instead, or auth is enabled, the stream ends with
-//! Unavailable, so that a client with valid credentials authenticates again and resumes.
+//! A watcher whose user loses the permission is canceled. If the login ends instead, or auth is
+//! enabled, the stream ends with Unavailable, so that a client with valid credentials authenticates
+//! again and resumes.
 
 mod watchers;
 
@@ -29,7 +32,9 @@ use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::watch::{fragments, frame_responses, watch_request, watch_response};
 use futures_util::{StreamExt, stream};
-use keyspace::{AuthError, StreamId, WatchPayload, WatchRejection, WatchResponse, WatchServerSettings};
+use keyspace::{
+    AuthError, StreamId, WatchPayload, WatchRejection, WatchResponse, WatchServerSettings,
+};
 use std::collections::VecDeque;
 use std::ops::RangeBounds;
 use std::pin::Pin;
@@ -44,7 +49,8 @@ use watchers::StreamWatchers;
 
 /// Maximum in-flight requests per stream (etcd's ctrlStreamBufLen).
 const IN_FLIGHT_REQUESTS_MAX: usize = 16;
-/// Maximum waiting requests per stream. Reading continues behind one waiting create request, because a cancellation frees memory.
+/// Maximum waiting requests per stream. Reading continues behind one waiting create request,
+/// because a cancellation frees memory.
 const WAITING_REQUESTS_MAX: usize = 2;
 
 /// The [`TokenGrace`] of a connection. The transport attaches it to clientv3's streams.
@@ -67,30 +73,41 @@ impl ConnectionTokenGrace {
 pub(super) struct WatchService(pub(super) Arc<ClientServiceContext>);
 
 impl WatchService {
-    /// Returns the handler for one call. The generated trait is not used, because its streams yield one message at a time.
+    /// Returns the handler for one call. The generated trait is not used, because its streams yield
+    /// one message at a time.
     pub(super) fn handler(self: &Arc<Self>) -> CallHandler {
         let service = self.clone();
         CallHandler::streams(move |request| async move { service.watch(request).await })
     }
 
-    async fn watch(&self, request: Request<Streaming<pb::WatchRequest>>) -> Result<Response<BoxStream<FramedMessages>>, Status> {
+    async fn watch(
+        &self,
+        request: Request<Streaming<pb::WatchRequest>>,
+    ) -> Result<Response<BoxStream<FramedMessages>>, Status> {
         let ctx = CallerContext::for_request(&self.0, &request);
         let needs_leader = ctx.admit_stream(request.metadata())?;
 
-        // Catch up if needed: the token may have been issued by a member that is further ahead. If it is still unknown, each
-        // watch request fails.
+        // Catch up if needed: the token may have been issued by a member that is further ahead. If
+        // it is still unknown, each watch request fails.
         let is_token_valid = match wait_for_capacity(|| ctx.identify()).await {
             Ok(_) => true,
             Err(status) if status.code() == Code::Unauthenticated => false,
             Err(status) => return Err(status),
         };
-        if request.extensions().get::<ConnectionTokenGrace>().is_some_and(|grace| grace.should_reopen(is_token_valid)) {
-            return Err(Status::unavailable("quorate: the auth token is no longer valid; authenticate again"));
+        if request
+            .extensions()
+            .get::<ConnectionTokenGrace>()
+            .is_some_and(|grace| grace.should_reopen(is_token_valid))
+        {
+            return Err(Status::unavailable(
+                "quorate: the auth token is no longer valid; authenticate again",
+            ));
         }
 
         let reservation = ctx.budgets.calls.charge(0);
         let (id, responses) = ctx.open_watch().await?;
-        let client = *request.extensions().get().expect("the dispatcher attaches the client's address");
+        let client =
+            *request.extensions().get().expect("the dispatcher attaches the client's address");
         let access = OngoingAccess::new(&ctx);
         let watch_stream = WatchStream {
             sender: ctx.metrics.watches.senders.register(client),
@@ -112,7 +129,11 @@ impl WatchService {
             ctx,
         };
 
-        Ok(Response::new(if needs_leader { require_leader(&self.0, watch_stream) } else { Box::pin(watch_stream) }))
+        Ok(Response::new(if needs_leader {
+            require_leader(&self.0, watch_stream)
+        } else {
+            Box::pin(watch_stream)
+        }))
     }
 }
 
@@ -135,7 +156,8 @@ struct WatchStream {
     unsent: std::vec::IntoIter<WatchResponse>,
     /// The remaining fragments of a split response.
     fragments: Option<Box<dyn Iterator<Item = pb::WatchResponse> + Send>>,
-    /// The last responses and their start time. They count as sent when the transport polls for more.
+    /// The last responses and their start time. They count as sent when the transport polls for
+    /// more.
     sending: Option<(WatchSendKind, Instant)>,
     /// Weight of the responses sent since the last report to the watch server. Reports are batched.
     unreported_weight: usize,
@@ -152,7 +174,10 @@ impl WatchStream {
         while let Some(request) = self.waiting.front()
             && self.watchers.admit(request)
         {
-            self.handle.send(WatchCommand::Request(self.id, self.waiting.pop_front().expect("checked above")));
+            self.handle.send(WatchCommand::Request(
+                self.id,
+                self.waiting.pop_front().expect("checked above"),
+            ));
         }
 
         while self.watchers.requests_in_flight() < IN_FLIGHT_REQUESTS_MAX
@@ -166,7 +191,9 @@ impl WatchStream {
                 Poll::Ready(Some(Err(status))) => return Err(request_error_status(status)),
                 Poll::Ready(Some(Ok(request))) => {
                     let Some(request) = self.convert_request(request) else { continue };
-                    if self.waiting.iter().all(|earlier| may_overtake(&request, earlier)) && self.watchers.admit(&request) {
+                    if self.waiting.iter().all(|earlier| may_overtake(&request, earlier))
+                        && self.watchers.admit(&request)
+                    {
                         self.handle.send(WatchCommand::Request(self.id, request));
                     } else {
                         self.waiting.push_back(request);
@@ -177,7 +204,8 @@ impl WatchStream {
         Ok(())
     }
 
-    /// Converts a client request. Returns `None` for an unknown request type, which does not end the stream.
+    /// Converts a client request. Returns `None` for an unknown request type, which does not end
+    /// the stream.
     fn convert_request(&self, request: pb::WatchRequest) -> Option<WatchStreamRequest> {
         Some(match request.request_union? {
             RequestUnion::CreateRequest(create) => match self.ctx.identify_locally() {
@@ -191,7 +219,9 @@ impl WatchStream {
 
     /// Cancels the watchers in `ids` that have lost their permission.
     fn check_access(&mut self, ids: impl RangeBounds<i64>) -> Result<(), Status> {
-        let reopen = |status: Status| Status::unavailable(format!("quorate: authenticate again ({})", status.message()));
+        let reopen = |status: Status| {
+            Status::unavailable(format!("quorate: authenticate again ({})", status.message()))
+        };
         for id in self.watchers.check(&self.access, ids).map_err(reopen)? {
             self.handle.send(WatchCommand::Request(self.id, WatchStreamRequest::Cancel(id)));
         }
@@ -200,7 +230,8 @@ impl WatchStream {
 
     /// Drops the unsent responses that the client may no longer get.
     fn drop_withheld(&mut self) {
-        let (withheld, unsent): (Vec<_>, Vec<_>) = self.unsent.by_ref().partition(|response| self.watchers.withholds(response));
+        let (withheld, unsent): (Vec<_>, Vec<_>) =
+            self.unsent.by_ref().partition(|response| self.watchers.withholds(response));
         self.unsent = unsent.into_iter();
         if !withheld.is_empty() {
             self.ctx.metrics.watches.sent(count_events(&withheld));
@@ -208,15 +239,17 @@ impl WatchStream {
         }
     }
 
-    /// Encodes a run of unsent event responses, or one other response. Of a fragmented response, returns the first fragment and
-    /// queues the rest.
+    /// Encodes a run of unsent event responses, or one other response. Of a fragmented response,
+    /// returns the first fragment and queues the rest.
     fn encode_unsent(&mut self) -> Option<FramedMessages> {
         let unsent = self.unsent.as_slice();
         let mut weight = 0;
         let first = unsent.first()?;
         let run = unsent.iter().take_while(|response| {
             weight += response.weight();
-            weight <= BATCH_BYTES && matches!(response.payload, WatchPayload::Events { .. }) && !may_fragment(response)
+            weight <= BATCH_BYTES
+                && matches!(response.payload, WatchPayload::Events { .. })
+                && !may_fragment(response)
         });
         let count = run.count().max(1);
         let responses = &unsent[..count];
@@ -238,10 +271,13 @@ impl WatchStream {
 
         let bytes = if may_fragment(first) {
             let limit = message_bytes_max(self.ctx.config.max_request_bytes);
-            let fragments = self.fragments.insert(Box::new(fragments(watch_response(self.ctx.header(), first), limit)));
+            let fragments = self
+                .fragments
+                .insert(Box::new(fragments(watch_response(self.ctx.header(), first), limit)));
             fragments.next().expect("a response has at least one fragment").framed()
         } else if is_denied {
-            let cancel_reason = WatchRejection::Auth(AuthError::PermissionDenied).reason().to_owned();
+            let cancel_reason =
+                WatchRejection::Auth(AuthError::PermissionDenied).reason().to_owned();
             pb::WatchResponse { cancel_reason, ..watch_response(self.ctx.header(), first) }.framed()
         } else {
             frame_responses(self.ctx.header(), responses)
@@ -287,7 +323,10 @@ impl Stream for WatchStream {
 }
 
 impl WatchStream {
-    fn poll_messages(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<FramedMessages, Status>>> {
+    fn poll_messages(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<FramedMessages, Status>>> {
         if self.ended {
             return Poll::Ready(None);
         }
@@ -314,7 +353,12 @@ impl WatchStream {
                 self.drop_withheld();
             }
 
-            if self.unsent.as_slice().first().is_some_and(|response| !self.ctx.budgets.may_stream(response.weight())) {
+            if self
+                .unsent
+                .as_slice()
+                .first()
+                .is_some_and(|response| !self.ctx.budgets.may_stream(response.weight()))
+            {
                 return self.park(cx, true);
             }
             if let Some(messages) = self.encode_unsent() {
@@ -323,7 +367,9 @@ impl WatchStream {
 
             match self.responses.poll_recv(cx) {
                 Poll::Pending => return self.park(cx, false),
-                Poll::Ready(Some(MessageToWatchStream::Notifications(responses))) => self.unsent = responses.into_iter(),
+                Poll::Ready(Some(MessageToWatchStream::Notifications(responses))) => {
+                    self.unsent = responses.into_iter()
+                }
                 Poll::Ready(Some(MessageToWatchStream::Response(reply))) => {
                     // The permissions may have changed since the member created the watcher.
                     if let Some(id) = self.watchers.complete(reply.as_ref())
@@ -333,7 +379,9 @@ impl WatchStream {
                     }
                     self.unsent = Vec::from_iter(reply).into_iter();
                 }
-                Poll::Ready(Some(MessageToWatchStream::End(error))) => return self.end(known_error(error)),
+                Poll::Ready(Some(MessageToWatchStream::End(error))) => {
+                    return self.end(known_error(error));
+                }
                 Poll::Ready(None) => return self.end(known_error(KnownError::Stopped)),
             }
         }
@@ -358,7 +406,9 @@ fn may_overtake(request: &WatchStreamRequest, earlier: &WatchStreamRequest) -> b
     match (request, earlier) {
         (WatchStreamRequest::Progress, _) => true,
         // Id 0 in a create request lets the server choose.
-        (WatchStreamRequest::Cancel(id), WatchStreamRequest::CreateAsUser { request, .. }) => *id == 0 || *id != request.watch_id,
+        (WatchStreamRequest::Cancel(id), WatchStreamRequest::CreateAsUser { request, .. }) => {
+            *id == 0 || *id != request.watch_id
+        }
         _ => false,
     }
 }

@@ -1,14 +1,16 @@
 //! Access control for plain HTTP: the host allowlist and CORS.
 //!
-//! Browsers send `Origin` with every POST and WebSocket, so the gateway admits only the origins of `--cors`. A page can also resolve its
-//! own host name to this machine (DNS rebinding, CVE-2018-5702), so an origin that equals `Host` proves nothing by itself.
-//! `--host-whitelist` lists the host names that this member accepts on any route.
+//! Browsers send `Origin` with every POST and WebSocket, so the gateway admits only the origins of
+//! `--cors`. A page can also resolve its own host name to this machine (DNS rebinding,
+//! CVE-2018-5702), so an origin that equals `Host` proves nothing by itself. `--host-whitelist`
+//! lists the host names that this member accepts on any route.
 
 use super::http::{TEXT, text};
 use crate::config::Config;
 use etcd_wire::url::Address;
 use hyper::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST, HeaderValue, ORIGIN,
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST,
+    HeaderValue, ORIGIN,
 };
 use hyper::{Method, Request, Response, StatusCode};
 use std::net::IpAddr;
@@ -28,23 +30,36 @@ pub(super) fn allowed_origin<B>(request: &Request<B>, config: &Config) -> Option
 
 pub(super) fn add_cors_headers(origin: HeaderValue, response: &mut Response<Body>) {
     let headers = response.headers_mut();
-    headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE"));
+    headers.insert(
+        ACCESS_CONTROL_ALLOW_METHODS,
+        HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE"),
+    );
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    headers.insert(ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("accept, content-type, authorization"));
+    headers.insert(
+        ACCESS_CONTROL_ALLOW_HEADERS,
+        HeaderValue::from_static("accept, content-type, authorization"),
+    );
 }
 
 /// Returns an error response if the request may come from a web page that `--cors` does not list.
-pub(super) fn reject_unknown_origin<B>(request: &Request<B>, config: &Config, is_secure: bool) -> Option<Response<Body>> {
+pub(super) fn reject_unknown_origin<B>(
+    request: &Request<B>,
+    config: &Config,
+    is_secure: bool,
+) -> Option<Response<Body>> {
     let origin = request.headers().get(ORIGIN)?.to_str().unwrap_or_default();
     if allows(&config.cors, origin) || is_own_origin(request, origin, config, is_secure) {
         return None;
     }
     let origin = format!("{origin:.255}");
-    let message = format!("quorate: origin {origin:?} is not allowed. To allow it, add it to the member's --cors\n");
+    let message = format!(
+        "quorate: origin {origin:?} is not allowed. To allow it, add it to the member's --cors\n"
+    );
     Some(text(StatusCode::FORBIDDEN, TEXT, message))
 }
 
-/// Whether the origin is this member, under a name that no web page can rebind. WebSocket libraries send such an origin.
+/// Whether the origin is this member, under a name that no web page can rebind. WebSocket libraries
+/// send such an origin.
 fn is_own_origin<B>(request: &Request<B>, origin: &str, config: &Config, is_secure: bool) -> bool {
     let Some((_, authority)) = origin.split_once("://") else { return false };
     if request.headers().get(HOST).is_none_or(|host| host != authority) {
@@ -52,8 +67,10 @@ fn is_own_origin<B>(request: &Request<B>, origin: &str, config: &Config, is_secu
     }
 
     let name = host_name(authority);
-    let is_advertised =
-        config.advertise_client_urls.iter().any(|url| matches!(url.address(), Address::Tcp { host, .. } if host == name));
+    let is_advertised = config
+        .advertise_client_urls
+        .iter()
+        .any(|url| matches!(url.address(), Address::Tcp { host, .. } if host == name));
     let is_listed = config.host_whitelist.iter().any(|host| host == name);
     is_secure || is_advertised || is_listed || name == "localhost" || name.parse::<IpAddr>().is_ok()
 }
@@ -64,27 +81,41 @@ pub(super) fn is_preflight<B>(request: &Request<B>) -> bool {
 }
 
 /// Returns an error response if the request's host is not on the allowlist.
-pub(super) fn reject_unknown_host<B>(request: &Request<B>, config: &Config) -> Option<Response<Body>> {
+pub(super) fn reject_unknown_host<B>(
+    request: &Request<B>,
+    config: &Config,
+) -> Option<Response<Body>> {
     // An empty list allows every host, as in etcd.
     if config.host_whitelist.is_empty() {
         return None;
     }
 
-    // A request may name several hosts: in an absolute target, and in repeated headers. All must be allowed.
-    let headers = request.headers().get_all(HOST).iter().map(|host| host.to_str().unwrap_or_default());
-    let mut hosts = request.uri().authority().map(|authority| authority.as_str()).into_iter().chain(headers).map(host_name);
+    // A request may name several hosts: in an absolute target, and in repeated headers. All must be
+    // allowed.
+    let headers =
+        request.headers().get_all(HOST).iter().map(|host| host.to_str().unwrap_or_default());
+    let mut hosts = request
+        .uri()
+        .authority()
+        .map(|authority| authority.as_str())
+        .into_iter()
+        .chain(headers)
+        .map(host_name);
     let first = hosts.next().unwrap_or_default();
-    let host = std::iter::once(first).chain(hosts).find(|host| !allows(&config.host_whitelist, host))?;
+    let host =
+        std::iter::once(first).chain(hosts).find(|host| !allows(&config.host_whitelist, host))?;
     let host = format!("{host:.255}");
     let message = format!(
-        "quorate: host {host:?} is not allowed. To allow it, start the member with --host-whitelist={host}; with TLS every \
-         host is allowed\n"
+        "quorate: host {host:?} is not allowed. To allow it, start the member with \
+         --host-whitelist={host}; with TLS every host is allowed\n"
     );
     Some(text(StatusCode::MISDIRECTED_REQUEST, TEXT, message))
 }
 
 fn host_name(authority: &str) -> &str {
-    let split = authority.rsplit_once(':').filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()));
+    let split = authority
+        .rsplit_once(':')
+        .filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()));
     let host = split.map_or(authority, |(host, _)| host);
     host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
 }
@@ -120,7 +151,8 @@ mod tests {
 
     #[test]
     fn cors_allows_only_listed_origins() {
-        let allowed = |cors: &[&str], origin| allowed_origin(&request("a", origin), &config(cors, &[]));
+        let allowed =
+            |cors: &[&str], origin| allowed_origin(&request("a", origin), &config(cors, &[]));
         assert_eq!(allowed(&["*"], "http://a").unwrap(), "*");
         assert_eq!(allowed(&["http://a", "http://b"], "http://b").unwrap(), "http://b");
         assert_eq!(allowed(&["http://a"], "http://b"), None);
@@ -130,15 +162,26 @@ mod tests {
     #[test]
     fn own_origin_needs_a_name_that_cannot_be_rebound() {
         let config = config(&[], &["*", "listed"]);
-        let is_admitted = |host, origin, is_secure| reject_unknown_origin(&request(host, origin), &config, is_secure).is_none();
-        for (host, origin) in
-            [("10.0.0.1:2379", "http://10.0.0.1:2379"), ("[::1]:1", "http://[::1]:1"), ("listed", "http://listed")]
-        {
+        let is_admitted = |host, origin, is_secure| {
+            reject_unknown_origin(&request(host, origin), &config, is_secure).is_none()
+        };
+        for (host, origin) in [
+            ("10.0.0.1:2379", "http://10.0.0.1:2379"),
+            ("[::1]:1", "http://[::1]:1"),
+            ("listed", "http://listed"),
+        ] {
             assert!(is_admitted(host, origin, false), "{origin}");
         }
-        for (host, origin) in [("page:1", "http://page:1"), ("localhost:2379", "http://localhost:3000"), ("localhost", "null")] {
+        for (host, origin) in [
+            ("page:1", "http://page:1"),
+            ("localhost:2379", "http://localhost:3000"),
+            ("localhost", "null"),
+        ] {
             assert!(!is_admitted(host, origin, false), "{origin}");
         }
-        assert!(is_admitted("member:1", "https://member:1", true) && !is_admitted("member:1", "https://page", true));
+        assert!(
+            is_admitted("member:1", "https://member:1", true)
+                && !is_admitted("member:1", "https://page", true)
+        );
     }
 }

@@ -37,9 +37,11 @@ use tracing::{debug, warn};
 
 /// Receive window per stream.
 const STREAM_WINDOW: u32 = 256 << 10;
-/// Receive window per connection. Memory limits apply first: requests that wait must not fill it, because admitted ones need it too.
+/// Receive window per connection. Memory limits apply first: requests that wait must not fill it,
+/// because admitted ones need it too.
 const CONNECTION_WINDOW: u32 = 1 << 30;
-/// Minimum number of a connection's large requests that can wait. Each pins the initial window of its stream.
+/// Minimum number of a connection's large requests that can wait. Each pins the initial window of
+/// its stream.
 const WAITING_REQUESTS_MIN: usize = 2048;
 /// The maximum is the initial window of Go's gRPC.
 const INITIAL_WINDOW_MAX: usize = 64 << 10;
@@ -47,7 +49,8 @@ const INITIAL_WINDOW_MAX: usize = 64 << 10;
 const HEADER_BYTES_MAX: u32 = 16 << 20;
 /// Maximum size of an HTTP/1.1 request head, as in Go's net/http.
 const HTTP1_HEAD_BYTES: usize = (1 << 20) + 4096;
-/// Timeouts for a client over the connection limit: to send its request, and to receive the response.
+/// Timeouts for a client over the connection limit: to send its request, and to receive the
+/// response.
 const OVER_LIMIT_TIMEOUT: Duration = Duration::from_millis(250);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for which a withdrawn member completes calls. Its streams would never end.
@@ -72,14 +75,17 @@ pub(crate) async fn serve(
     (apis, schemes): (ClientPortApis, Schemes),
     server: ConnectionServer,
 ) {
-    let ConnectionServer { acceptor, config, services, mut closing, connected, budgets, .. } = server;
+    let ConnectionServer { acceptor, config, services, mut closing, connected, budgets, .. } =
+        server;
     let descriptor = caller.0.as_raw_fd();
     let address = caller.1;
 
     let handshake_timeout = if slot.is_over_limit() { OVER_LIMIT_TIMEOUT } else { Duration::MAX };
-    // Boxed, like the HTTP/1.1 future below, so that an open gRPC connection retains the memory of neither.
+    // Boxed, like the HTTP/1.1 future below, so that an open gRPC connection retains the memory of
+    // neither.
     let handshake = Box::pin(async {
-        let (mut stream, user) = acceptor.accept(caller, schemes, handshake_timeout, |socket| socket).await?;
+        let (mut stream, user) =
+            acceptor.accept(caller, schemes, handshake_timeout, |socket| socket).await?;
         let first = timeout(handshake_timeout, first_bytes(&mut stream)).await.ok()?.ok()?;
         Some((stream, user, first))
     });
@@ -89,12 +95,18 @@ pub(crate) async fn serve(
     };
     let Some((stream, user, first)) = accepted else { return };
 
-    // The certificate name identifies a user only if client certificates are required (etcd: AuthInfoFromTLS).
+    // The certificate name identifies a user only if client certificates are required (etcd:
+    // AuthInfoFromTLS).
     let user = if config.client_tls.require_client_certificate { user } else { None };
-    let guards =
-        Guards { apis, is_secure: stream.is_secure(), has_certificate_user: user.is_some(), is_over_limit: slot.is_over_limit() };
+    let guards = Guards {
+        apis,
+        is_secure: stream.is_secure(),
+        has_certificate_user: user.is_some(),
+        is_over_limit: slot.is_over_limit(),
+    };
     let client = Client { address, certificate_user: user };
-    let router = Arc::new(PerConnectionRouter::new(services, guards, client, budgets.for_new_connection()));
+    let router =
+        Arc::new(PerConnectionRouter::new(services, guards, client, budgets.for_new_connection()));
 
     let serving = async {
         if first == PREFACE {
@@ -109,7 +121,8 @@ pub(crate) async fn serve(
             debug!(%error, "client connection closed with an error");
         },
         () = harms_others(&router.budgets.responses, FROZEN_TIME, || idle_time(descriptor)) => {
-            warn!(remote = %address, "disconnecting a client that is not reading: other clients wait for the memory of its responses");
+            warn!(remote = %address, "disconnecting a client that is not reading: other clients wait for the memory of \
+                 its responses");
         }
     }
     drop((connected, slot));
@@ -135,9 +148,12 @@ async fn serve_http2(
     router: &Arc<PerConnectionRouter>,
     closing: &mut signal::Receiver<bool>,
 ) -> io::Result<()> {
-    let pings = KeepAlive { interval: config.grpc_keepalive_interval, timeout: config.grpc_keepalive_timeout };
-    let initial_window =
-        (router.budgets.request_bytes_max() / WAITING_REQUESTS_MIN).clamp(SMALL_MESSAGE_BYTES, INITIAL_WINDOW_MAX);
+    let pings = KeepAlive {
+        interval: config.grpc_keepalive_interval,
+        timeout: config.grpc_keepalive_timeout,
+    };
+    let initial_window = (router.budgets.request_bytes_max() / WAITING_REQUESTS_MIN)
+        .clamp(SMALL_MESSAGE_BYTES, INITIAL_WINDOW_MAX);
     let settings = ConnectionSettings {
         stream_window: STREAM_WINDOW,
         withheld_window: STREAM_WINDOW - initial_window as u32,
@@ -157,7 +173,8 @@ async fn serve_http2(
         connection.delay_handshake(Box::pin(async move { status.serving().await }));
     }
 
-    drive_connection(connection, |connection| connection.get_mut().shut_down(), router, closing).await
+    drive_connection(connection, |connection| connection.get_mut().shut_down(), router, closing)
+        .await
 }
 
 async fn serve_http1(
@@ -168,7 +185,11 @@ async fn serve_http1(
 ) -> io::Result<()> {
     let (reader, writer) = tokio::io::split(stream);
     let buffered = BufferedBytes::default();
-    let reader = MeteredReader::new(Cursor::new(first).chain(reader), buffered.clone(), router.budgets.buffers());
+    let reader = MeteredReader::new(
+        Cursor::new(first).chain(reader),
+        buffered.clone(),
+        router.budgets.buffers(),
+    );
     let writer = ChunkAlignedWriter(writer);
     let stream = Stream::plain(tokio::io::join(reader, writer));
 
@@ -179,14 +200,18 @@ async fn serve_http1(
             buffered.clear();
             frame
         };
-        let response = router.clone().route_http(boxed(request).map(|body| Body::new(body.map_frame(delivered))));
+        let response = router
+            .clone()
+            .route_http(boxed(request).map(|body| Body::new(body.map_frame(delivered))));
         async { Ok::<_, Infallible>(response.await) }
     });
 
     let mut http = http1::Builder::new();
     http.header_read_timeout(None).max_buf_size(HTTP1_HEAD_BYTES).max_headers(http2::FIELDS_MAX);
     let connection = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
-    drive_connection(connection, |connection| connection.graceful_shutdown(), router, closing).await.map_err(io::Error::other)?;
+    drive_connection(connection, |connection| connection.graceful_shutdown(), router, closing)
+        .await
+        .map_err(io::Error::other)?;
 
     let Some((call, services)) = router.take_upgrade() else { return Ok(()) };
     let is_unary = call.is_unary(services);
@@ -202,7 +227,8 @@ async fn serve_http1(
     Ok(())
 }
 
-/// Drives a connection. Shuts it down gracefully if the member stops or withdraws, or if the connection is over the limit.
+/// Drives a connection. Shuts it down gracefully if the member stops or withdraws, or if the
+/// connection is over the limit.
 async fn drive_connection<E, C: Future<Output = Result<(), E>>>(
     mut connection: Pin<&mut C>,
     shut_down: fn(Pin<&mut C>),
@@ -219,7 +245,8 @@ async fn drive_connection<E, C: Future<Output = Result<(), E>>>(
 
     let drain_timeout = tokio::select! {
         biased;
-        // GOAWAY must precede the end of the watch streams, or their clients reopen them on this connection.
+        // GOAWAY must precede the end of the watch streams, or their clients reopen them on this
+        // connection.
         () = closed(closing) => Duration::MAX,
         result = &mut connection => return result,
         () = withdrawn => WITHDRAWAL_DRAIN_TIMEOUT,

@@ -9,8 +9,8 @@ use tonic::Status;
 pub(super) const TIMEOUT: &str = "grpc-timeout";
 /// Maximum length of gRPC's header: eight digits and a unit. The gateway has no such limit.
 const TIMEOUT_BYTES_MAX: usize = 9;
-/// Extra time for a response that has begun. The client's own timer should fire first: Go's client reports a truncated
-/// message with another error than `context deadline exceeded`.
+/// Extra time for a response that has begun. The client's own timer should fire first: Go's client
+/// reports a truncated message with another error than `context deadline exceeded`.
 const RESPONSE_GRACE: Duration = Duration::from_millis(500);
 
 /// The time at which a call ends, if any.
@@ -23,7 +23,9 @@ impl Deadline {
     pub(super) fn from_grpc(timeout: &HeaderValue) -> Result<Deadline, Status> {
         let parsed = if timeout.len() <= TIMEOUT_BYTES_MAX { parse(timeout) } else { None };
         match parsed {
-            None => Err(Status::internal("malformed grpc-timeout: expected up to 8 digits and one of H, M, S, m, u, n")),
+            None => Err(Status::internal(
+                "malformed grpc-timeout: expected up to 8 digits and one of H, M, S, m, u, n",
+            )),
             Some(Duration::ZERO) => Err(exceeded()),
             Some(timeout) => Ok(Deadline(Instant::now().checked_add(timeout))),
         }
@@ -32,14 +34,20 @@ impl Deadline {
     /// As in grpc-gateway, an empty or zero timeout means none.
     pub(super) fn from_gateway(headers: &HeaderMap) -> Result<Deadline, Status> {
         match headers.get(TIMEOUT).filter(|timeout| !timeout.is_empty()).map(parse) {
-            Some(None) => Err(Status::invalid_argument("invalid grpc-timeout: expected digits and one of H, M, S, m, u, n")),
+            Some(None) => Err(Status::invalid_argument(
+                "invalid grpc-timeout: expected digits and one of H, M, S, m, u, n",
+            )),
             None | Some(Some(Duration::ZERO)) => Ok(Deadline::NONE),
             Some(Some(timeout)) => Ok(Deadline(Instant::now().checked_add(timeout))),
         }
     }
 
-    /// Runs `work` until the deadline. It does not start after the deadline, so a stream that is always ready ends, too.
-    pub(super) async fn limit<T>(self, work: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+    /// Runs `work` until the deadline. It does not start after the deadline, so a stream that is
+    /// always ready ends, too.
+    pub(super) async fn limit<T>(
+        self,
+        work: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
         match self.0 {
             None => work.await,
             Some(deadline) if deadline <= Instant::now() => Err(exceeded()),
@@ -49,13 +57,22 @@ impl Deadline {
 }
 
 /// Limits a whole gRPC call, including the time in which its client sends or reads nothing.
-pub(super) fn enforce(deadline: Result<Deadline, Status>, mut call: CallFuture, stream: AbortHandle) -> CallFuture {
+pub(super) fn enforce(
+    deadline: Result<Deadline, Status>,
+    mut call: CallFuture,
+    stream: AbortHandle,
+) -> CallFuture {
     Box::pin(async move {
         let status = match deadline {
             Ok(Deadline(None)) => return call.await,
             Ok(Deadline(Some(deadline))) => match timeout_at(deadline, &mut call).await {
                 Ok(()) => return,
-                Err(_) if stream.has_sent_headers() && timeout_at(deadline + RESPONSE_GRACE, &mut call).await.is_ok() => return,
+                Err(_)
+                    if stream.has_sent_headers()
+                        && timeout_at(deadline + RESPONSE_GRACE, &mut call).await.is_ok() =>
+                {
+                    return;
+                }
                 Err(_) => exceeded(),
             },
             Err(status) => status,

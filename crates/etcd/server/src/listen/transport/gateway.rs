@@ -5,10 +5,12 @@
 //!   POST /v3/watch     {"create_request":{…}} ──▶ …  ──▶ {"result":{…}}, one line per response
 //! ```
 //!
-//! The JSON mapping matches grpc-gateway: fields keep their .proto names, 64-bit integers are strings, bytes are base64, and
-//! default values are omitted. Transcoding is driven by message descriptors, so there is no per-RPC code.
+//! The JSON mapping matches grpc-gateway: fields keep their .proto names, 64-bit integers are
+//! strings, bytes are base64, and default values are omitted. Transcoding is driven by message
+//! descriptors, so there is no per-RPC code.
 //!
-//! Errors have the fields of both grpc-gateway v1 (etcd 3.5) and v2 (etcd 3.6), because JSON clients do not report their version.
+//! Errors have the fields of both grpc-gateway v1 (etcd 3.5) and v2 (etcd 3.6), because JSON
+//! clients do not report their version.
 
 mod requests;
 mod responses;
@@ -28,7 +30,9 @@ use etcd_wire::grpc::PREFIX_BYTES;
 use etcd_wire::transcode::{self, JsonForm, MessageType, MethodDescriptor};
 use futures_util::stream::{self, StreamExt};
 use http_body_util::{BodyExt, Full};
-use hyper::header::{ALLOW, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use hyper::header::{
+    ALLOW, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue,
+};
 use hyper::{Method, Request, Response, StatusCode};
 use requests::JsonRequestReader;
 use responses::{failure, lines, stream_failure, streamed_body};
@@ -83,22 +87,42 @@ async fn call(
     deadline: Deadline,
 ) -> Result<Response<Body>, Status> {
     let (head, body) = request.into_parts();
-    let request = tonic::Request::from_parts(MetadataMap::from_headers(metadata(&head.headers)), Extensions::new(), ());
+    let request = tonic::Request::from_parts(
+        MetadataMap::from_headers(metadata(&head.headers)),
+        Extensions::new(),
+        (),
+    );
     let permit = ctx.budgets.open_call(method.call_kind())?;
 
     // Allow for field names and for base64's one-third overhead.
-    let reader = JsonRequestReader::new(body, &ctx.budgets, types.input, method.message_bytes_max.saturating_mul(3) / 2);
+    let reader = JsonRequestReader::new(
+        body,
+        &ctx.budgets,
+        types.input,
+        method.message_bytes_max.saturating_mul(3) / 2,
+    );
     let ((first, reservation), rest) = if types.is_client_streaming {
         reader.stream(method.is_subscription()).await?
     } else {
-        let declared_bytes = head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        let declared_bytes =
+            head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
         (reader.single(declared_bytes).await?, stream::empty().boxed())
     };
 
-    let slot = services.gateway_calls.clone().acquire_owned().await.expect("semaphore is never closed");
+    let slot =
+        services.gateway_calls.clone().acquire_owned().await.expect("semaphore is never closed");
     if method.is_unary() {
-        let mut call = CallMetricsGuard::begin(&*method.metrics, services.ctx.config.extensive_metrics);
-        let response = call_unary(services, method, ctx, client, request.map(|()| first.unwrap_or_default()), types.output).await;
+        let mut call =
+            CallMetricsGuard::begin(&*method.metrics, services.ctx.config.extensive_metrics);
+        let response = call_unary(
+            services,
+            method,
+            ctx,
+            client,
+            request.map(|()| first.unwrap_or_default()),
+            types.output,
+        )
+        .await;
         let (body, bytes) = response.inspect_err(|status| call.finish(status.code()))?;
         call.succeed(bytes);
         return Ok(json(body));
@@ -125,7 +149,11 @@ async fn call_unary(
     output: &'static MessageType,
 ) -> Result<(Body, usize), Status> {
     let mut observer = CallObserver::owning(ctx, method, client);
-    match services.unary(ctx, method, request, &mut observer).await.inspect_err(|status| observer.finish(Err(status)))? {
+    match services
+        .unary(ctx, method, request, &mut observer)
+        .await
+        .inspect_err(|status| observer.finish(Err(status)))?
+    {
         Reply::Complete(message, _reservation) => {
             observer.begin_sending();
             if message.len() > SMALL_MESSAGE_BYTES {
@@ -140,8 +168,9 @@ async fn call_unary(
             Ok((Body::new(Full::new(Bytes::from_owner(text))), bytes))
         }
         Reply::Partial(partial) => {
-            let response =
-                Box::pin(partial.encode(ctx, Format::Json(output))).await.inspect_err(|status| observer.finish(Err(status)))?;
+            let response = Box::pin(partial.encode(ctx, Format::Json(output)))
+                .await
+                .inspect_err(|status| observer.finish(Err(status)))?;
             let bytes = response.message_bytes;
             Ok((streamed_body(response, ctx.clone(), observer), bytes))
         }
@@ -180,19 +209,28 @@ fn metadata(headers: &HeaderMap) -> HeaderMap {
 fn json(body: Body) -> Response<Body> {
     let mut response = Response::new(body);
     response.headers_mut().insert(CONTENT_TYPE, JSON);
-    response.headers_mut().insert("grpc-metadata-content-type", HeaderValue::from_static("application/grpc"));
+    response
+        .headers_mut()
+        .insert("grpc-metadata-content-type", HeaderValue::from_static("application/grpc"));
     response
 }
 
 fn plain_text(status: StatusCode, plain_text: String) -> Response<Body> {
-    let mut response = Response::new(Body::new(Full::new(Bytes::from(plain_text)).map_err(|never| match never {})));
+    let mut response = Response::new(Body::new(
+        Full::new(Bytes::from(plain_text)).map_err(|never| match never {}),
+    ));
     *response.status_mut() = status;
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    response
+        .headers_mut()
+        .insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     response
 }
 
 /// Transcodes a protobuf message to the gateway's JSON.
 async fn to_json(kind: &'static MessageType, message: Bytes) -> Result<String, Status> {
-    let text = offload_if(message.len() > OFFLOAD_BYTES, move || transcode::to_json(kind, &message, JsonForm::Gateway)).await;
+    let text = offload_if(message.len() > OFFLOAD_BYTES, move || {
+        transcode::to_json(kind, &message, JsonForm::Gateway)
+    })
+    .await;
     text.ok_or_else(|| Status::internal(format!("response is not a valid {}", kind.name())))
 }

@@ -1,7 +1,8 @@
-//! gRPC over HTTP/2: reads a call's messages, passes them to the dispatcher, and writes its responses and status.
+//! gRPC over HTTP/2: reads a call's messages, passes them to the dispatcher, and writes its
+//! responses and status.
 //!
-//! Small unary calls are the hot path. Their message is not copied, and their response headers are encoded only once. Other branches
-//! are boxed, because a future is as large as its largest branch.
+//! Small unary calls are the hot path. Their message is not copied, and their response headers are
+//! encoded only once. Other branches are boxed, because a future is as large as its largest branch.
 
 mod framing;
 
@@ -39,10 +40,12 @@ use tonic::{Code, Extensions, Request, Status};
 const GZIP_RATIO_MAX: usize = 1032;
 
 /// Pre-encoded headers and trailers of every successful response.
-static HEAD: LazyLock<EncodedResponseHeaders> =
-    LazyLock::new(|| EncodedResponseHeaders::head(StatusCode::OK, &single_header(CONTENT_TYPE, "application/grpc")));
-static TRAILERS: LazyLock<EncodedResponseHeaders> =
-    LazyLock::new(|| EncodedResponseHeaders::trailers(&single_header(HeaderName::from_static("grpc-status"), "0")));
+static HEAD: LazyLock<EncodedResponseHeaders> = LazyLock::new(|| {
+    EncodedResponseHeaders::head(StatusCode::OK, &single_header(CONTENT_TYPE, "application/grpc"))
+});
+static TRAILERS: LazyLock<EncodedResponseHeaders> = LazyLock::new(|| {
+    EncodedResponseHeaders::trailers(&single_header(HeaderName::from_static("grpc-status"), "0"))
+});
 
 /// An admitted call, with the state of its connection.
 pub(super) struct GrpcCall<'a> {
@@ -55,13 +58,20 @@ pub(super) struct GrpcCall<'a> {
 }
 
 impl GrpcCall<'_> {
-    pub(super) async fn serve_unary(&self, head: Head, body: &mut RequestBody, mut responder: Responder) {
-        let mut call = CallMetricsGuard::begin(&*self.method.metrics, self.ctx.config.extensive_metrics);
+    pub(super) async fn serve_unary(
+        &self,
+        head: Head,
+        body: &mut RequestBody,
+        mut responder: Responder,
+    ) {
+        let mut call =
+            CallMetricsGuard::begin(&*self.method.metrics, self.ctx.config.extensive_metrics);
         let mut observer = CallObserver::borrowing(self.ctx, self.method, self.client);
         let (message, reservation) = match self.call_unary(head, body, &mut observer).await {
             Ok(Reply::Complete(message, reservation)) => (message, reservation),
             Ok(Reply::Partial(partial)) => {
-                return match Box::pin(self.send_streamed(*partial, responder, &mut observer)).await {
+                return match Box::pin(self.send_streamed(*partial, responder, &mut observer)).await
+                {
                     Ok(bytes) => call.succeed(bytes),
                     Err(code) => call.finish(code),
                 };
@@ -69,7 +79,10 @@ impl GrpcCall<'_> {
             Err(status) => {
                 call.finish(status.code());
                 observer.finish(Err(&status));
-                return reject(responder, if self.is_clientv3 { for_clientv3(status) } else { status });
+                return reject(
+                    responder,
+                    if self.is_clientv3 { for_clientv3(status) } else { status },
+                );
             }
         };
 
@@ -88,11 +101,16 @@ impl GrpcCall<'_> {
         observer.finish(Ok(bytes));
     }
 
-    pub(super) async fn serve_streaming(&self, head: Head, body: RequestBody, mut responder: Responder) {
-        // Go's `KeepAliveOnce` opens a stream for each request. Sending the headers with the response saves a write. A client that
-        // has sent no request may be waiting for the headers.
-        let mut defers_headers =
-            self.method.is_keep_alive() && poll_fn(|cx| body.poll_peek::<PREFIX_BYTES>(cx)).now_or_never().is_some();
+    pub(super) async fn serve_streaming(
+        &self,
+        head: Head,
+        body: RequestBody,
+        mut responder: Responder,
+    ) {
+        // Go's `KeepAliveOnce` opens a stream for each request. Sending the headers with the
+        // response saves a write. A client that has sent no request may be waiting for the headers.
+        let mut defers_headers = self.method.is_keep_alive()
+            && poll_fn(|cx| body.poll_peek::<PREFIX_BYTES>(cx)).now_or_never().is_some();
         let mut responses = match Box::pin(self.call_streaming(head, body)).await {
             Ok(responses) => responses,
             Err(status) => return reject(responder, status),
@@ -143,22 +161,36 @@ impl GrpcCall<'_> {
         outcome
     }
 
-    async fn call_unary(&self, head: Head, body: &mut RequestBody, observer: &mut CallObserver<'_>) -> Result<Reply, Status> {
+    async fn call_unary(
+        &self,
+        head: Head,
+        body: &mut RequestBody,
+        observer: &mut CallObserver<'_>,
+    ) -> Result<Reply, Status> {
         let _call = self.ctx.budgets.open_call(self.method.call_kind())?;
         let is_gzip = is_gzip(head.field(ENCODING))?;
-        let (is_compressed, length) = parse_prefix(self.peek_prefix(body).await?, is_gzip, self.method.message_bytes_max)?;
+        let (is_compressed, length) =
+            parse_prefix(self.peek_prefix(body).await?, is_gzip, self.method.message_bytes_max)?;
 
-        let bytes_max =
-            if is_compressed { length.saturating_mul(GZIP_RATIO_MAX).min(self.method.message_bytes_max) } else { length };
+        let bytes_max = if is_compressed {
+            length.saturating_mul(GZIP_RATIO_MAX).min(self.method.message_bytes_max)
+        } else {
+            length
+        };
         let (message, _reservation) = if bytes_max > SMALL_MESSAGE_BYTES {
-            Box::pin(self.read_large_message(body, PREFIX_BYTES + length, bytes_max, is_compressed)).await?
+            Box::pin(self.read_large_message(body, PREFIX_BYTES + length, bytes_max, is_compressed))
+                .await?
         } else {
             (self.read_small_message(body, PREFIX_BYTES + length, is_compressed).await?, None)
         };
         self.services.unary(self.ctx, self.method, self.request(head, message), observer).await
     }
 
-    async fn call_streaming(&self, head: Head, body: RequestBody) -> Result<ResponseStream, Status> {
+    async fn call_streaming(
+        &self,
+        head: Head,
+        body: RequestBody,
+    ) -> Result<ResponseStream, Status> {
         let received_bytes = self.ctx.metrics.grpc_received_bytes().clone();
         let body = body.map_err(body_error_status).map_frame(move |frame| {
             received_bytes.inc_by(frame.data_ref().map_or(0, Bytes::len) as u64);
@@ -182,13 +214,24 @@ impl GrpcCall<'_> {
     async fn peek_prefix(&self, body: &RequestBody) -> Result<[u8; PREFIX_BYTES], Status> {
         match poll_fn(|cx| body.poll_peek(cx)).await.map_err(body_error_status)? {
             Some(prefix) => Ok(prefix),
-            None if poll_fn(|cx| body.poll_peek::<1>(cx)).await.map_err(body_error_status)?.is_some() => Err(truncated()),
+            None if poll_fn(|cx| body.poll_peek::<1>(cx))
+                .await
+                .map_err(body_error_status)?
+                .is_some() =>
+            {
+                Err(truncated())
+            }
             None => Err(missing_message()),
         }
     }
 
     /// Reads a message of `bytes` bytes, including its prefix.
-    async fn read_small_message(&self, body: &mut RequestBody, bytes: usize, is_compressed: bool) -> Result<Bytes, Status> {
+    async fn read_small_message(
+        &self,
+        body: &mut RequestBody,
+        bytes: usize,
+        is_compressed: bool,
+    ) -> Result<Bytes, Status> {
         let mut message = self.next_chunk(body).await?.ok_or_else(truncated)?;
         if message.len() < bytes {
             let _reservation = self.ctx.budgets.calls.charge(bytes);
@@ -221,29 +264,45 @@ impl GrpcCall<'_> {
     }
 
     async fn next_chunk(&self, body: &mut RequestBody) -> Result<Option<Bytes>, Status> {
-        let chunk = body.frame().await.transpose().map_err(body_error_status)?.and_then(|frame| frame.into_data().ok());
+        let chunk = body
+            .frame()
+            .await
+            .transpose()
+            .map_err(body_error_status)?
+            .and_then(|frame| frame.into_data().ok());
         Ok(chunk.inspect(|chunk| {
             self.ctx.metrics.grpc_received_bytes().inc_by(chunk.len() as u64);
         }))
     }
 
     /// The content of the first `bytes` of `message`.
-    fn unwrap_message(&self, message: &Bytes, bytes: usize, is_compressed: bool) -> Result<Bytes, Status> {
+    fn unwrap_message(
+        &self,
+        message: &Bytes,
+        bytes: usize,
+        is_compressed: bool,
+    ) -> Result<Bytes, Status> {
         self.method.metrics.counters.received.inc();
         let content = &message[PREFIX_BYTES..bytes];
         if is_compressed {
             return decompress(content, self.method.message_bytes_max);
         }
         // A slice would keep trailing bytes alive, and those are not counted.
-        Ok(if message.len() > bytes { Bytes::copy_from_slice(content) } else { message.slice(PREFIX_BYTES..) })
+        Ok(if message.len() > bytes {
+            Bytes::copy_from_slice(content)
+        } else {
+            message.slice(PREFIX_BYTES..)
+        })
     }
 
     /// Builds the request, keeping only the metadata that the services use.
     fn request<T>(&self, head: Head, message: T) -> Request<T> {
         let mut metadata = HeaderMap::new();
         for (name, value) in head.fields() {
-            let is_used =
-                [API_VERSION, HAS_LEADER, SERIALIZABLE_SNAPSHOT].iter().chain(&TOKEN_KEYS).any(|key| name.as_str() == *key);
+            let is_used = [API_VERSION, HAS_LEADER, SERIALIZABLE_SNAPSHOT]
+                .iter()
+                .chain(&TOKEN_KEYS)
+                .any(|key| name.as_str() == *key);
             if is_used && !metadata.contains_key(name) {
                 metadata.insert(name, value.clone());
             }
@@ -268,7 +327,9 @@ impl ChunkSink for Responder {
 pub(super) fn is_clientv3(head: &Head) -> bool {
     const AGENT: &[u8] = b"grpc-go/";
     head.field(API_VERSION).is_some()
-        && head.field("user-agent").is_some_and(|agent| agent.as_bytes().windows(AGENT.len()).any(|part| part == AGENT))
+        && head
+            .field("user-agent")
+            .is_some_and(|agent| agent.as_bytes().windows(AGENT.len()).any(|part| part == AGENT))
 }
 
 /// Fails a call before its response headers are sent.

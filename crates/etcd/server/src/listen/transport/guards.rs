@@ -23,12 +23,12 @@ use tonic::Status;
 use tonic::body::Body;
 
 /// The error for a client over the connection limit. Health checks are exempt.
-const CONNECTION_LIMIT_ERROR: &str =
-    "quorate: client connection limit reached; use another member, or raise this member's open file limit";
+const CONNECTION_LIMIT_ERROR: &str = "quorate: client connection limit reached; use another member, or raise this member's open \
+     file limit";
 const HEALTH_CHECK_PATH: &str = "/grpc.health.v1.Health/Check";
 /// etcd also has a dedicated error message for this case.
-const CERTIFICATE_USER_ERROR: &str = "the JSON gateway does not accept a client certificate's common name as a user name; use a certificate without one, and \
-     authenticate";
+const CERTIFICATE_USER_ERROR: &str = "the JSON gateway does not accept a client certificate's common name as a user name; use a \
+     certificate without one, and authenticate";
 
 /// The properties of a connection on which admission depends.
 pub(super) struct Guards {
@@ -59,7 +59,12 @@ impl Guards {
     }
 
     /// Admits any request except a gRPC call on a port that offers gRPC.
-    pub(super) async fn admit(&self, request: &Request<()>, services: &Services, budgets: &Budgets) -> Route {
+    pub(super) async fn admit(
+        &self,
+        request: &Request<()>,
+        services: &Services,
+        budgets: &Budgets,
+    ) -> Route {
         let config = &services.ctx.config;
         let path = request.uri().path();
         match self.apis {
@@ -82,15 +87,26 @@ impl Guards {
             return Route::Preflight;
         }
         // An OPTIONS request gets the same response on every path.
-        if !config.json_gateway || !gateway::is_gateway_path(path) || request.method() == Method::OPTIONS {
+        if !config.json_gateway
+            || !gateway::is_gateway_path(path)
+            || request.method() == Method::OPTIONS
+        {
             return Route::Http;
         }
         self.admit_gateway(request, services, budgets).await.unwrap_or_else(Route::GatewayError)
     }
 
-    async fn admit_gateway(&self, request: &Request<()>, services: &Services, budgets: &Budgets) -> Result<Route, Status> {
-        // Browsers send no preflight request for a WebSocket or a simple POST, so the server has to enforce the origin.
-        if let Some(rejection) = access::reject_unknown_origin(request, &services.ctx.config, self.is_secure) {
+    async fn admit_gateway(
+        &self,
+        request: &Request<()>,
+        services: &Services,
+        budgets: &Budgets,
+    ) -> Result<Route, Status> {
+        // Browsers send no preflight request for a WebSocket or a simple POST, so the server has to
+        // enforce the origin.
+        if let Some(rejection) =
+            access::reject_unknown_origin(request, &services.ctx.config, self.is_secure)
+        {
             return Ok(Route::Rejected(rejection));
         }
 
@@ -101,11 +117,20 @@ impl Guards {
         if self.has_certificate_user && services.ctx.authenticator.is_enabled() {
             return Err(Status::invalid_argument(CERTIFICATE_USER_ERROR));
         }
-        Ok(if websocket::is_upgrade_request(request) { Route::WebSocket } else { Route::Gateway(deadline) })
+        Ok(if websocket::is_upgrade_request(request) {
+            Route::WebSocket
+        } else {
+            Route::Gateway(deadline)
+        })
     }
 
     /// Admits a gRPC or gateway call.
-    pub(super) async fn admit_rpc(&self, path: &str, services: &Services, budgets: &Budgets) -> Result<(), Status> {
+    pub(super) async fn admit_rpc(
+        &self,
+        path: &str,
+        services: &Services,
+        budgets: &Budgets,
+    ) -> Result<(), Status> {
         if self.is_over_limit && path != HEALTH_CHECK_PATH {
             services.ctx.metrics.recorders.clients.record_rejection();
             return Err(retry_elsewhere(CONNECTION_LIMIT_ERROR));
@@ -119,5 +144,6 @@ impl Guards {
 }
 
 pub(super) fn is_grpc(request: &Request<()>) -> bool {
-    request.version() == Version::HTTP_2 && request.headers().get(CONTENT_TYPE).is_some_and(http2::is_grpc)
+    request.version() == Version::HTTP_2
+        && request.headers().get(CONTENT_TYPE).is_some_and(http2::is_grpc)
 }

@@ -18,7 +18,8 @@ pub(super) enum HealthCheck {
     DataCorruption,
     /// A read from local state succeeds.
     SerializableRead,
-    /// A quorum-confirmed read succeeds, and writes complete. They share a check, so that the list of checks is etcd's.
+    /// A quorum-confirmed read succeeds, and writes complete. They share a check, so that the list
+    /// of checks is etcd's.
     LinearizableRead,
     /// The member is a voter. Learners reject most client requests.
     NonLearner,
@@ -43,8 +44,12 @@ pub(super) enum CheckFailure {
 /// Liveness checks, for `/livez`.
 pub(super) const LIVE: [HealthCheck; 1] = [HealthCheck::SerializableRead];
 /// Readiness checks, for `/readyz`.
-pub(super) const READY: [HealthCheck; 4] =
-    [HealthCheck::DataCorruption, HealthCheck::SerializableRead, HealthCheck::LinearizableRead, HealthCheck::NonLearner];
+pub(super) const READY: [HealthCheck; 4] = [
+    HealthCheck::DataCorruption,
+    HealthCheck::SerializableRead,
+    HealthCheck::LinearizableRead,
+    HealthCheck::NonLearner,
+];
 
 impl HealthCheck {
     /// The name used in URL paths and responses.
@@ -66,25 +71,37 @@ impl HealthCheck {
             },
             HealthCheck::SerializableRead => read(ctx, true).await.map_err(CheckFailure::LocalRead),
             HealthCheck::LinearizableRead => {
-                read(ctx, false).await.map_err(|status| CheckFailure::QuorumRead { status, hints: peer_rejection_hints(ctx) })?;
+                read(ctx, false).await.map_err(|status| CheckFailure::QuorumRead {
+                    status,
+                    hints: peer_rejection_hints(ctx),
+                })?;
                 check_writes(ctx).await
             }
-            HealthCheck::NonLearner if matches!(ctx.status.status().role, Role::Learner { .. }) => Err(CheckFailure::Learner),
+            HealthCheck::NonLearner if matches!(ctx.status.status().role, Role::Learner { .. }) => {
+                Err(CheckFailure::Learner)
+            }
             HealthCheck::NonLearner => Ok(()),
         }
     }
 }
 
-/// Formats the reasons for rejecting peers, which may explain why this member has no leader although its peers are running.
+/// Formats the reasons for rejecting peers, which may explain why this member has no leader
+/// although its peers are running.
 pub(super) fn peer_rejection_hints(ctx: &ClientServiceContext) -> String {
     ctx.rejected_peers.all().into_iter().map(|(_, reason)| format!("; {reason}")).collect()
 }
 
 /// Evaluates `/health`.
-pub(super) async fn check_health(ctx: &ClientServiceContext, excluded: &[&str], serializable: bool) -> Health {
+pub(super) async fn check_health(
+    ctx: &ClientServiceContext,
+    excluded: &[&str],
+    serializable: bool,
+) -> Health {
     match alarms(ctx).await {
         Ok(alarms) => {
-            if let Some(alarm) = alarms.into_iter().find(|&alarm| !excluded.contains(&alarm_name(alarm))) {
+            if let Some(alarm) =
+                alarms.into_iter().find(|&alarm| !excluded.contains(&alarm_name(alarm)))
+            {
                 return Health::unhealthy(format!("ALARM {}", alarm_name(alarm)));
             }
         }
@@ -118,13 +135,20 @@ async fn check_writes(ctx: &ClientServiceContext) -> Result<(), CheckFailure> {
 
 async fn alarms(ctx: &ClientServiceContext) -> Result<Vec<AlarmKind>, Status> {
     match unchecked::read_on_replica(ctx, Query::Status, true).await? {
-        KeyspaceResponse::Status(status) => Ok(status.alarms.into_iter().map(|alarm| alarm.alarm).collect()),
+        KeyspaceResponse::Status(status) => {
+            Ok(status.alarms.into_iter().map(|alarm| alarm.alarm).collect())
+        }
         _ => Ok(Vec::new()),
     }
 }
 
 /// Probes the read path with a key that is not expected to exist.
 async fn read(ctx: &ClientServiceContext, serializable: bool) -> Result<(), Status> {
-    let request = RangeRequest { key: Bytes::from_static(b"\0"), keys_only: true, limit: 1, ..RangeRequest::default() };
+    let request = RangeRequest {
+        key: Bytes::from_static(b"\0"),
+        keys_only: true,
+        limit: 1,
+        ..RangeRequest::default()
+    };
     unchecked::read_on_replica(ctx, Query::Range(request), serializable).await.map(drop)
 }

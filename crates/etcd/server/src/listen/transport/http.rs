@@ -24,7 +24,8 @@ use serde::Serialize;
 use tonic::body::Body;
 
 /// The not-ready reason while the member waits for its peers at startup.
-const WAITING: &str = "member is starting and waiting for peers: a majority of the cluster must be running";
+const WAITING: &str =
+    "member is starting and waiting for peers: a majority of the cluster must be running";
 const LIVEZ: &str = "livez";
 pub(super) const TEXT: &str = "text/plain; charset=utf-8";
 pub(super) const JSON: &str = "application/json";
@@ -33,7 +34,8 @@ const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=
 /// The classic Prometheus text format, for all other clients.
 const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// Serves monitoring endpoints while the member waits for its peers at startup. It is live but not ready.
+/// Serves monitoring endpoints while the member waits for its peers at startup. It is live but not
+/// ready.
 pub(super) async fn handle_during_startup(request: &Request<()>) -> Response<Body> {
     let path = request.uri().path();
     if let Some(response) = handle_non_get(request.method()) {
@@ -47,8 +49,14 @@ pub(super) async fn handle_during_startup(request: &Request<()>) -> Response<Bod
         ("/health", _) => health_response(health::health(&Health::unhealthy(WAITING))),
         (_, Some((LIVEZ, _))) => health_response(health::report(&[], false)),
         (_, Some((_, checks))) => {
-            let failed = |check: HealthCheck| CheckOutcome { name: check.name(), failure: Some(WAITING.to_owned()) };
-            health_response(health::report(&checks.into_iter().map(failed).collect::<Vec<_>>(), false))
+            let failed = |check: HealthCheck| CheckOutcome {
+                name: check.name(),
+                failure: Some(WAITING.to_owned()),
+            };
+            health_response(health::report(
+                &checks.into_iter().map(failed).collect::<Vec<_>>(),
+                false,
+            ))
         }
         _ => not_found(),
     }
@@ -69,8 +77,13 @@ fn handle_non_get(method: &Method) -> Option<Response<Body>> {
     Some(response)
 }
 
-/// Handles a request. Without `all_endpoints`, serves only metrics, health checks and the status page.
-pub(super) async fn response(request: &Request<()>, ctx: &ClientServiceContext, all_endpoints: bool) -> Response<Body> {
+/// Handles a request. Without `all_endpoints`, serves only metrics, health checks and the status
+/// page.
+pub(super) async fn response(
+    request: &Request<()>,
+    ctx: &ClientServiceContext,
+    all_endpoints: bool,
+) -> Response<Body> {
     let path = request.uri().path();
     if *request.method() == Method::OPTIONS
         && let Some(response) = handle_non_get(request.method())
@@ -84,7 +97,8 @@ pub(super) async fn response(request: &Request<()>, ctx: &ClientServiceContext, 
     }
 
     let is_monitoring = matches!(path, "/metrics" | "/health") || checks(path).is_some();
-    let is_extra = all_endpoints && matches!(path, "/version" | "/quorate/status" | "/quorate/facts" | "/quorate/journal");
+    let is_extra = all_endpoints
+        && matches!(path, "/version" | "/quorate/status" | "/quorate/facts" | "/quorate/journal");
     if !is_monitoring && !is_extra {
         return not_found();
     }
@@ -95,18 +109,32 @@ pub(super) async fn response(request: &Request<()>, ctx: &ClientServiceContext, 
     let query = QueryParameters(request.uri().query().unwrap_or(""));
     match path {
         "/metrics" => {
-            let accepted = request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or("");
+            let accepted =
+                request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or("");
             metrics(ctx, accepted.contains("application/openmetrics-text")).await
         }
         "/version" => version(ctx).await,
-        "/quorate/status" => text(StatusCode::OK, JSON, status(ctx, ctx.diagnosis.local_facts().await)),
-        "/quorate/facts" => text(StatusCode::OK, JSON, json::to_string(&*ctx.diagnosis.cluster_facts().await)),
-        "/quorate/journal" => match runtime::journal_queue::read(&ctx.config.data_dir.join(MEMBER), Journal::tail).await {
-            Ok(lines) => text(StatusCode::OK, TEXT, lines),
-            Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{error}\n")),
-        },
+        "/quorate/status" => {
+            text(StatusCode::OK, JSON, status(ctx, ctx.diagnosis.local_facts().await))
+        }
+        "/quorate/facts" => {
+            text(StatusCode::OK, JSON, json::to_string(&*ctx.diagnosis.cluster_facts().await))
+        }
+        "/quorate/journal" => {
+            match runtime::journal_queue::read(&ctx.config.data_dir.join(MEMBER), Journal::tail)
+                .await
+            {
+                Ok(lines) => text(StatusCode::OK, TEXT, lines),
+                Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{error}\n")),
+            }
+        }
         "/health" => {
-            let health = check_health(ctx, &query.all("exclude"), query.first("serializable") == Some("true")).await;
+            let health = check_health(
+                ctx,
+                &query.all("exclude"),
+                query.first("serializable") == Some("true"),
+            )
+            .await;
             ctx.metrics.health(health.health == "true");
             health_response(health::health(&health))
         }
@@ -135,7 +163,11 @@ fn checks(path: &str) -> Option<(&'static str, Vec<HealthCheck>)> {
     all.iter().find(|check| check.name() == name).map(|&check| (kind, vec![check]))
 }
 
-async fn run_checks(ctx: &ClientServiceContext, path: &str, query: &QueryParameters<'_>) -> Response<Body> {
+async fn run_checks(
+    ctx: &ClientServiceContext,
+    path: &str,
+    query: &QueryParameters<'_>,
+) -> Response<Body> {
     let Some((kind, checks)) = checks(path) else { return not_found() };
     // As in etcd, a check that the path names cannot be excluded.
     let excluded = if path.ends_with(kind) { query.all("exclude") } else { Vec::new() };
@@ -157,7 +189,9 @@ async fn run_checks(ctx: &ClientServiceContext, path: &str, query: &QueryParamet
 
 async fn metrics(ctx: &ClientServiceContext, is_openmetrics: bool) -> Response<Body> {
     let content_type = if is_openmetrics { OPENMETRICS } else { PROMETHEUS_TEXT };
-    if let Ok(Ok(KeyspaceResponse::LeaseCounts(counts))) = ctx.handle.request(Operation::LocalRead(Query::LeaseCounts)).await {
+    if let Ok(Ok(KeyspaceResponse::LeaseCounts(counts))) =
+        ctx.handle.request(Operation::LocalRead(Query::LeaseCounts)).await
+    {
         ctx.metrics.leases.set(*counts);
     }
     if let Ok(Ok(KeyspaceResponse::OperationCounts(counts))) =
@@ -168,14 +202,27 @@ async fn metrics(ctx: &ClientServiceContext, is_openmetrics: bool) -> Response<B
     ctx.metrics.auth_revision(ctx.authenticator.revision());
     match ctx.handle.machine_status().await {
         Some(machine) => {
-            ctx.metrics.set_alarms(machine.alarms.iter().map(|alarm| (NodeId(alarm.member), alarm_name(alarm.alarm))).collect());
+            ctx.metrics.set_alarms(
+                machine
+                    .alarms
+                    .iter()
+                    .map(|alarm| (NodeId(alarm.member), alarm_name(alarm.alarm)))
+                    .collect(),
+            );
             text(
                 StatusCode::OK,
                 content_type,
-                ctx.metrics.text(&ctx.status.status(), &machine, &ctx.status.integrity().status(), is_openmetrics),
+                ctx.metrics.text(
+                    &ctx.status.status(),
+                    &machine,
+                    &ctx.status.integrity().status(),
+                    is_openmetrics,
+                ),
             )
         }
-        None => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, "etcdserver: server stopped\n".to_owned()),
+        None => {
+            text(StatusCode::SERVICE_UNAVAILABLE, TEXT, "etcdserver: server stopped\n".to_owned())
+        }
     }
 }
 
@@ -265,20 +312,35 @@ fn status(ctx: &ClientServiceContext, facts: MemberFacts) -> String {
         term: status.epoch,
         leader: status.leader.map(|leader| leader.to_string()),
         // The cached log index may be slightly stale.
-        log: ctx.status.poll_last_indexes().get(&ctx.member_id).copied().unwrap_or_default().max(status.committed.index),
+        log: ctx
+            .status
+            .poll_last_indexes()
+            .get(&ctx.member_id)
+            .copied()
+            .unwrap_or_default()
+            .max(status.committed.index),
         commit: status.committed.index,
         applied: status.applied.index,
         revision: ctx.status.revision(),
         pending: status.pending,
         links: ctx.membership.transport.link_reports().iter().map(link).collect(),
-        strangers: ctx.rejected_peers.all().into_iter().map(|(id, text)| RejectedPeerJson { id: id.to_string(), text }).collect(),
+        strangers: ctx
+            .rejected_peers
+            .all()
+            .into_iter()
+            .map(|(id, text)| RejectedPeerJson { id: id.to_string(), text })
+            .collect(),
         decisions: decisions.collect(),
     };
     json::to_string(&status)
 }
 
 fn link(peer: &PeerLinkReport) -> LinkJson {
-    LinkJson { id: peer.id.to_string(), state: page::link_state(peer.link), heard: peer.received_bytes }
+    LinkJson {
+        id: peer.id.to_string(),
+        state: page::link_state(peer.link),
+        heard: peer.received_bytes,
+    }
 }
 
 fn health_response(response: health::HealthHttpResponse) -> Response<Body> {
@@ -290,7 +352,9 @@ pub(super) fn text(status: StatusCode, content_type: &'static str, body: String)
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     if content_type == TEXT {
-        response.headers_mut().insert("x-content-type-options", HeaderValue::from_static("nosniff"));
+        response
+            .headers_mut()
+            .insert("x-content-type-options", HeaderValue::from_static("nosniff"));
     }
     response
 }
@@ -300,7 +364,10 @@ struct QueryParameters<'a>(&'a str);
 
 impl<'a> QueryParameters<'a> {
     fn pairs(&self) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
-        self.0.split('&').filter(|part| !part.is_empty()).map(|part| part.split_once('=').unwrap_or((part, "")))
+        self.0
+            .split('&')
+            .filter(|part| !part.is_empty())
+            .map(|part| part.split_once('=').unwrap_or((part, "")))
     }
 
     fn first(&self, name: &str) -> Option<&'a str> {
@@ -308,7 +375,10 @@ impl<'a> QueryParameters<'a> {
     }
 
     fn all(&self, name: &str) -> Vec<&'a str> {
-        self.pairs().filter(|(key, value)| *key == name && !value.is_empty()).map(|(_, value)| value).collect()
+        self.pairs()
+            .filter(|(key, value)| *key == name && !value.is_empty())
+            .map(|(_, value)| value)
+            .collect()
     }
 
     fn has(&self, name: &str) -> bool {

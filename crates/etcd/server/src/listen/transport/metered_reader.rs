@@ -1,7 +1,8 @@
 //! Charges the read buffers of HTTP/1.1 and WebSocket connections to their call memory.
 //!
-//! Those buffers belong to libraries. They grow to hold the largest request head or WebSocket message, and never shrink. So a connection
-//! is charged the peak number of bytes that were read from the socket and not yet delivered.
+//! Those buffers belong to libraries. They grow to hold the largest request head or WebSocket
+//! message, and never shrink. So a connection is charged the peak number of bytes that were read
+//! from the socket and not yet delivered.
 
 use http2::MemoryReservation;
 use std::io::{Error, ErrorKind, Result};
@@ -21,7 +22,8 @@ const UNCHARGED_BYTES: usize = 2 * READ_BYTES;
 pub(super) struct BufferedBytes(Arc<AtomicUsize>);
 
 impl BufferedBytes {
-    /// The parser has delivered a head, a body chunk or a message. At most one read is left in its buffer.
+    /// The parser has delivered a head, a body chunk or a message. At most one read is left in its
+    /// buffer.
     pub(super) fn clear(&self) {
         self.0.store(0, Ordering::Relaxed);
     }
@@ -41,20 +43,31 @@ pub(super) struct MeteredReader<R> {
 }
 
 impl<R> MeteredReader<R> {
-    pub(super) fn new(reader: R, buffered: BufferedBytes, reservation: MemoryReservation) -> MeteredReader<R> {
+    pub(super) fn new(
+        reader: R,
+        buffered: BufferedBytes,
+        reservation: MemoryReservation,
+    ) -> MeteredReader<R> {
         MeteredReader { reader, buffered, peak: UNCHARGED_BYTES, reservation }
     }
 }
 
 impl<R: AsyncRead + Unpin> AsyncRead for MeteredReader<R> {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<Result<()>> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        out: &mut ReadBuf<'_>,
+    ) -> Poll<Result<()>> {
         let mut chunk = ReadBuf::new(out.initialize_unfilled_to(out.remaining().min(READ_BYTES)));
         ready!(Pin::new(&mut self.reader).poll_read(cx, &mut chunk))?;
         let count = chunk.filled().len();
         let buffered = self.buffered.0.fetch_add(count, Ordering::Relaxed) + count;
         if buffered > self.peak {
             if !(self.reservation)(buffered) {
-                return Poll::Ready(Err(Error::new(ErrorKind::OutOfMemory, "request memory limit reached")));
+                return Poll::Ready(Err(Error::new(
+                    ErrorKind::OutOfMemory,
+                    "request memory limit reached",
+                )));
             }
             self.peak = buffered;
         }

@@ -1,5 +1,5 @@
-//! The status page at `/quorate/`, served wherever `/metrics` is. It shows this member's view of the cluster and recent protocol
-//! events, but no keys, values or users.
+//! The status page at `/quorate/`, served wherever `/metrics` is. It shows this member's view of
+//! the cluster and recent protocol events, but no keys, values or users.
 
 use crate::listen::context::ClientServiceContext;
 use crate::peer::link_report::PeerLinkReport;
@@ -13,7 +13,10 @@ use std::time::Duration;
 use tonic::body::Body;
 
 /// Returns the response for `path`, if it belongs to the status page.
-pub(super) async fn response(path: &str, view: impl AsyncFnOnce() -> ClusterView) -> Option<Response<Body>> {
+pub(super) async fn response(
+    path: &str,
+    view: impl AsyncFnOnce() -> ClusterView,
+) -> Option<Response<Body>> {
     let resource = page::route(path, view).await?;
     let mut response = Response::new(Body::new(Full::new(Bytes::from(resource.text.into_owned()))));
     let headers = response.headers_mut();
@@ -48,7 +51,9 @@ pub(super) async fn view(ctx: &ClientServiceContext) -> ClusterView {
     let mut peers = ctx.membership.transport.link_reports();
     disambiguate_names(&mut peers, &own_name);
     let ids_to_names = |text: &str| {
-        let named = peers.iter().fold(text.to_owned(), |text, peer| text.replace(&peer.id.to_string(), &peer.name));
+        let named = peers
+            .iter()
+            .fold(text.to_owned(), |text, peer| text.replace(&peer.id.to_string(), &peer.name));
         named.replace(&ctx.member_id.to_string(), &own_name)
     };
 
@@ -59,10 +64,16 @@ pub(super) async fn view(ctx: &ClientServiceContext) -> ClusterView {
         era: Some(status.epoch),
         // The cached log index may be slightly stale.
         numbers: [
-            logs.get(&ctx.member_id).copied().max(Some(status.committed.index)).map_or_else(String::new, |log| log.to_string()),
+            logs.get(&ctx.member_id)
+                .copied()
+                .max(Some(status.committed.index))
+                .map_or_else(String::new, |log| log.to_string()),
             status.applied.index.to_string(),
         ],
-        follows: status.leader.filter(|&leader| leader != ctx.member_id).map(|leader| ids_to_names(&leader.to_string())),
+        follows: status
+            .leader
+            .filter(|&leader| leader != ctx.member_id)
+            .map(|leader| ids_to_names(&leader.to_string())),
         why: Some("this member".to_owned()),
         ..Member::default()
     };
@@ -79,7 +90,8 @@ pub(super) async fn view(ctx: &ClientServiceContext) -> ClusterView {
         members.push(Member {
             role: role_of(peer, status.leader, status.role == Role::Leader).to_owned(),
             numbers: [log(peer.id), String::new()],
-            follows: (status.role == Role::Leader && peer.uptime.is_some()).then(|| own_name.clone()),
+            follows: (status.role == Role::Leader && peer.uptime.is_some())
+                .then(|| own_name.clone()),
             why: Some(rejected_peers.get(&peer.id).cloned().unwrap_or_else(|| describe_link(peer))),
             id: peer.id.to_string(),
             name: peer.name.clone(),
@@ -91,7 +103,12 @@ pub(super) async fn view(ctx: &ClientServiceContext) -> ClusterView {
     let decisions = ctx.status.decisions();
     let votes = decisions.iter().filter_map(|decision| {
         let (candidate, granted) = decision.event.vote()?;
-        Some(Vote { at: decision.wall_ms, from: own_name.clone(), to: ids_to_names(candidate), yes: granted })
+        Some(Vote {
+            at: decision.wall_ms,
+            from: own_name.clone(),
+            to: ids_to_names(candidate),
+            yes: granted,
+        })
     });
     let votes = votes.filter(|vote| vote.is_fresh(now) && vote.to != own_name).collect();
 

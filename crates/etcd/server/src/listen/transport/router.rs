@@ -61,20 +61,30 @@ impl PerConnectionRouter {
 
     /// The member's status, if it has not started serving yet.
     pub(super) fn starting(&self) -> Option<SharedStatus> {
-        self.services.get().map(|services| &services.ctx.status).filter(|status| !status.is_serving()).cloned()
+        self.services
+            .get()
+            .map(|services| &services.ctx.status)
+            .filter(|status| !status.is_serving())
+            .cloned()
     }
 
     /// Waits until the member has withdrawn. Its clients must then move to another.
     pub(super) async fn withdrawn(&self) {
         match self.services.get() {
-            Some(services) if self.guards.apis != ClientPortApis::MetricsOnly => services.ctx.status.withdrawn().await,
+            Some(services) if self.guards.apis != ClientPortApis::MetricsOnly => {
+                services.ctx.status.withdrawn().await
+            }
             _ => std::future::pending().await,
         }
     }
 
     /// Waits until the member's pod sends its clients to other pods.
     pub(super) async fn dismissed(&self) {
-        let services = if self.guards.apis == ClientPortApis::MetricsOnly { None } else { self.services.get() };
+        let services = if self.guards.apis == ClientPortApis::MetricsOnly {
+            None
+        } else {
+            self.services.get()
+        };
         match services.and_then(|services| services.ctx.config.managed.as_ref()) {
             Some(managed) => managed.management.clients_dismissed().await,
             None => std::future::pending().await,
@@ -86,10 +96,16 @@ impl PerConnectionRouter {
     }
 
     /// Routes an HTTP/2 request.
-    pub(super) fn call(self: &Arc<Self>, head: Head, mut body: RequestBody, responder: Responder) -> CallFuture {
+    pub(super) fn call(
+        self: &Arc<Self>,
+        head: Head,
+        mut body: RequestBody,
+        responder: Responder,
+    ) -> CallFuture {
         let router = self.clone();
         let timeout = if head.is_grpc() { head.field(TIMEOUT) } else { None };
-        let deadline = timeout.map(|timeout| (Deadline::from_grpc(timeout), responder.abort_handle()));
+        let deadline =
+            timeout.map(|timeout| (Deadline::from_grpc(timeout), responder.abort_handle()));
 
         let call = Box::pin(async move {
             let services = match router.services.get() {
@@ -102,8 +118,13 @@ impl PerConnectionRouter {
             if !router.guards.admit_all_grpc(services) {
                 router.request_received.notify_one();
                 let path = method.map_or("", |method| method.path);
-                if let Err(status) = Box::pin(router.guards.admit_rpc(path, services, &router.budgets)).await {
-                    return grpc::reject(responder, if is_clientv3 { for_clientv3(status) } else { status });
+                if let Err(status) =
+                    Box::pin(router.guards.admit_rpc(path, services, &router.budgets)).await
+                {
+                    return grpc::reject(
+                        responder,
+                        if is_clientv3 { for_clientv3(status) } else { status },
+                    );
                 }
             }
 
@@ -129,14 +150,21 @@ impl PerConnectionRouter {
         }
     }
 
-    fn call_as_http(self: &Arc<Self>, head: Head, body: RequestBody, responder: Responder) -> CallFuture {
+    fn call_as_http(
+        self: &Arc<Self>,
+        head: Head,
+        body: RequestBody,
+        responder: Responder,
+    ) -> CallFuture {
         let body = Body::new(body.map_err(body_error_status));
         let request = head.into_request().map(|request| request.map(|()| body));
-        let is_gateway = request.as_ref().is_some_and(|request| gateway::is_gateway_path(request.uri().path()));
+        let is_gateway =
+            request.as_ref().is_some_and(|request| gateway::is_gateway_path(request.uri().path()));
         let wants_body = request.as_ref().is_some_and(|request| request.method() != Method::HEAD);
         let response = request.map(|request| self.clone().route_http(request));
         Box::pin(async move {
-            // The gateway counts its calls, streams and large results. Everything else is charged to the connection.
+            // The gateway counts its calls, streams and large results. Everything else is charged
+            // to the connection.
             if !is_gateway && !responder.charge(CALL_BYTES) {
                 return;
             }
@@ -145,42 +173,66 @@ impl PerConnectionRouter {
                 None => bad_request(),
             };
             let bytes = response.body().size_hint().lower() as usize;
-            let is_counted = is_gateway && response.status().is_success() && bytes > SMALL_MESSAGE_BYTES;
+            let is_counted =
+                is_gateway && response.status().is_success() && bytes > SMALL_MESSAGE_BYTES;
             if bytes == 0 || is_counted || responder.charge(CALL_BYTES + bytes) {
-                responder.respond(if wants_body { response } else { response.map(|_| Body::empty()) }).await;
+                responder
+                    .respond(if wants_body { response } else { response.map(|_| Body::empty()) })
+                    .await;
             }
         })
     }
 
     /// Routes a non-gRPC request of either HTTP version.
-    pub(super) fn route_http(self: Arc<Self>, request: Request<Body>) -> Pin<Box<dyn Future<Output = Response<Body>> + Send>> {
+    pub(super) fn route_http(
+        self: Arc<Self>,
+        request: Request<Body>,
+    ) -> Pin<Box<dyn Future<Output = Response<Body>> + Send>> {
         self.request_received.notify_one();
         let (head, mut body) = request.into_parts();
         let request = Request::from_parts(head, ());
 
         Box::pin(async move {
             // Only metrics ports accept connections this early.
-            let Some(services) = self.services.get() else { return http::handle_during_startup(&request).await };
+            let Some(services) = self.services.get() else {
+                return http::handle_during_startup(&request).await;
+            };
 
             let origin = access::allowed_origin(&request, &services.ctx.config);
             let mut response = match self.guards.admit(&request, services, &self.budgets).await {
                 Route::Rejected(rejection) => return rejection,
                 Route::Metrics => return http::response(&request, &services.ctx, false).await,
-                Route::Top => return Box::pin(top::response(request, &services.ctx, &self.guards, &self.client)).await,
+                Route::Top => {
+                    return Box::pin(top::response(
+                        request,
+                        &services.ctx,
+                        &self.guards,
+                        &self.client,
+                    ))
+                    .await;
+                }
                 Route::Preflight => Response::default(),
                 Route::GatewayError(status) => gateway::reject(&status),
                 Route::Gateway(deadline) => {
                     let ctx = self.connection_context(services);
-                    Box::pin(gateway::response(request.map(|()| body), services, ctx, &self.client, deadline)).await
+                    Box::pin(gateway::response(
+                        request.map(|()| body),
+                        services,
+                        ctx,
+                        &self.client,
+                        deadline,
+                    ))
+                    .await
                 }
                 Route::WebSocket => {
-                    let (response, call) = websocket::accept(request, self.connection_context(services).clone());
+                    let (response, call) =
+                        websocket::accept(request, self.connection_context(services).clone());
                     *self.upgrade.lock().expect("lock is not poisoned") = call;
                     response
                 }
                 Route::Http => {
-                    // Until its stream ends, a request may still turn out to be malformed (RFC 9113 §8.1.1). A gRPC client at the
-                    // wrong port may never end it.
+                    // Until its stream ends, a request may still turn out to be malformed (RFC 9113
+                    // §8.1.1). A gRPC client at the wrong port may never end it.
                     if request.version() == Version::HTTP_2 && !is_grpc(&request) {
                         while let Some(Ok(_)) = body.frame().await {}
                     }
@@ -204,7 +256,8 @@ impl PerConnectionRouter {
 fn reject_unknown_method(head: Head, responder: Responder) {
     match head.into_request() {
         Some(request) => grpc::reject(responder, unknown_method(request.uri().path())),
-        None => responder.end_with(&EncodedResponseHeaders::head(StatusCode::BAD_REQUEST, &HeaderMap::new())),
+        None => responder
+            .end_with(&EncodedResponseHeaders::head(StatusCode::BAD_REQUEST, &HeaderMap::new())),
     }
 }
 

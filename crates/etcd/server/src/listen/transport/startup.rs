@@ -8,24 +8,34 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Status;
 
-/// Maximum wait of a Status request for startup to complete. It is then served, with the startup state in its `errors`.
+/// Maximum wait of a Status request for startup to complete. It is then served, with the startup
+/// state in its `errors`.
 const STATUS_WAIT: Duration = Duration::from_millis(500);
 
 /// Waits until the gRPC or gateway request for `path` may proceed.
-pub(super) async fn admit(services: &Services, path: &str, budgets: &Budgets) -> Result<(), Status> {
+pub(super) async fn admit(
+    services: &Services,
+    path: &str,
+    budgets: &Budgets,
+) -> Result<(), Status> {
     let ctx = &services.ctx;
     if ctx.status.is_serving() {
         return Ok(());
     }
     let is_watch = path == "/etcdserverpb.Watch/Watch" || path.ends_with("/watch");
-    let _permit = budgets.open_call(if is_watch { CallKind::LongLived } else { CallKind::Short })?;
+    let _permit =
+        budgets.open_call(if is_watch { CallKind::LongLived } else { CallKind::Short })?;
     if path == "/etcdserverpb.Maintenance/Status" || path.ends_with("/maintenance/status") {
         let _ = timeout(STATUS_WAIT, ctx.status.serving()).await;
         if ctx.config.anonymous_cluster_info || has_auth_state(services).await {
             return Ok(());
         }
     } else if waits_for_startup(ctx.status.startup(), is_watch) {
-        let _ = timeout(if is_watch { Duration::MAX } else { ctx.config.request_timeout() }, ctx.status.serving()).await;
+        let _ = timeout(
+            if is_watch { Duration::MAX } else { ctx.config.request_timeout() },
+            ctx.status.serving(),
+        )
+        .await;
     }
     match ctx.status.startup().not_ready_reason() {
         Some(reason) => Err(retry_elsewhere(format!("quorate: {reason}"))),
@@ -42,7 +52,8 @@ fn waits_for_startup(state: StartupState, is_watch: bool) -> bool {
     }
 }
 
-/// Whether the keyspace shows if the cluster requires authentication. In an empty or partly replayed one, it appears disabled.
+/// Whether the keyspace shows if the cluster requires authentication. In an empty or partly
+/// replayed one, it appears disabled.
 async fn has_auth_state(services: &Services) -> bool {
     let ctx = &services.ctx;
     if ctx.status.startup() == StartupState::Repairing {

@@ -26,9 +26,12 @@ impl From<Status> for ServiceError {
         let message = status.message();
         match status.code() {
             // A token that predates a change of users or roles is replaced on the next connection.
-            Code::InvalidArgument | Code::PermissionDenied if message != "etcdserver: revision of auth store is old" => {
+            Code::InvalidArgument | Code::PermissionDenied
+                if message != "etcdserver: revision of auth store is old" =>
+            {
                 ServiceError::Rejected(format!(
-                    "{message}; check --discovery-user and --discovery-password, and the user's access to /_etcd/registry/"
+                    "{message}; check --discovery-user and --discovery-password, and the user's \
+                     access to /_etcd/registry/"
                 ))
             }
             _ => ServiceError::Unavailable(message.to_owned()),
@@ -42,15 +45,22 @@ pub(super) struct Client {
 }
 
 impl Client {
-    pub(super) async fn connect(service: &DiscoveryService, url: &Url, tls: &Connector) -> Result<Client, ServiceError> {
+    pub(super) async fn connect(
+        service: &DiscoveryService,
+        url: &Url,
+        tls: &Connector,
+    ) -> Result<Client, ServiceError> {
         // The path of a Unix socket is not a valid authority.
         let uri = if url.as_str().starts_with("http") { url.as_str().parse().ok() } else { None };
-        let mut endpoint = Endpoint::from(uri.unwrap_or(Uri::from_static("http://localhost"))).timeout(service.request_timeout);
+        let mut endpoint = Endpoint::from(uri.unwrap_or(Uri::from_static("http://localhost")))
+            .timeout(service.request_timeout);
         if !service.dial_timeout.is_zero() {
             endpoint = endpoint.connect_timeout(service.dial_timeout);
         }
         if !service.keepalive_time.is_zero() && !service.keepalive_timeout.is_zero() {
-            endpoint = endpoint.http2_keep_alive_interval(service.keepalive_time).keep_alive_timeout(service.keepalive_timeout);
+            endpoint = endpoint
+                .http2_keep_alive_interval(service.keepalive_time)
+                .keep_alive_timeout(service.keepalive_timeout);
         }
 
         let http = HttpClient::new(tls.clone(), service.dial_timeout);
@@ -60,37 +70,61 @@ impl Client {
             let url = url.clone();
             async move { http.wrap_socket(&url, connect(&url).await?).await.map(TokioIo::new) }
         });
-        let channel =
-            endpoint.connect_with_connector(dial).await.map_err(|error| ServiceError::Unavailable(with_causes(&error)))?;
+        let channel = endpoint
+            .connect_with_connector(dial)
+            .await
+            .map_err(|error| ServiceError::Unavailable(with_causes(&error)))?;
 
         let token = match service.credentials.clone() {
             None => None,
             Some(DiscoveryCredentials::Token(token)) => Some(token),
             Some(DiscoveryCredentials::Password { user: name, password }) => {
-                match AuthClient::new(channel.clone()).authenticate(AuthenticateRequest { name, password }).await {
+                match AuthClient::new(channel.clone())
+                    .authenticate(AuthenticateRequest { name, password })
+                    .await
+                {
                     Ok(response) => Some(response.into_inner().token),
-                    Err(status) if status.message() == "etcdserver: authentication is not enabled" => None,
+                    Err(status)
+                        if status.message() == "etcdserver: authentication is not enabled" =>
+                    {
+                        None
+                    }
                     Err(status) => return Err(status.into()),
                 }
             }
         };
 
         let token = token.map(|token| token.trim().parse()).transpose();
-        let token = token.map_err(|_| ServiceError::Rejected("invalid auth token: expected printable ASCII".to_owned()))?;
+        let token = token.map_err(|_| {
+            ServiceError::Rejected("invalid auth token: expected printable ASCII".to_owned())
+        })?;
         Ok(Client { channel, token })
     }
 
     /// Returns the keys and values of a range, ordered by create revision.
-    pub(super) async fn range(&self, key: &str, end: &str) -> Result<Vec<(String, String)>, ServiceError> {
-        let range = RangeRequest { key: key.to_owned().into(), range_end: end.to_owned().into(), ..RangeRequest::default() };
-        let mut pairs = KvClient::new(self.channel.clone()).range(self.request(range)).await?.into_inner().kvs;
+    pub(super) async fn range(
+        &self,
+        key: &str,
+        end: &str,
+    ) -> Result<Vec<(String, String)>, ServiceError> {
+        let range = RangeRequest {
+            key: key.to_owned().into(),
+            range_end: end.to_owned().into(),
+            ..RangeRequest::default()
+        };
+        let mut pairs =
+            KvClient::new(self.channel.clone()).range(self.request(range)).await?.into_inner().kvs;
         pairs.sort_by_key(|pair| pair.create_revision);
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Ok(pairs.iter().map(|pair| (text(&pair.key), text(&pair.value))).collect())
     }
 
     pub(super) async fn put(&self, key: &str, value: &str) -> Result<(), ServiceError> {
-        let put = PutRequest { key: key.to_owned().into(), value: value.to_owned().into(), ..PutRequest::default() };
+        let put = PutRequest {
+            key: key.to_owned().into(),
+            value: value.to_owned().into(),
+            ..PutRequest::default()
+        };
         KvClient::new(self.channel.clone()).put(self.request(put)).await?;
         Ok(())
     }

@@ -5,7 +5,8 @@
 //!   /_etcd/registry/TOKEN/members/ID      name=URL[,name=URL…], written by each member
 //! ```
 //!
-//! The first `size` members, by create revision, form the cluster. Registering again keeps a member's position.
+//! The first `size` members, by create revision, form the cluster. Registering again keeps a
+//! member's position.
 
 use super::client::{Client, ServiceError};
 use super::format_members;
@@ -24,12 +25,19 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Delay after all endpoints have failed.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// Registers this member, and waits until the cluster is complete. Retries for as long as the service is unavailable.
-pub(super) async fn join(service: &DiscoveryService, me: &MemberSpec) -> Result<Vec<MemberSpec>, StartError> {
-    let tls = Connector::new(Settings { application_protocols: &["h2"], ..service.tls.clone() }, None)?;
+/// Registers this member, and waits until the cluster is complete. Retries for as long as the
+/// service is unavailable.
+pub(super) async fn join(
+    service: &DiscoveryService,
+    me: &MemberSpec,
+) -> Result<Vec<MemberSpec>, StartError> {
+    let tls =
+        Connector::new(Settings { application_protocols: &["h2"], ..service.tls.clone() }, None)?;
     loop {
         for endpoint in &service.endpoints {
-            let attempt = async { register(&Client::connect(service, endpoint, &tls).await?, &service.token, me).await };
+            let attempt = async {
+                register(&Client::connect(service, endpoint, &tls).await?, &service.token, me).await
+            };
             match attempt.await {
                 Ok(members) => return Ok(members),
                 Err(ServiceError::Rejected(reason)) => return Err(StartError::Discovery(reason)),
@@ -42,22 +50,32 @@ pub(super) async fn join(service: &DiscoveryService, me: &MemberSpec) -> Result<
     }
 }
 
-async fn register(client: &Client, token: &str, me: &MemberSpec) -> Result<Vec<MemberSpec>, ServiceError> {
+async fn register(
+    client: &Client,
+    token: &str,
+    me: &MemberSpec,
+) -> Result<Vec<MemberSpec>, ServiceError> {
     let directory = format!("/_etcd/registry/{}", token.trim_matches('/'));
     let size = cluster_size(client, &format!("{directory}/_config/size")).await?;
-    let own_key = format!("{directory}/members/{:x}", member_id(me.peer_urls.iter().map(Url::as_str), token, None).0);
+    let own_key = format!(
+        "{directory}/members/{:x}",
+        member_id(me.peer_urls.iter().map(Url::as_str), token, None).0
+    );
     let own_entry = (own_key, format_members([me]));
 
     let mut logged_count = 0;
     loop {
         // `0` follows `/` in ASCII.
-        let mut entries = client.range(&format!("{directory}/members/"), &format!("{directory}/members0")).await?;
+        let mut entries = client
+            .range(&format!("{directory}/members/"), &format!("{directory}/members0"))
+            .await?;
         entries.retain(|(_, value)| value.contains('='));
         entries.truncate(size);
         if entries.len() == size && entries.iter().all(|(key, _)| *key != own_entry.0) {
             return Err(ServiceError::Rejected(format!(
-                "cluster is full: {size} other members have registered with --discovery-token={token}; add this member with \
-                 `member add`, or use a new token for a new cluster"
+                "cluster is full: {size} other members have registered with \
+                 --discovery-token={token}; add this member with `member add`, or use a new token \
+                 for a new cluster"
             )));
         }
 
@@ -67,7 +85,11 @@ async fn register(client: &Client, token: &str, me: &MemberSpec) -> Result<Vec<M
             return parse_members(&entries);
         } else if logged_count != entries.len() {
             logged_count = entries.len();
-            info!(cluster_size = size, found_peers = logged_count, "waiting for peers from discovery service");
+            info!(
+                cluster_size = size,
+                found_peers = logged_count,
+                "waiting for peers from discovery service"
+            );
         }
 
         sleep(POLL_INTERVAL).await;
@@ -95,6 +117,8 @@ fn parse_members(entries: &[(String, String)]) -> Result<Vec<MemberSpec>, Servic
         Ok(_) => Err(ServiceError::Rejected(format!(
             "duplicate name among the registered members {list}; set a unique --name on each member"
         ))),
-        Err(error) => Err(ServiceError::Rejected(format!("invalid registered members {list}: {error}"))),
+        Err(error) => {
+            Err(ServiceError::Rejected(format!("invalid registered members {list}: {error}")))
+        }
     }
 }

@@ -1,7 +1,8 @@
-//! Coalesces page writes. redb writes a commit's pages individually and unordered; writing adjacent pages in one call takes a
-//! third of the CPU time.
+//! Coalesces page writes. redb writes a commit's pages individually and unordered; writing adjacent
+//! pages in one call takes a third of the CPU time.
 //!
-//! Pages are buffered until the next sync at the latest. This is safe because a power failure may lose unsynced pages anyway.
+//! Pages are buffered until the next sync at the latest. This is safe because a power failure may
+//! lose unsynced pages anyway.
 
 use super::{CheckedPages, PAGE, PageError, offset_of};
 use std::ops::Range;
@@ -31,8 +32,8 @@ impl CheckedPages {
         Ok(())
     }
 
-    /// Must be called before reading `pages`. Only the write transaction reads buffered pages, so other readers never block on
-    /// the batch.
+    /// Must be called before reading `pages`. Only the write transaction reads buffered pages, so
+    /// other readers never block on the batch.
     pub(super) fn write_batch_if_overlapping(&self, pages: Range<u64>) -> Result<(), PageError> {
         let overlaps = self.state().batched.range(pages).next().is_some();
         if overlaps { self.write_batch() } else { Ok(()) }
@@ -41,13 +42,21 @@ impl CheckedPages {
     /// Writes the buffered pages in file order.
     pub(super) fn write_batch(&self) -> Result<(), PageError> {
         let mut batch = self.batch();
-        let pages: Vec<(u64, usize)> =
-            self.state().batched.iter().map(|(&page, &batch_offset)| (offset_of(page), batch_offset)).collect();
+        let pages: Vec<(u64, usize)> = self
+            .state()
+            .batched
+            .iter()
+            .map(|(&page, &batch_offset)| (offset_of(page), batch_offset))
+            .collect();
         let adjacent = pages.chunk_by(|(previous, _), (next, _)| previous + PAGE as u64 == *next);
         for run in adjacent.flat_map(|run| run.chunks(WRITE_BYTES / PAGE)) {
             let contiguous = run.chunk_by(|(_, previous), (_, next)| previous + PAGE == *next);
-            let slices: Vec<&[u8]> = contiguous.map(|pages| &batch[pages[0].1..][..pages.len() * PAGE]).collect();
-            self.0.file.write_vectored_at(run[0].0, &slices).map_err(|error| PageError::from_io(DiskOperation::Write, &error))?;
+            let slices: Vec<&[u8]> =
+                contiguous.map(|pages| &batch[pages[0].1..][..pages.len() * PAGE]).collect();
+            self.0
+                .file
+                .write_vectored_at(run[0].0, &slices)
+                .map_err(|error| PageError::from_io(DiskOperation::Write, &error))?;
         }
         let mut state = self.state();
         state.batched.clear();
@@ -78,9 +87,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (disk, identity) = (Disk::real(dir.path()), Identity::of(1, NodeId(1)));
         let pages = CheckedPages::create(disk.create("pages").unwrap(), identity);
-        // The last two pages of a group and the first two of the next: a page of checksums lies between them.
+        // The last two pages of a group and the first two of the next: a page of checksums lies
+        // between them.
         let first = PAGES_PER_GROUP - 1;
-        let write = |page: u64, count: usize, byte: u8| pages.write(page * PAGE as u64, &vec![byte; count * PAGE]).unwrap();
+        let write = |page: u64, count: usize, byte: u8| {
+            pages.write(page * PAGE as u64, &vec![byte; count * PAGE]).unwrap()
+        };
         let read = |pages: &CheckedPages| {
             let mut bytes = vec![0; 4 * PAGE];
             pages.read(first * PAGE as u64, &mut bytes).unwrap();
@@ -93,7 +105,9 @@ mod tests {
         assert_eq!(read(&pages), [1, 2, 1, 1]);
         write(first + 2, 1, 3);
         pages.sync_data().unwrap();
-        let Ok(opened) = CheckedPages::open(disk.open("pages").unwrap(), identity) else { panic!("failed to reopen the file") };
+        let Ok(opened) = CheckedPages::open(disk.open("pages").unwrap(), identity) else {
+            panic!("failed to reopen the file")
+        };
         assert_eq!(read(&opened), [1, 2, 3, 1]);
     }
 }

@@ -1,4 +1,5 @@
-//! Intercepts the zero-filled blocks that redb writes during a free space probe. They are recorded instead of written to disk.
+//! Intercepts the zero-filled blocks that redb writes during a free space probe. They are recorded
+//! instead of written to disk.
 
 use super::{BLOCK_OVERHEAD, BLOCK_SIZES, CheckedPages, PAGE};
 use std::collections::HashMap;
@@ -38,8 +39,13 @@ impl CheckedPages {
     /// Intercepts the write if it is a filler block. Returns whether it did.
     pub(super) fn write_filler(&self, offset: u64, data: &[u8]) -> bool {
         let is_intercepting = BLOCK_SIZES.contains(&data.len()) && self.state().filler.is_some();
-        let Some((head, zeros)) = data.split_first_chunk().filter(|_| is_intercepting) else { return false };
-        if !zeros[..zeros.len() - BLOCK_OVERHEAD].chunks(PAGE).all(|page| *page == [0; PAGE][..page.len()]) {
+        let Some((head, zeros)) = data.split_first_chunk().filter(|_| is_intercepting) else {
+            return false;
+        };
+        if !zeros[..zeros.len() - BLOCK_OVERHEAD]
+            .chunks(PAGE)
+            .all(|page| *page == [0; PAGE][..page.len()])
+        {
             return false;
         }
         let mut state = self.state();
@@ -53,7 +59,11 @@ impl CheckedPages {
 
     /// Serves the read if it is for an intercepted block. Returns whether it did.
     pub(super) fn read_filler(&self, offset: u64, out: &mut [u8]) -> bool {
-        let Some(&(_, head)) = self.state().filler.as_ref().and_then(|filler| filler.blocks.get(&offset)) else { return false };
+        let Some(&(_, head)) =
+            self.state().filler.as_ref().and_then(|filler| filler.blocks.get(&offset))
+        else {
+            return false;
+        };
         out.fill(0);
         out[..BLOCK_OVERHEAD].copy_from_slice(&head);
         true

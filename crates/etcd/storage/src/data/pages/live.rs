@@ -1,4 +1,5 @@
-//! Lists the pages that a redb commit refers to, by reading only its branch pages and table definitions.
+//! Lists the pages that a redb commit refers to, by reading only its branch pages and table
+//! definitions.
 //!
 //! redb has no such API, so this follows its file format, version 3. Integers are little-endian.
 //!
@@ -36,7 +37,11 @@ pub(super) enum Tables {
 pub(super) type ReadPages<'a> = &'a dyn Fn(Range<u64>) -> Result<Vec<u8>, ScrubError>;
 
 /// Returns the pages of the primary commit in `header`.
-pub(super) fn live_pages(header: &[u8; HEADER], tables: Tables, read: ReadPages<'_>) -> Result<RangeSet<u64>, ScrubError> {
+pub(super) fn live_pages(
+    header: &[u8; HEADER],
+    tables: Tables,
+    read: ReadPages<'_>,
+) -> Result<RangeSet<u64>, ScrubError> {
     let slot = &header[64 + 128 * usize::from(header[9] & 1)..];
     if slot[0] != VERSION || integer(header, 12, 4)? != PAGE as u64 {
         return Err(malformed());
@@ -84,7 +89,8 @@ impl Walk<'_> {
                 on_leaf(pages);
                 continue;
             }
-            let branch = Some(self.read(pages)?).filter(|page| page[0] == BRANCH).ok_or_else(malformed)?;
+            let branch =
+                Some(self.read(pages)?).filter(|page| page[0] == BRANCH).ok_or_else(malformed)?;
             let children = integer(&branch, 2, 2)? as usize + 1;
             for child in 0..children {
                 stack.push((integer(&branch, 8 + 16 * children + 8 * child, 8)?, depth + 1));
@@ -94,9 +100,13 @@ impl Walk<'_> {
     }
 
     fn locate(&self, number: u64) -> Result<Range<u64>, ScrubError> {
-        let (header_pages, data_pages) = (integer(self.header, 16, 4)?, integer(self.header, 20, 4)?);
+        let (header_pages, data_pages) =
+            (integer(self.header, 16, 4)?, integer(self.header, 20, 4)?);
         let (order, region) = (number >> 59, (number >> 20) & 0xF_FFFF);
-        let first = 1 + region * (header_pages + data_pages) + header_pages + ((number & (0xF_FFFF >> order)) << order);
+        let first = 1
+            + region * (header_pages + data_pages)
+            + header_pages
+            + ((number & (0xF_FFFF >> order)) << order);
         Ok(first..first + (1 << order))
     }
 

@@ -113,23 +113,61 @@ pub trait Auth: Send + Sync + 'static {
 pub fn method<S: Auth>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
-        "AuthEnable" => CallHandler::unary(move |request| async move { service.auth_enable(request).await }),
-        "AuthDisable" => CallHandler::unary(move |request| async move { service.auth_disable(request).await }),
-        "AuthStatus" => CallHandler::unary(move |request| async move { service.auth_status(request).await }),
-        "Authenticate" => CallHandler::unary(move |request| async move { service.authenticate(request).await }),
-        "UserAdd" => CallHandler::unary(move |request| async move { service.user_add(request).await }),
-        "UserGet" => CallHandler::unary(move |request| async move { service.user_get(request).await }),
-        "UserList" => CallHandler::unary(move |request| async move { service.user_list(request).await }),
-        "UserDelete" => CallHandler::unary(move |request| async move { service.user_delete(request).await }),
-        "UserChangePassword" => CallHandler::unary(move |request| async move { service.user_change_password(request).await }),
-        "UserGrantRole" => CallHandler::unary(move |request| async move { service.user_grant_role(request).await }),
-        "UserRevokeRole" => CallHandler::unary(move |request| async move { service.user_revoke_role(request).await }),
-        "RoleAdd" => CallHandler::unary(move |request| async move { service.role_add(request).await }),
-        "RoleGet" => CallHandler::unary(move |request| async move { service.role_get(request).await }),
-        "RoleList" => CallHandler::unary(move |request| async move { service.role_list(request).await }),
-        "RoleDelete" => CallHandler::unary(move |request| async move { service.role_delete(request).await }),
-        "RoleGrantPermission" => CallHandler::unary(move |request| async move { service.role_grant_permission(request).await }),
-        "RoleRevokePermission" => CallHandler::unary(move |request| async move { service.role_revoke_permission(request).await }),
+        "AuthEnable" => {
+            CallHandler::unary(move |request| async move { service.auth_enable(request).await })
+        }
+        "AuthDisable" => {
+            CallHandler::unary(move |request| async move { service.auth_disable(request).await })
+        }
+        "AuthStatus" => {
+            CallHandler::unary(move |request| async move { service.auth_status(request).await })
+        }
+        "Authenticate" => {
+            CallHandler::unary(move |request| async move { service.authenticate(request).await })
+        }
+        "UserAdd" => {
+            CallHandler::unary(move |request| async move { service.user_add(request).await })
+        }
+        "UserGet" => {
+            CallHandler::unary(move |request| async move { service.user_get(request).await })
+        }
+        "UserList" => {
+            CallHandler::unary(move |request| async move { service.user_list(request).await })
+        }
+        "UserDelete" => {
+            CallHandler::unary(move |request| async move { service.user_delete(request).await })
+        }
+        "UserChangePassword" => {
+            CallHandler::unary(
+                move |request| async move { service.user_change_password(request).await },
+            )
+        }
+        "UserGrantRole" => {
+            CallHandler::unary(move |request| async move { service.user_grant_role(request).await })
+        }
+        "UserRevokeRole" => {
+            CallHandler::unary(
+                move |request| async move { service.user_revoke_role(request).await },
+            )
+        }
+        "RoleAdd" => {
+            CallHandler::unary(move |request| async move { service.role_add(request).await })
+        }
+        "RoleGet" => {
+            CallHandler::unary(move |request| async move { service.role_get(request).await })
+        }
+        "RoleList" => {
+            CallHandler::unary(move |request| async move { service.role_list(request).await })
+        }
+        "RoleDelete" => {
+            CallHandler::unary(move |request| async move { service.role_delete(request).await })
+        }
+        "RoleGrantPermission" => CallHandler::unary(move |request| async move {
+            service.role_grant_permission(request).await
+        }),
+        "RoleRevokePermission" => CallHandler::unary(move |request| async move {
+            service.role_revoke_permission(request).await
+        }),
         _ => return None,
     })
 }

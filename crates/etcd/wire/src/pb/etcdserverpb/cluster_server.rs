@@ -41,11 +41,21 @@ pub trait Cluster: Send + Sync + 'static {
 pub fn method<S: Cluster>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
-        "MemberAdd" => CallHandler::unary(move |request| async move { service.member_add(request).await }),
-        "MemberRemove" => CallHandler::unary(move |request| async move { service.member_remove(request).await }),
-        "MemberUpdate" => CallHandler::unary(move |request| async move { service.member_update(request).await }),
-        "MemberList" => CallHandler::unary(move |request| async move { service.member_list(request).await }),
-        "MemberPromote" => CallHandler::unary(move |request| async move { service.member_promote(request).await }),
+        "MemberAdd" => {
+            CallHandler::unary(move |request| async move { service.member_add(request).await })
+        }
+        "MemberRemove" => {
+            CallHandler::unary(move |request| async move { service.member_remove(request).await })
+        }
+        "MemberUpdate" => {
+            CallHandler::unary(move |request| async move { service.member_update(request).await })
+        }
+        "MemberList" => {
+            CallHandler::unary(move |request| async move { service.member_list(request).await })
+        }
+        "MemberPromote" => {
+            CallHandler::unary(move |request| async move { service.member_promote(request).await })
+        }
         _ => return None,
     })
 }

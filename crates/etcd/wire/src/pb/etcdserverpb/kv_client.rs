@@ -32,7 +32,10 @@ impl<T: GrpcTransport> KvClient<T> {
     ) -> Result<Response<Streaming<super::RangeStreamResponse>>, Status> {
         self.0.server_streaming("/etcdserverpb.KV/RangeStream", request).await
     }
-    pub async fn put(&mut self, request: impl IntoRequest<super::PutRequest>) -> Result<Response<super::PutResponse>, Status> {
+    pub async fn put(
+        &mut self,
+        request: impl IntoRequest<super::PutRequest>,
+    ) -> Result<Response<super::PutResponse>, Status> {
         self.0.unary("/etcdserverpb.KV/Put", request).await
     }
     pub async fn delete_range(
@@ -41,7 +44,10 @@ impl<T: GrpcTransport> KvClient<T> {
     ) -> Result<Response<super::DeleteRangeResponse>, Status> {
         self.0.unary("/etcdserverpb.KV/DeleteRange", request).await
     }
-    pub async fn txn(&mut self, request: impl IntoRequest<super::TxnRequest>) -> Result<Response<super::TxnResponse>, Status> {
+    pub async fn txn(
+        &mut self,
+        request: impl IntoRequest<super::TxnRequest>,
+    ) -> Result<Response<super::TxnResponse>, Status> {
         self.0.unary("/etcdserverpb.KV/Txn", request).await
     }
     pub async fn compact(

@@ -6,7 +6,10 @@ use tonic::Request;
 use tonic::codegen::BoxStream;
 /// The service's methods. Each returns `Unimplemented` by default.
 pub trait Kv: Send + Sync + 'static {
-    fn range(&self, _: Request<super::RangeRequest>) -> impl Future<Output = HandlerResult<super::RangeResponse>> + Send {
+    fn range(
+        &self,
+        _: Request<super::RangeRequest>,
+    ) -> impl Future<Output = HandlerResult<super::RangeResponse>> + Send {
         not_implemented()
     }
     fn range_stream(
@@ -15,7 +18,10 @@ pub trait Kv: Send + Sync + 'static {
     ) -> impl Future<Output = HandlerResult<BoxStream<super::RangeStreamResponse>>> + Send {
         not_implemented()
     }
-    fn put(&self, _: Request<super::PutRequest>) -> impl Future<Output = HandlerResult<super::PutResponse>> + Send {
+    fn put(
+        &self,
+        _: Request<super::PutRequest>,
+    ) -> impl Future<Output = HandlerResult<super::PutResponse>> + Send {
         not_implemented()
     }
     fn delete_range(
@@ -24,7 +30,10 @@ pub trait Kv: Send + Sync + 'static {
     ) -> impl Future<Output = HandlerResult<super::DeleteRangeResponse>> + Send {
         not_implemented()
     }
-    fn txn(&self, _: Request<super::TxnRequest>) -> impl Future<Output = HandlerResult<super::TxnResponse>> + Send {
+    fn txn(
+        &self,
+        _: Request<super::TxnRequest>,
+    ) -> impl Future<Output = HandlerResult<super::TxnResponse>> + Send {
         not_implemented()
     }
     fn compact(
@@ -39,11 +48,17 @@ pub fn method<S: Kv>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
         "Range" => CallHandler::unary(move |request| async move { service.range(request).await }),
-        "RangeStream" => CallHandler::server_streaming(move |request| async move { service.range_stream(request).await }),
+        "RangeStream" => CallHandler::server_streaming(move |request| async move {
+            service.range_stream(request).await
+        }),
         "Put" => CallHandler::unary(move |request| async move { service.put(request).await }),
-        "DeleteRange" => CallHandler::unary(move |request| async move { service.delete_range(request).await }),
+        "DeleteRange" => {
+            CallHandler::unary(move |request| async move { service.delete_range(request).await })
+        }
         "Txn" => CallHandler::unary(move |request| async move { service.txn(request).await }),
-        "Compact" => CallHandler::unary(move |request| async move { service.compact(request).await }),
+        "Compact" => {
+            CallHandler::unary(move |request| async move { service.compact(request).await })
+        }
         _ => return None,
     })
 }

@@ -41,11 +41,25 @@ pub trait Lease: Send + Sync + 'static {
 pub fn method<S: Lease>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
-        "LeaseGrant" => CallHandler::unary(move |request| async move { service.lease_grant(request).await }),
-        "LeaseRevoke" => CallHandler::unary(move |request| async move { service.lease_revoke(request).await }),
-        "LeaseKeepAlive" => CallHandler::streams(move |request| async move { service.lease_keep_alive(request).await }),
-        "LeaseTimeToLive" => CallHandler::unary(move |request| async move { service.lease_time_to_live(request).await }),
-        "LeaseLeases" => CallHandler::unary(move |request| async move { service.lease_leases(request).await }),
+        "LeaseGrant" => {
+            CallHandler::unary(move |request| async move { service.lease_grant(request).await })
+        }
+        "LeaseRevoke" => {
+            CallHandler::unary(move |request| async move { service.lease_revoke(request).await })
+        }
+        "LeaseKeepAlive" => {
+            CallHandler::streams(
+                move |request| async move { service.lease_keep_alive(request).await },
+            )
+        }
+        "LeaseTimeToLive" => {
+            CallHandler::unary(
+                move |request| async move { service.lease_time_to_live(request).await },
+            )
+        }
+        "LeaseLeases" => {
+            CallHandler::unary(move |request| async move { service.lease_leases(request).await })
+        }
         _ => return None,
     })
 }

@@ -38,7 +38,10 @@ impl<T: GrpcTransport> MaintenanceClient<T> {
     ) -> Result<Response<super::DefragmentResponse>, Status> {
         self.0.unary("/etcdserverpb.Maintenance/Defragment", request).await
     }
-    pub async fn hash(&mut self, request: impl IntoRequest<super::HashRequest>) -> Result<Response<super::HashResponse>, Status> {
+    pub async fn hash(
+        &mut self,
+        request: impl IntoRequest<super::HashRequest>,
+    ) -> Result<Response<super::HashResponse>, Status> {
         self.0.unary("/etcdserverpb.Maintenance/Hash", request).await
     }
     pub async fn hash_kv(

@@ -6,10 +6,16 @@ use tonic::Request;
 use tonic::codegen::BoxStream;
 /// The service's methods. Each returns `Unimplemented` by default.
 pub trait Maintenance: Send + Sync + 'static {
-    fn alarm(&self, _: Request<super::AlarmRequest>) -> impl Future<Output = HandlerResult<super::AlarmResponse>> + Send {
+    fn alarm(
+        &self,
+        _: Request<super::AlarmRequest>,
+    ) -> impl Future<Output = HandlerResult<super::AlarmResponse>> + Send {
         not_implemented()
     }
-    fn status(&self, _: Request<super::StatusRequest>) -> impl Future<Output = HandlerResult<super::StatusResponse>> + Send {
+    fn status(
+        &self,
+        _: Request<super::StatusRequest>,
+    ) -> impl Future<Output = HandlerResult<super::StatusResponse>> + Send {
         not_implemented()
     }
     fn defragment(
@@ -18,10 +24,16 @@ pub trait Maintenance: Send + Sync + 'static {
     ) -> impl Future<Output = HandlerResult<super::DefragmentResponse>> + Send {
         not_implemented()
     }
-    fn hash(&self, _: Request<super::HashRequest>) -> impl Future<Output = HandlerResult<super::HashResponse>> + Send {
+    fn hash(
+        &self,
+        _: Request<super::HashRequest>,
+    ) -> impl Future<Output = HandlerResult<super::HashResponse>> + Send {
         not_implemented()
     }
-    fn hash_kv(&self, _: Request<super::HashKvRequest>) -> impl Future<Output = HandlerResult<super::HashKvResponse>> + Send {
+    fn hash_kv(
+        &self,
+        _: Request<super::HashKvRequest>,
+    ) -> impl Future<Output = HandlerResult<super::HashKvResponse>> + Send {
         not_implemented()
     }
     fn snapshot(
@@ -49,12 +61,24 @@ pub fn method<S: Maintenance>(service: &Arc<S>, name: &str) -> Option<CallHandle
     Some(match name {
         "Alarm" => CallHandler::unary(move |request| async move { service.alarm(request).await }),
         "Status" => CallHandler::unary(move |request| async move { service.status(request).await }),
-        "Defragment" => CallHandler::unary(move |request| async move { service.defragment(request).await }),
+        "Defragment" => {
+            CallHandler::unary(move |request| async move { service.defragment(request).await })
+        }
         "Hash" => CallHandler::unary(move |request| async move { service.hash(request).await }),
-        "HashKV" => CallHandler::unary(move |request| async move { service.hash_kv(request).await }),
-        "Snapshot" => CallHandler::server_streaming(move |request| async move { service.snapshot(request).await }),
-        "MoveLeader" => CallHandler::unary(move |request| async move { service.move_leader(request).await }),
-        "Downgrade" => CallHandler::unary(move |request| async move { service.downgrade(request).await }),
+        "HashKV" => {
+            CallHandler::unary(move |request| async move { service.hash_kv(request).await })
+        }
+        "Snapshot" => {
+            CallHandler::server_streaming(
+                move |request| async move { service.snapshot(request).await },
+            )
+        }
+        "MoveLeader" => {
+            CallHandler::unary(move |request| async move { service.move_leader(request).await })
+        }
+        "Downgrade" => {
+            CallHandler::unary(move |request| async move { service.downgrade(request).await })
+        }
         _ => return None,
     })
 }

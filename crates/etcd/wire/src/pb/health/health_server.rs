@@ -24,7 +24,11 @@ pub fn method<S: Health>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
         "Check" => CallHandler::unary(move |request| async move { service.check(request).await }),
-        "Watch" => CallHandler::server_streaming(move |request| async move { service.watch(request).await }),
+        "Watch" => {
+            CallHandler::server_streaming(
+                move |request| async move { service.watch(request).await },
+            )
+        }
         _ => return None,
     })
 }

@@ -18,7 +18,10 @@ pub trait Election: Send + Sync + 'static {
     ) -> impl Future<Output = HandlerResult<super::ProclaimResponse>> + Send {
         not_implemented()
     }
-    fn leader(&self, _: Request<super::LeaderRequest>) -> impl Future<Output = HandlerResult<super::LeaderResponse>> + Send {
+    fn leader(
+        &self,
+        _: Request<super::LeaderRequest>,
+    ) -> impl Future<Output = HandlerResult<super::LeaderResponse>> + Send {
         not_implemented()
     }
     fn observe(
@@ -27,7 +30,10 @@ pub trait Election: Send + Sync + 'static {
     ) -> impl Future<Output = HandlerResult<BoxStream<super::LeaderResponse>>> + Send {
         not_implemented()
     }
-    fn resign(&self, _: Request<super::ResignRequest>) -> impl Future<Output = HandlerResult<super::ResignResponse>> + Send {
+    fn resign(
+        &self,
+        _: Request<super::ResignRequest>,
+    ) -> impl Future<Output = HandlerResult<super::ResignResponse>> + Send {
         not_implemented()
     }
 }
@@ -35,10 +41,18 @@ pub trait Election: Send + Sync + 'static {
 pub fn method<S: Election>(service: &Arc<S>, name: &str) -> Option<CallHandler> {
     let service = service.clone();
     Some(match name {
-        "Campaign" => CallHandler::unary(move |request| async move { service.campaign(request).await }),
-        "Proclaim" => CallHandler::unary(move |request| async move { service.proclaim(request).await }),
+        "Campaign" => {
+            CallHandler::unary(move |request| async move { service.campaign(request).await })
+        }
+        "Proclaim" => {
+            CallHandler::unary(move |request| async move { service.proclaim(request).await })
+        }
         "Leader" => CallHandler::unary(move |request| async move { service.leader(request).await }),
-        "Observe" => CallHandler::server_streaming(move |request| async move { service.observe(request).await }),
+        "Observe" => {
+            CallHandler::server_streaming(
+                move |request| async move { service.observe(request).await },
+            )
+        }
         "Resign" => CallHandler::unary(move |request| async move { service.resign(request).await }),
         _ => return None,
     })

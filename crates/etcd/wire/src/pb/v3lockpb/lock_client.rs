@@ -20,7 +20,10 @@ impl<T: GrpcTransport> LockClient<T> {
     pub fn send_compressed(self, encoding: CompressionEncoding) -> Self {
         Self(self.0.send_compressed(encoding))
     }
-    pub async fn lock(&mut self, request: impl IntoRequest<super::LockRequest>) -> Result<Response<super::LockResponse>, Status> {
+    pub async fn lock(
+        &mut self,
+        request: impl IntoRequest<super::LockRequest>,
+    ) -> Result<Response<super::LockResponse>, Status> {
         self.0.unary("/v3lockpb.Lock/Lock", request).await
     }
     pub async fn unlock(

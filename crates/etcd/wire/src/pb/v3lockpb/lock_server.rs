@@ -6,10 +6,16 @@ use tonic::Request;
 use tonic::codegen::BoxStream;
 /// The service's methods. Each returns `Unimplemented` by default.
 pub trait Lock: Send + Sync + 'static {
-    fn lock(&self, _: Request<super::LockRequest>) -> impl Future<Output = HandlerResult<super::LockResponse>> + Send {
+    fn lock(
+        &self,
+        _: Request<super::LockRequest>,
+    ) -> impl Future<Output = HandlerResult<super::LockResponse>> + Send {
         not_implemented()
     }
-    fn unlock(&self, _: Request<super::UnlockRequest>) -> impl Future<Output = HandlerResult<super::UnlockResponse>> + Send {
+    fn unlock(
+        &self,
+        _: Request<super::UnlockRequest>,
+    ) -> impl Future<Output = HandlerResult<super::UnlockResponse>> + Send {
         not_implemented()
     }
 }

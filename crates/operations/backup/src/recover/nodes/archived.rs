@@ -3,7 +3,9 @@
 use crate::recover::selection::Selection;
 use bytes::Bytes;
 use std::collections::BTreeSet;
-use znodes::{Acl, CreateMode, EphemeralOwner, Id, OpResponse, Permissions, QueryOp, Stat, Tree, WriteOp};
+use znodes::{
+    Acl, CreateMode, EphemeralOwner, Id, OpResponse, Permissions, QueryOp, Stat, Tree, WriteOp,
+};
 use zookeeper_client::sequence_counter;
 use zookeeper_wire::opcode;
 
@@ -22,10 +24,19 @@ pub(super) struct ArchivedTree<'a> {
 }
 
 impl<'a> ArchivedTree<'a> {
-    pub(super) fn new(mut tree: Tree, selection: &'a Selection, has_credentials: bool) -> ArchivedTree<'a> {
+    pub(super) fn new(
+        mut tree: Tree,
+        selection: &'a Selection,
+        has_credentials: bool,
+    ) -> ArchivedTree<'a> {
         tree.settings_mut().skip_acl = true;
-        let mut archived =
-            ArchivedTree { tree, selection, roots: BTreeSet::new(), above_roots: BTreeSet::new(), has_credentials };
+        let mut archived = ArchivedTree {
+            tree,
+            selection,
+            roots: BTreeSet::new(),
+            above_roots: BTreeSet::new(),
+            has_credentials,
+        };
 
         // An ancestor sorts before its descendants.
         for root in selection.prefixes.iter().map(|path| String::from_utf8_lossy(path)) {
@@ -45,9 +56,11 @@ impl<'a> ArchivedTree<'a> {
         self.tree.stat(path).is_some()
     }
 
-    /// The subtrees and their ancestors, in pre-order with sorted siblings, so that a queue reappears in its order.
+    /// The subtrees and their ancestors, in pre-order with sorted siblings, so that a queue
+    /// reappears in its order.
     pub(super) fn paths(&self) -> Vec<String> {
-        let mut paths: Vec<String> = self.roots.iter().flat_map(|root| self.tree.paths(root)).collect();
+        let mut paths: Vec<String> =
+            self.roots.iter().flat_map(|root| self.tree.paths(root)).collect();
         paths.extend(self.above_roots.iter().cloned());
         paths.retain(|path| !is_reserved(path) && !self.selection.excludes(path.as_bytes()));
         paths.sort_unstable_by(|one, other| one.split('/').cmp(other.split('/')));
@@ -58,9 +71,12 @@ impl<'a> ArchivedTree<'a> {
         self.above_roots.contains(path)
     }
 
-    /// Whether `current` belongs to the archived node itself. Two timelines can share a zxid, so the time counts too.
+    /// Whether `current` belongs to the archived node itself. Two timelines can share a zxid, so
+    /// the time counts too.
     pub(super) fn is_same_node(&self, path: &str, current: &Stat) -> bool {
-        self.tree.stat(path).is_some_and(|archived| (archived.czxid, archived.ctime) == (current.czxid, current.ctime))
+        self.tree.stat(path).is_some_and(|archived| {
+            (archived.czxid, archived.ctime) == (current.czxid, current.ctime)
+        })
     }
 
     pub(super) fn is_ephemeral(&self, path: &str) -> bool {
@@ -73,7 +89,9 @@ impl<'a> ArchivedTree<'a> {
     }
 
     pub(super) fn data(&self, path: &str) -> Option<Bytes> {
-        let Ok(OpResponse::Data { data, .. }) = self.tree.get_data(path, &[]) else { unreachable!("{path} is archived") };
+        let Ok(OpResponse::Data { data, .. }) = self.tree.get_data(path, &[]) else {
+            unreachable!("{path} is archived")
+        };
         data
     }
 
@@ -83,36 +101,47 @@ impl<'a> ArchivedTree<'a> {
         acl
     }
 
-    /// The value that the node's sequence counter must reach. Raising a counter triggers watches, so it is 0 without a sequential child.
+    /// The value that the node's sequence counter must reach. Raising a counter triggers watches,
+    /// so it is 0 without a sequential child.
     pub(super) fn counter(&self, path: &str) -> u32 {
         let (mut children, stat) = self.tree.children(path, &[]).expect("the node is archived");
         let is_needed = if self.is_above_root(path) {
-            let leads_to_root = |child: &String| self.roots.contains(child) || self.above_roots.contains(child);
+            let leads_to_root =
+                |child: &String| self.roots.contains(child) || self.above_roots.contains(child);
             children.any(|name| is_sequential(name) && leads_to_root(&child_path(path, name)))
         } else {
             // Raising the counter of an empty container would make the leader delete it.
             children.any(is_sequential)
-                && (self.tree.owner_of(path) != Some(EphemeralOwner::Container) || self.has_persistent_child(path))
+                && (self.tree.owner_of(path) != Some(EphemeralOwner::Container)
+                    || self.has_persistent_child(path))
         };
         if is_needed { sequence_counter(&stat) } else { 0 }
     }
 
-    /// Whether the node, once created with its archived ACL, would reject this client's creation of its children.
+    /// Whether the node, once created with its archived ACL, would reject this client's creation of
+    /// its children.
     pub(super) fn needs_credentials(&self, path: &str) -> bool {
-        // Only the server knows whether an entry of another scheme, such as `ip` or `x509`, matches this client.
-        let may_permit =
-            |entry: &Acl| entry.permissions.any_of(Permissions::CREATE) && !matches!(entry.id.scheme.as_str(), "digest" | "sasl");
+        // Only the server knows whether an entry of another scheme, such as `ip` or `x509`, matches
+        // this client.
+        let may_permit = |entry: &Acl| {
+            entry.permissions.any_of(Permissions::CREATE)
+                && !matches!(entry.id.scheme.as_str(), "digest" | "sasl")
+        };
         !self.has_credentials
             && !self.acl(path).iter().any(may_permit)
             && (self.has_persistent_child(path) || self.counter(path) > 0)
     }
 
     pub(super) fn needs_temporary_acl(&self, path: &str) -> bool {
-        if !self.has_credentials || self.tree.stat(path).is_none_or(|stat| sequence_counter(&stat) == 0) {
+        if !self.has_credentials
+            || self.tree.stat(path).is_none_or(|stat| sequence_counter(&stat) == 0)
+        {
             return false;
         }
         let acl = self.acl(path);
-        let is_public = |wanted| acl.iter().any(|entry| entry.id.scheme == "world" && entry.permissions.any_of(wanted));
+        let is_public = |wanted| {
+            acl.iter().any(|entry| entry.id.scheme == "world" && entry.permissions.any_of(wanted))
+        };
         ![Permissions::READ, Permissions::CREATE, Permissions::DELETE].into_iter().all(is_public)
     }
 
@@ -120,12 +149,17 @@ impl<'a> ArchivedTree<'a> {
         let mut acl = self.acl(path);
         if self.needs_temporary_acl(path) {
             let own_identities = Id { scheme: "auth".to_owned(), id: String::new() };
-            acl.extend([Acl { permissions: Permissions::ALL, id: own_identities }, temporary_acl_marker()]);
+            acl.extend([
+                Acl { permissions: Permissions::ALL, id: own_identities },
+                temporary_acl_marker(),
+            ]);
         }
 
         let (mode, op) = match self.tree.owner_of(path) {
             Some(EphemeralOwner::Container) => (CreateMode::Container, opcode::CREATE_CONTAINER),
-            Some(EphemeralOwner::Ttl(ttl)) => (CreateMode::Ttl { ttl, sequential: false }, opcode::CREATE_TTL),
+            Some(EphemeralOwner::Ttl(ttl)) => {
+                (CreateMode::Ttl { ttl, sequential: false }, opcode::CREATE_TTL)
+            }
             _ => (CreateMode::Persistent { sequential: false }, opcode::CREATE),
         };
         WriteOp::Create { path: path.to_owned(), data: self.data(path), acl, mode, op }
@@ -142,7 +176,10 @@ impl<'a> ArchivedTree<'a> {
 
 /// Uses the `ip` scheme, which no server can disable.
 pub(super) fn temporary_acl_marker() -> Acl {
-    Acl { permissions: Permissions(0), id: Id { scheme: "ip".to_owned(), id: "0.0.0.0/32".to_owned() } }
+    Acl {
+        permissions: Permissions(0),
+        id: Id { scheme: "ip".to_owned(), id: "0.0.0.0/32".to_owned() },
+    }
 }
 
 pub(in crate::recover) fn is_reserved(path: &str) -> bool {

@@ -19,8 +19,11 @@ impl PlannedWrite {
 impl NodeRecovery<'_> {
     pub(super) fn write_nodes(&mut self, done: &mut Report) -> Result<()> {
         for batch in mem::take(&mut self.writes).chunks(PIPELINE_DEPTH) {
-            // A producer may take a sequential name first, so the descendants wait for the reply to its creation.
-            let stage = |write: &PlannedWrite| ancestors(&write.path).filter(|ancestor| is_sequential(ancestor)).count();
+            // A producer may take a sequential name first, so the descendants wait for the reply to
+            // its creation.
+            let stage = |write: &PlannedWrite| {
+                ancestors(&write.path).filter(|ancestor| is_sequential(ancestor)).count()
+            };
             let mut unchanged = self.filter_unchanged(batch, done)?;
             unchanged.sort_by_cached_key(|write| stage(write));
 
@@ -42,8 +45,13 @@ impl NodeRecovery<'_> {
             }
             let result = match self.read_nodes([&path])?.remove(0) {
                 Ok(current) => {
-                    let lag = self.archived.counter(&path).saturating_sub(sequence_counter(&current.stat));
-                    self.client.raise_counter(&path, lag.min(COUNTER_LAG_MAX)).map_err(RecoverError::Write)?
+                    let lag = self
+                        .archived
+                        .counter(&path)
+                        .saturating_sub(sequence_counter(&current.stat));
+                    self.client
+                        .raise_counter(&path, lag.min(COUNTER_LAG_MAX))
+                        .map_err(RecoverError::Write)?
                 }
                 Err(error) if error.is(ErrorCode::NoNode) => continue,
                 Err(error) => Err(anyhow!(error.message())),
@@ -52,7 +60,10 @@ impl NodeRecovery<'_> {
             match result {
                 Ok(()) => done.add(Category::RaisedCounter, path),
                 Err(error) => {
-                    done.add_failure(&path, &format!("cannot raise the sequence counter: {error:#}"));
+                    done.add_failure(
+                        &path,
+                        &format!("cannot raise the sequence counter: {error:#}"),
+                    );
                     self.unfinished.insert(path);
                 }
             }
@@ -63,20 +74,29 @@ impl NodeRecovery<'_> {
     pub(super) fn restore_acls(&mut self, done: &mut Report) -> Result<()> {
         let paths = Vec::from_iter(mem::take(&mut self.temporary_acls));
         for batch in paths.chunks(PIPELINE_DEPTH) {
-            let (unfinished, finished): (Vec<String>, Vec<String>) =
-                self.filter_marked(batch)?.into_iter().partition(|path| self.unfinished.contains(path));
+            let (unfinished, finished): (Vec<String>, Vec<String>) = self
+                .filter_marked(batch)?
+                .into_iter()
+                .partition(|path| self.unfinished.contains(path));
             unfinished.iter().for_each(|path| done.add(Category::TemporaryAcl, path));
 
-            let ops =
-                finished.iter().map(|path| WriteOp::SetAcl { path: path.clone(), acl: self.archived.acl(path), version: 0 });
+            let ops = finished.iter().map(|path| WriteOp::SetAcl {
+                path: path.clone(),
+                acl: self.archived.acl(path),
+                version: 0,
+            });
             let replies = self.client.write_all(ops).map_err(RecoverError::Write)?;
 
-            // A request that was repeated after a connection loss fails, even though the ACL is restored.
+            // A request that was repeated after a connection loss fails, even though the ACL is
+            // restored.
             let still_marked = self.filter_marked(&finished)?;
             for (path, reply) in finished.iter().zip(replies) {
                 match reply {
                     Err(error) if still_marked.contains(path) => {
-                        done.add_failure(path, &format!("cannot replace the temporary ACL: {}", error.message()));
+                        done.add_failure(
+                            path,
+                            &format!("cannot replace the temporary ACL: {}", error.message()),
+                        );
                     }
                     _ => done.add(Category::RestoredAcl, path),
                 }
@@ -85,8 +105,13 @@ impl NodeRecovery<'_> {
         Ok(())
     }
 
-    /// Drops the overwrites of nodes that have changed since the plan. The version alone misses a node that was recreated.
-    fn filter_unchanged<'w>(&mut self, batch: &'w [PlannedWrite], done: &mut Report) -> Result<Vec<&'w PlannedWrite>> {
+    /// Drops the overwrites of nodes that have changed since the plan. The version alone misses a
+    /// node that was recreated.
+    fn filter_unchanged<'w>(
+        &mut self,
+        batch: &'w [PlannedWrite],
+        done: &mut Report,
+    ) -> Result<Vec<&'w PlannedWrite>> {
         let (overwrites, mut unchanged): (Vec<&PlannedWrite>, Vec<&PlannedWrite>) =
             batch.iter().partition(|write| write.seen.is_some());
         if !overwrites.is_empty() {
@@ -96,8 +121,12 @@ impl NodeRecovery<'_> {
         let nodes = self.read_nodes(overwrites.iter().map(|write| &write.path))?;
         for (write, current) in overwrites.into_iter().zip(nodes) {
             match current {
-                Ok(current) if write.seen.is_some_and(|seen| seen.mzxid == current.stat.mzxid) => unchanged.push(write),
-                Err(error) if !error.is(ErrorCode::NoNode) => done.add_failure(&write.path, &error.message()),
+                Ok(current) if write.seen.is_some_and(|seen| seen.mzxid == current.stat.mzxid) => {
+                    unchanged.push(write)
+                }
+                Err(error) if !error.is(ErrorCode::NoNode) => {
+                    done.add_failure(&write.path, &error.message())
+                }
                 _ => done.add(Category::Changed, &write.path),
             }
         }
@@ -106,22 +135,34 @@ impl NodeRecovery<'_> {
 
     fn write_batch(&mut self, batch: &[&PlannedWrite], done: &mut Report) -> Result<()> {
         let ops = batch.iter().map(|PlannedWrite { path, seen }| match seen {
-            Some(seen) => WriteOp::SetData { path: path.clone(), data: self.archived.data(path), version: seen.version },
+            Some(seen) => WriteOp::SetData {
+                path: path.clone(),
+                data: self.archived.data(path),
+                version: seen.version,
+            },
             None => self.archived.creation(path),
         });
         let replies = self.client.write_all(ops).map_err(RecoverError::Write)?;
 
         let mut conflicts = Vec::new();
         for (write, mut reply) in batch.iter().zip(replies) {
-            let lacks_parent = write.seen.is_none() && reply.as_ref().is_err_and(|error| error.is(ErrorCode::NoNode));
-            let has_failed_parent = parent(&write.path).is_some_and(|parent| self.unfinished.contains(parent));
+            let lacks_parent = write.seen.is_none()
+                && reply.as_ref().is_err_and(|error| error.is(ErrorCode::NoNode));
+            let has_failed_parent =
+                parent(&write.path).is_some_and(|parent| self.unfinished.contains(parent));
             if lacks_parent && !has_failed_parent {
                 reply = self.create_with_expired_parents(&write.path)?;
             }
             match reply {
                 Ok(_) => done.add(write.success(), &write.path),
-                Err(error) if error.is(ErrorCode::NodeExists) || error.is(ErrorCode::BadVersion) => conflicts.push(write),
-                Err(error) if error.is(ErrorCode::NoNode) && write.seen.is_some() => conflicts.push(write),
+                Err(error)
+                    if error.is(ErrorCode::NodeExists) || error.is(ErrorCode::BadVersion) =>
+                {
+                    conflicts.push(write)
+                }
+                Err(error) if error.is(ErrorCode::NoNode) && write.seen.is_some() => {
+                    conflicts.push(write)
+                }
                 Err(error) => {
                     done.add_failure(&write.path, &explain(&error));
                     if write.seen.is_none() {
@@ -135,10 +176,15 @@ impl NodeRecovery<'_> {
         // A write that was repeated after a connection loss conflicts with its first attempt.
         let nodes = self.read_nodes(conflicts.iter().map(|write| &write.path))?;
         for (write, current) in conflicts.into_iter().zip(nodes) {
-            let is_written = current.is_ok_and(|node| node.data == self.archived.data(&write.path) && !is_ephemeral(&node.stat));
+            let is_written = current.is_ok_and(|node| {
+                node.data == self.archived.data(&write.path) && !is_ephemeral(&node.stat)
+            });
             if write.seen.is_none() && is_sequential(&write.path) {
                 self.taken_names.insert(write.path.clone());
-                done.add(if is_written { Category::Unconfirmed } else { Category::NameTaken }, &write.path);
+                done.add(
+                    if is_written { Category::Unconfirmed } else { Category::NameTaken },
+                    &write.path,
+                );
             } else {
                 done.add(if is_written { write.success() } else { Category::Changed }, &write.path);
             }
@@ -146,18 +192,27 @@ impl NodeRecovery<'_> {
         Ok(())
     }
 
-    /// Retries a creation, preceded by the containers and TTL nodes above it, which the leader may have deleted meanwhile.
+    /// Retries a creation, preceded by the containers and TTL nodes above it, which the leader may
+    /// have deleted meanwhile.
     fn create_with_expired_parents(&mut self, path: &str) -> Result<ServerReply> {
-        let parents: Vec<&str> = ancestors(path).take_while(|ancestor| self.archived.may_expire(ancestor)).collect();
+        let parents: Vec<&str> =
+            ancestors(path).take_while(|ancestor| self.archived.may_expire(ancestor)).collect();
         self.temporary_acls.extend(parents.iter().copied().map(str::to_owned));
         for &expired in &parents {
-            if self.archived.counter(expired) > 0 && !self.lagging_counters.iter().any(|lagging| lagging == expired) {
+            if self.archived.counter(expired) > 0
+                && !self.lagging_counters.iter().any(|lagging| lagging == expired)
+            {
                 self.lagging_counters.push(expired.to_owned());
             }
         }
 
         let ops = parents.into_iter().rev().chain([path]).map(|path| self.archived.creation(path));
-        Ok(self.client.write_all(ops).map_err(RecoverError::Write)?.pop().expect("one reply per request"))
+        Ok(self
+            .client
+            .write_all(ops)
+            .map_err(RecoverError::Write)?
+            .pop()
+            .expect("one reply per request"))
     }
 
     /// Returns the nodes that have a temporary ACL now.
@@ -178,7 +233,9 @@ impl NodeRecovery<'_> {
 
 fn explain(error: &TreeRequestError) -> String {
     match error {
-        TreeRequestError::ConnectionLost(reason) => format!("{reason}; the node may exceed the servers' jute.maxbuffer"),
+        TreeRequestError::ConnectionLost(reason) => {
+            format!("{reason}; the node may exceed the servers' jute.maxbuffer")
+        }
         _ if error.is(ErrorCode::NoNode) => "its parent is missing".to_owned(),
         _ => error.message(),
     }

@@ -40,7 +40,12 @@ impl NodeRecovery<'_> {
         Ok(plan)
     }
 
-    fn compare_batch(&mut self, paths: &[String], overwrite: bool, comparison: &mut Comparison) -> Result<()> {
+    fn compare_batch(
+        &mut self,
+        paths: &[String],
+        overwrite: bool,
+        comparison: &mut Comparison,
+    ) -> Result<()> {
         let mut existing = Vec::new();
         for (path, current) in paths.iter().zip(self.read_nodes(paths)?) {
             let may_be_another_node = match &current {
@@ -52,7 +57,9 @@ impl NodeRecovery<'_> {
             }
 
             match current {
-                _ if self.archived.is_ephemeral(path) => comparison.plan.add(Category::Ephemeral, path),
+                _ if self.archived.is_ephemeral(path) => {
+                    comparison.plan.add(Category::Ephemeral, path)
+                }
                 _ if ancestors(path).any(|ancestor| comparison.ephemerals.contains(ancestor)) => {
                     comparison.plan.add(Category::EphemeralNow, path);
                 }
@@ -60,7 +67,9 @@ impl NodeRecovery<'_> {
                     comparison.plan.add(Category::EphemeralNow, path);
                     comparison.ephemerals.insert(path.clone());
                 }
-                Ok(current) if self.is_name_taken(path) && current.data != self.archived.data(path) => {
+                Ok(current)
+                    if self.is_name_taken(path) && current.data != self.archived.data(path) =>
+                {
                     comparison.plan.add(Category::NameTaken, path);
                     // An interrupted run may have left a temporary ACL.
                     existing.push(path.clone());
@@ -75,7 +84,9 @@ impl NodeRecovery<'_> {
                 }
                 Err(error) if error.is(ErrorCode::NoNode) => self.plan_creation(path, comparison),
                 Err(error) if error.is(ErrorCode::NoAuth) && self.archived.is_above_root(path) => {}
-                Err(error) if error.is(ErrorCode::NoAuth) && !overwrite => comparison.plan.add(Category::Unreadable, path),
+                Err(error) if error.is(ErrorCode::NoAuth) && !overwrite => {
+                    comparison.plan.add(Category::Unreadable, path)
+                }
                 Err(error) => comparison.plan.add_failure(path, &error.message()),
             }
         }
@@ -91,7 +102,9 @@ impl NodeRecovery<'_> {
     }
 
     fn plan_creation(&mut self, path: &str, comparison: &mut Comparison) {
-        if parent(path).is_some_and(|parent| comparison.protected.contains(parent)) || self.archived.needs_credentials(path) {
+        if parent(path).is_some_and(|parent| comparison.protected.contains(parent))
+            || self.archived.needs_credentials(path)
+        {
             comparison.plan.add(Category::NeedsCredentials, path);
             comparison.protected.insert(path.to_owned());
             self.unfinished.extend(parent(path).map(str::to_owned));
@@ -110,12 +123,21 @@ impl NodeRecovery<'_> {
         }
     }
 
-    fn compare_data(&mut self, path: &str, current: &CurrentNode, overwrite: bool, plan: &mut Report) {
+    fn compare_data(
+        &mut self,
+        path: &str,
+        current: &CurrentNode,
+        overwrite: bool,
+        plan: &mut Report,
+    ) {
         if self.archived.is_above_root(path) {
             return;
         }
         if current.data == self.archived.data(path) {
-            plan.add(if self.is_name_taken(path) { Category::Unconfirmed } else { Category::Identical }, path);
+            plan.add(
+                if self.is_name_taken(path) { Category::Unconfirmed } else { Category::Identical },
+                path,
+            );
         } else if overwrite {
             plan.add(Category::Overwrite, path);
             self.writes.push(PlannedWrite { path: path.to_owned(), seen: Some(current.stat) });
@@ -136,7 +158,9 @@ impl NodeRecovery<'_> {
             self.temporary_acls.insert(path.to_owned());
             return;
         }
-        let is_comparable = !self.archived.is_above_root(path) && !self.is_name_taken(path) && !hides_hashes(current);
+        let is_comparable = !self.archived.is_above_root(path)
+            && !self.is_name_taken(path)
+            && !hides_hashes(current);
         if is_comparable && self.archived.acl(path) != current {
             plan.add(Category::DifferentAcl, path);
         }

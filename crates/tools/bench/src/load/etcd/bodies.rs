@@ -9,8 +9,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tonic::body::Body;
 
-/// Queues the ready part of a request body, so that a unary call goes out in one write with its headers, as with the Go client. A
-/// spawned task sends the rest of a streaming body.
+/// Queues the ready part of a request body, so that a unary call goes out in one write with its
+/// headers, as with the Go client. A spawned task sends the rest of a streaming body.
 pub(super) fn send(mut body: Body, mut stream: SendStream<Bytes>) -> Result<(), h2::Error> {
     // Hold back the latest chunk until it is known whether it ends the stream.
     let mut last = None;
@@ -51,7 +51,10 @@ impl http_body::Body for ResponseBody {
     type Data = Bytes;
     type Error = h2::Error;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
         if let Some(data) = ready!(self.0.poll_data(cx)).transpose()? {
             self.0.flow_control().release_capacity(data.len())?;
             return Poll::Ready(Some(Ok(Frame::data(data))));

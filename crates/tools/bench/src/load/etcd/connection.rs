@@ -1,7 +1,7 @@
 //! An HTTP/2 connection that carries many concurrent requests.
 //!
-//! tonic's channel queues each request for a separate task. The load generator shares CPUs with the servers under test, so it
-//! avoids that overhead by using `h2` directly.
+//! tonic's channel queues each request for a separate task. The load generator shares CPUs with the
+//! servers under test, so it avoids that overhead by using `h2` directly.
 
 use super::bodies::{self, ResponseBody};
 use anyhow::{Result, anyhow};
@@ -52,14 +52,19 @@ impl Connection {
     pub(super) async fn connect(target: &Target, window: Option<u32>) -> Result<Connection> {
         let Endpoint { url, tls } = &target.endpoint;
         let with_url = |reason: &dyn std::fmt::Display| anyhow!("{url}: {reason}");
-        let origin: Uri = url.parse().map_err(|_| with_url(&"invalid URL: expected http://host:port"))?;
+        let origin: Uri =
+            url.parse().map_err(|_| with_url(&"invalid URL: expected http://host:port"))?;
         let authority = origin.authority().ok_or_else(|| with_url(&"URL has no host"))?.clone();
         let opened = async {
-            let (host, port) = split_host_port(authority.as_str()).map_err(|error| with_url(&error))?;
-            let stream = Resolver::system().connect(host, port).await.map_err(|error| with_url(&error))?;
+            let (host, port) =
+                split_host_port(authority.as_str()).map_err(|error| with_url(&error))?;
+            let stream =
+                Resolver::system().connect(host, port).await.map_err(|error| with_url(&error))?;
             stream.set_nodelay(true).map_err(|error| with_url(&error))?;
             let stream = match tls {
-                Some(tls) => tls.connect(stream, authority.host()).await.map_err(|error| with_url(&error))?,
+                Some(tls) => {
+                    tls.connect(stream, authority.host()).await.map_err(|error| with_url(&error))?
+                }
                 None => Stream::plain(stream),
             };
             let mut builder = Builder::new();
@@ -72,7 +77,8 @@ impl Connection {
         };
         let opened = tokio::time::timeout(CONNECT_TIMEOUT, opened).await;
         let (sender, driver) = opened.map_err(|_| with_url(&"connection timed out"))??;
-        // The driver's result is ignored: when the connection ends, pending requests fail and their callers see the error.
+        // The driver's result is ignored: when the connection ends, pending requests fail and their
+        // callers see the error.
         tokio::spawn(async move { drop(driver.await) });
         Ok(Connection { sender, origin, token: target.token.clone() })
     }
@@ -103,7 +109,8 @@ impl Service<Request<Body>> for Connection {
             head.headers.insert("token", token.clone());
         }
         let sent = self.sender.send_request(Request::from_parts(head, ()), false);
-        let response = sent.and_then(|(response, stream)| bodies::send(body, stream).map(|()| response));
+        let response =
+            sent.and_then(|(response, stream)| bodies::send(body, stream).map(|()| response));
         Box::pin(async move { Ok(response?.await?.map(ResponseBody)) })
     }
 }

@@ -12,7 +12,8 @@ pub(crate) trait LoadClient: 'static {
     /// Sends request `number` of the workload and waits for the response.
     fn send_request(&mut self, number: u64) -> impl Future<Output = Result<(), Status>>;
 
-    /// Scheduled send time of a request in a rate-limited workload. Time spent waiting for an idle client counts as latency.
+    /// Scheduled send time of a request in a rate-limited workload. Time spent waiting for an idle
+    /// client counts as latency.
     fn scheduled_at(&self, _number: u64) -> Option<Instant> {
         None
     }
@@ -21,7 +22,8 @@ pub(crate) trait LoadClient: 'static {
 /// A client whose workload has a target rate.
 pub(crate) struct Scheduled<A> {
     pub(crate) client: A,
-    /// The time of the first request, and the requests per second. `None` means as fast as possible.
+    /// The time of the first request, and the requests per second. `None` means as fast as
+    /// possible.
     pub(crate) schedule: Option<(Instant, u32)>,
 }
 
@@ -36,12 +38,22 @@ impl<A: LoadClient> LoadClient for Scheduled<A> {
 }
 
 /// Sends `total` requests, each from the next idle client.
-pub(crate) async fn drive<A: LoadClient>(clients: Vec<A>, total: u64, progress: ProgressCallback) -> Result<RequestStats> {
+pub(crate) async fn drive<A: LoadClient>(
+    clients: Vec<A>,
+    total: u64,
+    progress: ProgressCallback,
+) -> Result<RequestStats> {
     let next = Rc::new(Cell::new(0));
     let stats = Rc::new(RefCell::new(RequestStats::default()));
     let mut running = Vec::new();
     for client in clients {
-        running.push(tokio::task::spawn_local(run_client(client, Rc::clone(&next), total, Rc::clone(&stats), progress.clone())));
+        running.push(tokio::task::spawn_local(run_client(
+            client,
+            Rc::clone(&next),
+            total,
+            Rc::clone(&stats),
+            progress.clone(),
+        )));
     }
     for task in running {
         task.await.expect("client task panicked");

@@ -4,7 +4,9 @@ use super::connection::Connection;
 use super::values::Values;
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
-use etcd_wire::pb::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, request_op};
+use etcd_wire::pb::etcdserverpb::{
+    DeleteRangeRequest, PutRequest, RequestOp, TxnRequest, request_op,
+};
 
 pub(crate) const PREFIX: &str = "quorate-bench/";
 /// Exclusive end of the prefix range.
@@ -19,7 +21,8 @@ pub(crate) fn key(number: u64, size: u16) -> Bytes {
 /// Builds a transaction that puts several keys.
 pub(crate) fn batch(numbers: std::ops::Range<u64>, size: u16, values: &Values) -> TxnRequest {
     let put = |number| {
-        let put = PutRequest { key: key(number, size), value: values.get(number), ..Default::default() };
+        let put =
+            PutRequest { key: key(number, size), value: values.get(number), ..Default::default() };
         RequestOp { request: Some(request_op::Request::RequestPut(put)) }
     };
     TxnRequest { success: numbers.map(put).collect(), ..Default::default() }
@@ -31,7 +34,8 @@ pub(crate) fn client(connection: &Connection) -> KvClient<Connection> {
 
 /// Deletes all benchmark keys.
 pub(crate) async fn clean(connection: &Connection) {
-    let all = DeleteRangeRequest { key: PREFIX.into(), range_end: RANGE_END.into(), prev_kv: false };
+    let all =
+        DeleteRangeRequest { key: PREFIX.into(), range_end: RANGE_END.into(), prev_kv: false };
     if client(connection).delete_range(all).await.is_err() {
         eprintln!("quorate bench: failed to delete the keys with prefix {PREFIX}");
     }

@@ -1,4 +1,5 @@
-//! Clients that repeatedly list a range on a dedicated thread and discard the responses without decoding them.
+//! Clients that repeatedly list a range on a dedicated thread and discard the responses without
+//! decoding them.
 
 use super::{Connection, Target};
 use anyhow::{Result, anyhow};
@@ -50,11 +51,15 @@ async fn list(member: &Target, message: &Bytes, stopped: &AtomicBool) -> Result<
     let failed = |error: &dyn std::fmt::Display| anyhow!("list request to {url} failed: {error}");
     let mut bytes = 0;
     loop {
-        let request = Request::post(format!("{url}/etcdserverpb.KV/Range")).header("content-type", "application/grpc");
-        let request =
-            request.header("te", "trailers").body(Body::new(Full::new(message.clone()))).map_err(|error| failed(&error))?;
+        let request = Request::post(format!("{url}/etcdserverpb.KV/Range"))
+            .header("content-type", "application/grpc");
+        let request = request
+            .header("te", "trailers")
+            .body(Body::new(Full::new(message.clone())))
+            .map_err(|error| failed(&error))?;
         poll_fn(|cx| connection.poll_ready(cx)).await.map_err(|error| failed(&error))?;
-        let (mut head, mut body) = connection.call(request).await.map_err(|error| failed(&error))?.into_parts();
+        let (mut head, mut body) =
+            connection.call(request).await.map_err(|error| failed(&error))?.into_parts();
         while let Some(frame) = body.frame().await {
             match frame.map_err(|error| failed(&error))?.into_data() {
                 Ok(data) => bytes += data.len() as u64,
@@ -64,7 +69,9 @@ async fn list(member: &Target, message: &Bytes, stopped: &AtomicBool) -> Result<
                 return Ok(bytes);
             }
         }
-        if let Some(status) = tonic::Status::from_header_map(&head.headers).filter(|status| status.code() != tonic::Code::Ok) {
+        if let Some(status) = tonic::Status::from_header_map(&head.headers)
+            .filter(|status| status.code() != tonic::Code::Ok)
+        {
             return Err(failed(&status.message()));
         }
     }

@@ -7,7 +7,9 @@ use anyhow::Result;
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
-use etcd_wire::pb::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op};
+use etcd_wire::pb::etcdserverpb::{
+    Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op,
+};
 use tonic::Status;
 
 /// The kind of request that clients send.
@@ -40,7 +42,11 @@ pub(crate) struct RequestWorkload {
 
 impl RequestWorkload {
     /// Runs the workload, distributing the clients over `connections`.
-    pub(crate) async fn run(&self, connections: &[Connection], progress: ProgressCallback) -> Result<RequestStats> {
+    pub(crate) async fn run(
+        &self,
+        connections: &[Connection],
+        progress: ProgressCallback,
+    ) -> Result<RequestStats> {
         let clients = (0..self.clients as usize).map(|index| RequestClient {
             kind: self.kind,
             client: keys::client(&connections[index % connections.len()]),
@@ -72,8 +78,11 @@ impl LoadClient for RequestClient {
     async fn send_request(&mut self, number: u64) -> Result<(), Status> {
         match self.kind {
             Kind::Put => {
-                let put =
-                    PutRequest { key: key(number % self.keys, self.key_size), value: self.value(number), ..Default::default() };
+                let put = PutRequest {
+                    key: key(number % self.keys, self.key_size),
+                    value: self.value(number),
+                    ..Default::default()
+                };
                 self.client.put(put).await.map(drop)
             }
             Kind::Range | Kind::SerializableRange => {
@@ -85,7 +94,11 @@ impl LoadClient for RequestClient {
                     ..Default::default()
                 };
                 let response = self.client.range(range).await?;
-                if response.get_ref().kvs.len() == 1 { Ok(()) } else { Err(Status::not_found("key not found")) }
+                if response.get_ref().kvs.len() == 1 {
+                    Ok(())
+                } else {
+                    Err(Status::not_found("key not found"))
+                }
             }
             Kind::Txn => self.compare_and_set(number).await,
         }
@@ -106,7 +119,11 @@ impl RequestClient {
             target_union: Some(TargetUnion::ModRevision(self.mod_revision)),
             ..Default::default()
         };
-        let put = PutRequest { key: self.txn_key.clone(), value: self.value(number), ..Default::default() };
+        let put = PutRequest {
+            key: self.txn_key.clone(),
+            value: self.value(number),
+            ..Default::default()
+        };
         let get = RangeRequest { key: self.txn_key.clone(), ..Default::default() };
         let request = TxnRequest {
             compare: vec![compare],
@@ -126,7 +143,9 @@ impl RequestClient {
 
 fn first_mod_revision(response: &etcd_wire::pb::etcdserverpb::ResponseOp) -> Option<i64> {
     match response.response.as_ref()? {
-        etcd_wire::pb::etcdserverpb::response_op::Response::ResponseRange(range) => Some(range.kvs.first()?.mod_revision),
+        etcd_wire::pb::etcdserverpb::response_op::Response::ResponseRange(range) => {
+            Some(range.kvs.first()?.mod_revision)
+        }
         _ => None,
     }
 }

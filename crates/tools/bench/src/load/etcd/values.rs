@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-/// Values whose sizes are distributed log-uniformly: each doubling of the size has the same number of keys.
+/// Values whose sizes are distributed log-uniformly: each doubling of the size has the same number
+/// of keys.
 #[derive(Clone)]
 pub(crate) struct Values {
     size_min: usize,
@@ -45,7 +46,8 @@ mod tests {
     fn each_doubling_of_the_size_has_as_many_keys() {
         let values = Values::between(512, 16_384);
         for exponent in 9..14 {
-            let keys = (0..1_000).filter(|&number| values.get(number).len().ilog2() == exponent).count();
+            let keys =
+                (0..1_000).filter(|&number| values.get(number).len().ilog2() == exponent).count();
             assert!((195..=205).contains(&keys), "{keys} keys from 2^{exponent} bytes");
         }
     }

@@ -1,4 +1,5 @@
-//! Invariants 12 and 16: there is only one leader while a lease is valid, and a leader that cannot reach a quorum steps down.
+//! Invariants 12 and 16: there is only one leader while a lease is valid, and a leader that cannot
+//! reach a quorum steps down.
 
 use crate::checker::{Checker, member_index};
 use crate::invariant::Invariant;
@@ -6,14 +7,24 @@ use crate::on_raft::RaftRules;
 use consensus::{Instant, Role};
 
 impl Checker<RaftRules> {
-    /// Checks, when `leader` is elected in `term`, that no other member still holds a read lease of an earlier term. `running`
-    /// yields the core and the local time of each running member.
-    pub fn check_leases<'a>(&mut self, leader: usize, term: u64, running: impl IntoIterator<Item = (&'a raft::Raft, Instant)>) {
+    /// Checks, when `leader` is elected in `term`, that no other member still holds a read lease of
+    /// an earlier term. `running` yields the core and the local time of each running member.
+    pub fn check_leases<'a>(
+        &mut self,
+        leader: usize,
+        term: u64,
+        running: impl IntoIterator<Item = (&'a raft::Raft, Instant)>,
+    ) {
         for (raft, now) in running {
             let has_lease = raft.lease_until().is_some_and(|until| until > now);
-            if has_lease && raft.term() < term && raft.role() == Role::Leader && member_index(raft.id()) != leader {
+            if has_lease
+                && raft.term() < term
+                && raft.role() == Role::Leader
+                && member_index(raft.id()) != leader
+            {
                 let detail = format!(
-                    "member {} is leader of term {term} while member {} still holds a lease from term {}",
+                    "member {} is leader of term {term} while member {} still holds a lease from \
+                     term {}",
                     leader + 1,
                     raft.id(),
                     raft.term()
@@ -26,7 +37,10 @@ impl Checker<RaftRules> {
     /// Checks a read served immediately under the leader lease.
     pub(crate) fn check_lease_read(&mut self, member: usize) {
         let record = &self.members[member];
-        if self.protocol.settings.lease_reads && record.is_leader() && self.last_led_epoch > record.term {
+        if self.protocol.settings.lease_reads
+            && record.is_leader()
+            && self.last_led_epoch > record.term
+        {
             let detail = format!(
                 "member {} served a read from its lease of term {}, but term {} has a leader",
                 member + 1,
@@ -39,14 +53,17 @@ impl Checker<RaftRules> {
 
     /// Checks that a leader has had recent contact with a quorum.
     pub(crate) fn check_quorum_contact(&mut self, member: usize, now: Instant) {
-        if !self.protocol.settings.check_quorum || now <= self.members[member].protocol.quorum_valid_until {
+        if !self.protocol.settings.check_quorum
+            || now <= self.members[member].protocol.quorum_valid_until
+        {
             return;
         }
         let timeout = self.protocol.settings.election_timeout;
         let heartbeat = self.protocol.settings.heartbeat_interval;
         let last_contact = self.last_quorum_contact(member, now);
         let record = &self.members[member];
-        // After a pause, the leader gets a grace period to receive messages, once per loss of contact.
+        // After a pause, the leader gets a grace period to receive messages, once per loss of
+        // contact.
         let grace_until = record.protocol.resumed_at + timeout / 2 + heartbeat;
         let timeout = if now < record.protocol.lossy_until { timeout * 7 / 4 } else { timeout };
         let until = (last_contact + timeout).max(grace_until);
@@ -61,11 +78,13 @@ impl Checker<RaftRules> {
         }
     }
 
-    /// Records a step. A reported pause is accepted only if it really occurred, and only once per loss of contact.
+    /// Records a step. A reported pause is accepted only if it really occurred, and only once per
+    /// loss of contact.
     pub(crate) fn record_step(&mut self, member: usize, now: Instant, was_paused: bool) {
         // A member detects a pause before it changes its configuration.
         let before_change = self.members[member].protocol.contact_before_change.take();
-        let last_contact = was_paused.then(|| before_change.unwrap_or_else(|| self.last_quorum_contact(member, now)));
+        let last_contact = was_paused
+            .then(|| before_change.unwrap_or_else(|| self.last_quorum_contact(member, now)));
         let heartbeat = self.protocol.settings.heartbeat_interval;
         let protocol = &mut self.members[member].protocol;
         if last_contact.is_some_and(|last_contact| last_contact >= protocol.resumed_at)
@@ -76,12 +95,16 @@ impl Checker<RaftRules> {
         protocol.last_step = now;
     }
 
-    /// Records a response to a leader. One that ends a stall of the quorum allows a longer timeout for a while.
+    /// Records a response to a leader. One that ends a stall of the quorum allows a longer timeout
+    /// for a while.
     pub(crate) fn record_response(&mut self, member: usize, from: usize, now: Instant) {
         let timeout = self.protocol.settings.election_timeout;
         let last_response = &self.members[member].protocol.last_response;
-        let is_stalled = |peer: usize| peer != member && now.since(last_response[peer]) > timeout / 4;
-        if is_stalled(from) && !self.configuration_of(member).is_quorum(|id| !is_stalled(member_index(id))) {
+        let is_stalled =
+            |peer: usize| peer != member && now.since(last_response[peer]) > timeout / 4;
+        if is_stalled(from)
+            && !self.configuration_of(member).is_quorum(|id| !is_stalled(member_index(id)))
+        {
             self.members[member].protocol.lossy_until = now + timeout * 60;
         }
         self.members[member].protocol.last_response[from] = now;

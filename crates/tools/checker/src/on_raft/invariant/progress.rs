@@ -20,8 +20,8 @@ impl Checker<RaftRules> {
         }
         if let Some((id, matched, next, before)) = invalid {
             let detail = format!(
-                "leader {} with last index {last} has invalid progress for {id}: match {matched} (previously {before}), \
-                 next {next}",
+                "leader {} with last index {last} has invalid progress for {id}: match {matched} \
+                 (previously {before}), next {next}",
                 member + 1
             );
             self.violate(Invariant::ProgressIsSound, detail);

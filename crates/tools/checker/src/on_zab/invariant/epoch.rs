@@ -12,8 +12,8 @@ impl Checker<ZabRules> {
         record.protocol.established_epoch = epoch;
         // The leader may step down in this step, before its packets are checked.
         record.protocol.was_established = true;
-        // The leader may have started from an uncommitted snapshot. That is now committed, although the leader's commit position
-        // does not advance.
+        // The leader may have started from an uncommitted snapshot. That is now committed, although
+        // the leader's commit position does not advance.
         record.commit = record.commit.min(self.committed.len() as u64);
         let id = record.id;
         let incarnation = record.incarnation;
@@ -21,21 +21,29 @@ impl Checker<ZabRules> {
         self.leader_changes += 1;
         if let Some(&(other, other_incarnation)) = self.leaders.get(&epoch) {
             let detail = format!(
-                "two leaders in epoch {epoch}: {other} (incarnation {other_incarnation}) and {id} (incarnation {incarnation})"
+                "two leaders in epoch {epoch}: {other} (incarnation {other_incarnation}) and {id} \
+                 (incarnation {incarnation})"
             );
             self.violate(Invariant::OneLeaderPerTerm, detail);
         }
         self.leaders.insert(epoch, (id, incarnation));
         self.last_led_epoch = self.last_led_epoch.max(epoch);
-        let has_synced = |voter: NodeId| self.member_of(voter).is_some_and(|voter| self.has_synced_epoch(voter, epoch, id));
+        let has_synced = |voter: NodeId| {
+            self.member_of(voter).is_some_and(|voter| self.has_synced_epoch(voter, epoch, id))
+        };
         let is_quorum = match &self.protocol.active_membership {
-            Some(configuration) if self.last_led_epoch == epoch => configuration.is_quorum(has_synced),
+            Some(configuration) if self.last_led_epoch == epoch => {
+                configuration.is_quorum(has_synced)
+            }
             _ => self.is_quorum(has_synced),
         };
         if !is_quorum {
-            let synced_on: Vec<NodeId> = self.members.iter().map(|record| record.id).filter(|&id| has_synced(id)).collect();
-            let detail =
-                format!("{id} established epoch {epoch} without a quorum: history and currentEpoch synced only on {synced_on:?}");
+            let synced_on: Vec<NodeId> =
+                self.members.iter().map(|record| record.id).filter(|&id| has_synced(id)).collect();
+            let detail = format!(
+                "{id} established epoch {epoch} without a quorum: history and currentEpoch synced \
+                 only on {synced_on:?}"
+            );
             self.violate(Invariant::SyncBeforeAck, detail);
         }
         // With frozen clocks, the last ack may arrive after later leaders were elected.
@@ -43,29 +51,40 @@ impl Checker<ZabRules> {
         if let Some(&logged) = self.committed[..before].last()
             && self.members[member].log.get(before - 1) != Some(&logged)
         {
-            let detail = format!("leader {id} of epoch {epoch} with last entry {last} lacks committed entry {}", logged.position);
+            let detail = format!(
+                "leader {id} of epoch {epoch} with last entry {last} lacks committed entry {}",
+                logged.position
+            );
             self.violate(Invariant::LeaderCompleteness, detail);
         }
     }
 
-    /// Whether a member has synced this epoch and its initial history, or had when it acknowledged them before moving to a later
-    /// epoch.
+    /// Whether a member has synced this epoch and its initial history, or had when it acknowledged
+    /// them before moving to a later epoch.
     fn has_synced_epoch(&self, member: usize, epoch: u64, leader: NodeId) -> bool {
         let record = &self.members[member];
         // A leader may still count an ack from a member that has since lost its data.
         record.corrupt
             || record.hard_state_synced.current == epoch
                 && self.has_initial_history(member, epoch, leader, record.synced) != Some(false)
-            || record.hard_state_synced.current > epoch && self.protocol.acknowledged.contains(&(epoch, leader, record.id))
+            || record.hard_state_synced.current > epoch
+                && self.protocol.acknowledged.contains(&(epoch, leader, record.id))
     }
 
-    /// Whether the first `upto` entries of a member's log contain the initial history of an epoch. `None` if that history is
-    /// unknown.
-    pub(super) fn has_initial_history(&self, member: usize, epoch: u64, leader: NodeId, upto: u64) -> Option<bool> {
+    /// Whether the first `upto` entries of a member's log contain the initial history of an epoch.
+    /// `None` if that history is unknown.
+    pub(super) fn has_initial_history(
+        &self,
+        member: usize,
+        epoch: u64,
+        leader: NodeId,
+        upto: u64,
+    ) -> Option<bool> {
         match self.protocol.initial.get(&(epoch, leader))? {
-            (ordinal, Some(logged)) => {
-                Some(upto >= *ordinal && self.members[member].log.get(*ordinal as usize - 1) == Some(logged))
-            }
+            (ordinal, Some(logged)) => Some(
+                upto >= *ordinal
+                    && self.members[member].log.get(*ordinal as usize - 1) == Some(logged),
+            ),
             (_, None) => Some(true),
         }
     }
@@ -75,10 +94,12 @@ impl Checker<ZabRules> {
         let record = &self.members[member];
         let first = persist.append.as_ref().and_then(|append| append.entries.first());
         let Some(first) = first.filter(|_| record.is_leader()) else { return };
-        let initial = self.protocol.initial.get(&(record.term, record.id)).map_or(0, |initial| initial.0);
+        let initial =
+            self.protocol.initial.get(&(record.term, record.id)).map_or(0, |initial| initial.0);
         if first.position.epoch != record.protocol.established_epoch || record.applied < initial {
             let detail = format!(
-                "leader {} of epoch {} proposed {} after applying {} of the {initial} entries in its initial history",
+                "leader {} of epoch {} proposed {} after applying {} of the {initial} entries in \
+                 its initial history",
                 member + 1,
                 record.protocol.established_epoch,
                 first.position,
@@ -95,11 +116,16 @@ impl Checker<ZabRules> {
         self.protocol.initial.entry((epoch, record.id)).or_insert(initial);
     }
 
-    /// A member may write currentEpoch only when its log contains the initial history of that epoch.
+    /// A member may write currentEpoch only when its log contains the initial history of that
+    /// epoch.
     pub(crate) fn check_epochs(&mut self, member: usize, before: HardState, hard_state: HardState) {
         if hard_state.current > hard_state.epoch {
-            let detail =
-                format!("member {} has currentEpoch {} and acceptedEpoch {}", member + 1, hard_state.current, hard_state.epoch);
+            let detail = format!(
+                "member {} has currentEpoch {} and acceptedEpoch {}",
+                member + 1,
+                hard_state.current,
+                hard_state.epoch
+            );
             self.violate(Invariant::EpochsAreDurable, detail);
         }
         if hard_state.current == before.current {
@@ -108,9 +134,12 @@ impl Checker<ZabRules> {
         if self.members[member].is_leader() {
             self.record_initial_history(member, hard_state.current);
         }
-        let Some(leader) = self.members[member].role.leader(self.members[member].id) else { return };
+        let Some(leader) = self.members[member].role.leader(self.members[member].id) else {
+            return;
+        };
         let leader = match (&self.members[member].role, self.leaders.get(&hard_state.current)) {
-            // An observer's master may itself have failed to establish this epoch, with another history.
+            // An observer's master may itself have failed to establish this epoch, with another
+            // history.
             (Role::Learner { .. }, Some(&(established, _))) => established,
             _ => leader,
         };

@@ -1,6 +1,8 @@
-//! A Java server gets no TRUNC of an earlier epoch's transactions once a later epoch has committed one.
+//! A Java server gets no TRUNC of an earlier epoch's transactions once a later epoch has committed
+//! one.
 //!
-//! It may have saved a snapshot with those transactions, which it reloads after TRUNC (`zab::sync`).
+//! It may have saved a snapshot with those transactions, which it reloads after TRUNC
+//! (`zab::sync`).
 
 use crate::checker::Checker;
 use crate::invariant::Invariant;
@@ -18,13 +20,18 @@ impl Checker<ZabRules> {
         let Some(last) = record.protocol.sent[learner].learner_last else { return };
         // The ACKs of NEWLEADER commit the whole log of a prospective leader.
         let is_prospective = record.is_leader() && !record.protocol.was_established;
-        let committed = if is_prospective { record.log.last() } else { record.log.get((record.commit as usize).wrapping_sub(1)) };
+        let committed = if is_prospective {
+            record.log.last()
+        } else {
+            record.log.get((record.commit as usize).wrapping_sub(1))
+        };
         if let Some(committed) = committed.map(|logged| logged.position)
             && committed.epoch > last.epoch
             && self.protocol.java_servers.contains(&learner)
         {
             let detail = format!(
-                "member {} has committed {committed}, but sent TRUNC to the Java server {}, which may have a snapshot at {last}",
+                "member {} has committed {committed}, but sent TRUNC to the Java server {}, which \
+                 may have a snapshot at {last}",
                 member + 1,
                 learner + 1
             );
@@ -40,12 +47,20 @@ mod tests {
     use consensus::{Configuration, Position};
 
     fn may_truncate(is_java: bool, committed: u64) -> bool {
-        let mut checker = Checker::<ZabRules>::new(3, 3, Configuration::of((0..3).map(id)), ZabCheckerState::default(), |_| 0);
+        let mut checker = Checker::<ZabRules>::new(
+            3,
+            3,
+            Configuration::of((0..3).map(id)),
+            ZabCheckerState::default(),
+            |_| 0,
+        );
         if is_java {
             checker.set_java_server(1);
         }
         let sender = &mut checker.members[0];
-        sender.log = [1, 2].map(|epoch| EntryRecord { position: Position::new(epoch, 1), prefix_hash: 0, op: 0 }).into();
+        sender.log = [1, 2]
+            .map(|epoch| EntryRecord { position: Position::new(epoch, 1), prefix_hash: 0, op: 0 })
+            .into();
         sender.commit = committed;
         sender.protocol.sent[1].learner_last = Some(Position::new(1, 2));
 

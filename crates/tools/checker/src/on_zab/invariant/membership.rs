@@ -1,5 +1,6 @@
-//! Invariants of dynamic reconfiguration (`reconfig`). A committed entry is on a quorum of its membership, and a membership
-//! change is also on a quorum of the previous one. No server relies solely on an uncommitted membership.
+//! Invariants of dynamic reconfiguration (`reconfig`). A committed entry is on a quorum of its
+//! membership, and a membership change is also on a quorum of the previous one. No server relies
+//! solely on an uncommitted membership.
 
 use crate::checker::Checker;
 use crate::history::EntryRecord;
@@ -19,13 +20,15 @@ impl Checker<ZabRules> {
         }
         let active = memberships.first().map_or(Position::ZERO, |membership| membership.version);
         if active != Position::ZERO && !self.is_membership_committed(active) {
-            let detail = format!("member {} activated the uncommitted membership {active}", member + 1);
+            let detail =
+                format!("member {} activated the uncommitted membership {active}", member + 1);
             self.violate(Invariant::ConfigurationsOverlap, detail);
         }
     }
 
-    /// The membership from zoo.cfg is versioned with the epoch of the first prospective leader, though a later leader may be the
-    /// first to establish it. Every other version is the zxid of its transaction.
+    /// The membership from zoo.cfg is versioned with the epoch of the first prospective leader,
+    /// though a later leader may be the first to establish it. Every other version is the zxid of
+    /// its transaction.
     fn is_membership_committed(&self, version: Position) -> bool {
         if version.index == 0 {
             return self.last_led_epoch >= version.epoch;
@@ -38,13 +41,19 @@ impl Checker<ZabRules> {
     pub(crate) fn check_membership_quorum(&mut self, ordinal: u64, logged: EntryRecord) {
         let Some(active) = &self.protocol.active_membership else { return };
         let new = self.protocol.memberships.get(&logged.position);
-        let synced_on = self.members.iter().filter(|record| record.may_have_acknowledged(ordinal, logged));
+        let synced_on =
+            self.members.iter().filter(|record| record.may_have_acknowledged(ordinal, logged));
         let synced_on: Vec<NodeId> = synced_on.map(|record| record.id).collect();
-        let missing =
-            [active].into_iter().chain(new).find(|configuration| !configuration.is_quorum(|id| synced_on.contains(&id)));
+        let missing = [active]
+            .into_iter()
+            .chain(new)
+            .find(|configuration| !configuration.is_quorum(|id| synced_on.contains(&id)));
         let detail = missing.map(|configuration| {
             let position = logged.position;
-            format!("{position} is committed, but synced only on {synced_on:?}, not a quorum of {:?}", configuration.voters)
+            format!(
+                "{position} is committed, but synced only on {synced_on:?}, not a quorum of {:?}",
+                configuration.voters
+            )
         });
         if let Some(new) = new {
             self.protocol.active_membership = Some(new.clone());

@@ -18,7 +18,12 @@ impl Checker<ZabRules> {
         }
         match *packet {
             Packet::LearnerInfo { accepted, .. } if accepted != hard_state.epoch => {
-                self.report_illegal(member, leader, packet, "epoch differs from the sender's acceptedEpoch");
+                self.report_illegal(
+                    member,
+                    leader,
+                    packet,
+                    "epoch differs from the sender's acceptedEpoch",
+                );
             }
             Packet::AckEpoch { .. } if synced.epoch != hard_state.epoch => {
                 let detail = format!(
@@ -29,14 +34,26 @@ impl Checker<ZabRules> {
                 );
                 self.violate(Invariant::EpochsAreDurable, detail);
             }
-            Packet::Ack { position } if position.index == 0 => self.check_synchronized(member, leader, position.epoch),
+            Packet::Ack { position } if position.index == 0 => {
+                self.check_synchronized(member, leader, position.epoch)
+            }
             Packet::Ack { position } => {
                 self.members[member].protocol.sync.acknowledged = position;
                 if position < acknowledged {
-                    return self.report_illegal(member, leader, packet, "a later zxid was already acknowledged");
+                    return self.report_illegal(
+                        member,
+                        leader,
+                        packet,
+                        "a later zxid was already acknowledged",
+                    );
                 }
-                if self.histories.ordinal(position).is_none_or(|ordinal| !self.is_synced(member, ordinal, position)) {
-                    let detail = format!("member {} acknowledged {position} before syncing it", member + 1);
+                if self
+                    .histories
+                    .ordinal(position)
+                    .is_none_or(|ordinal| !self.is_synced(member, ordinal, position))
+                {
+                    let detail =
+                        format!("member {} acknowledged {position} before syncing it", member + 1);
                     self.violate(Invariant::SyncBeforeAck, detail);
                 }
             }
@@ -52,7 +69,9 @@ impl Checker<ZabRules> {
         }
         let record = &self.members[member];
         let term = record.term;
-        let established = is_master || record.protocol.established_epoch == term || record.protocol.was_established;
+        let established = is_master
+            || record.protocol.established_epoch == term
+            || record.protocol.was_established;
         let mut sent = record.protocol.sent[to];
         let to_observer = sent.to_observer;
         let invalid = match packet {
@@ -60,7 +79,9 @@ impl Checker<ZabRules> {
                 if !is_master {
                     self.record_initial_history(member, *epoch);
                 }
-                let invalid = sent.epoch || *epoch != term || self.members[member].hard_state_synced.epoch != *epoch;
+                let invalid = sent.epoch
+                    || *epoch != term
+                    || self.members[member].hard_state_synced.epoch != *epoch;
                 sent.epoch = true;
                 invalid.then_some("duplicate, wrong epoch, or epoch not synced")
             }
@@ -75,7 +96,9 @@ impl Checker<ZabRules> {
                 invalid.then_some("wrong protocol phase")
             }
             Packet::Proposal { entry } => {
-                let invalid = !sent.sync_started || entry.position <= sent.proposed || to_observer && sent.new_leader;
+                let invalid = !sent.sync_started
+                    || entry.position <= sent.proposed
+                    || to_observer && sent.new_leader;
                 sent.proposed = entry.position;
                 invalid.then_some("wrong protocol phase, or out of zxid order")
             }
@@ -114,7 +137,8 @@ impl Checker<ZabRules> {
         self.check_sent_entry(member, to, packet);
     }
 
-    /// Checks that a leader sends only entries from its log, and that commits in the broadcast phase are genuine.
+    /// Checks that a leader sends only entries from its log, and that commits in the broadcast
+    /// phase are genuine.
     fn check_sent_entry(&mut self, member: usize, to: usize, packet: &Packet) {
         let (position, commits) = match packet {
             Packet::Proposal { entry } => (entry.position, false),
@@ -125,25 +149,44 @@ impl Checker<ZabRules> {
             _ => return,
         };
         let ordinal = self.histories.ordinal(position).unwrap_or(u64::MAX);
-        let in_log =
-            self.members[member].log.get((ordinal as usize).wrapping_sub(1)).is_some_and(|logged| logged.position == position);
+        let in_log = self.members[member]
+            .log
+            .get((ordinal as usize).wrapping_sub(1))
+            .is_some_and(|logged| logged.position == position);
         if !in_log {
             return self.report_illegal(member, to, packet, "entry is not in the sender's log");
         }
         if self.is_master_of(member, to) {
-            if self.committed.get(ordinal as usize - 1).is_none_or(|logged| logged.position != position) {
-                self.report_illegal(member, to, packet, "a follower may send only committed entries to observers");
+            if self
+                .committed
+                .get(ordinal as usize - 1)
+                .is_none_or(|logged| logged.position != position)
+            {
+                self.report_illegal(
+                    member,
+                    to,
+                    packet,
+                    "a follower may send only committed entries to observers",
+                );
             }
             return;
         }
-        // The leader's own commit index is checked after the step, because this step may have raised it.
-        if commits && self.members[member].protocol.established_epoch == 0 && !self.members[member].protocol.was_leader {
+        // The leader's own commit index is checked after the step, because this step may have
+        // raised it.
+        if commits
+            && self.members[member].protocol.established_epoch == 0
+            && !self.members[member].protocol.was_leader
+        {
             self.report_illegal(member, to, packet, "sender has not established an epoch");
         }
     }
 
     fn report_illegal(&mut self, member: usize, to: usize, packet: &Packet, reason: &str) {
-        let detail = format!("member {} sent an illegal packet to member {}: {packet:?}; {reason}", member + 1, to + 1);
+        let detail = format!(
+            "member {} sent an illegal packet to member {}: {packet:?}; {reason}",
+            member + 1,
+            to + 1
+        );
         self.violate(Invariant::MessagesAreLegal, detail);
     }
 }

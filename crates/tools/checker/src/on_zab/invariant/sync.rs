@@ -1,4 +1,5 @@
-//! Invariant 11: a sync completes only if a quorum has followed the leader of its epoch since the sync arrived (`zab::read`).
+//! Invariant 11: a sync completes only if a quorum has followed the leader of its epoch since the
+//! sync arrived (`zab::read`).
 //!
 //! This does not depend on another leader happening to commit a write meanwhile.
 
@@ -29,7 +30,10 @@ impl Checker<ZabRules> {
     ) {
         if let InputSummary::Read(id) = input {
             self.protocol.sync_count += 1;
-            let arrival = SyncArrival { sync_count: self.protocol.sync_count, membership: self.protocol.active_version };
+            let arrival = SyncArrival {
+                sync_count: self.protocol.sync_count,
+                membership: self.protocol.active_version,
+            };
             self.members[member].protocol.syncs.insert(id, arrival);
         }
         if self.protocol.sync_count == 0 {
@@ -61,12 +65,19 @@ impl Checker<ZabRules> {
         let is_quorum = if arrival.membership == Position::ZERO {
             self.is_quorum(has_confirmed)
         } else {
-            let mut memberships = self.protocol.memberships.iter().filter(|&(&version, _)| version >= arrival.membership);
+            let mut memberships = self
+                .protocol
+                .memberships
+                .iter()
+                .filter(|&(&version, _)| version >= arrival.membership);
             memberships.any(|(_, configuration)| configuration.is_quorum(has_confirmed))
         };
         if !is_quorum {
-            let detail =
-                format!("member {} completed a sync, but no quorum has confirmed epoch {epoch} since its arrival", member + 1);
+            let detail = format!(
+                "member {} completed a sync, but no quorum has confirmed epoch {epoch} since its \
+                 arrival",
+                member + 1
+            );
             self.violate(Invariant::ReadsAreFresh, detail);
         }
     }
@@ -76,7 +87,12 @@ impl Checker<ZabRules> {
 fn is_evidence(output: &Output<Message, Decision>) -> bool {
     matches!(
         output,
-        Output::Send { message: Message::Packet(Packet::SyncRequest | Packet::Ping { .. } | Packet::Ack { .. }), .. }
+        Output::Send {
+            message: Message::Packet(
+                Packet::SyncRequest | Packet::Ping { .. } | Packet::Ack { .. }
+            ),
+            ..
+        }
     )
 }
 
@@ -86,20 +102,38 @@ mod tests {
     use crate::{ZabCheckerState, id};
     use consensus::{Configuration, Role};
 
-    /// Whether the leader of epoch 2 may complete a sync after a follower has sent a PING in each of these epochs.
+    /// Whether the leader of epoch 2 may complete a sync after a follower has sent a PING in each
+    /// of these epochs.
     fn may_complete(epochs_before: &[u64], epochs_after: &[u64]) -> bool {
-        let mut checker = Checker::<ZabRules>::new(3, 3, Configuration::of((0..3).map(id)), ZabCheckerState::default(), |_| 0);
+        let mut checker = Checker::<ZabRules>::new(
+            3,
+            3,
+            Configuration::of((0..3).map(id)),
+            ZabCheckerState::default(),
+            |_| 0,
+        );
         checker.members[0].role = Role::Leader;
         let ping = |checker: &mut Checker<ZabRules>, epoch| {
-            let message = Message::Packet(Packet::Ping { last: Position::ZERO, touched: Vec::new() });
-            checker.check_sync_quorums(1, epoch, InputSummary::Other, &[Output::Send { to: id(0), message }]);
+            let message =
+                Message::Packet(Packet::Ping { last: Position::ZERO, touched: Vec::new() });
+            checker.check_sync_quorums(
+                1,
+                epoch,
+                InputSummary::Other,
+                &[Output::Send { to: id(0), message }],
+            );
         };
 
         checker.check_sync_quorums(0, 2, InputSummary::Read(ReadId(1)), &[]);
         epochs_before.iter().for_each(|&epoch| ping(&mut checker, epoch));
         checker.check_sync_quorums(0, 2, InputSummary::Read(ReadId(2)), &[]);
         epochs_after.iter().for_each(|&epoch| ping(&mut checker, epoch));
-        checker.check_sync_quorums(0, 2, InputSummary::Other, &[Output::ReadReady { id: ReadId(2) }]);
+        checker.check_sync_quorums(
+            0,
+            2,
+            InputSummary::Other,
+            &[Output::ReadReady { id: ReadId(2) }],
+        );
         checker.violation.is_none()
     }
 

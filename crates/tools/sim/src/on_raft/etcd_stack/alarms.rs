@@ -17,17 +17,25 @@ pub(super) struct AlarmModel {
     enforces_most_severe: bool,
 }
 
-/// Alarms are short and infrequent, because they block the other clients. After the faults, all are disarmed.
+/// Alarms are short and infrequent, because they block the other clients. After the faults, all are
+/// disarmed.
 pub(super) fn on_alarm_client(world: &mut EtcdWorld) {
     world.clients.schedule_soon(&mut world.time, EtcdEvent::AlarmClientActs);
     let Some(member) = world.clients.random_member(&world.members) else { return };
-    let active: Vec<Alarm> = world.clients.keyspace_checker.borrow().alarms.active.iter().copied().collect();
+    let active: Vec<Alarm> =
+        world.clients.keyspace_checker.borrow().alarms.active.iter().copied().collect();
     let is_calm = !world.faults.is_active() || world.workload.is_stopped;
     let rng = &mut world.clients.rng;
-    let request = |action, Alarm { alarm, member }| Command::Alarm(AlarmRequest { action, member, alarm });
-    let random = Alarm { alarm: pick(rng, &[AlarmKind::NoSpace, AlarmKind::Corrupt]), member: 1 + rng.below(2) };
+    let request =
+        |action, Alarm { alarm, member }| Command::Alarm(AlarmRequest { action, member, alarm });
+    let random = Alarm {
+        alarm: pick(rng, &[AlarmKind::NoSpace, AlarmKind::Corrupt]),
+        member: 1 + rng.below(2),
+    };
     let command = match rng.below(200) {
-        roll if !active.is_empty() && (is_calm || roll >= 160) => request(AlarmAction::Deactivate, pick(rng, &active)),
+        roll if !active.is_empty() && (is_calm || roll >= 160) => {
+            request(AlarmAction::Deactivate, pick(rng, &active))
+        }
         _ if is_calm => return,
         0 => Command::ClusterVersion(SEVERITY_VERSION.to_owned()),
         1..9 => request(AlarmAction::Activate, random),
@@ -44,7 +52,10 @@ impl AlarmModel {
     }
 
     /// Returns the alarms in the response.
-    pub(super) fn apply(&mut self, AlarmRequest { action, member, alarm: kind }: AlarmRequest) -> Vec<Alarm> {
+    pub(super) fn apply(
+        &mut self,
+        AlarmRequest { action, member, alarm: kind }: AlarmRequest,
+    ) -> Vec<Alarm> {
         let alarm = Alarm { alarm: kind, member };
         let before = self.of_kind(kind);
         match action {
@@ -62,11 +73,17 @@ impl AlarmModel {
     pub(super) fn admit(&self, command: &Command) -> Result<(), KeyspaceError> {
         let adds_data = match command {
             Command::Put(_) | Command::LeaseGrant(_) => true,
-            Command::Txn(txn) => txn.success.iter().chain(&txn.failure).any(|op| matches!(op, Op::Put(_))),
+            Command::Txn(txn) => {
+                txn.success.iter().chain(&txn.failure).any(|op| matches!(op, Op::Put(_)))
+            }
             Command::DeleteRange(_) | Command::Compact(_) | Command::LeaseRevoke { .. } => false,
             _ => return Ok(()),
         };
-        match if self.enforces_most_severe { self.active.last().map(|alarm| alarm.alarm) } else { self.latest } {
+        match if self.enforces_most_severe {
+            self.active.last().map(|alarm| alarm.alarm)
+        } else {
+            self.latest
+        } {
             Some(AlarmKind::Corrupt) => Err(KeyspaceError::Corrupt),
             Some(AlarmKind::NoSpace) if adds_data => Err(KeyspaceError::NoSpace),
             _ => Ok(()),

@@ -3,15 +3,18 @@
 use super::auth_clients::as_root;
 use super::keyspace_checker::{KeyspaceChecker, SharedKeyspaceChecker};
 use super::lease_audit::LeaseAudit;
-use crate::registers::{ApplyListener, Change, Command as RegisterCommand, RegisterMachine, RegisterObservation};
+use crate::registers::{
+    ApplyListener, Change, Command as RegisterCommand, RegisterMachine, RegisterObservation,
+};
 use bytes::{BufMut, Bytes, BytesMut};
 use checker::{MemberChange, mix, mix_bytes};
 use consensus::{Configuration, Instant, LongQueryId, NodeId, Position, StateMachine, WallTime};
 use etcd_storage::DataValues;
 use etcd_wire::request_id::RequestIdGenerator;
 use keyspace::{
-    Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, KeyspaceResponse, KeyspaceResult, Member,
-    MembersResult, Op, PutRequest, Query, RangeRequest, ReadValues, Revision, TxnRequest,
+    Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, KeyspaceResponse,
+    KeyspaceResult, Member, MembersResult, Op, PutRequest, Query, RangeRequest, ReadValues,
+    Revision, TxnRequest,
 };
 use std::convert::Infallible;
 use std::fmt;
@@ -92,19 +95,25 @@ impl CheckedKeyspace {
         }
     }
 
-    /// Checks that no values were read for a request that the index can serve. Reading them would block all other requests, which
-    /// in etcd can cost the leader its leadership.
+    /// Checks that no values were read for a request that the index can serve. Reading them would
+    /// block all other requests, which in etcd can cost the leader its leadership.
     fn check_values_read(&self, before: u64, request: &dyn fmt::Debug) {
         let values_read = self.inner.values().lookups() - before;
         if values_read > 0 {
             self.with_checker(|keyspace_checker| {
-                keyspace_checker.violate_unneeded_read(format!("{values_read} values were read for {request:?}"))
+                keyspace_checker.violate_unneeded_read(format!(
+                    "{values_read} values were read for {request:?}"
+                ))
             });
         }
     }
 
     /// Checks a part of a command. The checkers see only complete commands.
-    fn record_applied(&mut self, in_progress: ApplyInProgress, response: Option<KeyspaceResult>) -> Option<KeyspaceResult> {
+    fn record_applied(
+        &mut self,
+        in_progress: ApplyInProgress,
+        response: Option<KeyspaceResult>,
+    ) -> Option<KeyspaceResult> {
         if needs_no_values(&in_progress.request.command) {
             self.check_values_read(in_progress.values_read, &in_progress.request.command);
         }
@@ -114,21 +123,29 @@ impl CheckedKeyspace {
         };
         // The server completes a deferred response on another thread, from the same view.
         let response = match response {
-            Ok(KeyspaceResponse::Deferred(deferred)) => {
-                self.inner.unswept_view().begin_deferred(*deferred, usize::MAX).map(|(result, _)| result)
-            }
+            Ok(KeyspaceResponse::Deferred(deferred)) => self
+                .inner
+                .unswept_view()
+                .begin_deferred(*deferred, usize::MAX)
+                .map(|(result, _)| result),
             complete => complete,
         };
-        let ApplyInProgress { position, request: KeyspaceRequest { id, command }, before, .. } = in_progress;
+        let ApplyInProgress { position, request: KeyspaceRequest { id, command }, before, .. } =
+            in_progress;
         let after = self.inner.revision();
-        let changes = if after > before { self.inner.values().scan(Revision::new(before + 1, 0)).collect() } else { Vec::new() };
+        let changes = if after > before {
+            self.inner.values().scan(Revision::new(before + 1, 0)).collect()
+        } else {
+            Vec::new()
+        };
         self.lease_audit.applied(self.now, &command, &response);
         let time = self.time();
         self.with_checker(|keyspace_checker| {
             keyspace_checker.applied(self.member, time, position, id, &command, &response, &changes)
         });
         if let Some(listener) = &self.listener {
-            let digest = if position.index.is_multiple_of(DIGEST_INTERVAL) { self.digest() } else { None };
+            let digest =
+                if position.index.is_multiple_of(DIGEST_INTERVAL) { self.digest() } else { None };
             listener.applied(self.member, position, op_of(id), digest);
         }
         Some(response)
@@ -146,8 +163,17 @@ impl CheckedKeyspace {
         let status = self.inner.status();
         let mut digest = mix(mix(1, status.revision as u64), status.compacted as u64);
         digest = mix(digest, status.keys);
-        digest = mix_bytes(digest, format!("{:?}", (self.inner.auth(), &status.alarms, &status.cluster_version)).as_bytes());
-        digest = self.inner.auth().users.values().fold(digest, |digest, user| mix_bytes(digest, &user.password.0));
+        digest = mix_bytes(
+            digest,
+            format!("{:?}", (self.inner.auth(), &status.alarms, &status.cluster_version))
+                .as_bytes(),
+        );
+        digest = self
+            .inner
+            .auth()
+            .users
+            .values()
+            .fold(digest, |digest, user| mix_bytes(digest, &user.password.0));
         if let Ok(KeyspaceResponse::HashKv(hash)) = self.inner.read(Query::HashKv { revision: 0 }) {
             digest = mix(mix(digest, u64::from(hash.hash)), hash.hash_revision as u64);
         }
@@ -155,11 +181,15 @@ impl CheckedKeyspace {
             // A leader lists the leases by expiry, so they are sorted here.
             ids.sort_unstable();
             for id in ids {
-                let Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) = self.inner.read(Query::Lease { id, keys: true })
+                let Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) =
+                    self.inner.read(Query::Lease { id, keys: true })
                 else {
                     continue;
                 };
-                digest = mix(mix(mix(digest, id as u64), lease.granted_ttl as u64), lease.remaining_ttl as u64);
+                digest = mix(
+                    mix(mix(digest, id as u64), lease.granted_ttl as u64),
+                    lease.remaining_ttl as u64,
+                );
                 let bytes = lease.keys.iter().flat_map(|key| key.iter());
                 digest = bytes.fold(digest, |digest, &byte| mix(digest, u64::from(byte)));
             }
@@ -195,17 +225,24 @@ impl RegisterMachine for CheckedKeyspace {
         self.is_intact().then_some(digest)
     }
 
-    /// A register is a key. Padding is stored under a second key, so that values stay comparable. Both keys are written in one
-    /// transaction.
+    /// A register is a key. Padding is stored under a second key, so that values stay comparable.
+    /// Both keys are written in one transaction.
     fn request(_member: usize, register_command: RegisterCommand) -> KeyspaceRequest {
         let key = register_key(register_command.key);
         let read = || Op::Range(RangeRequest { key: key.clone(), ..RangeRequest::default() });
-        let put =
-            |value: u64| PutRequest { key: key.clone(), value: encode_value(value), prev_kv: true, ..PutRequest::default() };
+        let put = |value: u64| PutRequest {
+            key: key.clone(),
+            value: encode_value(value),
+            prev_kv: true,
+            ..PutRequest::default()
+        };
         let mut padding = BytesMut::new();
         padding.put_bytes(register_command.op as u8, usize::from(register_command.padding));
-        let put_padding =
-            Op::Put(PutRequest { key: padding_key(register_command.key), value: padding.freeze(), ..PutRequest::default() });
+        let put_padding = Op::Put(PutRequest {
+            key: padding_key(register_command.key),
+            value: padding.freeze(),
+            ..PutRequest::default()
+        });
         let command = match register_command.change {
             Change::Put(new) if register_command.padding == 0 => Command::Put(put(new)),
             Change::Put(new) => {
@@ -219,7 +256,8 @@ impl RegisterMachine for CheckedKeyspace {
                     key: key.clone(),
                     range_end: Bytes::new(),
                     operator: CompareOperator::Equal,
-                    // A register that was never written counts as 0, but a missing key has no value to compare.
+                    // A register that was never written counts as 0, but a missing key has no value
+                    // to compare.
                     operand: if old == 0 {
                         CompareFieldAndValue::Create(0)
                     } else {
@@ -239,10 +277,16 @@ impl RegisterMachine for CheckedKeyspace {
 
     fn observe_register(response: &KeyspaceResult) -> Result<RegisterObservation, String> {
         let observed = match response {
-            Ok(KeyspaceResponse::Put(put)) => put.prev_kv.as_ref().map_or(Some(0), |kv| value(&kv.value)),
-            Ok(KeyspaceResponse::Range(range)) => range.kvs.first().map_or(Some(0), |kv| value(&kv.value)),
+            Ok(KeyspaceResponse::Put(put)) => {
+                put.prev_kv.as_ref().map_or(Some(0), |kv| value(&kv.value))
+            }
+            Ok(KeyspaceResponse::Range(range)) => {
+                range.kvs.first().map_or(Some(0), |kv| value(&kv.value))
+            }
             Ok(KeyspaceResponse::Txn(txn)) => match txn.responses.first() {
-                Some(keyspace::OpResult::Range(range)) => range.kvs.first().map_or(Some(0), |kv| value(&kv.value)),
+                Some(keyspace::OpResult::Range(range)) => {
+                    range.kvs.first().map_or(Some(0), |kv| value(&kv.value))
+                }
                 _ => None,
             },
             _ => None,
@@ -257,7 +301,13 @@ fn member_change(change: MemberChange) -> keyspace::MemberChange {
     let member = |id: NodeId, is_learner| {
         // An initial member may have announced its name before it is registered.
         let name = if is_learner { String::new() } else { format!("m{}", id.0) };
-        keyspace::MemberChange::Add(Member { id: id.0, name, peer_urls: peer_urls(id), is_learner, ..Member::default() })
+        keyspace::MemberChange::Add(Member {
+            id: id.0,
+            name,
+            peer_urls: peer_urls(id),
+            is_learner,
+            ..Member::default()
+        })
     };
     match change {
         MemberChange::RegisterInitial(id) => member(id, false),
@@ -320,7 +370,13 @@ impl StateMachine for CheckedKeyspace {
         self.inner.set_time(now, wall);
     }
 
-    fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: KeyspaceRequest) -> KeyspaceRequest {
+    fn prepare(
+        &mut self,
+        next: Position,
+        wall: WallTime,
+        from: NodeId,
+        request: KeyspaceRequest,
+    ) -> KeyspaceRequest {
         if let Command::LeaseRevoke { id } = *request.command.inner() {
             self.lease_audit.on_revoke(id);
         }
@@ -333,7 +389,12 @@ impl StateMachine for CheckedKeyspace {
         self.inner.on_step_down();
     }
 
-    fn apply(&mut self, position: Position, request: KeyspaceRequest, events: &mut Vec<Infallible>) -> KeyspaceResult {
+    fn apply(
+        &mut self,
+        position: Position,
+        request: KeyspaceRequest,
+        events: &mut Vec<Infallible>,
+    ) -> KeyspaceResult {
         let mut response = self.begin_apply(position, request, events);
         loop {
             match response {
@@ -375,14 +436,24 @@ impl StateMachine for CheckedKeyspace {
         self.inner.applied()
     }
 
-    /// In the simulation, the stored membership starts empty. It takes effect once every initial member is listed or removed.
+    /// In the simulation, the stored membership starts empty. It takes effect once every initial
+    /// member is listed or removed.
     fn configuration(&self) -> Option<Configuration> {
-        let Ok(KeyspaceResponse::Members(MembersResult { members, removed })) = self.inner.read(Query::Members) else {
+        let Ok(KeyspaceResponse::Members(MembersResult { members, removed })) =
+            self.inner.read(Query::Members)
+        else {
             return None;
         };
-        let is_listed = |id: &NodeId| removed.contains(&id.0) || members.iter().any(|member| member.id == id.0);
-        let ids = |learners| members.iter().filter(move |member| member.is_learner == learners).map(|member| NodeId(member.id));
-        let listed = Configuration { learners: ids(true).collect(), ..Configuration::of(ids(false)) };
+        let is_listed =
+            |id: &NodeId| removed.contains(&id.0) || members.iter().any(|member| member.id == id.0);
+        let ids = |learners| {
+            members
+                .iter()
+                .filter(move |member| member.is_learner == learners)
+                .map(|member| NodeId(member.id))
+        };
+        let listed =
+            Configuration { learners: ids(true).collect(), ..Configuration::of(ids(false)) };
         self.initial_members.voters.iter().all(is_listed).then_some(listed)
     }
 
@@ -403,14 +474,17 @@ impl StateMachine for CheckedKeyspace {
     fn begin_read(&mut self, query: Query) -> Result<KeyspaceResult, LongQueryId> {
         let renewed_lease = if let Query::LeaseRenew { id } = query { Some(id) } else { None };
         // A count must read no values.
-        let count_query = matches!(query.inner(), Query::Range(range) if range.count_only).then(|| query.clone());
+        let count_query =
+            matches!(query.inner(), Query::Range(range) if range.count_only).then(|| query.clone());
         let values_read = self.inner.values().lookups();
         let response = self.inner.begin_read(query);
         if let Some(query) = count_query {
             self.check_values_read(values_read, &query);
         }
-        if let (Some(id), Ok(Ok(KeyspaceResponse::LeaseRenewal(keyspace::Renewal::Renewed { ttl, .. })))) =
-            (renewed_lease, &response)
+        if let (
+            Some(id),
+            Ok(Ok(KeyspaceResponse::LeaseRenewal(keyspace::Renewal::Renewed { ttl, .. }))),
+        ) = (renewed_lease, &response)
         {
             self.lease_audit.renewed(self.now, id, *ttl);
         }
@@ -452,7 +526,9 @@ impl StateMachine for CheckedKeyspace {
             if let Some(detail) = self.lease_audit.check_issued(now, &command) {
                 self.with_checker(|keyspace_checker| keyspace_checker.violate_early_expiry(detail));
             }
-            let ids = self.ids.get_or_insert_with(|| RequestIdGenerator::new(member, now.since(Instant::ZERO)));
+            let ids = self
+                .ids
+                .get_or_insert_with(|| RequestIdGenerator::new(member, now.since(Instant::ZERO)));
             let id = ids.next_request();
             self.with_checker(|keyspace_checker| keyspace_checker.issued(id, term, time));
             requests.push(KeyspaceRequest { id, command });
@@ -464,7 +540,11 @@ impl StateMachine for CheckedKeyspace {
         self.inner.begin_snapshot()
     }
 
-    fn snapshot_chunk(&self, cursor: &mut keyspace::SnapshotCursor, budget: usize) -> Option<Bytes> {
+    fn snapshot_chunk(
+        &self,
+        cursor: &mut keyspace::SnapshotCursor,
+        budget: usize,
+    ) -> Option<Bytes> {
         self.inner.snapshot_chunk(cursor, budget)
     }
 

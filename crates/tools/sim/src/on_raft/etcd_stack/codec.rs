@@ -24,7 +24,11 @@ impl Codec for EtcdCodec {
         codec::encode(id.0 as u64, &request.command)
     }
 
-    fn decode_request(&self, kind: EntryKind, data: &Bytes) -> Result<(RequestId, KeyspaceRequest), Undecodable> {
+    fn decode_request(
+        &self,
+        kind: EntryKind,
+        data: &Bytes,
+    ) -> Result<(RequestId, KeyspaceRequest), Undecodable> {
         match decode(kind, data)? {
             Some(request) => Ok((RequestId(request.id.into()), request)),
             None => Err(Undecodable("request contains no command".to_owned())),
@@ -37,7 +41,10 @@ impl Codec for EtcdCodec {
 
     fn decode(&self, entry: &Entry) -> Result<DecodedEntry<KeyspaceRequest>, Undecodable> {
         let request = decode(entry.kind, &entry.data)?;
-        Ok(DecodedEntry { id: request.as_ref().map(|request| RequestId(request.id.into())), command: request })
+        Ok(DecodedEntry {
+            id: request.as_ref().map(|request| RequestId(request.id.into())),
+            command: request,
+        })
     }
 }
 

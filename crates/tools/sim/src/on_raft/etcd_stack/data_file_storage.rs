@@ -1,18 +1,21 @@
 //! Stores the keyspace in a periodically flushed data file.
 
 use super::checked_keyspace::CheckedKeyspace;
-use crate::on_raft::machine_storage::{MachineStorage, OpenedDir, OutgoingSnapshot, SnapshotMeta, StorageFailure};
+use crate::on_raft::machine_storage::{
+    MachineStorage, OpenedDir, OutgoingSnapshot, SnapshotMeta, StorageFailure,
+};
 use crate::on_raft::store::CLUSTER_ID;
 use bytes::Bytes;
 use consensus::{HardState, NodeId, Position, Snapshot, StateMachine};
 use etcd_storage::{
-    AwaitedSnapshot, DataError, DataFile, DataFileCacheSizes, DataFileDir, OpenError, OpenOutcome, OpenedMemberDir, ReceiveError,
-    RepairContext, SealedData,
+    AwaitedSnapshot, DataError, DataFile, DataFileCacheSizes, DataFileDir, OpenError, OpenOutcome,
+    OpenedMemberDir, ReceiveError, RepairContext, SealedData,
 };
 use storage::{DiskError, DurablePosition, Identity, Log, LogOptions};
 
 /// Small caches, to force frequent file reads.
-const SMALL_CACHES: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 32 << 10, memory_bytes: 4 << 10 };
+const SMALL_CACHES: DataFileCacheSizes =
+    DataFileCacheSizes { cache_bytes: 32 << 10, memory_bytes: 4 << 10 };
 
 /// A data file and its durable position.
 pub(crate) struct DataFileStorage {
@@ -42,14 +45,26 @@ impl MachineStorage for DataFileStorage {
     ) -> Result<Option<OpenedDir<Self>>, OpenError> {
         let repair = RepairContext { now: std::time::Duration::ZERO, has_configured_peers: true };
         let open = |dirs| etcd_storage::open_and_repair(dirs, options, SMALL_CACHES, repair);
-        let store = match etcd_storage::with_wal_repair(&disk.into(), std::time::Duration::ZERO, open)? {
-            OpenOutcome::Member(store) => *store,
-            OpenOutcome::Blank(_) if !may_create => return Ok(None),
-            OpenOutcome::Blank(blank) => {
-                blank.create_keyspace(Identity::of(CLUSTER_ID, id), HardState::default(), Vec::new(), SMALL_CACHES)?
-            }
-        };
-        let OpenedMemberDir { recovered, log, machine, awaited_snapshot: awaited, data_file_dir: dir, lock, .. } = store;
+        let store =
+            match etcd_storage::with_wal_repair(&disk.into(), std::time::Duration::ZERO, open)? {
+                OpenOutcome::Member(store) => *store,
+                OpenOutcome::Blank(_) if !may_create => return Ok(None),
+                OpenOutcome::Blank(blank) => blank.create_keyspace(
+                    Identity::of(CLUSTER_ID, id),
+                    HardState::default(),
+                    Vec::new(),
+                    SMALL_CACHES,
+                )?,
+            };
+        let OpenedMemberDir {
+            recovered,
+            log,
+            machine,
+            awaited_snapshot: awaited,
+            data_file_dir: dir,
+            lock,
+            ..
+        } = store;
         let file = machine.values().file().clone();
         let applied_at_open = machine.applied();
         let machine_storage = DataFileStorage {
@@ -81,7 +96,12 @@ impl MachineStorage for DataFileStorage {
         Ok(Some(OutgoingSnapshot { meta: SnapshotMeta { position, configuration: None }, chunks }))
     }
 
-    fn receive(&mut self, from: NodeId, _: Snapshot, chunks: &[Bytes]) -> Result<Self::Writing, StorageFailure> {
+    fn receive(
+        &mut self,
+        from: NodeId,
+        _: Snapshot,
+        chunks: &[Bytes],
+    ) -> Result<Self::Writing, StorageFailure> {
         let received = self.dir.receive(&format!("from-{from}"), &mut chunks.iter().cloned());
         received.map_err(|error| match error {
             ReceiveError::Data(error) => failure(error),

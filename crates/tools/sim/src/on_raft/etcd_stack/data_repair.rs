@@ -34,20 +34,27 @@ pub(super) enum RepairStep {
     Receive(usize, OutgoingSnapshot),
 }
 
-/// Crashes a member, and corrupts or removes its data file. Unless `is_reported`, only a read can reveal the corruption.
+/// Crashes a member, and corrupts or removes its data file. Unless `is_reported`, only a read can
+/// reveal the corruption.
 pub(super) fn corrupt_data_file(world: &mut EtcdWorld, member: usize, is_reported: bool) {
     world.crash(member, true);
     world.members[member].disk.clear_faults();
     let disk = world.members[member].disk.disk();
     let _ = disk.remove(SET_ASIDE);
     let is_removed = world.rng.one_in(1, 5);
-    if !(if is_removed { disk.rename(FILE, SET_ASIDE).is_ok() } else { world.members[member].disk.corrupt_in(FILE) }) {
+    if !(if is_removed {
+        disk.rename(FILE, SET_ASIDE).is_ok()
+    } else {
+        world.members[member].disk.corrupt_in(FILE)
+    }) {
         return;
     }
     // Any finished repair in the history will be the one of this fault.
     let _ = disk.remove(repair::FILE);
     disk.sync_dir("").and_then(|()| disk.sync_dir("data")).expect("no disk fault is pending");
-    world.fault(Fault::CorruptDataFile, || format!("m{}{}", member + 1, if is_removed { ", removed" } else { "" }));
+    world.fault(Fault::CorruptDataFile, || {
+        format!("m{}{}", member + 1, if is_removed { ", removed" } else { "" })
+    });
     world.members[member].silently_corrupt = true;
     if is_reported {
         report_corruption(&world.members, member, "found by the scrub");
@@ -69,7 +76,8 @@ pub(super) fn on_data_file_opened(
 ) {
     // If the WAL has lost its first segments, the data file is outdated and is replaced too.
     let node = &mut members[member];
-    node.silently_corrupt |= node.corrupt && etcd_storage::ensure_no_data_repair(&node.disk.disk()).is_err();
+    node.silently_corrupt |=
+        node.corrupt && etcd_storage::ensure_no_data_repair(&node.disk.disk()).is_err();
     if !node.silently_corrupt {
         return;
     }
@@ -81,7 +89,9 @@ pub(super) fn on_data_file_opened(
         members[member].silently_corrupt = is_missing;
         return;
     }
-    let last = repair::history(&disk).into_iter().rfind(|record| record.damage.component == Component::DataFile);
+    let last = repair::history(&disk)
+        .into_iter()
+        .rfind(|record| record.damage.component == Component::DataFile);
     if last.is_some_and(|record| record.state == State::Repaired) && disk.open(SET_ASIDE).is_ok() {
         members[member].silently_corrupt = false;
         keyspace_checker.borrow_mut().count("data files repaired");
@@ -89,16 +99,27 @@ pub(super) fn on_data_file_opened(
 }
 
 pub(super) fn begin_snapshot_search(world: &mut EtcdWorld, member: usize) {
-    let step = if world.rng.one_in(1, 3) { RepairStep::Solicit(SnapshotSearch::default()) } else { RepairStep::Request };
+    let step = if world.rng.one_in(1, 3) {
+        RepairStep::Solicit(SnapshotSearch::default())
+    } else {
+        RepairStep::Request
+    };
     schedule_repair_step(world, member, step);
 }
 
 fn schedule_repair_step(world: &mut EtcdWorld, member: usize, step: RepairStep) {
-    let delay = world.rng.between(Duration::from_millis(1), SnapshotSearch::interval(world.plan.config.election_timeout) * 2);
+    let delay = world.rng.between(
+        Duration::from_millis(1),
+        SnapshotSearch::interval(world.plan.config.election_timeout) * 2,
+    );
     world.clients.schedule(
         &mut world.time,
         delay,
-        EtcdEvent::Repair { member, incarnation: world.members[member].incarnation, step: Box::new(step) },
+        EtcdEvent::Repair {
+            member,
+            incarnation: world.members[member].incarnation,
+            step: Box::new(step),
+        },
     );
 }
 
@@ -107,7 +128,8 @@ pub(super) fn on_repair_step(world: &mut EtcdWorld, member: usize, step: RepairS
         RepairStep::Request => request_snapshot(world, member),
         RepairStep::Solicit(search) => solicit_snapshot(world, member, search),
         RepairStep::Receive(from, OutgoingSnapshot { meta, chunks }) => {
-            let snapshot = Snapshot { position: meta.position, configuration: Configuration::default() };
+            let snapshot =
+                Snapshot { position: meta.position, configuration: Configuration::default() };
             match world.process(member).store.machine_storage.receive(id(from), snapshot, &chunks) {
                 Ok(sealed) => drop(repair_with(world, member, sealed)),
                 Err(failure) => store::storage_failed(world, member, &failure),
@@ -119,10 +141,20 @@ pub(super) fn on_repair_step(world: &mut EtcdWorld, member: usize, step: RepairS
 }
 
 /// The reachable peers that have a data file.
-fn snapshot_sources(members: &Members<Raft<EtcdStack>>, network: &Network, member: usize) -> Vec<NodeId> {
+fn snapshot_sources(
+    members: &Members<Raft<EtcdStack>>,
+    network: &Network,
+    member: usize,
+) -> Vec<NodeId> {
     let is_source = |&peer: &usize| {
-        let has_file = members[peer].process.as_ref().is_some_and(|process| process.store.machine_storage.awaited.is_none());
-        has_file && !members[peer].paused && network.can_send(member, peer) && network.can_send(peer, member)
+        let has_file = members[peer]
+            .process
+            .as_ref()
+            .is_some_and(|process| process.store.machine_storage.awaited.is_none());
+        has_file
+            && !members[peer].paused
+            && network.can_send(member, peer)
+            && network.can_send(peer, member)
     };
     (0..members.len()).filter(is_source).map(id).collect()
 }
@@ -132,12 +164,17 @@ fn request_snapshot(world: &mut EtcdWorld, member: usize) -> Option<RepairStep> 
     let sources = snapshot_sources(&world.members, &world.network, member);
     let source = member_index(*sources.get(world.rng.below(sources.len().max(1) as u64) as usize)?);
     let newest = world.process(source).store.machine_storage.newest();
-    let snapshot = newest.map_err(|failure| store::storage_failed(world, source, &failure)).ok()??;
+    let snapshot =
+        newest.map_err(|failure| store::storage_failed(world, source, &failure)).ok()??;
     Some(RepairStep::Receive(source, snapshot))
 }
 
 /// Returns `None` once an operator would have upgraded a peer.
-fn solicit_snapshot(world: &mut EtcdWorld, member: usize, mut search: SnapshotSearch) -> Option<RepairStep> {
+fn solicit_snapshot(
+    world: &mut EtcdWorld,
+    member: usize,
+    mut search: SnapshotSearch,
+) -> Option<RepairStep> {
     let leader = world.process(member).protocol.consensus().core().leader();
     let action = search.end_round(
         &world.checker.borrow().protocol.newest().voters,
@@ -145,7 +182,12 @@ fn solicit_snapshot(world: &mut EtcdWorld, member: usize, mut search: SnapshotSe
         leader,
     );
     let action = if world.faults.is_active() { action } else { SearchAction::GiveUp };
-    world.process(member).protocol.consensus_mut().core_mut().solicit_snapshot(matches!(action, SearchAction::Solicit { .. }));
+    world
+        .process(member)
+        .protocol
+        .consensus_mut()
+        .core_mut()
+        .solicit_snapshot(matches!(action, SearchAction::Solicit { .. }));
     if let SearchAction::Solicit { transfer_to: to @ Some(_) } = action {
         world.step(member, Input::TransferLeadership { to });
     }
@@ -153,8 +195,14 @@ fn solicit_snapshot(world: &mut EtcdWorld, member: usize, mut search: SnapshotSe
 }
 
 /// Restarts a witness on a snapshot. Returns the snapshot if the member is not a witness.
-pub(super) fn repair_with(world: &mut EtcdWorld, member: usize, sealed: SealedData) -> Option<SealedData> {
-    let Some(awaited) = world.process(member).store.machine_storage.awaited.clone() else { return Some(sealed) };
+pub(super) fn repair_with(
+    world: &mut EtcdWorld,
+    member: usize,
+    sealed: SealedData,
+) -> Option<SealedData> {
+    let Some(awaited) = world.process(member).store.machine_storage.awaited.clone() else {
+        return Some(sealed);
+    };
     let position = sealed.position();
     if world.faults.is_active() && world.rng.one_in(1, 4) {
         world.members[member].disk.crash_after(1 + world.rng.below(8));
@@ -174,12 +222,17 @@ pub(super) fn repair_with(world: &mut EtcdWorld, member: usize, sealed: SealedDa
     None
 }
 
-/// Corrupts all data files of the healed core but one, whose member has fallen behind and cannot be elected.
+/// Corrupts all data files of the healed core but one, whose member has fallen behind and cannot be
+/// elected.
 pub(super) fn check_repair_from_one_copy(world: &mut EtcdWorld) {
     let Phase::Calm { core } = world.faults.phase.clone() else { return };
     let Some(leader) = world.members.agreed_leader(&world.checker, &core) else { return };
     let voters = world.checker.borrow().protocol.newest().voters.clone();
-    let Some(&intact) = core.iter().find(|&&member| member != leader && voters.contains(&id(member))) else { return };
+    let Some(&intact) =
+        core.iter().find(|&&member| member != leader && voters.contains(&id(member)))
+    else {
+        return;
+    };
     let paths = topology::matching(world.members.len(), |from, to| from == leader && to == intact);
     chaos::block(world, &paths);
     let calls = world.workload.probe(world.time.now());
@@ -202,7 +255,8 @@ pub(super) fn check_repair_from_one_copy(world: &mut EtcdWorld) {
         if core.iter().all(|&member| world.members[member].is_healthy())
             && world.members.agreed_leader(&world.checker, &core).is_some()
         {
-            // A member may need the new leader's snapshot, and shows no progress while that is in transit.
+            // A member may need the new leader's snapshot, and shows no progress while that is in
+            // transit.
             if world.run_until(world.time.now() + Duration::from_millis(TRANSFER_MILLIS_MAX)) {
                 liveness::await_convergence(world, &core);
             }
@@ -210,5 +264,8 @@ pub(super) fn check_repair_from_one_copy(world: &mut EtcdWorld) {
         }
     }
     let roles: Vec<String> = core.iter().map(|&member| world.checker.describe(member)).collect();
-    world.violate(Invariant::Liveness, format!("m{} did not repair the other members: {}", intact + 1, roles.join("; ")));
+    world.violate(
+        Invariant::Liveness,
+        format!("m{} did not repair the other members: {}", intact + 1, roles.join("; ")),
+    );
 }

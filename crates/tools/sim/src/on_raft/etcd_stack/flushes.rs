@@ -14,7 +14,8 @@ use keyspace::FlushBatch;
 use replica::Event;
 use std::time::Duration;
 
-/// Maximum number of entries by which pacing lets the data file lag, so that the log is still compacted under load.
+/// Maximum number of entries by which pacing lets the data file lag, so that the log is still
+/// compacted under load.
 const PACED_ENTRIES_MAX: u64 = 50;
 
 pub(super) struct PendingFlush {
@@ -31,7 +32,8 @@ pub(super) fn begin_flush(world: &mut EtcdWorld, member: usize, pending: Pending
     resume_paced_flush(world, member);
 }
 
-/// Starts the waiting flush if [`crate::pacing`] allows it. A flush that a disk fault can hit never waits.
+/// Starts the waiting flush if [`crate::pacing`] allows it. A flush that a disk fault can hit never
+/// waits.
 pub(super) fn resume_paced_flush(world: &mut EtcdWorld, member: usize) {
     let applied = world.process(member).replica.machine().applied();
     let server = &mut world.clients.servers[member];
@@ -54,10 +56,14 @@ fn schedule_flush(world: &mut EtcdWorld, member: usize, pending: PendingFlush) {
     );
 }
 
-/// Extra latency of a flush over a log sync, since a flush writes scattered pages. Sometimes zero, to expose flushes that do
-/// not wait for the log.
+/// Extra latency of a flush over a log sync, since a flush writes scattered pages. Sometimes zero,
+/// to expose flushes that do not wait for the log.
 fn flush_latency(rng: &mut Rng) -> Duration {
-    if rng.one_in(1, 4) { Duration::ZERO } else { rng.between(Duration::from_millis(1), Duration::from_millis(20)) }
+    if rng.one_in(1, 4) {
+        Duration::ZERO
+    } else {
+        rng.between(Duration::from_millis(1), Duration::from_millis(20))
+    }
 }
 
 /// Completes a flush whose latency has elapsed, or makes it hang if the member is lagging.
@@ -73,12 +79,15 @@ pub(super) fn on_flush(world: &mut EtcdWorld, member: usize, pending: PendingFlu
     finish_flush(world, member, pending.file, &pending.data, *pending.flush);
 }
 
-/// Resumes a hung flush once the member makes progress. If a snapshot has replaced the file, the flush completes at the worst
-/// time: just after the first flush of the new file starts (`next_flush_started`).
+/// Resumes a hung flush once the member makes progress. If a snapshot has replaced the file, the
+/// flush completes at the worst time: just after the first flush of the new file starts
+/// (`next_flush_started`).
 pub(super) fn resume_hung_flush(world: &mut EtcdWorld, member: usize, next_flush_started: bool) {
     let Some(pending) = world.clients.servers[member].hung_flush.take() else { return };
     let replaced = pending.file.0 != world.clients.servers[member].file_number;
-    if (replaced && !next_flush_started) || is_stuck_at(&world.clients, &mut world.members, member, &pending) {
+    if (replaced && !next_flush_started)
+        || is_stuck_at(&world.clients, &mut world.members, member, &pending)
+    {
         world.clients.servers[member].hung_flush = Some(pending);
         return;
     }
@@ -96,7 +105,8 @@ fn is_stuck_at(
     member: usize,
     pending: &PendingFlush,
 ) -> bool {
-    clients.core.is_none() && members.process(member).replica.machine().applied() == pending.flush.applied
+    clients.core.is_none()
+        && members.process(member).replica.machine().applied() == pending.flush.applied
 }
 
 /// Whether another member has applied more.
@@ -106,20 +116,31 @@ fn lags(members: &mut Members<Raft<EtcdStack>>, member: usize) -> bool {
     processes.any(|other| other.replica.machine().applied().index > applied.index)
 }
 
-fn finish_flush(world: &mut EtcdWorld, member: usize, file: DataFileId, data: &DataFile, flush: FlushBatch) {
+fn finish_flush(
+    world: &mut EtcdWorld,
+    member: usize,
+    file: DataFileId,
+    data: &DataFile,
+    flush: FlushBatch,
+) {
     let position = flush.applied;
     let current = file.0 == world.clients.servers[member].file_number;
     let synced = {
         let checker = world.checker.borrow();
         // An installed snapshot is durable before the protocol learns of it.
         let record = &checker.members[member];
-        checker.histories.ordinal(position).is_some_and(|ordinal| ordinal <= record.synced.max(record.restored))
+        checker
+            .histories
+            .ordinal(position)
+            .is_some_and(|ordinal| ordinal <= record.synced.max(record.restored))
     };
     if current && !synced {
-        let detail = format!("member {} flushed data up to {position} before syncing its log", member + 1);
+        let detail =
+            format!("member {} flushed data up to {position} before syncing its log", member + 1);
         return world.violate(Invariant::SyncBeforeAck, detail);
     }
-    // After large removals, the server scans for free space between two flushes, and punches holes between later ones.
+    // After large removals, the server scans for free space between two flushes, and punches holes
+    // between later ones.
     let should_scan = !flush.removed.is_empty() && world.clients.rng.one_in(1, 4);
     let scanned = if should_scan { data.find_free_space(&mut || false) } else { Ok(()) };
     if scanned.is_ok() && matches!(data.punch_hole(64 << 10), Ok(1..)) {
@@ -132,23 +153,28 @@ fn finish_flush(world: &mut EtcdWorld, member: usize, file: DataFileId, data: &D
     let housekeeping = &mut world.clients.servers[member].housekeeping;
     let Some(Process { replica, store, .. }) = &mut world.members[member].process else { return };
     let previous_proof = housekeeping.latest_proof();
-    let snapshot = housekeeping.on_flushed(file, position, durable, &mut replica.machine_mut().inner);
+    let snapshot =
+        housekeeping.on_flushed(file, position, durable, &mut replica.machine_mut().inner);
     store.machine_storage.durable = housekeeping.latest_proof();
     if !current && housekeeping.latest_proof() != previous_proof {
-        let detail = format!("member {} counts a flush of a replaced data file as durable", member + 1);
+        let detail =
+            format!("member {} counts a flush of a replaced data file as durable", member + 1);
         return world.violate(Invariant::SyncBeforeAck, detail);
     }
     if let Some(Snapshot { position: compact_to, .. }) = &snapshot
         && *compact_to > position
     {
-        let detail =
-            format!("member {} allows log compaction up to {compact_to}, but its data file ends at {position}", member + 1);
+        let detail = format!(
+            "member {} allows log compaction up to {compact_to}, but its data file ends at \
+             {position}",
+            member + 1
+        );
         return world.violate(Invariant::SyncBeforeAck, detail);
     }
     if current {
-        world
-            .trace
-            .record(world.time.now(), (member as u64) << 8 | 22, || format!("m{} flushed its data up to {position}", member + 1));
+        world.trace.record(world.time.now(), (member as u64) << 8 | 22, || {
+            format!("m{} flushed its data up to {position}", member + 1)
+        });
         world.checker.borrow_mut().snapshot_saved(member, position);
         world.clients.keyspace_checker.borrow_mut().count("flushes");
     }

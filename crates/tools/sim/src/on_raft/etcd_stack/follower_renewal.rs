@@ -33,11 +33,20 @@ impl FollowerRenewal {
     }
 
     /// Records the response to either half. Returns the TTL for the client once both have arrived.
-    pub(super) fn on_response(&mut self, world: &mut EtcdWorld, position: Position, response: KeyspaceResult) -> Option<i64> {
+    pub(super) fn on_response(
+        &mut self,
+        world: &mut EtcdWorld,
+        position: Position,
+        response: KeyspaceResult,
+    ) -> Option<i64> {
         match response {
             Ok(KeyspaceResponse::LeaseTtls(ttls)) => self.read = Some((position, ttls)),
-            Ok(KeyspaceResponse::LeaseRenewal(renewal)) => self.renewed = Some(RenewedBatch::new(position, [Some(renewal)])),
-            Err(KeyspaceError::LeaseNotFound) => self.renewed = Some(RenewedBatch::new(position, [None])),
+            Ok(KeyspaceResponse::LeaseRenewal(renewal)) => {
+                self.renewed = Some(RenewedBatch::new(position, [Some(renewal)]))
+            }
+            Err(KeyspaceError::LeaseNotFound) => {
+                self.renewed = Some(RenewedBatch::new(position, [None]))
+            }
             _ => {}
         }
 
@@ -51,19 +60,27 @@ impl FollowerRenewal {
     fn check(&self, world: &mut EtcdWorld, term: u64, ttl: i64) {
         let FollowerRenewal { lease, timers_term, .. } = *self;
         if ttl == 0 && world.clients.keyspace_checker.borrow().model.leases.contains_key(&lease) {
-            world.violate(Invariant::ResponsesAreDurable, format!("lease {lease:x} exists, but was reported as not found"));
+            world.violate(
+                Invariant::ResponsesAreDurable,
+                format!("lease {lease:x} exists, but was reported as not found"),
+            );
         }
         if ttl <= 0 {
             return;
         }
 
         if term < timers_term {
-            let detail =
-                format!("lease {lease:x} was renewed in term {term}, after the timers of term {timers_term} had started");
+            let detail = format!(
+                "lease {lease:x} was renewed in term {term}, after the timers of term \
+                 {timers_term} had started"
+            );
             world.violate(Invariant::ReadsAreFresh, detail);
         }
         if self.was_revoked {
-            world.violate(Invariant::ReadsAreFresh, format!("lease {lease:x} was renewed after its revocation"));
+            world.violate(
+                Invariant::ReadsAreFresh,
+                format!("lease {lease:x} was renewed after its revocation"),
+            );
         }
 
         let mut keyspace_checker = world.clients.keyspace_checker.borrow_mut();

@@ -20,7 +20,8 @@ pub(super) fn serve(
     iteration::serve(&mut SimReplicaIo { world, member, event: Some(event), effects }, now)
 }
 
-/// Runs the housekeeping. More events may have been handled since the last call, like the inputs of one batch.
+/// Runs the housekeeping. More events may have been handled since the last call, like the inputs of
+/// one batch.
 pub(super) fn finish(world: &mut EtcdWorld, member: usize) -> Result<(), Exited> {
     iteration::finish(&mut SimReplicaIo { world, member, event: None, effects: &mut Vec::new() })
 }
@@ -71,14 +72,19 @@ impl ReplicaIo for SimReplicaIo<'_> {
         let EtcdWorld { clients, members, checker, .. } = &mut *self.world;
         match state {
             SharedState::View => views::publish_view(&mut clients.servers, members, self.member),
-            SharedState::Readiness => startup::advance_startup(&mut clients.servers, members, checker, self.member),
+            SharedState::Readiness => {
+                startup::advance_startup(&mut clients.servers, members, checker, self.member)
+            }
             // The simulated clients read these from the replica.
             SharedState::Authentication | SharedState::Status => {}
         }
     }
 
     fn execute_effects(&mut self) -> Result<(), Exited> {
-        self.world.execute_effects(self.member, self.effects.extract_if(.., |effect| !matches!(effect, Effect::Respond { .. })))
+        self.world.execute_effects(
+            self.member,
+            self.effects.extract_if(.., |effect| !matches!(effect, Effect::Respond { .. })),
+        )
     }
 
     fn respond(&mut self) {

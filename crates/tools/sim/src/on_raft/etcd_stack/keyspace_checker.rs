@@ -1,7 +1,7 @@
 //! Checks keyspaces against a reference model that applies every committed command once, in order.
 //!
-//! For each entry, every member must produce the same result as the model. Client responses and watch events are compared with
-//! the model as well.
+//! For each entry, every member must produce the same result as the model. Client responses and
+//! watch events are compared with the model as well.
 
 use super::alarms::AlarmModel;
 use super::auth_model::AuthModel;
@@ -9,7 +9,9 @@ use super::checked_keyspace::op_of;
 use super::model::{Model, ReadableRevisions};
 use checker::Invariant;
 use consensus::{Instant, Position, SmallMap};
-use keyspace::{Caller, Command, KeyChange, KeyspaceError, KeyspaceResponse, KeyspaceResult, Query, Revision};
+use keyspace::{
+    Caller, Command, KeyChange, KeyspaceError, KeyspaceResponse, KeyspaceResult, Query, Revision,
+};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -85,7 +87,8 @@ impl KeyspaceChecker {
         self.count("terms with lease timers");
     }
 
-    /// Checks an entry that a member has applied. The first member to apply it also advances the model.
+    /// Checks an entry that a member has applied. The first member to apply it also advances the
+    /// model.
     #[allow(clippy::too_many_arguments, reason = "all arguments describe the applied entry")]
     pub(super) fn applied(
         &mut self,
@@ -101,17 +104,26 @@ impl KeyspaceChecker {
             self.apply_to_model(position, id, command, time);
         }
         let Some(entry) = self.entry(position) else { return };
-        let matches_model = entry.response.as_ref().is_none_or(|expected| expected == response) && entry.changes == changes;
+        let matches_model = entry.response.as_ref().is_none_or(|expected| expected == response)
+            && entry.changes == changes;
         if !matches_model {
             let detail = format!(
-                "member {} applied {command:?} at {position}: got {response:?} and {changes:?}, expected {:?} and {:?}",
+                "member {} applied {command:?} at {position}: got {response:?} and {changes:?}, \
+                 expected {:?} and {:?}",
                 member + 1,
                 entry.response,
                 entry.changes
             );
             let is_revoke = matches!(command.inner(), Command::LeaseRevoke { .. });
-            let invariant = if is_revoke { Invariant::AtomicLeaseRevocation } else { Invariant::StateMachineSafety };
-            self.violate(rejection_invariant(entry.response.as_ref(), response).unwrap_or(invariant), detail);
+            let invariant = if is_revoke {
+                Invariant::AtomicLeaseRevocation
+            } else {
+                Invariant::StateMachineSafety
+            };
+            self.violate(
+                rejection_invariant(entry.response.as_ref(), response).unwrap_or(invariant),
+                detail,
+            );
         }
     }
 
@@ -120,17 +132,27 @@ impl KeyspaceChecker {
         let before = self.model.revisions.revision;
         let response = self.execute(position.index, id, command).transpose();
         let revisions = self.model.revisions;
-        let changes =
-            if revisions.revision > before { self.model.events[revisions.revision as usize].clone() } else { Vec::new() };
+        let changes = if revisions.revision > before {
+            self.model.events[revisions.revision as usize].clone()
+        } else {
+            Vec::new()
+        };
         if id != 0 && self.by_id.insert(id, position.index).is_some() {
-            self.violate(Invariant::AppliedOnce, format!("request {id:x} was applied a second time at {position}"));
+            self.violate(
+                Invariant::AppliedOnce,
+                format!("request {id:x} was applied a second time at {position}"),
+            );
         }
         match (command.inner(), &response) {
             (Command::LeaseGrant(grant), Some(Ok(KeyspaceResponse::LeaseGrant { ttl, .. }))) => {
                 self.guarantee_ttl(grant.id, time, *ttl)
             }
             (Command::LeaseRevoke { id: lease }, Some(Ok(_))) => {
-                self.count(if self.issued.contains_key(&id) { "leases expired" } else { "leases revoked" });
+                self.count(if self.issued.contains_key(&id) {
+                    "leases expired"
+                } else {
+                    "leases revoked"
+                });
                 self.check_expiry(id, *lease);
             }
             (Command::LeaseCheckpoint(_), _) => self.count("lease checkpoints"),
@@ -141,21 +163,41 @@ impl KeyspaceChecker {
         if let Some(&(term, _)) = self.issued.get(&id)
             && term != position.epoch
         {
-            let detail = format!("{command:?} was issued in term {term} but logged in term {}", position.epoch);
+            let detail = format!(
+                "{command:?} was issued in term {term} but logged in term {}",
+                position.epoch
+            );
             self.violate(Invariant::LeasesExpireInLeaderTerm, detail);
         }
-        self.entries.push(AppliedEntry { position, revisions, auth: self.auth.clone(), response, changes });
+        self.entries.push(AppliedEntry {
+            position,
+            revisions,
+            auth: self.auth.clone(),
+            response,
+            changes,
+        });
     }
 
     /// Applies a command to the models. Returns `Ok(None)` if its response is not modeled.
-    fn execute(&mut self, index: u64, id: u64, command: &Command) -> Result<Option<KeyspaceResponse>, KeyspaceError> {
-        let caller = if let Command::AsUser(caller, _) = command { caller.clone() } else { Caller::default() };
+    fn execute(
+        &mut self,
+        index: u64,
+        id: u64,
+        command: &Command,
+    ) -> Result<Option<KeyspaceResponse>, KeyspaceError> {
+        let caller = if let Command::AsUser(caller, _) = command {
+            caller.clone()
+        } else {
+            Caller::default()
+        };
         let command = command.inner();
         self.alarms.admit(command).inspect_err(|_| {
             self.count("commands rejected by alarms");
             self.rejected_operations.extend(Some(op_of(id)).filter(|&op| op != 0));
         })?;
-        self.auth.authorize(&caller, command, &self.model).inspect_err(|_| self.count("commands denied"))?;
+        self.auth
+            .authorize(&caller, command, &self.model)
+            .inspect_err(|_| self.count("commands denied"))?;
         if self.auth.is_enabled && caller.user != keyspace::ROOT {
             self.count("commands permitted");
         }
@@ -193,7 +235,8 @@ impl KeyspaceChecker {
 
     /// The revisions that are readable after an entry.
     pub(super) fn revisions(&self, position: Position) -> ReadableRevisions {
-        self.entry(position).map_or(ReadableRevisions { revision: 1, compacted: -1 }, |entry| entry.revisions)
+        self.entry(position)
+            .map_or(ReadableRevisions { revision: 1, compacted: -1 }, |entry| entry.revisions)
     }
 
     /// The index at which a request was applied, if any.
@@ -202,14 +245,21 @@ impl KeyspaceChecker {
     }
 
     /// Checks the response to a write.
-    pub(super) fn check_response(&mut self, id: u64, position: Position, response: &KeyspaceResult) {
+    pub(super) fn check_response(
+        &mut self,
+        id: u64,
+        position: Position,
+        response: &KeyspaceResult,
+    ) {
         self.count("responses");
         let entry = self.entry(position);
-        let same = entry.is_some_and(|entry| entry.response.as_ref().is_none_or(|expected| expected == response));
+        let same = entry.is_some_and(|entry| {
+            entry.response.as_ref().is_none_or(|expected| expected == response)
+        });
         if !same || self.committed_at(id) != Some(position.index) {
             let detail = format!(
-                "request {id:x} was acknowledged at {position} with {response:?}, but the model has {:?} there and the \
-                 request at {:?}",
+                "request {id:x} was acknowledged at {position} with {response:?}, but the model \
+                 has {:?} there and the request at {:?}",
                 entry.map(|entry| &entry.response),
                 self.committed_at(id)
             );
@@ -218,7 +268,12 @@ impl KeyspaceChecker {
     }
 
     /// Checks the response to a read of the state at `position`.
-    pub(super) fn check_read(&mut self, query: &Query, position: Position, response: &KeyspaceResult) {
+    pub(super) fn check_read(
+        &mut self,
+        query: &Query,
+        position: Position,
+        response: &KeyspaceResult,
+    ) {
         self.count("reads");
         let mut expected = self.model.read(query.inner(), self.revisions(position));
         if let (Query::AsUser { user, revision, .. }, Query::Range(range), Some(entry)) =
@@ -229,34 +284,46 @@ impl KeyspaceChecker {
             expected = Some(Err(error.into()));
         }
         if expected.as_ref().is_some_and(|expected| expected != response) {
-            let detail = format!("{query:?} at {position} returned {response:?}, expected {expected:?}");
-            self.violate(rejection_invariant(expected.as_ref(), response).unwrap_or(Invariant::Linearizability), detail);
+            let detail =
+                format!("{query:?} at {position} returned {response:?}, expected {expected:?}");
+            self.violate(
+                rejection_invariant(expected.as_ref(), response)
+                    .unwrap_or(Invariant::Linearizability),
+                detail,
+            );
         }
     }
 
     // ---- leases ----
 
-    /// Records a timer-driven command issued by a leader at simulated `time`. A deposed leader may issue one too, but it has no
-    /// effect.
+    /// Records a timer-driven command issued by a leader at simulated `time`. A deposed leader may
+    /// issue one too, but it has no effect.
     pub(super) fn issued(&mut self, id: u64, term: u64, time: Instant) {
         self.issued.insert(id, (term, time));
     }
 
     /// Checks that a lease revoked on expiry lasted its guaranteed TTL.
     fn check_expiry(&mut self, id: u64, lease: i64) {
-        let (Some(until), Some(&(_, time))) = (self.earliest_expiry.remove(&lease), self.issued.get(&id)) else { return };
+        let (Some(until), Some(&(_, time))) =
+            (self.earliest_expiry.remove(&lease), self.issued.get(&id))
+        else {
+            return;
+        };
         if self.clocks_are_faulty {
             return;
         }
         self.count("lease TTL guarantees");
         if time < until {
             let early = until.since(time);
-            let detail = format!("lease {lease:x} expired {early:?} too early for its last acknowledged keep-alive");
+            let detail = format!(
+                "lease {lease:x} expired {early:?} too early for its last acknowledged keep-alive"
+            );
             self.violate(Invariant::NoEarlyLeaseExpiry, detail);
         }
     }
 
-    /// Records an acknowledged grant or keep-alive that reached the leader at `time`. The lease must last its full TTL from then.
+    /// Records an acknowledged grant or keep-alive that reached the leader at `time`. The lease
+    /// must last its full TTL from then.
     pub(super) fn guarantee_ttl(&mut self, lease: i64, time: Instant, ttl: i64) {
         let ttl = Duration::from_secs(ttl.unsigned_abs());
         let until = time + ttl - ttl * self.drift / 1_000;
@@ -265,8 +332,12 @@ impl KeyspaceChecker {
     }
 }
 
-/// The violated invariant, if two results differ in a rejection by an alarm or by a permission check.
-fn rejection_invariant(expected: Option<&KeyspaceResult>, actual: &KeyspaceResult) -> Option<Invariant> {
+/// The violated invariant, if two results differ in a rejection by an alarm or by a permission
+/// check.
+fn rejection_invariant(
+    expected: Option<&KeyspaceResult>,
+    actual: &KeyspaceResult,
+) -> Option<Invariant> {
     expected.into_iter().chain([actual]).find_map(|result| match result {
         Err(KeyspaceError::NoSpace | KeyspaceError::Corrupt) => Some(Invariant::AlarmsAreEnforced),
         Err(KeyspaceError::Auth(_)) => Some(Invariant::PermissionsAreEnforced),

@@ -1,4 +1,5 @@
-//! Clients that send transactions, puts, deletes and compactions, and read current and historical revisions.
+//! Clients that send transactions, puts, deletes and compactions, and read current and historical
+//! revisions.
 
 use super::model::ReadableRevisions;
 use super::server::EtcdEvent;
@@ -6,8 +7,8 @@ use super::{EtcdClientsAndServers, EtcdWorld, Requester, send_command, send_quer
 use bytes::{BufMut, Bytes, BytesMut};
 use consensus::{Instant, Rng};
 use keyspace::{
-    Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, KeyspaceResponse,
-    KeyspaceResult, Op, PutRequest, RangeRequest, TxnRequest,
+    Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest,
+    KeyspaceResponse, KeyspaceResult, Op, PutRequest, RangeRequest, TxnRequest,
 };
 use std::time::Duration;
 
@@ -22,8 +23,8 @@ pub(super) struct KvClient {
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Number of distinct keys.
 const KEY_COUNT: u64 = 8;
-/// Number of uncompacted revisions above which clients compact, as etcd users do. Each member's digest scans the whole history,
-/// so an unbounded history would dominate the run time.
+/// Number of uncompacted revisions above which clients compact, as etcd users do. Each member's
+/// digest scans the whole history, so an unbounded history would dominate the run time.
 const HISTORY_MAX: i64 = 1_000;
 /// Number of revisions that such a compaction retains, for historical reads and lagging watches.
 const HISTORY_KEPT: i64 = 500;
@@ -45,8 +46,9 @@ enum NextKvRequest {
 
 pub(super) fn on_kv_client(world: &mut EtcdWorld, client: usize) {
     world.clients.schedule_soon(&mut world.time, EtcdEvent::KvClientActs(client));
-    let is_pending =
-        world.clients.kv_clients[client].pending.is_some_and(|(_, since)| world.time.now().since(since) < REQUEST_TIMEOUT);
+    let is_pending = world.clients.kv_clients[client]
+        .pending
+        .is_some_and(|(_, since)| world.time.now().since(since) < REQUEST_TIMEOUT);
     if world.workload.is_stopped || is_pending {
         return;
     }
@@ -55,13 +57,19 @@ pub(super) fn on_kv_client(world: &mut EtcdWorld, client: usize) {
         let model = &world.clients.keyspace_checker.borrow().model;
         let leases = model.leases.keys().copied().collect();
         let ReadableRevisions { revision: head, compacted } = model.revisions;
-        KnownRevisionsAndLeases { seen: world.clients.kv_clients[client].seen, head, compacted, leases }
+        KnownRevisionsAndLeases {
+            seen: world.clients.kv_clients[client].seen,
+            head,
+            compacted,
+            leases,
+        }
     };
     let mut operation = operation(&mut world.clients.rng, &known);
     if let NextKvRequest::Write(Command::Compact(compaction)) = &mut operation
         && world.clients.rng.one_in(1, 3)
     {
-        // Pipeline writes and their compaction, so that one iteration applies them before any watcher is notified.
+        // Pipeline writes and their compaction, so that one iteration applies them before any
+        // watcher is notified.
         for _ in 0..3 {
             let key = key(&mut world.clients.rng);
             let command = Command::Put(put(&mut world.clients.rng, key, &[]));
@@ -105,7 +113,10 @@ fn revision(response: &KeyspaceResponse) -> i64 {
 fn operation(rng: &mut Rng, known: &KnownRevisionsAndLeases) -> NextKvRequest {
     let KnownRevisionsAndLeases { seen, head, compacted, ref leases } = *known;
     if head - compacted > HISTORY_MAX {
-        return NextKvRequest::Write(Command::Compact(CompactRequest { revision: head - HISTORY_KEPT, physical: false }));
+        return NextKvRequest::Write(Command::Compact(CompactRequest {
+            revision: head - HISTORY_KEPT,
+            physical: false,
+        }));
     }
     match rng.below(100) {
         0..35 => NextKvRequest::Write(Command::Txn(txn(rng, known))),
@@ -115,18 +126,25 @@ fn operation(rng: &mut Rng, known: &KnownRevisionsAndLeases) -> NextKvRequest {
         }
         55..63 => {
             let (key, range_end) = key_range(rng);
-            NextKvRequest::Write(Command::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: rng.one_in(1, 2) }))
+            NextKvRequest::Write(Command::DeleteRange(DeleteRangeRequest {
+                key,
+                range_end,
+                prev_kv: rng.one_in(1, 2),
+            }))
         }
         63..70 if seen > 1 => {
             let back = [0, 3, 20, 100][rng.below(4) as usize];
-            // Other clients may have written since. Compacting near the latest revision can remove events that watchers have not
-            // received yet.
+            // Other clients may have written since. Compacting near the latest revision can remove
+            // events that watchers have not received yet.
             let ahead = [0, 1, 3, 10][rng.below(4) as usize];
             let base = if rng.one_in(1, 2) { seen } else { head };
             let revision = (base + rng.below(ahead + 1) as i64 - rng.below(back + 1) as i64).max(1);
             NextKvRequest::Write(Command::Compact(CompactRequest { revision, physical: false }))
         }
-        _ => NextKvRequest::Read(RangeRequest { serializable: rng.one_in(1, 2), ..range(rng, known) }),
+        _ => NextKvRequest::Read(RangeRequest {
+            serializable: rng.one_in(1, 2),
+            ..range(rng, known)
+        }),
     }
 }
 
@@ -154,10 +172,19 @@ fn put(rng: &mut Rng, key: Bytes, leases: &[i64]) -> PutRequest {
         1 => 7,
         _ => 0,
     };
-    PutRequest { key, value: value.freeze(), lease, prev_kv: rng.one_in(1, 2), ..PutRequest::default() }
+    PutRequest {
+        key,
+        value: value.freeze(),
+        lease,
+        prev_kv: rng.one_in(1, 2),
+        ..PutRequest::default()
+    }
 }
 
-fn range(rng: &mut Rng, &KnownRevisionsAndLeases { seen, compacted, .. }: &KnownRevisionsAndLeases) -> RangeRequest {
+fn range(
+    rng: &mut Rng,
+    &KnownRevisionsAndLeases { seen, compacted, .. }: &KnownRevisionsAndLeases,
+) -> RangeRequest {
     let (key, range_end) = if rng.one_in(1, 4) {
         // All registers and their padding keys.
         (Bytes::from_static(b"r"), Bytes::from_static(b"t"))
@@ -187,7 +214,10 @@ fn txn(rng: &mut Rng, known: &KnownRevisionsAndLeases) -> TxnRequest {
     TxnRequest { compare, success: txn_ops(rng, known), failure: txn_ops(rng, known) }
 }
 
-fn compare(rng: &mut Rng, &KnownRevisionsAndLeases { seen, ref leases, .. }: &KnownRevisionsAndLeases) -> Compare {
+fn compare(
+    rng: &mut Rng,
+    &KnownRevisionsAndLeases { seen, ref leases, .. }: &KnownRevisionsAndLeases,
+) -> Compare {
     let operand = match rng.below(5) {
         0 => CompareFieldAndValue::Version(rng.below(4) as i64),
         1 => CompareFieldAndValue::Create((seen - rng.below(20) as i64).max(0)),
@@ -195,12 +225,17 @@ fn compare(rng: &mut Rng, &KnownRevisionsAndLeases { seen, ref leases, .. }: &Kn
         3 => CompareFieldAndValue::Lease(leases.first().copied().unwrap_or(0)),
         _ => CompareFieldAndValue::Value(Bytes::from_static(b"m")),
     };
-    let relation = [CompareOperator::Equal, CompareOperator::NotEqual, CompareOperator::Less, CompareOperator::Greater]
-        [rng.below(4) as usize];
+    let relation = [
+        CompareOperator::Equal,
+        CompareOperator::NotEqual,
+        CompareOperator::Less,
+        CompareOperator::Greater,
+    ][rng.below(4) as usize];
     Compare { key: key(rng), range_end: Bytes::new(), operator: relation, operand }
 }
 
-/// Operations of a transaction. No two write the same key: etcd rejects such transactions before they reach the log.
+/// Operations of a transaction. No two write the same key: etcd rejects such transactions before
+/// they reach the log.
 fn txn_ops(rng: &mut Rng, known: &KnownRevisionsAndLeases) -> Vec<Op> {
     let first = rng.below(KEY_COUNT);
     (0..rng.below(4))
@@ -208,7 +243,11 @@ fn txn_ops(rng: &mut Rng, known: &KnownRevisionsAndLeases) -> Vec<Op> {
             let key: Bytes = format!("t/{}", (first + offset) % KEY_COUNT).into();
             match rng.below(4) {
                 0 => Op::Range(range(rng, known)),
-                1 => Op::DeleteRange(DeleteRangeRequest { key, range_end: Bytes::new(), prev_kv: rng.one_in(1, 2) }),
+                1 => Op::DeleteRange(DeleteRangeRequest {
+                    key,
+                    range_end: Bytes::new(),
+                    prev_kv: rng.one_in(1, 2),
+                }),
                 _ => Op::Put(put(rng, key, &known.leases)),
             }
         })
@@ -216,12 +255,19 @@ fn txn_ops(rng: &mut Rng, known: &KnownRevisionsAndLeases) -> Vec<Op> {
 }
 
 impl EtcdClientsAndServers {
-    pub(super) fn on_kv_response(&mut self, client: usize, token: u64, response: &replica::RequestResult<KeyspaceResult>) {
+    pub(super) fn on_kv_response(
+        &mut self,
+        client: usize,
+        token: u64,
+        response: &replica::RequestResult<KeyspaceResult>,
+    ) {
         let kv_client = &mut self.kv_clients[client];
         if kv_client.pending.is_some_and(|(pending_token, _)| pending_token == token) {
             kv_client.pending = None;
         }
-        if let replica::RequestResult::Applied(_, Ok(response)) | replica::RequestResult::Read(_, Ok(response)) = response {
+        if let replica::RequestResult::Applied(_, Ok(response))
+        | replica::RequestResult::Read(_, Ok(response)) = response
+        {
             kv_client.seen = kv_client.seen.max(revision(response));
         }
     }

@@ -1,10 +1,13 @@
 //! Computes when leases should expire, independently of the leader's own code.
 
 use consensus::{Instant, SmallMap, SmallSet, StateMachine};
-use keyspace::{Command, Keyspace, KeyspaceResponse, KeyspaceResult, LeaseFailoverSettings, Query, ValueStore};
+use keyspace::{
+    Command, Keyspace, KeyspaceResponse, KeyspaceResult, LeaseFailoverSettings, Query, ValueStore,
+};
 use std::time::Duration;
 
-/// Maximum delay before the leader revokes an expired lease. The leader backs off between revocations and after a rejected one.
+/// Maximum delay before the leader revokes an expired lease. The leader backs off between
+/// revocations and after a rejected one.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Expected lease expiry times on the leader.
@@ -28,22 +31,34 @@ impl LeaseAudit {
         *self = LeaseAudit::default();
     }
 
-    /// Checks that a new leader restarts each lease with the remaining TTL from the log, plus at most the allowed extension.
-    pub(super) fn on_elected<V: ValueStore>(&mut self, now: Instant, machine: &Keyspace<V>) -> Option<String> {
+    /// Checks that a new leader restarts each lease with the remaining TTL from the log, plus at
+    /// most the allowed extension.
+    pub(super) fn on_elected<V: ValueStore>(
+        &mut self,
+        now: Instant,
+        machine: &Keyspace<V>,
+    ) -> Option<String> {
         let extension = LeaseFailoverSettings::default().extension;
         *self = LeaseAudit { is_leader: true, ..LeaseAudit::default() };
-        let Ok(KeyspaceResponse::Leases { ids, .. }) = machine.read(Query::Leases) else { return None };
+        let Ok(KeyspaceResponse::Leases { ids, .. }) = machine.read(Query::Leases) else {
+            return None;
+        };
         let mut violation = None;
         for id in ids {
-            let Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) = machine.read(Query::Lease { id, keys: false }) else {
+            let Ok(KeyspaceResponse::Lease { lease: Some(lease), .. }) =
+                machine.read(Query::Lease { id, keys: false })
+            else {
                 continue;
             };
-            let logged_ttl = if lease.remaining_ttl > 0 { lease.remaining_ttl } else { lease.granted_ttl };
-            self.expiries.insert(id, (now + seconds(logged_ttl), now + seconds(logged_ttl) + extension));
+            let logged_ttl =
+                if lease.remaining_ttl > 0 { lease.remaining_ttl } else { lease.granted_ttl };
+            self.expiries
+                .insert(id, (now + seconds(logged_ttl), now + seconds(logged_ttl) + extension));
             let initial_ttl = lease.expires_in.unwrap_or(i64::MIN);
             if initial_ttl < logged_ttl || initial_ttl > logged_ttl + extension.as_secs() as i64 {
                 violation = Some(format!(
-                    "lease {id:x} with TTL {} s starts the term with {initial_ttl} s remaining, but the log has {logged_ttl} s",
+                    "lease {id:x} with TTL {} s starts the term with {initial_ttl} s remaining, \
+                     but the log has {logged_ttl} s",
                     lease.granted_ttl
                 ));
             }
@@ -53,7 +68,9 @@ impl LeaseAudit {
 
     pub(super) fn applied(&mut self, now: Instant, command: &Command, response: &KeyspaceResult) {
         match (command.inner(), response) {
-            (Command::LeaseGrant(_), Ok(KeyspaceResponse::LeaseGrant { id, ttl, .. })) if self.is_leader => {
+            (Command::LeaseGrant(_), Ok(KeyspaceResponse::LeaseGrant { id, ttl, .. }))
+                if self.is_leader =>
+            {
                 self.expiries.insert(*id, (now + seconds(*ttl), now + seconds(*ttl)));
             }
             (Command::LeaseRevoke { id }, Ok(_)) => {
@@ -85,7 +102,8 @@ impl LeaseAudit {
         let Command::LeaseRevoke { id } = command.inner() else { return None };
         self.revoking.insert(*id);
         let (earliest, _) = self.expiries.get(id)?;
-        (now < *earliest).then(|| format!("lease {id:x} expired {:?} too early", earliest.since(now)))
+        (now < *earliest)
+            .then(|| format!("lease {id:x} expired {:?} too early", earliest.since(now)))
     }
 
     /// Detects a pause from two consecutive clock readings.
@@ -100,8 +118,13 @@ impl LeaseAudit {
         if now <= self.resumed_at + GRACE_PERIOD {
             return None;
         }
-        let late = |(id, (_, latest)): (&i64, &(Instant, Instant))| now > *latest + GRACE_PERIOD && !self.revoking.contains(id);
+        let late = |(id, (_, latest)): (&i64, &(Instant, Instant))| {
+            now > *latest + GRACE_PERIOD && !self.revoking.contains(id)
+        };
         let (id, (_, latest)) = self.expiries.iter().find(|&(id, expiry)| late((id, expiry)))?;
-        Some(format!("lease {id:x} expired {:?} ago, but the leader has not revoked it", now.since(*latest)))
+        Some(format!(
+            "lease {id:x} expired {:?} ago, but the leader has not revoked it",
+            now.since(*latest)
+        ))
     }
 }

@@ -1,9 +1,11 @@
-//! Tests etcd's keyspace on top of Raft, including its data file, leases, watches and entry encoding.
+//! Tests etcd's keyspace on top of Raft, including its data file, leases, watches and entry
+//! encoding.
 //!
-//! Registers are stored as keys. There are three additional kinds of clients: [`kv_clients`] send transactions and reads,
-//! [`lease_clients`] hold leases, and [`watch_clients`] watch keys. [`server`] runs each member's housekeeping like the real
-//! server, [`views`] serves key reads, and [`keyspace_checker`] checks all results and responses.
-//! Some seeds add [`auth_clients`], [`alarms`], limited disk [`space`] and the server's [`membership`] decisions.
+//! Registers are stored as keys. There are three additional kinds of clients: [`kv_clients`] send
+//! transactions and reads, [`lease_clients`] hold leases, and [`watch_clients`] watch keys.
+//! [`server`] runs each member's housekeeping like the real server, [`views`] serves key reads, and
+//! [`keyspace_checker`] checks all results and responses. Some seeds add [`auth_clients`],
+//! [`alarms`], limited disk [`space`] and the server's [`membership`] decisions.
 
 mod alarms;
 mod auth_clients;
@@ -156,7 +158,11 @@ impl Stack for EtcdStack {
 
     fn prepare_machine(world: &EtcdWorld, member: usize, machine: &mut CheckedKeyspace) {
         let is_install = world.members[member].process.is_some();
-        world.clients.keyspace_checker.borrow_mut().count(if is_install { "snapshots installed" } else { "data files opened" });
+        world.clients.keyspace_checker.borrow_mut().count(if is_install {
+            "snapshots installed"
+        } else {
+            "data files opened"
+        });
         machine.set_checker(world.clients.keyspace_checker.clone());
         machine.set_initial_members(world.plan.configuration());
     }
@@ -167,7 +173,12 @@ impl Stack for EtcdStack {
         options.snapshot_bytes = u64::MAX;
     }
 
-    fn admit_change(world: &mut EtcdWorld, member: usize, change: MemberChange, request: &mut KeyspaceRequest) -> bool {
+    fn admit_change(
+        world: &mut EtcdWorld,
+        member: usize,
+        change: MemberChange,
+        request: &mut KeyspaceRequest,
+    ) -> bool {
         membership::admit_change(world, member, change, request)
     }
 
@@ -175,7 +186,12 @@ impl Stack for EtcdStack {
         start_etcd_clients(world);
     }
 
-    fn respond_to_client(world: &mut EtcdWorld, member: usize, token: u64, outcome: RequestResult<ResponseOf<Raft<EtcdStack>>>) {
+    fn respond_to_client(
+        world: &mut EtcdWorld,
+        member: usize,
+        token: u64,
+        outcome: RequestResult<ResponseOf<Raft<EtcdStack>>>,
+    ) {
         read_index::on_client_response(world, member, token, outcome);
     }
 
@@ -214,10 +230,19 @@ impl Stack for EtcdStack {
     }
 
     fn on_opened(world: &mut EtcdWorld, member: usize) {
-        data_repair::on_data_file_opened(&world.clients.keyspace_checker, &mut world.members, &world.checker, member);
+        data_repair::on_data_file_opened(
+            &world.clients.keyspace_checker,
+            &mut world.members,
+            &world.checker,
+            member,
+        );
     }
 
-    fn repair_with(world: &mut EtcdWorld, member: usize, snapshot: SealedData) -> Option<SealedData> {
+    fn repair_with(
+        world: &mut EtcdWorld,
+        member: usize,
+        snapshot: SealedData,
+    ) -> Option<SealedData> {
         data_repair::repair_with(world, member, snapshot)
     }
 
@@ -245,11 +270,20 @@ fn start_etcd_clients(world: &mut EtcdWorld) {
     let clients = &mut world.clients;
     {
         let mut keyspace_checker = clients.keyspace_checker.borrow_mut();
-        keyspace_checker.clocks_are_faulty = CLOCK_FAULTS.iter().any(|fault| world.plan.enabled.contains(fault));
+        keyspace_checker.clocks_are_faulty =
+            CLOCK_FAULTS.iter().any(|fault| world.plan.enabled.contains(fault));
         keyspace_checker.drift = 2 * world.plan.drift as u32 + 10;
     }
     clients.servers = (0..world.plan.members_max())
-        .map(|_| SimEtcdServer::new(rng.next_u64(), 0, 1, Position::ZERO, etcd_member::Options::default()))
+        .map(|_| {
+            SimEtcdServer::new(
+                rng.next_u64(),
+                0,
+                1,
+                Position::ZERO,
+                etcd_member::Options::default(),
+            )
+        })
         .collect();
     clients.kv_clients = (0..1 + rng.below(4)).map(|_| KvClient::default()).collect();
     clients.lease_clients = (0..1 + rng.below(4)).map(|_| LeaseClient::default()).collect();
@@ -258,9 +292,15 @@ fn start_etcd_clients(world: &mut EtcdWorld) {
     let kv_clients = clients.kv_clients.len();
     let lease_clients = clients.lease_clients.len();
     let watch_clients = clients.watch_clients.len();
-    (0..kv_clients).for_each(|client| world.clients.schedule_soon(&mut world.time, EtcdEvent::KvClientActs(client)));
-    (0..lease_clients).for_each(|client| world.clients.schedule_soon(&mut world.time, EtcdEvent::LeaseClientActs(client)));
-    (0..watch_clients).for_each(|client| world.clients.schedule_soon(&mut world.time, EtcdEvent::WatchClientActs(client)));
+    (0..kv_clients).for_each(|client| {
+        world.clients.schedule_soon(&mut world.time, EtcdEvent::KvClientActs(client))
+    });
+    (0..lease_clients).for_each(|client| {
+        world.clients.schedule_soon(&mut world.time, EtcdEvent::LeaseClientActs(client))
+    });
+    (0..watch_clients).for_each(|client| {
+        world.clients.schedule_soon(&mut world.time, EtcdEvent::WatchClientActs(client))
+    });
     if world.plan.uses(Feature::Auth) {
         world.clients.schedule_soon(&mut world.time, EtcdEvent::AuthClientActs);
     }
@@ -271,31 +311,56 @@ fn start_etcd_clients(world: &mut EtcdWorld) {
 
 /// Sends a command. Returns its token.
 fn send_command(world: &mut EtcdWorld, member: usize, client: Requester, command: Command) -> u64 {
-    let command = if world.plan.uses(Feature::Auth) { auth_clients::as_root(command) } else { command };
+    let command =
+        if world.plan.uses(Feature::Auth) { auth_clients::as_root(command) } else { command };
     let number = world.clients.next_id();
     let token = FIRST_CLIENT_TOKEN + number;
-    world
-        .trace
-        .record(world.time.now(), number << 8 | 17, || format!("m{} receives request from {client}: {command:?}", member + 1));
+    world.trace.record(world.time.now(), number << 8 | 17, || {
+        format!("m{} receives request from {client}: {command:?}", member + 1)
+    });
     world.clients.pending.insert(
         token,
-        PendingRequest { client, invoked_at: world.time.now(), committed_before: 0, serializable: false, query: None },
+        PendingRequest {
+            client,
+            invoked_at: world.time.now(),
+            committed_before: 0,
+            serializable: false,
+            query: None,
+        },
     );
-    world.feed(member, Event::Requests(vec![(RequestToken(token), KeyspaceRequest { id: EXTRA_REQUEST | number, command })]));
+    world.feed(
+        member,
+        Event::Requests(vec![(
+            RequestToken(token),
+            KeyspaceRequest { id: EXTRA_REQUEST | number, command },
+        )]),
+    );
     token
 }
 
 /// Sends a query. Returns its token.
-fn send_query(world: &mut EtcdWorld, member: usize, client: Requester, query: Query, serializable: bool) -> u64 {
+fn send_query(
+    world: &mut EtcdWorld,
+    member: usize,
+    client: Requester,
+    query: Query,
+    serializable: bool,
+) -> u64 {
     let number = world.clients.next_id();
     let token = FIRST_CLIENT_TOKEN + number;
-    world
-        .trace
-        .record(world.time.now(), number << 8 | 18, || format!("m{} receives request from {client}: {query:?}", member + 1));
+    world.trace.record(world.time.now(), number << 8 | 18, || {
+        format!("m{} receives request from {client}: {query:?}", member + 1)
+    });
     let committed_before = world.checker.borrow().committed.len() as u64;
     world.clients.pending.insert(
         token,
-        PendingRequest { client, invoked_at: world.time.now(), committed_before, serializable, query: Some(query.clone()) },
+        PendingRequest {
+            client,
+            invoked_at: world.time.now(),
+            committed_before,
+            serializable,
+            query: Some(query.clone()),
+        },
     );
     if views::is_read_from_view(token, &query) {
         // The replica provides only the read index.
@@ -312,7 +377,12 @@ fn send_query(world: &mut EtcdWorld, member: usize, client: Requester, query: Qu
     token
 }
 
-fn deliver_response(world: &mut EtcdWorld, member: usize, token: u64, outcome: RequestResult<KeyspaceResult>) {
+fn deliver_response(
+    world: &mut EtcdWorld,
+    member: usize,
+    token: u64,
+    outcome: RequestResult<KeyspaceResult>,
+) {
     let Some(request) = world.clients.pending.remove(&token) else { return };
     let completed = |ordinal, write: bool| ClientOperationRecord {
         op: token,
@@ -346,15 +416,20 @@ fn deliver_response(world: &mut EtcdWorld, member: usize, token: u64, outcome: R
     }
     match request.client {
         Requester::KvClient(client) => world.clients.on_kv_response(client, token, &outcome),
-        Requester::LeaseClient(client) => lease_clients::on_lease_response(world, client, member, token, outcome),
+        Requester::LeaseClient(client) => {
+            lease_clients::on_lease_response(world, client, member, token, outcome)
+        }
         Requester::Stateless => {}
-        Requester::Availability => world.clients.servers[member].space.has_read |= matches!(outcome, RequestResult::Read(..)),
+        Requester::Availability => {
+            world.clients.servers[member].space.has_read |=
+                matches!(outcome, RequestResult::Read(..))
+        }
         Requester::Startup => startup::on_announce_response(world, member, &outcome),
     }
 }
 
-/// Waits until all abandoned leases have expired and all watch clients have caught up. The wait is extended as long as the
-/// watches make progress.
+/// Waits until all abandoned leases have expired and all watch clients have caught up. The wait is
+/// extended as long as the watches make progress.
 fn await_clients_served(world: &mut EtcdWorld, core: &[usize]) {
     world.clients.core = Some(core.to_vec());
     let started = world.time.now();
@@ -365,21 +440,36 @@ fn await_clients_served(world: &mut EtcdWorld, core: &[usize]) {
         if !world.run_until(world.time.now() + Duration::from_secs(2)) {
             return;
         }
-        let missing: Vec<Option<String>> = (0..watch_clients).map(|client| world.clients.missing_events(client)).collect();
-        let leases: Vec<i64> = world.clients.keyspace_checker.borrow().model.leases.keys().copied().collect();
+        let missing: Vec<Option<String>> =
+            (0..watch_clients).map(|client| world.clients.missing_events(client)).collect();
+        let leases: Vec<i64> =
+            world.clients.keyspace_checker.borrow().model.leases.keys().copied().collect();
         let has_alarms = !world.clients.keyspace_checker.borrow().alarms.active.is_empty();
         if has_alarms && world.time.now().since(started) > LEASE_EXPIRY_TIMEOUT {
-            return world.violate(Invariant::Liveness, "the healed core does not disarm its alarms");
+            return world
+                .violate(Invariant::Liveness, "the healed core does not disarm its alarms");
         }
-        let withdrawn = core.iter().find(|&&member| space::has_yet_to_return(&world.clients.servers[member]));
-        if let Some(member) = withdrawn.filter(|_| world.time.now().since(started) > LEASE_EXPIRY_TIMEOUT) {
-            return world.violate(Invariant::Liveness, format!("m{} has room, but stays withdrawn", member + 1));
+        let withdrawn =
+            core.iter().find(|&&member| space::has_yet_to_return(&world.clients.servers[member]));
+        if let Some(member) =
+            withdrawn.filter(|_| world.time.now().since(started) > LEASE_EXPIRY_TIMEOUT)
+        {
+            return world.violate(
+                Invariant::Liveness,
+                format!("m{} has room, but stays withdrawn", member + 1),
+            );
         }
-        if !has_alarms && withdrawn.is_none() && leases.is_empty() && missing.iter().all(Option::is_none) {
+        if !has_alarms
+            && withdrawn.is_none()
+            && leases.is_empty()
+            && missing.iter().all(Option::is_none)
+        {
             return;
         }
         if !leases.is_empty() && world.time.now().since(started) > LEASE_EXPIRY_TIMEOUT {
-            let detail = format!("abandoned leases {leases:x?} did not expire within {LEASE_EXPIRY_TIMEOUT:?}");
+            let detail = format!(
+                "abandoned leases {leases:x?} did not expire within {LEASE_EXPIRY_TIMEOUT:?}"
+            );
             return world.violate(Invariant::LeaseTtlPreserved, detail);
         }
         for (client, missing) in missing.into_iter().enumerate() {
@@ -402,11 +492,19 @@ impl EtcdClientsAndServers {
         self.schedule(time, delay, event);
     }
 
-    fn schedule(&mut self, time: &mut Timeline<Raft<EtcdStack>>, delay: Duration, event: EtcdEvent) {
+    fn schedule(
+        &mut self,
+        time: &mut Timeline<Raft<EtcdStack>>,
+        delay: Duration,
+        event: EtcdEvent,
+    ) {
         let number = self.next_id();
         let at = event.process();
         self.scheduled_events.insert(number, event);
-        time.schedule_after(delay, SimEvent::Link(super::RaftWorldEvent::StackEvent { event: number, member: at }));
+        time.schedule_after(
+            delay,
+            SimEvent::Link(super::RaftWorldEvent::StackEvent { event: number, member: at }),
+        );
     }
 
     fn next_id(&mut self) -> u64 {
@@ -420,6 +518,7 @@ impl EtcdClientsAndServers {
             Some(core) => core[self.rng.below(core.len() as u64) as usize],
             None => self.rng.below(members.len() as u64) as usize,
         };
-        (startup::serves_clients(&self.servers, members, member) && !members[member].paused).then_some(member)
+        (startup::serves_clients(&self.servers, members, member) && !members[member].paused)
+            .then_some(member)
     }
 }

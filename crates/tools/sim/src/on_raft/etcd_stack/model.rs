@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use consensus::{SmallMap, SmallSet};
 use keyspace::{
-    Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, DeleteRangeResult, KeyChange, KeyValue,
-    KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint, Op, OpResult, PutRequest, PutResult, Query, RangeRequest,
-    RangeResult, Revision, TxnRequest, TxnResult,
+    Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest, DeleteRangeResult,
+    KeyChange, KeyValue, KeyspaceError, KeyspaceResponse, KeyspaceResult, LeaseCheckpoint, Op,
+    OpResult, PutRequest, PutResult, Query, RangeRequest, RangeResult, Revision, TxnRequest,
+    TxnResult,
 };
 
 /// Minimum lease TTL in seconds.
@@ -63,20 +64,34 @@ impl Model {
 
     fn execute(&mut self, command: &Command) -> Option<KeyspaceResult> {
         Some(match command {
-            Command::Put(put) => self.check_lease_exists(put).map(|()| KeyspaceResponse::Put(self.put(put))),
-            Command::DeleteRange(delete) => Ok(KeyspaceResponse::DeleteRange(self.delete_range(delete))),
+            Command::Put(put) => {
+                self.check_lease_exists(put).map(|()| KeyspaceResponse::Put(self.put(put)))
+            }
+            Command::DeleteRange(delete) => {
+                Ok(KeyspaceResponse::DeleteRange(self.delete_range(delete)))
+            }
             Command::Txn(txn) => self.txn(txn).map(KeyspaceResponse::Txn),
-            Command::Compact(compact) if compact.revision <= self.revisions.compacted => Err(KeyspaceError::Compacted),
-            Command::Compact(compact) if compact.revision > self.revisions.revision => Err(KeyspaceError::FutureRevision),
+            Command::Compact(compact) if compact.revision <= self.revisions.compacted => {
+                Err(KeyspaceError::Compacted)
+            }
+            Command::Compact(compact) if compact.revision > self.revisions.revision => {
+                Err(KeyspaceError::FutureRevision)
+            }
             Command::Compact(compact) => {
                 self.revisions.compacted = compact.revision;
                 Ok(KeyspaceResponse::Compact { revision: self.revisions.revision })
             }
-            Command::LeaseGrant(grant) if self.leases.contains_key(&grant.id) => Err(KeyspaceError::LeaseExists),
+            Command::LeaseGrant(grant) if self.leases.contains_key(&grant.id) => {
+                Err(KeyspaceError::LeaseExists)
+            }
             Command::LeaseGrant(grant) => {
                 let ttl = grant.ttl.max(TTL_MIN);
                 self.leases.insert(grant.id, Lease { ttl, ..Lease::default() });
-                Ok(KeyspaceResponse::LeaseGrant { revision: self.revisions.revision, id: grant.id, ttl })
+                Ok(KeyspaceResponse::LeaseGrant {
+                    revision: self.revisions.revision,
+                    id: grant.id,
+                    ttl,
+                })
             }
             Command::LeaseRevoke { id } => match self.leases.remove(id) {
                 None => Err(KeyspaceError::LeaseNotFound),
@@ -134,7 +149,8 @@ impl Model {
                 lease.keys.insert(key.clone());
             }
         }
-        let change = kv.clone().map_or_else(|| KeyChange::Delete { key: key.clone() }, KeyChange::Put);
+        let change =
+            kv.clone().map_or_else(|| KeyChange::Delete { key: key.clone() }, KeyChange::Put);
         self.keys.get_or_default(key.clone()).push((self.at, kv));
         if self.at.sub == 0 {
             self.events.push(Vec::new());
@@ -146,7 +162,8 @@ impl Model {
     fn put(&mut self, put: &PutRequest) -> PutResult {
         let before = self.get(&put.key, i64::MAX).cloned();
         let main = self.at.main;
-        let (created, version) = before.as_ref().map_or((main, 1), |kv| (kv.create_revision, kv.version + 1));
+        let (created, version) =
+            before.as_ref().map_or((main, 1), |kv| (kv.create_revision, kv.version + 1));
         let kv = KeyValue {
             key: put.key.clone(),
             create_revision: created,
@@ -167,7 +184,8 @@ impl Model {
 
     fn delete_range(&mut self, delete: &DeleteRangeRequest) -> DeleteRangeResult {
         let keys = self.keys_in(&delete.key, &delete.range_end);
-        let before: Vec<KeyValue> = keys.iter().filter_map(|key| self.get(key, i64::MAX)).cloned().collect();
+        let before: Vec<KeyValue> =
+            keys.iter().filter_map(|key| self.get(key, i64::MAX)).cloned().collect();
         keys.iter().for_each(|key| self.delete(key));
         let deleted = before.len() as i64;
         DeleteRangeResult {
@@ -185,7 +203,8 @@ impl Model {
         for op in ops {
             responses.push(match op {
                 Op::Range(range) => {
-                    let revisions = ReadableRevisions { revision: self.visible_revision(), ..self.revisions };
+                    let revisions =
+                        ReadableRevisions { revision: self.visible_revision(), ..self.revisions };
                     OpResult::Range(self.range(range, revisions).expect("range was validated"))
                 }
                 Op::Put(put) => OpResult::Put(self.put(put)),
@@ -204,8 +223,12 @@ impl Model {
         }
         for op in ops {
             match op {
-                Op::Range(range) if range.revision > self.revisions.revision => return Err(KeyspaceError::FutureRevision),
-                Op::Range(range) if range.revision > 0 && range.revision < self.revisions.compacted => {
+                Op::Range(range) if range.revision > self.revisions.revision => {
+                    return Err(KeyspaceError::FutureRevision);
+                }
+                Op::Range(range)
+                    if range.revision > 0 && range.revision < self.revisions.compacted =>
+                {
                     return Err(KeyspaceError::Compacted);
                 }
                 _ => {}
@@ -217,28 +240,43 @@ impl Model {
     fn evaluate_compares(&self, compares: &[Compare]) -> bool {
         compares.iter().all(|compare| {
             let kv = self.get(&compare.key, i64::MAX);
-            let compare_field =
-                |field: fn(&KeyValue) -> i64, operand: i64| satisfies(kv.map_or(0, field).cmp(&operand), compare.operator);
+            let compare_field = |field: fn(&KeyValue) -> i64, operand: i64| {
+                satisfies(kv.map_or(0, field).cmp(&operand), compare.operator)
+            };
             match &compare.operand {
                 CompareFieldAndValue::Version(operand) => compare_field(|kv| kv.version, *operand),
-                CompareFieldAndValue::Create(operand) => compare_field(|kv| kv.create_revision, *operand),
+                CompareFieldAndValue::Create(operand) => {
+                    compare_field(|kv| kv.create_revision, *operand)
+                }
                 CompareFieldAndValue::Mod(operand) => compare_field(|kv| kv.mod_revision, *operand),
                 CompareFieldAndValue::Lease(operand) => compare_field(|kv| kv.lease, *operand),
-                CompareFieldAndValue::Value(operand) => kv.is_some_and(|kv| satisfies(kv.value.cmp(operand), compare.operator)),
-                CompareFieldAndValue::Undefined(_) => unreachable!("clients never generate this operand"),
+                CompareFieldAndValue::Value(operand) => {
+                    kv.is_some_and(|kv| satisfies(kv.value.cmp(operand), compare.operator))
+                }
+                CompareFieldAndValue::Undefined(_) => {
+                    unreachable!("clients never generate this operand")
+                }
             }
         })
     }
 
     /// Evaluates a query at `revisions`. Returns `None` if its response is not modeled.
-    pub(super) fn read(&self, query: &Query, revisions: ReadableRevisions) -> Option<KeyspaceResult> {
+    pub(super) fn read(
+        &self,
+        query: &Query,
+        revisions: ReadableRevisions,
+    ) -> Option<KeyspaceResult> {
         match query {
             Query::Range(range) => Some(self.range(range, revisions).map(KeyspaceResponse::Range)),
             _ => None,
         }
     }
 
-    fn range(&self, range: &RangeRequest, revisions: ReadableRevisions) -> Result<RangeResult, KeyspaceError> {
+    fn range(
+        &self,
+        range: &RangeRequest,
+        revisions: ReadableRevisions,
+    ) -> Result<RangeResult, KeyspaceError> {
         if range.revision > revisions.revision {
             return Err(KeyspaceError::FutureRevision);
         }
@@ -247,7 +285,8 @@ impl Model {
             return Err(KeyspaceError::Compacted);
         }
         let keys = self.keys_in(&range.key, &range.range_end);
-        let mut kvs: Vec<KeyValue> = keys.iter().filter_map(|key| self.get(key, at)).cloned().collect();
+        let mut kvs: Vec<KeyValue> =
+            keys.iter().filter_map(|key| self.get(key, at)).cloned().collect();
         let count = kvs.len() as i64;
         let limit = if range.limit > 0 { range.limit as usize } else { usize::MAX };
         let more = kvs.len() > limit && !range.count_only;

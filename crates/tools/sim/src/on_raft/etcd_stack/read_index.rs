@@ -1,4 +1,5 @@
-//! Linearizable reads from views, which share read index requests as on the etcd server's client threads.
+//! Linearizable reads from views, which share read index requests as on the etcd server's client
+//! threads.
 
 use super::server::EtcdEvent;
 use super::{EtcdWorld, Requester, deliver_response, send_query, startup, views};
@@ -41,31 +42,51 @@ pub(super) fn await_read_index(world: &mut EtcdWorld, member: usize, token: u64,
     if let Some(request) = enqueued {
         world.clients.servers[member].read_indexes.pending.insert(token, round.clone());
         let delay = queue_delay(&mut world.clients.rng);
-        world.clients.schedule(&mut world.time, delay, EtcdEvent::StartReadIndex { member, incarnation, token, request });
+        world.clients.schedule(
+            &mut world.time,
+            delay,
+            EtcdEvent::StartReadIndex { member, incarnation, token, request },
+        );
     } else {
         world.clients.keyspace_checker.borrow_mut().count("shared read indexes");
     }
     // Another read arrives just before or after the replica dequeues the request.
     if world.clients.rng.one_in(2, 3) {
         let delay = queue_delay(&mut world.clients.rng);
-        world.clients.schedule(&mut world.time, delay, EtcdEvent::RepeatRead { member, query: Box::new(query.clone()) });
+        world.clients.schedule(
+            &mut world.time,
+            delay,
+            EtcdEvent::RepeatRead { member, query: Box::new(query.clone()) },
+        );
     }
     round.borrow_mut().reads.push((token, query));
     resume_reads(world, member, &round);
 }
 
 pub(super) fn repeat_read(world: &mut EtcdWorld, member: usize, query: Query) {
-    if !world.workload.is_stopped && startup::serves_clients(&world.clients.servers, &world.members, member) {
+    if !world.workload.is_stopped
+        && startup::serves_clients(&world.clients.servers, &world.members, member)
+    {
         send_query(world, member, Requester::Stateless, query, false);
     }
 }
 
-pub(super) fn start_read_index(world: &mut EtcdWorld, member: usize, token: u64, request: ReadIndexRequest) {
+pub(super) fn start_read_index(
+    world: &mut EtcdWorld,
+    member: usize,
+    token: u64,
+    request: ReadIndexRequest,
+) {
     world.feed(member, Event::Queries(vec![(RequestToken(token), request.start())]));
 }
 
 /// Handles a response from the replica, to a read index request or to a client.
-pub(super) fn on_client_response(world: &mut EtcdWorld, member: usize, token: u64, outcome: RequestResult<KeyspaceResult>) {
+pub(super) fn on_client_response(
+    world: &mut EtcdWorld,
+    member: usize,
+    token: u64,
+    outcome: RequestResult<KeyspaceResult>,
+) {
     views::check_published(&world.clients.servers, &world.members, &world.checker, member);
     let Some(round) = world.clients.servers[member].read_indexes.pending.remove(&token) else {
         return deliver_response(world, member, token, outcome);

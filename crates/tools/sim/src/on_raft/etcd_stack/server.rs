@@ -9,8 +9,8 @@ use super::space::{self, SimSpace};
 use super::startup::SimStartup;
 use super::views::{View, ViewRead};
 use super::{
-    EtcdStack, EtcdWorld, alarms, auth_clients, data_repair, flushes, iteration, kv_clients, lease_clients, membership,
-    read_index, startup, views, watch_clients,
+    EtcdStack, EtcdWorld, alarms, auth_clients, data_repair, flushes, iteration, kv_clients,
+    lease_clients, membership, read_index, startup, views, watch_clients,
 };
 use crate::aimed_faults;
 use crate::member::{LogJob, Process};
@@ -21,11 +21,13 @@ use crate::system_under_test::SystemUnderTest;
 use checker::Invariant;
 use consensus::{Instant, Position, SmallMap};
 use etcd_member::{
-    DataFileId, HashJob, Housekeeping, HousekeepingEffect, HousekeepingExecutor, Options, Publisher, ReadIndexRequest,
+    DataFileId, HashJob, Housekeeping, HousekeepingEffect, HousekeepingExecutor, Options,
+    Publisher, ReadIndexRequest,
 };
 use etcd_storage::DataFile;
 use keyspace::{
-    Keyspace, Page, PageRequest, Query, StreamId, ValueStore, WatchDispatcher, WatchPayload, WatchResponse, WatchServerSettings,
+    Keyspace, Page, PageRequest, Query, StreamId, ValueStore, WatchDispatcher, WatchPayload,
+    WatchResponse, WatchServerSettings,
 };
 use replica::RequestToken;
 use std::time::Duration;
@@ -173,7 +175,8 @@ pub(super) struct SimEtcdServer {
     pub(super) file_number: u64,
     /// For each stream: its client, and when its last response arrives.
     pub(super) streams: SmallMap<StreamId, (usize, Instant)>,
-    /// For each stream: the bytes of responses whose consumption housekeeping has not processed yet.
+    /// For each stream: the bytes of responses whose consumption housekeeping has not processed
+    /// yet.
     buffered_bytes: SmallMap<StreamId, usize>,
     /// The bytes that clients have consumed since the last housekeeping run.
     pub(super) consumed: Vec<(StreamId, usize)>,
@@ -203,7 +206,13 @@ fn watch_options() -> WatchServerSettings {
 
 impl SimEtcdServer {
     /// Creates the state for a process whose data file is at `applied` and `revision`.
-    pub(super) fn new(seed: u64, incarnation: u64, revision: i64, applied: Position, options: Options) -> SimEtcdServer {
+    pub(super) fn new(
+        seed: u64,
+        incarnation: u64,
+        revision: i64,
+        applied: Position,
+        options: Options,
+    ) -> SimEtcdServer {
         let watches = WatchDispatcher::new(revision, watch_options(), seed);
         SimEtcdServer {
             seed,
@@ -268,7 +277,11 @@ impl EtcdWorld {
         if self.clients.rng.one_in(2, 3) {
             self.clients.servers[member].housekeeping_scheduled = true;
             let delay = self.clients.rng.between(Duration::ZERO, Duration::from_millis(3));
-            self.clients.schedule(&mut self.time, delay, EtcdEvent::Housekeeping { member, incarnation });
+            self.clients.schedule(
+                &mut self.time,
+                delay,
+                EtcdEvent::Housekeeping { member, incarnation },
+            );
         } else {
             self.run_housekeeping(member);
         }
@@ -295,14 +308,25 @@ impl EtcdWorld {
         let process = self.process(member);
         let (revision, number, applied_at_open) = {
             let machine_storage = &process.store.machine_storage;
-            (process.replica.machine().inner.revision(), machine_storage.file_number, machine_storage.applied_at_open)
+            (
+                process.replica.machine().inner.revision(),
+                machine_storage.file_number,
+                machine_storage.applied_at_open,
+            )
         };
-        let replica_notified =
-            || !process.queues.reports.iter().any(|report| matches!(report, replica::ProtocolReport::Installing));
-        let installing = process.log_jobs.iter().any(|job| matches!(job, LogJob::Install(..))) && replica_notified();
+        let replica_notified = || {
+            !process
+                .queues
+                .reports
+                .iter()
+                .any(|report| matches!(report, replica::ProtocolReport::Installing))
+        };
+        let installing = process.log_jobs.iter().any(|job| matches!(job, LogJob::Install(..)))
+            && replica_notified();
         if restarted {
             let seed = self.clients.servers[member].seed.wrapping_add(1);
-            self.clients.servers[member] = SimEtcdServer::new(seed, incarnation, revision, applied_at_open, options);
+            self.clients.servers[member] =
+                SimEtcdServer::new(seed, incarnation, revision, applied_at_open, options);
             startup::begin_startup(self, member);
             membership::schedule_membership_sample(self, member);
             space::schedule_space_sample(self, member);
@@ -370,29 +394,52 @@ impl EtcdWorld {
         Ok(())
     }
 
-    fn execute_task(&mut self, member: usize, task: HousekeepingEffect, data: &DataFile, were_synced: bool) {
+    fn execute_task(
+        &mut self,
+        member: usize,
+        task: HousekeepingEffect,
+        data: &DataFile,
+        were_synced: bool,
+    ) {
         let incarnation = self.members[member].incarnation;
         match task {
             HousekeepingEffect::Reply(_, None) => {}
-            HousekeepingEffect::Reply(stream, Some(response)) | HousekeepingEffect::Notify(stream, response) => {
+            HousekeepingEffect::Reply(stream, Some(response))
+            | HousekeepingEffect::Notify(stream, response) => {
                 // A full stream makes its watchers fall behind, even within one run.
                 let buffered = self.clients.servers[member].buffered_bytes.get_or_default(stream);
                 let has_capacity = *buffered < watch_options().buffer_bytes_min;
                 *buffered += response.weight();
-                if were_synced && has_capacity && matches!(response.payload, WatchPayload::Compacted { .. }) {
-                    let detail = format!("member {} canceled a synced watcher as compacted: {response:?}", member + 1);
+                if were_synced
+                    && has_capacity
+                    && matches!(response.payload, WatchPayload::Compacted { .. })
+                {
+                    let detail = format!(
+                        "member {} canceled a synced watcher as compacted: {response:?}",
+                        member + 1
+                    );
                     self.violate(Invariant::WatchesReportCompaction, detail);
                 }
                 self.send_response(member, stream, response);
             }
             HousekeepingEffect::Read(file, request) => {
                 let delay = self.read_latency(5);
-                self.clients.schedule(&mut self.time, delay, EtcdEvent::ReadPage { member, incarnation, file, request });
+                self.clients.schedule(
+                    &mut self.time,
+                    delay,
+                    EtcdEvent::ReadPage { member, incarnation, file, request },
+                );
             }
-            HousekeepingEffect::AwaitSync(position) => self.send_command(member, replica::ProtocolCommand::AwaitSync(position)),
+            HousekeepingEffect::AwaitSync(position) => {
+                self.send_command(member, replica::ProtocolCommand::AwaitSync(position))
+            }
             HousekeepingEffect::Flush(file, flush) => {
                 self.checker.borrow_mut().check_stored_state(member, flush.applied);
-                flushes::begin_flush(self, member, PendingFlush { file, data: data.clone(), flush: Box::new(flush) })
+                flushes::begin_flush(
+                    self,
+                    member,
+                    PendingFlush { file, data: data.clone(), flush: Box::new(flush) },
+                )
             }
             HousekeepingEffect::Hash(file, job) => {
                 let delay = self.read_latency(50);
@@ -403,7 +450,9 @@ impl EtcdWorld {
                     EtcdEvent::Hash { member, incarnation, file, job: Box::new(job), view },
                 );
             }
-            HousekeepingEffect::Respond(..) => unreachable!("the simulator sends no housekeeping requests"),
+            HousekeepingEffect::Respond(..) => {
+                unreachable!("the simulator sends no housekeeping requests")
+            }
         }
     }
 
@@ -411,18 +460,25 @@ impl EtcdWorld {
     fn close_leaderless_streams(&mut self, member: usize, now: Instant) {
         let has_leader = self.process(member).replica.status().leader.is_some();
         let server = &mut self.clients.servers[member];
-        server.leaderless_since = if has_leader { None } else { server.leaderless_since.or(Some(now)) };
+        server.leaderless_since =
+            if has_leader { None } else { server.leaderless_since.or(Some(now)) };
         if !self.leader_wait_expired(member) {
             return;
         }
         let server = &self.clients.servers[member];
         let watch_clients = &self.clients.watch_clients;
-        let closed: Vec<usize> =
-            server.streams.values().map(|&(client, _)| client).filter(|&client| watch_clients[client].require_leader).collect();
+        let closed: Vec<usize> = server
+            .streams
+            .values()
+            .map(|&(client, _)| client)
+            .filter(|&client| watch_clients[client].require_leader)
+            .collect();
         for client in closed {
             self.clients.watch_clients[client].stream = None;
         }
-        self.clients.servers[member].streams.retain(|_, (client, _)| !self.clients.watch_clients[*client].require_leader);
+        self.clients.servers[member]
+            .streams
+            .retain(|_, (client, _)| !self.clients.watch_clients[*client].require_leader);
     }
 
     /// Whether the member has stopped serving require-leader streams, both existing and new.
@@ -430,10 +486,15 @@ impl EtcdWorld {
         let timeout = Raft::<EtcdStack>::election_timeout(&self.plan.config);
         let now = self.members[member].clock.read(self.time.now());
         let server = &self.clients.servers[member];
-        let Some(waited) = server.leaderless_since.map(|since| now.since(since)) else { return false };
+        let Some(waited) = server.leaderless_since.map(|since| now.since(since)) else {
+            return false;
+        };
         let expired = etcd_member::closes_require_leader_streams(waited, timeout);
         if expired && waited < timeout * 2 {
-            let detail = format!("member {} rejects require-leader streams after only {waited:?} without a leader", member + 1);
+            let detail = format!(
+                "member {} rejects require-leader streams after only {waited:?} without a leader",
+                member + 1
+            );
             self.violate(Invariant::WatchesOutliveLeaders, detail);
         }
         expired
@@ -448,7 +509,11 @@ impl EtcdWorld {
         *last = arrival;
         let client = *client;
         let delay = arrival.since(self.time.now());
-        self.clients.schedule(&mut self.time, delay, EtcdEvent::DeliverResponse { client, stream, response });
+        self.clients.schedule(
+            &mut self.time,
+            delay,
+            EtcdEvent::DeliverResponse { client, stream, response },
+        );
     }
 
     fn schedule_tick(&mut self, member: usize) {
@@ -457,14 +522,24 @@ impl EtcdWorld {
         let when = if deadline == Instant::ZERO {
             Some(self.time.now() + Duration::from_micros(100))
         } else {
-            self.members[member].clock.sim_time_at(deadline).map(|when| when.max(self.time.now() + Duration::from_micros(100)))
+            self.members[member]
+                .clock
+                .sim_time_at(deadline)
+                .map(|when| when.max(self.time.now() + Duration::from_micros(100)))
         };
-        let when = when.into_iter().chain(server.paced_flush.as_ref().map(|_| self.time.now() + FLUSH_INTERVAL)).min();
+        let when = when
+            .into_iter()
+            .chain(server.paced_flush.as_ref().map(|_| self.time.now() + FLUSH_INTERVAL))
+            .min();
         if let Some(when) = when.filter(|&when| when < server.tick_at) {
             server.tick_at = when;
             let incarnation = server.incarnation;
             let delay = when.since(self.time.now());
-            self.clients.schedule(&mut self.time, delay, EtcdEvent::Tick { member, incarnation, when });
+            self.clients.schedule(
+                &mut self.time,
+                delay,
+                EtcdEvent::Tick { member, incarnation, when },
+            );
         }
     }
 
@@ -480,50 +555,83 @@ impl EtcdWorld {
             EtcdEvent::WatchClientActs(client) => watch_clients::on_watch_client(self, client),
             EtcdEvent::AuthClientActs => auth_clients::on_auth_client(self),
             EtcdEvent::AlarmClientActs => alarms::on_alarm_client(self),
-            EtcdEvent::RepeatRead { member, query } => read_index::repeat_read(self, member, *query),
-            EtcdEvent::StartReadIndex { member, incarnation, token, request } if self.is_running(member, incarnation) => {
+            EtcdEvent::RepeatRead { member, query } => {
+                read_index::repeat_read(self, member, *query)
+            }
+            EtcdEvent::StartReadIndex { member, incarnation, token, request }
+                if self.is_running(member, incarnation) =>
+            {
                 read_index::start_read_index(self, member, token, request)
             }
-            EtcdEvent::SampleMembership { member, incarnation } if self.is_running(member, incarnation) => {
+            EtcdEvent::SampleMembership { member, incarnation }
+                if self.is_running(member, incarnation) =>
+            {
                 membership::on_membership_sample(self, member)
             }
-            EtcdEvent::SampleSpace { member, incarnation } if self.is_running(member, incarnation) => {
+            EtcdEvent::SampleSpace { member, incarnation }
+                if self.is_running(member, incarnation) =>
+            {
                 space::on_space_sample(self, member)
             }
-            EtcdEvent::Renew { client, member, keep_alive } => lease_clients::on_renew(self, client, member, keep_alive),
-            EtcdEvent::DeliverResponse { client, stream, response } => self.clients.on_response(client, stream, response),
-            EtcdEvent::Housekeeping { member, incarnation } if self.is_running(member, incarnation) => {
+            EtcdEvent::Renew { client, member, keep_alive } => {
+                lease_clients::on_renew(self, client, member, keep_alive)
+            }
+            EtcdEvent::DeliverResponse { client, stream, response } => {
+                self.clients.on_response(client, stream, response)
+            }
+            EtcdEvent::Housekeeping { member, incarnation }
+                if self.is_running(member, incarnation) =>
+            {
                 self.clients.servers[member].housekeeping_scheduled = false;
                 self.run_housekeeping(member);
             }
             // Ignore ticks superseded by an earlier deadline.
             EtcdEvent::Tick { member, incarnation, when }
-                if self.is_running(member, incarnation) && self.clients.servers[member].tick_at == when =>
+                if self.is_running(member, incarnation)
+                    && self.clients.servers[member].tick_at == when =>
             {
                 self.clients.servers[member].tick_at = Instant::NEVER;
                 self.run_housekeeping(member);
             }
-            EtcdEvent::ReadPage { member, incarnation, file, request } if self.is_running(member, incarnation) => {
+            EtcdEvent::ReadPage { member, incarnation, file, request }
+                if self.is_running(member, incarnation) =>
+            {
                 self.read_page(member, file, request)
             }
-            EtcdEvent::SupplyPage { member, incarnation, file, page } if self.is_running(member, incarnation) => {
+            EtcdEvent::SupplyPage { member, incarnation, file, page }
+                if self.is_running(member, incarnation) =>
+            {
                 self.on_page_read(member, file, page)
             }
-            EtcdEvent::Flush { member, incarnation, pending } if self.is_running(member, incarnation) => {
+            EtcdEvent::Flush { member, incarnation, pending }
+                if self.is_running(member, incarnation) =>
+            {
                 flushes::on_flush(self, member, pending)
             }
-            EtcdEvent::ReadView { member, incarnation, read } if self.is_running(member, incarnation) => {
+            EtcdEvent::ReadView { member, incarnation, read }
+                if self.is_running(member, incarnation) =>
+            {
                 views::on_view_read(self, member, *read)
             }
-            EtcdEvent::Hash { member, incarnation, file, mut job, view } if self.is_running(member, incarnation) => {
+            EtcdEvent::Hash { member, incarnation, file, mut job, view }
+                if self.is_running(member, incarnation) =>
+            {
                 self.update_server(member);
                 let hash = job.run(&view);
                 let Some(process) = &mut self.members[member].process else { return };
-                self.clients.servers[member].housekeeping.on_hashed(file, *job, hash, &mut process.replica.machine_mut().inner);
-                // Skip the error check: another thread may hit a file error just after this thread has checked.
+                self.clients.servers[member].housekeeping.on_hashed(
+                    file,
+                    *job,
+                    hash,
+                    &mut process.replica.machine_mut().inner,
+                );
+                // Skip the error check: another thread may hit a file error just after this thread
+                // has checked.
                 self.run_housekeeping_unchecked(member);
             }
-            EtcdEvent::Repair { member, incarnation, step } if self.is_running(member, incarnation) => {
+            EtcdEvent::Repair { member, incarnation, step }
+                if self.is_running(member, incarnation) =>
+            {
                 data_repair::on_repair_step(self, member, *step)
             }
             EtcdEvent::Announce { member, incarnation } if self.is_running(member, incarnation) => {
@@ -546,7 +654,11 @@ impl EtcdWorld {
 
     /// Samples a read latency of up to `max` milliseconds in the chaos phase.
     fn read_latency(&mut self, max: u64) -> Duration {
-        let max = if self.clients.core.is_some() { Duration::from_micros(100) } else { Duration::from_millis(max) };
+        let max = if self.clients.core.is_some() {
+            Duration::from_micros(100)
+        } else {
+            Duration::from_millis(max)
+        };
         self.clients.rng.between(Duration::from_micros(20), max)
     }
 
@@ -556,7 +668,11 @@ impl EtcdWorld {
                 self.clients.keyspace_checker.borrow_mut().count("pages read");
                 let incarnation = self.members[member].incarnation;
                 let delay = self.read_latency(20);
-                self.clients.schedule(&mut self.time, delay, EtcdEvent::SupplyPage { member, incarnation, file, page });
+                self.clients.schedule(
+                    &mut self.time,
+                    delay,
+                    EtcdEvent::SupplyPage { member, incarnation, file, page },
+                );
             }
             Err(error) => store::storage_failed(self, member, &failure(error)),
         }
@@ -568,8 +684,8 @@ impl EtcdWorld {
         self.run_housekeeping(member);
     }
 
-    /// Reports any violation found by the keyspace checker. If a read of the data file has failed, stops the process and returns
-    /// false.
+    /// Reports any violation found by the keyspace checker. If a read of the data file has failed,
+    /// stops the process and returns false.
     pub(super) fn check_machine(&mut self, member: usize) -> bool {
         while let Some(op) = self.clients.keyspace_checker.borrow_mut().rejected_operations.pop() {
             self.workload.mark_void(op);

@@ -1,4 +1,5 @@
-//! Runs [`SpaceView`] and [`Availability`] on [disks of limited size](crate::disk_space), as the etcd server does.
+//! Runs [`SpaceView`] and [`Availability`] on [disks of limited size](crate::disk_space), as the
+//! etcd server does.
 
 use super::server::{EtcdEvent, SimEtcdServer};
 use super::{EtcdWorld, Requester, send_command, send_query};
@@ -8,7 +9,9 @@ use crate::log_thread;
 use crate::on_raft::operator;
 use crate::world::{id, member_index};
 use consensus::{Input, NodeId, Role};
-use etcd_member::{ImpairmentDetector, SpaceAction, SpaceView, StartupState, StorageCondition, Symptoms};
+use etcd_member::{
+    ImpairmentDetector, SpaceAction, SpaceView, StartupState, StorageCondition, Symptoms,
+};
 use keyspace::{Alarm, AlarmAction, AlarmKind, AlarmRequest, Command, Query, RangeRequest};
 use replica::{Availability, PeerAbility};
 
@@ -25,7 +28,11 @@ pub(super) struct SimSpace {
 pub(super) fn schedule_space_sample(world: &mut EtcdWorld, member: usize) {
     if world.plan.uses(Feature::DiskSizes) {
         let incarnation = world.members[member].incarnation;
-        world.clients.schedule(&mut world.time, SAMPLE_INTERVAL, EtcdEvent::SampleSpace { member, incarnation });
+        world.clients.schedule(
+            &mut world.time,
+            SAMPLE_INTERVAL,
+            EtcdEvent::SampleSpace { member, incarnation },
+        );
     }
 }
 
@@ -40,9 +47,15 @@ pub(super) fn on_space_sample(world: &mut EtcdWorld, member: usize) {
     let data_bytes = process.replica.machine().inner.bytes() * DATA_SCALE;
 
     let disk = &mut world.members[member].space;
-    let (limits, available_bytes) = disk.sample(&mut world.clients.rng, data_bytes, world.faults.is_active());
+    let (limits, available_bytes) =
+        disk.sample(&mut world.clients.rng, data_bytes, world.faults.is_active());
     let previous = world.clients.servers[member].space.condition;
-    let own = StorageCondition { space: disk.level, data_bytes: Some(data_bytes), is_repairing, ..previous };
+    let own = StorageCondition {
+        space: disk.level,
+        data_bytes: Some(data_bytes),
+        is_repairing,
+        ..previous
+    };
     let others = voters.iter().filter(|&&voter| voter != id(member));
     let other_voters: Vec<_> = others.map(|&voter| condition_of(world, member, voter)).collect();
     let view = SpaceView {
@@ -63,12 +76,16 @@ pub(super) fn on_space_sample(world: &mut EtcdWorld, member: usize) {
     update_availability(world, member, &view);
     let condition = world.clients.servers[member].space.condition;
     if condition != (StorageCondition { data_bytes: condition.data_bytes, ..previous }) {
-        world.trace.record(world.time.now(), 50, || format!("m{}'s storage is {condition}", member + 1));
+        world
+            .trace
+            .record(world.time.now(), 50, || format!("m{}'s storage is {condition}", member + 1));
     }
 
     // Each of these steps may end the process.
     match action {
-        SpaceAction::Suspend if is_leader => world.step(member, Input::TransferLeadership { to: None }),
+        SpaceAction::Suspend if is_leader => {
+            world.step(member, Input::TransferLeadership { to: None })
+        }
         SpaceAction::Suspend if view.should_discard_data() => discard_data_file(world, member),
         SpaceAction::Suspend => {}
         _ if world.clients.servers[member].space.detector.needs_read() && !is_repairing => {
@@ -80,16 +97,25 @@ pub(super) fn on_space_sample(world: &mut EtcdWorld, member: usize) {
     }
 }
 
-/// Excludes a member that is still starting, because it may wait for a promotion, and none follows after the faults.
+/// Excludes a member that is still starting, because it may wait for a promotion, and none follows
+/// after the faults.
 pub(super) fn has_yet_to_return(server: &SimEtcdServer) -> bool {
-    let has_started = server.startup.as_ref().is_some_and(|startup| startup.machine.state() == StartupState::Serving);
+    let has_started = server
+        .startup
+        .as_ref()
+        .is_some_and(|startup| startup.machine.state() == StartupState::Serving);
     has_started && server.space.condition.is_withdrawn
 }
 
 /// `None` if the peer is not connected.
 fn condition_of(world: &EtcdWorld, member: usize, peer: NodeId) -> Option<StorageCondition> {
     let peer = member_index(peer);
-    world.links.end(peer, member).link.is_up().then_some(world.clients.servers[peer].space.condition)
+    world
+        .links
+        .end(peer, member)
+        .link
+        .is_up()
+        .then_some(world.clients.servers[peer].space.condition)
 }
 
 fn update_availability(world: &mut EtcdWorld, member: usize, view: &SpaceView<'_>) {
@@ -105,14 +131,23 @@ fn update_availability(world: &mut EtcdWorld, member: usize, view: &SpaceView<'_
     });
     let peers = PeerAbility {
         voters: view.other_voters.len() + usize::from(view.is_voter),
-        able_other_voters: view.other_voters.iter().flatten().filter(|peer| peer.can_serve()).count(),
+        able_other_voters: view
+            .other_voters
+            .iter()
+            .flatten()
+            .filter(|peer| peer.can_serve())
+            .count(),
         has_able_leader: view.leader.is_some_and(StorageCondition::can_serve),
     };
 
     let now = world.members[member].clock.read(world.time.now());
     let grace = ImpairmentDetector::grace(world.plan.config.election_timeout);
-    let withdrawal = state.availability.get_or_insert_with(|| Availability::new(grace)).decide(now, impairment, peers);
-    state.condition.is_impaired = impairment.is_some() || startup.machine.state() != StartupState::Serving;
+    let withdrawal = state
+        .availability
+        .get_or_insert_with(|| Availability::new(grace))
+        .decide(now, impairment, peers);
+    state.condition.is_impaired =
+        impairment.is_some() || startup.machine.state() != StartupState::Serving;
     state.condition.is_withdrawn = withdrawal.is_some();
     if withdrawal.is_some() && !view.own.is_withdrawn {
         world.clients.keyspace_checker.borrow_mut().count("withdrawals");
@@ -124,7 +159,8 @@ fn raise_alarm(world: &mut EtcdWorld, member: usize) {
     let own = Alarm { alarm: AlarmKind::NoSpace, member: id(member).0 };
     if world.process(member).replica.machine().inner.alarms().all(|alarm| *alarm != own) {
         world.clients.keyspace_checker.borrow_mut().count("disk alarms");
-        let request = AlarmRequest { action: AlarmAction::Activate, member: own.member, alarm: own.alarm };
+        let request =
+            AlarmRequest { action: AlarmAction::Activate, member: own.member, alarm: own.alarm };
         send_command(world, member, Requester::Stateless, Command::Alarm(request));
     }
 }

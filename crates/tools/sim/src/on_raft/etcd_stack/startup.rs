@@ -1,5 +1,5 @@
-//! Runs a member's [`Startup`] as the etcd server does, and checks that the member serves only after applying everything
-//! committed before it started.
+//! Runs a member's [`Startup`] as the etcd server does, and checks that the member serves only
+//! after applying everything committed before it started.
 
 use super::server::{EtcdEvent, SimEtcdServer};
 use super::{EtcdStack, EtcdWorld, Requester, data_repair, send_command};
@@ -25,8 +25,10 @@ pub(super) struct SimStartup {
 
 pub(super) fn begin_startup(world: &mut EtcdWorld, member: usize) {
     if world.process(member).store.machine_storage.awaited.is_some() {
-        world.clients.servers[member].startup =
-            Some(SimStartup { machine: Startup::repairing(id(member)), committed_before: u64::MAX });
+        world.clients.servers[member].startup = Some(SimStartup {
+            machine: Startup::repairing(id(member)),
+            committed_before: u64::MAX,
+        });
         return data_repair::begin_snapshot_search(world, member);
     }
     let machine = Startup::new(id(member), world.process(member).replica.status().committed.index);
@@ -40,11 +42,19 @@ pub(super) fn begin_startup(world: &mut EtcdWorld, member: usize) {
 }
 
 pub(super) fn announce(world: &mut EtcdWorld, member: usize) {
-    let command = Command::MemberAttributes { id: id(member).0, name: format!("m{}", member + 1), client_urls: Vec::new() };
+    let command = Command::MemberAttributes {
+        id: id(member).0,
+        name: format!("m{}", member + 1),
+        client_urls: Vec::new(),
+    };
     send_command(world, member, Requester::Startup, command);
 }
 
-pub(super) fn on_announce_response(world: &mut EtcdWorld, member: usize, response: &RequestResult<KeyspaceResult>) {
+pub(super) fn on_announce_response(
+    world: &mut EtcdWorld,
+    member: usize,
+    response: &RequestResult<KeyspaceResult>,
+) {
     match (response, &mut world.clients.servers[member].startup) {
         (RequestResult::Applied(..), Some(startup)) => startup.machine.on_announced(),
         _ => world.clients.schedule(
@@ -61,21 +71,32 @@ pub(super) fn advance_startup(
     checker: &SharedChecker<RaftRules>,
     member: usize,
 ) {
-    let (Some(startup), Some(process)) = (&mut servers[member].startup, &members[member].process) else {
+    let (Some(startup), Some(process)) = (&mut servers[member].startup, &members[member].process)
+    else {
         return;
     };
     let keyspace = &process.replica.machine().inner;
     let applied = keyspace.applied().index;
     let committed = startup.committed_before;
     if startup.machine.advance(keyspace) == StartupState::Serving && applied < committed {
-        let detail = format!("member {} serves at index {applied}, but {committed} was committed before it started", member + 1);
+        let detail = format!(
+            "member {} serves at index {applied}, but {committed} was committed before it started",
+            member + 1
+        );
         checker.violate(Invariant::ReadsAreFresh, detail);
     }
 }
 
-pub(super) fn serves_clients(servers: &[SimEtcdServer], members: &Members<Raft<EtcdStack>>, member: usize) -> bool {
+pub(super) fn serves_clients(
+    servers: &[SimEtcdServer],
+    members: &Members<Raft<EtcdStack>>,
+    member: usize,
+) -> bool {
     let server = &servers[member];
     members.is_running(member, server.incarnation)
         && !server.space.condition.is_withdrawn
-        && server.startup.as_ref().is_some_and(|startup| startup.machine.state() == StartupState::Serving)
+        && server
+            .startup
+            .as_ref()
+            .is_some_and(|startup| startup.machine.state() == StartupState::Serving)
 }

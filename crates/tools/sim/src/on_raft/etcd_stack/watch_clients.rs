@@ -1,8 +1,9 @@
 //! Watch clients, and checks of the events that they receive.
 //!
-//! Each client multiplexes several watches on a stream to one member, and may read slowly. After losing its stream, it reconnects
-//! to another member and resumes after the last reported revision. The events between two reported revisions must match the
-//! keyspace checker's model exactly: complete, in order, and without duplicates.
+//! Each client multiplexes several watches on a stream to one member, and may read slowly. After
+//! losing its stream, it reconnects to another member and resumes after the last reported revision.
+//! The events between two reported revisions must match the keyspace checker's model exactly:
+//! complete, in order, and without duplicates.
 
 use super::keyspace_checker::KeyspaceChecker;
 use super::model::is_within;
@@ -15,7 +16,9 @@ use bytes::Bytes;
 use checker::{Invariant, RaftRules, SharedChecker};
 use consensus::{Instant, Rng};
 use etcd_member::WatchStreamRequest;
-use keyspace::{CreateWatchRequest, KeyChange, Revision, StreamId, WatchEvent, WatchPayload, WatchResponse};
+use keyspace::{
+    CreateWatchRequest, KeyChange, Revision, StreamId, WatchEvent, WatchPayload, WatchResponse,
+};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -111,7 +114,12 @@ impl Watch {
         from: i64,
         upto: i64,
     ) -> impl Iterator<Item = &'c (Revision, KeyChange)> {
-        let revisions = keyspace_checker.model.events.iter().skip(from.max(0) as usize).take((upto - from + 1).max(0) as usize);
+        let revisions = keyspace_checker
+            .model
+            .events
+            .iter()
+            .skip(from.max(0) as usize)
+            .take((upto - from + 1).max(0) as usize);
         revisions.flatten().filter(|(_, change)| self.matches(change))
     }
 }
@@ -124,19 +132,34 @@ pub(super) fn on_watch_client(world: &mut EtcdWorld, client: usize) {
     };
     let delay = world.clients.rng.between(Duration::from_millis(1), read_interval_max);
     world.clients.schedule(&mut world.time, delay, EtcdEvent::WatchClientActs(client));
-    let connected =
-        world.clients.watch_clients[client].stream.is_some_and(|(_, member, incarnation)| world.is_running(member, incarnation));
-    let eligible = world.clients.watch_clients[client].stream.is_some_and(|(_, member, _)| world.clients.is_eligible(member));
+    let connected = world.clients.watch_clients[client]
+        .stream
+        .is_some_and(|(_, member, incarnation)| world.is_running(member, incarnation));
+    let eligible = world.clients.watch_clients[client]
+        .stream
+        .is_some_and(|(_, member, _)| world.clients.is_eligible(member));
     if !connected || !eligible || world.clients.core.is_none() && world.clients.rng.one_in(1, 60) {
         return reconnect_watch_client(world, client);
     }
-    let batch_size = if world.clients.core.is_some() { 100 } else { world.clients.watch_clients[client].batch_size };
+    let batch_size = if world.clients.core.is_some() {
+        100
+    } else {
+        world.clients.watch_clients[client].batch_size
+    };
     for _ in 0..batch_size {
         let Some(response) = world.clients.watch_clients[client].inbox.pop_front() else { break };
         let Some((stream, member, _)) = world.clients.watch_clients[client].stream else { return };
         let weight = response.weight();
-        world.clients.read_response(&world.checker, &mut world.trace, world.time.now(), client, response);
-        world.clients.servers[member].housekeeping.on_stream(stream, WatchStreamRequest::Consumed(weight));
+        world.clients.read_response(
+            &world.checker,
+            &mut world.trace,
+            world.time.now(),
+            client,
+            response,
+        );
+        world.clients.servers[member]
+            .housekeeping
+            .on_stream(stream, WatchStreamRequest::Consumed(weight));
         world.clients.servers[member].consumed.push((stream, weight));
     }
     if world.clients.core.is_none() {
@@ -176,8 +199,9 @@ fn reconnect_watch_client(world: &mut EtcdWorld, client: usize) {
     if world.clients.watch_clients[client].watches.is_empty() {
         world.clients.add_watch(client);
     }
-    (0..world.clients.watch_clients[client].watches.len())
-        .for_each(|index| world.clients.create_watch(&mut world.trace, world.time.now(), client, index));
+    (0..world.clients.watch_clients[client].watches.len()).for_each(|index| {
+        world.clients.create_watch(&mut world.trace, world.time.now(), client, index)
+    });
     world.run_housekeeping(member);
 }
 
@@ -190,7 +214,10 @@ fn find_event_error(
     events: &[Arc<WatchEvent>],
 ) -> Option<(Invariant, String)> {
     if upto > keyspace_checker.model.revisions.revision {
-        return Some((Invariant::WatchesAreBookmarked, format!("revision {upto} is in the future")));
+        return Some((
+            Invariant::WatchesAreBookmarked,
+            format!("revision {upto} is in the future"),
+        ));
     }
     if let Some(early) = events.iter().find(|event| event.revision.main < from) {
         return Some((
@@ -205,7 +232,10 @@ fn find_event_error(
         ));
     }
     if events.last().is_some_and(|last| last.revision.main > upto) {
-        return Some((Invariant::WatchesAreOrdered, format!("an event is newer than the response revision {upto}")));
+        return Some((
+            Invariant::WatchesAreOrdered,
+            format!("an event is newer than the response revision {upto}"),
+        ));
     }
     let mut received = events.iter().peekable();
     for (at, change) in watch.expected_events(keyspace_checker, from, upto) {
@@ -217,23 +247,35 @@ fn find_event_error(
             }
             other => {
                 let split = events.iter().any(|event| event.revision.main == at.main);
-                let invariant = if split { Invariant::WatchesAreAtomic } else { Invariant::WatchesAreReliable };
+                let invariant =
+                    if split { Invariant::WatchesAreAtomic } else { Invariant::WatchesAreReliable };
                 return Some((invariant, format!("expected {change:?} at {at}, got {other:?}")));
             }
         }
     }
-    received.next().map(|extra| (Invariant::WatchesAreReliable, format!("unexpected event {extra:?}")))
+    received
+        .next()
+        .map(|extra| (Invariant::WatchesAreReliable, format!("unexpected event {extra:?}")))
 }
 
 /// Checks the previous key-value pair of an event. It may be missing if it was compacted.
-fn find_prev_kv_error(watch: &Watch, keyspace_checker: &KeyspaceChecker, event: &WatchEvent) -> Option<String> {
+fn find_prev_kv_error(
+    watch: &Watch,
+    keyspace_checker: &KeyspaceChecker,
+    event: &WatchEvent,
+) -> Option<String> {
     if !watch.request.prev_kv {
         return None;
     }
     let before = keyspace_checker.model.before(event.change.key(), event.revision.main);
     let may_be_compacted = event.revision.main - 1 < keyspace_checker.model.revisions.compacted;
     let valid = event.prev_kv.as_ref() == before || event.prev_kv.is_none() && may_be_compacted;
-    (!valid).then(|| format!("incorrect prev_kv at {:?}: expected {before:?}, got {:?}", event.revision, event.prev_kv))
+    (!valid).then(|| {
+        format!(
+            "incorrect prev_kv at {:?}: expected {before:?}, got {:?}",
+            event.revision, event.prev_kv
+        )
+    })
 }
 
 impl EtcdClientsAndServers {
@@ -245,7 +287,11 @@ impl EtcdClientsAndServers {
         let head = self.keyspace_checker.borrow().model.revisions.revision;
         let id = self.next_id() as i64;
         let request = request(&mut self.rng, id, head);
-        self.watch_clients[client].watches.push(Watch { request, created: false, next_revision: None });
+        self.watch_clients[client].watches.push(Watch {
+            request,
+            created: false,
+            next_revision: None,
+        });
     }
 
     fn create_watch(&mut self, trace: &mut Trace, now: Instant, client: usize, index: usize) {
@@ -255,7 +301,8 @@ impl EtcdClientsAndServers {
         let request = CreateWatchRequest { start_revision, ..request.clone() };
         trace.record(now, stream.0 << 8 | 19, || {
             format!(
-                "m{} receives request from watch client {client}: watch {:?} from revision {start_revision}",
+                "m{} receives request from watch client {client}: watch {:?} from revision \
+                 {start_revision}",
                 member + 1,
                 request.key
             )
@@ -266,7 +313,13 @@ impl EtcdClientsAndServers {
     }
 
     /// Randomly requests progress, cancels a watch, or adds one.
-    fn change_watches(&mut self, members: &Members<Raft<EtcdStack>>, trace: &mut Trace, now: Instant, client: usize) {
+    fn change_watches(
+        &mut self,
+        members: &Members<Raft<EtcdStack>>,
+        trace: &mut Trace,
+        now: Instant,
+        client: usize,
+    ) {
         let Some((stream, member, _)) = self.watch_clients[client].stream else { return };
         if members[member].paused {
             return;
@@ -314,7 +367,10 @@ impl EtcdClientsAndServers {
         }
         let watches = &mut self.watch_clients[client].watches;
         // A watch that was just cancelled may still get events.
-        let Some(index) = watches.iter().position(|watch| watch.request.watch_id == watch_id) else { return };
+        let Some(index) = watches.iter().position(|watch| watch.request.watch_id == watch_id)
+        else {
+            return;
+        };
         match payload {
             WatchPayload::Created => {
                 let watch = &mut watches[index];
@@ -332,7 +388,9 @@ impl EtcdClientsAndServers {
             WatchPayload::Compacted { compact_revision } => {
                 self.on_compaction(checker, trace, now, client, index, compact_revision)
             }
-            WatchPayload::Events { events, .. } => self.on_events(checker, client, index, revision, &events),
+            WatchPayload::Events { events, .. } => {
+                self.on_events(checker, client, index, revision, &events)
+            }
             WatchPayload::Progress => self.on_progress(checker, client, index, revision),
         }
     }
@@ -356,12 +414,21 @@ impl EtcdClientsAndServers {
         if let Some((invariant, detail)) = violation {
             checker.violate(
                 invariant,
-                format!("watch client {client} got an incorrect response for revisions {from} to {revision}: {detail}"),
+                format!(
+                    "watch client {client} got an incorrect response for revisions {from} to \
+                     {revision}: {detail}"
+                ),
             );
         }
     }
 
-    fn on_progress(&mut self, checker: &SharedChecker<RaftRules>, client: usize, index: usize, revision: i64) {
+    fn on_progress(
+        &mut self,
+        checker: &SharedChecker<RaftRules>,
+        client: usize,
+        index: usize,
+        revision: i64,
+    ) {
         let watch = &mut self.watch_clients[client].watches[index];
         let (true, Some(from)) = (watch.created, watch.next_revision) else { return };
         let mut keyspace_checker = self.keyspace_checker.borrow_mut();
@@ -371,7 +438,10 @@ impl EtcdClientsAndServers {
         watch.next_revision = Some(from.max(revision + 1));
         drop(keyspace_checker);
         if missing.is_some() || future {
-            let detail = format!("watch client {client} got a progress notification at {revision} before receiving {missing:?}");
+            let detail = format!(
+                "watch client {client} got a progress notification at {revision} before receiving \
+                 {missing:?}"
+            );
             checker.violate(Invariant::WatchesAreBookmarked, detail);
         }
     }
@@ -389,7 +459,8 @@ impl EtcdClientsAndServers {
         let watch = &mut self.watch_clients[client].watches[index];
         let next_revision = watch.next_revision.unwrap_or(0);
         watch.next_revision = Some(next_revision.max(compact_revision));
-        // Progress notifications for the whole stream do not include this watch until it is created again.
+        // Progress notifications for the whole stream do not include this watch until it is created
+        // again.
         watch.created = false;
         let mut keyspace_checker = self.keyspace_checker.borrow_mut();
         keyspace_checker.count("watches compacted");
@@ -397,8 +468,8 @@ impl EtcdClientsAndServers {
         drop(keyspace_checker);
         if next_revision >= compact_revision || compacted < compact_revision {
             let detail = format!(
-                "watch client {client} at revision {next_revision} was canceled with compact revision {compact_revision}; the last \
-                 compaction is {compacted}"
+                "watch client {client} at revision {next_revision} was canceled with compact \
+                 revision {compact_revision}; the last compaction is {compacted}"
             );
             return checker.violate(Invariant::WatchesReportCompaction, detail);
         }
@@ -411,11 +482,21 @@ impl EtcdClientsAndServers {
         let watch_client = &self.watch_clients[client];
         watch_client.watches.iter().find_map(|watch| {
             let Some(next_revision) = watch.next_revision else {
-                return Some(format!("watch client {client} never got a response to its create request"));
+                return Some(format!(
+                    "watch client {client} never got a response to its create request"
+                ));
             };
-            let missing =
-                watch.expected_events(&keyspace_checker, next_revision, keyspace_checker.model.revisions.revision).next()?;
-            Some(format!("watch client {client} never received {missing:?}, at or after revision {next_revision}"))
+            let missing = watch
+                .expected_events(
+                    &keyspace_checker,
+                    next_revision,
+                    keyspace_checker.model.revisions.revision,
+                )
+                .next()?;
+            Some(format!(
+                "watch client {client} never received {missing:?}, at or after revision \
+                 {next_revision}"
+            ))
         })
     }
 }

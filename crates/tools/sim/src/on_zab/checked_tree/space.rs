@@ -1,4 +1,5 @@
-//! Blocks the log of a server whose [disk](crate::disk_space) is full, and runs [`Availability`] as the ZooKeeper server does.
+//! Blocks the log of a server whose [disk](crate::disk_space) is full, and runs [`Availability`] as
+//! the ZooKeeper server does.
 
 use super::ZooKeeperStack;
 use crate::disk_space::{DATA_SCALE, SAMPLE_INTERVAL};
@@ -19,7 +20,10 @@ pub(super) const SAMPLER: usize = usize::MAX;
 
 pub(super) fn schedule_space_sample(world: &mut ZooKeeperWorld) {
     if world.plan.uses(Feature::DiskSizes) {
-        world.schedule_after(SAMPLE_INTERVAL, SimEvent::Link(LinkOrClientEvent::ClientActs { client: SAMPLER }));
+        world.schedule_after(
+            SAMPLE_INTERVAL,
+            SimEvent::Link(LinkOrClientEvent::ClientActs { client: SAMPLER }),
+        );
     }
 }
 
@@ -27,7 +31,10 @@ pub(super) fn on_space_sample(world: &mut ZooKeeperWorld) {
     schedule_space_sample(world);
     for member in 0..world.members.len() {
         let node = &mut world.members[member];
-        let Some(process) = node.process.as_mut().filter(|_| !node.paused && world.plan.config.java_server != Some(member))
+        let Some(process) = node
+            .process
+            .as_mut()
+            .filter(|_| !node.paused && world.plan.config.java_server != Some(member))
         else {
             continue;
         };
@@ -55,7 +62,10 @@ fn update_availability(world: &mut ZooKeeperWorld, member: usize) {
     let voters = &zab.configuration().voters;
     let is_able = |&peer: &usize| {
         let node = &world.members[peer];
-        peer != member && node.process.is_some() && !node.space.blocks_log && world.network.can_send(peer, member)
+        peer != member
+            && node.process.is_some()
+            && !node.space.blocks_log
+            && world.network.can_send(peer, member)
     };
     let able_other_voters = voters.iter().map(|&voter| member_index(voter)).filter(is_able).count();
     let peers = PeerAbility { voters: voters.len(), able_other_voters, ..PeerAbility::default() };
@@ -72,6 +82,9 @@ fn update_availability(world: &mut ZooKeeperWorld, member: usize) {
     *world.clients.check_counts.get_or_default("samples while withdrawn") += 1;
     world.with_view(member, Connections::withdraw);
     if world.port(member).connections.is_holding() {
-        world.violate(Invariant::Liveness, format!("m{} has withdrawn, but still holds its clients", member + 1));
+        world.violate(
+            Invariant::Liveness,
+            format!("m{} has withdrawn, but still holds its clients", member + 1),
+        );
     }
 }

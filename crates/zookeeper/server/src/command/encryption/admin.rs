@@ -1,7 +1,8 @@
 //! TLS for the admin server, which uses the `ssl.quorum.*` stores (Java: `JettyAdminServer`).
 
 use super::{
-    CLIENTS, ConfigError, ConfiguredValues, SERVERS, incoming_trust_store, missing_trust_store, settings, store, trusting,
+    CLIENTS, ConfigError, ConfiguredValues, SERVERS, incoming_trust_store, missing_trust_store,
+    settings, store, trusting,
 };
 use crate::{AdminTls, Config};
 use tls::{ClientTrust, Policy, Settings};
@@ -21,12 +22,20 @@ pub(in crate::command) fn apply_admin_tls(
         return Ok(());
     }
     if values.is_true(CLIENT_AUTH) && !values.is_true(FORCE_HTTPS) {
-        return Err(values.invalid(CLIENT_AUTH, &format!("requires {FORCE_HTTPS}=true: an HTTP request has no certificate")));
+        return Err(values.invalid(
+            CLIENT_AUTH,
+            &format!("requires {FORCE_HTTPS}=true: an HTTP request has no certificate"),
+        ));
     }
 
-    let Some(enabling_key) = [FORCE_HTTPS, PORT_UNIFICATION].into_iter().find(|key| values.is_true(key)) else { return Ok(()) };
+    let Some(enabling_key) =
+        [FORCE_HTTPS, PORT_UNIFICATION].into_iter().find(|key| values.is_true(key))
+    else {
+        return Ok(());
+    };
     let mut store_warnings = Vec::new();
-    config.admin_tls = Some(admin_tls(values, enabling_key, config.x509_in_acls, &mut store_warnings)?);
+    config.admin_tls =
+        Some(admin_tls(values, enabling_key, config.x509_in_acls, &mut store_warnings)?);
     // TLS between servers has reported the same stores.
     store_warnings.retain(|warning| !warnings.contains(warning));
     warnings.extend(store_warnings);
@@ -45,17 +54,28 @@ fn admin_tls(
     if needs_certificate {
         // As in Java, neither `ssl.quorum.server.trustStore` nor the JVM's CAs apply.
         let trusted = store(values, SERVERS.0, "trustStore")?;
-        settings = trusting(settings, trusted.ok_or_else(|| missing_trust_store(values, SERVERS, CLIENT_AUTH))?);
+        settings = trusting(
+            settings,
+            trusted.ok_or_else(|| missing_trust_store(values, SERVERS, CLIENT_AUTH))?,
+        );
         settings.require_client_certificate = true;
     }
     let trust = if needs_certificate && has_x509_provider { x509_trust(values)? } else { None };
-    AdminTls::new(settings, trust, enabling_key == PORT_UNIFICATION).map_err(|error| ConfigError::Validation(error.to_string()))
+    AdminTls::new(settings, trust, enabling_key == PORT_UNIFICATION)
+        .map_err(|error| ConfigError::Validation(error.to_string()))
 }
 
-/// The clients' trust store. Only its CAs may vouch for a subject in an ACL (Java: `X509AuthenticationProvider`).
+/// The clients' trust store. Only its CAs may vouch for a subject in an ACL (Java:
+/// `X509AuthenticationProvider`).
 fn x509_trust(values: &ConfiguredValues) -> Result<Option<ClientTrust>, ConfigError> {
     let Some((path, trust_store)) = incoming_trust_store(values, CLIENTS)? else { return Ok(None) };
     let crl_file = values.is_set(CLIENTS.crl_key()).then(|| values.text(CLIENTS.crl_key()).into());
-    let settings = Settings { policy: Policy::Java, ca_file: Some(path), trust_store, crl_file, ..Settings::default() };
+    let settings = Settings {
+        policy: Policy::Java,
+        ca_file: Some(path),
+        trust_store,
+        crl_file,
+        ..Settings::default()
+    };
     ClientTrust::new(settings).map(Some).map_err(|error| ConfigError::Validation(error.to_string()))
 }

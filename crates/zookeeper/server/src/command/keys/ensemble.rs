@@ -3,7 +3,8 @@
 use super::super::value::{COUNT, OPTIONAL_COUNT, PORT, POSITIVE, ValueKind};
 use super::{ZooCfgKey, file_key, key};
 
-const ADDRESS_FAILOVER: &str = "a peer's addresses are tried in order until one accepts the connection";
+const ADDRESS_FAILOVER: &str =
+    "a peer's addresses are tried in order until one accepts the connection";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("server.*", ValueKind::Text, ""),
@@ -19,26 +20,33 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("peerType", ValueKind::Text, "participant"),
     file_key("standaloneEnabled", ValueKind::Bool, "true"),
     file_key("reconfigEnabled", ValueKind::Bool, "false"),
-    file_key("oraclePath", ValueKind::Text, "")
-        .rejected("the oracle breaks ties between two servers; without it, a quorum would require both"),
+    file_key("oraclePath", ValueKind::Text, "").rejected(
+        "the oracle breaks ties between two servers; without it, a quorum would require both",
+    ),
     file_key("quorumListenOnAllIPs", ValueKind::Bool, "false"),
     key("multiAddress.enabled", ValueKind::Bool, "false"),
     key("multiAddress.reachabilityCheckEnabled", ValueKind::Bool, "true").ignored(ADDRESS_FAILOVER),
     key("multiAddress.reachabilityCheckTimeoutMs", COUNT, "1000").ignored(ADDRESS_FAILOVER),
     file_key("observerMasterPort", PORT, "0"),
-    key("observerMaster.sizeLimit", COUNT, "33554432")
-        .ignored("followers do not cache transactions for observers, but read them from the transaction log"),
-    file_key("syncEnabled", ValueKind::Bool, "true")
-        .ignored("observers always write the transaction log and snapshots, as with syncEnabled=true"),
+    key("observerMaster.sizeLimit", COUNT, "33554432").ignored(
+        "followers do not cache transactions for observers, but read them from the transaction \
+             log",
+    ),
+    file_key("syncEnabled", ValueKind::Bool, "true").ignored(
+        "observers always write the transaction log and snapshots, as with syncEnabled=true",
+    ),
     key("cnxTimeout", POSITIVE, "5000"),
     key("quorumCnxnTimeoutMs", OPTIONAL_COUNT, "-1")
         .ignored("a connecting peer must send its id within a fixed timeout, as with -1"),
-    file_key("quorum.cnxn.threads.size", COUNT, "20").ignored("peer connections do not use dedicated threads"),
+    file_key("quorum.cnxn.threads.size", COUNT, "20")
+        .ignored("peer connections do not use dedicated threads"),
     key("electionPortBindRetry", COUNT, "3"),
     key("fastleader.minNotificationInterval", POSITIVE, "200"),
     key("fastleader.maxNotificationInterval", POSITIVE, "60000"),
-    key("quorate.electionHoldMs", COUNT, "")
-        .extension("a fixed limit for keeping clients through an election; if unset, up to half the session timeout"),
+    key("quorate.electionHoldMs", COUNT, "").extension(
+        "a fixed limit for keeping clients through an election; if unset, up to half the \
+             session timeout",
+    ),
     key("observer.reconnectDelayMs", COUNT, "0"),
     key("observer.election.DelayMs", COUNT, "200"),
     key("leader.maxTimeToWaitForEpoch", OPTIONAL_COUNT, "-1")

@@ -4,7 +4,8 @@ use super::super::value::{COUNT, LONG, OPTIONAL_COUNT, POSITIVE, ValueKind};
 use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 
 const THROTTLE: &str = "requests are throttled by globalOutstandingLimit and by memory usage";
-const CONNECTIONS: &str = "connections are not rate-limited; only maxClientCnxns and maxCnxns apply";
+const CONNECTIONS: &str =
+    "connections are not rate-limited; only maxClientCnxns and maxCnxns apply";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("minSessionTimeout", OPTIONAL_COUNT, "-1"),
@@ -14,7 +15,8 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("maxClientCnxns", ValueKind::Number(i32::MIN as i64, i32::MAX as i64), "60"),
     key("maxCnxns", COUNT, "0"),
     key("globalOutstandingLimit", POSITIVE, "1000"),
-    key("jute.maxbuffer", ValueKind::Number(1024, i32::MAX as i64), "1048575").with_lookup(JavaKeyLookup::EnsembleWideFlags),
+    key("jute.maxbuffer", ValueKind::Number(1024, i32::MAX as i64), "1048575")
+        .with_lookup(JavaKeyLookup::EnsembleWideFlags),
     key("jute.maxbuffer.extrasize", COUNT, ""),
     key("multiRead.maxOps", LONG, "1000"),
     key("multiRead.maxResponseBytes", LONG, "67108864"),

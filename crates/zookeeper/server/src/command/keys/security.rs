@@ -4,17 +4,22 @@ use super::super::value::ValueKind;
 use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 
 const ON_DEMAND: &str = "the system Kerberos library obtains tickets on demand, without kinit";
-const PROVIDER: &str = "the value must be the full class name of ZooKeeper's digest, ensemble, IP, SASL or X.509 provider, such as \
-     org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
-const METRICS_TLS: &str = "the Prometheus endpoint has no TLS, and would serve everyone in plaintext";
+const PROVIDER: &str = "the value must be the full class name of ZooKeeper's digest, ensemble, IP, SASL or X.509 \
+     provider, such as org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
+const METRICS_TLS: &str =
+    "the Prometheus endpoint has no TLS, and would serve everyone in plaintext";
 /// Enables the `sasl` scheme in ACLs.
-pub(in crate::command) const SASL_PROVIDER: &str = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
+pub(in crate::command) const SASL_PROVIDER: &str =
+    "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
 /// Enables the `x509` scheme in ACLs.
-pub(in crate::command) const X509_PROVIDER: &str = "org.apache.zookeeper.server.auth.X509AuthenticationProvider";
+pub(in crate::command) const X509_PROVIDER: &str =
+    "org.apache.zookeeper.server.auth.X509AuthenticationProvider";
 /// Enables the `digest` scheme, regardless of `DigestAuthenticationProvider.enabled`.
-pub(in crate::command) const DIGEST_PROVIDER: &str = "org.apache.zookeeper.server.auth.DigestAuthenticationProvider";
+pub(in crate::command) const DIGEST_PROVIDER: &str =
+    "org.apache.zookeeper.server.auth.DigestAuthenticationProvider";
 /// Enables the `ensemble` scheme.
-pub(in crate::command) const ENSEMBLE_PROVIDER: &str = "org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider";
+pub(in crate::command) const ENSEMBLE_PROVIDER: &str =
+    "org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider";
 /// The accepted values of `authProvider.N`.
 pub(in crate::command) const BUILT_IN_PROVIDERS: [&str; 5] = [
     SASL_PROVIDER,
@@ -29,13 +34,16 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("DigestAuthenticationProvider.superDigest", ValueKind::Text, ""),
     key("DigestAuthenticationProvider.enabled", ValueKind::Bool, "true"),
     key("DigestAuthenticationProvider.digestAlg", ValueKind::Text, "SHA1"),
-    key("IPAuthenticationProvider.usexforwardedfor", ValueKind::Bool, "false")
-        .rejected("admin requests through a proxy would be authenticated by the proxy's address instead of the caller's"),
+    key("IPAuthenticationProvider.usexforwardedfor", ValueKind::Bool, "false").rejected(
+        "admin requests through a proxy would be authenticated by the proxy's address instead \
+             of the caller's",
+    ),
     key("authProvider.*", ValueKind::Text, "").rejected(PROVIDER),
     key("enforce.auth.enabled", ValueKind::Bool, "false"),
     key("enforce.auth.schemes", ValueKind::Text, ""),
     key("ensembleAuthName", ValueKind::Text, ""),
-    key("enableEagerACLCheck", ValueKind::Bool, "false").ignored("ACLs are checked on the leader, which is Java's default"),
+    key("enableEagerACLCheck", ValueKind::Bool, "false")
+        .ignored("ACLs are checked on the leader, which is Java's default"),
     key("java.security.auth.login.config", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags),
     key("sasl.serverconfig", ValueKind::Text, "Server"),
     key("superUser", ValueKind::Text, ""),
@@ -54,12 +62,14 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("java.security.krb5.kdc", ValueKind::Text, "").with_lookup(JavaKeyLookup::Flags),
     key("kerberos.removeHostFromPrincipal", ValueKind::Bool, "false"),
     key("kerberos.removeRealmFromPrincipal", ValueKind::Bool, "false"),
-    key("kerberos.canonicalizeHostNames", ValueKind::Bool, "false")
-        .ignored("peer principals use the host names in server.N, so write the canonical names there"),
+    key("kerberos.canonicalizeHostNames", ValueKind::Bool, "false").ignored(
+        "peer principals use the host names in server.N, so write the canonical names there",
+    ),
     key("kerberos.minReLoginTimeMs", ValueKind::Text, "").ignored(ON_DEMAND),
     key("kerberos.shutdownTimeoutMs", ValueKind::Text, "").ignored(ON_DEMAND),
     key("kinit", ValueKind::Text, "").ignored(ON_DEMAND),
-    key("requireKerberosConfig", ValueKind::Bool, "false").ignored("krb5.conf is read only if a JAAS section uses Kerberos"),
+    key("requireKerberosConfig", ValueKind::Bool, "false")
+        .ignored("krb5.conf is read only if a JAAS section uses Kerberos"),
     key("security.auth_to_local", ValueKind::Text, "DEFAULT"),
     file_key("quorum.auth.enableSasl", ValueKind::Bool, "false"),
     file_key("quorum.auth.learnerRequireSasl", ValueKind::Bool, "false"),
@@ -67,8 +77,10 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("quorum.auth.learner.saslLoginContext", ValueKind::Text, "QuorumLearner"),
     file_key("quorum.auth.server.saslLoginContext", ValueKind::Text, "QuorumServer"),
     file_key("quorum.auth.kerberos.servicePrincipal", ValueKind::Text, "zkquorum/localhost"),
-    key("quorate.quorum.auth.kerberos.allowedServices", ValueKind::Text, "")
-        .extension("comma-separated NAME@REALM under which peers may authenticate, besides those of this server's principals"),
+    key("quorate.quorum.auth.kerberos.allowedServices", ValueKind::Text, "").extension(
+        "comma-separated NAME@REALM under which peers may authenticate, besides those of this \
+             server's principals",
+    ),
     file_key("sslQuorum", ValueKind::Bool, "false"),
     file_key("portUnification", ValueKind::Bool, "false"),
     file_key("sslQuorumReloadCertFiles", ValueKind::Bool, "false"),

@@ -4,8 +4,10 @@ use super::super::value::{POSITIVE, ValueKind};
 use super::{ZooCfgKey, key};
 
 const SUPPLIER: &str = "certificates can be loaded only from files, not from Java classes";
-const CRL: &str = "CRLs are read from a file (quorate.ssl.crl.file, quorate.ssl.quorum.crl.file) and never fetched";
-const KEY_FILE: &str = "PEM file with the private key, if the PEM key store has only the certificate chain";
+const CRL: &str = "CRLs are read from a file (quorate.ssl.crl.file, quorate.ssl.quorum.crl.file) and never \
+     fetched";
+const KEY_FILE: &str =
+    "PEM file with the private key, if the PEM key store has only the certificate chain";
 const OCSP: &str = "OCSP responders are not queried, so revoked certificates would be accepted";
 const FIXED_TIMEOUT: &str = "the handshake detection timeout is fixed at 10 seconds";
 
@@ -50,7 +52,8 @@ pub(super) const CLIENT_KEYS: &[ZooCfgKey] = keys!(
     "ssl.",
     "false",
     "false",
-    key("ssl.authProvider", ValueKind::Text, "x509").rejected("clients are identified only by their certificate subject"),
+    key("ssl.authProvider", ValueKind::Text, "x509")
+        .rejected("clients are identified only by their certificate subject"),
     key("ssl.sslProvider", ValueKind::Text, "JDK").ignored("TLS always uses OpenSSL")
 );
 pub(super) const PEER_KEYS: &[ZooCfgKey] = keys!(
@@ -58,6 +61,7 @@ pub(super) const PEER_KEYS: &[ZooCfgKey] = keys!(
     "true",
     // The default depends on other keys.
     "",
-    key("quorate.ssl.quorum.allowedHostnames", ValueKind::Text, "")
-        .extension("comma-separated host names; a peer's certificate must be valid for one of them")
+    key("quorate.ssl.quorum.allowedHostnames", ValueKind::Text, "").extension(
+        "comma-separated host names; a peer's certificate must be valid for one of them"
+    )
 );

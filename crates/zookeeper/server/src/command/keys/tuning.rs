@@ -7,13 +7,14 @@ const THREADS: &str = "use the `threads` key to set the number of client threads
 const CACHE: &str = "responses are not cached";
 const WATCHES: &str = "Quorate has a single watch manager, which needs no cleaner threads";
 const PEER_QUEUES: &str = "peer send queues are bounded by size in bytes";
-const KEEP_ALIVE: &str = "quorum connections use pings, and election connections always use TCP keep-alive, as with true";
+const KEEP_ALIVE: &str = "quorum connections use pings, and election connections always use TCP keep-alive, as with \
+     true";
 const CLIENT_KEEP_ALIVE: &str = "clients send pings, and idle connections time out";
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     key("threads", ValueKind::Number(0, 1024), "0").extension(
-        "number of threads for clients and the tree. Above 1, Zab runs on an additional thread. 0 means one per core up to 16, \
-             or 1 on two cores",
+        "number of threads for clients and the tree. Above 1, Zab runs on an additional thread. 0 \
+         means one per core up to 16, or 1 on two cores",
     ),
     key("serverCnxnFactory", ValueKind::Text, "").ignored(THREADS),
     key("nio.*", ValueKind::Text, "").ignored(THREADS),
@@ -33,8 +34,10 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("leader.closeSocketAsync", ValueKind::Bool, "false").ignored(PEER_QUEUES),
     key("learner.closeSocketAsync", ValueKind::Bool, "false").ignored(PEER_QUEUES),
     key("learner.asyncSending", ValueKind::Bool, "false").ignored(PEER_QUEUES),
-    key("forward_learner_requests_to_commit_processor_disabled", ValueKind::Bool, "false").ignored(PEER_QUEUES),
-    key("follower.skipLearnerRequestToNextProcessor", ValueKind::Bool, "false").ignored(PEER_QUEUES),
+    key("forward_learner_requests_to_commit_processor_disabled", ValueKind::Bool, "false")
+        .ignored(PEER_QUEUES),
+    key("follower.skipLearnerRequestToNextProcessor", ValueKind::Bool, "false")
+        .ignored(PEER_QUEUES),
     key("tcpKeepAlive", ValueKind::Bool, "false").ignored(KEEP_ALIVE),
     key("clientTcpKeepAlive", ValueKind::Bool, "false").ignored(CLIENT_KEEP_ALIVE),
 ];

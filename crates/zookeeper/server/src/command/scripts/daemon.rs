@@ -1,7 +1,7 @@
 //! `zkServer.sh start`, `stop` and `print-cmd`.
 //!
-//! The server's standard input is a socket to the script. The server sends a byte once it has started, and the end of the
-//! stream means that it has exited.
+//! The server's standard input is a socket to the script. The server sends a byte once it has
+//! started, and the end of the stream means that it has exited.
 
 use super::super::container::create_data_dir;
 use super::super::process::env_var;
@@ -37,9 +37,13 @@ pub(super) fn start(environment: &Environment) -> anyhow::Result<ExitCode> {
     let dirs = environment.data_dirs()?;
     let pid_file = PidFile::locate(environment)?;
     if env_var("ZOO_DATADIR_AUTOCREATE_DISABLE").is_some()
-        && let Some((name, dir)) = dirs.named().into_iter().find(|(_, dir)| !dir.join("version-2").is_dir())
+        && let Some((name, dir)) =
+            dirs.named().into_iter().find(|(_, dir)| !dir.join("version-2").is_dir())
     {
-        println!("ZooKeeper {name} directory is missing at {} fix the path or run initialize", dir.display());
+        println!(
+            "ZooKeeper {name} directory is missing at {} fix the path or run initialize",
+            dir.display()
+        );
         return Ok(ExitCode::FAILURE);
     }
 
@@ -47,7 +51,8 @@ pub(super) fn start(environment: &Environment) -> anyhow::Result<ExitCode> {
         create_data_dir(&dirs.data).map_err(cannot("create", &dirs.data))?;
     }
 
-    // Serialize concurrent starts where the file system allows it, or the one that fails would remove the other's pid file.
+    // Serialize concurrent starts where the file system allows it, or the one that fails would
+    // remove the other's pid file.
     let _lock = File::open(&dirs.data).and_then(|dir| dir.lock().map(|()| dir));
     if let Some(pid) = pid_file.running_server()? {
         println!("Starting zookeeper ... already running as process {}.", pid.as_raw_nonzero());
@@ -78,7 +83,11 @@ pub(super) fn start(environment: &Environment) -> anyhow::Result<ExitCode> {
             println!("FAILED TO START");
             pid_file.remove()?;
             let text = fs::read_to_string(&output).unwrap_or_default();
-            bail!("the server exited; see {}\n{}", output.display(), text.lines().last().unwrap_or_default());
+            bail!(
+                "the server exited; see {}\n{}",
+                output.display(),
+                text.lines().last().unwrap_or_default()
+            );
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -89,10 +98,16 @@ pub(super) fn stop(environment: &Environment) -> anyhow::Result<ExitCode> {
     let server = pid_file.running_server()?;
     if server.is_none() {
         if !pid_file.path.exists() {
-            println!("Stopping zookeeper ... no zookeeper to stop (could not find file {})", pid_file.path.display());
+            println!(
+                "Stopping zookeeper ... no zookeeper to stop (could not find file {})",
+                pid_file.path.display()
+            );
             return Ok(ExitCode::SUCCESS);
         }
-        eprintln!("quorate: removing the stale pid file {}: its server is not running", pid_file.path.display());
+        eprintln!(
+            "quorate: removing the stale pid file {}: its server is not running",
+            pid_file.path.display()
+        );
     }
     print_progress("Stopping");
     if let Some(pid) = server {
@@ -107,7 +122,8 @@ pub(super) fn stop(environment: &Environment) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints a shell command that runs the server in the foreground, with the flags and the output file of [`start`].
+/// Prints a shell command that runs the server in the foreground, with the flags and the output
+/// file of [`start`].
 pub(super) fn print_command(environment: &Environment) -> anyhow::Result<ExitCode> {
     let quote = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
     let dir = log_dir(environment);
@@ -115,14 +131,17 @@ pub(super) fn print_command(environment: &Environment) -> anyhow::Result<ExitCod
         eprintln!("quorate: {error:#}");
     }
     let names = super::environment::SERVER_VARIABLES.iter();
-    let variables: Vec<String> = names.filter_map(|name| Some(format!("{name}={} ", quote(&env_var(name)?)))).collect();
+    let variables: Vec<String> =
+        names.filter_map(|name| Some(format!("{name}={} ", quote(&env_var(name)?)))).collect();
     let [program, config, output] =
-        [current_executable(), environment.config.clone(), dir.join(output_name())].map(|path| quote(&path.to_string_lossy()));
+        [current_executable(), environment.config.clone(), dir.join(output_name())]
+            .map(|path| quote(&path.to_string_lossy()));
     println!("env {}{program} zookeeper {config} > {output} 2>&1 < /dev/null", variables.concat());
     Ok(ExitCode::SUCCESS)
 }
 
-/// In a server that [`start`] spawned, leaves the terminal's session and ignores SIGHUP, like `nohup`. Needs a tokio runtime.
+/// In a server that [`start`] spawned, leaves the terminal's session and ignores SIGHUP, like
+/// `nohup`. Needs a tokio runtime.
 pub(in super::super) fn detach() {
     if env_var(DAEMON).is_some() {
         // A server that re-executed itself leads its session already.
@@ -133,7 +152,9 @@ pub(in super::super) fn detach() {
 
 /// In a server that [`start`] spawned, lets the script return.
 pub(in super::super) async fn report_started(server: &Server) {
-    if env_var(DAEMON).is_some() && tokio::time::timeout(QUORUM_TIMEOUT, server.ready()).await.unwrap_or(true) {
+    if env_var(DAEMON).is_some()
+        && tokio::time::timeout(QUORUM_TIMEOUT, server.ready()).await.unwrap_or(true)
+    {
         // The script may have stopped waiting.
         let _ = rustix::io::write(io::stdin(), &[1]);
     }
@@ -159,22 +180,33 @@ fn terminate(pid: Pid) -> anyhow::Result<()> {
     let deadline = Instant::now() + STOP_TIMEOUT;
     match kill_process(pid, Signal::TERM) {
         Ok(()) | Err(Errno::SRCH) => {}
-        Err(error) => bail!("cannot signal process {number}: {error}; run this command as the server's user"),
+        Err(error) => {
+            bail!("cannot signal process {number}: {error}; run this command as the server's user")
+        }
     }
     while is_alive(pid) {
         if Instant::now() > deadline {
-            bail!("process {number} is still running {STOP_TIMEOUT:?} after SIGTERM; force it with kill -9 {number}");
+            bail!(
+                "process {number} is still running {STOP_TIMEOUT:?} after SIGTERM; force it with \
+                 kill -9 {number}"
+            );
         }
         std::thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }
 
-/// Creates the `.out` file. It goes into `data_dir` if `ZOO_LOG_DIR` is unset and its default is not writable.
+/// Creates the `.out` file. It goes into `data_dir` if `ZOO_LOG_DIR` is unset and its default is
+/// not writable.
 fn open_output(environment: &Environment, data_dir: &Path) -> anyhow::Result<(PathBuf, File)> {
     let open = |dir: &Path| -> anyhow::Result<_> {
         let path = dir.join(output_name());
-        let create = |()| storage::permissions::open(File::options().write(true).create(true).truncate(true), &path);
+        let create = |()| {
+            storage::permissions::open(
+                File::options().write(true).create(true).truncate(true),
+                &path,
+            )
+        };
         fs::create_dir_all(dir).and_then(create).map_err(cannot("write", &path))?;
 
         // Append, so that logrotate's copytruncate leaves no hole.
@@ -185,7 +217,10 @@ fn open_output(environment: &Environment, data_dir: &Path) -> anyhow::Result<(Pa
         if env_var("ZOO_LOG_DIR").is_some() {
             bail!("{error:#}; set ZOO_LOG_DIR to a writable directory");
         }
-        eprintln!("quorate: {error:#}; using {} instead, because ZOO_LOG_DIR is not set", data_dir.display());
+        eprintln!(
+            "quorate: {error:#}; using {} instead, because ZOO_LOG_DIR is not set",
+            data_dir.display()
+        );
         open(data_dir)
     })
 }
@@ -195,12 +230,17 @@ fn log_dir(environment: &Environment) -> PathBuf {
 }
 
 fn output_name() -> String {
-    // Bitnami's image names the output this way. Elsewhere the variable names a log4j file, which must not be truncated.
+    // Bitnami's image names the output this way. Elsewhere the variable names a log4j file, which
+    // must not be truncated.
     if let Some(file) = env_var("ZOO_LOG_FILE").filter(|file| file.ends_with(".out")) {
         return file;
     }
     let host = env_var("HOSTNAME").or_else(|| dns_lookup::get_hostname().ok());
-    format!("zookeeper-{}-server-{}.out", env_var("USER").unwrap_or_default(), host.unwrap_or_default())
+    format!(
+        "zookeeper-{}-server-{}.out",
+        env_var("USER").unwrap_or_default(),
+        host.unwrap_or_default()
+    )
 }
 
 fn print_progress(verb: &str) {

@@ -8,10 +8,17 @@ use std::path::{Path, PathBuf};
 use zookeeper_config::zk_env::{DEBIAN_CONFIG_DIR, SOURCED, bin_dir, is_same_dir, source_files};
 
 /// The variables through which the script configures the server.
-pub(super) const SERVER_VARIABLES: [&str; 6] =
-    [SOURCED, "ZOOCFGDIR", "ZOO_DATADIR_AUTOCREATE_DISABLE", "JAVA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS"];
+pub(super) const SERVER_VARIABLES: [&str; 6] = [
+    SOURCED,
+    "ZOOCFGDIR",
+    "ZOO_DATADIR_AUTOCREATE_DISABLE",
+    "JAVA_OPTS",
+    "SERVER_JVMFLAGS",
+    "JVMFLAGS",
+];
 /// Script directories that are not part of a ZooKeeper installation directory.
-const SYSTEM_BIN_DIRS: [&str; 4] = ["/bin", "/usr/bin", "/usr/local/bin", "/usr/share/zookeeper/bin"];
+const SYSTEM_BIN_DIRS: [&str; 4] =
+    ["/bin", "/usr/bin", "/usr/local/bin", "/usr/share/zookeeper/bin"];
 
 pub(super) struct Environment {
     bin_dir: PathBuf,
@@ -28,9 +35,14 @@ pub(super) struct DataDirs {
 
 impl Environment {
     /// `config_dir` is the value of `--config`, and `arguments` follow it.
-    pub(super) fn load(program: &str, config_dir: Option<&str>, arguments: &[String]) -> anyhow::Result<Environment> {
+    pub(super) fn load(
+        program: &str,
+        config_dir: Option<&str>,
+        arguments: &[String],
+    ) -> anyhow::Result<Environment> {
         let bin_dir = bin_dir(program);
-        let explicit = config_dir.map(str::to_owned).or_else(|| env_var("ZOOCFGDIR")).map(PathBuf::from);
+        let explicit =
+            config_dir.map(str::to_owned).or_else(|| env_var("ZOOCFGDIR")).map(PathBuf::from);
         let config = PathBuf::from(env_var("ZOOCFG").unwrap_or_else(|| "zoo.cfg".to_owned()));
         let is_explicit = explicit.is_some();
         let config_dir = explicit.unwrap_or_else(|| default_config_dir(&bin_dir, &config));
@@ -45,11 +57,13 @@ impl Environment {
         Ok(environment)
     }
 
-    /// Selects a file from the command line. A bare name is looked up in the configuration directory first.
+    /// Selects a file from the command line. A bare name is looked up in the configuration
+    /// directory first.
     pub(super) fn select_config(&mut self, file: &str) {
         let in_dir = self.config_dir.join(file);
         if !file.is_empty() {
-            self.config = if !file.contains('/') && in_dir.is_file() { in_dir } else { file.into() };
+            self.config =
+                if !file.contains('/') && in_dir.is_file() { in_dir } else { file.into() };
         }
     }
 
@@ -63,7 +77,9 @@ impl Environment {
 
     pub(super) fn data_dirs(&self) -> anyhow::Result<DataDirs> {
         match container_files() {
-            Some(files) if !self.config.exists() => Ok(DataDirs { data: files.dirs[0].clone(), log: files.dirs[1].clone() }),
+            Some(files) if !self.config.exists() => {
+                Ok(DataDirs { data: files.dirs[0].clone(), log: files.dirs[1].clone() })
+            }
             _ => DataDirs::read(&self.config),
         }
     }
@@ -73,9 +89,12 @@ impl DataDirs {
     /// Validates no other key, so that a server can be stopped after a mistake in its file.
     pub(super) fn read(config: &Path) -> anyhow::Result<DataDirs> {
         let properties = properties::load(config)?;
-        let data =
-            value(&properties, "dataDir").with_context(|| format!("Unable to determine dataDir from {}", config.display()))?;
-        Ok(DataDirs { data: data.into(), log: value(&properties, "dataLogDir").unwrap_or(data).into() })
+        let data = value(&properties, "dataDir")
+            .with_context(|| format!("Unable to determine dataDir from {}", config.display()))?;
+        Ok(DataDirs {
+            data: data.into(),
+            log: value(&properties, "dataLogDir").unwrap_or(data).into(),
+        })
     }
 
     /// Each directory with its name in Java's messages.
@@ -86,13 +105,18 @@ impl DataDirs {
 
 /// The last value of `key`, unless it is empty.
 pub(super) fn value<'a>(properties: &'a [Property], key: &str) -> Option<&'a str> {
-    properties.iter().rfind(|property| property.key == key).map(|property| property.value.trim()).filter(|text| !text.is_empty())
+    properties
+        .iter()
+        .rfind(|property| property.key == key)
+        .map(|property| property.value.trim())
+        .filter(|text| !text.is_empty())
 }
 
-/// Searches `./conf`, the installation's `conf`, then the directories of packages. Changing the order could select another
-/// `dataDir` after an upgrade.
+/// Searches `./conf`, the installation's `conf`, then the directories of packages. Changing the
+/// order could select another `dataDir` after an upgrade.
 fn default_config_dir(bin_dir: &Path, config: &Path) -> PathBuf {
-    let candidates = ["../conf", DEBIAN_CONFIG_DIR, "/etc/zookeeper", "../etc/zookeeper"].map(|dir| bin_dir.join(dir));
+    let candidates = ["../conf", DEBIAN_CONFIG_DIR, "/etc/zookeeper", "../etc/zookeeper"]
+        .map(|dir| bin_dir.join(dir));
     let local = PathBuf::from("conf");
     let installed = &candidates[0];
     // Environment files are sourced only under a candidate's absolute path.
@@ -100,8 +124,14 @@ fn default_config_dir(bin_dir: &Path, config: &Path) -> PathBuf {
     if local.join("zoo.cfg").is_file() {
         return local.clone();
     }
-    // An installation with several servers has files such as zoo1.cfg, and no zoo.cfg. Every installation has the sample.
-    let mut files = installed.read_dir().into_iter().flatten().flatten().filter(|file| file.file_name() != "zoo_sample.cfg");
+    // An installation with several servers has files such as zoo1.cfg, and no zoo.cfg. Every
+    // installation has the sample.
+    let mut files = installed
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter(|file| file.file_name() != "zoo_sample.cfg");
     if files.any(|file| file.path().extension().is_some_and(|extension| extension == "cfg")) {
         return installed.clone();
     }

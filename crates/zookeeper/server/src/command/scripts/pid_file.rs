@@ -1,4 +1,5 @@
-//! The pid file of a Java or Quorate server. After a crash or a reboot, its pid may belong to an unrelated process.
+//! The pid file of a Java or Quorate server. After a crash or a reboot, its pid may belong to an
+//! unrelated process.
 
 use super::super::process::env_var;
 use super::cannot;
@@ -33,11 +34,17 @@ impl PidFile {
             read => read.map_err(cannot("read", &self.path))?,
         };
         // For kill(2), zero and negative numbers select groups of processes.
-        let pid = String::from_utf8_lossy(&bytes).trim().parse::<i32>().ok().filter(|&pid| pid > 0).and_then(Pid::from_raw);
+        let pid = String::from_utf8_lossy(&bytes)
+            .trim()
+            .parse::<i32>()
+            .ok()
+            .filter(|&pid| pid > 0)
+            .and_then(Pid::from_raw);
         Ok(pid.filter(|&pid| {
             pid != getpid()
                 && is_alive(pid)
-                && command_line(pid).is_none_or(|words| is_server(&words) && !self.is_other_instance(pid, &words))
+                && command_line(pid)
+                    .is_none_or(|words| is_server(&words) && !self.is_other_instance(pid, &words))
         }))
     }
 
@@ -76,9 +83,14 @@ pub(super) fn is_alive(pid: Pid) -> bool {
 fn command_line(pid: Pid) -> Option<Vec<String>> {
     if cfg!(target_os = "linux") {
         let bytes = fs::read(proc_path(pid, "cmdline")).ok()?;
-        return Some(String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect());
+        return Some(
+            String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect(),
+        );
     }
-    let output = Command::new("ps").args(["-ww", "-o", "args=", "-p", &pid.as_raw_nonzero().to_string()]).output().ok()?;
+    let output = Command::new("ps")
+        .args(["-ww", "-o", "args=", "-p", &pid.as_raw_nonzero().to_string()])
+        .output()
+        .ok()?;
     Some(String::from_utf8_lossy(&output.stdout).split_whitespace().map(str::to_owned).collect())
 }
 
@@ -87,8 +99,12 @@ fn is_server(words: &[String]) -> bool {
     match Path::new(program).file_name().and_then(|name| name.to_str()).unwrap_or_default() {
         "zookeeper" => true,
         "zkServer" | "zkServer.sh" => arguments.iter().any(|word| word == "start-foreground"),
-        name if name.starts_with("quorate") => arguments.first().is_some_and(|word| word == "zookeeper"),
-        _ => arguments.iter().any(|word| word.ends_with(".QuorumPeerMain") || word.ends_with(".ZooKeeperServerMain")),
+        name if name.starts_with("quorate") => {
+            arguments.first().is_some_and(|word| word == "zookeeper")
+        }
+        _ => arguments.iter().any(|word| {
+            word.ends_with(".QuorumPeerMain") || word.ends_with(".ZooKeeperServerMain")
+        }),
     }
 }
 

@@ -12,7 +12,9 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
-use tls::{CertificateAndKeyPaths, Connector, EncryptedSocket, Policy, Settings, StoreFormatAndPassword};
+use tls::{
+    CertificateAndKeyPaths, Connector, EncryptedSocket, Policy, Settings, StoreFormatAndPassword,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Builder;
 use zookeeper_config::tls_keys::{self, KeyLookup};
@@ -32,17 +34,21 @@ struct ClientKeys(BTreeMap<String, String>);
 pub(super) fn run(environment: &Environment) -> anyhow::Result<ExitCode> {
     let path = &environment.config;
     // The caller may be unable to read the server's key stores and JAAS file.
-    let endpoint = configured_endpoint(path).or_else(|error| static_endpoint(path).map(Some).ok_or(error))?;
+    let endpoint =
+        configured_endpoint(path).or_else(|error| static_endpoint(path).map(Some).ok_or(error))?;
     if endpoint.as_ref().is_none_or(|endpoint| endpoint.is_secure) {
         println!("Client port not found. Looking for secureClientPort in the static config.");
     }
     let Some(endpoint) = endpoint else {
-        println!("Unable to find either secure or unsecure client port in any configs. Terminating.");
+        println!(
+            "Unable to find either secure or unsecure client port in any configs. Terminating."
+        );
         return Ok(ExitCode::FAILURE);
     };
     let Endpoint { host, port, is_secure } = &endpoint;
     println!("Client port found: {port}. Client address: {host}. Client SSL: {is_secure}.");
-    let mode = query_mode(path, &endpoint).inspect_err(|_| println!("Error contacting service. It is probably not running."))?;
+    let mode = query_mode(path, &endpoint)
+        .inspect_err(|_| println!("Error contacting service. It is probably not running."))?;
     println!("Mode: {mode}");
     Ok(ExitCode::SUCCESS)
 }
@@ -54,7 +60,11 @@ fn configured_endpoint(path: &Path) -> Result<Option<Endpoint>, ConfigError> {
     kerberos_auth::use_krb5_conf(&values)?;
     let config = config::config(&mut values, &mut Vec::new())?;
     Ok(config.client_address.or(config.secure_client_address).map(|address| Endpoint {
-        host: if address.ip().is_unspecified() { "localhost".to_owned() } else { address.ip().to_string() },
+        host: if address.ip().is_unspecified() {
+            "localhost".to_owned()
+        } else {
+            address.ip().to_string()
+        },
         port: address.port(),
         is_secure: config.client_address.is_none(),
     }))
@@ -73,13 +83,18 @@ fn static_endpoint(path: &Path) -> Option<Endpoint> {
 fn query_mode(path: &Path, endpoint: &Endpoint) -> anyhow::Result<String> {
     let connector = endpoint.is_secure.then(|| connector(path)).transpose()?;
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    let response = match runtime.block_on(async { tokio::time::timeout(TIMEOUT, srvr(endpoint, connector)).await }) {
+    let response = match runtime
+        .block_on(async { tokio::time::timeout(TIMEOUT, srvr(endpoint, connector)).await })
+    {
         Ok(Ok(response)) => String::from_utf8_lossy(&response).into_owned(),
         Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
             bail!("the server refused the connection. It is probably not running.");
         }
         Ok(Err(error)) if endpoint.is_secure => {
-            bail!("{error}; check -Dzookeeper.ssl.keyStore.* and -Dzookeeper.ssl.trustStore.* in CLIENT_JVMFLAGS");
+            bail!(
+                "{error}; check -Dzookeeper.ssl.keyStore.* and -Dzookeeper.ssl.trustStore.* in \
+                 CLIENT_JVMFLAGS"
+            );
         }
         Ok(Err(error)) => bail!("{error}"),
         Err(_) => bail!("no response within {} ms", TIMEOUT.as_millis()),
@@ -93,8 +108,11 @@ fn query_mode(path: &Path, endpoint: &Endpoint) -> anyhow::Result<String> {
 /// Uses the stores in the client's flags. If they name none, presents the server's own certificate.
 fn connector(path: &Path) -> Result<Connector, ConfigError> {
     let flags = zookeeper_config::zk_env::client_flags(path.parent())?.flags.into_iter();
-    let keys =
-        ClientKeys(flags.filter_map(|flag| Some((flag.name.strip_prefix("zookeeper.")?.to_owned(), flag.value))).collect());
+    let keys = ClientKeys(
+        flags
+            .filter_map(|flag| Some((flag.name.strip_prefix("zookeeper.")?.to_owned(), flag.value)))
+            .collect(),
+    );
     let (ca_file, trust_store) = tls_keys::store(&keys, "ssl.", "trustStore")?.unzip();
     let mut identity = read_identity(&keys)?;
     if identity.is_none() && ca_file.is_none() {
@@ -105,7 +123,8 @@ fn connector(path: &Path) -> Result<Connector, ConfigError> {
         policy: Policy::Java,
         identity,
         key_store: key_store.unwrap_or_default(),
-        // The server is local and the request holds no secret. The server's trust store need not contain its own CA.
+        // The server is local and the request holds no secret. The server's trust store need not
+        // contain its own CA.
         insecure_skip_verify: ca_file.is_none(),
         ca_file,
         trust_store: trust_store.unwrap_or_default(),
@@ -115,7 +134,9 @@ fn connector(path: &Path) -> Result<Connector, ConfigError> {
     Connector::new(settings, None).map_err(|error| ConfigError::Validation(error.to_string()))
 }
 
-fn read_identity(keys: &impl KeyLookup) -> Result<Option<(CertificateAndKeyPaths, StoreFormatAndPassword)>, ConfigError> {
+fn read_identity(
+    keys: &impl KeyLookup,
+) -> Result<Option<(CertificateAndKeyPaths, StoreFormatAndPassword)>, ConfigError> {
     tls_keys::client_identity(keys, "ssl.", "quorate.ssl.key.file")
 }
 

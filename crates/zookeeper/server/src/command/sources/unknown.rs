@@ -1,10 +1,12 @@
-//! Keys and JVM options that have no effect, because the key table does not list them or Java reads them elsewhere.
+//! Keys and JVM options that have no effect, because the key table does not list them or Java reads
+//! them elsewhere.
 
 use super::super::keys::{self, JavaKeyLookup, PROMETHEUS_PROVIDER, ZooCfgKey};
 use super::{KeySource, LocatedValue, SystemPropertyFlag, SystemPropertyFlags};
 use cli::nearest::{nearest, no_effect_message};
 
-/// Keys that guides recommend, but that Java never reads: the name, the intended key, and the actual behavior.
+/// Keys that guides recommend, but that Java never reads: the name, the intended key, and the
+/// actual behavior.
 const GUIDE_KEYS: [(&str, Option<&str>, &str); 4] = [
     (
         "requireClientAuthScheme",
@@ -70,7 +72,12 @@ impl UnreadSetting {
 
 pub(super) fn unknown_key(LocatedValue { key, value, location }: LocatedValue) -> UnreadSetting {
     let name = key.trim_start_matches("-D").trim_start_matches("zookeeper.");
-    let message = format!("unknown key {}{} {}", key.escape_debug(), explanation(name), no_effect_message(name, suggest(name)));
+    let message = format!(
+        "unknown key {}{} {}",
+        key.escape_debug(),
+        explanation(name),
+        no_effect_message(name, suggest(name))
+    );
     UnreadSetting { location, value, message, risk: risk(name) }
 }
 
@@ -78,8 +85,13 @@ pub(super) fn unknown_key(LocatedValue { key, value, location }: LocatedValue) -
 pub(super) fn unknown_flag(flag: &SystemPropertyFlag) -> Option<UnreadSetting> {
     let full_name = flag.name.as_str();
     if has_prefix(full_name, &JDK_TLS_PREFIXES) {
-        let message = format!("-D{full_name} {}; use the ssl.* keys", no_effect_message(full_name, None));
-        return Some(unread_flag(flag, message, if restricts_tls(flag) { Risk::JdkTls } else { Risk::None }));
+        let message =
+            format!("-D{full_name} {}; use the ssl.* keys", no_effect_message(full_name, None));
+        return Some(unread_flag(
+            flag,
+            message,
+            if restricts_tls(flag) { Risk::JdkTls } else { Risk::None },
+        ));
     }
 
     let name = full_name.trim_start_matches("zookeeper.");
@@ -97,11 +109,19 @@ pub(super) fn unknown_flag(flag: &SystemPropertyFlag) -> Option<UnreadSetting> {
         _ => format!("-Dzookeeper.{known}"),
     });
     let effect = no_effect_message(name, suggestion.as_deref());
-    Some(unread_flag(flag, format!("unknown flag -D{}{} {effect}", full_name.escape_debug(), explanation(name)), risk(name)))
+    Some(unread_flag(
+        flag,
+        format!("unknown flag -D{}{} {effect}", full_name.escape_debug(), explanation(name)),
+        risk(name),
+    ))
 }
 
 /// For a flag whose key Java reads only from zoo.cfg, as `name`.
-pub(super) fn file_key_as_flag(flag: &SystemPropertyFlag, key: &'static ZooCfgKey, name: &str) -> UnreadSetting {
+pub(super) fn file_key_as_flag(
+    flag: &SystemPropertyFlag,
+    key: &'static ZooCfgKey,
+    name: &str,
+) -> UnreadSetting {
     let message = format!("-D{} has no effect, as in Java: set {name} in zoo.cfg", flag.name);
     unread_flag(flag, message, if key.is_security() { Risk::Key(key) } else { Risk::None })
 }
@@ -117,12 +137,15 @@ fn risk(name: &str) -> Risk {
     }
     match suggest(name).and_then(keys::find) {
         Some(key) if key.is_security() => Risk::Key(key),
-        _ if keys::find(name).is_none() && has_prefix(&name.to_lowercase(), &SECURITY_PREFIXES) => Risk::Unknown,
+        _ if keys::find(name).is_none() && has_prefix(&name.to_lowercase(), &SECURITY_PREFIXES) => {
+            Risk::Unknown
+        }
         _ => Risk::None,
     }
 }
 
-/// Whether Java would reject a connection with this flag that Quorate accepts. TLS 1.2 is Quorate's minimum.
+/// Whether Java would reject a connection with this flag that Quorate accepts. TLS 1.2 is Quorate's
+/// minimum.
 fn restricts_tls(flag: &SystemPropertyFlag) -> bool {
     match flag.name.rsplit('.').next().unwrap_or_default() {
         "protocols" => !flag.value.contains("TLSv1.2"),
@@ -138,16 +161,28 @@ pub(super) fn is_jmx_flag(flag: &str) -> bool {
 
 /// One warning for all JMX settings, and one for each other Java agent.
 pub(super) fn jmx_and_agent_warnings(flags: &SystemPropertyFlags) -> Vec<String> {
-    let is_jmx_agent = |agent: &String| ["jmx", "prometheus", "jolokia"].iter().any(|word| agent.to_lowercase().contains(word));
-    let (mut jmx, agents): (Vec<String>, Vec<String>) = flags.agents.iter().cloned().partition(is_jmx_agent);
+    let is_jmx_agent = |agent: &String| {
+        ["jmx", "prometheus", "jolokia"].iter().any(|word| agent.to_lowercase().contains(word))
+    };
+    let (mut jmx, agents): (Vec<String>, Vec<String>) =
+        flags.agents.iter().cloned().partition(is_jmx_agent);
     jmx.extend(flags.jmx_variables.iter().map(|&name| name.to_owned()));
-    jmx.extend(flags.flags.iter().filter(|flag| is_jmx_flag(&flag.name)).map(|flag| format!("-D{}", flag.name)));
-    let mut warnings: Vec<String> =
-        agents.iter().map(|agent| format!("{agent} has no effect: Quorate does not run on a JVM")).collect();
+    jmx.extend(
+        flags
+            .flags
+            .iter()
+            .filter(|flag| is_jmx_flag(&flag.name))
+            .map(|flag| format!("-D{}", flag.name)),
+    );
+    let mut warnings: Vec<String> = agents
+        .iter()
+        .map(|agent| format!("{agent} has no effect: Quorate does not run on a JVM"))
+        .collect();
     if !jmx.is_empty() {
         warnings.push(format!(
-            "JMX settings have no effect ({}); use the Prometheus endpoint: metricsProvider.className={PROMETHEUS_PROVIDER} \
-             serves /metrics on metricsProvider.httpPort (default 7000)",
+            "JMX settings have no effect ({}); use the Prometheus endpoint: \
+             metricsProvider.className={PROMETHEUS_PROVIDER} serves /metrics on \
+             metricsProvider.httpPort (default 7000)",
             jmx.join(", ")
         ));
     }
@@ -174,7 +209,8 @@ fn suggest(name: &str) -> Option<&str> {
     let known: Vec<String> = keys::all().map(|key| key.name.to_lowercase()).collect();
     let known = || known.iter().map(String::as_str);
     let found = known().find(|key| key.ends_with(&format!(".{lowercase}")));
-    let found = known().find(|key| *key == lowercase).or(found).or_else(|| nearest(&lowercase, known()))?;
+    let found =
+        known().find(|key| *key == lowercase).or(found).or_else(|| nearest(&lowercase, known()))?;
     keys::all().map(|key| key.name).find(|key| key.eq_ignore_ascii_case(found))
 }
 

@@ -5,7 +5,10 @@ use super::ConfigDir;
 use std::fs;
 
 fn write_jaas(directory: &ConfigDir, file: &str, password: &str) {
-    let text = format!("Server {{ org.apache.zookeeper.server.auth.DigestLoginModule required user_app=\"{password}\"; }};");
+    let text = format!(
+        "Server {{ org.apache.zookeeper.server.auth.DigestLoginModule required \
+         user_app=\"{password}\"; }};"
+    );
     fs::write(directory.path(file), text).unwrap();
 }
 
@@ -24,7 +27,10 @@ fn placeholders_are_expanded_or_rejected() {
         write_jaas(&directory, "jaas", value);
         password(
             &directory,
-            &format!("-D{PROPERTY}=${{user.home}}/jaas -Da=old -Da=plum -Db=${{a}} -Dempty -Dzookeeper.superUser=x"),
+            &format!(
+                "-D{PROPERTY}=${{user.home}}/jaas -Da=old -Da=plum -Db=${{a}} -Dempty \
+                 -Dzookeeper.superUser=x"
+            ),
         )
     };
     for (value, expected) in [
@@ -37,9 +43,14 @@ fn placeholders_are_expanded_or_rejected() {
     ] {
         assert_eq!(expand(value).as_deref(), Ok(expected));
     }
-    for (value, expected) in [("${none}", "set -Dnone="), ("${empty}", "empty value"), ("${computed}", "from a command")] {
+    for (value, expected) in
+        [("${none}", "set -Dnone="), ("${empty}", "empty value"), ("${computed}", "from a command")]
+    {
         let error = expand(value).unwrap_err();
-        assert!(error.starts_with("jaas, line 1: user_app: ") && error.contains(expected), "{error}");
+        assert!(
+            error.starts_with("jaas, line 1: user_app: ") && error.contains(expected),
+            "{error}"
+        );
     }
 }
 
@@ -57,11 +68,19 @@ fn file_lookup_matches_jdk() {
     for prefix in ["file:", "=file://", "FILE://localhost"] {
         assert_eq!(password(&named(prefix)).unwrap(), "a b");
     }
-    assert!(password(&named("http://localhost")).unwrap_err().contains("only paths and local file: URLs"));
+    assert!(
+        password(&named("http://localhost"))
+            .unwrap_err()
+            .contains("only paths and local file: URLs")
+    );
 
     let security = "-Djava.security.properties=${user.home}/security";
     fs::write(directory.path("security"), "login.config.url.1=file:${user.home}/listed").unwrap();
     assert_eq!(password(security).unwrap(), "listed");
     assert_eq!(password(&format!("{security} {}", named("=file:"))).unwrap(), "a b");
-    assert!(password(&format!("{security} {}", named("file:"))).unwrap_err().contains("section Server is defined twice"));
+    assert!(
+        password(&format!("{security} {}", named("file:")))
+            .unwrap_err()
+            .contains("section Server is defined twice")
+    );
 }

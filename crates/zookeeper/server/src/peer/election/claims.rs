@@ -1,7 +1,8 @@
 //! Carries [`Claim`]s on the election port, whose initial message has no room for one.
 //!
-//! Each notification has one in its [leading comment](super::priority). A frame with only a claim follows a request to connect
-//! back, where Java reads no further, and tells a rejected server whom it has reached:
+//! Each notification has one in its [leading comment](super::priority). A frame with only a claim
+//! follows a request to connect back, where Java reads no further, and tells a rejected server whom
+//! it has reached:
 //!
 //! ```text
 //!   │ length: int │ "who!" │ claim │
@@ -19,7 +20,8 @@ use zab::State;
 use zookeeper_wire::election::{frame, notification};
 
 const TAG: &[u8] = b"who!";
-/// Time for which a new connection may be silent before it replaces another. Java sends nothing to a server that it has no vote for.
+/// Time for which a new connection may be silent before it replaces another. Java sends nothing to
+/// a server that it has no vote for.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) fn encode(election: &ElectionTransport, sid: i64) -> Bytes {
@@ -30,7 +32,8 @@ pub(super) fn is_claim(frame: &[u8]) -> bool {
     frame.starts_with(TAG)
 }
 
-/// Fails if `frame` shows that its sender is not the server `sid`. `is_rejection` marks a claim that is no request to connect back.
+/// Fails if `frame` shows that its sender is not the server `sid`. `is_rejection` marks a claim
+/// that is no request to connect back.
 pub(super) async fn verify(
     election: &ElectionTransport,
     sid: i64,
@@ -48,7 +51,12 @@ pub(super) async fn verify(
     if is_leading && let Some(leader) = &claim {
         election.identities.borrow_mut().on_elected_peer(leader);
     }
-    let verified = election.identities.borrow_mut().verify_voter(sid, claim.as_ref(), priority::split(&text).1, is_rejection);
+    let verified = election.identities.borrow_mut().verify_voter(
+        sid,
+        claim.as_ref(),
+        priority::split(&text).1,
+        is_rejection,
+    );
 
     let Err(stranger) = verified else { return Ok(()) };
     let error = election.identities.borrow_mut().reject(sid, socket.peer_addr().ok(), stranger);

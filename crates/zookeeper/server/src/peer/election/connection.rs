@@ -83,7 +83,9 @@ async fn read(
             }
             continue;
         }
-        if let Err(error) = claims::verify(election, sid, stream, &frame, claims::is_claim(&frame)).await {
+        if let Err(error) =
+            claims::verify(election, sid, stream, &frame, claims::is_claim(&frame)).await
+        {
             return error;
         }
         if claims::is_claim(&frame) {
@@ -91,10 +93,14 @@ async fn read(
         }
 
         // Skip malformed notifications, as Java does.
-        let Ok(ReceivedNotification { notification, configuration, .. }) = notification(&frame) else { continue };
+        let Ok(ReceivedNotification { notification, configuration, .. }) = notification(&frame)
+        else {
+            continue;
+        };
         let supports_reports = configuration.as_deref().is_some_and(priority::supports_reports);
         channel.set_supported(supports_reports);
-        let (announcement, membership) = priority::split(configuration.as_deref().unwrap_or_default());
+        let (announcement, membership) =
+            priority::split(configuration.as_deref().unwrap_or_default());
         // Every notification repeats the membership, so decode and report it only when it changes.
         if sid >= 0 && last_membership != membership {
             last_membership = Bytes::copy_from_slice(membership);
@@ -119,7 +125,8 @@ async fn read(
         }
 
         if is_unconfigured {
-            // Reply with the leader only if the sender is looking for one. A server that has finished its election would only reply again.
+            // Reply with the leader only if the sender is looking for one. A server that has
+            // finished its election would only reply again.
             if notification.state == State::Looking {
                 election.inbox.put(PeerEvent::UnconfiguredVote { sid, permit });
             }
@@ -127,7 +134,8 @@ async fn read(
         }
 
         election.inbox.put(PeerEvent::Priority { peer: node(sid), announcement });
-        let report = configuration.as_deref().and_then(priority::comment).and_then(peer_report::decode);
+        let report =
+            configuration.as_deref().and_then(priority::comment).and_then(peer_report::decode);
         election.inbox.put(PeerEvent::Report(report));
         let messages = vec![Message::Notification(notification)];
         election.inbox.put(PeerEvent::Received {

@@ -16,8 +16,8 @@ use tracing::warn;
 use zookeeper_wire::config::HostPort;
 use zookeeper_wire::election::InitialMessage;
 
-/// Connects and sends the initial message. Keeps the connection if this server has the higher id; otherwise the peer connects
-/// back.
+/// Connects and sends the initial message. Keeps the connection if this server has the higher id;
+/// otherwise the peer connects back.
 pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: Vec<HostPort>) {
     let started_at = Instant::now();
     let result = connect(&endpoints, election.connect_timeout).await;
@@ -32,9 +32,12 @@ pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: V
     if let Ok(local_address) = stream.local_addr() {
         election.local_addresses.borrow_mut().insert(sid, local_address);
     }
-    let Ok(stream) = cuts::relayed(stream) else { return election.on_unreachable(sid, LinkLoss::Lost) };
+    let Ok(stream) = cuts::relayed(stream) else {
+        return election.on_unreachable(sid, LinkLoss::Lost);
+    };
 
-    let result = timeout(election.handshake_timeout, handshake(&election, stream, &endpoints)).await;
+    let result =
+        timeout(election.handshake_timeout, handshake(&election, stream, &endpoints)).await;
     let socket = match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
         Ok(socket) => socket,
         Err(error) => {
@@ -56,13 +59,21 @@ pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: V
     }
 }
 
-/// Sets up TLS, sends the initial message and authenticates, as configured (Java: `QuorumCnxManager.initiateConnection`).
-async fn handshake(election: &ElectionTransport, stream: TcpStream, endpoints: &[HostPort]) -> io::Result<ClientOrPeerSocket> {
+/// Sets up TLS, sends the initial message and authenticates, as configured (Java:
+/// `QuorumCnxManager.initiateConnection`).
+async fn handshake(
+    election: &ElectionTransport,
+    stream: TcpStream,
+    endpoints: &[HostPort],
+) -> io::Result<ClientOrPeerSocket> {
     let socket = match &election.tls {
         Some(tls) => tls.connect(stream, endpoints).await?,
         None => ClientOrPeerSocket::Plain(stream),
     };
-    let initial = InitialMessage { sid: election.me, addresses: election.address.borrow().iter().cloned().collect() };
+    let initial = InitialMessage {
+        sid: election.me,
+        addresses: election.address.borrow().iter().cloned().collect(),
+    };
     // Use a single write: Java accepts no other connection until it has read the initial message.
     (&socket).write_all(&initial.encode()).await?;
     if let Some(logins) = &election.logins {

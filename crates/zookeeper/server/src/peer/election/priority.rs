@@ -1,4 +1,5 @@
-//! Carries a server's leader priority and its claim in the membership text of its notifications, as a comment that Java ignores.
+//! Carries a server's leader priority and its claim in the membership text of its notifications, as
+//! a comment that Java ignores.
 
 use replica::PriorityAnnouncement;
 
@@ -7,7 +8,11 @@ const PREFIX: &str = "#leaderPriority ";
 const REPORTS: &str = "reports";
 
 /// The comment comes first, because trailing comments hold the previous memberships.
-pub(super) fn prepend(announcement: PriorityAnnouncement, claim: &str, membership: &[u8]) -> Vec<u8> {
+pub(super) fn prepend(
+    announcement: PriorityAnnouncement,
+    claim: &str,
+    membership: &[u8],
+) -> Vec<u8> {
     [format!("{PREFIX}{announcement} {REPORTS} {claim}\n").as_bytes(), membership].concat()
 }
 
@@ -23,7 +28,9 @@ pub(super) fn comment(text: &[u8]) -> Option<&[u8]> {
 }
 
 pub(super) fn supports_reports(text: &[u8]) -> bool {
-    comment(text).is_some_and(|comment| comment.split(|&byte| byte == b' ').any(|word| word == REPORTS.as_bytes()))
+    comment(text).is_some_and(|comment| {
+        comment.split(|&byte| byte == b' ').any(|word| word == REPORTS.as_bytes())
+    })
 }
 
 #[cfg(test)]
@@ -36,11 +43,16 @@ mod tests {
     fn announcement_does_not_change_the_membership() {
         let membership =
             &b"server.1=a:1:2:participant\nversion=0\n#quorate\n#earlier\n#server.2=b:1:2:participant\n#version=0"[..];
-        let announcement = PriorityAnnouncement { priority: LeaderPriority::default(), reachable_voters: Some(3) };
+        let announcement =
+            PriorityAnnouncement { priority: LeaderPriority::default(), reachable_voters: Some(3) };
         let text = prepend(announcement, "member=1 to=2", membership);
         assert_eq!(split(&text), (Some(announcement), membership));
         assert_eq!(split(membership), (None, membership));
-        assert!(supports_reports(&text) && !supports_reports(membership) && !supports_reports(b"#leaderPriority 50\n"));
+        assert!(
+            supports_reports(&text)
+                && !supports_reports(membership)
+                && !supports_reports(b"#leaderPriority 50\n")
+        );
         assert_eq!(Memberships::decode(split(&text).1).len(), 2);
     }
 }

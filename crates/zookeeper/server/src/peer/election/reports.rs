@@ -5,8 +5,9 @@
 //!   response   │ length: int │ "rep!" │ JSON │
 //! ```
 //!
-//! The tags take the place of a notification's state. A request is sent only to a peer that has announced its support on the same
-//! connection, and only after the previous response. Requests never open a connection, and votes are sent first.
+//! The tags take the place of a notification's state. A request is sent only to a peer that has
+//! announced its support on the same connection, and only after the previous response. Requests
+//! never open a connection, and votes are sent first.
 
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -41,7 +42,8 @@ struct ChannelState {
 }
 
 impl ReportExchange {
-    /// Requests a peer's report, if it is connected and supports that. The receiver changes when the report arrives.
+    /// Requests a peer's report, if it is connected and supports that. The receiver changes when
+    /// the report arrives.
     pub(crate) fn request(&self, peer: u64) -> Option<watch::Receiver<Bytes>> {
         let channel = lock(&self.channels).get(&peer)?.upgrade()?;
         let mut state = Some(lock(&channel.state)).filter(|state| state.is_supported)?;
@@ -68,7 +70,8 @@ impl ReportExchange {
         }
     }
 
-    /// Opens the channel of a connection. `peer` is `None` for a server outside the membership, which gets no reports.
+    /// Opens the channel of a connection. `peer` is `None` for a server outside the membership,
+    /// which gets no reports.
     pub(super) fn open(&self, peer: Option<u64>) -> Arc<ReportChannel> {
         let channel = Arc::default();
         lock(&self.channels).extend(peer.map(|peer| (peer, Arc::downgrade(&channel))));
@@ -103,11 +106,16 @@ impl ReportChannel {
     }
 }
 
-/// Whether `frame` is the report of a release older than 0.4.0. Nothing else on the wire distinguishes 0.3.0 from 0.4.0.
+/// Whether `frame` is the report of a release older than 0.4.0. Nothing else on the wire
+/// distinguishes 0.3.0 from 0.4.0.
 pub(super) fn is_outdated(frame: &[u8]) -> bool {
-    let report = frame.strip_prefix(RESPONSE).and_then(|json| serde_json::from_slice::<serde_json::Value>(json).ok());
+    let report = frame
+        .strip_prefix(RESPONSE)
+        .and_then(|json| serde_json::from_slice::<serde_json::Value>(json).ok());
     let version = report.as_ref().and_then(|report| report["version"].as_str()).unwrap_or_default();
-    ["Quorate 0.1.", "Quorate 0.2.", "Quorate 0.3."].into_iter().any(|prefix| version.starts_with(prefix))
+    ["Quorate 0.1.", "Quorate 0.2.", "Quorate 0.3."]
+        .into_iter()
+        .any(|prefix| version.starts_with(prefix))
 }
 
 pub(super) fn frame(tag: &[u8], body: &[u8]) -> Bytes {
@@ -124,7 +132,9 @@ mod tests {
 
     #[test]
     fn only_a_report_from_before_0_4_0_is_outdated() {
-        for (version, expected) in [("0.1.0", true), ("0.2.0", true), ("0.3.0", true), ("0.4.0", false), ("0.10.0", false)] {
+        for (version, expected) in
+            [("0.1.0", true), ("0.2.0", true), ("0.3.0", true), ("0.4.0", false), ("0.10.0", false)]
+        {
             let response = format!(r#"rep!{{"version":"Quorate {version}","ports":{{}}}}"#);
             assert_eq!(is_outdated(response.as_bytes()), expected, "{version}");
         }

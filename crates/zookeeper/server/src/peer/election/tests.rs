@@ -36,7 +36,8 @@ struct Fixture {
 }
 
 fn with_fixture<F: Future<Output = ()>>(test: impl FnOnce(Fixture) -> F) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     LocalSet::new().block_on(&runtime, async {
         let port = || async { TcpListener::bind("127.0.0.1:0").await.expect("bind a free port") };
         let one = port().await;
@@ -46,8 +47,15 @@ fn with_fixture<F: Future<Output = ()>>(test: impl FnOnce(Fixture) -> F) {
         config.id = 2;
         for (id, listener) in [(1, &one), (2, &local), (3, &three)] {
             let election_port = listener.local_addr().expect("get local address").port();
-            let addresses = vec![QuorumAndElectionAddress { host: "127.0.0.1".to_owned(), quorum_port: 1, election_port }];
-            config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None, secure_client: None });
+            let addresses = vec![QuorumAndElectionAddress {
+                host: "127.0.0.1".to_owned(),
+                quorum_port: 1,
+                election_port,
+            }];
+            config.ensemble.servers.insert(
+                NodeId(id),
+                Server { addresses, observer: false, client: None, secure_client: None },
+            );
         }
         let (sender, events) = mpsc::unbounded_channel();
         let port = local.local_addr().expect("get local address").port();
@@ -56,12 +64,19 @@ fn with_fixture<F: Future<Output = ()>>(test: impl FnOnce(Fixture) -> F) {
         let election = ElectionTransport::new(
             &config,
             &Memberships::only(&config.ensemble),
-            Rc::new(RefCell::new(PeerIdentities::new(&config, storage::Disk::real(&config.data_dir)))),
+            Rc::new(RefCell::new(PeerIdentities::new(
+                &config,
+                storage::Disk::real(&config.data_dir),
+            ))),
             Inbox::new(sender),
             PanicWatch::default(),
             Default::default(),
         );
-        election.open(listen(bind(&[endpoint], false).await.expect("rebind the port")).expect("listen").remove(0));
+        election.open(
+            listen(bind(&[endpoint], false).await.expect("rebind the port"))
+                .expect("listen")
+                .remove(0),
+        );
         test(Fixture { election, port, events, others: [one, three] }).await;
     });
 }
@@ -96,11 +111,15 @@ impl Fixture {
     }
 
     async fn accept(&self, index: usize) -> Peer {
-        let (stream, _) =
-            timeout(TIMEOUT, self.others[index].accept()).await.expect("timed out waiting for a connection").expect("accept");
+        let (stream, _) = timeout(TIMEOUT, self.others[index].accept())
+            .await
+            .expect("timed out waiting for a connection")
+            .expect("accept");
         let mut peer = Peer { stream, buffer: BytesMut::new() };
         loop {
-            if let Some(initial) = InitialMessage::decode(&mut peer.buffer).expect("decode initial message") {
+            if let Some(initial) =
+                InitialMessage::decode(&mut peer.buffer).expect("decode initial message")
+            {
                 assert_eq!(initial.sid, 2);
                 assert_eq!(initial.addresses[0].port, self.port);
                 return peer;
@@ -122,7 +141,10 @@ impl Peer {
     }
 
     async fn read(&mut self) -> usize {
-        timeout(TIMEOUT, self.stream.read_buf(&mut self.buffer)).await.expect("read timed out").unwrap_or(0)
+        timeout(TIMEOUT, self.stream.read_buf(&mut self.buffer))
+            .await
+            .expect("read timed out")
+            .unwrap_or(0)
     }
 
     /// The round of the next notification.
@@ -155,14 +177,20 @@ fn higher_id_opens_the_connection() {
         fixture.election.send(1, &vote(7));
         let mut one = fixture.accept(0).await;
         assert_eq!(one.receive_round().await, 7);
-        assert!(matches!(fixture.event().await, PeerEvent::Connected { peer: NodeId(1), link: LinkKind::Election, .. }));
+        assert!(matches!(
+            fixture.event().await,
+            PeerEvent::Connected { peer: NodeId(1), link: LinkKind::Election, .. }
+        ));
         one.write(&encode(&vote(8), b"")).await;
         let PeerEvent::Received { peer: NodeId(1), messages, .. } = fixture.event().await else {
             panic!("expected messages from server 1")
         };
         assert_eq!(messages, [Message::Notification(vote(8))]);
         drop(one);
-        assert!(matches!(fixture.event().await, PeerEvent::Disconnected { peer: NodeId(1), loss: LinkLoss::Lost, .. }));
+        assert!(matches!(
+            fixture.event().await,
+            PeerEvent::Disconnected { peer: NodeId(1), loss: LinkLoss::Lost, .. }
+        ));
 
         // A higher id receives the initial message and connects back.
         fixture.election.send(3, &vote(9));
@@ -184,7 +212,8 @@ fn distant_peer_gets_time_to_connect_back() {
         let requested_at = Instant::now();
         let dial_time = Duration::from_millis(80);
         fixture.election.on_dial_back_requested(3, dial_time);
-        // Neither a new vote nor the connection that the peer drops for the request causes an early second request.
+        // Neither a new vote nor the connection that the peer drops for the request causes an early
+        // second request.
         fixture.election.send(3, &vote(1));
         assert_eq!(fixture.connect_as(3).await.receive_round().await, 1);
         fixture.accept_dial_back_request().await;
@@ -201,11 +230,15 @@ fn only_newest_vote_is_queued_and_resent_on_reconnect() {
         fixture.accept_dial_back_request().await;
         let mut three = fixture.connect_as(3).await;
         assert_eq!(three.receive_round().await, 5);
-        let PeerEvent::Connected { connection: first, .. } = fixture.event().await else { panic!("not connected") };
+        let PeerEvent::Connected { connection: first, .. } = fixture.event().await else {
+            panic!("not connected")
+        };
         // A new connection replaces the old one.
         let mut reconnected = fixture.connect_as(3).await;
         assert_eq!(reconnected.receive_round().await, 5);
-        let PeerEvent::Connected { connection: second, .. } = fixture.event().await else { panic!("not reconnected") };
+        let PeerEvent::Connected { connection: second, .. } = fixture.event().await else {
+            panic!("not reconnected")
+        };
         assert!(second > first);
         assert!(three.is_closed().await);
     });
@@ -222,7 +255,8 @@ fn stranger_does_not_displace_a_peer() {
             assert!(matches!(fixture.event().await, PeerEvent::Connected { .. }));
         }
 
-        // Both strangers expect server 7 at this address. The one with the lower id requests a connection.
+        // Both strangers expect server 7 at this address. The one with the lower id requests a
+        // connection.
         let mut stranger = fixture.connect_as(1).await;
         stranger.write(&reports::frame(b"who!", b"member=1 to=7")).await;
         assert!(stranger.is_closed().await);
@@ -236,7 +270,14 @@ fn stranger_does_not_displace_a_peer() {
             fixture.election.send(sid, &vote(2));
             assert_eq!(peer.receive_round().await, 2);
         }
-        assert!(fixture.election.peers.borrow().get(&1).is_some_and(|peer| peer.source_endpoint.is_none()));
+        assert!(
+            fixture
+                .election
+                .peers
+                .borrow()
+                .get(&1)
+                .is_some_and(|peer| peer.source_endpoint.is_none())
+        );
         assert!(fixture.events.try_recv().is_err());
     });
 }
@@ -245,7 +286,9 @@ fn stranger_does_not_displace_a_peer() {
 fn poll_does_not_replace_a_vote() {
     with_fixture(|fixture| async move {
         fixture.election.send(3, &vote(5));
-        fixture.election.send(3, &Notification { vote: Vote { epoch: -1, zxid: -1, leader: 2 }, ..vote(0) });
+        fixture
+            .election
+            .send(3, &Notification { vote: Vote { epoch: -1, zxid: -1, leader: 2 }, ..vote(0) });
         let mut three = fixture.connect_as(3).await;
         assert_eq!([three.receive_round().await, three.receive_round().await], [5, 0]);
         assert_eq!(fixture.connect_as(3).await.receive_round().await, 5);
@@ -266,20 +309,24 @@ fn request_from_a_new_address_replaces_an_unanswered_dial() {
     });
 }
 
-/// Whether the transport's end of `stream` has a keep-alive timer (kind 2 in /proc/net/tcp) that fires within two minutes, rather
-/// than the default two hours.
+/// Whether the transport's end of `stream` has a keep-alive timer (kind 2 in /proc/net/tcp) that
+/// fires within two minutes, rather than the default two hours.
 async fn has_keep_alive(stream: &TcpStream) -> bool {
-    let port = |address: io::Result<SocketAddr>| format!(":{:04X}", address.expect("get socket address").port());
+    let port = |address: io::Result<SocketAddr>| {
+        format!(":{:04X}", address.expect("get socket address").port())
+    };
     let local = port(stream.peer_addr());
     let remote = port(stream.local_addr());
     // Retry: a different timer is shown while data is in flight.
     for _ in 0..100 {
         let table = std::fs::read_to_string("/proc/net/tcp").expect("read /proc/net/tcp");
         let rows = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-        let timer = rows.filter(|row| row[1].ends_with(&local) && row[2].ends_with(&remote)).find_map(|row| {
-            let (kind, hundredths) = row[5].split_once(':')?;
-            (kind == "02").then(|| u64::from_str_radix(hundredths, 16).expect("parse timer"))
-        });
+        let timer = rows
+            .filter(|row| row[1].ends_with(&local) && row[2].ends_with(&remote))
+            .find_map(|row| {
+                let (kind, hundredths) = row[5].split_once(':')?;
+                (kind == "02").then(|| u64::from_str_radix(hundredths, 16).expect("parse timer"))
+            });
         if let Some(hundredths) = timer {
             return hundredths < 12_000;
         }
@@ -312,7 +359,13 @@ fn every_refused_dial_is_reported() {
         for _ in 0..2 {
             fixture.election.send(1, &vote(1));
             let event = fixture.event().await;
-            assert!(matches!(event, PeerEvent::Unreachable { peer: NodeId(1), loss: LinkLoss::Refused, .. }), "{event:?}");
+            assert!(
+                matches!(
+                    event,
+                    PeerEvent::Unreachable { peer: NodeId(1), loss: LinkLoss::Refused, .. }
+                ),
+                "{event:?}"
+            );
         }
     });
 }
@@ -320,7 +373,10 @@ fn every_refused_dial_is_reported() {
 #[test]
 fn replies_to_unconfigured_peers_and_closes_on_malformed_input() {
     with_fixture(|mut fixture| async move {
-        for bytes in [&[0xff; 8][..], &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9, 0x7f, 0, 0, 0]] {
+        for bytes in [
+            &[0xff; 8][..],
+            &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9, 0x7f, 0, 0, 0],
+        ] {
             let stream = TcpStream::connect(("127.0.0.1", fixture.port)).await.expect("connect");
             let mut peer = Peer { stream, buffer: BytesMut::new() };
             peer.write(bytes).await;

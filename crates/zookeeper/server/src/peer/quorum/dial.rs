@@ -14,8 +14,14 @@ use tracing::warn;
 use zookeeper_wire::config::HostPort;
 
 /// Connects to the leader, or reports it as unreachable. The protocol decides whether to retry.
-pub(crate) async fn dial(quorum: Rc<QuorumTransport>, peer: NodeId, endpoints: Vec<HostPort>, has_fallback: bool) {
-    let stream = match connect_or_fall_back(&endpoints, has_fallback, quorum.connect_timeout).await {
+pub(crate) async fn dial(
+    quorum: Rc<QuorumTransport>,
+    peer: NodeId,
+    endpoints: Vec<HostPort>,
+    has_fallback: bool,
+) {
+    let stream = match connect_or_fall_back(&endpoints, has_fallback, quorum.connect_timeout).await
+    {
         Ok(stream) => stream,
         Err(loss) => return quorum.on_unreachable(peer, loss),
     };
@@ -29,7 +35,8 @@ pub(crate) async fn dial(quorum: Rc<QuorumTransport>, peer: NodeId, endpoints: V
     }
 }
 
-/// With `has_fallback`, the last endpoint is not in the membership. It may bypass a proxy, so it is tried only after the others fail.
+/// With `has_fallback`, the last endpoint is not in the membership. It may bypass a proxy, so it is
+/// tried only after the others fail.
 async fn connect_or_fall_back(
     endpoints: &[HostPort],
     has_fallback: bool,
@@ -47,7 +54,11 @@ async fn connect_or_fall_back(
 }
 
 /// Sets up TLS and authenticates, as configured (Java: `Learner.connectToLeader`).
-async fn handshake(quorum: &QuorumTransport, stream: TcpStream, endpoints: &[HostPort]) -> io::Result<ClientOrPeerSocket> {
+async fn handshake(
+    quorum: &QuorumTransport,
+    stream: TcpStream,
+    endpoints: &[HostPort],
+) -> io::Result<ClientOrPeerSocket> {
     let socket = match &quorum.tls {
         Some(tls) => tls.connect(stream, endpoints).await?,
         None => ClientOrPeerSocket::Plain(stream),

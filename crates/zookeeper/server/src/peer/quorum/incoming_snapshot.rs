@@ -1,4 +1,5 @@
-//! Receives a snapshot from the leader. It is written to a file as it arrives, and nothing else is read from the link meanwhile.
+//! Receives a snapshot from the leader. It is written to a file as it arrives, and nothing else is
+//! read from the link meanwhile.
 
 use super::QuorumTransport;
 use super::socket::{PartitionableSocket, fill};
@@ -12,7 +13,8 @@ use tokio::time::{Instant, timeout};
 use zookeeper_storage::ReceiveProgress;
 use zookeeper_wire::quorum::snapshot::signature;
 
-/// Interval between progress events to the member, which receives nothing else from the leader during the transfer.
+/// Interval between progress events to the member, which receives nothing else from the leader
+/// during the transfer.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A snapshot being received. Each chunk is acknowledged with a progress report.
@@ -60,7 +62,9 @@ pub(crate) async fn receive(
             }
         };
 
-        let progress = progress.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "snapshot writer thread exited"))?;
+        let progress = progress.ok_or_else(|| {
+            io::Error::new(ErrorKind::InvalidData, "snapshot writer thread exited")
+        })?;
         let ReceiveProgress { consumed, complete } = progress?;
         buffer.extend_from_slice(&chunk[consumed..]);
         if complete {

@@ -15,12 +15,15 @@ use tokio::sync::Notify;
 use tracing::{debug, info, warn};
 use zab::{Message, Packet};
 use zookeeper_wire::config::{check_announced, ensemble_from_txn};
-use zookeeper_wire::quorum::{PacketExtras, ReceivedPacket, SenderInfo, decode, decode_from_leader};
+use zookeeper_wire::quorum::{
+    PacketExtras, ReceivedPacket, SenderInfo, decode, decode_from_leader,
+};
 use zookeeper_wire::txn;
 
 /// Approximate average size of proposal and commit packets, used to preallocate the message batch.
 const PACKET_BYTES_AVERAGE: usize = 128;
-/// Unsent bytes for the leader above which a follower stops reading from its observers. Its own clients' writes stay below this.
+/// Unsent bytes for the leader above which a follower stops reading from its observers. Its own
+/// clients' writes stay below this.
 const UPLINK_BYTES_HIGH: usize = 48 << 20;
 /// Interval at which a paused reader checks that limit.
 const UPLINK_POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -31,7 +34,8 @@ pub(crate) struct QuorumConnection {
     address: Option<SocketAddr>,
     stream: PartitionableSocket,
     outbox: RefCell<Outbox>,
-    /// The writer task is waiting for the socket or a snapshot chunk, and will send anything pushed meanwhile.
+    /// The writer task is waiting for the socket or a snapshot chunk, and will send anything pushed
+    /// meanwhile.
     writing: Cell<bool>,
     /// Whether the member is waiting for the outbox to drain.
     drain_awaited: Cell<bool>,
@@ -84,7 +88,8 @@ impl QuorumConnection {
         self.outbox.borrow().len()
     }
 
-    /// Whether the outbox is at or below the low watermark. If not, `PeerEvent::Drained` is sent once it is.
+    /// Whether the outbox is at or below the low watermark. If not, `PeerEvent::Drained` is sent
+    /// once it is.
     pub(crate) fn is_drained(&self) -> bool {
         let drained = self.outbox.borrow().is_drained();
         self.drain_awaited.set(self.drain_awaited.get() || !drained);
@@ -98,7 +103,8 @@ impl QuorumConnection {
         notify
     }
 
-    /// Writes as much as the socket accepts, and leaves the rest to the writer task. Returns false if the outbox has overflowed.
+    /// Writes as much as the socket accepts, and leaves the rest to the writer task. Returns false
+    /// if the outbox has overflowed.
     pub(crate) fn flush(&self) -> bool {
         if !self.writing.get() {
             let written = self.outbox.borrow_mut().write(&self.stream);
@@ -121,8 +127,8 @@ impl QuorumConnection {
     }
 }
 
-/// Reads and writes until the link closes. `unread` holds bytes that are already buffered. `first` is a learner's first packet,
-/// or `None` on a link to the leader, which never sends first.
+/// Reads and writes until the link closes. `unread` holds bytes that are already buffered. `first`
+/// is a learner's first packet, or `None` on a link to the leader, which never sends first.
 pub(crate) async fn run(
     quorum: Rc<QuorumTransport>,
     peer: NodeId,
@@ -154,7 +160,11 @@ async fn write(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnection) 
 }
 
 /// Writes until the outbox is empty.
-async fn write_all(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnection) -> io::Result<()> {
+async fn write_all(
+    quorum: &QuorumTransport,
+    peer: NodeId,
+    link: &QuorumConnection,
+) -> io::Result<()> {
     loop {
         let written = link.outbox.borrow_mut().write(&link.stream)?;
         if link.take_drained() {
@@ -171,7 +181,8 @@ async fn write_all(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnecti
                     let delivered = ended.is_none();
                     quorum.inbox.put(PeerEvent::SnapshotSent { to, connection, delivered });
                     if let Some(Err(error)) = ended {
-                        // Close the link, or the peer would keep waiting for the rest of the snapshot.
+                        // Close the link, or the peer would keep waiting for the rest of the
+                        // snapshot.
                         return Err(error);
                     }
                 }
@@ -205,30 +216,43 @@ async fn read(
         messages.reserve(buffered.min(READ_BYTES) / PACKET_BYTES_AVERAGE);
         while snapshot.is_none() && invalid.is_none() {
             match decode(&mut buffer, quorum.length_max) {
-                Ok(Some(ReceivedPacket { packet: Packet::Snapshot { position }, .. })) => snapshot = Some(position),
-                Ok(Some(ReceivedPacket { packet, extras })) => match validate(&packet, quorum.reconfig_enabled) {
-                    Ok(()) => {
-                        let claim = if let PacketExtras::Claim(claim) = &extras { &claim[..] } else { &[] };
-                        if matches!(packet, Packet::LeaderInfo { .. })
-                            && let Err(error) = quorum.verify(peer, link.address(), claim)
-                        {
-                            return error;
+                Ok(Some(ReceivedPacket { packet: Packet::Snapshot { position }, .. })) => {
+                    snapshot = Some(position)
+                }
+                Ok(Some(ReceivedPacket { packet, extras })) => {
+                    match validate(&packet, quorum.reconfig_enabled) {
+                        Ok(()) => {
+                            let claim = if let PacketExtras::Claim(claim) = &extras {
+                                &claim[..]
+                            } else {
+                                &[]
+                            };
+                            if matches!(packet, Packet::LeaderInfo { .. })
+                                && let Err(error) = quorum.verify(peer, link.address(), claim)
+                            {
+                                return error;
+                            }
+                            if let PacketExtras::Configuration(text) = &extras
+                                && quorum.reconfig_enabled
+                                && !is_from_learner
+                                && let Err(error) = check_announced(peer, text)
+                            {
+                                quorum.inbox.put(PeerEvent::UnreadableMembership(error));
+                                return io::Error::new(
+                                    ErrorKind::InvalidData,
+                                    "invalid membership in NEWLEADER",
+                                );
+                            }
+                            if !matches!(extras, PacketExtras::Nothing) {
+                                batch_extras.push((messages.len(), extras));
+                            }
+                            messages.push(Message::Packet(packet));
                         }
-                        if let PacketExtras::Configuration(text) = &extras
-                            && quorum.reconfig_enabled
-                            && !is_from_learner
-                            && let Err(error) = check_announced(peer, text)
-                        {
-                            quorum.inbox.put(PeerEvent::UnreadableMembership(error));
-                            return io::Error::new(ErrorKind::InvalidData, "invalid membership in NEWLEADER");
+                        Err(malformed) => {
+                            invalid = Some(io::Error::new(ErrorKind::InvalidData, malformed))
                         }
-                        if !matches!(extras, PacketExtras::Nothing) {
-                            batch_extras.push((messages.len(), extras));
-                        }
-                        messages.push(Message::Packet(packet));
                     }
-                    Err(malformed) => invalid = Some(io::Error::new(ErrorKind::InvalidData, malformed)),
-                },
+                }
                 Ok(None) => break,
                 Err(malformed) => invalid = Some(io::Error::new(ErrorKind::InvalidData, malformed)),
             }
@@ -239,17 +263,33 @@ async fn read(
             let messages = std::mem::take(&mut messages);
             let extras = std::mem::take(&mut batch_extras);
             let (link, connection) = (LinkKind::Quorum, link.id);
-            quorum.inbox.put(PeerEvent::Received { peer, link, connection, messages, extras, permit });
+            quorum.inbox.put(PeerEvent::Received {
+                peer,
+                link,
+                connection,
+                messages,
+                extras,
+                permit,
+            });
         }
 
-        // The valid packets come first, so that the protocol sees where a DIFF fails, and falls back to a snapshot.
+        // The valid packets come first, so that the protocol sees where a DIFF fails, and falls
+        // back to a snapshot.
         if let Some(error) = invalid {
             return error;
         }
 
         if let Some(position) = snapshot {
             debug!(%peer, "receiving snapshot");
-            if let Err(error) = incoming_snapshot::receive(quorum, (peer, link.id), position, &link.stream, &mut buffer).await {
+            if let Err(error) = incoming_snapshot::receive(
+                quorum,
+                (peer, link.id),
+                position,
+                &link.stream,
+                &mut buffer,
+            )
+            .await
+            {
                 return error;
             }
             let message = Message::Packet(Packet::Snapshot { position });
@@ -266,7 +306,11 @@ async fn read(
 
 /// Whether the leader reads more slowly than this follower forwards its observers' writes.
 fn is_uplink_congested(quorum: &QuorumTransport) -> bool {
-    quorum.links.borrow().values().any(|handle| handle.outgoing && handle.link.unsent_bytes() > UPLINK_BYTES_HIGH)
+    quorum
+        .links
+        .borrow()
+        .values()
+        .any(|handle| handle.outgoing && handle.link.unsent_bytes() > UPLINK_BYTES_HIGH)
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -277,8 +321,8 @@ enum InvalidTransaction {
     Membership(zookeeper_wire::config::MembershipError),
 }
 
-/// Checks that a transaction from the leader can be decoded before it is logged. Once committed, an undecodable one would stop
-/// this server permanently.
+/// Checks that a transaction from the leader can be decoded before it is logged. Once committed, an
+/// undecodable one would stop this server permanently.
 fn validate(packet: &Packet, reconfig_enabled: bool) -> Result<(), InvalidTransaction> {
     match packet {
         Packet::Proposal { entry } | Packet::Inform { entry } => {

@@ -30,29 +30,44 @@ pub(super) enum PortKind {
 }
 
 /// Accepts connections until its task ends.
-pub(super) async fn listen(quorum: Rc<QuorumTransport>, listener: TcpListener, port_kind: PortKind) {
+pub(super) async fn listen(
+    quorum: Rc<QuorumTransport>,
+    listener: TcpListener,
+    port_kind: PortKind,
+) {
     let permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
     loop {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let (stream, from) = accept(&listener).await;
         let quorum = quorum.clone();
         spawn_local(async move {
-            let result =
-                timeout(quorum.connect_timeout.max(FIRST_PACKET_TIMEOUT), handshake(&quorum, stream, from, port_kind)).await;
+            let result = timeout(
+                quorum.connect_timeout.max(FIRST_PACKET_TIMEOUT),
+                handshake(&quorum, stream, from, port_kind),
+            )
+            .await;
             drop(permit);
             match result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
                 Ok(()) => {}
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => {
                     warn!(%from, "rejected peer on the quorum port: {error}");
                 }
-                Err(error) => debug!(%from, %error, "quorum connection failed before the peer identified itself"),
+                Err(error) => {
+                    debug!(%from, %error, "quorum connection failed before the peer identified itself")
+                }
             }
         });
     }
 }
 
-async fn handshake(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: SocketAddr, port_kind: PortKind) -> io::Result<()> {
-    // A probe closes without sending anything, which is not a failed TLS handshake or authentication.
+async fn handshake(
+    quorum: &Rc<QuorumTransport>,
+    stream: TcpStream,
+    from: SocketAddr,
+    port_kind: PortKind,
+) -> io::Result<()> {
+    // A probe closes without sending anything, which is not a failed TLS handshake or
+    // authentication.
     if stream.peek(&mut [0]).await? == 0 {
         return Ok(());
     }
@@ -80,22 +95,33 @@ async fn handshake(quorum: &Rc<QuorumTransport>, stream: TcpStream, from: Socket
         return Err(io::Error::new(ErrorKind::InvalidData, "learner connected to the wrong port"));
     }
     match first.extras {
-        PacketExtras::Learner { sid: Some(sid), protocol, claim } if sid >= 0 && protocol >= PROTOCOL_VERSION => {
+        PacketExtras::Learner { sid: Some(sid), protocol, claim }
+            if sid >= 0 && protocol >= PROTOCOL_VERSION =>
+        {
             let peer = NodeId(sid as u64);
             quorum.verify(peer, Some(from), &claim)?;
             if let Some(established) = quorum.find_rival(peer, from).await {
                 warn!(
                     %peer, %established, newcomer = %from,
-                    "two processes claim the same server id; keeping the existing connection. Check for a cloned server"
+                    "two processes claim the same server id; keeping the existing connection. \
+                     Check for a cloned server"
                 );
                 return Ok(());
             }
-            quorum.on_learner(peer, stream, unread, ReceivedPacket { packet: first.packet, extras: PacketExtras::Claim(claim) });
+            quorum.on_learner(
+                peer,
+                stream,
+                unread,
+                ReceivedPacket { packet: first.packet, extras: PacketExtras::Claim(claim) },
+            );
             Ok(())
         }
-        PacketExtras::Learner { .. } => {
-            Err(io::Error::new(ErrorKind::InvalidData, "learners older than ZooKeeper 3.3 are not supported"))
+        PacketExtras::Learner { .. } => Err(io::Error::new(
+            ErrorKind::InvalidData,
+            "learners older than ZooKeeper 3.3 are not supported",
+        )),
+        _ => {
+            Err(io::Error::new(ErrorKind::InvalidData, "expected LearnerInfo as the first packet"))
         }
-        _ => Err(io::Error::new(ErrorKind::InvalidData, "expected LearnerInfo as the first packet")),
     }
 }

@@ -1,7 +1,9 @@
-//! The port on which a follower serves observers (`observerMasterPort`; Java: `ObserverMaster.start`).
+//! The port on which a follower serves observers (`observerMasterPort`; Java:
+//! `ObserverMaster.start`).
 //!
-//! As in Java, it is open only while the protocol serves observers. An observer that tries it on the leader is refused, and moves
-//! on to the next server. Observers use the same link, TLS and authentication as other learners.
+//! As in Java, it is open only while the protocol serves observers. An observer that tries it on
+//! the leader is refused, and moves on to the next server. Observers use the same link, TLS and
+//! authentication as other learners.
 
 use super::QuorumTransport;
 use super::listen::{self as learners, PortKind};
@@ -34,15 +36,24 @@ impl ObserverPort {
     pub(super) fn from_config(config: &Config) -> Option<ObserverPort> {
         let number = config.observer_master_port?;
         let all_ips = config.quorum_listen_on_all_ips;
-        let port = ObserverPort { number, endpoints: RefCell::default(), all_ips, task: RefCell::default() };
+        let port = ObserverPort {
+            number,
+            endpoints: RefCell::default(),
+            all_ips,
+            task: RefCell::default(),
+        };
         port.set_hosts(config.own_server()?);
         Some(port)
     }
 
-    /// Uses the hosts of `server`. If they differ, closes the port until the next [`QuorumTransport::serve_observers`].
+    /// Uses the hosts of `server`. If they differ, closes the port until the next
+    /// [`QuorumTransport::serve_observers`].
     fn set_hosts(&self, server: &Server) {
-        let mut endpoints: Vec<_> =
-            server.addresses.iter().map(|address| HostPort { host: address.host.clone(), port: self.number }).collect();
+        let mut endpoints: Vec<_> = server
+            .addresses
+            .iter()
+            .map(|address| HostPort { host: address.host.clone(), port: self.number })
+            .collect();
         endpoints.sort_by(|left, right| left.host.cmp(&right.host));
         endpoints.dedup_by(|left, right| self.all_ips || left.host == right.host);
         if self.endpoints.replace(endpoints.clone()) != endpoints
@@ -59,7 +70,9 @@ impl QuorumTransport {
         let Some(port) = &self.observer_port else { return };
         let mut task = port.task.borrow_mut();
         if enabled && task.is_none() {
-            *task = Some(spawn_local(self.panic_watch.task(bind_and_listen(self.clone()))).abort_handle());
+            *task = Some(
+                spawn_local(self.panic_watch.task(bind_and_listen(self.clone()))).abort_handle(),
+            );
         } else if !enabled && let Some(task) = task.take() {
             task.abort();
         }
@@ -75,15 +88,17 @@ impl QuorumTransport {
         self.dial(peer, self.observer_port.as_ref().map(|port| port.number));
     }
 
-    /// Whether a peer with this first packet is on the correct port. An observer on a follower's quorum port has mistaken it for
-    /// the leader.
+    /// Whether a peer with this first packet is on the correct port. An observer on a follower's
+    /// quorum port has mistaken it for the leader.
     pub(super) fn is_correct_port(&self, port_kind: PortKind, first: &Packet) -> bool {
         let is_open = self.observer_port.as_ref().is_some_and(|port| port.task.borrow().is_some());
-        (port_kind == PortKind::Observers) == (is_open && matches!(first, Packet::LearnerInfo { observer: true, .. }))
+        (port_kind == PortKind::Observers)
+            == (is_open && matches!(first, Packet::LearnerInfo { observer: true, .. }))
     }
 }
 
-/// Binds the port, retrying on failure, and listens. The server keeps following even if the port is unavailable.
+/// Binds the port, retrying on failure, and listens. The server keeps following even if the port is
+/// unavailable.
 async fn bind_and_listen(quorum: Rc<QuorumTransport>) {
     let Some(port) = &quorum.observer_port else { return };
     let endpoints = port.endpoints.borrow().clone();
@@ -103,7 +118,11 @@ async fn bind_and_listen(quorum: Rc<QuorumTransport>) {
     // Dropping the set aborts the listeners together with this task.
     let mut tasks = JoinSet::new();
     for listener in listeners {
-        tasks.spawn_local(quorum.panic_watch.task(learners::listen(quorum.clone(), listener, PortKind::Observers)));
+        tasks.spawn_local(quorum.panic_watch.task(learners::listen(
+            quorum.clone(),
+            listener,
+            PortKind::Observers,
+        )));
     }
     while tasks.join_next().await.is_some() {}
 }

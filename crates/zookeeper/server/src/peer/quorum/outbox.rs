@@ -97,13 +97,17 @@ impl Outbox {
         loop {
             match self.queue.pop_front() {
                 None => return Ok(OutboxWriteResult::All),
-                Some(OutboxItem::Snapshot(snapshot)) => return Ok(OutboxWriteResult::Snapshot(snapshot)),
+                Some(OutboxItem::Snapshot(snapshot)) => {
+                    return Ok(OutboxWriteResult::Snapshot(snapshot));
+                }
                 Some(item) => self.queue.push_front(item),
             }
             let slices: Vec<IoSlice<'_>> = self.slices().collect();
             let written = match stream.try_write_vectored(&slices) {
                 Ok(written) => written,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(OutboxWriteResult::Blocked),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    return Ok(OutboxWriteResult::Blocked);
+                }
                 Err(error) => return Err(error),
             };
             drop(slices);

@@ -1,4 +1,5 @@
-//! The socket of a link. `quorate dev` can simulate a partition on an outgoing connection, which blocks all its traffic.
+//! The socket of a link. `quorate dev` can simulate a partition on an outgoing connection, which
+//! blocks all its traffic.
 
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
@@ -32,8 +33,11 @@ impl PartitionableSocket {
     /// Wraps an outgoing connection.
     pub(crate) fn opened(socket: ClientOrPeerSocket) -> PartitionableSocket {
         // Only `quorate dev` simulates partitions, and it does not use TLS.
-        let switch =
-            if let ClientOrPeerSocket::Plain(socket) = &socket { socket.peer_addr().ok().and_then(switch) } else { None };
+        let switch = if let ClientOrPeerSocket::Plain(socket) = &socket {
+            socket.peer_addr().ok().and_then(switch)
+        } else {
+            None
+        };
         PartitionableSocket { socket: Some(socket), switch }
     }
 
@@ -83,7 +87,11 @@ impl PartitionableSocket {
     }
 
     fn check_partition(&self) -> io::Result<()> {
-        if self.switch.as_ref().is_some_and(CutSwitch::is_cut) { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
+        if self.switch.as_ref().is_some_and(CutSwitch::is_cut) {
+            Err(ErrorKind::WouldBlock.into())
+        } else {
+            Ok(())
+        }
     }
 
     fn socket(&self) -> io::Result<&ClientOrPeerSocket> {
@@ -93,26 +101,34 @@ impl PartitionableSocket {
 
 impl Drop for PartitionableSocket {
     fn drop(&mut self) {
-        if let (Some(switch), Some(ClientOrPeerSocket::Plain(socket))) = (&self.switch, self.socket.take()) {
+        if let (Some(switch), Some(ClientOrPeerSocket::Plain(socket))) =
+            (&self.switch, self.socket.take())
+        {
             switch.close(socket);
         }
     }
 }
 
-/// A short read has drained the socket, so clear its readiness as tokio's `poll_read` does. That saves a failing system call.
+/// A short read has drained the socket, so clear its readiness as tokio's `poll_read` does. That
+/// saves a failing system call.
 fn try_read_plain(socket: &TcpStream, buffer: &mut BytesMut) -> io::Result<usize> {
     let capacity = buffer.capacity() - buffer.len();
     let mut result = Err(ErrorKind::WouldBlock.into());
     let _ = socket.try_io(Interest::READABLE, || {
         result = socket.try_read_buf(buffer);
-        if matches!(result, Ok(read @ 1..) if read < capacity) { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
+        if matches!(result, Ok(read @ 1..) if read < capacity) {
+            Err(ErrorKind::WouldBlock.into())
+        } else {
+            Ok(())
+        }
     });
     result
 }
 
 /// Reads more data into `buffer`. EOF is an error.
 pub(crate) async fn fill(stream: &PartitionableSocket, buffer: &mut BytesMut) -> io::Result<()> {
-    // Transactions keep referencing the read buffer, so fill each allocation before starting a new one.
+    // Transactions keep referencing the read buffer, so fill each allocation before starting a new
+    // one.
     if buffer.capacity() - buffer.len() < READ_BYTES_MIN {
         buffer.reserve(READ_BYTES);
     }

@@ -44,14 +44,25 @@ fn with_two_servers<F: Future<Output = ()>>(test: impl FnOnce(TestServer, TestSe
     with_two_servers_of(Config::new("/nowhere"), test);
 }
 
-fn with_two_servers_of<F: Future<Output = ()>>(mut config: Config, test: impl FnOnce(TestServer, TestServer) -> F) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
+fn with_two_servers_of<F: Future<Output = ()>>(
+    mut config: Config,
+    test: impl FnOnce(TestServer, TestServer) -> F,
+) {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     LocalSet::new().block_on(&runtime, async {
         let one = free_port().await;
         let two = free_port().await;
         for (id, quorum_port) in [(1, one), (2, two)] {
-            let addresses = vec![QuorumAndElectionAddress { host: "127.0.0.1".to_owned(), quorum_port, election_port: 1 }];
-            config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None, secure_client: None });
+            let addresses = vec![QuorumAndElectionAddress {
+                host: "127.0.0.1".to_owned(),
+                quorum_port,
+                election_port: 1,
+            }];
+            config.ensemble.servers.insert(
+                NodeId(id),
+                Server { addresses, observer: false, client: None, secure_client: None },
+            );
         }
         let one = open(&config, 1, one).await;
         let two = open(&config, 2, two).await;
@@ -70,7 +81,8 @@ async fn open(config: &Config, id: u64, port: u16) -> TestServer {
     let snapshot_bytes = Rc::new(RefCell::new(Vec::new()));
     let sink = snapshot_bytes.clone();
     let begin: BeginSnapshot = Box::new(move |_, _| receive(sink.clone()));
-    let sender_info = SenderInfo { sid: id as i64, configuration: Bytes::from_static(b"version=0") };
+    let sender_info =
+        SenderInfo { sid: id as i64, configuration: Bytes::from_static(b"version=0") };
     let quorum = QuorumTransport::new(
         &config,
         &Memberships::only(&config.ensemble),
@@ -101,7 +113,10 @@ fn receive(snapshot_bytes: Rc<RefCell<Vec<u8>>>) -> IncomingSnapshot {
 
 impl TestServer {
     async fn event(&mut self) -> PeerEvent {
-        timeout(TIMEOUT, self.events.recv()).await.expect("timed out waiting for an event").expect("transport is running")
+        timeout(TIMEOUT, self.events.recv())
+            .await
+            .expect("timed out waiting for an event")
+            .expect("transport is running")
     }
 
     async fn connected(&mut self) -> PeerConnectionId {
@@ -114,7 +129,9 @@ impl TestServer {
     async fn packets(&mut self, count: usize) -> Vec<Packet> {
         let mut packets = Vec::new();
         while packets.len() < count {
-            let PeerEvent::Received { messages, .. } = self.event().await else { panic!("expected messages") };
+            let PeerEvent::Received { messages, .. } = self.event().await else {
+                panic!("expected messages")
+            };
             packets.extend(messages.into_iter().map(|message| match message {
                 Message::Packet(packet) => packet,
                 Message::Notification(_) => panic!("unexpected notification"),
@@ -139,7 +156,11 @@ fn learner_info() -> Packet {
 fn entry(index: u64, size: usize) -> Entry {
     let position = Position::new(1, index);
     let header = Header { session: 7, cxid: 1, position, time: 0, kind: TxnOpCode::SET_DATA };
-    let change = Change::SetData { path: "/a".to_owned(), data: Some(Bytes::from(vec![1; size])), version: 1 };
+    let change = Change::SetData {
+        path: "/a".to_owned(),
+        data: Some(Bytes::from(vec![1; size])),
+        version: 1,
+    };
     let data = zookeeper_wire::txn::encode(&Txn { header, change, digest: None });
     Entry { position, kind: EntryKind::Command, data }
 }
@@ -161,7 +182,10 @@ fn mixed_size_packets_stay_in_order() {
         let mut packets = vec![Packet::LeaderInfo { epoch: 1 }];
         for index in 1..200 {
             let entry = entry(index, if index % 10 == 0 { 300_000 } else { 10 });
-            packets.extend([Packet::Proposal { entry }, Packet::Commit { position: Position::new(1, index) }]);
+            packets.extend([
+                Packet::Proposal { entry },
+                Packet::Commit { position: Position::new(1, index) },
+            ]);
         }
         two.send(1, &packets);
         assert_eq!(one.packets(packets.len()).await, packets);
@@ -174,8 +198,12 @@ fn mixed_size_packets_stay_in_order() {
 fn only_the_leader_may_send_oversized_transactions() {
     with_two_servers(|mut one, mut two| async move {
         let (_, leader_side) = join(&mut one, &mut two).await;
-        // A close-session transaction with many ephemeral nodes can exceed jute.maxbuffer plus its extra size.
-        let packets = [Packet::Proposal { entry: entry(1, 5 << 20) }, Packet::Inform { entry: entry(2, 5 << 20) }];
+        // A close-session transaction with many ephemeral nodes can exceed jute.maxbuffer plus its
+        // extra size.
+        let packets = [
+            Packet::Proposal { entry: entry(1, 5 << 20) },
+            Packet::Inform { entry: entry(2, 5 << 20) },
+        ];
         two.send(1, &packets);
         assert_eq!(one.packets(2).await, packets);
         // The leader rejects an oversized packet from a learner.
@@ -183,7 +211,9 @@ fn only_the_leader_may_send_oversized_transactions() {
         loop {
             match two.event().await {
                 PeerEvent::Drained { .. } => {}
-                PeerEvent::Disconnected { connection, .. } => break assert_eq!(connection, leader_side),
+                PeerEvent::Disconnected { connection, .. } => {
+                    break assert_eq!(connection, leader_side);
+                }
                 other => panic!("{other:?}"),
             }
         }
@@ -196,7 +226,8 @@ fn packets_before_an_undecodable_transaction_are_delivered() {
         join(&mut one, &mut two).await;
         let mut truncated = entry(2, 100);
         truncated.data.truncate(60);
-        let valid = [Packet::Diff { upto: truncated.position }, Packet::Proposal { entry: entry(1, 100) }];
+        let valid =
+            [Packet::Diff { upto: truncated.position }, Packet::Proposal { entry: entry(1, 100) }];
 
         two.send(1, &[&valid[..], &[Packet::Proposal { entry: truncated }]].concat());
         assert_eq!(one.packets(2).await, valid);
@@ -206,25 +237,44 @@ fn packets_before_an_undecodable_transaction_are_delivered() {
 
 #[test]
 fn only_the_leaders_unreadable_membership_stops_a_server() {
-    let reconfig = ReconfigSettings { file: None, file_version: 0, pending: Vec::new(), voters_min: 1, multi_address: false };
-    with_two_servers_of(Config { reconfig: Some(reconfig), ..Config::new("/nowhere") }, |mut one, mut two| async move {
-        join(&mut one, &mut two).await;
-        let new_leader = Packet::NewLeader { epoch: 1 };
-        let announce = |from: &TestServer, to: u64| {
-            let sender_info = SenderInfo { sid: 0, configuration: "server.1=a:1:2;3;4;5\nversion=100000002".into() };
-            let link = from.quorum.links.borrow()[&NodeId(to)].link.clone();
-            link.push(sender_info.encode(&new_leader));
-            link.flush();
-        };
+    let reconfig = ReconfigSettings {
+        file: None,
+        file_version: 0,
+        pending: Vec::new(),
+        voters_min: 1,
+        multi_address: false,
+    };
+    with_two_servers_of(
+        Config { reconfig: Some(reconfig), ..Config::new("/nowhere") },
+        |mut one, mut two| async move {
+            join(&mut one, &mut two).await;
+            let new_leader = Packet::NewLeader { epoch: 1 };
+            let announce = |from: &TestServer, to: u64| {
+                let sender_info = SenderInfo {
+                    sid: 0,
+                    configuration: "server.1=a:1:2;3;4;5\nversion=100000002".into(),
+                };
+                let link = from.quorum.links.borrow()[&NodeId(to)].link.clone();
+                link.push(sender_info.encode(&new_leader));
+                link.flush();
+            };
 
-        announce(&one, 2);
-        assert_eq!(two.packets(1).await, std::slice::from_ref(&new_leader));
+            announce(&one, 2);
+            assert_eq!(two.packets(1).await, std::slice::from_ref(&new_leader));
 
-        announce(&two, 1);
-        let PeerEvent::UnreadableMembership(error) = one.event().await else { panic!("NEWLEADER was delivered") };
-        assert!(error.to_string().contains("that server 2 announced: line 1: server.1: a:1:2;3;4;5"), "{error}");
-        assert!(matches!(one.event().await, PeerEvent::Disconnected { .. }));
-    });
+            announce(&two, 1);
+            let PeerEvent::UnreadableMembership(error) = one.event().await else {
+                panic!("NEWLEADER was delivered")
+            };
+            assert!(
+                error
+                    .to_string()
+                    .contains("that server 2 announced: line 1: server.1: a:1:2;3;4;5"),
+                "{error}"
+            );
+            assert!(matches!(one.event().await, PeerEvent::Disconnected { .. }));
+        },
+    );
 }
 
 #[test]
@@ -233,7 +283,11 @@ fn snapshot_stays_in_order_with_packets() {
         join(&mut one, &mut two).await;
         let (chunk_tx, chunks) = mpsc::channel(1);
         let position = Position::new(1, 5);
-        two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position }, OutgoingSnapshot { chunks });
+        two.quorum.send_snapshot(
+            NodeId(1),
+            &Packet::Snapshot { position },
+            OutgoingSnapshot { chunks },
+        );
         two.send(1, &[Packet::NewLeader { epoch: 1 }]);
         for _ in 0..50 {
             chunk_tx.send(Ok(Bytes::from(vec![7; 100_000]))).await.expect("send chunk");
@@ -241,7 +295,9 @@ fn snapshot_stays_in_order_with_packets() {
         chunk_tx.send(Ok(Bytes::from_static(&[7, SNAPSHOT_END]))).await.expect("send chunk");
         chunk_tx.send(Ok(signature())).await.expect("send signature");
         drop(chunk_tx);
-        let PeerEvent::SnapshotReceived { message, .. } = one.event().await else { panic!("no snapshot") };
+        let PeerEvent::SnapshotReceived { message, .. } = one.event().await else {
+            panic!("no snapshot")
+        };
         assert_eq!(message, Message::Packet(Packet::Snapshot { position }));
         assert_eq!(one.snapshot_bytes.borrow().len(), 5_000_002);
         assert_eq!(one.packets(1).await, [Packet::NewLeader { epoch: 1 }]);
@@ -255,7 +311,11 @@ fn slow_snapshot_reports_progress() {
         join(&mut one, &mut two).await;
         let (chunk_tx, chunks) = mpsc::channel(1);
         let position = Position::new(1, 5);
-        two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position }, OutgoingSnapshot { chunks });
+        two.quorum.send_snapshot(
+            NodeId(1),
+            &Packet::Snapshot { position },
+            OutgoingSnapshot { chunks },
+        );
         two.quorum.flush();
         // Keep sending chunks until progress is reported.
         let producer = spawn_local(async move {
@@ -273,7 +333,11 @@ fn unreadable_snapshot_closes_the_link() {
     with_two_servers(|mut one, mut two| async move {
         join(&mut one, &mut two).await;
         let (chunk_tx, chunks) = mpsc::channel(1);
-        two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position: Position::new(1, 5) }, OutgoingSnapshot { chunks });
+        two.quorum.send_snapshot(
+            NodeId(1),
+            &Packet::Snapshot { position: Position::new(1, 5) },
+            OutgoingSnapshot { chunks },
+        );
         two.quorum.flush();
         chunk_tx.send(Err(std::io::Error::other("corrupt snapshot"))).await.expect("send error");
         assert!(matches!(two.event().await, PeerEvent::SnapshotSent { delivered: false, .. }));
@@ -306,11 +370,14 @@ fn stalled_learner_is_disconnected() {
 fn drained_is_reported_when_learner_resumes_reading() {
     with_two_servers(|mut one, mut two| async move {
         let (_, leader_side) = join(&mut one, &mut two).await;
-        let packets: Vec<Packet> = (1..=20).map(|index| Packet::Proposal { entry: entry(index, 1 << 20) }).collect();
+        let packets: Vec<Packet> =
+            (1..=20).map(|index| Packet::Proposal { entry: entry(index, 1 << 20) }).collect();
         two.send(1, &packets);
         assert!(!two.quorum.is_drained(NodeId(1)));
         assert_eq!(one.packets(packets.len()).await, packets);
-        let PeerEvent::Drained { peer: NodeId(1), connection } = two.event().await else { panic!("not drained") };
+        let PeerEvent::Drained { peer: NodeId(1), connection } = two.event().await else {
+            panic!("not drained")
+        };
         assert_eq!(connection, leader_side);
         assert!(two.quorum.is_drained(NodeId(1)));
     });
@@ -338,7 +405,8 @@ fn drained_is_reported_after_a_single_flush() {
 fn invalid_first_packet_closes_the_connection() {
     with_two_servers(|_, mut two| async move {
         let sender_info = SenderInfo { sid: 1, configuration: Bytes::new() };
-        let first_packets = [sender_info.encode(&Packet::UpToDate), Bytes::from_static(b"GET / HTTP/1.1\r\n\r\n")];
+        let first_packets =
+            [sender_info.encode(&Packet::UpToDate), Bytes::from_static(b"GET / HTTP/1.1\r\n\r\n")];
         for first in first_packets {
             let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("connect");
             stream.write_all(&first).await.expect("write to socket");
@@ -415,7 +483,10 @@ fn stranger_does_not_displace_a_learner() {
         join(&mut one, &mut two).await;
         let stranger = SenderInfo { sid: 1, configuration: Bytes::new() };
         let mut stream = TcpStream::connect(("127.0.0.1", two.port)).await.expect("connect");
-        stream.write_all(&stranger.encode_with_claim(&learner_info(), b"member=1 to=7")).await.expect("write to socket");
+        stream
+            .write_all(&stranger.encode_with_claim(&learner_info(), b"member=1 to=7"))
+            .await
+            .expect("write to socket");
         let read = timeout(TIMEOUT, stream.read(&mut [0; 1])).await.expect("read timed out");
         assert!(matches!(read, Ok(0) | Err(_)));
         assert!(two.events.try_recv().is_err());

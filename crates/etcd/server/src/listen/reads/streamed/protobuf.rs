@@ -1,7 +1,7 @@
 //! Lays out a streamed response as one gRPC message.
 //!
-//! gRPC and protobuf messages are length-prefixed, so the unread keys are measured first, mostly from the index, and then read
-//! and sent.
+//! gRPC and protobuf messages are length-prefixed, so the unread keys are measured first, mostly
+//! from the index, and then read and sent.
 //!
 //! ```text
 //!   Range   length │ header │ first keys │ next chunk │ … │ more, count
@@ -65,12 +65,18 @@ pub(super) async fn lay_out(
 }
 
 /// The encoded size of a cursor's remaining keys.
-async fn encoded_bytes(ctx: &ClientServiceContext, view: &Arc<ReadView>, mut cursor: RangeCursor) -> Result<usize, Status> {
+async fn encoded_bytes(
+    ctx: &ClientServiceContext,
+    view: &Arc<ReadView>,
+    mut cursor: RangeCursor,
+) -> Result<usize, Status> {
     let mut bytes = 0;
     while !cursor.is_done() {
         let view = view.clone();
         let measured = ctx.workers.background.run(move || {
-            let read = view.measure(&mut cursor, &mut |kv, value_bytes| bytes += encoded_kv_bytes(kv, value_bytes));
+            let read = view.measure(&mut cursor, &mut |kv, value_bytes| {
+                bytes += encoded_kv_bytes(kv, value_bytes)
+            });
             check_read(&view, read).map(|()| (cursor, bytes))
         });
         (cursor, bytes) = measured.await?;
@@ -78,7 +84,8 @@ async fn encoded_bytes(ctx: &ClientServiceContext, view: &Arc<ReadView>, mut cur
     Ok(bytes)
 }
 
-/// Encodes keys as a fragment of a `RangeResponse` or `DeleteRangeResponse`. The size is the same for both.
+/// Encodes keys as a fragment of a `RangeResponse` or `DeleteRangeResponse`. The size is the same
+/// for both.
 fn encode_keys(kvs: Vec<KeyValue>, cursor: &RangeCursor) -> Bytes {
     let kvs = kvs.into_iter().map(Into::into).collect();
     let mut out = Vec::new();
@@ -96,10 +103,16 @@ impl GappedMessageWriter {
         txn.encode_raw(&mut self.tail);
         for op in responses {
             match op.response {
-                Some(Response::ResponseRange(range)) => self.op(RANGE, |op| op.range(range, measured)),
-                Some(Response::ResponseDeleteRange(deletion)) => self.op(DELETION, |op| op.deletion(deletion, measured)),
+                Some(Response::ResponseRange(range)) => {
+                    self.op(RANGE, |op| op.range(range, measured))
+                }
+                Some(Response::ResponseDeleteRange(deletion)) => {
+                    self.op(DELETION, |op| op.deletion(deletion, measured))
+                }
                 Some(Response::ResponseTxn(txn)) => self.op(TXN, |op| op.txn(txn, measured)),
-                Some(Response::ResponsePut(_)) | None => message::encode(RESPONSES, &op, &mut self.tail),
+                Some(Response::ResponsePut(_)) | None => {
+                    message::encode(RESPONSES, &op, &mut self.tail)
+                }
             }
         }
     }
@@ -109,7 +122,10 @@ impl GappedMessageWriter {
         let mut op = GappedMessageWriter::default();
         write(&mut op);
         let inner = op.bytes();
-        for (field, length) in [(RESPONSES, key_len(variant) + encoded_len_varint(inner as u64) + inner), (variant, inner)] {
+        for (field, length) in [
+            (RESPONSES, key_len(variant) + encoded_len_varint(inner as u64) + inner),
+            (variant, inner),
+        ] {
             encode_key(field, WireType::LengthDelimited, &mut self.tail);
             encode_varint(length as u64, &mut self.tail);
         }
@@ -143,7 +159,9 @@ impl GappedMessageWriter {
     }
 
     fn bytes(&self) -> usize {
-        self.gaps.iter().map(|(before, _)| before.len()).sum::<usize>() + self.gap_bytes + self.tail.len()
+        self.gaps.iter().map(|(before, _)| before.len()).sum::<usize>()
+            + self.gap_bytes
+            + self.tail.len()
     }
 
     /// Returns the parts and their total length.
@@ -152,8 +170,9 @@ impl GappedMessageWriter {
         let length = u32::try_from(bytes - PREFIX_BYTES).map_err(|_| response_too_large())?;
         let first = self.gaps.first_mut().map_or(&mut self.tail, |(before, _)| before);
         first[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
-        let gaps =
-            self.gaps.into_iter().flat_map(|(before, keys)| [ResponsePart::Encoded(before.into()), ResponsePart::Keys(keys)]);
+        let gaps = self.gaps.into_iter().flat_map(|(before, keys)| {
+            [ResponsePart::Encoded(before.into()), ResponsePart::Keys(keys)]
+        });
         Ok((gaps.chain([ResponsePart::Encoded(self.tail.into())]).collect(), bytes))
     }
 }

@@ -1,8 +1,9 @@
 //! Deletes the key of a Lock or Campaign call that ends without the lock.
 //!
-//! Among Quorate members, a late deletion is harmless ([`CandidateKey`]), so it is repeated until it is applied. A retry at a Go
-//! member writes no claim that would stop it. So beside Go members, the deletion is never sent later than Go etcd's: only for a
-//! waiting call, to one leader, and within the request timeout.
+//! Among Quorate members, a late deletion is harmless ([`CandidateKey`]), so it is repeated until
+//! it is applied. A retry at a Go member writes no claim that would stop it. So beside Go members,
+//! the deletion is never sent later than Go etcd's: only for a waiting call, to one leader, and
+//! within the request timeout.
 
 use crate::listen::caller::CallerContext;
 use crate::listen::limits::retry::wait_for_capacity;
@@ -22,7 +23,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Withdraws a waiting candidate when it is dropped.
 pub(super) struct CandidateGuard(Option<Box<Withdrawal>>);
 
-/// When it is dropped, awaits the result of a write, and withdraws the candidate that this write has left.
+/// When it is dropped, awaits the result of a write, and withdraws the candidate that this write
+/// has left.
 pub(super) struct WriteGuard(Option<Box<AbandonedWrite>>);
 
 struct Withdrawal {
@@ -38,7 +40,11 @@ struct AbandonedWrite {
 }
 
 impl CandidateGuard {
-    pub(super) fn new(ctx: &CallerContext, key: &CandidateKey, candidate: Candidate) -> CandidateGuard {
+    pub(super) fn new(
+        ctx: &CallerContext,
+        key: &CandidateKey,
+        candidate: Candidate,
+    ) -> CandidateGuard {
         CandidateGuard(Some(Box::new(Withdrawal::new(ctx.for_cleanup(), key, candidate))))
     }
 
@@ -47,10 +53,13 @@ impl CandidateGuard {
         self.0 = None;
     }
 
-    /// Waits for the deletion, because a stopping member waits only for calls. It continues after a cancellation or a timeout.
+    /// Waits for the deletion, because a stopping member waits only for calls. It continues after a
+    /// cancellation or a timeout.
     pub(super) async fn withdraw(mut self) {
         if let Some(withdrawal) = self.0.take() {
-            let _ = timeout(withdrawal.ctx.config.request_timeout(), tokio::spawn(withdrawal.run())).await;
+            let _ =
+                timeout(withdrawal.ctx.config.request_timeout(), tokio::spawn(withdrawal.run()))
+                    .await;
         }
     }
 
@@ -72,7 +81,11 @@ impl Drop for CandidateGuard {
 
 impl WriteGuard {
     /// Also returns the context for the write. See [`CandidateKey::on_abandoned`] for `claimed`.
-    pub(super) fn new(ctx: &CallerContext, key: &CandidateKey, claimed: Option<Candidate>) -> (WriteGuard, CallerContext) {
+    pub(super) fn new(
+        ctx: &CallerContext,
+        key: &CandidateKey,
+        claimed: Option<Candidate>,
+    ) -> (WriteGuard, CallerContext) {
         let (result_tx, results) = mpsc::unbounded_channel();
         let write = AbandonedWrite { ctx: ctx.for_cleanup(), key: key.clone(), claimed, results };
         (WriteGuard(Some(Box::new(write))), ctx.tracked(result_tx))
@@ -86,7 +99,9 @@ impl WriteGuard {
 
 impl Drop for WriteGuard {
     fn drop(&mut self) {
-        if let Some(write) = self.0.take().filter(|write| write.ctx.status.cluster_kind() != ClusterKind::Mixed) {
+        if let Some(write) =
+            self.0.take().filter(|write| write.ctx.status.cluster_kind() != ClusterKind::Mixed)
+        {
             spawn(write.run());
         }
     }
@@ -95,7 +110,11 @@ impl Drop for WriteGuard {
 impl AbandonedWrite {
     async fn run(mut self) {
         let Some(result) = self.results.recv().await else { return };
-        let result = if matches!(result.responses[..], [OpResult::Txn(_)]) { result.unwrapped() } else { result };
+        let result = if matches!(result.responses[..], [OpResult::Txn(_)]) {
+            result.unwrapped()
+        } else {
+            result
+        };
         if let Some(candidate) = self.key.on_abandoned(self.claimed, &result) {
             Withdrawal::new(self.ctx, &self.key, candidate).repeat_among_quorate().await;
         }
@@ -113,10 +132,15 @@ impl Withdrawal {
         }
     }
 
-    /// Ends with the leadership, or the replica would submit a lost deletion to the next leader. Returns whether the result is final.
+    /// Ends with the leadership, or the replica would submit a lost deletion to the next leader.
+    /// Returns whether the result is final.
     async fn send_to_one_leader(&self) -> bool {
         let mut leadership = self.ctx.status.leadership();
-        let Ok(term) = leadership.wait_for(|state| state.leader.is_some()).await.map(|state| state.term) else { return true };
+        let Ok(term) =
+            leadership.wait_for(|state| state.leader.is_some()).await.map(|state| state.term)
+        else {
+            return true;
+        };
 
         tokio::select! {
             result = wait_for_capacity(|| self.ctx.submit(self.command.clone())) => is_final(&result),
@@ -132,7 +156,8 @@ impl Withdrawal {
                 return;
             }
 
-            let is_safe = caught_up.is_ok() && self.ctx.status.cluster_kind() == ClusterKind::OnlyQuorate;
+            let is_safe =
+                caught_up.is_ok() && self.ctx.status.cluster_kind() == ClusterKind::OnlyQuorate;
             if is_safe && is_final(&self.ctx.submit(self.command.clone()).await) {
                 return;
             }

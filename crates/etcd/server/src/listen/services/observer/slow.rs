@@ -1,4 +1,5 @@
-//! The lines about a slow call, and about every call at debug level. They have etcd's fields, plus the user and the phases.
+//! The lines about a slow call, and about every call at debug level. They have etcd's fields, plus
+//! the user and the phases.
 
 use super::{CallObserver, logs_every_request};
 use crate::request_log::admin;
@@ -12,7 +13,12 @@ use tonic::Status;
 use tracing::{Level, event};
 
 #[cold]
-pub(super) fn log(call: &CallObserver<'_>, progress: &Progress, result: &Result<usize, Status>, took: Duration) {
+pub(super) fn log(
+    call: &CallObserver<'_>,
+    progress: &Progress,
+    result: &Result<usize, Status>,
+    took: Duration,
+) {
     let log = &call.ctx.metrics.request_log;
     let name = call.name();
     let finished = progress.received + took;
@@ -98,7 +104,11 @@ pub(super) fn log(call: &CallObserver<'_>, progress: &Progress, result: &Result<
         call_line!(Level::WARN, request, retry_timeout = ?log.read_index.threshold, suppressed, "{message}");
     }
     if let Some(suppressed) = apply {
-        let count = if operation == "range" { format!("range_response_count:{response_count} ") } else { String::new() };
+        let count = if operation == "range" {
+            format!("range_response_count:{response_count} ")
+        } else {
+            String::new()
+        };
         call_line!(
             Level::WARN,
             took = ?handling,

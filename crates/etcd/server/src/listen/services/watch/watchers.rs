@@ -1,4 +1,5 @@
-//! The watchers of one stream: the keys that each may read, and the memory that is charged to their connection.
+//! The watchers of one stream: the keys that each may read, and the memory that is charged to their
+//! connection.
 
 use crate::budget::Reservation;
 use crate::listen::access::OngoingAccess;
@@ -29,7 +30,12 @@ struct WatchedKeys {
 
 impl StreamWatchers {
     pub(super) fn new(reservation: Reservation) -> StreamWatchers {
-        StreamWatchers { reservation, pending: VecDeque::new(), active: BTreeMap::new(), denied: BTreeSet::new() }
+        StreamWatchers {
+            reservation,
+            pending: VecDeque::new(),
+            active: BTreeMap::new(),
+            denied: BTreeSet::new(),
+        }
     }
 
     pub(super) fn requests_in_flight(&self) -> usize {
@@ -42,12 +48,15 @@ impl StreamWatchers {
             WatchStreamRequest::CreateAsUser { request, .. } => Some(WatchedKeys::of(request)),
             _ => None,
         };
-        let fits = self.reservation.try_resize(self.reservation.amount() + keys.as_ref().map_or(0, WatchedKeys::bytes), 0);
+        let fits = self
+            .reservation
+            .try_resize(self.reservation.amount() + keys.as_ref().map_or(0, WatchedKeys::bytes), 0);
         self.pending.extend(fits.then_some(keys));
         fits
     }
 
-    /// Records the outcome of the oldest request in flight. Returns the id of the watcher that it created.
+    /// Records the outcome of the oldest request in flight. Returns the id of the watcher that it
+    /// created.
     pub(super) fn complete(&mut self, response: Option<&WatchResponse>) -> Option<i64> {
         let keys = self.pending.pop_front().expect("each reply has a request")?;
         let Some(&WatchResponse { watch_id, payload: WatchPayload::Created, .. }) = response else {
@@ -58,7 +67,8 @@ impl StreamWatchers {
         Some(watch_id)
     }
 
-    /// Forgets a watcher if this is its last response. Returns whether it ends because it was denied.
+    /// Forgets a watcher if this is its last response. Returns whether it ends because it was
+    /// denied.
     pub(super) fn remove_if_ended(&mut self, response: &WatchResponse) -> bool {
         if !matches!(response.payload, WatchPayload::Canceled | WatchPayload::Compacted { .. }) {
             return false;
@@ -69,14 +79,21 @@ impl StreamWatchers {
         self.denied.remove(&response.watch_id)
     }
 
-    /// Checks the permissions of the watchers in `ids`. Returns those that have lost theirs, each with a cancel request in flight that the
-    /// caller must send. Fails if the client has to authenticate again.
-    pub(super) fn check(&mut self, access: &OngoingAccess, ids: impl RangeBounds<i64>) -> Result<Vec<i64>, Status> {
+    /// Checks the permissions of the watchers in `ids`. Returns those that have lost theirs, each
+    /// with a cancel request in flight that the caller must send. Fails if the client has to
+    /// authenticate again.
+    pub(super) fn check(
+        &mut self,
+        access: &OngoingAccess,
+        ids: impl RangeBounds<i64>,
+    ) -> Result<Vec<i64>, Status> {
         let mut denied = Vec::new();
         for (&id, keys) in self.active.range(ids) {
             match access.check(&keys.query()) {
                 Ok(()) => {}
-                Err(status) if status.code() == Code::PermissionDenied => denied.extend(self.denied.insert(id).then_some(id)),
+                Err(status) if status.code() == Code::PermissionDenied => {
+                    denied.extend(self.denied.insert(id).then_some(id))
+                }
                 Err(status) => return Err(status),
             }
         }
@@ -88,7 +105,8 @@ impl StreamWatchers {
         !self.denied.is_empty()
     }
 
-    /// Whether the client must not get this response. Progress would claim that a denied watcher has received its events.
+    /// Whether the client must not get this response. Progress would claim that a denied watcher
+    /// has received its events.
     pub(super) fn withholds(&self, response: &WatchResponse) -> bool {
         match response.payload {
             WatchPayload::Events { .. } => self.denied.contains(&response.watch_id),

@@ -26,22 +26,35 @@ pub(super) struct JsonRequestReader {
 }
 
 impl JsonRequestReader {
-    pub(super) fn new(body: Body, budgets: &Budgets, kind: &'static MessageType, limit: usize) -> JsonRequestReader {
+    pub(super) fn new(
+        body: Body,
+        budgets: &Budgets,
+        kind: &'static MessageType,
+        limit: usize,
+    ) -> JsonRequestReader {
         JsonRequestReader { buffer: RequestBuffer::new(body, budgets), limit, kind }
     }
 
     /// Reads the body as a single message. An empty body is an empty message.
-    pub(super) async fn single(mut self, declared_bytes: Option<usize>) -> Result<FirstMessage, Status> {
+    pub(super) async fn single(
+        mut self,
+        declared_bytes: Option<usize>,
+    ) -> Result<FirstMessage, Status> {
         while self.fill(declared_bytes).await? {
             self.check_size(self.buffer.unread().len())?;
         }
         let length = self.buffer.unread().trim_ascii_end().len();
-        let (message, reservation) = if length == 0 { (Bytes::new(), None) } else { self.convert(length).await?.0 };
+        let (message, reservation) =
+            if length == 0 { (Bytes::new(), None) } else { self.convert(length).await?.0 };
         Ok((Some(message), reservation))
     }
 
-    /// Returns the first message and a stream of the rest. With `stays_open`, the stream stays pending after the last message.
-    pub(super) async fn stream(self, stays_open: bool) -> Result<(FirstMessage, BoxStream<Bytes>), Status> {
+    /// Returns the first message and a stream of the rest. With `stays_open`, the stream stays
+    /// pending after the last message.
+    pub(super) async fn stream(
+        self,
+        stays_open: bool,
+    ) -> Result<(FirstMessage, BoxStream<Bytes>), Status> {
         // If the first message is invalid, the client gets an error.
         let (first, rest) = self.next().await?.unzip();
         let rest = stream::try_unfold(rest, move |rest| async move {
@@ -52,7 +65,11 @@ impl JsonRequestReader {
             match next {
                 Ok(Some(((message, _), rest))) => Ok(Some((message, Some(rest)))),
                 Ok(None) if stays_open => std::future::pending().await,
-                Err(status) if matches!(status.code(), Code::ResourceExhausted | Code::Unavailable) => Err(status),
+                Err(status)
+                    if matches!(status.code(), Code::ResourceExhausted | Code::Unavailable) =>
+                {
+                    Err(status)
+                }
                 // As in etcd, a later invalid message only ends the request stream.
                 Ok(None) | Err(_) => Ok(None),
             }
@@ -72,19 +89,27 @@ impl JsonRequestReader {
             let is_complete = scanner.scan(self.buffer.unread());
             self.check_size(scanner.length)?;
             if is_complete || !self.fill(None).await? {
-                return if scanner.length == 0 { Ok(None) } else { self.convert(scanner.length).await.map(Some) };
+                return if scanner.length == 0 {
+                    Ok(None)
+                } else {
+                    self.convert(scanner.length).await.map(Some)
+                };
             }
         }
     }
 
     /// A value of unknown size counts as small until it has outgrown that.
     async fn fill(&mut self, declared_bytes: Option<usize>) -> Result<bool, Status> {
-        let assumed_bytes = if self.buffer.unread().len() > SMALL_MESSAGE_BYTES { self.limit } else { 0 };
+        let assumed_bytes =
+            if self.buffer.unread().len() > SMALL_MESSAGE_BYTES { self.limit } else { 0 };
         self.buffer.fill(declared_bytes.unwrap_or(assumed_bytes).min(self.limit)).await
     }
 
     /// Consumes `length` bytes, and converts the first value in them.
-    async fn convert(mut self, length: usize) -> Result<(CountedMessage, JsonRequestReader), Status> {
+    async fn convert(
+        mut self,
+        length: usize,
+    ) -> Result<(CountedMessage, JsonRequestReader), Status> {
         offload_if(length > OFFLOAD_BYTES, move || {
             let message = from_json(self.kind, &self.buffer.unread()[..length])
                 .map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -97,13 +122,17 @@ impl JsonRequestReader {
 
     fn check_size(&self, bytes: usize) -> Result<(), Status> {
         if bytes > self.limit {
-            return Err(Status::resource_exhausted(format!("request exceeds the limit of {} bytes", self.limit)));
+            return Err(Status::resource_exhausted(format!(
+                "request exceeds the limit of {} bytes",
+                self.limit
+            )));
         }
         Ok(())
     }
 }
 
-/// Finds the end of a JSON value that arrives in chunks. It reads each byte once, and leaves validation to the parser.
+/// Finds the end of a JSON value that arrives in chunks. It reads each byte once, and leaves
+/// validation to the parser.
 #[derive(Default)]
 struct ValueScanner {
     /// Number of bytes scanned.
@@ -126,7 +155,8 @@ impl ValueScanner {
                 b'}' => self.depth = self.depth.saturating_sub(1),
                 _ => {}
             }
-            // Only an object or `null` is a valid message. Stop at anything else, so that the parser rejects it.
+            // Only an object or `null` is a valid message. Stop at anything else, so that the
+            // parser rejects it.
             if self.depth == 0 && !b"nul".starts_with(&text[..self.length]) {
                 return true;
             }
@@ -144,7 +174,10 @@ mod tests {
         for value in ["{}", "null", r#"{"a":[{"b":"}\"}\\"}]}"#] {
             let text = format!("{value}{{}}");
             let mut scanner = ValueScanner::default();
-            assert_eq!((0..text.len()).find(|&end| scanner.scan(&text.as_bytes()[..end])), Some(value.len()));
+            assert_eq!(
+                (0..text.len()).find(|&end| scanner.scan(&text.as_bytes()[..end])),
+                Some(value.len())
+            );
         }
     }
 }

@@ -30,7 +30,8 @@ struct BodySink<'a> {
 impl ChunkSink for BodySink<'_> {
     async fn send_chunk(&mut self, chunk: Bytes) -> bool {
         let _ = self.frames.send(Ok(Frame::data(self.ctx.budgets.text(chunk)))).await;
-        // Let other clients' sockets be polled, and read no further until the body has taken this chunk.
+        // Let other clients' sockets be polled, and read no further until the body has taken this
+        // chunk.
         tokio::task::yield_now().await;
         self.frames.reserve().await.is_ok()
     }
@@ -44,7 +45,8 @@ pub(super) fn streamed_body(
 ) -> Body {
     observer.begin_sending();
     let (frames, mut receiver) = mpsc::channel(1);
-    // The body is not polled while the client does not read. A separate task can still release the view.
+    // The body is not polled while the client does not read. A separate task can still release the
+    // view.
     runtime::task::spawn(async move {
         let mut sink = BodySink { frames, ctx: &ctx };
         let bytes = response.message_bytes;
@@ -82,7 +84,9 @@ pub(super) fn lines(
             };
 
             let (line, rest) = match text {
-                Ok(Some(text)) => (format!("{{\"result\":{text}}}\n"), Some((None, responses, slot))),
+                Ok(Some(text)) => {
+                    (format!("{{\"result\":{text}}}\n"), Some((None, responses, slot)))
+                }
                 Ok(None) => return None,
                 Err(status) => (stream_error_line(&status), None),
             };
@@ -110,7 +114,11 @@ struct StreamErrorJson<'a> {
 
 /// Builds the HTTP response for a failed call.
 pub(super) fn failure(status: &Status) -> Response<Body> {
-    let text = json::to_string(&ErrorJson { error: status.message(), code: status.code().into(), message: status.message() });
+    let text = json::to_string(&ErrorJson {
+        error: status.message(),
+        code: status.code().into(),
+        message: status.message(),
+    });
     error_response(status, text)
 }
 
@@ -120,7 +128,9 @@ pub(super) fn stream_failure(status: &Status) -> Response<Body> {
 }
 
 fn error_response(status: &Status, text: String) -> Response<Body> {
-    let mut response = Response::new(Body::new(Full::new(Bytes::from(text)).map_err(|never: Infallible| match never {})));
+    let mut response = Response::new(Body::new(
+        Full::new(Bytes::from(text)).map_err(|never: Infallible| match never {}),
+    ));
     *response.status_mut() = http_status(status.code());
     response.headers_mut().insert(CONTENT_TYPE, JSON);
     response
@@ -136,7 +146,8 @@ fn stream_error_line(status: &Status) -> String {
         message: status.message(),
         http_status: http.canonical_reason().unwrap_or_default(),
     };
-    json::to_string(&ErrorJson { error, code: status.code().into(), message: status.message() }) + "\n"
+    json::to_string(&ErrorJson { error, code: status.code().into(), message: status.message() })
+        + "\n"
 }
 
 /// Matches grpc-gateway's HTTPStatusFromCode.
@@ -144,7 +155,9 @@ fn http_status(code: Code) -> StatusCode {
     match code {
         Code::Ok => StatusCode::OK,
         Code::Cancelled => StatusCode::from_u16(499).expect("valid status code"),
-        Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => StatusCode::BAD_REQUEST,
+        Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => {
+            StatusCode::BAD_REQUEST
+        }
         Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
         Code::NotFound => StatusCode::NOT_FOUND,
         Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,

@@ -1,5 +1,5 @@
-//! The JSON gateway over WebSocket, as etcd provides it for browsers. Each message is one JSON request object or one response
-//! line.
+//! The JSON gateway over WebSocket, as etcd provides it for browsers. Each message is one JSON
+//! request object or one response line.
 //!
 //! The call is proxied to the regular gateway over an in-process HTTP connection.
 
@@ -19,8 +19,9 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame as BodyFrame;
 use hyper::client::conn::http1 as client;
 use hyper::header::{
-    AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, HeaderMap, HeaderName, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY,
-    SEC_WEBSOCKET_PROTOCOL, SEC_WEBSOCKET_VERSION, UPGRADE,
+    AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, HeaderMap, HeaderName, HeaderValue,
+    SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL, SEC_WEBSOCKET_VERSION,
+    UPGRADE,
 };
 use hyper::http::uri::PathAndQuery;
 use hyper::server::conn::http1 as server;
@@ -42,13 +43,15 @@ use tonic::body::Body;
 
 /// The only WebSocket protocol version.
 const VERSION: &str = "13";
-/// Browsers cannot set headers on a WebSocket, so they pass a token as `Sec-WebSocket-Protocol: Bearer, <token>`.
+/// Browsers cannot set headers on a WebSocket, so they pass a token as
+/// `Sec-WebSocket-Protocol: Bearer, <token>`.
 const BEARER: &str = "Bearer";
 /// Read buffer size per connection.
 const READ_BYTES: usize = 4 << 10;
 /// Capacity of the in-process pipe.
 const PIPE_BYTES: usize = 64 << 10;
-/// Size above which a response is sent in several frames. etcd always sends one, and some clients take each frame for a message.
+/// Size above which a response is sent in several frames. etcd always sends one, and some clients
+/// take each frame for a message.
 const FRAGMENT_BYTES: usize = 60 << 10;
 /// Maximum size of unwritten frames. Without it, pongs pile up for a client that does not read.
 const UNWRITTEN_BYTES_MAX: usize = 2 * PIPE_BYTES;
@@ -65,32 +68,51 @@ pub(crate) struct WebSocketCall {
 
 /// Whether the request asks for a WebSocket upgrade.
 pub(crate) fn is_upgrade_request<B>(request: &Request<B>) -> bool {
-    has_token(request.headers(), &CONNECTION, "upgrade") && has_token(request.headers(), &UPGRADE, "websocket")
+    has_token(request.headers(), &CONNECTION, "upgrade")
+        && has_token(request.headers(), &UPGRADE, "websocket")
 }
 
 /// Validates the handshake. Returns the response, and the call if the upgrade is accepted.
-pub(crate) fn accept(mut request: Request<()>, ctx: Arc<ClientServiceContext>) -> (Response<Body>, Option<WebSocketCall>) {
+pub(crate) fn accept(
+    mut request: Request<()>,
+    ctx: Arc<ClientServiceContext>,
+) -> (Response<Body>, Option<WebSocketCall>) {
     let headers = request.headers();
     if !has_token(headers, &SEC_WEBSOCKET_VERSION, VERSION) {
-        let mut rejection =
-            plain_text(StatusCode::UPGRADE_REQUIRED, "quorate: unsupported WebSocket version: expected 13\n".into());
+        let mut rejection = plain_text(
+            StatusCode::UPGRADE_REQUIRED,
+            "quorate: unsupported WebSocket version: expected 13\n".into(),
+        );
         rejection.headers_mut().insert(SEC_WEBSOCKET_VERSION, HeaderValue::from_static(VERSION));
         return (rejection, None);
     }
     let Some(key) = headers.get(SEC_WEBSOCKET_KEY) else {
-        return (plain_text(StatusCode::BAD_REQUEST, "quorate: missing Sec-WebSocket-Key header\n".into()), None);
+        return (
+            plain_text(
+                StatusCode::BAD_REQUEST,
+                "quorate: missing Sec-WebSocket-Key header\n".into(),
+            ),
+            None,
+        );
     };
     let accept_key = derive_accept_key(key.as_bytes());
-    let protocol = headers.get(SEC_WEBSOCKET_PROTOCOL).and_then(|protocol| protocol.to_str().ok()?.trim().strip_prefix(BEARER));
-    let token =
-        protocol.and_then(|rest| HeaderValue::try_from(format!("{BEARER} {}", rest.trim_start().strip_prefix(',')?.trim())).ok());
+    let protocol = headers
+        .get(SEC_WEBSOCKET_PROTOCOL)
+        .and_then(|protocol| protocol.to_str().ok()?.trim().strip_prefix(BEARER));
+    let token = protocol.and_then(|rest| {
+        HeaderValue::try_from(format!("{BEARER} {}", rest.trim_start().strip_prefix(',')?.trim()))
+            .ok()
+    });
 
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
     let response_headers = response.headers_mut();
     response_headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
     response_headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
-    response_headers.insert(SEC_WEBSOCKET_ACCEPT, HeaderValue::try_from(accept_key).expect("base64 is a valid header value"));
+    response_headers.insert(
+        SEC_WEBSOCKET_ACCEPT,
+        HeaderValue::try_from(accept_key).expect("base64 is a valid header value"),
+    );
     if protocol.is_some() {
         response_headers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
     }
@@ -102,7 +124,10 @@ pub(crate) fn accept(mut request: Request<()>, ctx: Arc<ClientServiceContext>) -
 impl WebSocketCall {
     /// Whether the call ends after a single response.
     pub(crate) fn is_unary(&self, services: &Services) -> bool {
-        services.methods.by_gateway_path(self.path.path()).is_none_or(|(_, types)| !types.is_server_streaming)
+        services
+            .methods
+            .by_gateway_path(self.path.path())
+            .is_none_or(|(_, types)| !types.is_server_streaming)
     }
 
     /// Runs the call until either side ends it.
@@ -110,23 +135,37 @@ impl WebSocketCall {
         let Ok(upgraded) = self.upgrade.await else { return };
         // Allow for base64's one-third overhead.
         let limit = message_bytes_max(services.ctx.config.max_request_bytes).saturating_mul(3) / 2;
-        let limits =
-            WebSocketConfig::default().read_buffer_size(READ_BYTES).max_message_size(Some(limit)).max_frame_size(Some(limit));
+        let limits = WebSocketConfig::default()
+            .read_buffer_size(READ_BYTES)
+            .max_message_size(Some(limit))
+            .max_frame_size(Some(limit));
         let limits = limits.write_buffer_size(0).max_write_buffer_size(UNWRITTEN_BYTES_MAX);
-        let socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(limits)).await;
+        let socket =
+            WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(limits))
+                .await;
         let (mut outgoing, mut incoming) = socket.split();
 
         let (client_io, server_io) = duplex(PIPE_BYTES);
         let service = service_fn(|request| async {
-            Ok::<_, Infallible>(response(boxed(request), services, &self.ctx, client, Deadline::NONE).await)
+            Ok::<_, Infallible>(
+                response(boxed(request), services, &self.ctx, client, Deadline::NONE).await,
+            )
         });
         let server = server::Builder::new().serve_connection(TokioIo::new(server_io), service);
-        let Ok((mut sender, connection)) = client::handshake(TokioIo::new(client_io)).await else { return };
+        let Ok((mut sender, connection)) = client::handshake(TokioIo::new(client_io)).await else {
+            return;
+        };
 
         let (requests, body) = mpsc::channel::<Bytes>(1);
-        let body = unfold(body, |mut body| async { Some((Ok::<_, Infallible>(BodyFrame::data(body.recv().await?)), body)) });
-        let takes_many = services.methods.by_gateway_path(self.path.path()).is_some_and(|(_, types)| types.is_client_streaming);
-        let mut request = Request::post(self.path.as_str()).header(HOST, "localhost").header(CONTENT_TYPE, JSON);
+        let body = unfold(body, |mut body| async {
+            Some((Ok::<_, Infallible>(BodyFrame::data(body.recv().await?)), body))
+        });
+        let takes_many = services
+            .methods
+            .by_gateway_path(self.path.path())
+            .is_some_and(|(_, types)| types.is_client_streaming);
+        let mut request =
+            Request::post(self.path.as_str()).header(HOST, "localhost").header(CONTENT_TYPE, JSON);
         if let Some(authorization) = self.authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
@@ -141,13 +180,15 @@ impl WebSocketCall {
                 }
                 buffered.clear();
                 if let Some(requests) = &requests {
-                    // Small copies: the pipe must not keep one message alive while the next is read.
+                    // Small copies: the pipe must not keep one message alive while the next is
+                    // read.
                     let data = message.into_data();
                     for chunk in data.chunks(READ_BYTES).chain(takes_many.then_some(&b"\n"[..])) {
                         let _ = requests.send(Bytes::copy_from_slice(chunk)).await;
                     }
                 }
-                // Unless the method streams requests, discard further messages and read only to detect the close.
+                // Unless the method streams requests, discard further messages and read only to
+                // detect the close.
                 if !takes_many {
                     requests = None;
                 }
@@ -157,19 +198,28 @@ impl WebSocketCall {
         let forward_responses = async {
             let Ok(response) = sender.send_request(request).await else { return };
             let mut response = response.into_body();
-            // Forward a large response in fragments, so that unread data stays in the gateway, where it is charged to the response
-            // budget.
+            // Forward a large response in fragments, so that unread data stays in the gateway,
+            // where it is charged to the response budget.
             let mut in_message = false;
             let mut unsent = Vec::new();
             while let Some(frame) = response.frame().await {
-                // Close without a final fragment, so that a truncated response does not look complete.
+                // Close without a final fragment, so that a truncated response does not look
+                // complete.
                 let Ok(frame) = frame else { return };
                 let Ok(data) = frame.into_data() else { continue };
-                for part in data.chunks(READ_BYTES).flat_map(|chunk| chunk.split_inclusive(|&byte| byte == b'\n')) {
+                for part in data
+                    .chunks(READ_BYTES)
+                    .flat_map(|chunk| chunk.split_inclusive(|&byte| byte == b'\n'))
+                {
                     let line = part.strip_suffix(b"\n");
                     unsent.extend_from_slice(line.unwrap_or(part));
                     let is_due = line.is_some() || unsent.len() > FRAGMENT_BYTES;
-                    if is_due && outgoing.send(fragment(&mut in_message, take(&mut unsent), line.is_some())).await.is_err() {
+                    if is_due
+                        && outgoing
+                            .send(fragment(&mut in_message, take(&mut unsent), line.is_some()))
+                            .await
+                            .is_err()
+                    {
                         return;
                     }
                 }

@@ -21,9 +21,13 @@ pub(super) fn is_gzip(encoding: Option<&HeaderValue>) -> Result<bool, Status> {
         Some(b"gzip") => Ok(true),
         Some(other) => {
             let name = String::from_utf8_lossy(other);
-            let mut status =
-                Status::unimplemented(format!("grpc: Decompressor is not installed for grpc-encoding \"{name:.64}\""));
-            status.metadata_mut().insert("grpc-accept-encoding", tonic::metadata::MetadataValue::from_static("gzip,identity"));
+            let mut status = Status::unimplemented(format!(
+                "grpc: Decompressor is not installed for grpc-encoding \"{name:.64}\""
+            ));
+            status.metadata_mut().insert(
+                "grpc-accept-encoding",
+                tonic::metadata::MetadataValue::from_static("gzip,identity"),
+            );
             Err(status)
         }
     }
@@ -36,8 +40,12 @@ pub(super) fn parse_prefix(
     limit: usize,
 ) -> Result<(bool, usize), Status> {
     match (flag, u32::from_be_bytes(length) as usize) {
-        (1, _) if !is_gzip => Err(Status::internal("grpc: compressed flag set with identity or empty encoding")),
-        (2.., _) => Err(Status::internal(format!("grpc: received unexpected payload format {flag}"))),
+        (1, _) if !is_gzip => {
+            Err(Status::internal("grpc: compressed flag set with identity or empty encoding"))
+        }
+        (2.., _) => {
+            Err(Status::internal(format!("grpc: received unexpected payload format {flag}")))
+        }
         (_, length) => check_message_size(length, limit).map(|()| (flag == 1, length)),
     }
 }
@@ -45,12 +53,17 @@ pub(super) fn parse_prefix(
 /// The size limit also applies to the decompressed message. The errors match Go's gRPC.
 pub(super) fn decompress(message: &[u8], limit: usize) -> Result<Bytes, Status> {
     let mut plain = Vec::new();
-    match MultiGzDecoder::new(message).take((limit as u64).saturating_add(1)).read_to_end(&mut plain) {
+    match MultiGzDecoder::new(message)
+        .take((limit as u64).saturating_add(1))
+        .read_to_end(&mut plain)
+    {
         Ok(bytes) if bytes <= limit => Ok(plain.into_boxed_slice().into()),
         Ok(bytes) => Err(Status::resource_exhausted(format!(
             "grpc: received message after decompression larger than max ({bytes} vs. {limit})"
         ))),
-        Err(error) => Err(Status::internal(format!("grpc: failed to decompress the received message: {error}"))),
+        Err(error) => Err(Status::internal(format!(
+            "grpc: failed to decompress the received message: {error}"
+        ))),
     }
 }
 
@@ -70,7 +83,9 @@ pub(super) struct MessageReader {
 
 impl MessageReader {
     pub(super) fn into_stream(self) -> BoxStream<Bytes> {
-        Box::pin(stream::try_unfold(self, |mut reader| async move { Ok(reader.next().await?.map(|message| (message, reader))) }))
+        Box::pin(stream::try_unfold(self, |mut reader| async move {
+            Ok(reader.next().await?.map(|message| (message, reader)))
+        }))
     }
 
     async fn next(&mut self) -> Result<Option<Bytes>, Status> {
@@ -80,7 +95,11 @@ impl MessageReader {
                 let (is_compressed, length) = parse_prefix(prefix, self.is_gzip, self.limit)?;
                 bytes_max = PREFIX_BYTES + length;
                 if let Some(message) = rest.get(..length) {
-                    let message = if is_compressed { decompress(message, self.limit)? } else { Bytes::copy_from_slice(message) };
+                    let message = if is_compressed {
+                        decompress(message, self.limit)?
+                    } else {
+                        Bytes::copy_from_slice(message)
+                    };
                     self.buffer.consume(PREFIX_BYTES + length);
                     self.received.inc();
                     return Ok(Some(message));
@@ -108,15 +127,26 @@ mod tests {
 
     #[tokio::test]
     async fn reads_messages_across_chunk_boundaries() {
-        let bytes = [0, 9, 1, 0].map(|length: u8| [&[0, 0, 0, 0, length][..], &vec![7; usize::from(length)]].concat()).concat();
+        let bytes = [0, 9, 1, 0]
+            .map(|length: u8| [&[0, 0, 0, 0, length][..], &vec![7; usize::from(length)]].concat())
+            .concat();
         let budgets = Budgets::new(&Config::new("m1", "unused"));
         for size in 1..=bytes.len() {
-            let frames =
-                Vec::from_iter(bytes.chunks(size).map(|chunk| Ok::<_, Status>(Frame::data(Bytes::copy_from_slice(chunk)))));
-            let buffer = RequestBuffer::new(Body::new(StreamBody::new(stream::iter(frames))), &budgets);
+            let frames = Vec::from_iter(
+                bytes
+                    .chunks(size)
+                    .map(|chunk| Ok::<_, Status>(Frame::data(Bytes::copy_from_slice(chunk)))),
+            );
+            let buffer =
+                RequestBuffer::new(Body::new(StreamBody::new(stream::iter(frames))), &budgets);
             let received = ShardedCounter::default();
-            let messages = MessageReader { buffer, limit: 9, is_gzip: false, received: received.clone() }.into_stream();
-            assert_eq!(messages.map(|message| message.unwrap().len()).collect::<Vec<_>>().await, [0, 9, 1, 0]);
+            let messages =
+                MessageReader { buffer, limit: 9, is_gzip: false, received: received.clone() }
+                    .into_stream();
+            assert_eq!(
+                messages.map(|message| message.unwrap().len()).collect::<Vec<_>>().await,
+                [0, 9, 1, 0]
+            );
             assert_eq!(received.get(), 4, "in chunks of {size}");
         }
     }
